@@ -2,6 +2,7 @@
 // It does not know what the requests mean.
 
 import { mergeBookmarks } from "./bookmark.ts";
+import type { Circuit } from "./circuit.ts";
 import {
   errorOfReply,
   HaloError,
@@ -11,6 +12,7 @@ import {
   invalid,
   type Problem,
 } from "./errors.ts";
+import { type CacheCall, type CacheResult, callCache, type FallbackPolicy, report, type Wait } from "./fallback.ts";
 import { type Headers, pathOf } from "./headers.ts";
 import { parseBody } from "./json.ts";
 import type { CallOptions, Consistency, ReadOptions, WriteOptions } from "./options/call-options.ts";
@@ -47,6 +49,12 @@ export interface CoreOptions extends Defaults {
   readonly namespace?: string | undefined;
   readonly session?: SessionState | undefined;
   readonly deadlineMs: number;
+  /** The deadline for `asStore`. Undefined: the application has chosen a deadline for all calls. */
+  readonly storeDeadlineMs: number | undefined;
+  readonly fallbackAfterMs: number;
+  readonly circuitOf: (namespace: string | undefined) => Circuit;
+  /** The wait of the cache call to which the requests belong. */
+  readonly wait?: Wait | undefined;
   readonly attemptMs: number;
   readonly retry: RetryOptions;
   readonly budget: RetryBudget;
@@ -100,6 +108,11 @@ export interface BytesReply extends Reply {
 const VALUE_BYTES_MAX = 25 * 1_048_576;
 /** The slowest upload that one attempt allows for: 100 kB a second. */
 const UPLOAD_BYTES_PER_MS = 100;
+/** A body of at least this size extends the short waits of caches and stores, by a second for each megabyte. */
+const LARGE_BODY_BYTES = 100_000;
+const TRANSFER_BYTES_PER_MS = 1_000;
+
+export type CacheOptions = Partial<Omit<FallbackPolicy, "circuit">> & Pick<Defaults, "onUnavailable">;
 
 export class Core {
   readonly options: CoreOptions;
@@ -110,6 +123,30 @@ export class Core {
 
   with(changed: Partial<CoreOptions>): Core {
     return new Core({ ...this.options, ...changed });
+  }
+
+  get circuit(): Circuit {
+    return this.options.circuitOf(this.options.namespace);
+  }
+
+  /** Returns a core for data that has no fallback, such as sessions and locks. Its calls fail sooner. */
+  asStore(): Core {
+    return this.with({ deadlineMs: this.options.storeDeadlineMs ?? this.options.deadlineMs });
+  }
+
+  /**
+   * Runs `task`, whose requests use Halo as a cache, and returns an outage instead of waiting long or throwing.
+   * `options` replace those of the client.
+   */
+  async asCache<T>(call: CacheCall, task: (core: Core) => Promise<T>, options?: CacheOptions): Promise<CacheResult<T>> {
+    const policy = { ...this.options, ...(options && defined(options)), circuit: this.circuit };
+    if (policy.onUnavailable === "throw") return { ok: true, value: await task(this.asStore()) };
+    return await callCache(policy, call, (wait) => task(this.with({ wait })));
+  }
+
+  /** Reports an error that is not thrown, by default to the client's `onError`. */
+  report(error: HaloError, onError = this.options.onError): void {
+    report({ onError }, error);
   }
 
   /** Resolves with a 2xx reply, or a miss if `mayMiss` is set. Rejects with a `HaloError` or the signal's reason. */
@@ -161,11 +198,12 @@ export class Core {
     retryAfterMs: number | undefined,
     signal: AbortSignal | undefined,
   ): Promise<boolean> {
-    const { retry, budget } = this.options;
+    const { retry, budget, wait } = this.options;
     const { attemptsMax, backoffMs, backoffMsMax } = retry;
     // Jitter is added to the server's Retry-After, so that rejected clients do not all retry at the same time.
     const ms = (retryAfterMs ?? 0) + Math.random() * Math.min(backoffMsMax, backoffMs * 2 ** (attempt - 1));
-    if (attempt >= attemptsMax || nowMs() + ms >= endMs || budget.retries < 1) return false;
+    const lastMs = Math.min(endMs, wait?.retryEndMs ?? endMs);
+    if (attempt >= attemptsMax || nowMs() + ms >= lastMs || budget.retries < 1) return false;
     budget.retries -= 1;
     await sleep(ms, signal);
     return true;
@@ -219,14 +257,18 @@ export class Core {
         ms,
         signal,
         () => new HaloTimeoutError({ slug: "timeout", detail: `no reply to ${method} within ${ms} ms` }),
-        async (attemptSignal) => {
+        async (attemptSignal, restart) => {
           const source = typeof call.body === "function" ? call.body() : call.body;
           const isStream = source instanceof ReadableStream;
           // Refuses a body that is too large, or that has no size: `fetch` would send "[object Object]" in its place.
           if (!isStream && (source !== undefined || method === "PUT") && !((byteLength as number) <= bytesMax))
             throw refuse();
           const body = isStream ? byteStream(source, bytesMax, refuse) : source;
-          return this.#take(call, await this.options.transport({ method, path, headers, body }, attemptSignal));
+          this.#allowTransfer(byteLength, restart);
+          const response = await this.options.transport({ method, path, headers, body }, attemptSignal);
+          if (response.status < 300 || response.status === 404) this.options.wait?.restart(0);
+          if (method !== "HEAD") this.#allowTransfer(Number(response.headers["content-length"]), restart);
+          return this.#take(call, response);
         },
         isStreamed,
       );
@@ -238,6 +280,15 @@ export class Core {
       const detail = `no reply to ${method}: ${(cause as Partial<Error> | undefined)?.message ?? cause}`;
       return new HaloNetworkError({ slug, detail, cause });
     }
+  }
+
+  /** Gives a large body the time to arrive, so that its size is not taken for an outage. */
+  #allowTransfer(bytes: number | undefined, restartAttempt: (extraMs: number) => void): void {
+    if (!(bytes !== undefined && bytes >= LARGE_BODY_BYTES)) return;
+    const { wait, deadlineMs, storeDeadlineMs } = this.options;
+    const transferMs = Math.min(bytes, VALUE_BYTES_MAX) / TRANSFER_BYTES_PER_MS;
+    wait?.restart(transferMs);
+    if (deadlineMs === storeDeadlineMs) restartAttempt(transferMs);
   }
 
   async #take(call: Call, response: HaloResponse): Promise<Reply | HaloError> {

@@ -6,158 +6,270 @@
 //                        ─▶ stale or early, granted ─────▶ return it and load in `waitUntil`; without one, load first
 //                        ─▶ miss, granted ───────────────▶ load, PUT with the token, return it
 //                        ─▶ miss, held (wait has ended) ─▶ load without storing, or throw
+//                        ─▶ no reply in time ────────────▶ load without storing; the isolate's callers share the load
 //
 // A value that cannot be decoded counts as a miss. A caller without the lease deletes this value first, so that one
 // caller gets the lease. If the loader fails or its value cannot be stored, the client releases the lease (DELETE
 // /v1/fills/{key}). If the reply to the GET is lost, the client repeats the GET with the same Idempotency-Key and gets
 // the same lease.
 //
-// Calls in one process do not share a promise. In Workers, a promise that waits for the I/O of another request is
-// cancelled with that request. Elsewhere, all callers would get the same mutable object. The lease has the same effect
-// for all processes, and costs a round trip.
+// Invariant: a value is stored only if its loader began after the lease was granted. Only then does a purge during the
+// load revoke the lease. So if a lease arrives after the fallback has begun, the loader runs again in the background.
 
-import { type Codec, encodeWith } from "./codec.ts";
-import { type BytesReply, type Core, callOf } from "./core.ts";
-import { type Entry, entryOf } from "./entry.ts";
+import { type Codec, encodeWith, tryDecode } from "./codec.ts";
+import { type Core, callOf } from "./core.ts";
+import { type Entry, entryOf, type FoundEntry } from "./entry.ts";
 import { HaloError, HaloFillRefusedError, HaloTimeoutError, numberOf, settled } from "./errors.ts";
+import { type CacheResult, type Outage, report } from "./fallback.ts";
 import { withDefaults, writeHeaders } from "./headers.ts";
-import type { CallOptions } from "./options/call-options.ts";
 import type { Filled, GetOrSetOptions, Loader, StoreOptions } from "./options/fill-options.ts";
 import { known, STORE } from "./options/known.ts";
-import { withDeadline } from "./retry.ts";
-
-/** The method of the client that a fill calls. */
-interface Cache {
-  delete(key: string, options: CallOptions & { readonly ifVersion: number }): Promise<boolean>;
-}
+import { onAbort, withDeadline } from "./retry.ts";
+import { type Shared, SharedLoad } from "./shared-loads.ts";
 
 /** Deadline of the request with which the client releases its own lease. */
 const RELEASE_MS = 1_000;
 
-/**
- * Makes one call of `getOrSet`. The steps are inner functions, because they share the options that the loader may
- * change.
- */
+/** Halo's reply to a request for the value or its lease. */
+interface Lookup<T> {
+  readonly found: FoundEntry<T> | undefined;
+  readonly token: string | undefined;
+  /** Whether the value is too old for staleWhileRevalidate. It is returned only if loading fails. */
+  readonly isOnlyForErrors: boolean;
+}
+
+/** The result of one run of the loader. */
+interface Loaded<T> {
+  readonly value: T;
+  /** Undefined: the loader has called `skip`. */
+  readonly storeOptions: StoreOptions | undefined;
+}
+
+/** Makes one call of `getOrSet`. */
 export async function fill<T>(
-  client: Cache,
   core: Core,
   key: string,
   loader: Loader<T>,
   codec: Codec<T>,
   options: GetOrSetOptions,
 ): Promise<Filled<T>> {
-  const { signal, deadlineMs, waitUntil, onRefreshError } = options;
-  const leaseMs = Math.ceil(options.leaseMs ?? 0);
-  const waitMs = options.waitMs && Math.ceil(options.waitMs);
-  let storeOptions: StoreOptions = options;
-  let isSkipped = false;
-  // Checks the options before the load. An error after the load would lose the value.
-  writeHeaders(options);
+  return await new Fill(core, key, loader, codec, options).run();
+}
 
-  async function ask() {
+class Fill<T> {
+  readonly #core: Core;
+  readonly #key: string;
+  readonly #loader: Loader<T>;
+  readonly #codec: Codec<T>;
+  readonly #options: GetOrSetOptions;
+  readonly #leaseMs: number;
+  readonly #waitMs: number;
+  /** The Idempotency-Key that identifies this caller as the holder of the lease. Undefined: none was sent. */
+  #holder: string | undefined;
+  readonly #sharedLoad: SharedLoad;
+  /** The cached value, which replaces the result of a failed loader. */
+  #cached: Entry<T> | undefined;
+
+  constructor(core: Core, key: string, loader: Loader<T>, codec: Codec<T>, given: GetOrSetOptions) {
+    this.#core = core;
+    this.#key = key;
+    this.#loader = loader;
+    this.#codec = codec;
+    // Without a deadline in the call, each request takes that of its core.
+    this.#options = { ...withDefaults(core.options, given), deadlineMs: given.deadlineMs };
+    // Checks the options before the load. An error after the load would lose the value.
+    writeHeaders(this.#options);
+    this.#leaseMs = Math.ceil(this.#options.leaseMs ?? 0);
+    this.#waitMs = Math.ceil(this.#options.waitMs ?? 0);
+    this.#sharedLoad = new SharedLoad(`${core.circuit.id} ${key}`);
+  }
+
+  async run(): Promise<Filled<T>> {
+    const { signal, waitUntil, onRefreshError } = this.#options;
+    const asked = await this.#lookUp();
+    const cached = this.#cached;
+    const token = asked.ok ? asked.value.token : undefined;
+    if (asked.ok && cached !== undefined) {
+      if (token === undefined) return fromCache(cached);
+      if (waitUntil !== undefined && !asked.value.isOnlyForErrors) {
+        waitUntil(this.#refresh(token));
+        return fromCache(cached);
+      }
+    }
+    try {
+      if (!asked.ok) return await this.#fallBack(asked);
+      return token === undefined ? await this.#loadAfterWait() : await this.#loadAndStore(token, "answer");
+    } catch (error) {
+      if (signal?.aborted || cached === undefined) throw error;
+      onRefreshError?.(error);
+      return fromCache(cached);
+    }
+  }
+
+  /**
+   * Gets the value or the lease. The first request waits only briefly for another caller's loader, because a long wait
+   * could not be told from an outage.
+   */
+  async #lookUp(): Promise<CacheResult<Lookup<T>>> {
+    const briefMs = Math.min(this.#waitMs, Math.floor((this.#options.fallbackAfterMs ?? 0) / 3));
+    let asked = await this.#ask(briefMs);
+    if (asked.ok && asked.value.token === undefined && asked.value.found?.error !== undefined)
+      asked = await this.#ask(briefMs, asked.value.found.version);
+    if (!asked.ok || asked.value.token !== undefined || briefMs === this.#waitMs) return asked;
+    const isHeld = asked.value.found === undefined || asked.value.isOnlyForErrors;
+    return isHeld ? await this.#ask(this.#waitMs - briefMs) : asked;
+  }
+
+  /** `undecodable`: the version of a value to delete first. */
+  async #ask(waitMs: number, undecodable?: number): Promise<CacheResult<Lookup<T>>> {
+    const [key, options] = [this.#key, this.#options];
     const headers = {
-      "Halo-Fill": `lease=${leaseMs}`,
+      "Halo-Fill": `lease=${this.#leaseMs}`,
       "Halo-Fill-Wait": waitMs,
       "Halo-Fill-Early": options.earlyRefresh,
-      "Idempotency-Key": core.newKey(),
     };
-    const call = callOf("GET", "/v1/kv/", key, { headers, kind: "read", waitMs, mayMiss: true });
-    const reply = await core.send(call, options);
-    return {
-      found: entryOf(key, codec, reply),
-      token: reply.headers["halo-fill-token"],
-      // `accepted` means that the value is too old for staleWhileRevalidate. It is returned only if loading fails.
-      isFallback: reply.headers["halo-stale"] === "accepted",
+    const call = callOf("GET", "/v1/kv/", key, { kind: "read", waitMs, mayMiss: true });
+    // The request follows the caller's signal only while the caller waits. That signal often ends with the reply.
+    const controller = options.signal && new AbortController();
+    const unlisten = onAbort(options.signal, (reason) => controller?.abort(reason));
+    const sent = { ...options, signal: controller?.signal };
+    const lookUp = async (core: Core): Promise<Lookup<T>> => {
+      // Race: if another client has just replaced the value, the condition fails, and the GET returns the new value.
+      if (undecodable !== undefined)
+        await settled(
+          core.send(callOf("DELETE", "/v1/kv/", key, { headers: writeHeaders({ ifVersion: undecodable }) }), sent),
+        );
+      this.#holder ??= core.circuit.adoptLease(key) ?? core.newKey();
+      const reply = await core.send({ ...call, headers: { ...headers, "Idempotency-Key": this.#holder } }, sent);
+      const { "halo-fill-token": token, "halo-stale": stale } = reply.headers;
+      return { found: entryOf(key, this.#codec, reply), token, isOnlyForErrors: stale === "accepted" };
     };
+    const asked = await this.#core.asCache({ ifOpen: "skip", waitMs }, lookUp, options).finally(unlisten);
+    if (asked.ok) this.#cached = asked.value.found?.error === undefined ? asked.value.found : undefined;
+    return asked;
+  }
+
+  /** Loads without Halo. */
+  async #fallBack({ error, late }: Outage<Lookup<T>>): Promise<Filled<T>> {
+    const { signal, waitUntil } = this.#options;
+    // Without `waitUntil`, the end of the request may cancel the wait for a late lease.
+    if (late === undefined || waitUntil === undefined) this.#core.circuit.abandonLease(this.#key, this.#holder);
+    const load = () => this.#load(signal);
+    const loading = this.#sharedLoad.run(this.#waitMs, signal, load, (loaded) => this.#share(loaded));
+    const stored = late?.then(async (lookup) => {
+      if (lookup?.token === undefined) return;
+      // A loader that has just failed or skipped its value does not run again.
+      const isLoaded = await loading.then(
+        (got) => !(got !== undefined && "own" in got && got.own.storeOptions === undefined),
+        () => false,
+      );
+      await (isLoaded ? this.#refresh(lookup.token) : this.#release(lookup.token));
+    });
+    if (stored !== undefined) waitUntil?.(stored);
+    const got = await loading;
+    if (got === undefined) return { ...(await this.#loadAfterWait()), storeError: error };
+    if ("own" in got) return unstored(got.own.value, error);
+    // The other caller may have used another codec.
+    const decoded = tryDecode(this.#codec, got.bytes.slice(), got.contentType, this.#key);
+    return unstored(decoded.error === undefined ? decoded.value : (await load()).value, error);
+  }
+
+  /** Returns the value as the cache would have stored it, or undefined if it would not have. */
+  #share({ value, storeOptions }: Loaded<T>): Shared | undefined {
+    try {
+      return storeOptions && { bytes: encodeWith(this.#codec, value), contentType: this.#codec.contentType };
+    } catch {
+      return undefined;
+    }
+  }
+
+  /** Handles the end of the wait for another caller's loader. */
+  async #loadAfterWait(): Promise<Filled<T>> {
+    const { onWaitTimeout, signal } = this.#options;
+    if (onWaitTimeout === "throw") throw timeout("fill-wait", "another caller's loader took longer than waitMs");
+    return unstored((await this.#load(signal)).value, undefined);
   }
 
   /**
    * Runs the loader for at most the length of the lease. The shard's lease began before its reply arrived, so it ends a
    * little earlier than this deadline. If the lease has ended, the shard refuses the loaded value.
    */
-  async function load(outer: AbortSignal | undefined): Promise<T> {
-    return await withDeadline(
-      leaseMs,
+  async #load(outer: AbortSignal | undefined): Promise<Loaded<T>> {
+    const loader = this.#loader;
+    let storeOptions: StoreOptions = this.#options;
+    let isSkipped = false;
+    const setOptions = (changed: StoreOptions) => {
+      storeOptions = withDefaults(storeOptions, known(changed, STORE));
+    };
+    const skip = () => {
+      isSkipped = true;
+      return undefined;
+    };
+    const value = await withDeadline(
+      this.#leaseMs,
       outer,
-      () => timeout("loader", `the loader took longer than leaseMs, ${leaseMs}`),
-      async (signal) =>
-        await loader({
-          key,
-          signal,
-          setOptions: (changed) => {
-            storeOptions = withDefaults(storeOptions, known(changed, STORE));
-          },
-          skip: () => {
-            isSkipped = true;
-            return undefined;
-          },
-        }),
+      () => timeout("loader", `the loader took longer than leaseMs, ${this.#leaseMs}`),
+      async (signal) => await loader({ key: this.#key, signal, setOptions, skip }),
     );
+    return { value, storeOptions: isSkipped ? undefined : storeOptions };
   }
 
-  async function store(token: string, value: T): Promise<BytesReply> {
-    const body = encodeWith(codec, value);
-    const headers = { ...writeHeaders(storeOptions), "Content-Type": codec.contentType, "Halo-Fill-Token": token };
-    return await core.send(callOf("PUT", "/v1/kv/", key, { headers, body }), { deadlineMs });
-  }
-
-  /** Releases the lease, so that the next caller can load at once. If that fails, the lease ends by itself. */
-  async function releaseLease(token: string, outer: AbortSignal | undefined): Promise<void> {
-    const headers = { "Halo-Fill-Token": token };
-    const call = callOf("DELETE", "/v1/fills/", key, { headers, kind: "repeatable" });
-    const given = settled(core.send(call, { deadlineMs: RELEASE_MS }));
-    if (waitUntil !== undefined) waitUntil(given.then(() => undefined));
-    // Waits for the reply only if the caller has not given up.
-    else if (!outer?.aborted) await given;
+  /** Loads and stores the value after the call has returned. It ignores the caller's signal, and never rejects. */
+  async #refresh(token: string): Promise<void> {
+    const onError = this.#options.onRefreshError;
+    const error = await this.#loadAndStore(token, "refresh").then(
+      ({ storeError }) => storeError,
+      (thrown) => thrown,
+    );
+    if (error !== undefined && onError !== undefined) report({ onError }, error);
   }
 
   /** Loads and stores the value. If storing fails, the value is still returned. */
-  async function loadAndStore(token: string, outer?: AbortSignal): Promise<Filled<T>> {
-    let value: T;
-    try {
-      value = await load(outer);
-    } catch (error) {
-      await releaseLease(token, outer);
+  async #loadAndStore(token: string, purpose: "answer" | "refresh"): Promise<Filled<T>> {
+    const signal = purpose === "answer" ? this.#options.signal : undefined;
+    const { value, storeOptions } = await this.#load(signal).catch(async (error) => {
+      await this.#release(token, !signal?.aborted);
       throw error;
+    });
+    const stored = storeOptions && (await settled(this.#store(token, value, storeOptions, purpose)));
+    if (stored === undefined || stored instanceof HaloError) {
+      // After `HaloFillRefusedError`, there is no lease to release.
+      if (stored instanceof HaloFillRefusedError) return unstored(value, stored);
+      if (stored !== undefined && this.#options.onUnavailable !== "throw") report(this.#options, stored);
+      await this.#release(token);
+      return unstored(value, stored);
     }
-    const stored = isSkipped ? undefined : await settled(store(token, value));
-    if (stored !== undefined && !(stored instanceof HaloError))
-      return { value, source: "loaded", version: numberOf(stored.headers.etag) };
-    // After `HaloFillRefusedError`, there is no lease to release.
-    if (!(stored instanceof HaloFillRefusedError)) await releaseLease(token, undefined);
-    return { value, source: "unstored", version: undefined, storeError: stored };
+    if (stored.ok) return { value, source: "loaded", version: numberOf(stored.value.headers.etag) };
+    if (stored.late === undefined || this.#options.waitUntil === undefined)
+      this.#core.circuit.abandonLease(this.#key, this.#holder);
+    // Race: a release could overtake a write that is still running, and Halo would then refuse the value.
+    if (stored.late === undefined) await this.#release(token, false);
+    return unstored(value, stored.error);
   }
 
-  let { found, token, isFallback } = await ask();
-  if (found?.error !== undefined && token === undefined) {
-    // Deletes the value that cannot be decoded. Race: if another client has just replaced it, the condition fails, and
-    // the next request returns the new value.
-    await settled(client.delete(key, { signal, deadlineMs, ifVersion: found.version }));
-    ({ found, token, isFallback } = await ask());
-  }
-  const readable = found?.error === undefined ? found : undefined;
-  if (token === undefined) {
-    if (readable !== undefined) return fromCache(readable);
-    if (options.onWaitTimeout === "throw")
-      throw timeout("fill-wait", "another caller's loader took longer than waitMs");
-    return { value: await load(signal), source: "unstored", version: undefined };
-  }
-  if (readable !== undefined && waitUntil !== undefined && !isFallback) {
-    // The refresh ignores the caller's signal, because that signal often belongs to a request that ends with the reply.
-    waitUntil(
-      loadAndStore(token).then(
-        ({ storeError }) => storeError && onRefreshError?.(storeError),
-        (error) => onRefreshError?.(error),
-      ),
+  async #store(token: string, value: T, storeOptions: StoreOptions, purpose: "answer" | "refresh") {
+    const [codec, options] = [this.#codec, this.#options];
+    const body = encodeWith(codec, value);
+    const headers = { ...writeHeaders(storeOptions), "Content-Type": codec.contentType, "Halo-Fill-Token": token };
+    const call = callOf("PUT", "/v1/kv/", this.#key, { headers, body });
+    const isAwaited = purpose === "answer";
+    return await this.#core.asCache(
+      { ifOpen: isAwaited ? "send" : "wait", retriesLate: true },
+      (core) => core.send(call, { deadlineMs: options.deadlineMs }),
+      { ...options, signal: undefined, ...(!isAwaited && { fallbackAfterMs: Number.POSITIVE_INFINITY }) },
     );
-    return fromCache(readable);
   }
-  try {
-    return await loadAndStore(token, signal);
-  } catch (error) {
-    if (signal?.aborted || readable === undefined) throw error;
-    onRefreshError?.(error);
-    return fromCache(readable);
+
+  /** Releases the lease, so that the next caller can load at once. If that fails, the lease ends by itself. */
+  async #release(token: string, mayWait = true): Promise<void> {
+    const { waitUntil } = this.#options;
+    const call = callOf("DELETE", "/v1/fills/", this.#key, {
+      headers: { "Halo-Fill-Token": token },
+      kind: "repeatable",
+    });
+    const released = settled(this.#core.send(call, { deadlineMs: RELEASE_MS }));
+    if (waitUntil !== undefined) waitUntil(released.then(() => undefined));
+    else if (mayWait) await released;
   }
 }
 
@@ -167,4 +279,8 @@ function timeout(slug: string, detail: string): HaloTimeoutError {
 
 function fromCache<T>({ value, isStale, version }: Entry<T>): Filled<T> {
   return { value, source: isStale ? "stale" : "cache", version };
+}
+
+function unstored<T>(value: T, storeError: HaloError | undefined): Filled<T> {
+  return { value, source: "unstored", version: undefined, storeError };
 }

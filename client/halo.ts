@@ -2,12 +2,14 @@
 // Workers, Node, Deno and browsers. `new Halo({ url, token })` uses HTTP, and `new Halo({ binding: env.HALO })` uses
 // Worker RPC. values.ts has the methods for one key, many.ts the methods for many keys.
 
+import { OPEN_MS } from "./circuit.ts";
 import { Core, callOf, type WriteOptions } from "./core.ts";
-import { retryAfterMsOf } from "./errors.ts";
+import { type HaloError, retryAfterMsOf } from "./errors.ts";
 import { jsonBody, parseBody } from "./json.ts";
 import { HaloLock, type Held, type LockOptions } from "./lock.ts";
 import { ManyClient } from "./many.ts";
-import { known, WRITE } from "./options/known.ts";
+import type { LimitFallbackOptions } from "./options/fallback-options.ts";
+import { known, knownChoice, LIMIT_CHOICES, WRITE } from "./options/known.ts";
 import { createCore, type HaloOptions } from "./options/options.ts";
 import type { FetchOptions, RequestLike, ResponseCache } from "./options/response-options.ts";
 import { cachedFetch, match, put, remove } from "./responses/client.ts";
@@ -35,7 +37,11 @@ export interface RateLimitResult {
   /** When the full quota is available again, or a refused cost will fit, in milliseconds since the Unix epoch. */
   readonly resetMs: number;
   readonly retryAfterMs: number | undefined;
+  /** Present if Halo was unavailable, so that the option `onUnavailable` has decided `allowed`. */
+  readonly error?: HaloError | undefined;
 }
+
+export interface RateLimitOptions extends WriteOptions, LimitFallbackOptions {}
 
 /**
  * The client of a Halo cluster. Values are JSON unless a call has a codec.
@@ -124,18 +130,35 @@ export class Halo extends ManyClient {
   /**
    * Consumes `cost` (default: 1) from the quota, if enough remains, in one round trip. If a reply is lost, the
    * retry may count again. An `idempotencyKey` prevents that, at the price of a write for each call.
+   * If Halo is unavailable, rejects unless `onUnavailable` is `allow` or `refuse`. A refund or reset always rejects.
    *
    * @example
    * const { allowed } = await halo.rateLimit(`ip:${ip}`, { limit: 100, windowMs: 60_000 });
    */
-  async rateLimit(name: string, limit: RateLimit, options: WriteOptions = {}): Promise<RateLimitResult> {
+  async rateLimit(name: string, limit: RateLimit, options: RateLimitOptions = {}): Promise<RateLimitResult> {
+    const { onUnavailable = "throw", idempotencyKey, signal } = known(options, { onUnavailable: true, ...WRITE });
+    knownChoice(onUnavailable, LIMIT_CHOICES);
+    const isTake = (limit.action ?? "take") === "take";
     // A repeated refund would give back what other requests have taken.
-    const kind = known(options, WRITE).idempotencyKey || (limit.action ?? "take") !== "take" ? "keyed" : "repeatable";
-    const { headers, body } = await this.core.send(
-      callOf("POST", "/v1/limits/", name, { ...jsonBody({ ...limit, windowMs: Math.ceil(limit.windowMs) }), kind }),
-      options,
-    );
-    return { ...parseBody<RateLimitResult>(body), retryAfterMs: retryAfterMsOf(headers) };
+    const kind = idempotencyKey || !isTake ? "keyed" : "repeatable";
+    const call = callOf("POST", "/v1/limits/", name, {
+      ...jsonBody({ ...limit, windowMs: Math.ceil(limit.windowMs) }),
+      kind,
+    });
+    const found = await this.core.asCache({ ifOpen: "skip" }, (core) => core.send(call, options), {
+      signal,
+      onUnavailable: isTake && onUnavailable !== "throw" ? "fallback" : "throw",
+    });
+    if (found.ok)
+      return { ...parseBody<RateLimitResult>(found.value.body), retryAfterMs: retryAfterMsOf(found.value.headers) };
+    const allowed = onUnavailable === "allow";
+    const retryAfterMs = allowed ? undefined : OPEN_MS;
+    return { allowed, remaining: 0, resetMs: Date.now() + OPEN_MS, retryAfterMs, error: found.error };
+  }
+
+  /** Returns a client with another core. Adapters use it, so that they need not import this class. */
+  protected withCore(core: Core): Halo {
+    return new Halo(core);
   }
 }
 

@@ -42,6 +42,7 @@ export type {
 export { type Counted, type IncrementOptions, type ItemResult, type Operation, op, type Stored } from "./operation.ts";
 export type { CallOptions, Consistency, ReadOptions, WriteOptions } from "./options/call-options.ts";
 export type { Defaults } from "./options/defaults.ts";
+export type { FallbackOptions, LimitFallbackOptions } from "./options/fallback-options.ts";
 export type { Filled, GetOrSetOptions, LoadContext, Loader, StoreOptions } from "./options/fill-options.ts";
 export type {
   BindingOptions,

@@ -5,7 +5,7 @@ import { type CallOptions, type Core, callOf } from "./core.ts";
 import { HaloError, HaloLockHeldError, HaloLockLostError, settled } from "./errors.ts";
 import { jsonBody, parseBody } from "./json.ts";
 import { CALL, known } from "./options/known.ts";
-import { nowMs, onAbort, sleep } from "./retry.ts";
+import { nowMs, onAbort, sleep, withDeadline } from "./retry.ts";
 
 export interface LockOptions extends CallOptions {
   /** The lease duration in milliseconds. The lock expires after this time unless it is renewed. Default: 10,000. */
@@ -45,7 +45,7 @@ export class HaloLock {
   readonly #core: Core;
 
   constructor(core: Core, name: string) {
-    this.#core = core;
+    this.#core = core.asStore();
     this.name = name;
   }
 
@@ -144,7 +144,7 @@ export interface LockLease {
    */
   renew(options?: CallOptions): Promise<void>;
   /**
-   * Releases the lock. Returns whether it was still held.
+   * Releases the lock. Returns whether it was still held. Waits at most until the lease ends, and then returns false.
    *
    * @example
    * await lease.release();
@@ -162,19 +162,19 @@ function createLease(
   ttlMs: number,
   asked: ReturnType<typeof readClocks>,
 ): LockLease {
-  /**
-   * When the client sent the last successful request. The shard's lease begins later than that. Undefined: the lock is
-   * lost or released.
-   */
-  let last: typeof asked | undefined = asked;
+  /** When the client sent the last successful request. The shard's lease begins later than that. */
+  let last = asked;
+  let isHeld = true;
+  const leaseLeftMs = () => {
+    const [wallMs, steadyMs] = readClocks();
+    return ttlMs * (1 - CLOCK_DRIFT) - Math.max(wallMs - last[0], steadyMs - last[1]);
+  };
   return {
     token,
     ttlMs,
 
     get leftMs() {
-      if (last === undefined) return 0;
-      const [wallMs, steadyMs] = readClocks();
-      return ttlMs * (1 - CLOCK_DRIFT) - Math.max(wallMs - last[0], steadyMs - last[1]);
+      return isHeld ? leaseLeftMs() : 0;
     },
 
     get endMs() {
@@ -187,18 +187,20 @@ function createLease(
       // Renewing twice has the same effect as renewing once.
       const call = callOf("PUT", PREFIX, name, { ...jsonBody({ token, ttlMs }), kind: "repeatable" });
       const found = await settled(core.send(call, options));
-      if (found instanceof HaloLockLostError) last = undefined;
+      if (found instanceof HaloLockLostError) isHeld = false;
       if (found instanceof HaloError) throw found;
+      last = renewed;
       // Race: the lock may have been released or found lost during the renewal.
-      last &&= renewed;
       if (this.leftMs <= 0) throw lost();
     },
 
     async release(options = {}) {
       known(options, CALL);
-      last = undefined;
+      isHeld = false;
+      const call = callOf("DELETE", PREFIX, name, { headers: { "Halo-Lock-Token": token } });
+      // The shard's lease ends later than this one, so the request is worth sending even if the caller does not wait.
       const found = await settled(
-        core.send(callOf("DELETE", PREFIX, name, { headers: { "Halo-Lock-Token": token } }), options),
+        withDeadline(Math.max(0, leaseLeftMs()), undefined, lost, () => core.send(call, options)),
       );
       if (found instanceof HaloError && !(found instanceof HaloLockLostError)) throw found;
       return !(found instanceof HaloError);

@@ -109,30 +109,43 @@ export function sleep(ms: number, signal: AbortSignal | undefined): Promise<void
   });
 }
 
+/** The longest delay of `setTimeout`. A longer one would end at once. */
+const TIMER_MS_MAX = 2 ** 31 - 1;
+
 /**
  * Runs `task` with a signal that aborts when `outer` aborts, when the task fails, or after `ms` with `timeout()` as its
  * reason. The result settles by then even if the task ignores the signal. With `isStreamed`, the signal keeps following
- * `outer` after the task has returned a stream.
+ * `outer` after the task has returned a stream. The task can `restart` the time and add `extraMs` to it, which returns
+ * false if the result has already settled.
  */
 export function withDeadline<T>(
   ms: number,
   outer: AbortSignal | undefined,
   timeout: () => HaloError,
-  task: (signal: AbortSignal) => Promise<T>,
+  task: (signal: AbortSignal, restart: (extraMs: number) => boolean) => Promise<T>,
   isStreamed?: boolean,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     outer?.throwIfAborted();
     const controller = new AbortController();
+    let isSettled = false;
     const stop = (reason: unknown) => {
+      isSettled = true;
       clearTimeout(timer);
       unlisten();
       controller.abort(reason);
       reject(reason);
     };
-    const timer = setTimeout(() => stop(timeout()), ms);
+    const start = (afterMs: number) => setTimeout(() => stop(timeout()), Math.min(afterMs, TIMER_MS_MAX));
+    let timer = start(ms);
+    const restart = (extraMs: number) => {
+      clearTimeout(timer);
+      if (!isSettled) timer = start(ms + extraMs);
+      return !isSettled;
+    };
     const unlisten = onAbort(outer, stop);
-    task(controller.signal).then((result) => {
+    task(controller.signal, restart).then((result) => {
+      isSettled = true;
       clearTimeout(timer);
       if (!isStreamed) unlisten();
       resolve(result);

@@ -16,6 +16,7 @@ import {
   GET,
   INCREMENT,
   known,
+  knownFallback,
   type Names,
   READ,
   SET,
@@ -168,6 +169,9 @@ export class ValueClient {
    * only one caller loads a key at a time. The loader can call `setOptions` to change how its result is stored, or
    * `skip` to leave it out of the cache.
    *
+   * If Halo is unavailable, returns the loader's result after at most `fallbackAfterMs`, and calls `onError`. Rejects
+   * with the loader's error, `HaloInvalidRequestError` or `HaloUnauthorizedError`.
+   *
    * @example
    * const rates = await halo.getOrSet("rates", async ({ signal, setOptions }) => {
    *   const rates = await fetchRates(signal);
@@ -191,7 +195,7 @@ export class ValueClient {
     ...rest: CodecAndOptions<T, GetOrSetOptions>
   ): Promise<Filled<T>> {
     const [codec, options] = this.chosen(rest, { ...STORE, ...FILL, ...READ });
-    return await fill(this, this.core, key, loader, codec, withDefaults(this.core.options, options));
+    return await fill(this.core, key, loader, codec, knownFallback(options));
   }
 
   /**

@@ -227,6 +227,13 @@ export const SETTINGS = {
     reader: "edge",
     help: "Timeout for the origin's response headers.",
   },
+  HALO_ORIGIN_FALLBACK_MS: {
+    kind: integer({ unit: "milliseconds", min: 100, max: 30_000 }),
+    // Longer than the start of a new Durable Object.
+    default: "1750",
+    reader: "edge",
+    help: "Time that the proxy waits for its cache before it asks the origin.",
+  },
   HALO_TRUSTED_PROXIES: {
     kind: addressRanges,
     default: "",

@@ -3,6 +3,7 @@
 import { type Halo, op, text } from "../index.ts";
 import { hashedKey } from "./keys.ts";
 import { lifetimeOf, SESSION_SECONDS } from "./lifetime.ts";
+import { asStore } from "./roles.ts";
 
 export interface SessionDriverOptions {
   readonly halo: Halo;
@@ -17,7 +18,9 @@ const TOMBSTONE = "destroyed";
 const TOMBSTONE_SECONDS = 3_600;
 
 /** Returns the default export for the file in `session.driver.entrypoint`. Calls reject with the client's errors. */
-export function haloSessionDriver({ halo, ttlSeconds = SESSION_SECONDS, waitUntil }: SessionDriverOptions) {
+export function haloSessionDriver(options: SessionDriverOptions) {
+  const { ttlSeconds = SESSION_SECONDS, waitUntil } = options;
+  const halo = asStore(options.halo);
   const keyOf = (id: string) => hashedKey("session:astro:", id);
   return () => ({
     async getItem(id: string): Promise<string | null> {

@@ -23,7 +23,7 @@ export class HaloDriver {
 
   constructor({ halo, prefix = "" }: HaloDriverOptions) {
     this.#halo = halo;
-    this.#store = new KeyValueStore(halo);
+    this.#store = new KeyValueStore(halo, "cache");
     this.#prefix = prefix.replace(/:*$/, prefix === "" ? "" : ":");
   }
 
@@ -40,10 +40,9 @@ export class HaloDriver {
     return await this.#store.getAndDelete(`${this.#prefix}${key}`, text);
   }
 
-  /** Stores a value. `ttl`: its lifetime in milliseconds. */
+  /** Stores a value. `ttl`: its lifetime in milliseconds. Returns false if Halo is unavailable. */
   async set(key: string, value: string, ttl?: number): Promise<boolean> {
-    await this.#store.set(`${this.#prefix}${key}`, value, text, lifetimeOf(ttl));
-    return true;
+    return await this.#store.set(`${this.#prefix}${key}`, value, text, lifetimeOf(ttl));
   }
 
   async clear(): Promise<void> {

@@ -8,11 +8,13 @@
 // the two writes of a sign-out may stop it: the shorter list of the user's sessions, and the tombstone.
 
 import { fromUtf8 } from "../codec.ts";
-import { bytes, type Halo, HaloFullError, type Lifetime, op, text } from "../index.ts";
+import { bytes, type Halo, HaloFullError, type Lifetime, type LimitFallbackOptions, op, text } from "../index.ts";
+import { knownChoice, LIMIT_CHOICES } from "../options/known.ts";
 import { hitCounter } from "./hit-counter.ts";
 import { hashedKey } from "./keys.ts";
 import { lifetimeOf } from "./lifetime.ts";
 import { OwnClient } from "./own-client.ts";
+import { asStore } from "./roles.ts";
 
 /** Better Auth's `SecondaryStorage` and `BetterAuthRateLimitStorage`. Lifetimes and windows are in seconds. */
 export interface HaloAuthStorage {
@@ -37,14 +39,16 @@ const TOMBSTONE_SECONDS = 3_600;
 /**
  * Returns a `secondaryStorage`, which is also a `rateLimit.customStorage`. Keys are hashed, because they contain session
  * tokens. Reads are strong. The data is in the namespace `kv.better-auth`, or `kv.better-auth.<name>` if the client has a
- * namespace, and is never evicted. All methods reject with the client's errors.
+ * namespace, and is never evicted. All methods reject with the client's errors. `onUnavailable` applies only to
+ * `consume`, the rate limit.
  *
  * @example
  * const storage = haloStorage(halo);
  * const auth = betterAuth({ secondaryStorage: storage, rateLimit: { enabled: true, customStorage: storage } });
  */
-export function haloStorage(halo: Halo): HaloAuthStorage {
-  const client = new OwnClient(halo, STORE);
+export function haloStorage(halo: Halo, { onUnavailable }: LimitFallbackOptions = {}): HaloAuthStorage {
+  knownChoice(onUnavailable, LIMIT_CHOICES);
+  const client = new OwnClient(asStore(halo), STORE);
   const keyOf = (name: string) => hashedKey(`${STORE}:`, name);
   return {
     get: async (name) => textOf(await client.get(await keyOf(name), bytes)),
@@ -77,7 +81,7 @@ export function haloStorage(halo: Halo): HaloAuthStorage {
       });
     },
     async consume(name, { window, max }) {
-      const counter = hitCounter(halo, STORE, { limit: max, windowMs: window * 1_000 });
+      const counter = hitCounter(halo, STORE, { limit: max, windowMs: window * 1_000, onUnavailable });
       const { count, resetMs } = await counter.add(await keyOf(name), 1);
       if (count <= max) return { allowed: true, retryAfter: null };
       return { allowed: false, retryAfter: Math.max(1, Math.ceil((resetMs - Date.now()) / 1_000)) };

@@ -3,6 +3,7 @@
 import { type Halo, json, type Lifetime } from "../index.ts";
 import { keyOf } from "./keys.ts";
 import { lifetimeUntil } from "./lifetime.ts";
+import { asStore, readOrMiss, writeCache } from "./roles.ts";
 
 /** What cachified stores: the value and its timing, in milliseconds. `null` means no limit. */
 interface CacheEntry {
@@ -10,14 +11,15 @@ interface CacheEntry {
   readonly value: unknown;
 }
 
+/** While Halo is unavailable, `get` misses, `set` may be lost, and `delete` rejects. */
 export function haloCache(halo: Halo) {
   return {
     name: "Halo",
-    get: async (key: string) => await halo.get(await keyOf(key), json<CacheEntry>()),
+    get: (key: string) => readOrMiss(halo, async (cache) => await cache.get(await keyOf(key), json<CacheEntry>())),
     set: async (key: string, entry: CacheEntry) => {
-      await halo.set(await keyOf(key), entry, json(), lifetimeOf(entry));
+      await writeCache(halo, async (cache) => await cache.set(await keyOf(key), entry, json(), lifetimeOf(entry)));
     },
-    delete: async (key: string) => await halo.delete(await keyOf(key)),
+    delete: async (key: string) => await asStore(halo).delete(await keyOf(key)),
   };
 }
 

@@ -11,10 +11,11 @@
 // If `put` sees the marker, it stores only if the query began at least `mutationMs` after it. If it does not, its lease
 // is older than the purge. Halo then refuses the result, or the purge removes it.
 
-import { type Halo, type Json, type Lifetime, text } from "../index.ts";
+import { type Halo, type HaloError, type Json, type Lifetime, text } from "../index.ts";
 import { hashedKey } from "./keys.ts";
 import { lifetimeOf, lifetimeUntil } from "./lifetime.ts";
 import { OwnClient } from "./own-client.ts";
+import { asStore, readOrMiss, reportTo, writeCache } from "./roles.ts";
 import { rows } from "./rows-codec.ts";
 
 export interface HaloCacheOptions {
@@ -27,7 +28,7 @@ export interface HaloCacheOptions {
    * of replicas. Queries of its table that begin within this time are not stored. Default: 5,000.
    */
   readonly mutationMs?: number | undefined;
-  /** Called if a result cannot be read or stored. The query then uses the database. Default: `console.warn`. */
+  /** Called if a result cannot be read or stored. The query then uses the database. Default: the client's. */
   readonly onError?: ((error: unknown) => void) | undefined;
 }
 
@@ -54,6 +55,8 @@ export interface HaloQueryCache {
   onMutate(mutation: Mutation): Promise<void>;
 }
 
+/** The store that has the markers. */
+const MARKERS = "drizzle";
 /** How long a query is assumed to have run if its start is not known. */
 export const ASSUMED_QUERY_MS = 60_000;
 /** The longest query whose result is stored. Markers last for this time beyond `mutationMs`. */
@@ -68,14 +71,16 @@ export const QUERY_MS_MAX = 600_000;
  * const all = await db.select().from(users).$withCache();
  */
 export function haloCache(halo: Halo, options: HaloCacheOptions = {}): HaloQueryCache {
-  const { ttlSeconds = 60, mutationMs = 5_000, onError = (error) => console.warn("halo:", error) } = options;
+  const { ttlSeconds = 60, mutationMs = 5_000, onError } = options;
   if (!(mutationMs >= 0 && ttlSeconds > 0))
     throw new TypeError("haloCache: expected mutationMs of at least 0, and ttlSeconds above 0");
-  const results = new OwnClient(halo);
-  const markers = new OwnClient(halo, "drizzle");
+  const invalidator = asStore(halo);
+  const fallback = { onError, onUnavailable: "fallback" } as const;
+  const reportError = (error: HaloError) => void reportTo(halo, error, onError);
   const queries = new RunningQueries();
 
   async function store(
+    cache: Halo,
     key: string,
     result: unknown,
     tags: string[],
@@ -83,6 +88,7 @@ export function haloCache(halo: Halo, options: HaloCacheOptions = {}): HaloQuery
     sinceMs: number,
     ttl: Lifetime,
   ) {
+    const markers = new OwnClient(cache, MARKERS);
     const load = async ({ skip }: { skip(): undefined }) => {
       const found = await Promise.all(watched.map((name) => markers.head(name)));
       const queryMs = Date.now() - sinceMs;
@@ -90,11 +96,13 @@ export function haloCache(halo: Halo, options: HaloCacheOptions = {}): HaloQuery
       const hasRaced = found.some((marker) => marker && (marker.ageSeconds ?? 0) * 1_000 < queryMs + mutationMs);
       return hasRaced || queryMs > QUERY_MS_MAX ? skip() : result;
     };
-    const { storeError } = await results.getOrSetEntry(key, load, rows, {
+    const { storeError } = await new OwnClient(cache).getOrSetEntry(key, load, rows, {
       ...ttl,
       tags,
       waitMs: 0,
       onWaitTimeout: "load",
+      // The caller limits the wait for all three steps together.
+      onUnavailable: "throw",
     });
     // A refused fill is expected: a mutation has overtaken the result.
     if (storeError !== undefined && storeError.slug !== "fill-refused") throw storeError;
@@ -103,7 +111,8 @@ export function haloCache(halo: Halo, options: HaloCacheOptions = {}): HaloQuery
   return {
     strategy: () => (options.global ? "all" : "explicit"),
     async get(name, tables, isTag) {
-      const found = await results.get(await keyOf(name, isTag), rows).catch((error) => void onError(error));
+      const key = await keyOf(name, isTag);
+      const found = await readOrMiss(halo, (cache) => new OwnClient(cache).get(key, rows), fallback).catch(reportError);
       if (found === undefined) queries.begin(tables);
       return found;
     },
@@ -112,7 +121,10 @@ export function haloCache(halo: Halo, options: HaloCacheOptions = {}): HaloQuery
       if (result === undefined) return;
       const [key, tags] = await Promise.all([keyOf(name, isTag), Promise.all(tables.map(tagOf))]);
       const watched = isTag ? [...tags, key] : tags;
-      await store(key, result, tags, watched, sinceMs, lifetimeFor(config) ?? { ttlSeconds }).catch(onError);
+      const ttl = lifetimeFor(config) ?? { ttlSeconds };
+      await writeCache(halo, (cache) => store(cache, key, result, tags, watched, sinceMs, ttl), fallback).catch(
+        reportError,
+      );
     },
     async onMutate({ tables = [], tags: names = [] }) {
       const tags = await Promise.all([tables].flat().flatMap(namesOf).map(tagOf));
@@ -120,10 +132,10 @@ export function haloCache(halo: Halo, options: HaloCacheOptions = {}): HaloQuery
       if (tags.length + keys.length === 0) return;
       try {
         const entries = [...tags, ...keys].map((name) => [name, ""] as const);
-        await markers.setMany(entries, text, lifetimeOf(mutationMs + QUERY_MS_MAX));
+        await new OwnClient(invalidator, MARKERS).setMany(entries, text, lifetimeOf(mutationMs + QUERY_MS_MAX));
       } finally {
         // Even without the markers, the old results must go.
-        await results.purge({ tags: tags.length > 0 ? tags : undefined, keys: keys.length > 0 ? keys : undefined });
+        await invalidator.purge({ tags: tags.length > 0 ? tags : undefined, keys: keys.length > 0 ? keys : undefined });
       }
     },
   };

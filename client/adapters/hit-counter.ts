@@ -3,11 +3,13 @@
 // begins with the first request, and every request costs a write.
 
 import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../../common/keys/limits.ts";
-import type { Halo, RateLimit } from "../index.ts";
+import { OPEN_MS } from "../circuit.ts";
+import type { Halo, LimitFallbackOptions, RateLimit } from "../index.ts";
 import { ignoreFailedCondition } from "./conditions.ts";
 import { OwnClient } from "./own-client.ts";
+import { asStore, readOrMiss } from "./roles.ts";
 
-export interface Rule extends Pick<RateLimit, "windowMs" | "algorithm"> {
+export interface Rule extends Pick<RateLimit, "windowMs" | "algorithm">, LimitFallbackOptions {
   /** Undefined: the caller compares the hits with a limit of its own. */
   readonly limit: number | undefined;
 }
@@ -17,7 +19,7 @@ export interface Hits {
   readonly count: number;
   /** When the window ends or a refused request would fit, in milliseconds since the Unix epoch. */
   readonly resetMs: number;
-  /** Whether `count` includes a refused request that was not stored. */
+  /** Whether `count` includes a request that was not stored, because it was refused or Halo is unavailable. */
   readonly isUncounted?: boolean;
 }
 
@@ -30,12 +32,24 @@ export interface HitCounter {
 }
 
 /** `store`: see `OwnClient`. */
-export function hitCounter(halo: Halo, store: string, { limit, windowMs, algorithm }: Rule): HitCounter {
+export function hitCounter(halo: Halo, store: string, rule: Rule): HitCounter {
+  const { limit, windowMs, algorithm, onUnavailable = "throw" } = rule;
   if (limit !== undefined && limit < 1) return refusingAll(windowMs);
   const fits = limit !== undefined && limit <= LIMIT_MAX && windowMs <= LIMIT_WINDOW_MS_MAX;
-  return fits
-    ? onRateLimit(halo, { limit: Math.floor(limit), windowMs, algorithm })
-    : onCounter(new OwnClient(halo, store), windowMs);
+  const counterOn = (client: Halo) =>
+    fits
+      ? onRateLimit(client, { limit: Math.floor(limit), windowMs, algorithm })
+      : onCounter(new OwnClient(client, store), windowMs);
+  const counter = counterOn(asStore(halo));
+  if (onUnavailable === "throw") return counter;
+  return {
+    ...counter,
+    async add(key, cost) {
+      const hits = await readOrMiss(halo, (client) => counterOn(client).add(key, cost), { onUnavailable: "fallback" });
+      const count = onUnavailable === "allow" ? cost : (limit ?? Number.MAX_SAFE_INTEGER) + 1;
+      return hits ?? { count, resetMs: Date.now() + OPEN_MS, isUncounted: true };
+    },
+  };
 }
 
 /** A limit of 0 blocks a caller, so there is nothing to count. */

@@ -1,11 +1,12 @@
 // A store for hono-rate-limiter: `rateLimiter({ limit, keyGenerator, store: new HaloStore(halo) })`.
 
-import type { Halo, RateLimit } from "../index.ts";
+import type { Halo, LimitFallbackOptions, RateLimit } from "../index.ts";
+import { knownChoice, LIMIT_CHOICES } from "../options/known.ts";
 import { type HitCounter, hitCounter } from "./hit-counter.ts";
 import { hashedKey } from "./keys.ts";
-import { requireClient } from "./own-client.ts";
+import { requireClient, writeCache } from "./roles.ts";
 
-export interface HaloStoreOptions extends Pick<RateLimit, "algorithm"> {
+export interface HaloStoreOptions extends Pick<RateLimit, "algorithm">, LimitFallbackOptions {
   /** Separates limiters that have the same limit, window and keys. Default: they share their counts. */
   readonly prefix?: string | undefined;
 }
@@ -32,12 +33,12 @@ const REFUSED_MS_MIN = 1_000;
 
 /**
  * Counts the requests of one `rateLimiter` or `webSocketLimiter` in Halo. Keys are hashed, because they are often API keys.
- * All methods reject with the client's errors, so no request passes uncounted.
+ * Methods reject with the client's errors, so no request passes uncounted unless `onUnavailable` is `allow`.
  */
 export class HaloStore {
   readonly prefix: string;
   readonly #halo: Halo;
-  readonly #algorithm: RateLimit["algorithm"];
+  readonly #options: Omit<HaloStoreOptions, "prefix">;
   #limiter: { readonly rule: string; readonly counter: HitCounter; readonly decrements: boolean } | undefined;
   /**
    * Refused requests, which Halo has not counted. With `skipSuccessfulRequests`, the middleware decrements those too. A
@@ -45,10 +46,11 @@ export class HaloStore {
    */
   readonly #refused = new Map<string, { count: number; readonly untilMs: number }>();
 
-  constructor(halo: Halo, { prefix = "", algorithm }: HaloStoreOptions = {}) {
+  constructor(halo: Halo, { prefix = "", algorithm, onUnavailable }: HaloStoreOptions = {}) {
     this.#halo = requireClient(halo);
     this.prefix = prefix;
-    this.#algorithm = algorithm;
+    knownChoice(onUnavailable, LIMIT_CHOICES);
+    this.#options = { algorithm, onUnavailable };
   }
 
   /** Called by the middleware. Throws a TypeError if a limiter with other options already uses this store. */
@@ -58,7 +60,7 @@ export class HaloStore {
     const rule = `${limit} ${windowMs} ${decrements}`;
     if (this.#limiter !== undefined && this.#limiter.rule !== rule)
       throw new TypeError("HaloStore: another limiter uses this store; create one store for each limiter");
-    const counter = hitCounter(this.#halo, "hono-rate-limiter", { limit, windowMs, algorithm: this.#algorithm });
+    const counter = hitCounter(this.#halo, "hono-rate-limiter", { limit, windowMs, ...this.#options });
     this.#limiter = { rule, counter, decrements };
   }
 
@@ -74,11 +76,12 @@ export class HaloStore {
     return { totalHits: count, resetTime: new Date(resetMs) };
   }
 
+  /** Does not reject in an outage, because the handler has already run. The request then stays counted. */
   async decrement(key: string): Promise<void> {
     const hashed = await this.#keyOf(key);
     const refused = this.#refusedOf(hashed);
     if (refused !== undefined && refused.count > 0) refused.count -= 1;
-    else await this.#counter.refund(hashed);
+    else await writeCache(this.#halo, () => this.#counter.refund(hashed), { onUnavailable: "fallback" });
   }
 
   /** Another isolate that has refused this caller continues to do so until the retry time. */

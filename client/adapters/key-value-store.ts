@@ -5,24 +5,29 @@
 
 import { bytes, type Codec, type Halo, type Lifetime, text } from "../index.ts";
 import { headOf, isHashed, keyOf } from "./keys.ts";
+import { asStore, readOrMiss, writeCache } from "./roles.ts";
 
 const NEWLINE = 0x0a;
 
-/** All methods reject with the client's errors. */
+/** All methods reject with the client's errors, except that a cache has a fallback for reads and `set`. */
 export class KeyValueStore {
+  /** The client for listings and invalidations, and for all calls of a store. */
   readonly #halo: Halo;
+  readonly #cache: Halo | undefined;
 
-  constructor(halo: Halo) {
-    this.#halo = halo;
+  constructor(halo: Halo, role: "cache" | "store") {
+    this.#halo = asStore(halo);
+    this.#cache = role === "cache" ? halo : undefined;
   }
 
   async head(name: string) {
-    return await this.#halo.head(await keyOf(name));
+    const key = await keyOf(name);
+    return await this.#read((halo) => halo.head(key));
   }
 
   async get<T>(name: string, codec: Codec<T>): Promise<T | undefined> {
     const key = await keyOf(name);
-    return await this.#halo.get(key, codecFor(key, name, codec));
+    return await this.#read((halo) => halo.get(key, codecFor(key, name, codec)));
   }
 
   async getAndDelete<T>(name: string, codec: Codec<T>): Promise<T | undefined> {
@@ -30,9 +35,11 @@ export class KeyValueStore {
     return await this.#halo.getAndDelete(key, codecFor(key, name, codec));
   }
 
-  async set<T>(name: string, value: T, codec: Codec<T>, lifetime: Lifetime): Promise<void> {
+  /** Returns false if a cache has not confirmed the write. The earlier value may then remain. */
+  async set<T>(name: string, value: T, codec: Codec<T>, lifetime: Lifetime): Promise<boolean> {
     const key = await keyOf(name);
-    await this.#halo.set(key, value, codecFor(key, name, codec), lifetime);
+    const write = (halo: Halo) => halo.set(key, value, codecFor(key, name, codec), lifetime);
+    return await (this.#cache ? writeCache(this.#cache, write) : write(this.#halo).then(() => true));
   }
 
   /** Returns whether the name had a value. */
@@ -42,24 +49,47 @@ export class KeyValueStore {
 
   /** Reads many texts in one request. Undefined: there is no value, or its bytes are not UTF-8. */
   async getTexts(names: readonly string[]): Promise<(string | undefined)[]> {
-    const results = await this.#batch("get", names, ({ value }: { value?: unknown }, key) => {
+    const read = (halo: Halo) => this.#getTexts(halo, names);
+    return (await this.#read(read)) ?? names.map(() => undefined);
+  }
+
+  /** Yields the entries whose names begin with `prefix`. Rejects in an outage, because a listing must be complete. */
+  async *entries(prefix: string): AsyncGenerator<[name: string, text: string], void> {
+    for await (const names of this.pages(prefix)) {
+      const values = await this.#getTexts(this.#halo, names);
+      for (const [at, name] of names.entries()) if (values[at] !== undefined) yield [name, values[at]];
+    }
+  }
+
+  #read<T>(read: (halo: Halo) => Promise<T>): Promise<T | undefined> {
+    return this.#cache ? readOrMiss(this.#cache, read) : read(this.#halo);
+  }
+
+  async #getTexts(halo: Halo, names: readonly string[]): Promise<(string | undefined)[]> {
+    const results = await batchOf(halo, "get", names, ({ value }: { value?: unknown }, key) => {
       const found = textIn(value);
       return isHashed(key) ? found?.slice(found.indexOf("\n") + 1) : found;
     });
     return await Promise.all(
-      names.map((name, at) => {
+      names.map(async (name, at) => {
         const result = results[at];
         if (result?.ok) return result.value;
         // A batch omits values of more than 1 MiB, so they are read one by one.
-        if (result?.error.slug === "value-too-large") return this.get(name, text);
-        throw result?.error;
+        if (result?.error.slug !== "value-too-large") throw result?.error;
+        const key = await keyOf(name);
+        return await halo.get(key, codecFor(key, name, text));
       }),
     );
   }
 
   /** Deletes many values in one request. Returns for each name whether it had a value. */
   async deleteMany(names: readonly string[]): Promise<boolean[]> {
-    const results = await this.#batch("delete", names, ({ existed }: { existed?: boolean }) => existed === true);
+    const results = await batchOf(
+      this.#halo,
+      "delete",
+      names,
+      ({ existed }: { existed?: boolean }) => existed === true,
+    );
     return results.map((result) => {
       if (!result.ok) throw result.error;
       return result.value;
@@ -98,11 +128,16 @@ export class KeyValueStore {
       return undefined;
     }
   }
+}
 
-  async #batch<Wire, T>(op: string, names: readonly string[], read: (result: Wire, key: string) => T) {
-    const keys = await Promise.all(names.map(keyOf));
-    return await this.#halo.batch(keys.map((key) => ({ wire: { op, key }, read: (wire) => read(wire as Wire, key) })));
-  }
+async function batchOf<Wire, T>(
+  halo: Halo,
+  op: string,
+  names: readonly string[],
+  read: (result: Wire, key: string) => T,
+) {
+  const keys = await Promise.all(names.map(keyOf));
+  return await halo.batch(keys.map((key) => ({ wire: { op, key }, read: (wire) => read(wire as Wire, key) })));
 }
 
 /** Returns the text of a value. Undefined: its bytes are not UTF-8. The API sends text with many escapes as `base64`. */

@@ -17,10 +17,10 @@ export class KeyvHalo {
   readonly #store: KeyValueStore;
 
   constructor(halo: Halo) {
-    this.#store = new KeyValueStore(halo);
+    this.#store = new KeyValueStore(halo, "cache");
   }
 
-  /** Every new Keyv instance calls this before it assigns `namespace`. The store has no events: failures reject. */
+  /** Every new Keyv instance calls this before it assigns `namespace`. The store has no events. */
   on(): this {
     if ("namespace" in this) this.#earlierPrefixes.add(this.#latestPrefix);
     return this;
@@ -51,10 +51,9 @@ export class KeyvHalo {
     return (await this.#store.getTexts(keys.map(this.#nameOf, this))) as (Value | undefined)[];
   }
 
-  /** Stores a value. `ttl`: its lifetime in milliseconds. */
+  /** Stores a value. `ttl`: its lifetime in milliseconds. Returns false if Halo is unavailable. */
   async set(key: string, value: string, ttl?: number): Promise<boolean> {
-    await this.#store.set(this.#nameOf(key), value, text, lifetimeOf(ttl));
-    return true;
+    return await this.#store.set(this.#nameOf(key), value, text, lifetimeOf(ttl));
   }
 
   async setMany(entries: { key: string; value: string; ttl?: number }[]): Promise<boolean[]> {
@@ -85,10 +84,7 @@ export class KeyvHalo {
 
   /** Yields the entries whose keys begin with `namespace`. Keyv 6 checks the separator after it, and removes both. */
   async *iterator(namespace = ""): AsyncGenerator<[key: string, value: string], void> {
-    for await (const names of this.#store.pages(namespace)) {
-      const values = await this.#store.getTexts(names);
-      for (const [at, name] of names.entries()) if (values[at] !== undefined) yield [name, values[at]];
-    }
+    yield* this.#store.entries(namespace);
   }
 }
 

@@ -6,6 +6,7 @@
 import { type Halo, type Json, json, op } from "../index.ts";
 import { ignoreFailedCondition } from "./conditions.ts";
 import { hashedKey } from "./keys.ts";
+import { asStore, readCache, writeCache } from "./roles.ts";
 
 /** Pages and routes; results of `fetch` and `unstable_cache`; results of `"use cache"`. */
 type CacheType = "cache" | "fetch" | "composable";
@@ -30,20 +31,18 @@ export interface IncrementalCacheOptions extends TagCacheOptions {
 /** Source versions for each millisecond. They let a later write of a request replace an earlier one. */
 const VERSIONS_PER_MS = 1_000;
 
-/** Calls reject with the client's errors. OpenNext treats a failed read as a miss. */
+/** While Halo is unavailable, `get` misses, `set` may be lost, and `delete` rejects. */
 export function haloIncrementalCache({ halo, prerendered }: IncrementalCacheOptions) {
   const buildId = () => (globalThis as OpenNextGlobals).process?.env.OPEN_NEXT_BUILD_ID ?? "no-build-id";
   const keyOf = (key: string, type: CacheType) => hashedKey(`next:${buildId()}:${type}:`, key);
 
-  async function set(key: string, value: unknown, type: CacheType = "cache"): Promise<void> {
+  async function write(client: Halo, key: string, value: unknown, type: CacheType): Promise<void> {
     const request = currentRequest();
     // Race: a tag is revalidated during the rendering. With the time from before it, the entry counts as outdated.
     const entry: CacheEntry = { value, lastModified: request.startMs };
     // Race: a rendering that began later has finished first. The source version keeps its result.
     const sourceVersion = request.startMs * VERSIONS_PER_MS + request.writes++;
-    await halo()
-      .set(await keyOf(key, type), entry, json, { sourceVersion })
-      .catch(ignoreFailedCondition);
+    await client.set(await keyOf(key, type), entry, json, { sourceVersion }).catch(ignoreFailedCondition);
   }
 
   return {
@@ -52,13 +51,21 @@ export function haloIncrementalCache({ halo, prerendered }: IncrementalCacheOpti
     async get(key: string, type: CacheType = "cache"): Promise<CacheEntry | null> {
       // Notes the time before the rendering that may follow.
       currentRequest();
-      const entry = await halo().get(await keyOf(key, type), json<CacheEntry>());
+      const found = await readCache(
+        halo(),
+        async (cache) => await cache.get(await keyOf(key, type), json<CacheEntry>()),
+      );
+      // The prerendered page may have been replaced or deleted, so an outage must not bring it back.
+      if (!found.ok) return null;
+      const entry = found.value;
       if (entry !== undefined) return entry.value === undefined ? null : entry;
       return type === "composable" ? null : ((await prerendered?.get(key, type)) ?? null);
     },
-    set,
+    async set(key: string, value: unknown, type: CacheType = "cache"): Promise<void> {
+      await writeCache(halo(), (cache) => write(cache, key, value, type));
+    },
     // Writes a tombstone, which hides the prerendered page.
-    delete: (key: string) => set(key, undefined),
+    delete: (key: string) => write(asStore(halo()), key, undefined, "cache"),
   };
 }
 
@@ -84,7 +91,7 @@ export function haloTagCache({ halo }: TagCacheOptions) {
       (await since(tags, lastModified)).some(({ expiresMs }) => expiresMs !== undefined && expiresMs <= Date.now()),
     isStale: async (tags: readonly string[], lastModified = Date.now()) => (await since(tags, lastModified)).length > 0,
     async writeTags(tags: readonly TagWrite[]): Promise<void> {
-      const results = await halo().batch(await Promise.all(tags.map(writeOf)));
+      const results = await asStore(halo()).batch(await Promise.all(tags.map(writeOf)));
       // Race: a read of this request is still under way. It fills the old map, which later reads no longer use.
       currentRequest().revalidations = new Map();
       for (const result of results) if (!result.ok) ignoreFailedCondition(result.error);
@@ -116,8 +123,12 @@ async function revalidationsOf(halo: () => Halo, tags: readonly string[]): Promi
   const known = currentRequest().revalidations;
   const keys = await Promise.all(tags.flatMap((tag) => KINDS.map((kind) => tagKeyOf(tag, kind))));
   const missing = keys.filter((key) => !known.has(key));
-  const entries = await halo().getEntries(missing, json<Revalidation>());
-  for (const [at, key] of missing.entries()) known.set(key, entries[at]?.value);
+  if (missing.length > 0) {
+    // Each page reads its tags, so the wait is as short as that of a cache.
+    const found = await readCache(halo(), (cache) => cache.getEntries(missing, json<Revalidation>()));
+    if (!found.ok) throw found.error;
+    for (const [at, key] of missing.entries()) known.set(key, found.value[at]?.value);
+  }
   return keys.flatMap((key) => known.get(key) ?? []);
 }
 

@@ -2,13 +2,7 @@
 // lifetimes: with a default stale window, an expired session would still be returned.
 
 import { ManyClient } from "../many.ts";
-
-/** Returns `halo`. Throws a TypeError if it is something else, such as the binding from which a client is made. */
-export function requireClient<Client extends ManyClient>(halo: Client): Client {
-  // A binding answers every property access with a stub.
-  if (typeof halo === "object" && halo !== null && Object.hasOwn(halo, "core")) return halo;
-  throw new TypeError("expected a Halo client, as in new Halo({ binding })");
-}
+import { requireClient } from "./roles.ts";
 
 export class OwnClient extends ManyClient {
   /**
@@ -29,5 +23,10 @@ export class OwnClient extends ManyClient {
         ...(own && { namespace: own, consistency: "strong" }),
       }),
     );
+  }
+
+  /** Returns a client whose calls fail promptly while Halo is unavailable. */
+  asStore(): ManyClient {
+    return new ManyClient(this.core.asStore());
   }
 }

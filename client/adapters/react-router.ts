@@ -5,6 +5,7 @@ import { type Halo, type Json, json, type SetOptions } from "../index.ts";
 import { ignoreFailedCondition } from "./conditions.ts";
 import { hashedKey } from "./keys.ts";
 import { lifetimeOf, lifetimeUntil, SESSION_SECONDS } from "./lifetime.ts";
+import { asStore } from "./roles.ts";
 
 export interface SessionStorageOptions<Cookie> {
   readonly halo: Halo;
@@ -46,7 +47,8 @@ export function haloSessionStorage<Cookie, Storage extends SessionReader>(
 }
 
 function strategyOf<Cookie>(options: SessionStorageOptions<Cookie>): SessionStrategy<Cookie> {
-  const { halo, cookie, ttlSeconds = SESSION_SECONDS, tags } = options;
+  const { cookie, ttlSeconds = SESSION_SECONDS, tags } = options;
+  const halo = asStore(options.halo);
   const keyOf = (id: string) => hashedKey("session:react-router:", id);
   const optionsOf = (data: Json, expiresAt: Date | undefined): SetOptions => ({
     ...(expiresAt === undefined ? lifetimeOf(ttlSeconds * 1_000) : lifetimeUntil(expiresAt.getTime())),

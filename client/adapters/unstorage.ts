@@ -11,6 +11,8 @@ export interface HaloDriverOptions {
   readonly base?: string | undefined;
   /** Lifetime of values that are stored without one, in seconds. Default: unlimited. */
   readonly ttl?: number | undefined;
+  /** Whether the mount is a cache, whose reads miss while Halo is unavailable. Default: false, so calls reject. */
+  readonly cache?: boolean | undefined;
 }
 
 /** Options of one call. `ttl`: lifetime in seconds. */
@@ -20,7 +22,7 @@ interface CallOptions {
 
 export default function haloDriver(options: HaloDriverOptions) {
   const { halo, base = "" } = options;
-  const store = new KeyValueStore(halo);
+  const store = new KeyValueStore(halo, options.cache ? "cache" : "store");
   const prefix = base.replace(/:*$/, base === "" ? "" : ":");
   const lifetimeFor = ({ ttl = options.ttl ?? 0 }: CallOptions = {}) => lifetimeOf(ttl * 1_000);
   return {
@@ -41,12 +43,14 @@ export default function haloDriver(options: HaloDriverOptions) {
       const mtime = new Date(Date.now() - ageSeconds * 1_000);
       return lifetimeSeconds === undefined ? { mtime } : { mtime, ttl: lifetimeSeconds - ageSeconds };
     },
-    setItem: (key: string, value: string, call?: CallOptions) =>
-      store.set(prefix + key, value, text, lifetimeFor(call)),
-    setItemRaw: (key: string, value: string | ArrayBufferView | ArrayBuffer, call?: CallOptions) =>
-      typeof value === "string"
+    setItem: async (key: string, value: string, call?: CallOptions) => {
+      await store.set(prefix + key, value, text, lifetimeFor(call));
+    },
+    setItemRaw: async (key: string, value: string | ArrayBufferView | ArrayBuffer, call?: CallOptions) => {
+      await (typeof value === "string"
         ? store.set(prefix + key, value, text, lifetimeFor(call))
-        : store.set(prefix + key, bytesOf(value), bytes, lifetimeFor(call)),
+        : store.set(prefix + key, bytesOf(value), bytes, lifetimeFor(call)));
+    },
     removeItem: async (key: string) => {
       await store.delete(prefix + key);
     },

@@ -72,7 +72,7 @@ async function copyIfAbsent(
         return found.value;
       },
       bytes,
-      { leaseMs: LEASE_MS, waitMs: LEASE_MS, onWaitTimeout: "throw" },
+      { leaseMs: LEASE_MS, waitMs: LEASE_MS, onWaitTimeout: "throw", onUnavailable: "throw" },
     );
     if (storeError === undefined) return source === "loaded";
     if (!(storeError instanceof HaloFillRefusedError)) throw storeError;

@@ -1,5 +1,6 @@
 // The methods of a `KVNamespace` on Halo. During a migration, writes go through migration.ts, and reads may go to KV.
 
+import { OwnClient } from "../adapters/own-client.ts";
 import { bytes } from "../codec.ts";
 import { HaloError } from "../errors.ts";
 import type { ManyClient } from "../many.ts";
@@ -45,7 +46,7 @@ export class Namespace {
   readonly #migration: Migration | undefined;
 
   constructor(halo: ManyClient, migration: KVMigration | undefined) {
-    this.#store = new KVStore(halo);
+    this.#store = new KVStore(new OwnClient(halo).asStore());
     this.#migration = migration && new Migration(this.#store, migration);
   }
 

@@ -20,11 +20,14 @@ export interface Defaults
     | "waitUntil"
     | "earlyRefresh"
     | "onRefreshError"
+    | "fallbackAfterMs"
+    | "onUnavailable"
+    | "onError"
   > {
   /** How values are stored. Default: JSON. Operations of `op` use JSON unless they have their own codec. */
   readonly codec?: Codec<Json> | undefined;
   /** The consistency level of reads. Default: that of the deployment. */
   readonly consistency?: Consistency | undefined;
-  /** Milliseconds for each call, including retries. Default: 15,000. */
+  /** Milliseconds for each call, including retries. Default: 15,000, or 4,000 for sessions, locks, rate limits and the KV interface. */
   readonly deadlineMs?: number | undefined;
 }

@@ -3,6 +3,7 @@
 import type { HaloError } from "../errors.ts";
 import type { Lifetime, SetOptions } from "../headers.ts";
 import type { ReadOptions } from "./call-options.ts";
+import type { FallbackOptions } from "./fallback-options.ts";
 
 export interface LoadContext {
   readonly key: string;
@@ -22,7 +23,7 @@ export interface StoreOptions extends Lifetime, Pick<SetOptions, "tags" | "metad
 
 export type Loader<T> = (context: LoadContext) => T | Promise<T>;
 
-export interface GetOrSetOptions extends ReadOptions, StoreOptions {
+export interface GetOrSetOptions extends ReadOptions, StoreOptions, FallbackOptions {
   /** Milliseconds that the loader may take. After that, another caller may load. Default: 10,000; at most 60,000. */
   readonly leaseMs?: number | undefined;
   /** Milliseconds to wait for another caller's loader. Default: 5,000; at most 30,000. */
@@ -30,7 +31,7 @@ export interface GetOrSetOptions extends ReadOptions, StoreOptions {
   /** What to do if the wait ends without a value: `load` without storing (default), or `throw` a `HaloTimeoutError`. */
   readonly onWaitTimeout?: "load" | "throw" | undefined;
   /**
-   * Keeps a refresh running after the call has returned. In Workers: `(promise) => ctx.waitUntil(promise)`. Absent: the
+   * Keeps a refresh, or a request that Halo answers late, running after the call has returned. In Workers: `(promise) => ctx.waitUntil(promise)`. Absent: the
    * call waits for the refresh.
    */
   readonly waitUntil?: ((refresh: Promise<void>) => void) | undefined;
@@ -56,6 +57,6 @@ export interface Filled<T> {
   readonly source: "cache" | "stale" | "loaded" | "unstored";
   /** Version of the entry that was read or stored. Undefined: the value was not stored. */
   readonly version: number | undefined;
-  /** Why the loaded value was not stored. Undefined if the loader skipped it, or if another caller has the lease. */
+  /** Why the loaded value was not stored, or why Halo did not confirm that in time. Undefined if the loader skipped it, or if another caller has the lease. */
   readonly storeError?: HaloError | undefined;
 }

@@ -2,6 +2,7 @@
 // `{ ttl: 60 }` would store a value for ever, and `{ version: 7 }` would make a write unconditional.
 
 import { invalid } from "../errors.ts";
+import type { FallbackOptions } from "./fallback-options.ts";
 
 /** Lists every option of a type. A list that lacks one is a type error. */
 export type Names<Options> = { readonly [Name in keyof Options]-?: true };
@@ -15,6 +16,24 @@ export function known<Options extends object>(options: Options, names: NoInfer<N
       throw invalid("unknown-option", `there is no option "${name}": ${expected()}`);
   return options;
 }
+
+/** Returns `options`. Throws `HaloInvalidRequestError` for a value that would otherwise be noticed only in an outage. */
+export function knownFallback<Options extends FallbackOptions>(options: Options): Options {
+  const { fallbackAfterMs = 1, onError = known, onUnavailable } = options;
+  if (typeof fallbackAfterMs !== "number" || !(fallbackAfterMs > 0))
+    throw invalid("malformed-option", "fallbackAfterMs: expected a number of milliseconds above 0");
+  if (typeof onError !== "function") throw invalid("malformed-option", "onError: expected a function");
+  knownChoice(onUnavailable, ["fallback", "throw"]);
+  return options;
+}
+
+/** Throws `HaloInvalidRequestError` unless the option `onUnavailable` is absent or one of `choices`. */
+export function knownChoice(onUnavailable: string | undefined, choices: readonly string[]): void {
+  if (onUnavailable !== undefined && !choices.includes(onUnavailable))
+    throw invalid("malformed-option", `onUnavailable: expected one of ${choices.join(", ")}`);
+}
+
+export const LIMIT_CHOICES = ["allow", "refuse", "throw"];
 
 export const CALL = { signal: true, deadlineMs: true } as const;
 export const READ = { consistency: true, ...CALL } as const;
@@ -41,5 +60,8 @@ export const FILL = {
   waitUntil: true,
   earlyRefresh: true,
   onRefreshError: true,
+  fallbackAfterMs: true,
+  onUnavailable: true,
+  onError: true,
 } as const;
 export const DEFAULTS = { ...DEFAULT_LIFETIME, ...FILL, codec: true, consistency: true, deadlineMs: true } as const;

@@ -1,12 +1,14 @@
 // The options of a client, and their defaults.
 
+import { circuitsOf } from "../circuit.ts";
 import { Core } from "../core.ts";
 import { invalid } from "../errors.ts";
+import { FALLBACK_AFTER_MS } from "../fallback.ts";
 import { RETRIES_MAX, RETRY_DEFAULTS, type RetryOptions } from "../retry.ts";
 import { bindingTransport, type Fetch, type HaloBinding, httpTransport, type Transport } from "../transport.ts";
 import type { Defaults } from "./defaults.ts";
 import { defined } from "./given.ts";
-import { DEFAULTS as DEFAULT_NAMES, known } from "./known.ts";
+import { DEFAULTS as DEFAULT_NAMES, known, knownFallback } from "./known.ts";
 
 export interface ClientOptions extends Defaults {
   /** The namespace: up to 64 lower-case letters, digits, `.`, `_` and `-`. Default: the default namespace. */
@@ -57,7 +59,16 @@ export interface ServiceBinding {
   connect(...address: never): unknown;
 }
 
-const DEFAULTS = { deadlineMs: 15_000, attemptMs: 6_000, leaseMs: 10_000, waitMs: 5_000, idempotency: true };
+const DEFAULTS = {
+  deadlineMs: 15_000,
+  fallbackAfterMs: FALLBACK_AFTER_MS,
+  attemptMs: 6_000,
+  leaseMs: 10_000,
+  waitMs: 5_000,
+  idempotency: true,
+};
+/** The default deadline of sessions, locks, rate limits and the KV interface. It outlasts a failover or a cold start. */
+const STORE_DEADLINE_MS = 4_000;
 
 const CONNECTION = { url: true, token: true, fetch: true, binding: true, cf: true, transport: true } as const;
 const NAMES = {
@@ -84,8 +95,10 @@ export function createCore(given: HaloOptions): Core {
   const { transport, binding, cf, url, token, fetch, retry, ...options } = optionsIn(given);
   return new Core({
     ...DEFAULTS,
-    ...defined(options),
+    ...defined(knownFallback(options)),
+    storeDeadlineMs: options.deadlineMs === undefined ? STORE_DEADLINE_MS : undefined,
     transport: binding ? bindingTransport(binding as HaloBinding, cf) : (transport ?? httpOf(url, token, fetch)),
+    circuitOf: circuitsOf(Object(binding ?? transport ?? fetch ?? globalThis.fetch), `${url} ${token}`),
     retry: { ...RETRY_DEFAULTS, ...known(retry ?? {}, { attemptsMax: true, backoffMs: true, backoffMsMax: true }) },
     budget: { retries: RETRIES_MAX },
   });

@@ -23,7 +23,10 @@ export interface MatchOptions {
   readonly ignoreMethod?: boolean | undefined;
 }
 
-/** The Cache API of Workers, for all regions. Each method rejects with a `HaloError` if Halo fails. */
+/**
+ * The Cache API of Workers, for all regions. While Halo is unavailable, `match` misses, `put` may be lost, and `delete`
+ * rejects with a `HaloError`.
+ */
 export interface ResponseCache {
   /** Returns the stored response if it is fresh. Follows `Vary`, `Range`, `If-None-Match` and `If-Modified-Since`. */
   match(request: RequestLike, options?: MatchOptions): Promise<Response | undefined>;

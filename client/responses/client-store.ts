@@ -1,17 +1,45 @@
 // Implements the response `Store` on top of a client, in that client's namespace.
 
-import { type BytesReply, type Call, type Core, callOf } from "../core.ts";
+import { type BytesReply, type CacheOptions, type Call, type Core, callOf } from "../core.ts";
 import { infoOf } from "../entry.ts";
-import { HaloFillRefusedError, HaloPreconditionFailedError, numberOf } from "../errors.ts";
+import { HaloError, HaloFillRefusedError, HaloPreconditionFailedError, numberOf } from "../errors.ts";
 import { type Headers, writeHeaders } from "../headers.ts";
+import { fallbackStore, type StoreCaller } from "./fallback-store.ts";
 import { decodeRecord } from "./record.ts";
 import { LEASE_MS, type Lookup, type Store } from "./store.ts";
 
 const KEYS = "/v1/kv/";
 const HOWEVER_STALE = { "Cache-Control": "max-stale" };
 
+/** Returns the store for one call of `halo.fetch`. Errors that are not an outage are reported too, and then thrown. */
+export function fetchStore(core: Core, signal: AbortSignal, waitUntil: CacheOptions["waitUntil"]): Store {
+  const caller: StoreCaller = async (call, task, isUnbounded) => {
+    let abandon = () => {};
+    const holderOf = (key: string) => {
+      const holder = core.circuit.adoptLease(key) ?? core.newKey();
+      abandon = () => core.circuit.abandonLease(key, holder);
+      return holder;
+    };
+    const fallbackAfterMs = isUnbounded ? Number.POSITIVE_INFINITY : undefined;
+    const result = await core
+      .asCache(call, (inner) => task(clientStore(inner, signal, holderOf)), {
+        waitUntil,
+        fallbackAfterMs,
+        onUnavailable: "fallback",
+      })
+      .catch((error) => {
+        if (error instanceof HaloError) core.report(error);
+        throw error;
+      });
+    // With `waitUntil`, a late lease is released instead. Race: that release would end the lease of its adopter.
+    if (!result.ok && (waitUntil === undefined || result.late === undefined)) abandon();
+    return result;
+  };
+  return fallbackStore(caller, waitUntil !== undefined);
+}
+
 /** `signal` aborts only reads. Writes continue, because other callers wait for them. */
-export function clientStore(core: Core, signal?: AbortSignal): Store {
+export function clientStore(core: Core, signal?: AbortSignal, holderOf = (_key: string) => core.newKey()): Store {
   // Ignores the deployment's default level, because only strong reads never return a purged response.
   const { consistency = "strong" } = core.options;
   const get = async (key: string, headers: Headers, waitMs?: number) => {
@@ -31,7 +59,7 @@ export function clientStore(core: Core, signal?: AbortSignal): Store {
     async fill(key, waitMs) {
       const near = consistency === "strong" ? undefined : await get(key, {});
       if (near?.value !== undefined && near.value.stale === undefined) return near;
-      const lease = { "Halo-Fill": `lease=${LEASE_MS}`, "Halo-Fill-Wait": waitMs, "Idempotency-Key": core.newKey() };
+      const lease = { "Halo-Fill": `lease=${LEASE_MS}`, "Halo-Fill-Wait": waitMs, "Idempotency-Key": holderOf(key) };
       return await get(key, lease, waitMs);
     },
     async open(key, { first, last }) {

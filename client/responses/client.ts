@@ -4,7 +4,7 @@ import type { ResponsePolicy } from "../../common/http/response-policy.ts";
 import type { Core } from "../core.ts";
 import { invalid } from "../errors.ts";
 import type { FetchOptions, MatchOptions, RequestLike } from "../options/response-options.ts";
-import { clientStore } from "./client-store.ts";
+import { clientStore, fetchStore } from "./client-store.ts";
 import { respond } from "./engine.ts";
 import { findEntry } from "./entry.ts";
 import { fetchUncached } from "./exchange.ts";
@@ -51,7 +51,7 @@ export async function cachedFetch(
     const shared = { method, headers, redirect, signal, credentials: "omit" } as RequestInit;
     return await ask(isShared ? new Request(url, shared) : new Request(request, { headers }), isShared);
   };
-  const store = clientStore(core, signal);
+  const store = fetchStore(core, signal, waitUntil);
   return await respond({
     ...selector,
     policy,
@@ -68,10 +68,15 @@ export async function cachedFetch(
 export async function match(core: Core, input: RequestLike, options: MatchOptions = {}): Promise<Response | undefined> {
   const selector = queryOf(input, options, ["ignoreSearch", "ignoreVary"]);
   if (selector === undefined) return undefined;
-  const store = clientStore(core);
-  const { response } = await findEntry(store, selector, "read");
-  if (response === undefined || ttlSeconds(response) <= 0) return undefined;
-  return await storedReply(store, { ...selector, method: "GET" }, response, `hit; ttl=${ttlSeconds(response)}`);
+  const found = await core.asCache({ ifOpen: "skip" }, async (cache) => {
+    const store = clientStore(cache);
+    const { response } = await findEntry(store, selector, "read");
+    if (response === undefined || ttlSeconds(response) <= 0) return undefined;
+    return await storedReply(store, { ...selector, method: "GET" }, response, `hit; ttl=${ttlSeconds(response)}`);
+  });
+  if (found.ok) return found.value;
+  void found.late?.then((late) => late && discard(late));
+  return undefined;
 }
 
 export async function put(core: Core, input: RequestLike, response: Response): Promise<void> {
@@ -90,8 +95,10 @@ export async function put(core: Core, input: RequestLike, response: Response): P
   recording.skip();
   await recording.record(LOAD_MS, async (body) => {
     if (typeof body === "string") throw refusal(body);
-    const entry = await findEntry(clientStore(core.with({ consistency: "strong" })), selector, "read");
-    await entry.save({ ...verdict, statusText: response.statusText, size: body.byteLength, body }, false);
+    await core.asCache({ ifOpen: "send" }, async (cache) => {
+      const entry = await findEntry(clientStore(cache.with({ consistency: "strong" })), selector, "read");
+      await entry.save({ ...verdict, statusText: response.statusText, size: body.byteLength, body }, false);
+    });
   });
 }
 
@@ -102,7 +109,7 @@ export async function remove(
 ): Promise<boolean> {
   const selector = queryOf(input, options, ["ignoreSearch"]);
   if (selector === undefined) return false;
-  const store = clientStore(core.with({ consistency: "strong" }));
+  const store = clientStore(core.asStore().with({ consistency: "strong" }));
   const entry = await findEntry(store, selector, "read");
   const { index, urlKey, key } = entry.place;
   // A caller cannot know by which headers fetched responses were stored, so this removes them all.

@@ -5,7 +5,7 @@
 //                   ─▶ stale, but may be served ─▶ reply; the fill lease holder loads in the background
 //                   ─▶ marker ───────────────────▶ origin, without waiting for other callers
 //                   ─▶ missing or stale ─────────▶ load.ts
-//                   ─▶ Halo fails ───────────────▶ origin
+//                   ─▶ Halo fails or is slow ────▶ origin; a late fill lease loads in the background
 
 import { type Entry, findEntry, NEVER_FRESH } from "./entry.ts";
 import { type Exchange, ignore, inBackground, sendUnshared, verdictOn } from "./exchange.ts";
@@ -16,6 +16,7 @@ import { bypassReason } from "./rules/forwarding.ts";
 import { cacheUrl } from "./rules/query.ts";
 import { mayReuse, ttlSeconds } from "./rules/reuse.ts";
 import { isNeverFresh } from "./rules/storing.ts";
+import { StoreOutage } from "./store.ts";
 
 /** Methods that change nothing (RFC 9110 section 9.2.1). */
 const SAFE_METHODS = ["GET", "HEAD", "OPTIONS", "TRACE", "QUERY"];
@@ -54,7 +55,10 @@ async function attempt(exchange: Exchange): Promise<Response | undefined> {
   } catch (error) {
     exchange.signal?.throwIfAborted();
     const { slug = "" } = Object(error) as { readonly slug?: string };
-    return await bypass(exchange, `halo-${/^[a-z-]+$/.test(slug) ? slug : "unavailable"}`);
+    const bypassed = bypass(exchange, `halo-${/^[a-z-]+$/.test(slug) ? slug : "unavailable"}`);
+    if (error instanceof StoreOutage && error.wasLeasedLate !== undefined)
+      void inBackground(exchange, loadLate(exchange, bypassed, error.wasLeasedLate));
+    return await bypassed;
   }
   const isFutile = exchange.method === "HEAD" && entry.response === undefined;
   if (isCacheOnly || isFutile || isUnwantedRedirect(exchange, entry)) {
@@ -68,6 +72,21 @@ async function attempt(exchange: Exchange): Promise<Response | undefined> {
   // Other callers wait for this load, so it must go on if this caller disconnects.
   void inBackground(exchange, loaded);
   return await loaded;
+}
+
+/**
+ * Stores the response after a cold start that outlasted the caller's wait. It asks the origin again under a new lease,
+ * because the caller's own response may be personal, or older than a purge.
+ */
+async function loadLate(exchange: Exchange, bypassed: Promise<Response>, wasLeased: Promise<boolean>): Promise<void> {
+  const { method, policy, store } = exchange;
+  // The lease is released even if the origin fails.
+  const response = await bypassed.catch(ignore);
+  const mayAskAgain = method === "GET" && policy.waitUntil !== undefined && policy.fetchesOnce !== true;
+  if (!(await wasLeased) || response === undefined || !mayAskAgain) return;
+  if (typeof verdictOn(exchange, response, headOf(response), Date.now()) === "string") return;
+  const entry = await findEntry(store, exchange, "fill");
+  if (entry.hasFillLease) discard(await new Load(exchange, entry, "refresh").run());
 }
 
 function isHit(exchange: Exchange, entry: Entry): boolean {

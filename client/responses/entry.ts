@@ -74,7 +74,8 @@ export async function findEntry(store: Store, selector: Selector, how: "read" | 
   const first = new Entry(store, selector, { ...place, request });
   const compared = first.suitsFewerCodings ? requestOf({ ...selector, codings: index.firstCodings }) : request;
   if ((await variantOf(selector, compared, index)) === index.first) return first;
-  if (token !== undefined) await first.vacate(first.response);
+  const vacate = (stale?: StoredResponse) => new Entry(store.awaited ?? store, selector, first.place).vacate(stale);
+  if (token !== undefined) await vacate(first.response);
   if (value !== undefined && index.isNeverFresh === true && isStripped(shared, selector)) {
     const marker = { ...value, record: { pass: NEVER_FRESH } };
     return new Entry(store, selector, { ...place, value: marker, token: undefined, request });
@@ -83,7 +84,7 @@ export async function findEntry(store: Store, selector: Selector, how: "read" | 
   const other = new Entry(store, selector, { ...(await find(key)), urlKey, key, index, request: shared });
   // The shared variant replaces the exact one, whose body every later hit would otherwise read with the index.
   if (other.hasFillLease && token === undefined && index.isFirstExact === true && other.missCause === "")
-    await first.vacate().catch(() => undefined);
+    await vacate().catch(() => undefined);
   return other;
 }
 

@@ -16,7 +16,7 @@ import { isStripped, lacksRoute, variesByRoute } from "./rules/forwarding.ts";
 import { ERROR_STATUSES, mayReplaceFailure, ttlSeconds } from "./rules/reuse.ts";
 import { type Storable, wholeSeconds } from "./rules/storing.ts";
 import { conditionsFor, confirms, isNotModified, merged, wholeOf } from "./rules/validation.ts";
-import { LEASE_MS } from "./store.ts";
+import { LEASE_MS, StoreOutage } from "./store.ts";
 
 /** The time in which the whole body must arrive. The rest of the lease is for storing it. */
 export const LOAD_MS = LEASE_MS - 5_000;
@@ -260,7 +260,10 @@ export class Load {
   }
 
   async #save(response: StoredResponse): Promise<void> {
-    await this.#entry.save(response, true).catch(() => this.#entry.markPass("store-refused", true));
+    await this.#entry.save(response, true).catch(async (error) => {
+      // Race: the write is only slow. The marker would replace the response.
+      if (!(error instanceof StoreOutage && error.isPending)) await this.#entry.markPass("store-refused", true);
+    });
   }
 
   /** Answers with the stored response if it may replace the failure. */

@@ -2,6 +2,7 @@
 // worker/proxy/shard-store.ts inside the edge.
 
 import type { ByteRange } from "../../common/http/range.ts";
+import type { HaloError } from "../errors.ts";
 import type { ByteStream, Bytes } from "../transport.ts";
 import type { CacheRecord } from "./record.ts";
 
@@ -49,6 +50,22 @@ export interface BodyMemory {
   release(): void;
 }
 
+/** The cluster has failed, or has not answered in time. */
+export class StoreOutage extends Error {
+  readonly slug: string;
+  /** Whether the call is still running, and may yet succeed. */
+  readonly isPending: boolean;
+  /** Resolves with true if a fill lease has arrived late and was released. Never rejects. */
+  readonly wasLeasedLate: Promise<boolean> | undefined;
+
+  constructor(cause: HaloError, isPending: boolean, wasLeasedLate?: Promise<boolean>) {
+    super(cause.message, { cause });
+    this.slug = cause.slug;
+    this.isPending = isPending;
+    this.wasLeasedLate = wasLeasedLate;
+  }
+}
+
 /** Every method rejects if the cluster fails or refuses. */
 export interface Store {
   /** Reads a value, even if it is stale. */
@@ -67,4 +84,6 @@ export interface Store {
   admits?(key: string, bytes: number): Promise<boolean>;
   /** Returns memory for a recording. Absent: the recording takes a lease of its own. */
   bodyMemory?(): BodyMemory;
+  /** This store for writes that delay the reply, and so get only a short wait. Absent: there is no difference. */
+  readonly awaited?: Store;
 }

@@ -16,7 +16,7 @@ export interface FaultOptions {
 /** Injects faults between a client and the test Halo. */
 export interface TestFaults {
   /**
-   * Refuses requests: calls reject with `HaloUnavailableError`, and nothing is changed.
+   * Refuses requests: calls reject with `HaloUnavailableError`, caches fall back, and nothing is changed.
    *
    * ```ts
    * halo.faults.unavailable({ on: "write" });
@@ -42,7 +42,7 @@ export interface TestFaults {
    * ```
    */
   delay(ms: number, options?: FaultOptions): void;
-  /** Removes all faults. */
+  /** Removes all faults. Caches that skip Halo because of a fault use it again at once. */
   clear(): void;
 }
 
@@ -59,6 +59,11 @@ interface Fault extends FaultOptions, Partial<Effect> {
 
 export class Faults implements TestFaults {
   #faults: Fault[] = [];
+  readonly #onClear: () => void;
+
+  constructor(onClear: () => void) {
+    this.#onClear = onClear;
+  }
 
   unavailable(options?: FaultOptions): void {
     this.#add({ isRefused: true }, options);
@@ -74,6 +79,7 @@ export class Faults implements TestFaults {
 
   clear(): void {
     this.#faults = [];
+    this.#onClear();
   }
 
   /** Returns the effect on this request, and counts the request against each fault that matches. */

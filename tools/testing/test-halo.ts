@@ -1,5 +1,6 @@
 // A regular client that is connected to an in-memory cluster.
 
+import { resetCircuits } from "../../client/circuit.ts";
 import { utf8 } from "../../client/codec.ts";
 import { Halo } from "../../client/halo.ts";
 import type { ClientOptions } from "../../client/options/options.ts";
@@ -48,7 +49,7 @@ export interface TestHalo extends Halo {
  * production.
  */
 export function createTestHalo(options: ClientOptions = {}): TestHalo {
-  const faults = new Faults();
+  const faults = new Faults(() => resetCircuits(binding));
   let current = emptyCluster();
   const binding: HaloBinding = {
     async request(request) {

@@ -3,14 +3,19 @@
 // Invariant: the origin's address comes from the setting alone. A request adds only its path and query, and the same text
 // is the key of the response. Redirects are passed on, never followed.
 
+import { Circuit } from "../../client/circuit.ts";
+import { callCache } from "../../client/fallback.ts";
 import { bypass, respond } from "../../client/responses/engine.ts";
-import { type Exchange, inBackground } from "../../client/responses/exchange.ts";
+import { type Exchange, ignore, inBackground } from "../../client/responses/exchange.ts";
+import { fallbackStore, type StoreCaller } from "../../client/responses/fallback-store.ts";
 import { fieldsOf, ownReply } from "../../client/responses/reply.ts";
 import { acceptedCodings } from "../../client/responses/rules/forwarding.ts";
 import { cacheUrl } from "../../client/responses/rules/query.ts";
 import { directivesOf } from "../../client/responses/rules/reuse.ts";
+import type { Store } from "../../client/responses/store.ts";
 import { problem } from "../../common/http/problem.ts";
 import { MISS_REPORT_KEY, MISS_REPORT_SECONDS } from "../../common/http/response-keys.ts";
+import { VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
 import { RESPONSES_CALLER } from "../../common/memory-budget.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
 import { SCOPED_TOKEN } from "../auth/scoped-tokens.ts";
@@ -43,6 +48,7 @@ export class CachingProxy {
   readonly #origin: URL;
   readonly #authenticate: Authenticator;
   readonly #seen = new SeenKeys();
+  readonly #circuit = new Circuit();
   readonly #misses = new MissCounter();
   /** This proxy's member of Via (RFC 9110 section 7.6.3), by which it recognises its own requests. */
   readonly #via: string;
@@ -65,10 +71,26 @@ export class CachingProxy {
     if (owner === "closed") return problemReply(NO_CONSOLE);
     const memory = new RequestMemory(this.#deps, RESPONSES_CALLER, MEMORY_TIMEOUTS);
     const store = new ShardStore({ ...this.#deps, memory, client: budgetedClient(client, memory) }, this.#seen);
-    return releasing(memory, () => this.#answer(request, url, store, waitUntil));
+    return releasing(memory, () => this.#answer(request, url, this.#withFallback(store, waitUntil), waitUntil));
   }
 
-  async #answer(request: Request, asked: URL, store: ShardStore, waitUntil: WaitUntil): Promise<Response> {
+  /** Limits the wait for the shards. Cache-Status reports each failure, so there is no error callback. */
+  #withFallback(store: ShardStore, waitUntil: WaitUntil): Store {
+    const caller: StoreCaller = (call, task, isUnbounded) => {
+      const fallbackAfterMs = isUnbounded ? Number.POSITIVE_INFINITY : this.#deps.settings.HALO_ORIGIN_FALLBACK_MS;
+      return callCache({ circuit: this.#circuit, fallbackAfterMs, waitUntil, onError: ignore }, call, () =>
+        task(store),
+      );
+    };
+    const admits = async (key: string, bytes: number) => {
+      if (bytes <= VALUE_BYTES_MAX) return true;
+      const result = await caller({ ifOpen: "skip" }, () => store.admits(key));
+      return result.ok && result.value;
+    };
+    return { ...fallbackStore(caller, true), admits, bodyMemory: () => store.bodyMemory() };
+  }
+
+  async #answer(request: Request, asked: URL, store: Store, waitUntil: WaitUntil): Promise<Response> {
     const { pathname, search } = asked;
     const fields = fieldsOf(request);
     const site = setForwarded(

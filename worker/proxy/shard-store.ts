@@ -3,6 +3,7 @@
 // A key that this isolate has seen fresh is read from the near cache or the nearest replica. Any other key is asked of the leader at
 // once, which answers with the value or with the fill lease. So a miss takes one round trip to the home.
 
+import { HaloUnavailableError } from "../../client/errors.ts";
 import { type CacheRecord, decodeRecord } from "../../client/responses/record.ts";
 import { wholeSeconds } from "../../client/responses/rules/storing.ts";
 import {
@@ -17,7 +18,6 @@ import type { Bytes } from "../../client/transport.ts";
 import type { ByteRange } from "../../common/http/range.ts";
 import { PROXY_BOUND_MS } from "../../common/http/response-keys.ts";
 import { PROXY_NAMESPACE } from "../../common/keys/keyspace.ts";
-import { VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
 import { LruCache } from "../../common/lru-cache.ts";
 import type { KeyMutation, Outcome } from "../../durable/wire/commands.ts";
 import { type KeyTarget, targetIn } from "../http/key-target.ts";
@@ -67,8 +67,7 @@ export class ShardStore implements Store {
   }
 
   /** Admits a body in parts only at its second request. The first leaves a marker, which all isolates see. */
-  async admits(key: string, bytes: number): Promise<boolean> {
-    if (bytes <= VALUE_BYTES_MAX) return true;
+  async admits(key: string): Promise<boolean> {
     const markerKey = `${key} requested`;
     const marker = { value: new Uint8Array(), contentType: DEFAULT_CONTENT_TYPE, ttlMs: REQUESTED_MS };
     const outcome = await this.#write(markerKey, {
@@ -200,5 +199,9 @@ function targetOf(key: string): KeyTarget {
 /** Throws if the shard has refused. `slug` names the refusal in Cache-Status. */
 function accepted<Result extends { readonly status: string }>(result: Result): Extract<Result, { status: "ok" }> {
   if (result.status === "ok") return result as Extract<Result, { status: "ok" }>;
-  throw Object.assign(new Error(`the shard has answered ${result.status}`), { slug: result.status });
+  const [slug, detail] = [result.status, `the shard has answered ${result.status}`];
+  // Other refusals, such as a lack of memory, are immediate and concern one request. They must not open the circuit.
+  throw slug === "unavailable"
+    ? new HaloUnavailableError({ slug, detail })
+    : Object.assign(new Error(detail), { slug });
 }

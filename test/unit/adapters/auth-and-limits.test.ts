@@ -1,6 +1,6 @@
 // The adapters for Better Auth and hono-rate-limiter on a simulated clock. test/workerd/adapters/ has the libraries.
 
-import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { haloStorage } from "../../../client/adapters/better-auth.ts";
 import { HaloStore, REFUSED_CALLERS_MAX } from "../../../client/adapters/hono-rate-limiter.ts";
 import { Halo, HaloFullError, HaloUnavailableError } from "../../../client/index.ts";
@@ -174,12 +174,10 @@ describe("the store of hono-rate-limiter", () => {
   });
 
   test("remembers the refusals of a bounded number of callers", async () => {
-    const rateLimit = vi.fn(async () => ({ allowed: false, remaining: 0, resetMs: Date.now() + 60_000 }));
-    const store = storeOf(
-      { skipSuccessfulRequests: true },
-      "",
-      Object.assign(new Halo({ binding: {} as never }), { rateLimit }) as unknown as Halo,
-    );
+    const refusal = { allowed: false, remaining: 0, resetMs: Date.now() + 60_000, retryAfterMs: 60_000 };
+    const rateLimit = vi.spyOn(Halo.prototype, "rateLimit").mockResolvedValue(refusal);
+    onTestFinished(() => rateLimit.mockRestore());
+    const store = storeOf({ skipSuccessfulRequests: true });
     for (let caller = 0; caller <= REFUSED_CALLERS_MAX; caller++) await store.increment(`${caller}`);
     rateLimit.mockClear();
     await store.decrement("1");

@@ -104,7 +104,7 @@ describe("OpenNext", () => {
   test("a request reads a tag once, and sees its own revalidation even after a slow read", async () => {
     await requests.run({}, async () => {
       const reply = Promise.withResolvers<undefined[]>();
-      const getEntries = vi.spyOn(halo, "getEntries").mockReturnValueOnce(reply.promise);
+      const getEntries = vi.spyOn(Halo.prototype, "getEntries").mockReturnValueOnce(reply.promise);
       const slow = tags.isStale(["a"], 1);
       await vi.waitUntil(() => getEntries.mock.calls.length > 0, { timeout: 60_000 });
       await tags.writeTags(["a"]);

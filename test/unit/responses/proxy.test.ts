@@ -15,9 +15,9 @@ const GRANTED = { ...readOk(from(0)), fill: { state: "granted", token: 1, untilM
 const SITE_FIELDS =
   'forwarded:host="localhost";proto=http\nx-forwarded-host:localhost\nx-forwarded-port:80\nx-forwarded-proto:http\n';
 
-function proxyEdge() {
+function proxyEdge(variables: Record<string, string> = {}) {
   vi.stubGlobal("fetch", async () => new Response("origin", { headers: { "Cache-Control": "max-age=3600" } }));
-  const edge = setUp({ HALO_ORIGIN: "https://origin.test", HALO_ORIGIN_TIMEOUT_MS: "100" });
+  const edge = setUp({ HALO_ORIGIN: "https://origin.test", HALO_ORIGIN_TIMEOUT_MS: "100", ...variables });
   const text = async (method = "GET") => await (await edge.app.request("/page", { method })).text();
   const fill = vi.spyOn(edge.port, "fill");
   const reads = () => ({ leader: fill.mock.calls.length, near: edge.port.asked("read").length });
@@ -126,4 +126,12 @@ test("a large upload gets time for its length before the origin counts as silent
   expect(sent[0]?.signal.aborted).toBe(false);
   await vi.advanceTimersByTimeAsync(hourMs);
   expect(sent[0]?.signal.aborted).toBe(true);
+});
+
+test("while the shard hangs, one request waits briefly, and the next goes to the origin at once", async () => {
+  const { port, text, reads } = proxyEdge({ HALO_ORIGIN_FALLBACK_MS: "100" });
+  port.onFill = () => new Promise<never>(() => undefined);
+  expect(await text()).toBe("origin");
+  const before = reads();
+  expect([await text(), reads()]).toEqual(["origin", before]);
 });

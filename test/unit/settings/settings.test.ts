@@ -71,6 +71,7 @@ const WRONG: Readonly<Record<SettingName, readonly unknown[]>> = {
   HALO_ORIGIN_HOSTS: ["A.test", "a.test:80", "*.test"],
   HALO_ORIGIN_RULES: ["{}", '[{"path": "a"}]', '[{"path": "/*.js"}]', '[{"path": "/", "ttl": 5}]'],
   HALO_ORIGIN_TIMEOUT_MS: ["99", "300001"],
+  HALO_ORIGIN_FALLBACK_MS: ["99", "30001"],
   HALO_TRUSTED_PROXIES: ["proxy.test", "10.0.0.0/33", "10.0.0.256", "10.0.0/8", "::1/129", "1:2", "10.0.0.1/"],
   HALO_NEAR_CACHE_MS: ["1001", "-1", "0.5"],
   HALO_HOT_KEY_PER_SECOND: ["-1", "1.5", "many", "1000000"],

@@ -18,6 +18,8 @@ export default {
       waitMs: 30_000,
       leaseMs: 60_000,
       onWaitTimeout: "throw",
+      // On a busy machine, the burst delays replies by seconds.
+      fallbackAfterMs: 30_000,
       waitUntil: (refresh) => context.waitUntil(refresh),
     });
     return new Response(value, { headers: { "X-Source": source } });

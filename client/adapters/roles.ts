@@ -1,0 +1,71 @@
+// An adapter uses Halo either as a cache, which falls back to a miss while Halo is unavailable, or as a store, which
+// fails promptly (docs/use/outages.md). Invalidations always use it as a store, so that their failure is never hidden.
+//
+// This file imports only types, so that an adapter does not bundle a second client.
+
+import type { CacheOptions, Core } from "../core.ts";
+import type { HaloError } from "../errors.ts";
+import type { CacheResult } from "../fallback.ts";
+import type { Halo } from "../halo.ts";
+import type { ManyClient } from "../many.ts";
+
+/** The protected members of `Halo` that adapters use. */
+interface Internals {
+  readonly core: Core;
+  withCore(core: Core): Halo;
+}
+
+/** Returns `halo`. Throws a TypeError if it is something else, such as the binding from which a client is made. */
+export function requireClient<Client extends ManyClient>(halo: Client): Client {
+  // A binding answers every property access with a stub.
+  if (typeof halo === "object" && halo !== null && Object.hasOwn(halo, "core")) return halo;
+  throw new TypeError("expected a Halo client, as in new Halo({ binding })");
+}
+
+function internalsOf(halo: Halo): Internals {
+  return requireClient(halo) as unknown as Internals;
+}
+
+/** Returns a client whose calls fail promptly while Halo is unavailable. */
+export function asStore(halo: Halo): Halo {
+  const client = internalsOf(halo);
+  return client.withCore(client.core.asStore());
+}
+
+/** Runs `read`, unless Halo has just failed. Rejects only with errors that are not an outage. */
+export function readCache<T>(
+  halo: Halo,
+  read: (halo: Halo) => Promise<T>,
+  options?: CacheOptions,
+): Promise<CacheResult<T>> {
+  const client = internalsOf(halo);
+  return client.core.asCache({ ifOpen: "skip" }, (core) => read(client.withCore(core)), options);
+}
+
+/** Like `readCache`, but returns undefined in an outage. */
+export async function readOrMiss<T>(
+  halo: Halo,
+  read: (halo: Halo) => Promise<T>,
+  options?: CacheOptions,
+): Promise<T | undefined> {
+  const found = await readCache(halo, read, options);
+  return found.ok ? found.value : undefined;
+}
+
+/**
+ * Runs `write`, and returns whether Halo has confirmed it in time. It is sent even if Halo has just failed, because it
+ * may replace an outdated value, or follow a cold start.
+ */
+export async function writeCache(
+  halo: Halo,
+  write: (halo: Halo) => Promise<unknown>,
+  options?: CacheOptions,
+): Promise<boolean> {
+  const client = internalsOf(halo);
+  return (await client.core.asCache({ ifOpen: "send" }, (core) => write(client.withCore(core)), options)).ok;
+}
+
+/** Reports an error that is not thrown, by default to the client's `onError`. */
+export function reportTo(halo: Halo, error: HaloError, onError: CacheOptions["onError"]): void {
+  internalsOf(halo).core.report(error, onError);
+}

@@ -1,0 +1,146 @@
+// Limits how long an application waits for a cache (docs/use/outages.md). `getOrSet`, the response cache, the proxy and
+// the cache adapters make their calls through `callCache`.
+//
+// Invariant: only an outage of Halo becomes a result. Errors of the caller, such as a wrong token, are thrown.
+//
+// The end of the wait does not cancel the call. After a cold start, its late reply still lets the value be stored.
+
+import type { Circuit } from "./circuit.ts";
+import {
+  HaloBatchError,
+  type HaloError,
+  HaloFullError,
+  HaloNetworkError,
+  HaloServerError,
+  HaloTimeoutError,
+  HaloUnavailableError,
+  HaloUnknownOutcomeError,
+} from "./errors.ts";
+import { nowMs, withDeadline } from "./retry.ts";
+
+/** Longer than the start of a new Durable Object, which takes about 1.3 s. */
+export const FALLBACK_AFTER_MS = 1_750;
+const CIRCUIT_OPEN = "circuit-open";
+
+export interface FallbackPolicy {
+  readonly circuit: Circuit;
+  readonly fallbackAfterMs: number;
+  readonly onError?: ((error: HaloError) => void) | undefined;
+  readonly waitUntil?: ((work: Promise<void>) => void) | undefined;
+  /** Ends the wait with the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface CacheCall {
+  /** While the circuit is open: `skip` the call, `send` it without waiting for the reply, or `wait` as usual. */
+  readonly ifOpen: "skip" | "send" | "wait";
+  /** Milliseconds that the call asks Halo to wait for another caller's load. */
+  readonly waitMs?: number | undefined;
+  /** Whether retries continue after the wait. Otherwise a late retry could undo a later delete. Default: false. */
+  readonly retriesLate?: boolean | undefined;
+}
+
+/** The caller's wait, as the requests of one call see it. */
+export interface Wait {
+  /** The latest time at which a retry may begin, on the clock of `nowMs`. */
+  retryEndMs: number;
+  /** Restarts the wait, because Halo has answered or a large body needs `transferMs` more. */
+  restart(transferMs: number): void;
+}
+
+export interface Outage<T> {
+  readonly ok: false;
+  readonly error: HaloError;
+  /** Present if the call is still running. Resolves with its result, or with undefined if it fails. */
+  readonly late?: Promise<T | undefined> | undefined;
+}
+
+export type CacheResult<T> = { readonly ok: true; readonly value: T } | Outage<T>;
+
+/** Returns the result of `task`, or an outage, which it also reports. Rejects with all other errors of `task`. */
+export async function callCache<T>(
+  policy: FallbackPolicy,
+  { ifOpen, waitMs = 0, retriesLate }: CacheCall,
+  task: (wait: Wait) => Promise<T>,
+): Promise<CacheResult<T>> {
+  const { circuit, fallbackAfterMs, signal } = policy;
+  signal?.throwIfAborted();
+  const ms = Math.max(fallbackAfterMs, waitMs + fallbackAfterMs / 2);
+  const wait: Wait = { retryEndMs: retriesLate ? Number.POSITIVE_INFINITY : 0, restart() {} };
+  const cause = ifOpen === "wait" ? undefined : circuit.enter(ms);
+  if (cause !== undefined) {
+    const detail = `did not wait for Halo after a recent failure: ${cause.message}`;
+    const error = new (ifOpen === "skip" ? HaloUnavailableError : HaloTimeoutError)({
+      slug: CIRCUIT_OPEN,
+      detail,
+      cause,
+    });
+    return outage(policy, error, ifOpen === "send" ? task(wait) : undefined);
+  }
+  const { answers } = circuit;
+  let running: Promise<T> | undefined;
+  let timeout: HaloError | undefined;
+  const timeOut = () => {
+    timeout = new HaloTimeoutError({ slug: "timeout", detail: `no reply from the cache within ${ms} ms` });
+    return timeout;
+  };
+  try {
+    const value = await withDeadline(ms, signal, timeOut, (_, restart) => {
+      wait.restart = (transferMs) => {
+        if (restart(transferMs)) wait.retryEndMs = Math.max(wait.retryEndMs, nowMs() + ms + transferMs);
+      };
+      wait.retryEndMs ||= nowMs() + ms;
+      running = task(wait);
+      return running;
+    });
+    circuit.answered();
+    return { ok: true, value };
+  } catch (error) {
+    if (signal?.aborted || !isOutage(error)) throw error;
+    // A full store refuses writes at once, and still answers reads.
+    if (!error.slug.endsWith("-full")) circuit.failed(error, answers);
+    return outage(policy, error, error === timeout ? running : undefined);
+  }
+}
+
+function outage<T>(policy: FallbackPolicy, error: HaloError, running: Promise<T> | undefined): Outage<T> {
+  report(policy, error);
+  const late = running?.then(
+    (value) => {
+      policy.circuit.answeredLate();
+      return value;
+    },
+    (lateError) => {
+      // A call that is sent while the circuit is open must not hide an error of the caller.
+      if (lateError?.slug !== undefined && lateError.status !== 409 && !isOutage(lateError)) report(policy, lateError);
+      return undefined;
+    },
+  );
+  if (late !== undefined) policy.waitUntil?.(late.then(() => undefined));
+  return { ok: false, error, late };
+}
+
+/** Passes an error that is not thrown to `onError`. A callback that throws does not fail the application's call. */
+export function report({ onError = warn }: Pick<FallbackPolicy, "onError">, error: HaloError): void {
+  new Promise((resolve) => resolve(onError(error))).catch((thrown) => console.warn("halo: onError threw", thrown));
+}
+
+/** Logs the failure that opens a circuit, but not every call that skips Halo afterwards. */
+function warn(error: HaloError): void {
+  if (error.slug !== CIRCUIT_OPEN) console.warn(`halo: continuing without the cache: ${error.message}`);
+}
+
+const OUTAGES = [
+  HaloUnavailableError,
+  HaloTimeoutError,
+  HaloNetworkError,
+  HaloServerError,
+  HaloUnknownOutcomeError,
+  HaloFullError,
+];
+
+/** Whether Halo has failed, and not its caller. A reply from another server means that the URL is wrong. */
+function isOutage(error: unknown): error is HaloError {
+  if (error instanceof HaloBatchError) return isOutage(error.cause);
+  return OUTAGES.some((family) => error instanceof family && error.slug !== "malformed-reply");
+}

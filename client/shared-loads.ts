@@ -1,0 +1,105 @@
+// Lets the callers of one isolate share a load while Halo cannot grant fill leases. It behaves like a lease: one caller
+// loads, and if it fails, the next one does.
+//
+// Invariant: only bytes pass from one caller to another. Workers cannot use the streams of another request, and callers
+// must not get the same mutable object.
+//
+// Race: Workers cancel the request that is loading, so its promise never settles. Its timers stop too. The loading
+// caller therefore counts heartbeats, and a waiting caller takes over when they stop.
+
+import { LruCache } from "../common/lru-cache.ts";
+import { nowMs, onAbort } from "./retry.ts";
+import type { Bytes } from "./transport.ts";
+
+const HEARTBEAT_MS = 200;
+/** A load without a heartbeat for this long belongs to a cancelled request. */
+export const ABANDONED_MS = 1_000;
+/** The most memory for loads, and the estimate for each beside its key and value. */
+const LOADS_BYTES_MAX = 4 * 1_048_576;
+const LOAD_OVERHEAD_BYTES = 512;
+
+export interface Shared {
+  readonly bytes: Bytes;
+  readonly contentType: string;
+}
+
+interface Load {
+  readonly ended: Promise<void>;
+  heartbeatMs: number;
+  /** The position of the load's end in the order of `events`. Absent: it is running. */
+  endEvent?: number;
+  /** Absent: the load has failed, or its value is not for other callers. */
+  result?: Shared | undefined;
+}
+
+const loads = /* @__PURE__ */ new LruCache<string, Load>(LOADS_BYTES_MAX);
+/** Orders calls and the ends of loads. The clock cannot, because it stands still while a Worker computes. */
+let events = 0;
+
+/** One caller's part in the loads of a key. Create it when the call begins. */
+export class SharedLoad {
+  readonly #name: string;
+  readonly #startEvent = ++events;
+
+  /** `name` identifies the key, its namespace, the token and the cluster. */
+  constructor(name: string) {
+    this.#name = name;
+  }
+
+  /**
+   * Returns the result of a load that overlaps this call, or else calls `load` and shares the bytes that `share` makes
+   * of its value. Undefined: another caller was still loading after `waitMs`.
+   */
+  async run<T>(
+    waitMs: number,
+    signal: AbortSignal | undefined,
+    load: () => Promise<T>,
+    share: (value: T) => Shared | undefined,
+  ): Promise<{ readonly own: T } | Shared | undefined> {
+    const endMs = nowMs() + waitMs;
+    for (;;) {
+      const other = loads.get(this.#name);
+      // Race: concurrent callers give up on Halo at different times, and a short load may have ended in between.
+      if (other?.result !== undefined && (other.endEvent ?? 0) > this.#startEvent) return other.result;
+      if (other === undefined || other.endEvent !== undefined || nowMs() - other.heartbeatMs >= ABANDONED_MS)
+        return { own: await this.#lead(load, share) };
+      if (nowMs() >= endMs) return undefined;
+      await untilEnd(other, Math.min(HEARTBEAT_MS, endMs - nowMs()), signal);
+      // The table does not keep a result that is too large for it.
+      if (other.result !== undefined) return other.result;
+    }
+  }
+
+  async #lead<T>(load: () => Promise<T>, share: (value: T) => Shared | undefined): Promise<T> {
+    const name = this.#name;
+    let end = () => {};
+    const own: Load = { ended: new Promise((resolve) => (end = resolve)), heartbeatMs: nowMs() };
+    const size = 2 * name.length + LOAD_OVERHEAD_BYTES;
+    loads.set(name, own, size);
+    const heartbeat = setInterval(() => (own.heartbeatMs = nowMs()), HEARTBEAT_MS);
+    try {
+      const value = await load();
+      own.result = share(value);
+      return value;
+    } finally {
+      clearInterval(heartbeat);
+      own.endEvent = ++events;
+      if (loads.peek(name) === own) loads.set(name, own, size + (own.result?.bytes.length ?? 0));
+      end();
+    }
+  }
+}
+
+/** Waits with a timer of this request. Workers fail a request that waits only for the promise of another. */
+function untilEnd({ ended }: Load, ms: number, signal: AbortSignal | undefined): Promise<void> {
+  let stop = () => {};
+  return new Promise<void>((resolve, reject) => {
+    const timer = setTimeout(resolve, ms);
+    const unlisten = onAbort(signal, reject);
+    stop = () => {
+      clearTimeout(timer);
+      unlisten();
+    };
+    void ended.then(resolve);
+  }).finally(() => stop());
+}

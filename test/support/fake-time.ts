@@ -1,0 +1,24 @@
+// Measures calls on Vitest's fake clock.
+
+import { vi } from "vitest";
+
+const { setImmediate } = globalThis;
+
+export async function pass(ms: number): Promise<void> {
+  await vi.advanceTimersByTimeAsync(ms);
+}
+
+async function idle(): Promise<void> {
+  for (let turn = 0; turn < 3; turn++) await new Promise((resolve) => setImmediate(resolve));
+}
+
+/** Returns the result or error of a call, and how long it took on the fake clock. */
+export async function timed<T>(call: Promise<T>): Promise<{ result: T | Error; ms: number }> {
+  const startMs = Date.now();
+  let outcome: { result: T | Error; ms: number } | undefined;
+  const end = (result: T | Error) => (outcome = { result, ms: Date.now() - startMs });
+  call.then(end, end);
+  // The clock moves only if the call has nothing else to wait for.
+  for (await idle(); outcome === undefined; await idle()) await vi.advanceTimersToNextTimerAsync();
+  return outcome;
+}

@@ -1,0 +1,203 @@
+// The table in docs/use/outages.md: what each call of an adapter does while Halo hangs.
+
+import { createHash } from "node:crypto";
+import { Hono } from "hono";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { haloSessionDriver } from "../../../client/adapters/astro.ts";
+import { HaloDriver } from "../../../client/adapters/bentocache.ts";
+import { haloStorage } from "../../../client/adapters/better-auth.ts";
+import { haloCache as cachified } from "../../../client/adapters/cachified.ts";
+import { haloCache as drizzle } from "../../../client/adapters/drizzle.ts";
+import { cache } from "../../../client/adapters/hono.ts";
+import { HaloStore } from "../../../client/adapters/hono-rate-limiter.ts";
+import { KeyvHalo } from "../../../client/adapters/keyv.ts";
+import { haloIncrementalCache, haloTagCache } from "../../../client/adapters/opennext.ts";
+import { haloSessionStorage, type SessionStrategy } from "../../../client/adapters/react-router.ts";
+import unstorage from "../../../client/adapters/unstorage.ts";
+import { FALLBACK_AFTER_MS } from "../../../client/fallback.ts";
+import { type ClientOptions, Halo, type LimitFallbackOptions } from "../../../client/index.ts";
+import { haloKV } from "../../../client/kv/index.ts";
+import { createTestHalo } from "../../../tools/testing/index.ts";
+import { pass, timed } from "../../support/fake-time.ts";
+
+beforeEach(() => {
+  vi.useFakeTimers();
+  // The real digest runs on another thread, for which the fake clock would not wait.
+  vi.spyOn(crypto.subtle, "digest").mockImplementation(
+    async (_, data) =>
+      new Uint8Array(
+        createHash("sha256")
+          .update(data as Uint8Array)
+          .digest(),
+      ).buffer,
+  );
+});
+afterEach(() => void vi.useRealTimers().restoreAllMocks());
+
+const PAGE = "https://site.test/page";
+const ENTRY = { value: 1, metadata: { createdTime: 0 } };
+const page = () => new Response("page", { headers: { "Cache-Control": "max-age=60" } });
+const next = (halo: Halo) => haloIncrementalCache({ halo: () => halo });
+const RULE = { window: 60, max: 5 };
+
+function limiter(halo: Halo, limit: unknown, options?: LimitFallbackOptions): HaloStore {
+  const store = new HaloStore(halo, options);
+  store.init({ windowMs: 60_000, limit });
+  return store;
+}
+
+function routerSessions(halo: Halo) {
+  const create = (strategy: SessionStrategy<object>) => ({ strategy, getSession: async () => ({ data: {} }) });
+  return haloSessionStorage(create, { halo, cookie: {} }).strategy;
+}
+
+async function throughHono(halo: Halo, method = "GET") {
+  const response = await new Hono().use(cache({ halo })).all("*", page).request(PAGE, { method });
+  return `${await response.text()} ${response.headers.get("cache-status")}`;
+}
+
+function hanging(options?: ClientOptions) {
+  const binding = { request: () => new Promise<never>(() => undefined) };
+  const onError = vi.fn();
+  return { onError, halo: () => new Halo({ binding, onError, ...options }) };
+}
+
+type Use = (halo: Halo) => Promise<unknown>;
+
+test.each<[string, Use, unknown]>([
+  ["Keyv get", (halo) => new KeyvHalo(halo).get("k"), undefined],
+  ["Keyv getMany", (halo) => new KeyvHalo(halo).getMany(["k"]), [undefined]],
+  ["Keyv has", (halo) => new KeyvHalo(halo).has("k"), false],
+  ["Keyv set", (halo) => new KeyvHalo(halo).set("k", "v"), false],
+  ["BentoCache get", (halo) => new HaloDriver({ halo }).get("k"), undefined],
+  ["BentoCache set", (halo) => new HaloDriver({ halo }).set("k", "v"), false],
+  ["cachified get", (halo) => cachified(halo).get("k"), undefined],
+  ["cachified set", (halo) => cachified(halo).set("k", ENTRY), undefined],
+  ["unstorage as a cache", (halo) => unstorage({ halo, cache: true }).getItem("k"), null],
+  ["Drizzle get", (halo) => drizzle(halo).get("q", ["t"], false), undefined],
+  ["Drizzle put", (halo) => drizzle(halo).put("q", [], ["t"], false), undefined],
+  ["OpenNext get", (halo) => next(halo).get("k"), null],
+  ["OpenNext set", (halo) => next(halo).set("k", 1), undefined],
+  ["cache.match", (halo) => halo.cache.match(PAGE), undefined],
+  ["cache.put", (halo) => halo.cache.put(PAGE, page()), undefined],
+  ["fetch", async (halo) => (await halo.fetch(PAGE, { fetch: page })).text(), "page"],
+  ["Hono", throughHono, expect.stringMatching(/^page Halo; fwd=bypass; detail=halo-/)],
+  [
+    "a limiter that allows",
+    (halo) => limiter(halo, 5, { onUnavailable: "allow" }).increment("k"),
+    expect.objectContaining({ totalHits: 1 }),
+  ],
+  [
+    "a limiter that refuses",
+    (halo) => limiter(halo, 5, { onUnavailable: "refuse" }).increment("k"),
+    expect.objectContaining({ totalHits: 6 }),
+  ],
+  [
+    "a limiter with a function that refuses",
+    (halo) => limiter(halo, () => 5, { onUnavailable: "refuse" }).increment("k"),
+    expect.objectContaining({ totalHits: 2 ** 53 }),
+  ],
+  ["a refund", (halo) => limiter(halo, 5).decrement("k"), undefined],
+  [
+    "Better Auth allows",
+    (halo) => haloStorage(halo, { onUnavailable: "allow" }).consume("k", RULE),
+    { allowed: true, retryAfter: null },
+  ],
+  [
+    "Better Auth refuses",
+    (halo) => haloStorage(halo, { onUnavailable: "refuse" }).consume("k", RULE),
+    { allowed: false, retryAfter: 5 },
+  ],
+])("%s falls back after the wait, and then at once", async (_, use, result) => {
+  const { halo, onError } = hanging();
+  expect(await timed(use(halo()))).toEqual({ result, ms: FALLBACK_AFTER_MS });
+  expect(await timed(use(halo()))).toEqual({ result, ms: 0 });
+  expect(onError).toHaveBeenCalledTimes(2);
+});
+
+test.each<[string, Use, number?]>([
+  ["Keyv delete", (halo) => new KeyvHalo(halo).delete("k")],
+  ["Keyv deleteMany", (halo) => new KeyvHalo(halo).deleteMany(["k"])],
+  ["Keyv clear", (halo) => new KeyvHalo(halo).clear()],
+  ["Keyv iterator", (halo) => new KeyvHalo(halo).iterator().next()],
+  ["BentoCache pull", (halo) => new HaloDriver({ halo }).pull("k")],
+  ["cachified delete", (halo) => cachified(halo).delete("k")],
+  ["unstorage getItem", (halo) => unstorage({ halo }).getItem("k")],
+  ["unstorage setItem", (halo) => unstorage({ halo }).setItem("k", "v")],
+  ["unstorage as a cache, removeItem", (halo) => unstorage({ halo, cache: true }).removeItem("k")],
+  ["Drizzle onMutate", (halo) => drizzle(halo).onMutate({ tables: "t" }), 8_000],
+  ["OpenNext delete", (halo) => next(halo).delete("k")],
+  ["OpenNext writeTags", (halo) => haloTagCache({ halo: () => halo }).writeTags(["t"])],
+  ["OpenNext isStale", (halo) => haloTagCache({ halo: () => halo }).isStale(["t"]), 0],
+  ["cache.delete", (halo) => halo.cache.delete(PAGE)],
+  ["Astro", (halo) => haloSessionDriver({ halo })().getItem("k")],
+  ["React Router", (halo) => routerSessions(halo).readData("k")],
+  ["Better Auth get", (halo) => haloStorage(halo, { onUnavailable: "allow" }).get("k")],
+  ["Better Auth consume", (halo) => haloStorage(halo).consume("k", RULE)],
+  ["a limiter", (halo) => limiter(halo, 5).increment("k")],
+  ["KV get", (halo) => haloKV(halo).get("k")],
+  ["KV put", (halo) => haloKV(halo).put("k", "v")],
+])("%s rejects promptly, even while caches skip Halo", async (_, use, ms = 4_000) => {
+  const { halo } = hanging();
+  await timed(halo().getOrSet("k", () => 1));
+  const result = expect.objectContaining({ message: expect.stringMatching(/no reply|not sent in time/) });
+  expect(await timed(use(halo()))).toEqual({ result, ms });
+});
+
+test("a cache adapter is a store if its client throws", async () => {
+  const { halo } = hanging({ onUnavailable: "throw" });
+  expect(await timed(new KeyvHalo(halo()).get("k"))).toMatchObject({ result: { slug: "timeout" }, ms: 4_000 });
+});
+
+test("a change says that it could not invalidate its URL", async () => {
+  const result = "page Halo; fwd=method; detail=not-invalidated";
+  expect(await timed(throughHono(hanging().halo(), "POST"))).toEqual({ result, ms: FALLBACK_AFTER_MS });
+});
+
+describe("a cold start that outlasts the wait", () => {
+  function cold() {
+    const memory = createTestHalo();
+    const started = new Promise((resolve) => setTimeout(resolve, 3_000));
+    const background: Promise<void>[] = [];
+    const halo = new Halo({
+      binding: { request: (request) => started.then(() => memory.binding.request(request)) },
+      waitUntil: (work) => background.push(work),
+      onError() {},
+    });
+    const settle = async () => {
+      while (background.length > 0) await timed(background.shift() as Promise<void>);
+    };
+    return { halo, settle };
+  }
+
+  test("ends with the values of Keyv and Drizzle stored", async () => {
+    const { halo, settle } = cold();
+    const [keyv, queries, tables] = [new KeyvHalo(halo), drizzle(halo), ["t"]];
+    await timed(Promise.all([keyv.get("k"), queries.get("q", tables, false)]));
+    expect((await timed(Promise.all([keyv.set("k", "v"), queries.put("q", [1], tables, false)]))).ms).toBe(0);
+    await settle();
+    expect([await keyv.get("k"), await queries.get("q", tables, false)]).toEqual(["v", [1]]);
+  });
+
+  test.each([
+    ["max-age=60", 2, /hit/],
+    ["private", 1, /uri-miss/],
+  ])("leaves no lease, and asks again only for a cacheable response: %s", async (control, requests, status) => {
+    const { halo, settle } = cold();
+    const fetch = vi.fn(() => new Response("page", { headers: { "Cache-Control": control } }));
+    expect((await timed(halo.fetch(PAGE, { fetch }))).ms).toBe(FALLBACK_AFTER_MS);
+    await settle();
+    await pass(0);
+    expect(fetch).toHaveBeenCalledTimes(requests);
+    const { result, ms } = await timed(halo.fetch(PAGE, { fetch }));
+    expect([(result as Response).headers.get("cache-status"), ms]).toEqual([expect.stringMatching(status), 0]);
+  });
+});
+
+test("a test Halo is used again as soon as its faults are cleared", async () => {
+  const halo = createTestHalo({ onError() {} });
+  halo.faults.unavailable();
+  expect((await halo.getOrSetEntry("k", () => 1)).source).toBe("unstored");
+  halo.faults.clear();
+  expect((await timed(halo.getOrSetEntry("k", () => 1))).result).toMatchObject({ source: "loaded" });
+});

@@ -1,0 +1,300 @@
+// While Halo is unavailable, getOrSet uses its loader, and locks and rate limits fail promptly. As in a Worker, each call
+// has a new client.
+
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { OPEN_MS } from "../../../client/circuit.ts";
+import { FALLBACK_AFTER_MS } from "../../../client/fallback.ts";
+import {
+  bytes,
+  type GetOrSetOptions,
+  type Halo,
+  type HaloError,
+  HaloInvalidRequestError,
+  HaloTimeoutError,
+  HaloUnauthorizedError,
+  type HttpOptions,
+  type LoadContext,
+  type Loader,
+} from "../../../client/index.ts";
+import { ABANDONED_MS } from "../../../client/shared-loads.ts";
+import type { Fetch } from "../../../client/transport.ts";
+import { pass, timed } from "../../support/fake-time.ts";
+import { clientOf } from "./connect.ts";
+import { type Failure, FakeEdge } from "./fake-edge.ts";
+
+beforeEach(() => void vi.useFakeTimers());
+afterEach(() => void vi.useRealTimers());
+
+const later = <T>(ms: number, value: T) => new Promise<T>((resolve) => setTimeout(resolve, ms, value));
+const NEVER = new Promise<never>(() => undefined);
+
+function isolate() {
+  const edge = new FakeEdge();
+  const errors: HaloError[] = [];
+  const world = {
+    edge,
+    errors,
+    sent: 0,
+    /** Runs before each request. */
+    before: (_method: string, _url: string): Promise<unknown> | undefined => undefined,
+    halo: (options: Partial<HttpOptions> = {}): Halo =>
+      clientOf(edge, { fetch, onError: (error) => errors.push(error), ...options }),
+    get: <T>(key: string, loader: Loader<T>, options?: GetOrSetOptions) =>
+      world.halo().getOrSetEntry(key, loader, options),
+    failWith(failure: Failure) {
+      world.before = () => void edge.failNext(failure);
+    },
+  };
+  const fetch: Fetch = async (url, init) => {
+    world.sent++;
+    await world.before(init.method ?? "", url);
+    return await edge.fetch(url, init);
+  };
+  return world;
+}
+
+const FAILURES: Failure[] = [
+  "hang",
+  "refused",
+  "lost",
+  { status: 503, slug: "unavailable", retryAfter: 1 },
+  { status: 429, slug: "overloaded", retryAfter: 1 },
+  { status: 500, slug: "misconfigured" },
+  { status: 507, slug: "plan-quota-exceeded" },
+  { status: 502 },
+];
+
+describe("getOrSet", () => {
+  test.each(FAILURES)("loads within the wait, reports once, and the next call skips Halo: %j", async (failure) => {
+    const world = isolate();
+    world.failWith(failure);
+    const first = await timed(world.get("a", () => 1));
+    expect(first.result).toMatchObject({ value: 1, source: "unstored", storeError: world.errors[0] });
+    expect(first.ms).toBeLessThan(2_000);
+    const { sent } = world;
+    expect(await timed(world.get("b", () => 2))).toMatchObject({ result: { value: 2 }, ms: 0 });
+    expect(world.errors).toMatchObject([{}, { slug: "circuit-open", cause: world.errors[0] }]);
+    await pass(20_000);
+    expect(world.sent).toBe(sent);
+  });
+
+  test("lets one call probe Halo after a while, and uses Halo again once it answers", async () => {
+    const world = isolate();
+    world.failWith("hang");
+    await timed(world.get("a", () => 1));
+    await pass(OPEN_MS);
+    const probe = world.get("a", () => 1);
+    expect((await timed(world.get("b", () => 1))).ms).toBe(0);
+    await timed(probe);
+    expect(world.sent).toBe(2);
+    world.before = () => undefined;
+    await pass(OPEN_MS);
+    for (const key of "ab") expect((await timed(world.get(key, () => 1))).result).toMatchObject({ source: "loaded" });
+  });
+
+  test("does not skip other namespaces, tokens, URLs or connections", async () => {
+    const world = isolate();
+    world.failWith("hang");
+    await timed(world.get("a", () => 1));
+    world.before = () => undefined;
+    const others = [world.halo().namespace("b"), world.halo({ url: "https://b.test" }), clientOf(world.edge)];
+    for (const [at, halo] of others.entries())
+      expect((await timed(halo.getOrSetEntry(`${at}`, () => 1))).result).toMatchObject({ source: "loaded" });
+    expect((await timed(world.halo({ token: "b" }).getOrSet("a", () => 1))).result).toBeInstanceOf(
+      HaloUnauthorizedError,
+    );
+  });
+
+  test("keeps using Halo while only some keys fail", async () => {
+    const world = isolate();
+    world.before = (_, url) => (url.endsWith("/bad") ? NEVER : undefined);
+    const bad = world.get("bad", () => 1);
+    await timed(world.get("good", () => 1));
+    await timed(bad);
+    expect((await timed(world.get("good", () => 2))).result).toMatchObject({ value: 1, source: "cache" });
+  });
+
+  test("does not wait long for a store that hangs, or for a wait that Halo never ends", async () => {
+    const world = isolate();
+    world.before = (method) => (method === "PUT" ? NEVER : undefined);
+    expect(await timed(world.get("a", () => 1))).toMatchObject({ result: { value: 1 }, ms: FALLBACK_AFTER_MS });
+    // Another isolate finds the lease of the first, and then Halo stops answering.
+    let requests = 0;
+    const fetch: Fetch = (url, init) => (requests++ === 0 ? world.edge.fetch(url, init) : NEVER);
+    const { result, ms } = await timed(world.halo({ fetch, waitMs: 3_000 }).getOrSet("a", () => 2));
+    expect([result, requests, ms < 4_000]).toEqual([2, 2, true]);
+  });
+
+  test("hides no error of the caller or the loader, and survives a callback that throws", async () => {
+    const world = isolate();
+    const load = vi.fn(() => 1);
+    for (const failure of [
+      { status: 400, slug: "malformed-key" },
+      { status: 403, slug: "forbidden" },
+      { status: 200 },
+    ]) {
+      world.failWith(failure);
+      expect((await timed(world.get("a", load))).result).toBeInstanceOf(Error);
+    }
+    world.failWith("hang");
+    expect((await timed(world.get("a", load, { onUnavailable: "throw" }))).result).toBeInstanceOf(HaloTimeoutError);
+    expect([load.mock.calls, world.errors]).toEqual([[], []]);
+    const error = new Error("the origin is down");
+    expect((await timed(world.get("a", () => Promise.reject(error)))).result).toBe(error);
+    for (const options of [{ ttlSeconds: 0 }, { fallbackAfterMs: 0 }, { onUnavailable: "allow" }, { onError: 1 }])
+      await expect(world.get("a", load, options as never)).rejects.toThrow(HaloInvalidRequestError);
+    await expect(world.get("", load)).rejects.toThrow(HaloInvalidRequestError);
+    const warn = vi.spyOn(console, "warn").mockReturnValue();
+    expect(await world.get("a", load, { onError: () => JSON.parse("{") })).toMatchObject({ value: 1 });
+    await pass(0);
+    expect(warn).toHaveBeenCalledOnce();
+    warn.mockRestore();
+  });
+
+  test("does not take the upload of a large value for an outage", async () => {
+    const world = isolate();
+    world.before = (method) => (method === "PUT" ? later(2_500, 0) : undefined);
+    const { result } = await timed(world.halo().getOrSetEntry("a", () => new Uint8Array(1_000_000), bytes));
+    expect((result as { source?: string }).source).toBe("loaded");
+  });
+});
+
+describe("a cold start", () => {
+  const coldFor = (world: ReturnType<typeof isolate>, ms: number) => {
+    const started = later(ms, 0);
+    world.before = () => started;
+  };
+
+  test.each([
+    [1_300, 1],
+    [4_000, 2],
+  ])("of %i ms ends with the value stored, after %i loads", async (ms, loads) => {
+    const world = isolate();
+    coldFor(world, ms);
+    const background: Promise<void>[] = [];
+    const load = vi.fn(() => 7);
+    await timed(world.get("a", load, { waitUntil: (work) => background.push(work) }));
+    await timed(Promise.all(background));
+    expect((await timed(world.get("a", load))).result).toMatchObject({ value: 7, source: "cache" });
+    expect(load).toHaveBeenCalledTimes(loads);
+  });
+
+  test("race: a value that was loaded before a purge is not stored under a later lease", async () => {
+    const world = isolate();
+    coldFor(world, 3_000);
+    let row = "old";
+    expect((await timed(world.get("a", () => row))).result).toMatchObject({ value: "old" });
+    row = "new";
+    await timed(clientOf(world.edge).purge({ all: true }));
+    await pass(2_000);
+    expect(world.edge.entry("a")?.value).toBe('"new"');
+  });
+
+  test("releases a late lease if the loader has failed", async () => {
+    const world = isolate();
+    coldFor(world, 3_000);
+    await timed(world.get("a", () => Promise.reject(new Error("down"))));
+    await pass(2_000);
+    expect(world.edge.requests).toEqual(["GET /v1/kv/a", "DELETE /v1/fills/a"]);
+  });
+
+  test("race: the next call takes over a lease whose reply never arrived", async () => {
+    const world = isolate();
+    world.failWith("lost");
+    await timed(world.get("a", () => 1, { leaseMs: 60_000 }));
+    world.before = () => undefined;
+    await pass(OPEN_MS);
+    expect(await timed(world.get("a", () => 2))).toMatchObject({ result: { source: "loaded" } });
+  });
+});
+
+describe("concurrent loads during an outage", () => {
+  test.each<Failure>(["hang", "refused"])("are shared, and each caller gets its own object: %s", async (failure) => {
+    const world = isolate();
+    world.failWith(failure);
+    const load = vi.fn(() => later(10, { rows: [1] }));
+    const calls = Array.from({ length: 20 }, () => world.halo().getOrSet("a", load));
+    const values = (await timed(Promise.all(calls))).result as object[];
+    expect([load.mock.calls.length, new Set(values).size]).toEqual([1, 20]);
+    expect(values).toEqual(Array(20).fill({ rows: [1] }));
+    // A later call does not overlap that load.
+    expect((await timed(world.get("a", () => "newer"))).result).toMatchObject({ value: "newer" });
+  });
+
+  test("are not shared between keys, namespaces or tokens", async () => {
+    const world = isolate();
+    world.failWith("hang");
+    const callers = [
+      [{}, "a"],
+      [{}, "b"],
+      [{ namespace: "n" }, "a"],
+      [{ token: "t" }, "a"],
+    ] as const;
+    const calls = callers.map(([options, key], at) => world.halo(options).getOrSet(key, () => later(10, at)));
+    expect((await timed(Promise.all(calls))).result).toEqual([0, 1, 2, 3]);
+  });
+
+  test.each<[string, Loader<unknown>]>([
+    ["fails", () => later(10, 0).then(() => Promise.reject(new Error("down")))],
+    ["skips its value", ({ skip }: LoadContext) => later(10, "personal").finally(skip)],
+    ["returns what cannot be encoded", () => later(10, new Map())],
+  ])("pass to the next caller if the loader %s", async (_, loader) => {
+    const world = isolate();
+    world.failWith("hang");
+    const first = world.get("a", loader).catch(() => undefined);
+    expect((await timed(world.get("a", () => "own"))).result).toMatchObject({ value: "own" });
+    await first;
+  });
+
+  test("race: a caller takes over from a cancelled request, but not from a slow one", async () => {
+    const world = isolate();
+    world.failWith("hang");
+    await timed(world.get("a", () => 1));
+    void world.get("slow", () => later(3_000, "first"));
+    expect((await timed(world.get("slow", () => "own"))).result).toMatchObject({ value: "first" });
+    void world.get("a", () => NEVER);
+    await pass(0);
+    // Workers drop the timers of a cancelled request.
+    const nowMs = performance.now();
+    vi.clearAllTimers();
+    await pass(nowMs - performance.now());
+    expect(await timed(world.get("a", () => "own"))).toMatchObject({ result: { value: "own" }, ms: ABANDONED_MS });
+  });
+});
+
+describe("a lock", () => {
+  test("fails promptly, and its work does not run", async () => {
+    const world = isolate();
+    world.failWith("hang");
+    const work = vi.fn();
+    const failed = { result: { slug: "unknown-outcome" }, ms: 4_000 };
+    expect(await timed(world.halo().withLock("a", work))).toMatchObject(failed);
+    expect((await timed(world.halo({ deadlineMs: 5_500 }).withLock("a", work))).ms).toBe(5_500);
+    expect(work).not.toHaveBeenCalled();
+  });
+
+  test("is released without waiting beyond its lease", async () => {
+    const world = isolate();
+    const halo = world.halo({ deadlineMs: 15_000 });
+    world.before = (method) => (method === "DELETE" ? NEVER : undefined);
+    const { result, ms } = await timed(halo.withLock("a", () => "done", { ttlMs: 2_000 }));
+    expect([result, ms <= 2_000]).toEqual(["done", true]);
+    const lease = await halo.lock("b").acquire({ ttlMs: 500 });
+    expect((await timed(lease.release())).result).toBe(false);
+  });
+});
+
+test("a rate limit throws, allows or refuses, and hides no error of the caller", async () => {
+  const world = isolate();
+  const rule = { limit: 1, windowMs: 1_000 };
+  const limit = (onUnavailable?: "allow" | "refuse", action?: "reset") =>
+    timed(world.halo().rateLimit("a", { ...rule, action }, { onUnavailable }));
+  world.failWith({ status: 401, slug: "unauthorized" });
+  expect((await limit("allow")).result).toBeInstanceOf(HaloUnauthorizedError);
+  world.failWith("hang");
+  const error = expect.any(HaloTimeoutError);
+  expect(await limit("allow")).toMatchObject({ result: { allowed: true, error }, ms: FALLBACK_AFTER_MS });
+  expect(await limit("refuse")).toMatchObject({ result: { allowed: false, retryAfterMs: OPEN_MS }, ms: 0 });
+  for (const call of [() => limit(), () => limit("allow", "reset")])
+    expect(await call()).toMatchObject({ result: { slug: "unknown-outcome" }, ms: 4_000 });
+});
