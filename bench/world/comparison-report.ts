@@ -1,44 +1,147 @@
 // Pure. The comparison as Markdown tables and as a plot.
 
 import * as echarts from "echarts";
-import { type Comparison, type Latency, STORES, type Store } from "./comparison.ts";
+import PRICES from "../../worker/admin/cost/list-prices.json" with { type: "json" };
+import {
+  type compareIdeal,
+  type compareLoad,
+  type compareRealistic,
+  type Latency,
+  type Measured,
+  STORES,
+  type Store,
+  TRAFFIC,
+  TRAFFIC_NAMES,
+  type TrafficName,
+} from "./comparison.ts";
+import type { comparePlacement, Faults } from "./faults.ts";
+import type { QuorumReads } from "./quorum-reads.ts";
+import type { Fault } from "./subject.ts";
 
-const STORE_TITLES: Readonly<Record<Store, string>> = {
+type Figures<Measure extends () => unknown> = Awaited<ReturnType<Measure>>;
+export type Comparison = Figures<typeof compareRealistic> &
+  Figures<typeof compareIdeal> &
+  Figures<typeof compareLoad> &
+  Figures<typeof comparePlacement> &
+  Faults &
+  QuorumReads;
+
+const STORE_TITLES: Readonly<Record<Measured, string>> = {
   halo: "Halo",
   one_voter: "one voter",
   plain_object: "plain object",
+  unplaced: "Halo without `place`",
 };
 const COLOURS = ["#3b6ea5", "#8fb3d9", "#9aa5b1"];
 
-function rowsOf({
-  latency,
-  drawn,
-}: Pick<Comparison, "latency" | "drawn">): readonly [title: string, stores: Record<Store, Latency>][] {
-  return [...Object.entries(latency), ["drawn", drawn.steady]];
+/** The marked parts of the documentation that show these figures, by page and name. */
+export const PAGE_PARTS: Readonly<Record<string, Readonly<Record<string, (comparison: Comparison) => string>>>> = {
+  "README.md": { comparison: readmeTable },
+  "docs/operate/cost.md": { traffic: monthlyTable },
+  "docs/understand/benchmarks.md": {
+    realistic: realisticTable,
+    quorum: quorumReadsText,
+    faults: faultTable,
+    placement: placementText,
+    latency: idealTable,
+    load: loadText,
+  },
+};
+
+const SECONDS_PER_MONTH = 30 * 86_400;
+const TRAFFIC_TITLES: Readonly<Record<TrafficName, string>> = {
+  busy: "100 strong GETs and 30 PUTs per second",
+  steady: "One strong GET per second, one PUT in 10 s",
+  hibernated: "One request in 30 s",
+  cold: "One request in 200 s",
+};
+
+/** A share above 0 never shows as 0%. */
+function percent(share: number): string {
+  if (share > 0 && share < 0.001) return "<0.1%";
+  return `${(share * 100).toFixed(share > 0 && share < 0.1 ? 1 : 0)}%`;
 }
 
-export function comparisonTables(comparison: Comparison): string {
-  return [latencyTable, faultTable, loadText, placementTable].map((section) => section(comparison)).join("\n\n");
+function readmeTable({ faults, realistic }: Comparison): string {
+  const row = (title: string, cell: (store: Store) => string) => [title, cell("halo"), cell("plain_object")];
+  const failed = (title: string, names: readonly Fault[]) =>
+    row(title, (store) => names.map((name) => percent(faults[name]?.[store].failed_share ?? Number.NaN)).join(", "));
+  const medians = (title: string, traffic: TrafficName) =>
+    row(title, (store) => {
+      const { get, put } = realistic[traffic][store];
+      return `${Math.round(get.p50_ms)} / ${Math.round(put.p50_ms)} ms`;
+    });
+  const prices = (store: Store) =>
+    (["busy", "steady", "cold"] as const).map((name) => `$${realistic[name][store].dollars_per_million.toFixed(2)}`);
+  return markdown(
+    ["Simulated", "Halo, three replicas", "One plain Durable Object"],
+    [
+      failed("Failed requests while an object's storage stalls, or is full, for a minute", ["stall", "read_only"]),
+      failed("The same while an object hangs, or rejects all calls", ["hang", "rejecting"]),
+      failed("Failed requests when the largest data centre is lost", ["data_centre"]),
+      medians("Median strong GET / PUT, 130 requests per second", "busy"),
+      medians("The same, about one request per second", "steady"),
+      medians("The same, one request in 200 s", "cold"),
+      row("Price per million requests at these three rates", (store) => prices(store).join(", ")),
+    ],
+  );
 }
 
-export function latencyTable(comparison: Pick<Comparison, "latency" | "drawn">): string {
+/** Dollars for 30 days, with the Worker requests. */
+function monthlyTable({ realistic }: Comparison): string {
+  const rows = TRAFFIC_NAMES.map((name) => {
+    const traffic = TRAFFIC[name];
+    const perSecond = "everySeconds" in traffic ? 1 / traffic.everySeconds : traffic.gets + traffic.puts;
+    const cells = STORES.map((store) => {
+      const perMillion = realistic[name][store].dollars_per_million + PRICES.workerMillionRequests;
+      const dollars = (perMillion * perSecond * SECONDS_PER_MONTH) / 1e6;
+      return dollars.toFixed(dollars < 100 ? 2 : 0);
+    });
+    return [TRAFFIC_TITLES[name], ...cells];
+  });
+  return markdown(["Traffic", "Halo, three replicas", "Halo, one replica", "One Durable Object"], rows);
+}
+
+export function realisticTable({ realistic }: Pick<Comparison, "realistic">): string {
+  return latencyTable(realistic, [...STORES, "unplaced"]);
+}
+
+export function idealTable({ latency }: Pick<Comparison, "latency">): string {
+  return latencyTable(latency, STORES);
+}
+
+function latencyTable<Name extends Measured>(
+  latency: Record<TrafficName, Record<Name, Latency>>,
+  stores: readonly Name[],
+): string {
   const times = ({ p50_ms, p99_ms }: Latency["get"]) => `${Math.round(p50_ms)}/${Math.round(p99_ms)}`;
-  const latencies = rowsOf(comparison).map(([title, stores]) => [
-    title,
-    ...STORES.map((store) => {
-      const { get, put, dollars_per_million } = stores[store];
+  const rows = TRAFFIC_NAMES.map((name) => [
+    name,
+    ...stores.map((store) => {
+      const { get, put, dollars_per_million } = latency[name][store];
       return `${times(get)}, ${times(put)}, $${dollars_per_million.toFixed(2)}`;
     }),
   ]);
-  return markdown(["GET, PUT (p50/p99 ms), price per million", ...Object.values(STORE_TITLES)], latencies);
+  return markdown(["GET, PUT (p50/p99 ms), price per million", ...stores.map((store) => STORE_TITLES[store])], rows);
 }
 
-export function faultTable({ faults }: Pick<Comparison, "faults">): string {
-  const failures = Object.entries(faults).map(([fault, stores]) => [
+export function faultTable({ faults }: Faults): string {
+  const rows = Object.entries(faults).map(([fault, stores]) => [
     fault,
-    ...Object.values(stores).map((one) => `${(one.failed_share * 100).toFixed(1)}%, ${Math.round(one.slowest_put_ms)}`),
+    ...STORES.map((store) => {
+      const { failed_share, get_p99_ms, put_p99_ms, slowest_put_ms } = stores[store];
+      return `${percent(failed_share)}, ${Math.round(get_p99_ms)}/${Math.round(put_p99_ms)}, ${Math.round(slowest_put_ms)}`;
+    }),
   ]);
-  return markdown(["failed requests, slowest PUT (ms)", STORE_TITLES.halo, STORE_TITLES.plain_object], failures);
+  const titles = STORES.map((store) => STORE_TITLES[store]);
+  return markdown(["failed requests, p99 GET/PUT (ms), slowest PUT (ms)", ...titles], rows);
+}
+
+export function quorumReadsText({ quorum_reads }: QuorumReads): string {
+  const shares = Object.entries(quorum_reads).map(
+    ([name, { quorum_share, fallback_share }]) => `${name} ${percent(quorum_share)} (${percent(fallback_share)})`,
+  );
+  return `GETs that a quorum read serves (and that fall back to the leader):\n${shares.join(", ")}.`;
 }
 
 export function loadText({ contended, idle_hour }: Pick<Comparison, "contended" | "idle_hour">): string {
@@ -49,24 +152,11 @@ export function loadText({ contended, idle_hour }: Pick<Comparison, "contended" 
   );
 }
 
-export function placementTable({ placement }: Pick<Comparison, "placement">): string {
-  const figures = [
-    ["get", "p50_ms"],
-    ["get", "p99_ms"],
-    ["put", "p50_ms"],
-  ] as const;
-  const ratios = Object.entries(placement.latency).map(([traffic, { halo, placed, plain_object }]) => [
-    traffic,
-    ...figures.map(([kind, figure]) =>
-      [halo, placed].map((store) => (store[kind][figure] / plain_object[kind][figure]).toFixed(2)).join(" → "),
-    ),
-  ]);
-  const percent = (share: number) => `${(share * 100).toFixed(1)}%`;
-  const { without_majority: lost, placed_data_centre_fault: fault } = placement;
+export function placementText({ placement }: Pick<Comparison, "placement">): string {
+  const { without_majority: lost, unplaced_data_centre_fault: fault } = placement;
   return (
-    `${markdown(["÷ plain object, drawn; before → after `place`", "GET p50", "GET p99", "PUT p50"], ratios)}\n\n` +
-    `Without the largest data centre, ${percent(lost.halo)} of shards have no majority. After \`place\`, ${percent(lost.placed)} have none, and\n` +
-    `${percent(fault.failed_share)} of requests fail.`
+    `Without \`place\`, ${percent(lost.unplaced)} of shards lose their majority with the largest data centre, and ${percent(fault.failed_share)} of the requests in\n` +
+    `\`data_centre\` fail. After \`place\`, ${percent(lost.placed)} of shards lose it.`
   );
 }
 
@@ -76,8 +166,8 @@ function markdown(head: readonly string[], rows: readonly (readonly string[])[])
 
 /** Returns SVG with four panels: median GET and PUT by traffic, and failed requests and the slowest PUT by fault. */
 export function comparisonPlot(comparison: Comparison): string {
-  const rows = rowsOf(comparison);
-  const faults = Object.entries(comparison.faults);
+  const rows = Object.entries(comparison.realistic);
+  const faults = Object.entries(comparison.faults).filter(([fault]) => fault !== "none");
   const ofTraffic = (kind: "get" | "put") => ({
     title: `${kind.toUpperCase()}, median ms`,
     names: rows.map(([title]) => title),
@@ -86,8 +176,7 @@ export function comparisonPlot(comparison: Comparison): string {
   const ofFaults = (title: string, figure: "failed_share" | "slowest_put_ms", scale: number) => ({
     title,
     names: faults.map(([fault]) => fault),
-    valuesOf: (store: Store) =>
-      store === "one_voter" ? [] : faults.map(([, stores]) => stores[store][figure] * scale),
+    valuesOf: (store: Store) => faults.map(([, stores]) => stores[store][figure] * scale),
   });
   const panels = [
     ofTraffic("get"),
@@ -95,8 +184,9 @@ export function comparisonPlot(comparison: Comparison): string {
     ofFaults("Failed requests, %", "failed_share", 100),
     ofFaults("Slowest PUT, ms", "slowest_put_ms", 1),
   ];
-  const corner = (at: number) => ({ left: 50 + (at % 2) * 460, top: 80 + Math.floor(at / 2) * 270 });
-  const chart = echarts.init(null, null, { renderer: "svg", ssr: true, width: 940, height: 600 });
+  // The two panels of traffic share a row. Each panel of faults has its own.
+  const corner = (at: number) => ({ left: at === 1 ? 510 : 50, top: 80 + Math.max(0, at - 1) * 270 });
+  const chart = echarts.init(null, null, { renderer: "svg", ssr: true, width: 940, height: 870 });
   chart.setOption({
     animation: false,
     backgroundColor: "#ffffff",
@@ -111,11 +201,11 @@ export function comparisonPlot(comparison: Comparison): string {
         textStyle: { fontSize: 13 },
       })),
     ],
-    grid: panels.map((_, at) => ({ ...corner(at), width: 400, height: 200 })),
+    grid: panels.map((_, at) => ({ ...corner(at), width: at < 2 ? 400 : 860, height: 200 })),
     xAxis: panels.map(({ names }, gridIndex) => ({ type: "category", data: names, gridIndex })),
     yAxis: panels.map((_, gridIndex) => ({ type: "value", gridIndex })),
     series: panels.flatMap(({ valuesOf }, at) =>
-      STORES.filter((store) => valuesOf(store).length > 0).map((store) => ({
+      STORES.map((store) => ({
         name: STORE_TITLES[store],
         type: "bar",
         xAxisIndex: at,

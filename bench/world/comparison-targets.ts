@@ -1,9 +1,12 @@
 // Pure. The targets of the comparison with one plain object, section by section.
 
 import { found, judge, type Target, target, type Verdict } from "../harness/targets.ts";
-import type { Comparison, Latency } from "./comparison.ts";
+import type { Latency } from "./comparison.ts";
+import type { Comparison } from "./comparison-report.ts";
+import type { Faults, UnderFault } from "./faults.ts";
+import type { Fault } from "./subject.ts";
 
-/** The most that three voters may take, as a multiple of the plain object's time. */
+/** The most that three voters may take, as a multiple of the plain object's time, in the ideal world. */
 const RATIOS_MAX = {
   busy: { get: 1.1, getTail: undefined, put: 1.7 },
   steady: { get: 1.15, getTail: 1.2, put: 1.65 },
@@ -37,15 +40,42 @@ export function judgeLatency({ latency }: Pick<Comparison, "latency">): readonly
   return [...ofThree, ...verdictOf(oneVoter, Math.max(...ofOne))];
 }
 
-export function judgeFaults({ faults: { stall, deploy } }: Pick<Comparison, "faults">): readonly Verdict[] {
-  return [
-    verdictOf(target("stall_failed", "stall: share of failed requests", { most: 0 }, ""), stall.halo.failed_share),
-    verdictOf(target("stall_put", "stall: slowest PUT", { most: 900 }, "ms"), stall.halo.slowest_put_ms),
-    verdictOf(
-      target("deploy_put", "deployment: slowest PUT ÷ plain object", { most: 1.5 }),
-      deploy.halo.slowest_put_ms / deploy.plain_object.slowest_put_ms,
-    ),
-  ].flat();
+/** The most that Halo may have under a fault. */
+const FAULTS_MAX: Readonly<Partial<Record<Fault, { readonly failed: number; readonly putMs?: number }>>> = {
+  errors: { failed: 0 },
+  read_only: { failed: 0, putMs: 3_000 },
+  damaged: { failed: 0, putMs: 3_000 },
+  outbound: { failed: 0, putMs: 3_000 },
+  hang: { failed: 0, putMs: 3_000 },
+  rejecting: { failed: 0.15 },
+  stall: { failed: 0, putMs: 900 },
+};
+
+/** Judges the faults that were run. */
+export function judgeFaults({ faults }: Faults): readonly Verdict[] {
+  const { none, errors, deploy } = faults;
+  const verdicts = Object.entries(faults).flatMap(([fault, { halo }]) => judgeFault(fault as Fault, halo));
+  if (none !== undefined && errors !== undefined) {
+    for (const kind of ["get", "put"] as const) {
+      const tail = target(`errors_${kind}_tail`, `errors: ${kind.toUpperCase()} p99 ÷ without faults`, { most: 2 });
+      verdicts.push(...verdictOf(tail, errors.halo[`${kind}_p99_ms`] / none.halo[`${kind}_p99_ms`]));
+    }
+  }
+  if (deploy !== undefined) {
+    const slowest = target("deploy_put", "deployment: slowest PUT ÷ plain object", { most: 1.5 });
+    verdicts.push(...verdictOf(slowest, deploy.halo.slowest_put_ms / deploy.plain_object.slowest_put_ms));
+  }
+  return verdicts;
+}
+
+function judgeFault(fault: Fault, { failed_share, slowest_put_ms }: UnderFault): readonly Verdict[] {
+  const most = FAULTS_MAX[fault];
+  if (most === undefined) return [];
+  const failed = target(`${fault}_failed`, `${fault}: share of failed requests`, { most: most.failed }, "");
+  const verdicts = verdictOf(failed, failed_share);
+  if (most.putMs === undefined) return verdicts;
+  const slowest = target(`${fault}_put`, `${fault}: slowest PUT`, { most: most.putMs }, "ms");
+  return [...verdicts, ...verdictOf(slowest, slowest_put_ms)];
 }
 
 export function judgeLoad({ contended, idle_hour }: Pick<Comparison, "contended" | "idle_hour">): readonly Verdict[] {
@@ -65,8 +95,4 @@ export function judgeLoad({ contended, idle_hour }: Pick<Comparison, "contended"
 export function judgePlacement({ placement }: Pick<Comparison, "placement">): readonly Verdict[] {
   const down = target("placed_without_majority", "data centre lost after `place`: % of shards down", { most: 3 }, "");
   return verdictOf(down, 100 * placement.without_majority.placed);
-}
-
-export function judgeComparison(comparison: Comparison): readonly Verdict[] {
-  return [judgeLatency, judgeFaults, judgeLoad, judgePlacement].flatMap((judgeSection) => judgeSection(comparison));
 }

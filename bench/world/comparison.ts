@@ -1,11 +1,12 @@
-// Halo beside one plain Durable Object, from a Worker in the home region: latency and price at four rates of traffic, requests
-// under faults, contended transactions and an idle hour. Halo has one shard, except where stated, and its standby.
+// Halo beside one plain Durable Object, from a Worker in the home region: latency and price at four rates of traffic,
+// contended transactions and an idle hour. Halo has one shard, except where stated, and its standby.
 
 import { Platform } from "../../test/simulation/platform.ts";
 import { SeededRandom } from "../../test/simulation/random.ts";
 import type { SwarmConfig } from "../../test/simulation/swarm.ts";
 import { spreadKeys } from "../../test/simulation/transactions/workload.ts";
 import { dataCentreOfMajority } from "../../tools/cli/place/choice.ts";
+import type { Latency as Duration, Profile } from "../../tools/platform/profiles.ts";
 import { percentile, round, sum } from "../harness/statistics.ts";
 import { dollars, type Usage } from "../trickle/bill.ts";
 import { HaloSubject } from "./halo-subject.ts";
@@ -13,12 +14,29 @@ import { PLATFORM } from "./map.ts";
 import { placeVoters } from "./placed.ts";
 import { DEADLINE_MS, PlainObject } from "./plain-object.ts";
 import { healthy } from "./planet.ts";
-import { FAULTS, type Fault, HOME, LOST_DATA_CENTRE, type Subject, type Timing } from "./subject.ts";
+import { HOME, LOST_DATA_CENTRE, type Subject, type Timing } from "./subject.ts";
 
 export const STORES = ["halo", "one_voter", "plain_object"] as const;
 export type Store = (typeof STORES)[number];
-/** `placed`: Halo after `halo-cache place`. */
-type Measured = Store | "placed";
+/** `unplaced`: Halo without `halo-cache place`. */
+export type Measured = Store | "unplaced";
+
+/** The conditions of a measurement. */
+export interface Setting {
+  readonly platform: Profile;
+  /** Isolates of the Worker. Each request goes to a random one. */
+  readonly isolates: number;
+  /** What loading Halo's code adds to each cold start of its objects. */
+  readonly startUpMs: number;
+}
+
+/**
+ * The world of the README's table and of all faults. Objects and isolates are in drawn data centres, and Halo's voters
+ * are placed apart. `startUpMs` is a constant so that the figures are the same on every machine: start-up.ts measures it.
+ */
+export const REALISTIC: Setting = { platform: PLATFORM, isolates: 20, startUpMs: 100 };
+/** Shows the cost of the protocol alone: any two machines are one round trip apart, and one isolate knows the leader. */
+export const IDEAL: Setting = { platform: { ...PLATFORM, dataCentres: { any: 1 } }, isolates: 1, startUpMs: 0 };
 
 /** Requests at random times with these rates, or GETs and PUTs in turn with a fixed pause. */
 type Traffic = { readonly gets: number; readonly puts: number } | { readonly everySeconds: number };
@@ -31,28 +49,38 @@ export const TRAFFIC = {
 
 /** Of GETs and of PUTs, at least. */
 export const SAMPLES = 500;
+
+/** How many clusters are measured, and how many PUTs each one gets. `pricedPuts`: of the one cluster that is billed. */
+export interface Sampling {
+  readonly clusters: number;
+  readonly puts: number;
+  readonly pricedPuts: number;
+}
+
 /** Cold starts vary so much that the p99 of SAMPLES is off by a tenth or more. */
-const COLD_SAMPLES = 4 * SAMPLES;
-/** Clusters over which the samples with drawn data centres are spread. */
-const DRAWN_CLUSTERS = 50;
+const IDEAL_SAMPLING = {
+  busy: { clusters: 1, puts: SAMPLES, pricedPuts: 300 },
+  steady: { clusters: 1, puts: SAMPLES, pricedPuts: 40 },
+  hibernated: { clusters: 1, puts: SAMPLES, pricedPuts: 40 },
+  cold: { clusters: 4, puts: SAMPLES, pricedPuts: 40 },
+} as const satisfies Record<TrafficName, Sampling>;
+/** Each cluster has its own data centres, so these samples are spread over many. */
+const REALISTIC_SAMPLING = {
+  busy: { clusters: 30, puts: 60, pricedPuts: 300 },
+  steady: { clusters: 50, puts: 10, pricedPuts: 80 },
+  hibernated: { clusters: 50, puts: 10, pricedPuts: 40 },
+  cold: { clusters: 50, puts: 20, pricedPuts: 40 },
+} as const satisfies Record<TrafficName, Sampling>;
+/** Requests are not counted until this traffic has lasted for so long. By then, a busy group is awake. */
+const LEAD_IN_SECONDS = 2;
 /** Shards over which the loss of a data centre is counted. The share has a standard error of one percentage point. */
 const DRAWN_SHARDS = 2_000;
-const PRICED_PUTS = 40;
 export const KEYS = 5;
 const DEFAULT_SHARDS = 4;
 /** Longer than any request takes. */
 const DRAIN_SECONDS = DEADLINE_MS / 1_000 + 1;
 /** Longer than the standby's alarm takes to bring it up to date. */
 const SETTLE_SECONDS = 150;
-
-/** Requests are counted for `seconds` from the fault on. */
-const FAULT_RUNS: Readonly<Record<Fault, { clusters: number; seconds: number; gets: number; puts: number }>> = {
-  stall: { clusters: 1, seconds: PLATFORM.storageStallMs / 1_000, gets: 20, puts: 5 },
-  reset: { clusters: 10, seconds: 2, gets: 20, puts: 5 },
-  deploy: { clusters: 10, seconds: 2, gets: 20, puts: 5 },
-  data_centre: { clusters: 200, seconds: 2, gets: 1, puts: 1 },
-};
-const BEFORE_FAULT_SECONDS = 2;
 
 const HOT_KEYS = 12;
 const KEYS_PER_TRANSACTION = 3;
@@ -64,53 +92,27 @@ const OFFERED_RATES = [10, 15, 20, 30, 45, 70, 100, 150, 250];
 export interface Latency {
   readonly get: { readonly p50_ms: number; readonly p99_ms: number };
   readonly put: Latency["get"];
-  /** For a million requests of this traffic, with those of the Worker. */
+  /** For a million requests of this traffic, without the Worker requests that every store pays. */
   readonly dollars_per_million: number;
 }
 
-export const TRAFFIC_NAMES = Object.keys(TRAFFIC) as (keyof typeof TRAFFIC)[];
+export type TrafficName = keyof typeof TRAFFIC;
+export const TRAFFIC_NAMES = Object.keys(TRAFFIC) as TrafficName[];
 
-export type Comparison = Awaited<ReturnType<typeof compare>>;
-
-export async function compare() {
-  return {
-    ...(await compareLatency()),
-    ...(await compareFaults()),
-    ...(await compareLoad()),
-    ...(await comparePlacement()),
-  };
+export async function compareIdeal() {
+  const byStore = (name: TrafficName) =>
+    each(STORES, (store) => latencyOf(store, IDEAL, TRAFFIC[name], IDEAL_SAMPLING[name]));
+  return { latency: await each(TRAFFIC_NAMES, byStore) };
 }
 
-export async function compareLatency() {
-  const byStore = (traffic: Traffic, isDrawn: boolean) =>
-    each(STORES, (store) => latencyOf(store, traffic, isDrawn, traffic === TRAFFIC.cold ? COLD_SAMPLES : SAMPLES));
-  return {
-    latency: await each(TRAFFIC_NAMES, (name) => byStore(TRAFFIC[name], false)),
-    drawn: { steady: await byStore(TRAFFIC.steady, true) },
-  };
-}
-
-export async function compareFaults() {
-  const stores = ["halo", "plain_object"] as const;
-  return { faults: await each(FAULTS, (fault) => each(stores, (store) => underFault(store, fault))) };
+export async function compareRealistic() {
+  const byStore = (name: TrafficName) =>
+    each([...STORES, "unplaced"], (store) => latencyOf(store, REALISTIC, TRAFFIC[name], REALISTIC_SAMPLING[name]));
+  return { realistic: await each(TRAFFIC_NAMES, byStore) };
 }
 
 export async function compareLoad() {
   return { contended: await contended(), idle_hour: await idleHour() };
-}
-
-/** With drawn data centres, before and after `halo-cache place`. */
-export async function comparePlacement() {
-  const stores = ["halo", "placed", "plain_object"] as const;
-  return {
-    placement: {
-      latency: await each(TRAFFIC_NAMES, (name) =>
-        each(stores, (store) => timesOf(store, TRAFFIC[name], true, SAMPLES)),
-      ),
-      without_majority: { halo: shareWithoutMajority(false), placed: shareWithoutMajority(true) },
-      placed_data_centre_fault: await underFault("placed", "data_centre", DRAWN_CLUSTERS),
-    },
-  };
 }
 
 /** The share of shards of three voters that lose their majority with the largest data centre. */
@@ -124,35 +126,40 @@ export function shareWithoutMajority(isPlaced: boolean, shards = DRAWN_SHARDS): 
   return sum(lost) / shards;
 }
 
-/** `isDrawn`: data centres come from the platform's distribution. Otherwise any two places are a round trip apart. */
-export async function latencyOf(store: Store, traffic: Traffic, isDrawn: boolean, samples = SAMPLES): Promise<Latency> {
-  const times = await timesOf(store, traffic, isDrawn, samples);
-  return { ...times, dollars_per_million: await priceOf(store, traffic, isDrawn, Math.min(samples, PRICED_PUTS)) };
-}
-
-async function timesOf(store: Measured, traffic: Traffic, isDrawn: boolean, samples: number) {
-  const clusters = isDrawn ? DRAWN_CLUSTERS : Math.ceil(samples / SAMPLES);
+export async function latencyOf(
+  store: Measured,
+  setting: Setting,
+  traffic: Traffic,
+  sampling: Sampling,
+): Promise<Latency> {
   const [gets, puts]: [Timing[], Timing[]] = [[], []];
-  for (let seed = 0; seed < clusters; seed++) {
-    const subject = create(store, configOf(seed, isDrawn));
-    const sent = await measured(subject, () => serve(subject, traffic, Math.ceil(samples / clusters)));
+  for (let seed = 0; seed < sampling.clusters; seed++) {
+    const sent = await measured(create(store, setting, seed), async (subject) => {
+      await leadIn(subject, traffic);
+      return await serve(subject, traffic, sampling.puts);
+    });
     gets.push(...sent.gets);
     puts.push(...sent.puts);
   }
   const failed = [...gets, ...puts].filter(({ isOk }) => !isOk).length;
   if (failed > 0) throw new Error(`${failed} requests to ${store} have failed without a fault`);
   const shares = (timings: readonly Timing[]) => ({ p50_ms: msAt(timings, 0.5), p99_ms: msAt(timings, 0.99) });
-  return { get: shares(gets), put: shares(puts) };
+  const dollars_per_million = await priceOf(store, setting, traffic, sampling.pricedPuts);
+  return { get: shares(gets), put: shares(puts), dollars_per_million };
 }
 
 /** Rows are counted on SQLite, which takes several times as long as its stand-in. So this run is shorter, on one cluster. */
-function priceOf(store: Store, traffic: Traffic, isDrawn: boolean, putCount: number): Promise<number> {
-  return measured(create(store, { ...configOf(0, isDrawn), storesInSqlite: true }), async (subject) => {
+function priceOf(store: Measured, setting: Setting, traffic: Traffic, putCount: number): Promise<number> {
+  return measured(create(store, setting, 0, { storesInSqlite: true }), async (subject) => {
+    await leadIn(subject, traffic);
     const before = subject.usage;
     const { gets, puts } = await serve(subject, traffic, putCount);
-    const requests = gets.length + puts.length;
-    return round((dollars(since(before, subject.usage), requests) * 1e6) / requests);
+    return round((dollars(since(before, subject.usage), 0) * 1e6) / (gets.length + puts.length));
   });
+}
+
+async function leadIn(subject: Subject, traffic: Traffic): Promise<void> {
+  if ("puts" in traffic) await serve(subject, traffic, Math.floor(LEAD_IN_SECONDS * traffic.puts));
 }
 
 /** Sends so many PUTs, and the GETs that go with them. Half of the GETs read the key that was written last. */
@@ -176,35 +183,6 @@ export async function serve(subject: Subject, traffic: Traffic, putCount: number
   return { gets, puts };
 }
 
-/** `slowest_put_ms`: in any cluster. A PUT that fails counts with the time until it failed. */
-export async function underFault(store: Measured, fault: Fault, clusters = FAULT_RUNS[fault].clusters) {
-  const { seconds, ...perSecond } = FAULT_RUNS[fault];
-  const [gets, puts]: [Timing[], Timing[]] = [[], []];
-  for (let seed = 0; seed < clusters; seed++) {
-    const config = configOf(seed, fault === "data_centre");
-    await measured(create(store, config), async (subject) => {
-      const { random, world } = subject;
-      const load = (kind: "gets" | "puts", forSeconds: number) =>
-        subject.send(
-          forSeconds * perSecond[kind],
-          (at) => ((at === 0 ? random.next() : 1) * 1_000) / perSecond[kind],
-          () => (kind === "gets" ? subject.get(random.pick(world.keys)) : subject.put(random.pick(world.keys))),
-        );
-      load("gets", BEFORE_FAULT_SECONDS);
-      load("puts", BEFORE_FAULT_SECONDS);
-      await subject.run(BEFORE_FAULT_SECONDS);
-      subject.strike(fault);
-      const sent = { gets: load("gets", seconds), puts: load("puts", seconds) };
-      await subject.run(seconds + DRAIN_SECONDS);
-      gets.push(...sent.gets);
-      puts.push(...sent.puts);
-    });
-  }
-  const succeeded = [...gets, ...puts].filter(({ isOk }) => isOk).length;
-  const failed_share = round(1 - succeeded / (clusters * seconds * (perSecond.gets + perSecond.puts)));
-  return { failed_share, slowest_put_ms: msAt(puts, 1) };
-}
-
 async function contended() {
   let peak = 0;
   for (const rate of OFFERED_RATES) {
@@ -222,7 +200,7 @@ async function contended() {
 
 /** Offers transactions at this rate, beside PUTs of other keys. Counts the commits that are answered while the load lasts. */
 function contend(perSecond: number) {
-  const config = configOf(0, false, DEFAULT_SHARDS);
+  const config = configOf(IDEAL, 0, DEFAULT_SHARDS);
   return measured(new HaloSubject(config), async (halo) => {
     const { random, world } = halo;
     const hot = spreadKeys(world.view, "hot", HOT_KEYS);
@@ -241,7 +219,7 @@ function contend(perSecond: number) {
 
 /** The default cluster, in the hour after the work of its last writes has ended. */
 function idleHour() {
-  return measured(new HaloSubject(configOf(0, false, DEFAULT_SHARDS)), async (halo) => {
+  return measured(new HaloSubject(configOf(IDEAL, 0, DEFAULT_SHARDS)), async (halo) => {
     await halo.run(SETTLE_SECONDS);
     const before = halo.usage;
     await halo.run(3_600);
@@ -250,26 +228,28 @@ function idleHour() {
   });
 }
 
-export function configOf(seed: number, isDrawn: boolean, shards = 1): SwarmConfig {
-  const config = healthy([HOME], 0, shards);
-  const platform = isDrawn ? PLATFORM : config.platform;
+function configOf({ platform, startUpMs }: Setting, seed: number, shards = 1): SwarmConfig {
+  const slower = ({ p50Ms, p99Ms }: Duration) => ({ p50Ms: p50Ms + startUpMs, p99Ms: p99Ms + startUpMs });
   return {
-    ...config,
+    ...healthy([HOME], 0, shards),
     seed: `comparison ${seed}`,
-    platform,
+    platform: { ...platform, coldStart: slower(platform.coldStart), create: slower(platform.create) },
     keysPerShard: KEYS,
     readEverywhere: [],
     storesInSqlite: false,
   };
 }
 
-function create(store: Measured, config: SwarmConfig): Subject {
-  if (store === "plain_object") return new PlainObject({ ...config, storesInSqlite: false });
-  if (store === "one_voter") return new HaloSubject({ ...config, cluster: { ...config.cluster, replicas: 1 } });
-  const halo = new HaloSubject(config);
+export function create(store: Measured, setting: Setting, seed: number, { storesInSqlite = false } = {}): Subject {
+  const { isolates } = setting;
+  if (store === "plain_object") return new PlainObject(configOf({ ...setting, startUpMs: 0 }, seed), isolates);
+  const config = { ...configOf(setting, seed), storesInSqlite };
+  if (store === "one_voter")
+    return new HaloSubject({ ...config, cluster: { ...config.cluster, replicas: 1 } }, isolates);
+  const halo = new HaloSubject(config, isolates);
   // Until the first request, a world has only the voters of its one shard.
   const voters = halo.world.hosts.map(({ name }) => name);
-  if (store === "placed") placeVoters(halo.world.platform, voters);
+  if (store === "halo") placeVoters(halo.world.platform, voters);
   return halo;
 }
 

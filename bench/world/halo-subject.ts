@@ -2,25 +2,23 @@
 
 import type { KeyMutation } from "../../durable/store/command.ts";
 import { Edge } from "../../test/simulation/edge.ts";
-import { loseDataCentre, stallStorage } from "../../test/simulation/platform-faults.ts";
+import { loseDataCentre, reachLimit, stallStorage } from "../../test/simulation/platform-faults.ts";
 import type { ReplicaHost } from "../../test/simulation/replica-host.ts";
 import type { SwarmConfig } from "../../test/simulation/swarm.ts";
 import { target, transactionOf } from "../../test/simulation/transactions/requests.ts";
 import { bytesOf } from "../../test/simulation/values.ts";
 import { Bill, type Usage } from "../trickle/bill.ts";
-import { type Fault, HOME, LOST_DATA_CENTRE, Subject } from "./subject.ts";
+import { breakCalls } from "./broken-calls.ts";
+import { ERROR_SHARE, FAULT_MS, type Fault, HOME, LOST_DATA_CENTRE, Subject } from "./subject.ts";
 
 export class HaloSubject extends Subject {
   readonly #bill: Bill;
-  readonly #reader: Edge | undefined;
-  #edge: Edge;
+  #edges: readonly Edge[];
   #writes = 0;
 
-  /** `readsFromNewIsolates`: each GET comes from an isolate that knows nothing about the shard. */
-  constructor(config: SwarmConfig, { readsFromNewIsolates = false } = {}) {
-    super(config);
-    if (readsFromNewIsolates) this.#reader = new Edge(this.world, 1, this.random.fork("reader"), HOME);
-    this.#edge = new Edge(this.world, 0, this.random.fork("edge"), HOME);
+  constructor(config: SwarmConfig, isolates = 1) {
+    super(config, isolates);
+    this.#edges = this.#newEdges(isolates, "edge");
     this.#bill = new Bill(this.world);
   }
 
@@ -29,8 +27,7 @@ export class HaloSubject extends Subject {
   }
 
   async get(key: string): Promise<boolean> {
-    this.#reader?.restart();
-    return (await (this.#reader ?? this.#edge).client.read({ ...target(key), level: "strong" })).status === "ok";
+    return (await this.#drawEdge().client.read({ ...target(key), level: "strong" })).status === "ok";
   }
 
   put(key: string): Promise<boolean> {
@@ -44,17 +41,38 @@ export class HaloSubject extends Subject {
 
   strike(fault: Fault): void {
     const { world } = this;
+    const leader = this.#lastLeader;
     switch (fault) {
+      case "none":
+        break;
+      case "errors":
+        breakCalls(world, "lost", FAULT_MS, () => this.random.chance(ERROR_SHARE));
+        break;
+      case "read_only":
+        reachLimit(world, [leader], "databaseFull", FAULT_MS);
+        break;
+      case "damaged":
+        damageLastLogRow(leader);
+        break;
+      case "outbound":
+        breakCalls(world, "lost", FAULT_MS, (from) => from === leader.name);
+        break;
+      case "hang":
+        breakCalls(world, "hung", FAULT_MS, (_, to) => to === leader.name);
+        break;
+      case "rejecting":
+        breakCalls(world, "overloaded", FAULT_MS, (_, to) => to === leader.name);
+        break;
       case "stall":
-        stallStorage(world, this.#leader);
+        stallStorage(world, leader);
         break;
       case "reset":
-        this.#leader.leaveHost("reset");
+        leader.leaveHost("reset");
         break;
       case "deploy":
         for (const host of world.hosts) host.leaveHost("deploy");
-        // Requests under way end in the old isolate. The new one knows no leader.
-        this.#edge = new Edge(world, 0, this.random.fork("new edge"), HOME);
+        // Requests under way end in the old isolates. The new ones know no leader.
+        this.#edges = this.#newEdges(this.#edges.length, "new edge");
         break;
       case "data_centre":
         loseDataCentre(world, HOME, LOST_DATA_CENTRE);
@@ -62,10 +80,27 @@ export class HaloSubject extends Subject {
     }
   }
 
-  get #leader(): ReplicaHost {
-    const leader = this.world.hosts.find(({ current }) => current?.core.status.role === "leader");
-    if (leader === undefined) throw new Error("no replica leads");
+  /** The replica that leads, or that led when its group hibernated. */
+  get #lastLeader(): ReplicaHost {
+    const { hosts } = this.world;
+    const term = Math.max(...hosts.map(({ disk }) => disk.hardState.term));
+    const hasVotedForItself = ({ disk: { hardState }, member }: ReplicaHost) =>
+      hardState.term === term && hardState.vote === member;
+    const leader = hosts.find(({ current }) => current?.core.status.role === "leader") ?? hosts.find(hasVotedForItself);
+    if (leader === undefined) throw new Error("no replica has led");
     return leader;
+  }
+
+  #newEdges(count: number, name: string): readonly Edge[] {
+    return Array.from({ length: count }, (_, at) => new Edge(this.world, at, this.random.fork(`${name} ${at}`), HOME));
+  }
+
+  #drawEdge(): Edge {
+    const { number, isNew } = this.drawIsolate();
+    const edge = this.#edges[number];
+    if (edge === undefined) throw new RangeError(`no isolate ${number}`);
+    if (isNew) edge.restart();
+    return edge;
   }
 
   /** Every value is new: the simulator's checkers tell writes apart by it. */
@@ -76,6 +111,16 @@ export class HaloSubject extends Subject {
   /** With an idempotency key, as the client sends it. */
   async #write(mutation: KeyMutation): Promise<boolean> {
     const id = `w${this.#writes}`;
-    return (await this.#edge.client.write({ ...mutation, idempotency: { id, fingerprint: id } })).status === "ok";
+    return (await this.#drawEdge().client.write({ ...mutation, idempotency: { id, fingerprint: id } })).status === "ok";
   }
+}
+
+/** Takes the replica out of memory, so that its next start finds the damage. */
+function damageLastLogRow(host: ReplicaHost): void {
+  host.crash("hibernates");
+  const { rows } = host.disk;
+  const last = rows.pop();
+  if (last === undefined) throw new Error(`${host.name} has no log row to damage`);
+  rows.push({ ...last, checksum: last.checksum ^ 1 });
+  host.hasRotted = true;
 }

@@ -3,29 +3,30 @@
 // this machine. They leave out processor time, and the way from the client to the nearest edge. Then it compares Halo
 // with one plain Durable Object (comparison.ts). Exit status 0: every target is met.
 
-import { writeFileSync } from "node:fs";
 import type { Region } from "../../routing/regions/region.ts";
 import { command, JSON_FILE, type Option, UsageError, writeJson } from "../harness/command.ts";
 import { RECORD, report } from "../harness/report.ts";
 import { align, rounded, spread } from "../harness/statistics.ts";
 import { judge, type Verdict } from "../harness/targets.ts";
-import { compare, compareFaults, compareLatency, compareLoad, comparePlacement } from "./comparison.ts";
+import { compareIdeal, compareLoad, compareRealistic, REALISTIC } from "./comparison.ts";
 import {
-  comparisonPlot,
-  comparisonTables,
   faultTable,
-  latencyTable,
+  idealTable,
   loadText,
-  placementTable,
+  placementText,
+  quorumReadsText,
+  realisticTable,
 } from "./comparison-report.ts";
-import { judgeComparison, judgeFaults, judgeLatency, judgeLoad, judgePlacement } from "./comparison-targets.ts";
+import { judgeFaults, judgeLatency, judgeLoad, judgePlacement } from "./comparison-targets.ts";
+import { compareFaults, comparePlacement } from "./faults.ts";
 import { OBJECT_REGIONS, PLATFORM, REGIONS, roundTripMs } from "./map.ts";
 import { PEERS } from "./peers.ts";
 import { DURABLE_WRITE_MS, JITTER_MS, USERS_PER_REGION, VOTERS, type Voters } from "./planet.ts";
-import { measureQuorumReads, quorumReadsText } from "./quorum-reads.ts";
+import { measureQuorumReads } from "./quorum-reads.ts";
+import { recordComparison } from "./recording.ts";
 import * as load from "./scenarios.ts";
 import { measureStartUpCpuMs } from "./start-up.ts";
-import { LOST_DATA_CENTRE } from "./subject.ts";
+import { FAULTS, type Fault } from "./subject.ts";
 import { type Figures, findingsOf, TARGETS } from "./targets.ts";
 import { ALL_KINDS, KINDS } from "./user.ts";
 
@@ -42,8 +43,6 @@ const VOTER_REGIONS: Option<Voters> = {
   },
 };
 
-const PLOT = new URL("../../docs/understand/plain-object.svg", import.meta.url);
-
 /** What a part of the benchmark prints, adds to the JSON, and says about its targets. */
 interface Section {
   readonly text: string;
@@ -51,37 +50,58 @@ interface Section {
   readonly verdicts: readonly Verdict[];
 }
 
-const SECTIONS = {
-  regions: measureRegions,
-  latency: async () => section(await compareLatency(), latencyTable, judgeLatency),
-  quorum: async () => section(await measureQuorumReads(), quorumReadsText),
-  faults: async () => section(await compareFaults(), faultTable, judgeFaults),
-  load: async () => section(await compareLoad(), loadText, judgeLoad),
-  placement: async () => section(await comparePlacement(), placementTable, judgePlacement),
-} satisfies Record<string, (voters: Voters) => Promise<Section>>;
+interface Wanted {
+  readonly voters: Voters;
+  readonly fault: readonly Fault[] | undefined;
+}
 
-const ONLY: Option<keyof typeof SECTIONS | undefined> = {
-  help: `run one section: ${Object.keys(SECTIONS).join(", ")}`,
-  placeholder: "SECTION",
-  fallback: undefined,
-  read(given) {
-    if (Object.hasOwn(SECTIONS, given)) return given as keyof typeof SECTIONS;
-    throw new UsageError(`Expected one of ${Object.keys(SECTIONS).join(", ")}.`);
-  },
+/** The sections whose figures `--record` writes into the documentation. */
+const COMPARISON = {
+  realistic: async () => section(await compareRealistic(), realisticTable),
+  quorum: async () => section(await measureQuorumReads(), quorumReadsText),
+  faults: async ({ fault }) => section(await compareFaults(fault), faultTable, judgeFaults),
+  placement: async () => section(await comparePlacement(), placementText, judgePlacement),
+  latency: async () => section(await compareIdeal(), idealTable, judgeLatency),
+  load: async () => section(await compareLoad(), loadText, judgeLoad),
+} satisfies Record<string, (wanted: Wanted) => Promise<Section>>;
+
+const SECTIONS = { regions: measureRegions, ...COMPARISON, startup: measureStartUp };
+const SECTION_NAMES = Object.keys(SECTIONS) as (keyof typeof SECTIONS)[];
+
+/** An option that takes some of `names`, separated by commas. */
+function someOf<Name extends string>(names: readonly Name[], help: string): Option<readonly Name[] | undefined> {
+  const read = (given: string) => {
+    const chosen = given.split(",");
+    if (chosen.every((one) => names.includes(one as Name))) return names.filter((name) => chosen.includes(name));
+    throw new UsageError(`Expected one or more of ${names.join(", ")}.`);
+  };
+  return { help: `${help}: ${names.join(", ")}`, placeholder: "NAME,…", fallback: undefined, read };
+}
+
+const OPTIONS = {
+  voters: VOTER_REGIONS,
+  only: someOf(SECTION_NAMES, "run only these sections"),
+  fault: someOf(FAULTS, "run only these faults"),
+  json: JSON_FILE,
+  record: { ...RECORD, help: "write the figures of the sections that run into the README and docs/" },
 };
 
-const OPTIONS = { voters: VOTER_REGIONS, only: ONLY, json: JSON_FILE, record: RECORD };
-
-export const world = command("world", OPTIONS, async ({ voters, only, json, record }) => {
-  if (record && only !== undefined) throw new UsageError("--record needs all sections: leave out --only.");
-  const first = await SECTIONS[only ?? "regions"](voters);
-  console.log(first.text);
-  const sections = only === undefined ? [first, await compareAll(record), await SECTIONS.quorum()] : [first];
-  for (const { text } of sections.slice(1)) console.log(`\n${text}`);
+export const world = command("world", OPTIONS, async ({ only, json, record, ...wanted }) => {
+  if (record && wanted.fault !== undefined) throw new UsageError("--record needs all faults: use --only faults.");
+  const names = only ?? (wanted.fault === undefined ? SECTION_NAMES : (["faults"] as const));
+  const sections: Section[] = [];
+  const comparison = {};
+  for (const name of names) {
+    const measured = await SECTIONS[name](wanted);
+    console.log(`${sections.length === 0 ? "" : "\n"}${name}:\n${measured.text}`);
+    if (Object.hasOwn(COMPARISON, name)) Object.assign(comparison, measured.json);
+    sections.push(measured);
+  }
   const verdicts = sections.flatMap((each) => each.verdicts);
   const targets = Object.fromEntries(verdicts.map(({ id, state }) => [id, state]));
   writeJson(json, Object.assign({ targets }, ...sections.map((each) => each.json)));
-  return report("world", verdicts, record);
+  if (record) recordComparison(comparison);
+  return report("world", verdicts, record, { isPartial: only !== undefined });
 });
 
 function section<T extends object>(
@@ -92,7 +112,7 @@ function section<T extends object>(
   return { json, text: textOf(json), verdicts: verdictsOf?.(json) ?? [] };
 }
 
-async function measureRegions(voters: Voters): Promise<Section> {
+async function measureRegions({ voters }: Wanted): Promise<Section> {
   const [home] = voters;
   const figures: Figures = {
     home,
@@ -109,16 +129,10 @@ async function measureRegions(voters: Voters): Promise<Section> {
   };
 }
 
-/** All sections of the comparison, which the plot needs together. */
-async function compareAll(record: boolean): Promise<Section> {
-  const comparison = await compare();
-  const startUpCpuMs = await measureStartUpCpuMs();
-  if (record) writeFileSync(PLOT, comparisonPlot(comparison));
-  return {
-    text: `${comparisonTables(comparison)}\n\n${comparisonNotes(startUpCpuMs)}`,
-    json: { ...comparison, startup_cpu_ms: startUpCpuMs },
-    verdicts: judgeComparison(comparison),
-  };
+async function measureStartUp(): Promise<Section> {
+  const ms = await measureStartUpCpuMs();
+  const text = `Loading Halo's code takes ${ms ?? "unknown"} ms of CPU on this machine. The realistic world assumes ${REALISTIC.startUpMs} ms.`;
+  return { text, json: { startup_cpu_ms: ms }, verdicts: [] };
 }
 
 function assumptions(voters: Voters): string {
@@ -127,13 +141,6 @@ function assumptions(voters: Voters): string {
     `Voters: ${VOTERS}, in ${voters.join(", ")}${leads}. Objects start only in ${OBJECT_REGIONS.join(", ")}.`,
     `Simulated: a durable write takes ${DURABLE_WRITE_MS} ms and a round trip within a region ${PLATFORM.roundTrip.p50Ms} ms (medians). Each message has ${JITTER_MS} ms of jitter.`,
     `Load: ${USERS_PER_REGION} sessions in each region, together ${load.READS_PER_SECOND} GETs a second, beside ${load.PUTS_BESIDE_READS} PUT a second from all regions; then ${load.PUTS_PER_SECOND} PUTs a second from each.`,
-  ].join("\n");
-}
-
-function comparisonNotes(startUpCpuMs: number | null): string {
-  return [
-    `Both get the same start times. Halo's own start-up CPU adds to each cold start: ${startUpCpuMs ?? "unknown"} ms on this machine.`,
-    `Assumed: calls to the objects of a lost data centre (${LOST_DATA_CENTRE}) fail at once. The objects return elsewhere after ${PLATFORM.relocateAfterMs / 1_000} s, which is after the measurement.`,
   ].join("\n");
 }
 

@@ -2,13 +2,13 @@
 // writes and starts, and the data centre of Halo's first replica. Its Worker repeats a failed call until Halo's deadline.
 
 import { Residence } from "../../test/simulation/residence.ts";
+import { HANG_MS_MAX } from "../../test/simulation/rpc.ts";
 import { edgeName } from "../../test/simulation/world.ts";
 import type { Usage } from "../trickle/bill.ts";
 import { PLATFORM } from "./map.ts";
-import { type Fault, LOST_DATA_CENTRE, Subject } from "./subject.ts";
+import { ERROR_SHARE, FAULT_MS, type Fault, LOST_DATA_CENTRE, Subject } from "./subject.ts";
 
 const OBJECT = "s0r0";
-const WORKER = edgeName(0);
 export const DEADLINE_MS = 5_000;
 const RETRY_MS = 50;
 
@@ -20,27 +20,29 @@ export class PlainObject extends Subject {
   #isInMemory = false;
   /** When the last write is durable. The output gate holds every reply until then. */
   #durableMs = 0;
-  #stalledUntilMs = 0;
+  #fault: { readonly name: Fault; readonly untilMs: number } = { name: "none", untilMs: 0 };
+  /** The object has no log, so the damage is in the row of a key. Reads of it fail until the next PUT. */
+  #damagedKey: string | undefined;
   #downUntilMs = 0;
 
   get usage(): Usage {
     return { ...this.#usage };
   }
 
-  get(): Promise<boolean> {
-    return this.#request(false);
+  get(key: string): Promise<boolean> {
+    return this.#request(key, false);
   }
 
-  put(): Promise<boolean> {
-    return this.#request(true);
+  put(key: string): Promise<boolean> {
+    return this.#request(key, true);
   }
 
+  /** `outbound` has no effect, because the object makes no calls. */
   strike(fault: Fault): void {
-    const { loop, platform } = this.world;
-    if (fault === "stall") {
-      this.#stalledUntilMs = loop.nowMs + PLATFORM.storageStallMs;
-      return;
-    }
+    const { keys, loop, platform } = this.world;
+    this.#fault = { name: fault, untilMs: loop.nowMs + FAULT_MS };
+    if (fault === "damaged") this.#damagedKey = this.random.pick(keys);
+    if (fault !== "reset" && fault !== "deploy" && fault !== "data_centre") return;
     if (fault === "data_centre") {
       if (platform.dataCentreOf(OBJECT) !== LOST_DATA_CENTRE) return;
       this.#downUntilMs = loop.nowMs + PLATFORM.relocateAfterMs;
@@ -52,13 +54,18 @@ export class PlainObject extends Subject {
     for (const fail of this.#open) fail();
   }
 
-  async #request(isWrite: boolean): Promise<boolean> {
+  #has(fault: Fault): boolean {
+    return this.#fault.name === fault && this.world.loop.nowMs < this.#fault.untilMs;
+  }
+
+  async #request(key: string, isWrite: boolean): Promise<boolean> {
+    const worker = edgeName(this.drawIsolate().number);
     const deadlineMs = this.world.loop.nowMs + DEADLINE_MS;
     const attempts = async (): Promise<boolean> => {
       while (this.world.loop.nowMs < deadlineMs) {
-        await this.#travel(WORKER, OBJECT);
-        const isOk = await this.#handle(isWrite);
-        await this.#travel(OBJECT, WORKER);
+        await this.#travel(worker, OBJECT);
+        const isOk = await this.#handle(key, isWrite);
+        await this.#travel(OBJECT, worker);
         if (isOk) return true;
         await this.#sleep(RETRY_MS);
       }
@@ -67,14 +74,18 @@ export class PlainObject extends Subject {
     return await Promise.race([attempts(), this.#sleep(DEADLINE_MS).then(() => false)]);
   }
 
-  async #handle(isWrite: boolean): Promise<boolean> {
+  async #handle(key: string, isWrite: boolean): Promise<boolean> {
     const { loop, platform } = this.world;
-    if (loop.nowMs < this.#downUntilMs) return false;
+    if (this.#has("hang")) return await this.#sleep(HANG_MS_MAX).then(() => false);
+    if (loop.nowMs < this.#downUntilMs || this.#has("rejecting")) return false;
+    if (this.#has("errors") && this.random.chance(ERROR_SHARE)) return false;
     await this.#start();
     this.#usage.calls++;
+    if (isWrite ? this.#has("read_only") : key === this.#damagedKey) return false;
     if (isWrite) {
+      if (key === this.#damagedKey) this.#damagedKey = undefined;
       const billedUntilMs = Math.max(loop.nowMs, this.#durableMs);
-      const writtenMs = Math.max(loop.nowMs, this.#stalledUntilMs) + (platform.writeMs() ?? 0);
+      const writtenMs = (this.#has("stall") ? this.#fault.untilMs : loop.nowMs) + (platform.writeMs() ?? 0);
       this.#durableMs = Math.max(this.#durableMs, writtenMs);
       this.#usage.billed_seconds += (this.#durableMs - billedUntilMs) / 1_000;
       this.#usage.rows++;

@@ -1,5 +1,5 @@
-// Measures the CPU time that a real workerd needs to parse Halo's Worker and run its top level. The simulator gives Halo and the
-// plain object the same start times, so this adds to each of Halo's cold starts. It depends on the machine.
+// Measures the CPU time that a real workerd needs to parse Halo's Worker and run its top level. It depends on the machine.
+// The realistic world (comparison.ts) adds a constant for it to each of Halo's cold starts.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";

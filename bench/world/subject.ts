@@ -5,16 +5,34 @@ import type { SwarmConfig } from "../../test/simulation/swarm.ts";
 import { Trace } from "../../test/simulation/trace.ts";
 import { World } from "../../test/simulation/world.ts";
 import type { Usage } from "../trickle/bill.ts";
+import { PLATFORM } from "./map.ts";
 
 export const HOME = "weur";
 /** The data centre that is lost: the one with the most objects. */
 export const LOST_DATA_CENTRE = "IAD";
 
+/** How long the faults from `errors` to `stall` last. */
+export const FAULT_MS = PLATFORM.storageStallMs;
+/** The share of all calls that `errors` breaks. */
+export const ERROR_SHARE = 0.05;
+
 /**
- * `stall` and `reset` strike the object that takes the writes, and `deploy` all objects. After `reset` and `deploy`, objects
- * start cold.
+ * The faults from `read_only` to `reset` strike the object that takes the writes. docs/understand/benchmarks.md, "Faults",
+ * describes each one.
  */
-export const FAULTS = ["stall", "reset", "deploy", "data_centre"] as const;
+export const FAULTS = [
+  "none",
+  "errors",
+  "read_only",
+  "damaged",
+  "outbound",
+  "hang",
+  "rejecting",
+  "stall",
+  "reset",
+  "deploy",
+  "data_centre",
+] as const;
 export type Fault = (typeof FAULTS)[number];
 
 /** One request. A failed one counts with the time until it failed. */
@@ -28,8 +46,11 @@ export abstract class Subject {
   readonly world: World;
   readonly random: SeededRandom;
   abstract readonly usage: Usage;
+  /** When each isolate of the Worker last had a request. */
+  readonly #usedMs: number[];
 
-  constructor(config: SwarmConfig) {
+  constructor(config: SwarmConfig, isolates: number) {
+    this.#usedMs = new Array(isolates).fill(0);
     this.world = new World(config, new Trace({ keepsText: false }));
     this.world.isStormy = false;
     this.world.network.isCalm = true;
@@ -40,6 +61,19 @@ export abstract class Subject {
   abstract get(key: string): Promise<boolean>;
   abstract put(key: string): Promise<boolean>;
   abstract strike(fault: Fault): void;
+
+  /**
+   * Draws the isolate for a request. One of several isolates is replaced by a new one if it was idle for as long as an
+   * object stays on its host. A single isolate lasts for ever.
+   */
+  protected drawIsolate(): { readonly number: number; readonly isNew: boolean } {
+    if (this.#usedMs.length === 1) return { number: 0, isNew: false };
+    const { nowMs } = this.world.loop;
+    const number = this.random.below(this.#usedMs.length);
+    const isNew = nowMs - (this.#usedMs[number] ?? 0) > PLATFORM.evictAfterMs;
+    this.#usedMs[number] = nowMs;
+    return { number, isNew };
+  }
 
   /** Lets virtual time go on. Throws if Halo has broken a promise. */
   async run(seconds: number): Promise<void> {

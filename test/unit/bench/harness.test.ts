@@ -4,7 +4,7 @@ import { amount, command, flag, parse, text, whole } from "../../../bench/harnes
 import { Laps } from "../../../bench/harness/contender.ts";
 import { assertRealDisk } from "../../../bench/harness/environment.ts";
 import { cpuSecondsFrom, cpuSecondsOf } from "../../../bench/harness/processes.ts";
-import { withResults } from "../../../bench/harness/report.ts";
+import { withResults, withSomeResults } from "../../../bench/harness/report.ts";
 import { align, median, percentile, ratioSpread, spread } from "../../../bench/harness/statistics.ts";
 import { workOf, workSince } from "../../../bench/harness/system.ts";
 import { found, judge, target, verdictLine } from "../../../bench/harness/targets.ts";
@@ -74,6 +74,15 @@ describe("targets", () => {
       "| three | c |",
     ]);
     expect(() => withResults(page, "four", [])).toThrow('no row of the command "four"');
+  });
+
+  it("keep the other rows of a command that ran only in part", () => {
+    const page = ["| two | other | a |", "| two | rate | old |", "| two | gap | old |"].join("\n");
+    expect(withSomeResults(page, "two", verdicts(4, 20)).split("\n")).toEqual([
+      "| two | other | a |",
+      ...["| two | rate | ≥4 | 4 |", "| two | gap | ≤300 | 20 ms |"],
+    ]);
+    expect(() => withSomeResults(page, "one", verdicts(4, 20))).toThrow('no row "rate"');
   });
 });
 

@@ -1,10 +1,21 @@
+import { readFileSync } from "node:fs";
 import { afterEach, describe, expect, it } from "vitest";
 import { judge } from "../../../bench/harness/targets.ts";
-import { latencyOf as compared, shareWithoutMajority, TRAFFIC, underFault } from "../../../bench/world/comparison.ts";
+import {
+  latencyOf as compared,
+  IDEAL,
+  REALISTIC,
+  shareWithoutMajority,
+  TRAFFIC,
+} from "../../../bench/world/comparison.ts";
+import { PAGE_PARTS } from "../../../bench/world/comparison-report.ts";
+import { judgeFaults } from "../../../bench/world/comparison-targets.ts";
+import { type UnderFault, underFault } from "../../../bench/world/faults.ts";
 import { farthest, nearest, OBJECT_REGIONS, REGIONS, roundTripMs } from "../../../bench/world/map.ts";
 import { PEERS } from "../../../bench/world/peers.ts";
 import { Planet } from "../../../bench/world/planet.ts";
 import { quorumReadsOf } from "../../../bench/world/quorum-reads.ts";
+import { projectFile, readRecorded, withFigures } from "../../../bench/world/recording.ts";
 import { latencyOf } from "../../../bench/world/scenarios.ts";
 import { type Figures, findingsOf, TARGETS } from "../../../bench/world/targets.ts";
 import { ALL_KINDS } from "../../../bench/world/user.ts";
@@ -82,18 +93,21 @@ describe("the targets", () => {
 });
 
 describe("the comparison", () => {
+  const sampling = (puts: number) => ({ clusters: 1, puts, pricedPuts: 1 });
+
   it.each([
     ["steady", 12],
     ["hibernated", 12 + 10],
     ["cold", 12 + 241],
   ] as const)("gives the plain object the platform's times: %s", async (traffic, getMs) => {
-    const { get, put } = await compared("plain_object", TRAFFIC[traffic], false);
+    const { get, put } = await compared("plain_object", IDEAL, TRAFFIC[traffic], sampling(500));
     expect(get.p50_ms / getMs).toBeCloseTo(1, 0.7);
     expect(put.p50_ms / (getMs + 12)).toBeCloseTo(1, 0.7);
   });
 
   it("gives one voter the same times as the plain object, and three voters a round trip more for a PUT", async () => {
-    const putMs = async (store: "halo" | "one_voter") => (await compared(store, TRAFFIC.steady, false, 15)).put.p50_ms;
+    const putMs = async (store: "halo" | "one_voter") =>
+      (await compared(store, IDEAL, TRAFFIC.steady, sampling(15))).put.p50_ms;
     expect((await putMs("one_voter")) / 24).toBeCloseTo(1, 0.5);
     expect((await putMs("halo")) / 36).toBeCloseTo(1, 0.5);
   });
@@ -101,16 +115,53 @@ describe("the comparison", () => {
   it("loses the majority of 38 % of shards with the largest data centre, and of at most 3 % after `place`", async () => {
     expect(shareWithoutMajority(false)).toBeCloseTo(0.38, 1);
     expect(shareWithoutMajority(true, 300)).toBeLessThanOrEqual(0.03);
-    expect((await underFault("halo", "data_centre", 6)).failed_share).toBeGreaterThan(0);
-    expect((await underFault("placed", "data_centre", 6)).failed_share).toBe(0);
+    expect((await underFault("unplaced", "data_centre", 6)).failed_share).toBeGreaterThan(0);
+    expect((await underFault("halo", "data_centre", 6)).failed_share).toBe(0);
   });
 
   it("serves the GETs of a hibernated group by quorum reads, even from new isolates", async () => {
     expect(await quorumReadsOf("hibernated", 10)).toMatchObject({ quorum_share: 1, fallback_share: 0 });
   });
 
-  it("fails the plain object's requests while its storage stalls", async () => {
-    expect((await underFault("plain_object", "stall", 1)).failed_share).toBeGreaterThan(0.85);
+  it("adds the start-up time to Halo's cold starts only", async () => {
+    const addedMs = async (store: "one_voter" | "plain_object") => {
+      const getMs = async (startUpMs: number) =>
+        (await compared(store, { ...REALISTIC, startUpMs }, TRAFFIC.cold, sampling(20))).get.p50_ms;
+      return (await getMs(100)) - (await getMs(0));
+    };
+    expect(await addedMs("plain_object")).toBe(0);
+    expect((await addedMs("one_voter")) / 100).toBeCloseTo(1, 0.2);
+  });
+
+  // A fifth of the requests are PUTs. The requests of the last seconds outlast the fault.
+  it.each([
+    ["stall", 0.92],
+    ["read_only", 0.19],
+    ["hang", 1],
+    ["rejecting", 0.95],
+  ] as const)("fails the requests of a single object under the fault %s", async (fault, share) => {
+    expect((await underFault("plain_object", fault, 1)).failed_share).toBeCloseTo(share, 1);
+    expect((await underFault("one_voter", fault, 1)).failed_share).toBeGreaterThan(0.15);
+  });
+
+  it("judges only the faults that were run, and misses a target for one failed request", () => {
+    const of = (figures: Partial<UnderFault>) => {
+      const halo = { failed_share: 0, slowest_put_ms: 3_000, get_p99_ms: 10, put_p99_ms: 20, ...figures };
+      return { halo, one_voter: halo, plain_object: halo };
+    };
+    const faults = { none: of({}), errors: of({ get_p99_ms: 20, put_p99_ms: 41 }), hang: of({ failed_share: 1e-4 }) };
+    expect(Object.fromEntries(judgeFaults({ faults }).map(({ id, state }) => [id, state]))).toEqual({
+      errors_failed: "met",
+      errors_get_tail: "met",
+      errors_put_tail: "missed",
+      hang_failed: "missed",
+      hang_put: "met",
+    });
+  });
+
+  it.each(Object.keys(PAGE_PARTS))("has the recorded figures in %s", (page) => {
+    const text = readFileSync(projectFile(page), "utf8");
+    expect(text).toBe(withFigures(page, text, readRecorded()));
   });
 });
 

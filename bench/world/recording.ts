@@ -1,0 +1,37 @@
+// `npm run bench -- world --record`: keeps the figures of the comparison in recorded.json, and writes them into the
+// documentation. So a section can be run again alone, although a table may need several.
+
+import { readFileSync, writeFileSync } from "node:fs";
+import { type Comparison, comparisonPlot, PAGE_PARTS } from "./comparison-report.ts";
+
+const RECORDED = new URL("recorded.json", import.meta.url);
+const PLOT = "docs/understand/plain-object.svg";
+
+export function projectFile(name: string): URL {
+  return new URL(`../../${name}`, import.meta.url);
+}
+
+export function readRecorded(): Comparison {
+  return JSON.parse(readFileSync(RECORDED, "utf8"));
+}
+
+/** Replaces the recorded figures of the sections in `measured`. */
+export function recordComparison(measured: Partial<Comparison>): void {
+  const comparison = { ...readRecorded(), ...measured };
+  writeFileSync(RECORDED, `${JSON.stringify(comparison, undefined, 2)}\n`);
+  writeFileSync(projectFile(PLOT), comparisonPlot(comparison));
+  for (const page of Object.keys(PAGE_PARTS)) {
+    writeFileSync(projectFile(page), withFigures(page, readFileSync(projectFile(page), "utf8"), comparison));
+  }
+}
+
+/** Replaces the marked parts of a page's text. Throws if a mark is missing. */
+export function withFigures(page: string, text: string, comparison: Comparison): string {
+  return Object.entries(PAGE_PARTS[page] ?? {}).reduce((before, [name, textOf]) => {
+    const [begin, end] = [`<!-- ${name}: written by npm run bench -- world --record -->`, `<!-- ${name}: end -->`];
+    const [head, rest] = before.split(begin);
+    const tail = rest?.split(end)[1];
+    if (tail === undefined) throw new Error(`${page} has no place for "${name}"`);
+    return `${head}${begin}\n\n${textOf(comparison)}\n\n${end}${tail}`;
+  }, text);
+}
