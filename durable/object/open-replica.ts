@@ -93,6 +93,8 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
       },
       evictionStarted: (namespace) =>
         console.warn(JSON.stringify({ event: "eviction_started", replica: name, namespace })),
+      snapshotAbandoned: (snapshot) =>
+        console.warn(JSON.stringify({ event: "snapshot_abandoned", leader: name, ...snapshot })),
       isDiskFull: host.isDiskFull,
       topologySuspected: () => topology.suspect(),
       wakeUp(shard) {

@@ -70,11 +70,20 @@ export interface ReplicaStorage extends LogReader, CheckpointReader {
     readonly bytes: Uint8Array;
     readonly next: SnapshotCursor | undefined;
   };
+  /** Keeps the current checkpoint readable until it is released, or this instance ends. */
+  pinCheckpoint(): PinnedCheckpoint;
   /** Begins to receive a snapshot. Deletes the rows of an earlier one that was never finished. */
   beginImport(): void;
   importChunk(bytes: Uint8Array): void;
   /** Replaces state and log by the received snapshot, in one transaction. */
   finishImport(meta: SnapshotMeta): void;
+}
+
+/** A checkpoint that later checkpoints, merges and refused writes do not change. */
+export interface PinnedCheckpoint extends Pick<ReplicaStorage, "exportChunk"> {
+  /** Whether it keeps space that `compact` could free after `release`. */
+  hasObsoleteRows(): boolean;
+  release(): void;
 }
 
 /** One part of a streamed snapshot. */

@@ -11,6 +11,7 @@ import type { ReadonlyReplica } from "../raft/replica.ts";
 import type { Store, StoreOptions } from "../store/store.ts";
 import type { IsolateMemory } from "./isolate-memory.ts";
 import type { CheckpointLimits } from "./maintenance/checkpoint-limits.ts";
+import type { AbandonReason } from "./maintenance/snapshot-stream.ts";
 import type { MigrationLimits } from "./migration/migration-limits.ts";
 import type { Ownership } from "./ownership.ts";
 import type { MovePort, ReplicaStorage, ReplicaTransport, ShardPort, StandbyBacklog } from "./ports.ts";
@@ -76,6 +77,8 @@ export interface ShardReplicaPorts {
    * storage.
    */
   readonly evictionStarted?: ((namespace: string) => void) | undefined;
+  /** Called when this leader gives up a snapshot to the replica `to`, after `parts` parts. */
+  readonly snapshotAbandoned?: ((snapshot: { to: string; reason: AbandonReason; parts: number }) => void) | undefined;
   /** Whether the disk under the database is nearly full. Absent: the host does not know. */
   readonly isDiskFull?: (() => boolean) | undefined;
   /**

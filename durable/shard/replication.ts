@@ -37,12 +37,14 @@ export class Replication {
   }
 
   /**
-   * Index of the first entry that a member or subscriber may still need from this leader's log. Infinite if this replica
-   * does not lead. Silent members do not count, so that they do not keep the log from being compacted.
+   * For each member and subscriber: the index of the first entry that it may still need from this leader's log. Silent
+   * members do not count, so that they do not keep the log from being compacted.
    */
-  lowestIndexNeeded(nowMs: number): number {
+  indexesNeeded(nowMs: number): readonly number[] {
     const members = this.#core.leaderStatus(nowMs)?.members ?? [];
     const live = members.filter(({ isLive, state }) => isLive && state !== "snapshot");
-    return Math.min(this.shipper.lowestIndexNeeded(nowMs), ...live.map(({ next }) => next));
+    // Race: the entries in flight may be lost, and are then sent again.
+    const needed = live.map(({ match, next, state }) => (state === "replicate" && match > 0 ? match + 1 : next));
+    return [...needed, ...this.shipper.indexesNeeded(nowMs)];
   }
 }

@@ -47,7 +47,7 @@ import {
 } from "./lsm/checkpoint-codec.ts";
 import { successor } from "./lsm/row.ts";
 import type { RunWriter, Segment } from "./lsm/segment.ts";
-import { DEFAULT_TREE_LIMITS, type Run, Tree, type TreeContent, type TreeLimits } from "./lsm/tree.ts";
+import { DEFAULT_TREE_LIMITS, idsOf, type Run, Tree, type TreeContent, type TreeLimits } from "./lsm/tree.ts";
 import type { MetaTable } from "./meta-table.ts";
 import type { MeteredSql } from "./metered-sql.ts";
 import type { SqlPort } from "./sql-port.ts";
@@ -96,6 +96,14 @@ const START_OF_ALL = new Uint8Array([METADATA]);
 const START_OF_ENTRIES = new Uint8Array([ENTRIES]);
 const START_OF_RECORDS = new Uint8Array([RECORDS]);
 
+/** A checkpoint as it was at one moment. */
+export interface CheckpointVersion {
+  readonly state: StoreState;
+  readonly runs: readonly Run[];
+  /** Ids of the segments and blobs of `runs`. */
+  readonly ids: ReadonlySet<number>;
+}
+
 /** A snapshot whose chunks are arriving. */
 interface Import {
   readonly writer: RunWriter;
@@ -119,8 +127,14 @@ export class Checkpoint implements CheckpointReader {
   /** Whether opening found damage. The caller must then `reset` the checkpoint before it reads anything. */
   readonly isDamaged: boolean;
 
-  /** Opens the stored checkpoint. */
-  constructor(storage: SqlPort, sql: MeteredSql, meta: MetaTable, limits: CheckpointStorageLimits) {
+  /** Opens the stored checkpoint. A version stays readable while the caller keeps it in `pinned`. */
+  constructor(
+    storage: SqlPort,
+    sql: MeteredSql,
+    meta: MetaTable,
+    limits: CheckpointStorageLimits,
+    pinned: ReadonlySet<CheckpointVersion>,
+  ) {
     this.#storage = storage;
     this.#meta = meta;
     this.#limits = limits;
@@ -132,6 +146,7 @@ export class Checkpoint implements CheckpointReader {
       isForgotten: (row) => tableOf(row) === RECORDS && this.#isForgotten(recordFromRow(row)),
       bytesMax: () =>
         (this.#isFull ? FULL_SPACE_AMPLIFICATION : entries) * this.#saved.state.bytes + outcomes * this.#outcomes.bytes,
+      isPinned: (id) => [...pinned].some(({ ids }) => ids.has(id)),
     };
     this.#tree = new Tree(new BlockTables(sql), (stored?.runs ?? []).map(runOf), limits, content, stored?.correction);
     this.isDamaged = stored === undefined || intactOrUndefined(() => this.shardMetadata()) === undefined;
@@ -240,16 +255,25 @@ export class Checkpoint implements CheckpointReader {
 
   // --- snapshots ---
 
+  get version(): CheckpointVersion {
+    const { runs } = this.#tree;
+    return { state: this.#saved.state, runs, ids: idsOf(runs) };
+  }
+
   /**
    * Returns the next chunk of the snapshot, with the rows from the key `from` on, and the first key of the chunk that
    * follows. That key is undefined after the last chunk.
    */
-  exportChunk(from: Uint8Array = START_OF_ALL): { readonly bytes: Uint8Array; readonly next: Uint8Array | undefined } {
+  exportChunk(
+    { state, runs }: CheckpointVersion,
+    from: Uint8Array = START_OF_ALL,
+  ): { readonly bytes: Uint8Array; readonly next: Uint8Array | undefined } {
+    const outcomes = new OutcomeQueues(state.outcomes);
     const [entries, idempotency, shardMetadata]: [Entry[], IdempotencyRecord[], MetadataRecord[]] = [[], [], []];
     const index: EntryHead[] = [];
     let bytes = 0;
     let next: Uint8Array | undefined;
-    for (const row of this.#tree.scan(from)) {
+    for (const row of this.#tree.scan(from, undefined, runs)) {
       // The last row of a chunk may be as large as the largest value. A larger intent starts the next chunk.
       const needsOwnChunk = bytes > 0 && (row.value?.length ?? 0) > VALUE_BYTES_MAX;
       if (bytes >= this.#limits.snapshotPartBytes || needsOwnChunk) {
@@ -270,11 +294,11 @@ export class Checkpoint implements CheckpointReader {
         }
         default: {
           const record = recordFromRow(row);
-          if (!this.#isForgotten(record)) bytes += idempotencyRecordBytes(pushed(idempotency, record));
+          if (!outcomes.isForgotten(record, state.clockMs))
+            bytes += idempotencyRecordBytes(pushed(idempotency, record));
         }
       }
     }
-    const { state } = this.#saved;
     return { bytes: encodeSnapshotChunk({ state, entries, idempotency, shardMetadata, index }), next };
   }
 

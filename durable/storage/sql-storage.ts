@@ -13,7 +13,7 @@ import { type Recovery, readRecord, recoveryOf } from "../raft/log/log-row.ts";
 import { decodeMembership, type Membership } from "../raft/membership/membership.ts";
 import type { SnapshotMeta } from "../raft/message.ts";
 import { DamagedStorageError } from "../shard/damage.ts";
-import type { ReplicaStorage, SnapshotCursor } from "../shard/ports.ts";
+import type { PinnedCheckpoint, ReplicaStorage, SnapshotCursor } from "../shard/ports.ts";
 import { limitOf, tryWrite } from "../shard/storage-limit.ts";
 import type {
   CheckpointRows,
@@ -27,7 +27,7 @@ import type {
   StoredRow,
   StoreState,
 } from "../store/entry.ts";
-import { Checkpoint, DEFAULT_CHECKPOINT_STORAGE_LIMITS } from "./checkpoint.ts";
+import { Checkpoint, type CheckpointVersion, DEFAULT_CHECKPOINT_STORAGE_LIMITS } from "./checkpoint.ts";
 import { DEFAULT_LOG_LIMITS, LogTable } from "./log-table.ts";
 import { MetaTable } from "./meta-table.ts";
 import { MeteredSql } from "./metered-sql.ts";
@@ -54,6 +54,8 @@ export class SqlReplicaStorage implements ReplicaStorage {
   readonly reserve: SpaceReserve;
   #log: LogTable;
   #checkpoint: Checkpoint;
+  /** Kept here, because a refused write replaces `#checkpoint`. */
+  readonly #pinned = new Set<CheckpointVersion>();
   #hardState: HardState;
   #snapshot: SnapshotMeta;
   #commitIndex: number;
@@ -80,7 +82,7 @@ export class SqlReplicaStorage implements ReplicaStorage {
     this.#hardState = this.#meta.get<HardState>("hard_state") ?? { term: 0, quiesced: true };
     this.#snapshot = this.#meta.get<SnapshotMeta>("compacted") ?? this.#bootstrap(bootstrap);
     this.#log = new LogTable(storage, this.#sql, this.#snapshot.index, limits.log);
-    this.#checkpoint = new Checkpoint(storage, this.#sql, this.#meta, limits.checkpoint);
+    this.#checkpoint = new Checkpoint(storage, this.#sql, this.#meta, limits.checkpoint, this.#pinned);
     this.reserve = new SpaceReserve(storage, this.#sql, this.#meta);
     this.recovered = this.#recover();
     this.#commitIndex = Math.max(this.#log.record(this.lastIndex)?.commitIndex ?? 0, this.checkpointIndex);
@@ -229,11 +231,31 @@ export class SqlReplicaStorage implements ReplicaStorage {
 
   // --- snapshots ---
 
-  exportChunk(after: SnapshotCursor | undefined): {
+  exportChunk(
+    after: SnapshotCursor | undefined,
+    version = this.#checkpoint.version,
+  ): {
     readonly bytes: Uint8Array;
     readonly next: SnapshotCursor | undefined;
   } {
-    return this.#checked(() => this.#checkpoint.exportChunk(after as Uint8Array | undefined));
+    return this.#checked(() => this.#checkpoint.exportChunk(version, after as Uint8Array | undefined));
+  }
+
+  pinCheckpoint(): PinnedCheckpoint {
+    const { version } = this.#checkpoint;
+    this.#pinned.add(version);
+    return {
+      exportChunk: (after) => {
+        // A deleted segment would look like damage, and the replica would delete its data.
+        invariant(this.#pinned.has(version), "a checkpoint is read only while it is pinned");
+        return this.exportChunk(after, version);
+      },
+      hasObsoleteRows: () => {
+        const { ids } = this.#checkpoint.version;
+        return [...version.ids].some((id) => !ids.has(id));
+      },
+      release: () => void this.#pinned.delete(version),
+    };
   }
 
   beginImport(): void {
@@ -293,7 +315,7 @@ export class SqlReplicaStorage implements ReplicaStorage {
       const limit = limitOf(error);
       if (limit === undefined) throw error;
       this.#reopenLog();
-      this.#checkpoint = new Checkpoint(this.#storage, this.#sql, this.#meta, this.#limits.checkpoint);
+      this.#checkpoint = new Checkpoint(this.#storage, this.#sql, this.#meta, this.#limits.checkpoint, this.#pinned);
       if (limit === "full") {
         this.reserve.release();
         tryWrite(() => this.#checkpoint.dropUnused());

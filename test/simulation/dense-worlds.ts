@@ -194,7 +194,6 @@ export function snapshotting(world: SwarmConfig, random: SeededRandom): SwarmCon
       dirtyKeys: random.pick([2, 4]),
       logBytes: random.logarithmic(150, 1_500),
       entriesKept: random.pick([0, 1, 5]),
-      snapshotHoldBytes: random.pick([50, 200, 4_000_000]),
     },
     snapshotPartRows: random.pick([3, 6, 1_000]),
     network: {

@@ -10,7 +10,7 @@ import { type LogRecord, type Recovery, readRecord, recoveryOf } from "../../dur
 import { decodeMembership, type Membership } from "../../durable/raft/membership/membership.ts";
 import type { SnapshotMeta } from "../../durable/raft/message.ts";
 import { DamagedStorageError } from "../../durable/shard/damage.ts";
-import type { ReplicaStorage, SnapshotCursor } from "../../durable/shard/ports.ts";
+import type { PinnedCheckpoint, ReplicaStorage, SnapshotCursor } from "../../durable/shard/ports.ts";
 import { rowChecksum } from "../../durable/store/codec/row-checksum.ts";
 import { decodeSnapshotChunk, encodeSnapshotChunk } from "../../durable/store/codec/snapshot-codec.ts";
 import type {
@@ -41,6 +41,7 @@ import {
   recover,
   saveCheckpoint,
   stageRows,
+  Tables,
 } from "./disk.ts";
 
 export class StorageGoneError extends Error {
@@ -64,6 +65,8 @@ export class SimStorage implements ReplicaStorage {
   readonly commitIndex: number;
   rowsWritten = 0;
   logBytes = 0;
+  /** Number of pinned checkpoints. */
+  pins = 0;
   /** Set when the instance is cut off from its storage. */
   isGone = false;
   /** Where rare paths are counted; a test without a simulator needs none. */
@@ -228,8 +231,8 @@ export class SimStorage implements ReplicaStorage {
     throw error;
   }
 
-  #checkedEntry(entry: Entry | undefined): Entry | undefined {
-    const checksum = this.content.tables.checksums.entries.get(entry?.key ?? "");
+  #checkedEntry(entry: Entry | undefined, tables = this.content.tables): Entry | undefined {
+    const checksum = tables.checksums.entries.get(entry?.key ?? "");
     if (entry !== undefined && checksum !== undefined && rowChecksum(entry) !== checksum)
       throw this.#damaged("an entry");
     return entry;
@@ -243,9 +246,9 @@ export class SimStorage implements ReplicaStorage {
     });
   }
 
-  #checkedRecord(record: IdempotencyRecord | undefined): IdempotencyRecord | undefined {
+  #checkedRecord(record: IdempotencyRecord | undefined, tables = this.content.tables): IdempotencyRecord | undefined {
     if (record === undefined) return undefined;
-    const checksum = this.content.tables.checksums.idempotency.get(idempotencyRowKey(record.key, record.id));
+    const checksum = tables.checksums.idempotency.get(idempotencyRowKey(record.key, record.id));
     if (recordChecksum(record) !== checksum) throw this.#damaged("a record");
     return record;
   }
@@ -325,19 +328,31 @@ export class SimStorage implements ReplicaStorage {
     this.coverage?.count("log compacted");
   }
 
-  exportChunk(after: SnapshotCursor | undefined): {
+  pinCheckpoint(): PinnedCheckpoint {
+    const pinned = { tables: new Tables(this.content.tables), checkpointState: this.checkpointState };
+    this.pins++;
+    return {
+      exportChunk: (after) => this.exportChunk(after, pinned),
+      hasObsoleteRows: () => false,
+      release: () => void this.pins--,
+    };
+  }
+
+  exportChunk(
+    after: SnapshotCursor | undefined,
+    { tables, checkpointState }: Pick<DiskContent, "tables" | "checkpointState"> = this.content,
+  ): {
     readonly bytes: Uint8Array;
     readonly next: SnapshotCursor | undefined;
   } {
     this.assertNotFenced();
-    const { tables, checkpointState } = this.content;
     const start: RowCursor = { entriesDone: 0, recordsDone: 0, marksDone: 0 };
     const { entriesDone, recordsDone, marksDone } = (after as RowCursor | undefined) ?? start;
     const shardMetadata = this.#partOf(tables.shardMetadata, marksDone);
     const entries = shardMetadata.length > 0 ? [] : this.#partOf(tables.entries, entriesDone);
-    for (const entry of entries) this.#checkedEntry(entry);
+    for (const entry of entries) this.#checkedEntry(entry, tables);
     const idempotency = shardMetadata.length + entries.length > 0 ? [] : this.#partOf(tables.idempotency, recordsDone);
-    for (const record of idempotency) this.#checkedRecord(record);
+    for (const record of idempotency) this.#checkedRecord(record, tables);
     const next: RowCursor = {
       entriesDone: entriesDone + entries.length,
       recordsDone: recordsDone + idempotency.length,

@@ -6,7 +6,7 @@ import type { IndexRange } from "../../common/keys/listing.ts";
 import type { LogEntry } from "../../durable/raft/log/entry.ts";
 import type { HardState } from "../../durable/raft/log/log-reader.ts";
 import type { SnapshotMeta } from "../../durable/raft/message.ts";
-import type { ReplicaStorage, SnapshotCursor } from "../../durable/shard/ports.ts";
+import type { PinnedCheckpoint, ReplicaStorage, SnapshotCursor } from "../../durable/shard/ports.ts";
 import type { SqlReplicaStorage } from "../../durable/storage/sql-storage.ts";
 import { rowChecksum } from "../../durable/store/codec/row-checksum.ts";
 import type {
@@ -119,6 +119,9 @@ export class SqlMirror implements ReplicaStorage {
   } {
     // They cut the same rows into different parts; what comes of them is compared where they are taken in.
     return this.#sql.exportChunk(after);
+  }
+  pinCheckpoint(): PinnedCheckpoint {
+    return this.#sql.pinCheckpoint();
   }
 
   appendLog(entries: readonly LogEntry[], commitIndex: number): void {

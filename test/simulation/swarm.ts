@@ -639,7 +639,7 @@ function themed(theme: Theme, world: SwarmConfig, random: SeededRandom): Partial
       };
     case "snapshots":
       return {
-        checkpoints: { ...world.checkpoints, snapshotHoldBytes: 1_000, dirtyKeys: 2, entriesKept: random.pick([0, 1]) },
+        checkpoints: { ...world.checkpoints, dirtyKeys: 2, entriesKept: random.pick([0, 1]) },
         network: { ...slow("snapshot", 0.2, 0.6), repeatProbability: random.between(0.05, 0.3) },
         faults: { ...faults, one_way_cut: often(), crash: often() },
         keysPerShard: 12,
@@ -670,7 +670,6 @@ function drawCheckpoints(random: SeededRandom): CheckpointLimits {
     logBytes: random.logarithmic(4_000, 30_000),
     entriesKept: random.pick([0, 3, 20, 100]),
     quiescentEntriesMax: random.fork("at rest").pick([3, 20, 256]),
-    snapshotHoldBytes: 4_000_000,
   };
 }
 

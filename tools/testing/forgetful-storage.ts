@@ -15,7 +15,6 @@ export const NO_CHECKPOINTS: CheckpointLimits = {
   sliceRows: NEVER,
   sliceBytes: NEVER,
   entriesKept: NEVER,
-  snapshotHoldBytes: NEVER,
 };
 
 function unused(): never {
@@ -65,6 +64,7 @@ export function forgetfulStorage(member: string): ReplicaStorage {
     compact: unused,
     compactLog: unused,
     exportChunk: unused,
+    pinCheckpoint: unused,
     beginImport: unused,
     importChunk: unused,
     finishImport: unused,

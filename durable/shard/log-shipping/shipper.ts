@@ -104,11 +104,11 @@ export class LogShipper {
     return this.#subscriptions.has(id);
   }
 
-  /** Index of the first entry that a subscriber still needs from this leader. Infinite if there is none. */
-  lowestIndexNeeded(nowMs: number): number {
+  /** For each subscriber: the index of the first entry that it still needs from this leader. */
+  indexesNeeded(nowMs: number): readonly number[] {
     const all = this.#core.status.role === "leader" ? [...this.#subscriptions.values()] : [];
     const live = all.filter(({ id, expiresMs }) => nowMs < expiresMs && !this.#getsSnapshot(id));
-    return Math.min(...live.map(({ next }) => next));
+    return live.map(({ next }) => next);
   }
 
   step(message: Subscribe | Acknowledge, nowMs: number): void {

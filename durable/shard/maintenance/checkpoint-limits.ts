@@ -26,16 +26,6 @@ export interface CheckpointLimits {
    * at any time, and the next request then waits while these entries are read and applied. Absent: no limit.
    */
   readonly quiescentEntriesMax?: number | undefined;
-  /**
-   * Number of dirty bytes at which sending a snapshot is aborted. While a snapshot is sent, checkpoints wait, and dirty
-   * bytes fill the memory.
-   */
-  readonly snapshotHoldBytes: number;
-  /**
-   * Size of the log since the last checkpoint at which sending a snapshot is aborted. The log uses disk, not memory.
-   * Default: `snapshotHoldBytes`.
-   */
-  readonly snapshotHoldLogBytes?: number | undefined;
 }
 
 export const DEFAULT_CHECKPOINT_LIMITS: CheckpointLimits = {
@@ -48,8 +38,6 @@ export const DEFAULT_CHECKPOINT_LIMITS: CheckpointLimits = {
   logBytes: 16 * 1024 * 1024,
   entriesKept: 512,
   quiescentEntriesMax: 128,
-  snapshotHoldBytes: 10 * 1024 * 1024,
-  snapshotHoldLogBytes: 32 * 1024 * 1024,
 };
 
 /**
@@ -59,10 +47,10 @@ export const DEFAULT_CHECKPOINT_LIMITS: CheckpointLimits = {
 export const CHECKPOINT_STAGGER = 0.25;
 
 /**
- * Up to this many times `logBytes`, the log keeps the entries that the standby or a member lacks. With the defaults, that
- * is a minute of writes at 4 MB a second.
+ * Up to this many times `logBytes`, the log keeps the entries that the standby, a member or the receiver of a snapshot
+ * lacks. With the defaults, that is a minute of writes at 4 MB a second.
  */
-export const STANDBY_LOG_FACTOR = 16;
+export const KEPT_LOG_FACTOR = 16;
 
 /**
  * Lowers the limits of the log so that it stays within LOG_SHARE of the storage budget. `keptBytesMax`: maximum size of
@@ -75,9 +63,8 @@ export function withinBudget(
   // The in-memory test double takes no checkpoints.
   const logBytesMax = Number.isFinite(limits.logBytes) ? storageBytesMax * LOG_SHARE : Number.POSITIVE_INFINITY;
   const logBytes = Math.min(limits.logBytes, logBytesMax / 4);
-  const snapshotHoldLogBytes = Math.min(limits.snapshotHoldLogBytes ?? limits.snapshotHoldBytes, logBytesMax / 2);
-  const keptBytesMax = Math.min(STANDBY_LOG_FACTOR * logBytes, logBytesMax - Math.max(logBytes, snapshotHoldLogBytes));
-  return { ...limits, logBytes, snapshotHoldLogBytes, keptBytesMax };
+  const keptBytesMax = Math.min(KEPT_LOG_FACTOR * logBytes, logBytesMax - logBytes);
+  return { ...limits, logBytes, keptBytesMax };
 }
 
 /** Pause between two turns of a checkpoint, so that requests get at least as much of the object's time. */
@@ -92,6 +79,6 @@ export const MERGE_PAUSE_MS = 5;
 export const FAST_CHECKPOINT_FACTOR = 2;
 
 /** Size of the unwritten changes at which a replica takes a checkpoint before it applies the next log entry. */
-export function dirtyBytesMax({ dirtyBytes, snapshotHoldBytes }: CheckpointLimits): number {
-  return Math.max(FAST_CHECKPOINT_FACTOR * dirtyBytes, snapshotHoldBytes);
+export function dirtyBytesMax({ dirtyBytes }: CheckpointLimits): number {
+  return FAST_CHECKPOINT_FACTOR * dirtyBytes;
 }

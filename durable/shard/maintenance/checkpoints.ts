@@ -24,7 +24,8 @@ import {
   withinBudget,
 } from "./checkpoint-limits.ts";
 import { CheckpointWriter } from "./checkpoint-writer.ts";
-import { PARTS_IN_FLIGHT_MAX, SnapshotReceiver, streamSnapshot } from "./snapshot-stream.ts";
+import { SnapshotSender, type SnapshotSenderDeps } from "./snapshot-sender.ts";
+import { PARTS_IN_FLIGHT_MAX, SnapshotReceiver } from "./snapshot-stream.ts";
 
 /**
  * How often a change is written while a replica grows to a million values: once by its checkpoint, and then by merges.
@@ -48,12 +49,14 @@ const FULL_GAIN_BYTES = 256 * 1024;
 const RETRY_MS = { min: 250, max: 8_000 };
 
 type CheckpointsDeps = Options<"checkpoints" | "replica" | "storage"> &
-  Ports<"restart" | "storage" | "timers" | "transport"> &
+  Ports<"storage" | "timers"> &
+  SnapshotSenderDeps &
   Services<"isReadReplica" | "core" | "driver" | "store" | "telemetry" | "admission">;
 
 export class Checkpoints {
   readonly #deps: CheckpointsDeps;
   readonly #limits: ReturnType<typeof withinBudget>;
+  readonly #sender: SnapshotSender;
   #receiver: SnapshotReceiver;
   readonly #standby: StandbySync;
   /** Called when a snapshot up to `index` has replaced log and store. */
@@ -69,7 +72,6 @@ export class Checkpoints {
   #writer: CheckpointWriter | undefined;
   /** Size of the log that the last checkpoint has kept for followers. It does not count towards the next checkpoint. */
   #logBytesKept = 0;
-  #streams = 0;
   #retry = { atMs: Number.NEGATIVE_INFINITY, pauseMs: RETRY_MS.min };
   /** Whether a merge has started since the database became full. */
   #hasMergedWhileFull = false;
@@ -79,6 +81,7 @@ export class Checkpoints {
     this.#standby = standby;
     const { checkpoints = DEFAULT_CHECKPOINT_LIMITS, storage } = deps.options;
     this.#limits = withinBudget(checkpoints, storage?.storageBytesMax ?? STORAGE_BYTES_MAX_DEFAULT);
+    this.#sender = new SnapshotSender(deps, () => this.#mergeLater());
     this.#receiver = new SnapshotReceiver(deps.ports.storage);
     this.#onInstalled = onInstalled;
   }
@@ -101,14 +104,14 @@ export class Checkpoints {
 
   /** Estimated memory of the snapshots that are being sent. */
   get heldBytes(): number {
-    return this.#streams * PARTS_IN_FLIGHT_MAX * SNAPSHOT_CHUNK_BYTES_TARGET;
+    return this.#sender.streams * PARTS_IN_FLIGHT_MAX * SNAPSHOT_CHUNK_BYTES_TARGET;
   }
 
   get pendingWork(): PendingWork {
     return {
       "checkpoints under way": this.#isDue || this.#writer !== undefined ? 1 : 0,
       "checkpoints that are merged": this.#isMerging ? 1 : 0,
-      "snapshots that are sent": this.#streams,
+      "snapshots that are sent": this.#sender.streams,
     };
   }
 
@@ -120,11 +123,10 @@ export class Checkpoints {
   /**
    * Called after each applied entry. One turn may apply any number of entries, after a restart or while a follower
    * catches up, and each may leave megabytes of changes. So the memory is freed here, without waiting for a timer.
-   * `isShortOfMemory`: the replica is above its share of the isolate. That aborts no snapshot, or none might ever finish.
+   * `isShortOfMemory`: the replica is above its share of the isolate.
    */
   applied(index: number, isShortOfMemory = false): void {
-    const isUrgent = isShortOfMemory && this.#streams === 0;
-    if (!isUrgent && this.#deps.store.dirtyBytes < dirtyBytesMax(this.#limits)) return;
+    if (!isShortOfMemory && this.#deps.store.dirtyBytes < dirtyBytesMax(this.#limits)) return;
     const save = (): void => {
       if (this.#writer !== undefined) this.#finish(this.#writer);
       this.#finish(this.#begin(index));
@@ -140,16 +142,15 @@ export class Checkpoints {
   /** Called at the end of a turn. Schedules a checkpoint if one is due. */
   turnEnded(): void {
     const isFull = this.#deps.admission.space.isFullHere();
+    this.#sender.turnEnded(isFull);
     // The last checkpoint may have kept the log for a follower that has caught up since.
     const hasSpareLog = isFull && !this.#deps.isReadReplica && this.#logBytesKept >= FULL_GAIN_BYTES;
     if (this.#isCompactionDue || hasSpareLog) this.#compactLog();
     if (this.#deps.isReadReplica) this.#dropAppliedLog();
     if (!this.#isPaused) this.#maybeSchedule(isFull);
     if (!isFull) this.#hasMergedWhileFull = false;
-    else if (!this.#hasMergedWhileFull && !this.#isMerging) this.#mergeLater();
-    // Race: a snapshot holds checkpoints back, so evicting more would free nothing until it has been sent.
-    else if (!this.isUnderWay && !this.#isPaused && this.#streams === 0)
-      this.#deps.admission.space.cleanedUp(this.#deps.store.usage.bytes);
+    else if (!this.#hasMergedWhileFull) this.#mergeLater();
+    else if (!this.isUnderWay && !this.#isPaused) this.#deps.admission.space.cleanedUp(this.#deps.store.usage.bytes);
   }
 
   get #isPaused(): boolean {
@@ -200,8 +201,6 @@ export class Checkpoints {
       Math.max(dirtyBytes, storage.checkpointState.bytes - store.usage.bytes) >= limits.dirtyBytes ||
       ((newLogBytes >= limits.logBytes || isLeftBehind) && core.status.appliedIndex > storage.checkpointIndex);
     if (!this.#isDueWhileQuiescent() && !isDue) return;
-    const { snapshotHoldBytes, snapshotHoldLogBytes = snapshotHoldBytes } = limits;
-    if (this.#streams > 0 && dirtyBytes < snapshotHoldBytes && newLogBytes < snapshotHoldLogBytes) return;
     this.#isDue = true;
     this.#keepsLog = !isDue;
     // Writes the checkpoint in a turn of its own, so that replies do not wait for its flush.
@@ -311,12 +310,13 @@ export class Checkpoints {
   #end(): void {
     this.#writer = undefined;
     this.#isDue = false;
-    if (!this.#isMerging) this.#mergeLater();
+    this.#mergeLater();
   }
 
   /** Merges the new checkpoint with earlier ones, a short part in each turn. */
   #mergeLater(): void {
     const { driver, ports } = this.#deps;
+    if (this.#isMerging) return;
     this.#isMerging = true;
     ports.timers.after(MERGE_PAUSE_MS, () => {
       driver.backgroundTurn(() => {
@@ -345,13 +345,19 @@ export class Checkpoints {
     const isFull = this.#deps.admission.space.isFullHere();
     let compactTo = this.#keepingAtMost(isFull ? 0 : logBytes, storage.checkpointIndex - entriesKept);
     const standbyFrom = isFull ? Number.POSITIVE_INFINITY : this.#standby.neededFrom;
-    // A member that has just got a snapshot needs the entries after it, and a busy shard takes several checkpoints
-    // between two syncs of its standby. Without these entries they would need snapshots again and again. But a replica
-    // that stays far behind must not make the log grow without limit.
-    for (const neededFrom of [driver.replication.lowestIndexNeeded(ports.timers.now()), standbyFrom]) {
+    // The receiver of a snapshot needs the entries after it, and a busy shard takes several checkpoints between two
+    // syncs of its standby. Without these entries they would need snapshots again and again. But a replica that stays
+    // far behind must not make the log grow without limit.
+    const needed = [
+      ...driver.replication.indexesNeeded(ports.timers.now()),
+      ...this.#sender.indexesNeeded,
+      standbyFrom,
+    ];
+    for (const neededFrom of needed) {
       if (neededFrom <= compactTo && storage.logBytesAfter(neededFrom - 1) <= keptBytesMax) compactTo = neededFrom - 1;
     }
     if (compactTo >= core.status.firstIndex) tryWrite(() => storage.compactLog(core.compactTo(compactTo)));
+    this.#sender.logCompacted(compactTo);
     this.#logBytesKept = storage.logBytes - (isFull ? storage.logBytesAfter(storage.checkpointIndex) : 0);
   }
 
@@ -368,34 +374,9 @@ export class Checkpoints {
     return low;
   }
 
-  /** Sends the checkpoint to a member that needs log entries which are already deleted. */
+  /** Sends the checkpoint to a replica that needs log entries which are already deleted. */
   sendSnapshot(to: string): void {
-    const { core, driver, ports, telemetry } = this.#deps;
-    const { storage, transport, timers } = ports;
-    const { term } = core.status;
-    const index = storage.checkpointIndex;
-    const meta = core.metaAt(index);
-    invariant(meta !== undefined, "the log knows the term of the checkpoint");
-    this.#streams++;
-    telemetry.count("snapshots_sent");
-    const mayContinue = () => {
-      const isValid = core.status.term === term && core.status.role === "leader" && storage.checkpointIndex === index;
-      // `streamSnapshot` calls `mayContinue` before each part, so this counts the parts.
-      if (isValid) telemetry.count("snapshot_parts_sent");
-      return isValid;
-    };
-    const stream = streamSnapshot({ from: core.status.id, to, term, meta, storage, transport, timers, mayContinue });
-    stream
-      .then((held) => {
-        this.#streams--;
-        driver.backgroundTurn((nowMs) => {
-          // Race: this replica may have lost and regained the leadership, and may be sending the member a new snapshot.
-          // The end of the old stream must not count as the end of the new one. Otherwise a third stream would start,
-          // and the streams would abort each other forever.
-          if (core.status.term === term) driver.replication.snapshotFinished(to, held, nowMs);
-        });
-      })
-      .catch(ports.restart);
+    this.#sender.send(to);
   }
 
   receiveSnapshotPart(part: SnapshotPart): SnapshotPartReply {

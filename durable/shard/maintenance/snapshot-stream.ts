@@ -1,7 +1,5 @@
-// Sends snapshots in parts, one call each, and several calls at a time. The sender pages through its checkpoint. The
-// receiver stages the parts, and installs them at the end in one transaction. Meanwhile, the sender takes no
-// checkpoint, so that all parts are of one state. If that delays a checkpoint for too long, the stream is aborted and
-// starts again from a newer state. Platform-free.
+// Sends snapshots in parts, one call each, and several calls at a time. The sender pages through a pinned checkpoint
+// (snapshot-sender.ts). The receiver stages the parts, and installs them at the end in one transaction. Platform-free.
 
 import { inTime } from "../../../common/time/in-time.ts";
 import type { ReplicaTimers } from "../../../common/time/port.ts";
@@ -11,7 +9,7 @@ import type { ReplicaStorage, ReplicaTransport, SnapshotCursor, SnapshotPart, Sn
 
 /**
  * How long a part may stay without an answer before it counts as lost. This is far more than a large part needs. The
- * wait has a limit, because no checkpoint is taken meanwhile.
+ * wait has a limit, because the pin and the log keep space meanwhile.
  */
 export const PART_DEADLINE_MS = 10_000;
 
@@ -22,8 +20,17 @@ export const PART_DEADLINE_MS = 10_000;
 const PART_TRIES_MAX = 3;
 
 /**
+ * The same for a part whose call fails. A full shard has thousands of parts, so at an error rate of a few percent, no
+ * stream would finish without retries.
+ */
+export const PART_CALLS_MAX = 6;
+
+/** Why a snapshot was given up. `log_limit`: more was written during the transfer than the log may keep. */
+export type AbandonReason = "database_full" | "leadership_lost" | "log_limit" | "receiver_failed";
+
+/**
  * Maximum number of parts that are sent without an answer. One at a time, a full shard would need ten minutes to the
- * other side of the planet, and the next checkpoint cannot wait that long.
+ * other side of the planet.
  */
 export const PARTS_IN_FLIGHT_MAX = 8;
 
@@ -32,7 +39,7 @@ interface SnapshotStream {
   readonly to: string;
   readonly term: number;
   readonly meta: SnapshotMeta;
-  readonly storage: ReplicaStorage;
+  readonly storage: Pick<ReplicaStorage, "exportChunk">;
   readonly transport: ReplicaTransport;
   readonly timers: ReplicaTimers;
   /** Called before each part. False ends the stream. */
@@ -74,7 +81,7 @@ export async function streamSnapshot(stream: SnapshotStream): Promise<number | u
 /** Undefined: no answer in time. */
 type PartStatus = SnapshotPartReply["status"] | undefined;
 
-/** Sends a part, again if it arrives damaged. Never rejects. */
+/** Sends a part, again if it arrives damaged or its call fails. Never rejects. */
 async function sendPart(
   { from, to, term, meta, transport, timers, mayContinue }: SnapshotStream,
   part: number,
@@ -83,11 +90,14 @@ async function sendPart(
 ): Promise<PartStatus> {
   const checksum = hashBytes(bytes);
   const message: SnapshotPart = { v: MESSAGE_VERSION, from, to, term, meta, part, isLast, bytes, checksum };
-  let reply = await inTime(transport.sendSnapshotPart(message), PART_DEADLINE_MS, timers);
-  for (let tries = 1; reply?.status === "damaged" && tries < PART_TRIES_MAX && mayContinue(); tries++) {
-    reply = await inTime(transport.sendSnapshotPart(message), PART_DEADLINE_MS, timers);
+  const deadlineMs = timers.now() + PART_DEADLINE_MS;
+  for (let tries = 1; ; tries++) {
+    const reply = await inTime(transport.sendSnapshotPart(message), deadlineMs - timers.now(), timers);
+    // If the first part fails, the receiver is probably down, and no work is lost.
+    const triesMax =
+      reply?.status === "damaged" ? PART_TRIES_MAX : reply === undefined && part > 0 ? PART_CALLS_MAX : 1;
+    if (tries >= triesMax || timers.now() >= deadlineMs || !mayContinue()) return reply?.status;
   }
-  return reply?.status;
 }
 
 /**

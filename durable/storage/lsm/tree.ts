@@ -5,7 +5,8 @@
 //   newest run ──▶ run ──▶ oldest run           of each run: index and filter ──▶ block ──▶ row
 //
 // `runs` is the manifest. The tree's owner stores it atomically with its own state. Segments that the stored manifest
-// does not list are garbage: they were compacted, or an instance crashed while writing them.
+// does not list are garbage: they were compacted, or an instance crashed while writing them. Runs never change, so a
+// reader can keep earlier ones, if the owner reports their segments as pinned.
 
 import { LruCache } from "../../../common/lru-cache.ts";
 import { Block } from "./block.ts";
@@ -83,6 +84,8 @@ export interface TreeContent {
   isForgotten(row: Row): boolean;
   /** The size in bytes above which obsolete rows waste so much space that a full compaction is due. */
   bytesMax(): number;
+  /** Whether a reader still needs the segment or blob with this id. Absent: none does. */
+  isPinned?(id: number): boolean;
 }
 
 const UNKNOWN_CONTENT: TreeContent = { isForgotten: () => false, bytesMax: () => Number.POSITIVE_INFINITY };
@@ -122,7 +125,7 @@ export class Tree {
   readonly #indexes: LruCache<BlockAddress, Block>;
   #runs: readonly Run[];
   #merge: Merge | undefined;
-  /** Segments and blobs that can be deleted. */
+  /** Segments and blobs that can be deleted once they are not pinned. */
   readonly #unused = new Set<number>();
   /** 0: this instance has only read so far. */
   #nextId = 0;
@@ -188,15 +191,15 @@ export class Tree {
 
   /**
    * All rows from the key `from` to before the key `to`, in order. Default: to the end. The tree must not change
-   * meanwhile.
+   * meanwhile. `runs`: earlier ones that are pinned. Default: the current ones.
    */
-  *scan(from: Uint8Array, to: Uint8Array = FILTER_KEY): Generator<Row, void> {
-    for (const row of this.range(from, to, false)) if (row.value !== undefined) yield row;
+  *scan(from: Uint8Array, to: Uint8Array = FILTER_KEY, runs = this.#runs): Generator<Row, void> {
+    for (const row of this.range(from, to, false, runs)) if (row.value !== undefined) yield row;
   }
 
   /** Like `scan`, but in either direction, and with tombstones, so that the caller can limit its work. */
-  *range(from: Uint8Array, to: Uint8Array, reverse: boolean): Generator<Row, void> {
-    const runs = this.#runs.filter((run) => segmentsBefore(run, to) > 0);
+  *range(from: Uint8Array, to: Uint8Array, reverse: boolean, all = this.#runs): Generator<Row, void> {
+    const runs = all.filter((run) => segmentsBefore(run, to) > 0);
     const rows = runs.map((run) => (reverse ? this.#rowsBefore(run, to) : this.#rowsOf(run, from, true)));
     for (const row of mergeRows(rows, reverse)) {
       if (reverse ? compareBytes(row.key, from) < 0 : compareBytes(row.key, to) >= 0) return;
@@ -237,22 +240,24 @@ export class Tree {
    * store `runs`, before it calls this method again. `idle`: nothing is due. `isFull`: see `#nextMerge`.
    */
   compact(isFull = false): "idle" | "working" | "changed" {
-    this.#findUnused();
-    const [unused] = this.#unused;
-    if (unused !== undefined) {
-      this.#storage.drop(unused);
-      this.#unused.delete(unused);
-      return "working";
-    }
+    if (this.#dropOne()) return "working";
     this.#merge ??= this.#nextMerge(isFull);
     return this.#merge === undefined ? "idle" : this.#continue(this.#merge);
   }
 
-  /** Deletes all unused segments at once. */
+  /** Deletes all unused segments at once, except pinned ones. */
   dropUnused(): void {
+    while (this.#dropOne());
+  }
+
+  #dropOne(): boolean {
     this.#findUnused();
-    for (const unused of this.#unused) this.#storage.drop(unused);
-    this.#unused.clear();
+    for (const id of this.#unused) {
+      if (this.#content.isPinned?.(id) === true) continue;
+      this.#storage.drop(id);
+      return this.#unused.delete(id);
+    }
+    return false;
   }
 
   /** Finds the segments that earlier instances left unused. Deferred to the first change, so that a start is faster. */
@@ -398,7 +403,8 @@ function sumOf(runs: readonly Run[], field: "bytes" | "rows" | "removals"): numb
   return runs.flatMap(({ segments }) => segments).reduce((sum, segment) => sum + segment[field], 0);
 }
 
-function idsOf(runs: readonly Run[]): Set<number> {
+/** Ids of the segments and blobs of `runs`. */
+export function idsOf(runs: readonly Run[]): Set<number> {
   return new Set(runs.flatMap(({ segments }) => segments.flatMap(({ id, blobs }) => [id, ...blobs])));
 }
 

@@ -94,10 +94,10 @@ export const RAFT: readonly Mutant[] = [
   },
   {
     name: "snapshot-of-two-states",
-    mistake: "a snapshot stream continues after a checkpoint has changed the tables",
-    file: "durable/shard/maintenance/checkpoints.ts",
-    find: 'core.status.term === term && core.status.role === "leader" && storage.checkpointIndex === index;',
-    replace: 'core.status.term === term && core.status.role === "leader";',
+    mistake: "a snapshot is read from the current checkpoint instead of the pinned one",
+    file: "durable/shard/maintenance/snapshot-sender.ts",
+    find: "return transfer.pinned.exportChunk(after);",
+    replace: "return storage.exportChunk(after);",
     workload: "snapshots",
   },
   {

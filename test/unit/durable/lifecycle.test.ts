@@ -176,36 +176,11 @@ describe("snapshots", () => {
       meta: { index: 7 },
       storage: { exportChunk: () => ({ bytes: Uint8Array.of(1), next: undefined }) },
       transport: { sendSnapshotPart: async () => ({ status: ++sent <= expected.damaged ? "damaged" : "done" }) },
-      timers: clock,
+      timers: { now: () => clock.nowMs, after: clock.after.bind(clock) },
       mayContinue: () => sent === 0 || !expected.isAborted,
     };
     const index = await streamSnapshot(stream as unknown as Parameters<typeof streamSnapshot>[0]);
     expect([sent, index, clock.pending]).toEqual([expected.sent, expected.index, 0]);
-  });
-
-  test("a stream whose checkpoint is replaced starts again, so that no snapshot mixes two states", async () => {
-    const group = new ShardGroup(3, { ...SMALL, snapshotHoldBytes: 0 });
-    const leader = await group.lead(0);
-    await loseForGood(group, 2);
-    await putMany(group, leader, 0, 800);
-    const { snapshots_sent: refused = 0 } = leader.replica.status().counters;
-    group.host(2).restart();
-    const sent = () => (leader.replica.status().counters.snapshots_sent ?? 0) - refused;
-    await group.clock.when(() => sent() === 1);
-    await putMany(group, leader, 0, 40);
-    await group.clock.when(() => group.host(2).replica.status().counters.snapshots_installed === 1);
-    await group.clock.pass(2 * T.heartbeatMs);
-    expect(sent()).toBeGreaterThan(1);
-    const versionAt = async (host: Host, key: string) => {
-      const reply = await host.read(key, "eventual");
-      return reply.status === "ok" && reply.entry?.version;
-    };
-    for (let at = 0; at < 100; at++) {
-      expect(await versionAt(group.host(2), `k${at}`)).toBe(await versionAt(leader, `k${at}`));
-    }
-    const reply = await group.clock.until(leader.put("k0", "last"));
-    await group.clock.pass(2 * T.heartbeatMs);
-    expect(reply.status === "ok" && reply.outcome).toMatchObject({ version: await versionAt(group.host(2), "k0") });
   });
 
   test("an installed snapshot is durable: the follower restarts from it and can lead", async () => {

@@ -1,11 +1,7 @@
 import { expect, test } from "vitest";
 import { VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
 import { DEFAULT_LIMITS } from "../../../durable/raft/config.ts";
-import {
-  CHECKPOINT_STAGGER,
-  DEFAULT_CHECKPOINT_LIMITS,
-  FAST_CHECKPOINT_FACTOR,
-} from "../../../durable/shard/maintenance/checkpoint-limits.ts";
+import { CHECKPOINT_STAGGER, DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/maintenance/checkpoint-limits.ts";
 import { FILL_LEASES_MAX } from "../../../durable/shard/reads/fill-leases.ts";
 import { BATCH_BYTES_MAX, QUEUE_BYTES_MAX } from "../../../durable/shard/writes/write-queue.ts";
 import type { Entry } from "../../../durable/store/entry.ts";
@@ -19,15 +15,10 @@ test("all that a replica holds in memory by default adds up to at most 32 MiB", 
   expect(MEMORY_PARTS.shardMetadata).toBeGreaterThanOrEqual((RANGE_TOMBSTONES_MAX + FILL_LEASES_MAX) * 80);
 });
 
-test("a late checkpoint writes the rest at once, before new writes exceed the memory for them", () => {
-  expect(FAST_CHECKPOINT_FACTOR * DEFAULT_CHECKPOINT_LIMITS.dirtyBytes).toBeLessThanOrEqual(MEMORY_PARTS.dirty ?? 0);
-});
-
 test("every limit has capacity for the largest item that it counts", () => {
   expect(QUEUE_BYTES_MAX).toBeGreaterThanOrEqual(2 * VALUE_BYTES_MAX);
   expect(DEFAULT_LIMITS.uncommittedBytesMax).toBeGreaterThanOrEqual(BATCH_BYTES_MAX);
   expect(DEFAULT_LIMITS.logCacheBytesMax).toBeGreaterThanOrEqual(BATCH_BYTES_MAX);
-  expect(DEFAULT_CHECKPOINT_LIMITS.snapshotHoldBytes).toBeGreaterThan(DEFAULT_CHECKPOINT_LIMITS.dirtyBytes);
 });
 
 test("with small values, the number of keys makes a checkpoint due, at different moments on each replica", () => {

@@ -5,7 +5,7 @@
 // snapshot, and garbage that V8 has not collected yet.
 
 import { DEFAULT_LIMITS } from "../../../durable/raft/config.ts";
-import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/maintenance/checkpoint-limits.ts";
+import { DEFAULT_CHECKPOINT_LIMITS, dirtyBytesMax } from "../../../durable/shard/maintenance/checkpoint-limits.ts";
 import { QUEUE_BYTES_MAX } from "../../../durable/shard/writes/write-queue.ts";
 import { DEFAULT_TREE_LIMITS } from "../../../durable/storage/lsm/tree.ts";
 import { SKETCH_BYTES_MAX } from "../../../durable/store/eviction/frequency-sketch.ts";
@@ -20,8 +20,8 @@ const MARKS_BYTES = 2 * 1024 * 1024;
 export const MEMORY_PARTS: Readonly<Record<string, number>> = {
   clean_cache: CACHE_BYTES_MAX_DEFAULT,
   blocks: DEFAULT_TREE_LIMITS.cacheBytes + DEFAULT_TREE_LIMITS.indexCacheBytes,
-  /** While a snapshot is sent. Otherwise a checkpoint follows at half of this. */
-  dirty: DEFAULT_CHECKPOINT_LIMITS.snapshotHoldBytes,
+  /** A checkpoint begins at half of this. */
+  dirty: dirtyBytesMax(DEFAULT_CHECKPOINT_LIMITS),
   log_window: DEFAULT_LIMITS.logCacheBytesMax,
   /** Proposed batches, kept decoded. */
   in_flight: DEFAULT_LIMITS.uncommittedBytesMax,

@@ -46,6 +46,7 @@ export class Host {
   readonly failures: unknown[] = [];
   readonly ownership: Ownership;
   clockOffsetMs = 0;
+  isDiskFull = false;
   /** Changes the timers of the instances that start from now on. */
   wrapTimers = (timers: ReplicaTimers): ReplicaTimers => timers;
   /** The core's random number. It differs between replicas, so that elections do not tie. */
@@ -174,6 +175,8 @@ export class Host {
       moves: this.group.moves,
       shards: this.group.shards,
       diverged: (found) => this.group.diverged.push(found),
+      snapshotAbandoned: ({ reason }) => this.group.abandoned.push(reason),
+      isDiskFull: () => this.isDiskFull,
       wakeUp: (shard) => this.group.woken.push(shard),
       scheduleStandbySync: (debt, afterMs) => {
         if (this.#hasReminder) return;
@@ -234,6 +237,8 @@ export class ShardGroup {
   memory: IsolateMemory | undefined;
   /** Differences that leaders have found. */
   readonly diverged: { readonly member: string; readonly index: number; readonly isRepaired: boolean }[] = [];
+  /** Why leaders have abandoned snapshots. */
+  readonly abandoned: string[] = [];
   /** Shards that were woken to continue a move. */
   readonly woken: number[] = [];
   /** Changes parts of snapshots on their way. */

@@ -2,6 +2,7 @@
 
 import { type LogEntry, withChecksum } from "../../../durable/raft/log/entry.ts";
 import { CheckpointWriter } from "../../../durable/shard/maintenance/checkpoint-writer.ts";
+import type { ReplicaStorage } from "../../../durable/shard/ports.ts";
 import { SqlReplicaStorage } from "../../../durable/storage/sql-storage.ts";
 import { decodeBatch, encodeBatch } from "../../../durable/store/codec/codec.ts";
 import type { Batch, KeyMutation } from "../../../durable/store/command.ts";
@@ -78,11 +79,11 @@ export class SqlReplica {
       this.storage.compactLog({ index, term: this.storage.term(index) ?? 0, membership: MEMBERS });
   }
 
-  parts(): readonly Uint8Array[] {
+  parts(source: Pick<ReplicaStorage, "exportChunk"> = this.storage): readonly Uint8Array[] {
     const parts: Uint8Array[] = [];
     let cursor: unknown;
     do {
-      const { bytes, next } = this.storage.exportChunk(cursor);
+      const { bytes, next } = source.exportChunk(cursor);
       parts.push(bytes);
       cursor = next;
     } while (cursor !== undefined);

@@ -212,10 +212,10 @@ describe("a read replica", () => {
 
   test("keeps the entries that it still needs in the leader's log, but only while it is read", () => {
     const group = subscribedGroup();
-    expect(group.node("a").replication.lowestIndexNeeded(group.nowMs)).toBe(2);
+    expect(Math.min(...group.node("a").replication.indexesNeeded(group.nowMs))).toBe(2);
     group.nowMs += SUBSCRIPTION_MS;
     group.node("a").tick();
-    expect(group.node("a").replication.lowestIndexNeeded(group.nowMs)).toBe(Number.POSITIVE_INFINITY);
+    expect(group.node("a").replication.indexesNeeded(group.nowMs)).toEqual([]);
   });
 });
 

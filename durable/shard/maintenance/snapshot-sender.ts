@@ -1,0 +1,129 @@
+// The snapshots that a leader sends to members, read replicas and the standby. Each one pins the checkpoint that it
+// began with, so writes, checkpoints and merges go on. Platform-free.
+//
+// Invariants: the log keeps the entries after a snapshot while it is sent, or the snapshot is abandoned. A pin ends with
+// its transfer. Pins are only in memory, so a restart ends them too.
+
+import { invariant } from "../../raft/invariant.ts";
+import type { PinnedCheckpoint } from "../ports.ts";
+import type { Ports } from "../replica-options.ts";
+import type { Services } from "../services.ts";
+import { type AbandonReason, streamSnapshot } from "./snapshot-stream.ts";
+
+/**
+ * How long the log keeps the entries after a snapshot that has arrived. Race: the receiver is slowest while it catches up.
+ * If a checkpoint at that moment took it for silent, it would need another snapshot.
+ */
+export const CATCH_UP_MS = 60_000;
+
+interface Transfer {
+  readonly to: string;
+  readonly term: number;
+  /** Log index of the pinned checkpoint. */
+  readonly index: number;
+  readonly pinned: PinnedCheckpoint;
+  /** Number of parts that were read for sending. */
+  parts: number;
+}
+
+export type SnapshotSenderDeps = Ports<"restart" | "snapshotAbandoned" | "storage" | "timers" | "transport"> &
+  Services<"core" | "driver" | "telemetry">;
+
+export class SnapshotSender {
+  readonly #deps: SnapshotSenderDeps;
+  readonly #onSpaceFreed: () => void;
+  /** The transfers that hold a pin. */
+  readonly #transfers = new Set<Transfer>();
+  #arrived: readonly { readonly to: string; readonly index: number; readonly untilMs: number }[] = [];
+  #streams = 0;
+
+  /** `onSpaceFreed`: called when a pin has ended that may have kept obsolete rows. */
+  constructor(deps: SnapshotSenderDeps, onSpaceFreed: () => void) {
+    this.#deps = deps;
+    this.#onSpaceFreed = onSpaceFreed;
+  }
+
+  /** Number of streams with parts in flight, including abandoned ones. */
+  get streams(): number {
+    return this.#streams;
+  }
+
+  /** For each snapshot that is sent or has just arrived: the index of the first entry after it. */
+  get indexesNeeded(): readonly number[] {
+    const nowMs = this.#deps.ports.timers.now();
+    return [...this.#transfers, ...this.#arrived.filter(({ untilMs }) => nowMs < untilMs)].map(
+      ({ index }) => index + 1,
+    );
+  }
+
+  /** Sends the checkpoint to a replica that needs log entries which are already deleted. */
+  send(to: string): void {
+    const { core, ports, telemetry } = this.#deps;
+    const { storage, transport, timers } = ports;
+    const { id: from, term } = core.status;
+    const index = storage.checkpointIndex;
+    const meta = core.metaAt(index);
+    invariant(meta !== undefined, "the log knows the term of the checkpoint");
+    const transfer: Transfer = { to, term, index, pinned: storage.pinCheckpoint(), parts: 0 };
+    this.#transfers.add(transfer);
+    this.#streams++;
+    telemetry.count("snapshots_sent");
+    const exportChunk: PinnedCheckpoint["exportChunk"] = (after) => {
+      transfer.parts++;
+      telemetry.count("snapshot_parts_sent");
+      return transfer.pinned.exportChunk(after);
+    };
+    const mayContinue = () => this.#transfers.has(transfer);
+    streamSnapshot({ from, to, term, meta, storage: { exportChunk }, transport, timers, mayContinue })
+      .then((held) => this.#streamEnded(transfer, held))
+      .catch(ports.restart);
+  }
+
+  /**
+   * Called at the end of a turn. A full database needs the space that snapshots keep. A snapshot of the current checkpoint
+   * keeps none and goes on, because the group may need its receiver to commit an eviction.
+   */
+  turnEnded(isFull: boolean): void {
+    const { role, term } = this.#deps.core.status;
+    for (const transfer of this.#transfers) {
+      if (role !== "leader" || term !== transfer.term) this.#end(transfer, "leadership_lost");
+      else if (isFull && this.#keepsSpace(transfer)) this.#end(transfer, "database_full");
+    }
+    if (isFull) this.#arrived = [];
+  }
+
+  /** Called when the log is deleted up to `index`. The receiver of an older snapshot could not catch up. */
+  logCompacted(index: number): void {
+    for (const transfer of this.#transfers) if (transfer.index < index) this.#end(transfer, "log_limit");
+  }
+
+  #streamEnded(transfer: Transfer, held: number | undefined): void {
+    const { core, driver } = this.#deps;
+    const { to, term } = transfer;
+    this.#streams--;
+    driver.backgroundTurn((nowMs) => {
+      this.#end(transfer, held === undefined ? "receiver_failed" : undefined);
+      // Race: this replica may have lost and regained the leadership, and may be sending the member a new snapshot.
+      // The end of the old stream must not count as the end of the new one. Otherwise a third stream would start,
+      // and the streams would abort each other forever.
+      if (core.status.term !== term) return;
+      this.#arrived = this.#arrived.filter((one) => one.to !== to && nowMs < one.untilMs);
+      if (held !== undefined) this.#arrived = [...this.#arrived, { to, index: held, untilMs: nowMs + CATCH_UP_MS }];
+      driver.replication.snapshotFinished(to, held, nowMs);
+    });
+  }
+
+  #keepsSpace({ index, pinned }: Transfer): boolean {
+    return index !== this.#deps.ports.storage.checkpointIndex || pinned.hasObsoleteRows();
+  }
+
+  /** `reason`: undefined if the snapshot has arrived. */
+  #end(transfer: Transfer, reason: AbandonReason | undefined): void {
+    if (!this.#transfers.delete(transfer)) return;
+    const { to, parts, pinned } = transfer;
+    if (this.#keepsSpace(transfer)) this.#onSpaceFreed();
+    pinned.release();
+    // A replica that is down gets a first part with each heartbeat. Reporting these would flood the log.
+    if (reason !== undefined && parts > 1) this.#deps.ports.snapshotAbandoned?.({ to, reason, parts });
+  }
+}
