@@ -65,13 +65,16 @@ export class MigrationSender {
     let due = 0;
     while (round < ROUNDS_MAX && !this.#migration.fitsOneChunk) {
       if (this.#migration.isOverrun) throw new MoveInterrupted();
-      if (this.#migration.hasWalked && due <= 0) {
+      if (this.#migration.hasReadAll && due <= 0) {
         round++;
+        await this.#recheck();
         due = this.#migration.changed;
       }
       const chunk = this.#migration.next();
       if (chunk === undefined) return;
-      due -= chunk.rows.length + chunk.removals.length + chunk.records.length;
+      const sent = chunk.rows.length + chunk.removals.length + chunk.records.length;
+      // A record that has expired meanwhile is never sent.
+      due = Math.min(due - sent, this.#migration.changed);
       await this.#steps.targetDone({ mutation: { kind: "import", ...this.#id, ...chunk } });
     }
   }
@@ -100,6 +103,7 @@ export class MigrationSender {
     let last: ImportMutation | undefined;
     let total: Total | undefined;
     while (total === undefined) {
+      await this.#recheck(isInTime);
       for (let chunk = this.#migration.next(); chunk !== undefined; chunk = this.#migration.next()) {
         if (last !== undefined) await this.#steps.targetDone({ mutation: last });
         if (!isInTime()) throw new MoveInterrupted();
@@ -109,6 +113,14 @@ export class MigrationSender {
     }
     const seal: MoveMutation = { kind: "move", step: "seal", ...this.#id, ...total };
     await this.#steps.targetDone(last === undefined ? { mutation: seal } : { mutation: last, followedBy: seal });
+  }
+
+  /** Finds the rows that purges have changed. That needs no call to the target. */
+  async #recheck(isInTime = () => true): Promise<void> {
+    while (this.#migration.recheckPage()) {
+      await this.#steps.pause(0);
+      if (!isInTime()) throw new MoveInterrupted();
+    }
   }
 
   /**

@@ -40,8 +40,10 @@ export class SlotMigration {
   /** Where reading the table continues: the next key. Undefined: all keys were read. */
   #nextKey: string | undefined = "";
   #nextRecord: RecordName | undefined = { key: "", id: "" };
-  /** Where the check after a purge continues: the next key. Undefined: no check is needed. */
+  /** Where the check after a purge continues: the next key. Undefined: no check is under way. */
   #recheckKey: string | undefined;
+  /** Whether a purge was applied since the last check began. */
+  #isPurged = false;
 
   /** Starts a migration. From now on, the caller must pass every applied batch to `applied`. */
   constructor(store: Store, reader: RowReader, slot: number, limits = DEFAULT_MIGRATION_LIMITS) {
@@ -63,9 +65,14 @@ export class SlotMigration {
     return this.#changed.size + this.#changedRecords.size;
   }
 
-  /** Whether all rows and records were read once, and checked after the last purge. */
+  /** Whether all rows and records were read once. */
+  get hasReadAll(): boolean {
+    return this.#nextKey === undefined && this.#nextRecord === undefined;
+  }
+
+  /** Whether they were also checked after the last purge. */
   get hasWalked(): boolean {
-    return this.#nextKey === undefined && this.#nextRecord === undefined && this.#recheckKey === undefined;
+    return this.hasReadAll && this.#recheckKey === undefined && !this.#isPurged;
   }
 
   /** Whether one chunk can hold all that is still to be sent. */
@@ -87,7 +94,7 @@ export class SlotMigration {
   applied(mutations: readonly Mutation[]): void {
     for (const { slot, key } of this.#store.changedRows) if (slot === this.slot) this.#changed.add(key);
     for (const mutation of mutations) {
-      if (mutation.kind === "purge") this.#recheckAll();
+      if (mutation.kind === "purge") this.#isPurged = true;
       const keyed = mutation.kind === "decide" ? mutation.transaction : mutation;
       if (keyed.idempotency !== undefined && keyed.slot === this.slot) {
         this.#changeRecord({ key: keyed.key, id: keyed.idempotency.id });
@@ -95,7 +102,8 @@ export class SlotMigration {
     }
   }
 
-  #recheckAll(): void {
+  #beginRecheck(): void {
+    this.#isPurged = false;
     this.#recheckKey = "";
     for (const entry of this.#store.unwritten) if (entry.slot === this.slot) this.#recheck(entry);
   }
@@ -116,7 +124,9 @@ export class SlotMigration {
     if (this.hasWalked && this.changed === 0) return undefined;
     this.#chunks += 1;
     const chunk = new ChunkBuilder(this.#chunks, this.#limits);
-    this.#walkPurged();
+    this.recheckPage();
+    // The rows of a large slot fill many chunks. If changes always came last, they would overrun every attempt.
+    if (this.changed > CHANGED_MAX / 2) this.#takeChanged(chunk);
     if (this.#nextKey !== undefined) this.#walkRows(chunk, this.#nextKey);
     // Records go into the same chunk if they fit, so a small slot needs only one.
     if (this.#nextKey === undefined && this.#nextRecord !== undefined) this.#walkRecords(chunk, this.#nextRecord);
@@ -124,11 +134,17 @@ export class SlotMigration {
     return chunk;
   }
 
-  #walkPurged(): void {
-    if (this.#recheckKey === undefined) return;
+  /**
+   * Checks a page of rows after a purge. Returns whether this check has more pages. A further purge waits for the next
+   * check, because frequent purges would otherwise let none finish.
+   */
+  recheckPage(): boolean {
+    if (this.#recheckKey === undefined && this.#isPurged) this.#beginRecheck();
+    if (this.#recheckKey === undefined) return false;
     const heads = this.#reader.heads(this.slot, this.#recheckKey, this.#limits.pageRows);
     for (const head of heads) if (!this.#store.isUnwritten(head.key)) this.#recheck(head);
     this.#recheckKey = this.#nextPage(heads);
+    return this.#recheckKey !== undefined;
   }
 
   /** The key at which the next page starts. Undefined: `heads` was the last page. */

@@ -3,6 +3,7 @@
 
 import { describe, expect, test } from "vitest";
 import { PASS_PAUSE_MS } from "../../../durable/shard/maintenance/garbage-collector.ts";
+import { DEFAULT_MIGRATION_LIMITS } from "../../../durable/shard/migration/migration-limits.ts";
 import { TIMEOUT_MS } from "../../../durable/shard/migration/move-calls.ts";
 import {
   FREEZE_MS_FIRST,
@@ -536,6 +537,29 @@ describe("a leader that is to give a slot away", () => {
     expect(elsewhere.topology.slots[slot]).toBe(0);
     expect(elsewhere.store.shardMetadata.slots.stateOf(slot)).toBe("dropped");
     expect(await clock.until(leader.put(key, "still here", { epoch: 2 }))).toMatchObject({ status: "ok" });
+  });
+
+  test("finishes although a purge comes with every chunk", async () => {
+    const { elsewhere, leader, key, clock, slot } = await begun();
+    const keys = Array.from({ length: 3 * DEFAULT_MIGRATION_LIMITS.pageRows }, (_, at) => `${key}${at}`);
+    await clock.until(Promise.all(keys.map((one) => leader.put(one, "v"))));
+    leader.replica.storeAll();
+    elsewhere.latencyMs = 20;
+    const purged: string[] = [];
+    elsewhere.onStep = (step) => {
+      if (!step.startsWith("rows")) return;
+      const prefix = keys.at(-1 - purged.length) ?? "";
+      const purge = { scopes: [{ kind: "prefix", namespace: "", prefix }], isSoft: false, deadlineMs: 2_000 } as const;
+      purged.push(prefix);
+      void leader.replica.purge({ v: PROTOCOL_VERSION, to: leader.name, epoch: 1, ...purge });
+    };
+    elsewhere.plan(key);
+    await clock.when(() => elsewhere.reports.length > 0 || purged.length > 50);
+    expect(leader.replica.status().counters).toMatchObject({ slots_given: 1, migrations_aborted: 0 });
+    expect([keys[0], purged[0]].map((one = "") => elsewhere.store.read(slot, one, 0) !== undefined)).toEqual([
+      true,
+      false,
+    ]);
   });
 
   test("keeps a purge waiting while a slot is frozen, and refuses one whose caller does not know of the move", async () => {

@@ -5,6 +5,7 @@
 import fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { limitKey } from "../../../common/keys/keyspace.ts";
+import { CHANGED_MAX, DEFAULT_MIGRATION_LIMITS } from "../../../durable/shard/migration/migration-limits.ts";
 import { type Chunk, SlotMigration, type Total } from "../../../durable/shard/migration/slot-migration.ts";
 import { decodeBatch, encodeBatch } from "../../../durable/store/codec/codec.ts";
 import type { KeyMutation, Mutation, Outcome } from "../../../durable/store/command.ts";
@@ -410,6 +411,24 @@ it("the total of a slot counts each row once, although a checkpoint is written b
   let step = steps.next();
   while (!step.done) step = steps.next();
   expect(step.value.rows).toBe(6);
+});
+
+it("the changes do not overrun the migration of a slot whose rows fill many chunks", () => {
+  const shard = new Shard();
+  const limits = { ...DEFAULT_MIGRATION_LIMITS, chunkBytesTarget: 200_000 };
+  const [rows, writesPerChunk] = [52, 400];
+  expect(rows * writesPerChunk).toBeGreaterThan(CHANGED_MAX);
+  const value = new Uint8Array(limits.chunkBytesTarget);
+  for (let row = 0; row < rows; row++) shard.apply(START_MS, { ...put(`large ${row}`, ""), value });
+  shard.checkpoint();
+  const copy = new SlotMigration(shard.store, shard.reader, SLOT, limits);
+  for (let chunk = 0; chunk < rows; chunk++) {
+    const mutations = Array.from({ length: writesPerChunk }, (_, at) => put(`${chunk} ${at}`, ""));
+    shard.store.apply({ stampMs: START_MS, mutations });
+    copy.applied(mutations);
+    expect(copy.isOverrun).toBe(false);
+    copy.next();
+  }
 });
 
 it("a chunk that fills up in the middle of a page of idempotency records leaves the rest to the next one", () => {
