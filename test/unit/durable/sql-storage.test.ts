@@ -292,6 +292,7 @@ const ACCESSES: Readonly<Record<Method, (storage: ReplicaStorage, part: Uint8Arr
   compact: (storage) => storage.compact(),
   compactLog: (storage) => storage.compactLog({ index: 1, term: 1, membership: MEMBERS }),
   exportChunk: (storage) => storage.exportChunk(undefined),
+  pinCheckpoint: (storage) => storage.pinCheckpoint().exportChunk(undefined),
   beginImport: (storage) => storage.beginImport(),
   importChunk: (storage, part) => storage.importChunk(part),
   finishImport: (storage) => storage.finishImport({ index: 9, term: 3, membership: MEMBERS }),
