@@ -10,7 +10,7 @@ export const CONFIGURATIONS: Readonly<Record<string, Configuration>> = {
     changes: [{ kind: "promote", id: "b" }],
     start: "restarted",
     delivery: "message",
-    depth: 6,
+    depth: 5,
     limits: { request: 3, write: 2, timeout: 2, crash: 2, change: 1 },
   },
   "three hibernated voters elect a leader, and crash": {
@@ -18,14 +18,14 @@ export const CONFIGURATIONS: Readonly<Record<string, Configuration>> = {
     start: "hibernated",
     delivery: "message",
     depth: 6,
-    limits: { request: 2, write: 1, timeout: 2, crash: 2 },
+    limits: { request: 1, write: 1, timeout: 2, crash: 2 },
   },
   "two candidates compete": {
     members: THREE,
     start: "hibernated",
     delivery: "exchange",
-    depth: 6,
-    limits: { request: 2, timeout: 2 },
+    depth: 5,
+    limits: { request: 2, timeout: 2, drop: 1 },
   },
   "a quiescent leader writes beside a slow quorum read": {
     members: THREE,

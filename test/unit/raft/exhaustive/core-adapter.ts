@@ -29,8 +29,8 @@ export type Input =
   | { readonly kind: "change"; readonly change: MemberChange }
   /** Frequent requests wake the group, so that its leader takes a lease. */
   | { readonly kind: "wake" }
-  /** A client asks a replica that does not lead. `tried`: what happened when it followed this replica's redirect. */
-  | { readonly kind: "request"; readonly tried?: "silent" | "refused" | undefined };
+  /** A client asks a replica that does not lead. `hasTriedLeader`: it has followed this replica's redirect in vain. */
+  | { readonly kind: "request"; readonly hasTriedLeader: boolean };
 
 /** What the search sees of a replica between two inputs. */
 export interface View {
@@ -80,7 +80,7 @@ export class CoreAdapter {
       disk: this.#disk,
       term: status.term,
       isLeader: status.role === "leader",
-      redirect: this.#redirect,
+      redirect: status.leader,
       voters: status.membership.voters,
       commitIndex: status.commitIndex,
       isEndReleased: status.isEndReleased,
@@ -98,22 +98,19 @@ export class CoreAdapter {
     else if (input.kind === "propose") core.propose("batch", Uint8Array.of(input.value), nowMs);
     else if (input.kind === "change") core.changeMembership(input.change, nowMs);
     else if (input.kind === "wake") core.wake(nowMs);
-    else this.#request(input.tried, nowMs);
+    else this.#request(input.hasTriedLeader, nowMs);
     return this.#carryOut();
   }
 
-  /** As in durable/shard/leadership/leadership.ts. */
-  get #redirect(): string | undefined {
-    return this.#core.status.leader;
-  }
-
-  /** As in durable/shard/leadership/. `tried`: how the replica's last redirect has failed the client. */
-  #request(tried: "silent" | "refused" | undefined, nowMs: number): void {
+  /** As in durable/shard/leadership/. */
+  #request(hasTriedLeader: boolean, nowMs: number): void {
     const core = this.#core;
-    if (tried !== undefined) core.suspect(core.status.term, nowMs);
-    else if (this.#redirect === undefined) core.wake(nowMs);
+    const { isVoter, leader, role, term } = core.status;
+    if (hasTriedLeader && role === "follower" && isVoter) core.suspect(term, nowMs);
+    else if (leader === undefined) core.wake(nowMs);
     else return;
     core.tick(nowMs);
+    if (hasTriedLeader && core.status.leader === undefined) this.#request(false, nowMs);
   }
 
   /** In the order of durable/raft/ready.ts. */

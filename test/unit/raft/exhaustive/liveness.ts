@@ -85,18 +85,18 @@ class Client {
       if (this.isServed) return;
       const { isLeader, redirect } = this.#group.view(id);
       if (isLeader || redirect === undefined) this.#ask(id);
-      else if (!this.#ids.includes(redirect)) this.#ask(id, "silent");
+      else if (!this.#ids.includes(redirect)) this.#ask(id, true);
       else {
         this.#ask(redirect);
-        if (!this.#group.view(redirect).isLeader) this.#ask(id, "refused");
+        if (!this.#group.view(redirect).isLeader) this.#ask(id, true);
       }
     }
   }
 
-  #ask(id: string, tried?: "silent" | "refused"): void {
+  #ask(id: string, hasTriedLeader = false): void {
     const group = this.#group;
     if (!group.view(id).isLeader) {
-      group.turn(id, { kind: "request", tried });
+      group.turn(id, { kind: "request", hasTriedLeader });
       group.exchange(this.#ids);
     }
     const { isLeader, term, disk } = group.view(id);

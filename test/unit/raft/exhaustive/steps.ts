@@ -51,7 +51,7 @@ export function stepsOf(group: Group, { delivery, changes = [] }: Rules): readon
     ...(delivery === "message" ? deliveries.map(completed) : exchangesOf(group)),
     ...turns.map(completed),
     ...views.flatMap((candidate) => electionsOf(candidate, views)),
-    ...messages.filter(({ kind }) => kind === "append").map(dropOf),
+    ...messages.filter(({ kind }) => !kind.endsWith("_reply")).map(dropOf),
     ...[...deliveries, ...turns].map(withLostWrite),
     ...views.flatMap(faultsAndReadsOf),
   ];
@@ -71,8 +71,13 @@ function turnsOf({ id, deadlineMs, isLeader, redirect }: View, changes: readonly
     add("proposes a write", "write", (group) => group.newWrite());
     for (const change of changes)
       add(`begins to ${change.kind} ${change.id}`, "change", () => ({ kind: "change", change }));
-  } else if (redirect === undefined) add("gets a request", "request", () => ({ kind: "request" }));
-  else add(`hears that ${redirect} is silent`, "request", () => ({ kind: "request", tried: "silent" }));
+  } else if (redirect === undefined)
+    add("gets a request", "request", () => ({ kind: "request", hasTriedLeader: false }));
+  else
+    add(`hears that a client has tried ${redirect} in vain`, "request", () => ({
+      kind: "request",
+      hasTriedLeader: true,
+    }));
   return turns;
 }
 
@@ -112,7 +117,7 @@ function elect(group: Group, id: string, present: readonly string[]): boolean {
     if (timeouts > 0 && Number.isFinite(group.view(id).deadlineMs)) {
       group.advanceTo(group.view(id).deadlineMs);
       group.turn(id, { kind: "timeout" });
-    } else group.turn(id, { kind: "request", tried: "silent" });
+    } else group.turn(id, { kind: "request", hasTriedLeader: true });
     group.exchange(present, ({ kind }) => kind.includes("vote"));
     if (group.view(id).isLeader) return true;
   }
@@ -131,7 +136,7 @@ function withLostWrite({ id, name, uses, inputOf }: Turn): Step {
   };
 }
 
-/** The sender learns of this loss. Only a leader acts on that. */
+/** The sender learns of this loss. */
 function dropOf(message: Message): Step {
   const run = (group: Group): undefined => {
     group.take(message);
