@@ -33,6 +33,18 @@ export class BitRot {
   }
 }
 
+/** Ends the replica's instance, and alters one of the log rows that the next one reads at its start, if there is one. */
+export function damageLogRow(host: ReplicaHost, random: SeededRandom): void {
+  host.crash("before its log is damaged");
+  const { rows, checkpointIndex } = host.disk;
+  const read = rows.filter(({ entry }) => entry.index >= checkpointIndex);
+  const row = random.chance(0.5) ? read.at(-1) : read[random.below(read.length)];
+  if (row === undefined) return;
+  rows[rows.indexOf(row)] = alteredRow(row, random);
+  host.hasRotted = true;
+  host.world.coverage.count("stored row altered");
+}
+
 /** False: there is nothing of the kind that was drawn. */
 function alter(disk: DiskContent, random: SeededRandom): boolean {
   const { entries, idempotency, shardMetadata } = disk.tables;

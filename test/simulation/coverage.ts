@@ -1,6 +1,15 @@
 // What really happened in a run, counted: faults as they took effect, and the rare paths of the protocol. A fault that never
 // occurs is a check that cannot fail, so every search prints these figures, and a full search fails if one stays at zero.
 
+import { RESET_FLAG_COMBINATIONS, type ResetFlag } from "./call-errors.ts";
+import { REPLICA_FAULT_KINDS } from "./replica-faults.ts";
+
+const SITUATIONS = [...REPLICA_FAULT_KINDS, "group awake", "group quiescent", "group hibernated"] as const;
+
+export function resetName(flags: readonly ResetFlag[]) {
+  return `reset in mid-call with the flags: ${flags.join(", ") || "none"}` as const;
+}
+
 /** All that is counted. What one run has none of, another one must have. */
 export const COUNTED = [
   // Machines.
@@ -39,6 +48,18 @@ export const COUNTED = [
   "old and new code side by side",
   "write refused by a full database",
   "write refused for the day's quota",
+  // Half-broken replicas.
+  "faulty replica in a storm",
+  "write failed in broken storage",
+  "call of a faulty replica failed",
+  "call to a faulty replica failed",
+  "call to a faulty replica hung",
+  "call rejected by a faulty or busy replica",
+  ...RESET_FLAG_COMBINATIONS.map(resetName),
+  ...SITUATIONS.map((situation) => `progress with a faulty leader: ${situation}` as const),
+  ...SITUATIONS.map((situation) => `progress with a faulty follower: ${situation}` as const),
+  "progress with a faulty replica after an idle time",
+  "busy leader stayed the leader",
   // Zombies.
   "zombie",
   "call reached a zombie",

@@ -16,6 +16,7 @@ import type { BatcherPlatform } from "../../worker/shards/rpc/request-batcher.ts
 import { RequestBatcher } from "../../worker/shards/rpc/request-batcher.ts";
 import { createShardClient } from "../../worker/shards/shard-client.ts";
 import { TopologyHolder } from "../../worker/shards/topology-holder.ts";
+import { overloaded } from "./call-errors.ts";
 import type { Resting } from "./checkers/at-rest.ts";
 import { checkPageSize, checkReplySize } from "./checkers/sizes.ts";
 import type { SimClock } from "./clock.ts";
@@ -462,7 +463,6 @@ export class Edge {
     const untilMs = this.overloadedUntil.get(host) ?? 0;
     if (this.#world.loop.nowMs >= untilMs || this.#random.chance(0.3)) return call(host);
     this.#world.coverage.count("call shed as overloaded");
-    const error = new Error("Durable Object is overloaded. Too many requests queued.");
-    return Promise.reject(Object.assign(error, { overloaded: true, retryable: true }));
+    return Promise.reject(overloaded());
   }
 }

@@ -5,6 +5,7 @@ import type { CutMode } from "./network.ts";
 import { loseDataCentre, reachLimit, rollOut, stallStorage } from "./platform-faults.ts";
 import { PLATFORM_FAULT_KINDS } from "./platform-worlds.ts";
 import type { SeededRandom } from "./random.ts";
+import { injectFault, possibleFaults } from "./replica-faults.ts";
 import type { ReplicaHost } from "./replica-host.ts";
 import type { Reshaping } from "./reshaping.ts";
 import { FAULT_KINDS, type FaultKind, HANDOVER_FAULT_KINDS, MEMBER_FAULT_KINDS } from "./swarm.ts";
@@ -27,7 +28,8 @@ export class Storm {
   }
 
   begin(): void {
-    for (const kind of [...FAULT_KINDS, ...MEMBER_FAULT_KINDS, ...HANDOVER_FAULT_KINDS, ...PLATFORM_FAULT_KINDS]) {
+    const kinds = [...FAULT_KINDS, ...MEMBER_FAULT_KINDS, ...HANDOVER_FAULT_KINDS, ...PLATFORM_FAULT_KINDS];
+    for (const kind of [...kinds, "faulty_replica" as const]) {
       const everyMs = this.#world.config.faults[kind];
       if (everyMs !== undefined) this.#schedule(kind, everyMs);
     }
@@ -105,6 +107,9 @@ export class Storm {
         coverage.count("silence of all clients");
         this.#world.clientsSilentUntilMs = this.#world.loop.nowMs + lastsMs;
         break;
+      case "faulty_replica":
+        this.#makeFaulty(host, lastsMs);
+        break;
       default:
         this.#injectOfPlatform(kind, host, lastsMs);
     }
@@ -134,6 +139,13 @@ export class Storm {
         reachLimit(world, world.hosts, "rowsWritten", lastsMs);
         break;
     }
+  }
+
+  /** Rows are damaged by bit-rot.ts alone, which keeps to one replica of a shard. */
+  #makeFaulty(host: ReplicaHost, lastsMs: number): void {
+    const kind = this.#random.pick(possibleFaults(host).filter((one) => one !== "damaged"));
+    this.#world.coverage.count("faulty replica in a storm");
+    this.#world.loop.after(lastsMs, injectFault(host, kind, this.#random));
   }
 
   /** Leaders are worth more attention than chance would give them. */

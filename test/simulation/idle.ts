@@ -29,13 +29,18 @@ async function watch(world: World): Promise<void> {
   idle.mustBeIdle = false;
 }
 
-async function pass({ checks, coverage, hosts, loop }: World, ms: number): Promise<void> {
+async function pass(world: World, ms: number): Promise<void> {
+  const { checks, loop } = world;
   for (let passedMs = 0; passedMs < ms && checks.violations.length === 0; passedMs += HIBERNATION_MS) {
     await loop.run(loop.nowMs + HIBERNATION_MS);
-    for (const host of hosts) {
-      if (host.current === undefined || host.current.isInUse) continue;
-      coverage.count("object hibernated after the last request");
-      host.removed(host.current);
-    }
+    hibernateIdleObjects(world);
+  }
+}
+
+export function hibernateIdleObjects({ coverage, hosts }: World): void {
+  for (const host of hosts) {
+    if (host.current === undefined || host.current.isInUse) continue;
+    coverage.count("object hibernated after the last request");
+    host.removed(host.current);
   }
 }

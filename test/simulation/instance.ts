@@ -27,9 +27,10 @@ import type { Resting } from "./checkers/at-rest.ts";
 import type { DiskWrite } from "./disk.ts";
 import type { MessageKind } from "./network.ts";
 import { FIRST_DEPTH } from "./platform.ts";
+import type { ReplicaFault } from "./replica-faults.ts";
 import type { ReplicaHost } from "./replica-host.ts";
 import { type Caller, type CallOptions, OutgoingCalls, type Stub } from "./rpc.ts";
-import { SimStorage, StorageGoneError, StorageLimitError } from "./sim-storage.ts";
+import { SimStorage, StorageBrokenError, StorageGoneError, StorageLimitError } from "./sim-storage.ts";
 import { SqlMirror } from "./sql-mirror.ts";
 
 const CRASH_NAMES = {
@@ -243,6 +244,10 @@ export class Instance implements Caller {
     return this.#closedUnits + (this.#openWrites.length > 0 ? 1 : 0);
   }
 
+  get fault(): ReplicaFault | undefined {
+    return this.host.fault;
+  }
+
   get busyUntilMs(): number {
     return this.host.frozenUntilMs;
   }
@@ -353,7 +358,8 @@ export class Instance implements Caller {
     const unit: Unit = { number: ++this.#closedUnits, writes: this.#openWrites, turn };
     this.#openWrites = [];
     this.#pending.push(unit);
-    this.#lastDurableAtMs = Math.max(this.#lastDurableAtMs, world.loop.nowMs + world.flushDelayMs());
+    const flushMs = world.flushDelayMs() * (this.fault?.slowdown ?? 1);
+    this.#lastDurableAtMs = Math.max(this.#lastDurableAtMs, world.loop.nowMs + flushMs);
     const hasVoted = this.#hasVoted();
     if (hasVoted) this.#voteUnit = unit.number;
     const crash = world.crashAroundPersist(hasVoted);
@@ -571,7 +577,8 @@ export class Instance implements Caller {
     if (error instanceof DamagedStorageError) this.host.disk.isCondemned ||= this.storage.content.isCondemned;
     // A limit never restarts a member. A read replica restarts when its unwritten changes outgrow its memory.
     const mayHitLimit = isReadReplica(this.host.options.replica) && error instanceof StorageLimitError;
-    const isExpected = mayHitLimit || error instanceof StorageGoneError || error instanceof DamagedStorageError;
+    const isExpected =
+      mayHitLimit || [StorageGoneError, StorageBrokenError, DamagedStorageError].some((type) => error instanceof type);
     if (!isExpected && !isFollowUp(error)) {
       world.checks.report("invariants", `${this.label}: ${error instanceof Error ? error.message : String(error)}`);
     }

@@ -2,6 +2,7 @@
 // npm run sim -- --runs N [--jobs J] [--seed S] [--json FILE]   searches N seeds from S, or from a random one
 // --workload reshard                        makes each of them a world in which slots move from shard to shard; others: swarm.ts
 // --platform paid|free|worst|ideal|FILE      the times and limits of the platform. Default: paid. FILE: from `selftest --json`
+// --fault outbound                          leaves out the storm, and gives one replica this fault; others: replica-faults.ts
 // Both print what they did; a search also prints how often every fault and every rare path has occurred (coverage.ts).
 // Exit status 0 only if no seed broke a promise, and if a full search has left no row of that table at zero.
 
@@ -10,6 +11,7 @@ import { randomInt } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { coverageGaps, coverageTable, FULL_SEARCH_RUNS } from "./coverage.ts";
+import { PHASE_FAULT_KINDS } from "./faulty-replica.ts";
 import { DEFAULT_PLATFORM, platformOf } from "./platform-worlds.ts";
 import { search, seedsFrom } from "./search.ts";
 import type { SeedReport } from "./search-worker.ts";
@@ -41,6 +43,17 @@ function wholeNumber(name: string, text: string | undefined, otherwise: number):
   process.exit(2);
 }
 
+function oneOf<Name extends string>(
+  option: string,
+  text: string | undefined,
+  names: readonly Name[],
+): Name | undefined {
+  const name = names.find((candidate) => candidate === text);
+  if (text === undefined || name !== undefined) return name;
+  console.error(`--${option} is "${text}": expected one of ${names.join(", ")}`);
+  process.exit(2);
+}
+
 function platformNamed(choice: string): ReturnType<typeof platformOf> {
   try {
     return platformOf(choice);
@@ -59,7 +72,7 @@ function commit(): string {
 }
 
 async function explain({ seed, violations }: SeedReport): Promise<void> {
-  const result = await simulate(seed, { keepsText: true, workload, platform });
+  const result = await simulate(seed, { keepsText: true, workload, platform, fault });
   console.log(`\nseed ${seed} failed at commit ${commit()}`);
   for (const line of result.lastLines.slice(-LAST_LINES)) console.log(line);
   for (const { checker, message, atMs } of violations) console.log(`${checker} at ${atMs.toFixed(3)} ms: ${message}`);
@@ -75,6 +88,7 @@ async function searchSeeds(runs: number, jobs: number, firstSeed: number): Promi
     jobs,
     workload,
     platform,
+    fault,
     onReport: (report) => {
       reports.push(report);
       // At once: a long search may never get to its end.
@@ -100,7 +114,9 @@ async function searchSeeds(runs: number, jobs: number, firstSeed: number): Promi
       `${speedOfThree.toFixed(0)} in worlds of one group of three`,
   );
   const uncovered =
-    workload === undefined && platform !== null ? coverageGaps(reports.map(({ counts }) => counts)) : [];
+    workload === undefined && fault === undefined && platform !== null
+      ? coverageGaps(reports.map(({ counts }) => counts))
+      : [];
   if (uncovered.length > 0) console.log(`FAILED: no run has covered: ${uncovered.join("; ")}`);
   return {
     runs,
@@ -131,6 +147,7 @@ async function replay(seed: number): Promise<Figures> {
     keepsText: true,
     workload,
     platform,
+    fault,
     onLine: (line) => console.log(line),
   });
   for (const { checker, message } of result.violations) console.log(`BROKEN ${checker}: ${message}`);
@@ -153,17 +170,16 @@ const { values } = parseArgs({
     jobs: { type: "string" },
     json: { type: "string" },
     workload: { type: "string" },
+    fault: { type: "string" },
     platform: { type: "string", default: DEFAULT_PLATFORM },
   },
 });
-const workload = WORKLOADS.find((name) => name === values.workload);
-if (values.workload !== undefined && workload === undefined) {
-  console.error(`--workload is "${values.workload}": expected one of ${WORKLOADS.join(", ")}`);
-  process.exit(2);
-}
+const workload = oneOf("workload", values.workload, WORKLOADS);
+const fault = oneOf("fault", values.fault, PHASE_FAULT_KINDS);
 const platform = platformNamed(values.platform);
 const CHOICES =
   (workload === undefined ? "" : `--workload ${workload} `) +
+  (fault === undefined ? "" : `--fault ${fault} `) +
   (values.platform === DEFAULT_PLATFORM ? "" : `--platform ${values.platform} `);
 const firstSeed = wholeNumber("seed", values.seed, randomInt(SEED_MAX / 2));
 const figures =

@@ -15,8 +15,9 @@ import type { SimClock } from "./clock.ts";
 import { DiskContent } from "./disk.ts";
 import { Instance } from "./instance.ts";
 import { FIRST_DEPTH } from "./platform.ts";
+import type { ReplicaFault } from "./replica-faults.ts";
 import { Residence } from "./residence.ts";
-import { StorageLimitError } from "./sim-storage.ts";
+import { StorageBrokenError, StorageLimitError } from "./sim-storage.ts";
 import type { World } from "./world.ts";
 
 /** After this time, the platform repeats an alarm that has failed. */
@@ -52,6 +53,8 @@ export class ReplicaHost {
   #retired: { isWiped: boolean } | undefined;
   /** Something that it had stored was altered: it may have lost what others count on. */
   hasRotted = false;
+  /** Undefined: it is not half broken. */
+  fault: ReplicaFault | undefined;
   frozenUntilMs = 0;
   downUntilMs = 0;
   /** Mean extra time that an event waits before this machine gets to it; 0: it is as fast as any. */
@@ -180,9 +183,23 @@ export class ReplicaHost {
     return networkRandom.exponential(this.slowMs);
   }
 
+  /** What its fault does to a call of `caller` that arrives now. Undefined: the call runs. */
+  incomingFault(caller: string): ReplicaFault["incoming"] {
+    const { incoming, overload } = this.fault ?? {};
+    if (overload === undefined || overload.busyWith === caller) return incoming;
+    return this.world.faultRandom.chance(overload.rejectedShare) ? "reject" : undefined;
+  }
+
+  /** Draws how long a call of `caller` waits because the replica is busy. */
+  queueMs(caller: string): number {
+    const overload = this.fault?.overload;
+    if (overload === undefined || overload.busyWith === caller) return 0;
+    return this.world.faultRandom.between(0, overload.queueMsMax);
+  }
+
   /** Time until an instance can take a call. Begins a start if none runs. */
   startDelayMs(): number {
-    return this.current === undefined ? this.residence.startDelayMs() : 0;
+    return this.current === undefined ? this.residence.startDelayMs(this.fault?.slowdown) : 0;
   }
 
   /** The instance that a call of `caller` reaches, started if need be; undefined: it failed at its start. */
@@ -264,7 +281,13 @@ export class ReplicaHost {
       coverage.count("write refused for the day's quota");
       throw new StorageLimitError(PLATFORM_ERRORS.rowsWritten);
     }
-    if (grows && loop.nowMs < this.limitedUntilMs.databaseFull) {
+    const storage = this.fault?.storage;
+    if (storage === "broken") {
+      coverage.count("write failed in broken storage");
+      throw new StorageBrokenError("disk I/O error: SQLITE_IOERR");
+    }
+    const isFull = storage === "full" || loop.nowMs < this.limitedUntilMs.databaseFull;
+    if (storage === "read_only" || (grows && isFull)) {
       coverage.count("write refused by a full database");
       throw new StorageLimitError(PLATFORM_ERRORS.databaseFull);
     }
@@ -310,6 +333,7 @@ export class ReplicaHost {
     this.frozenUntilMs = 0;
     this.downUntilMs = 0;
     this.slowMs = 0;
+    this.fault = undefined;
     this.endStall();
     Object.assign(this.limitedUntilMs, { databaseFull: 0, rowsWritten: 0 });
     for (const zombie of [...this.zombies]) this.removed(zombie);

@@ -30,13 +30,13 @@ export class Residence {
   }
 
   /** Begins a start, unless one is under way. Returns the time until it ends. */
-  startDelayMs(): number {
+  startDelayMs(slowdown = 1): number {
     const { loop, platform, coverage } = this.#world;
     if (platform.profile === undefined) return 0;
     if (this.#readyMs === undefined) {
       const kind = this.#startKind(platform.profile.evictAfterMs);
       coverage.count(START_NAMES[kind]);
-      this.#readyMs = loop.nowMs + platform.startMs(kind);
+      this.#readyMs = loop.nowMs + slowdown * platform.startMs(kind);
     }
     const delayMs = this.#readyMs - loop.nowMs;
     return delayMs > 0 ? delayMs + platform.resumeMs() : 0;

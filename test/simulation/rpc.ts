@@ -3,12 +3,21 @@
 
 import { IDEMPOTENCY_RETENTION_MS } from "../../common/keys/limits.ts";
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
-import type { Coverage } from "./coverage.ts";
+import {
+  connectionLost,
+  connectionRefused,
+  drawResetFlags,
+  objectReset,
+  overloaded,
+  type ResetFlag,
+} from "./call-errors.ts";
+import { type Coverage, resetName } from "./coverage.ts";
 import type { EventLoop } from "./event-loop.ts";
 import type { Instance } from "./instance.ts";
 import type { MessageKind, Network } from "./network.ts";
 import { FIRST_DEPTH, type Platform } from "./platform.ts";
 import type { SeededRandom } from "./random.ts";
+import type { ReplicaFault } from "./replica-faults.ts";
 import type { ReplicaHost } from "./replica-host.ts";
 
 /** Who calls: an instance of a replica, or an edge. */
@@ -22,6 +31,8 @@ export interface Caller {
   readonly depth?: number;
   /** Its calls without an answer. Absent: they belong to many requests, and the limit on open calls does not apply. */
   readonly outgoing?: OutgoingCalls;
+  /** Absent: nothing is wrong with it. */
+  readonly fault?: ReplicaFault | undefined;
   /** Runs `send` once everything written before is durable. */
   whenGateOpens(send: () => void): void;
   /** Runs an event of the caller's. */
@@ -64,6 +75,14 @@ export interface CallOptions<T> {
 export const HANG_MS_MAX = 20_000;
 
 const LOCAL_FAILURE_MS = 1;
+/** A reset in mid-call comes within this time, which is enough to store and send an entry. */
+const RESET_MS_MAX = 40;
+
+const INCOMING_FAULT_NAMES = {
+  fail: "call to a faulty replica failed",
+  hang: "call to a faulty replica hung",
+  reject: "call rejected by a faulty or busy replica",
+} as const;
 
 export class Rpc {
   readonly loop: EventLoop;
@@ -165,6 +184,7 @@ class Call<T> {
     this.#options.onLeave?.();
     this.#step();
     const { loop, network } = this.#rpc;
+    if (this.#meetsOutgoingFault()) return;
     const fate = network.fate(this.#caller.name, this.#to.name, this.#options.kind);
     if (fate.kind === "lost") this.#rpc.hang(() => this.#fail(connectionLost()));
     else if (fate.kind === "refused") loop.after(fate.delayMs, () => this.#fail(connectionRefused()));
@@ -172,10 +192,33 @@ class Call<T> {
       const sentMs = loop.nowMs;
       // A leap of the clocks must not carry a retry beyond the day for which shards remember its idempotency key.
       const isExpired = () => this.#options.kind === "write" && loop.nowMs - sentMs > IDEMPOTENCY_RETENTION_MS / 2;
-      loop.after(fate.delayMs, () => (isExpired() ? this.#fail(connectionLost()) : this.#arrive()));
+      const delayMs = this.#slowedMs(fate.delayMs) + this.#to.queueMs(this.#caller.name);
+      loop.after(delayMs, () => (isExpired() ? this.#fail(connectionLost()) : this.#arrive()));
       const repeatDelayMs = this.#options.isRepeatable ? network.repeatDelayMs() : undefined;
-      if (repeatDelayMs !== undefined) loop.after(fate.delayMs + repeatDelayMs, () => this.#arrive());
+      if (repeatDelayMs !== undefined) loop.after(delayMs + repeatDelayMs, () => this.#arrive());
     }
+  }
+
+  #meetsOutgoingFault(): boolean {
+    const outgoing = this.#caller.fault?.outgoing;
+    if (outgoing === undefined) return false;
+    this.#to.world.coverage.count("call of a faulty replica failed");
+    if (outgoing === "fail") this.refuse(connectionLost());
+    else this.#rpc.hang(() => this.#fail(connectionLost()));
+    return true;
+  }
+
+  #meetsIncomingFault(): boolean {
+    const incoming = this.#to.incomingFault(this.#caller.name);
+    if (incoming === undefined) return false;
+    this.#to.world.coverage.count(INCOMING_FAULT_NAMES[incoming]);
+    if (incoming === "hang") this.#rpc.hang(() => this.#fail(connectionLost()));
+    else this.#sendBack(() => this.#fail(incoming === "reject" ? overloaded() : connectionLost()));
+    return true;
+  }
+
+  #slowedMs(ms: number): number {
+    return ms * Math.max(this.#caller.fault?.slowdown ?? 1, this.#to.fault?.slowdown ?? 1);
   }
 
   #arrive(): void {
@@ -189,6 +232,7 @@ class Call<T> {
       this.#sendBack(() => this.#fail(connectionRefused()));
       return;
     }
+    if (this.#meetsIncomingFault()) return;
     if (to.isRetired) {
       this.#meetRetired();
       return;
@@ -219,7 +263,13 @@ class Call<T> {
   }
 
   #handle(instance: Instance): void {
-    const open = { broken: (): void => this.#sendBack(() => this.#fail(objectReset()), instance.name) };
+    const open = {
+      broken: (): void => {
+        const error = objectReset(this.#resetFlags());
+        this.#sendBack(() => this.#fail(error), instance.name);
+      },
+    };
+    const isReset = this.#planReset(instance);
     const answerError = (error: unknown): void => {
       instance.threw(error);
       if (instance.openCalls.delete(open)) open.broken();
@@ -227,6 +277,7 @@ class Call<T> {
     const answer = (value: T): void => {
       if (!instance.isAlive) return;
       instance.whenGateOpens(() => {
+        if (isReset) return void this.#resetAfter(0, instance);
         if (!instance.openCalls.delete(open)) return;
         this.#options.onReplyLeaves?.(value, instance);
         this.#step();
@@ -246,11 +297,32 @@ class Call<T> {
     });
   }
 
+  /** Returns whether a faulty replica is reset during this call: at a random moment, or in place of its reply. */
+  #planReset(instance: Instance): boolean {
+    const { fault, world } = this.#to;
+    if (instance.isZombie || !world.faultRandom.chance(fault?.resets?.share ?? 0)) return false;
+    if (world.faultRandom.chance(0.5)) this.#resetAfter(world.faultRandom.between(0, RESET_MS_MAX), instance);
+    return true;
+  }
+
+  #resetAfter(ms: number, instance: Instance): void {
+    this.#rpc.loop.after(ms, () => this.#to.crash("reset in mid-call", instance));
+  }
+
+  /** Undefined: those of an ordinary reset. */
+  #resetFlags(): readonly ResetFlag[] | undefined {
+    const { fault, world } = this.#to;
+    if (fault?.resets === undefined) return undefined;
+    const flags = fault.resets.flags ?? drawResetFlags(world.faultRandom);
+    world.coverage.count(resetName(flags));
+    return flags;
+  }
+
   #sendBack(deliver: () => void, from = this.#to.name): void {
     const { loop, network } = this.#rpc;
     const { kind } = this.#options;
     const fate = network.fate(from, this.#caller.name, kind === "append" ? "append_reply" : kind);
-    if (fate.kind === "delivered") loop.after(fate.delayMs, deliver);
+    if (fate.kind === "delivered") loop.after(this.#slowedMs(fate.delayMs), deliver);
     else if (fate.kind === "refused") loop.after(fate.delayMs, () => this.#fail(connectionLost()));
     else this.#rpc.hang(() => this.#fail(connectionLost()));
   }
@@ -284,17 +356,4 @@ class Call<T> {
   #step(): void {
     this.#rpc.onStep?.(this.#caller, this.#to, this.#options.label);
   }
-}
-
-/** Certainly not delivered (see worker/shards/call/transport-errors.ts). */
-function connectionRefused(): Error {
-  return Object.assign(new Error("connection refused"), { retryable: true });
-}
-
-function connectionLost(): Error {
-  return Object.assign(new Error(PLATFORM_ERRORS.connectionLost), { retryable: true, remote: true });
-}
-
-function objectReset(): Error {
-  return Object.assign(new Error("The object was reset."), { durableObjectReset: true });
 }

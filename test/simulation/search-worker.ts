@@ -3,6 +3,7 @@
 import { parentPort, workerData } from "node:worker_threads";
 import type { Profile } from "../../tools/platform/profiles.ts";
 import type { Counts } from "./coverage.ts";
+import type { PhaseFaultKind } from "./faulty-replica.ts";
 import { loadMutated, type Mutant } from "./mutants/mutate.ts";
 import type { WorkloadName } from "./swarm.ts";
 
@@ -10,6 +11,7 @@ export interface SeedTask {
   readonly seed: number;
   readonly workload: WorkloadName | undefined;
   readonly platform: Profile | null | undefined;
+  readonly fault: PhaseFaultKind | undefined;
 }
 
 export interface SeedReport {
@@ -33,11 +35,12 @@ Error.stackTraceLimit = 0;
 // Only now: what it imports is the code under test.
 const { simulate } = await import("./simulation.ts");
 
-parentPort?.on("message", async ({ seed, workload, platform }: SeedTask) => {
+parentPort?.on("message", async ({ seed, workload, platform, fault }: SeedTask) => {
   const before = process.threadCpuUsage();
   const { violations, groupMs, simulatedMs, operations, traceHash, counts, config } = await simulate(seed, {
     workload,
     platform,
+    fault,
   });
   const used = process.threadCpuUsage(before);
   const cpuMs = (used.user + used.system) / 1_000;

@@ -3,6 +3,7 @@
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
 import type { Profile } from "../../tools/platform/profiles.ts";
+import type { PhaseFaultKind } from "./faulty-replica.ts";
 import type { Mutant } from "./mutants/mutate.ts";
 import type { SeedReport, SeedTask } from "./search-worker.ts";
 import type { WorkloadName } from "./swarm.ts";
@@ -21,6 +22,8 @@ export interface SearchOptions {
   readonly workload?: WorkloadName | undefined;
   /** Absent: the default profile. Null: the ideal platform. */
   readonly platform?: Profile | null | undefined;
+  /** See SimulationOptions. */
+  readonly fault?: PhaseFaultKind | undefined;
   /** Told of each seed as it is done; true: no further seed is begun. */
   readonly onReport: (report: SeedReport) => boolean;
 }
@@ -31,7 +34,15 @@ export function seedsFrom(firstSeed: number, runs: number): readonly number[] {
 }
 
 /** Seeds that were begun when `onReport` said stop are finished and told as well. */
-export async function search({ seeds, jobs, mutant, workload, platform, onReport }: SearchOptions): Promise<void> {
+export async function search({
+  seeds,
+  jobs,
+  mutant,
+  workload,
+  platform,
+  fault,
+  onReport,
+}: SearchOptions): Promise<void> {
   let next = 0;
   let isOver = false;
   const nextSeed = (): number | undefined => (isOver ? undefined : seeds[next++]);
@@ -41,7 +52,7 @@ export async function search({ seeds, jobs, mutant, workload, platform, onReport
       worker ??= (mutant === undefined ? idle.pop() : undefined) ?? startWorker(mutant);
       let report: SeedReport;
       try {
-        report = await simulateOn(worker, { seed, workload, platform });
+        report = await simulateOn(worker, { seed, workload, platform, fault });
       } catch (error) {
         // The thread has ended, for example because the mutated code cannot be loaded. A new one goes on.
         worker = undefined;

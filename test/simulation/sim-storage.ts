@@ -50,6 +50,9 @@ export class StorageGoneError extends Error {
 /** The platform has refused a write, which has changed nothing. The message is that of production. */
 export class StorageLimitError extends Error {}
 
+/** A write has failed for a reason that is no limit, and has changed nothing. */
+export class StorageBrokenError extends Error {}
+
 /** Rows in one part of a snapshot: few, so that streams of a small state have several parts. */
 const PART_ROWS = 6;
 

@@ -1,5 +1,5 @@
 // One simulation, whole: a storm in which only safety is asked for, then a calm in which a majority must get on, then all
-// replicas together again, and the judgement of what the clients saw.
+// replicas together again, then one faulty replica, and the judgement of what the clients saw.
 
 import { setImmediate } from "node:timers/promises";
 import { isMembershipOf } from "../../durable/raft/membership/membership-plan.ts";
@@ -13,6 +13,7 @@ import { Client } from "./clients.ts";
 import type { Counts } from "./coverage.ts";
 import { Edge } from "./edge.ts";
 import { Storm } from "./faults.ts";
+import { FaultyReplicaPhase, type PhaseFaultKind } from "./faulty-replica.ts";
 import { isExpiringKey, type Operation } from "./history.ts";
 import { demandIdleness } from "./idle.ts";
 import { loseHome } from "./lost-home.ts";
@@ -32,7 +33,8 @@ import { World } from "./world.ts";
 
 /**
  * Within so long after a majority is whole, every edge gets a write through to every shard: a client's deadline (5 s) for
- * the request that still met the storm, another for a breaker that waits its longest, and an election.
+ * the request that still met the storm, another for a breaker that waits its longest, and an election. The same bound holds
+ * for each write and strong read while one replica is faulty.
  */
 export const PROGRESS_MS_MAX = 12_000;
 /** Within so long after everything is whole, all replicas have applied the same. */
@@ -74,13 +76,15 @@ export interface SimulationOptions {
   readonly workload?: WorkloadName | undefined;
   /** Absent: the default profile. Null: the ideal platform. */
   readonly platform?: Profile | null | undefined;
+  /** Leaves out the storm, and gives the faulty replica this fault. The default workload is then `faulty`. */
+  readonly fault?: PhaseFaultKind | undefined;
   readonly keepsText?: boolean;
   readonly onLine?: (line: string) => void;
 }
 
 export async function simulate(seed: number | string, options: SimulationOptions = {}): Promise<SimulationResult> {
-  const run = new SimulationRun(drawSwarm(seed, options.workload, options.platform), options);
-  return run.run();
+  const { fault, platform, workload = fault && "faulty" } = options;
+  return new SimulationRun({ ...drawSwarm(seed, workload, platform), onlyFault: fault }, options).run();
 }
 
 class SimulationRun {
@@ -157,28 +161,24 @@ class SimulationRun {
   }
 
   async #phases(): Promise<void> {
-    const { loop, checks } = this.#world;
-    for (const client of this.#clients) client.start();
-    this.#workload.start();
-    this.#storm.begin();
-    if (this.#config.reshards) this.#resharding.begin();
-    this.#sweeping?.begin();
-    const { ages, transactionStrikeProbability: strikes } = this.#config;
-    if (strikes !== undefined) new Strikes(this.#world, this.#edges).begin(strikes);
-    this.#strikeQuiescentLeaders();
-    if (ages !== undefined) leapAgain(this.#world, ages, this.#world.random.fork("ages"));
-    this.#comeInBursts();
-    await loop.run(this.#config.stormMs);
+    const { checks } = this.#world;
+    const { onlyFault, transactionStrikeProbability: strikes } = this.#config;
+    if (onlyFault === undefined) {
+      await this.#runStorm();
+      if (this.#hasFailed) return;
+      if (this.#config.losesHome === true)
+        return loseHome(this.#world, this.#history, this.#world.random.fork("lost home"));
+      // Transactions in a calm cluster would double the cost of a run. What the storm has left must end without them.
+      if (strikes !== undefined) this.#workload.stop();
+      this.#healMajority();
+      await this.#demandProgress();
+    }
+    if (!this.#hasFailed) await this.#demandConvergence();
+    if (!this.#hasFailed) await this.#demandProgressWithFaultyReplica();
+    if (!this.#hasFailed) await this.#demandConvergence();
     if (this.#hasFailed) return;
-    if (this.#config.losesHome === true)
-      return loseHome(this.#world, this.#history, this.#world.random.fork("lost home"));
-    // Transactions in a calm cluster would double the cost of a run. What the storm has left must end without them.
-    if (strikes !== undefined) this.#workload.stop();
-    this.#healMajority();
-    await this.#demandProgress();
-    if (this.#hasFailed) return;
-    this.#healAll();
-    await this.#demandConvergence();
+    await this.#readEverything();
+    for (const shard of this.#shardsInUse) checks.compareStates(shard);
     if (this.#hasFailed) return;
     if (this.#config.ages !== undefined) {
       const probe = (): void => {
@@ -194,6 +194,35 @@ class SimulationRun {
     this.#workload.finished((checker) => checks.reportOf(checker));
     if (!this.#hasFailed) await this.#demandRest();
     if (!this.#hasFailed) await this.#demandIdleness();
+  }
+
+  async #runStorm(): Promise<void> {
+    for (const client of this.#clients) client.start();
+    this.#workload.start();
+    this.#storm.begin();
+    if (this.#config.reshards) this.#resharding.begin();
+    this.#sweeping?.begin();
+    const { ages, transactionStrikeProbability: strikes } = this.#config;
+    if (strikes !== undefined) new Strikes(this.#world, this.#edges).begin(strikes);
+    this.#strikeQuiescentLeaders();
+    if (ages !== undefined) leapAgain(this.#world, ages, this.#world.random.fork("ages"));
+    this.#comeInBursts();
+    await this.#world.loop.run(this.#config.stormMs);
+  }
+
+  #demandProgressWithFaultyReplica(): Promise<void> {
+    const [world, progressMs] = [this.#world, this.#progressMs];
+    const [shard, key] = world.random.fork("faulty shard").pick([...this.#firstKeys()]);
+    return new FaultyReplicaPhase(
+      { world, probers: this.#probers, history: this.#history, progressMs },
+      shard,
+      key,
+    ).run();
+  }
+
+  /** After an election, the first writes may wait for the leases of read replicas. */
+  get #progressMs(): number {
+    return PROGRESS_MS_MAX + ((this.#config.readEverywhere?.length ?? 0) > 0 ? SETTLED_AFTER_MS : 0);
   }
 
   #strikeQuiescentLeaders(): void {
@@ -294,10 +323,8 @@ class SimulationRun {
   }
 
   async #demandProgress(): Promise<void> {
-    const { config, loop, checks } = this.#world;
-    const firstKeys = this.#firstKeys();
-    // After an election, the first writes may wait for the leases of read replicas.
-    const progressMs = PROGRESS_MS_MAX + ((config.readEverywhere?.length ?? 0) > 0 ? SETTLED_AFTER_MS : 0);
+    const { loop, checks } = this.#world;
+    const [firstKeys, progressMs] = [this.#firstKeys(), this.#progressMs];
     const deadlineMs = loop.nowMs + progressMs;
     const waiting = new Set<string>();
     const probe = async (prober: Client, name: string, key: string): Promise<void> => {
@@ -329,8 +356,9 @@ class SimulationRun {
     this.#reshaping.tellAll();
   }
 
-  /** Clients go on, so that the groups stay awake, until all replicas have met; then everything is read once more. */
+  /** Ends all faults. Requests go on, so that the groups stay awake, until all replicas have met. */
   async #demandConvergence(): Promise<void> {
+    this.#healAll();
     const { loop, checks, config } = this.#world;
     const isSlow =
       config.reshapes || this.#sweeping !== undefined || (config.reshards && config.migration !== undefined);
@@ -358,9 +386,6 @@ class SimulationRun {
       }
       await loop.run(loop.nowMs + CONVERGENCE_STEP_MS);
     }
-    if (this.#hasFailed) return;
-    await this.#readEverything();
-    for (const shard of this.#shardsInUse) checks.compareStates(shard);
   }
 
   /** By shard one of its keys. After slots have moved, some shards have none, and nobody asks them anything. */

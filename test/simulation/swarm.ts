@@ -26,6 +26,8 @@ import {
   unguided,
 } from "./dense-worlds.ts";
 import { distant, FAR_REGIONS } from "./far-worlds.ts";
+import type { PhaseFaultKind } from "./faulty-replica.ts";
+import { maybeWithFaultyReplicas, withFaultyReplicas } from "./faulty-worlds.ts";
 import { losingHome } from "./lost-home.ts";
 import { MESSAGE_KINDS, type NetworkConfig } from "./network.ts";
 import { type AgesConfig, ageing } from "./old-worlds.ts";
@@ -63,7 +65,8 @@ export type FaultKind =
   | (typeof FAULT_KINDS)[number]
   | (typeof MEMBER_FAULT_KINDS)[number]
   | (typeof HANDOVER_FAULT_KINDS)[number]
-  | (typeof PLATFORM_FAULT_KINDS)[number];
+  | (typeof PLATFORM_FAULT_KINDS)[number]
+  | "faulty_replica";
 
 /**
  * Some mistakes need several rare things at once. So half of all worlds have a theme that brings those together that one part
@@ -80,6 +83,8 @@ export interface SwarmConfig {
   readonly stormCallLimits?: CallLimits | undefined;
   /** When the storage of one object stalls. Absent: only as `faults` say. */
   readonly stallsAtMs?: number | undefined;
+  /** The run has no storm, and its faulty replica has this fault. Absent: the fault is drawn. */
+  readonly onlyFault?: PhaseFaultKind | undefined;
   readonly theme: Theme | undefined;
   readonly cluster: ClusterConfig;
   readonly edges: number;
@@ -248,6 +253,7 @@ export const WORKLOADS = [
   "standby",
   "boundaries",
   "quorum",
+  "faulty",
 ] as const;
 export type WorkloadName = (typeof WORKLOADS)[number];
 /** Those that are made from a world without a theme. */
@@ -272,6 +278,7 @@ const DENSE: Partial<Record<WorkloadName, (world: SwarmConfig, random: SeededRan
   standby: withDistantStandby,
   boundaries: atBoundaries,
   quorum: readingQuorums,
+  faulty: withFaultyReplicas,
 };
 /**
  * Without `--workload`, every third seed stands for the next of these, in turn. So any 100 consecutive seeds include every
@@ -280,7 +287,7 @@ const DENSE: Partial<Record<WorkloadName, (world: SwarmConfig, random: SeededRan
 const ROTATION: readonly WorkloadName[] = [
   ...WORKLOADS,
   ...Array<WorkloadName>(4).fill("transactions"),
-  ...Array<WorkloadName>(4).fill("reshard"),
+  ...Array<WorkloadName>(3).fill("reshard"),
 ];
 const ROTATION_STEP = 3;
 /** Of the worlds without a theme. */
@@ -319,7 +326,8 @@ export function drawSwarm(
   // Benchmarks name their seeds, and decide on the standby themselves.
   if (typeof seed === "string") return world;
   const ignoresLeases = world.ignoresLeases ?? new SeededRandom(seed, "quorum reads").chance(IGNORES_LEASES_SHARE);
-  return maybeWithStandby({ ...world, ignoresLeases }, new SeededRandom(seed, "has standby"));
+  const stormy = hasOwnFaults ? world : maybeWithFaultyReplicas(world, new SeededRandom(seed, "faulty replicas"));
+  return maybeWithStandby({ ...stormy, ignoresLeases }, new SeededRandom(seed, "has standby"));
 }
 
 function drawKind(seed: number | string, workload: WorkloadName | undefined): SwarmConfig {

@@ -1,6 +1,6 @@
 // Everything of one simulation that its parts share: time, randomness, network, machines, checkers and trace.
 
-import type { ReplicationLimits } from "../../durable/raft/config.ts";
+import { DEFAULT_LIMITS, type ReplicationLimits } from "../../durable/raft/config.ts";
 import { DamagedStorageError } from "../../durable/shard/damage.ts";
 import { placedIn, replicaOf } from "../../durable/shard/ownership.ts";
 import type { PeerMessage } from "../../durable/shard/peer-message.ts";
@@ -19,6 +19,7 @@ import type { NamespaceSettings } from "../../settings/namespace-settings.ts";
 import type { WriteOptions } from "../../worker/shards/operations.ts";
 import { CallCounts } from "../../worker/telemetry/edge-metrics.ts";
 import { BitRot } from "./bit-rot.ts";
+import { connectionLost } from "./call-errors.ts";
 import { Checks } from "./checkers/checks.ts";
 import { SimClock } from "./clock.ts";
 import { Coverage } from "./coverage.ts";
@@ -30,7 +31,7 @@ import { Platform } from "./platform.ts";
 import { SeededRandom } from "./random.ts";
 import { ReplicaHost } from "./replica-host.ts";
 import { type Caller, HANG_MS_MAX, Rpc } from "./rpc.ts";
-import { StorageLimitError } from "./sim-storage.ts";
+import { StorageBrokenError, StorageLimitError } from "./sim-storage.ts";
 import type { SwarmConfig } from "./swarm.ts";
 import type { Trace, TracePart } from "./trace.ts";
 import { drawTransactions } from "./transactions/workload.ts";
@@ -251,6 +252,11 @@ export class World {
           );
       };
       caller.whenGateOpens(() => {
+        const outgoing = caller.fault?.outgoing;
+        if (outgoing !== undefined) {
+          loop.after(outgoing === "hang" ? HANG_MS_MAX : 0, () => reject(connectionLost()));
+          return;
+        }
         send(caller.name, DIRECTORY, () => {
           const answer = answerOf();
           send(DIRECTORY, caller.name, () => resolve(answer));
@@ -287,15 +293,20 @@ export class World {
    * get the next one.
    */
   endQuiet(): void {
-    this.#isQuiet = false;
-    for (const { current } of this.hosts) {
-      if (current !== undefined) Object.assign(current.core.status.config, { quiescentRequestsMax: 0 });
-    }
+    this.#setQuiet(false);
   }
 
-  /** Undoes `endQuiet` for the instances that start from now on. */
+  /** Undoes `endQuiet`. */
   resumeQuiet(): void {
-    this.#isQuiet = true;
+    this.#setQuiet(true);
+  }
+
+  #setQuiet(isQuiet: boolean): void {
+    this.#isQuiet = isQuiet;
+    const { quiescentRequestsMax = DEFAULT_LIMITS.quiescentRequestsMax } = this.limits;
+    for (const { current } of this.hosts) {
+      if (current !== undefined) Object.assign(current.core.status.config, { quiescentRequestsMax });
+    }
   }
 
   /** A target has answered the source of a move. */
@@ -346,7 +357,7 @@ export class World {
       run();
     } catch (error) {
       // It has found damage as it replayed its log, and knows at its next start.
-      if (error instanceof DamagedStorageError || error instanceof StorageLimitError) return;
+      if ([DamagedStorageError, StorageLimitError, StorageBrokenError].some((type) => error instanceof type)) return;
       this.checks.report("invariants", `${host.name} cannot start: ${error instanceof Error ? error.message : error}`);
     }
   }
