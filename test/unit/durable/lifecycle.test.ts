@@ -19,6 +19,21 @@ async function putMany(group: ShardGroup, leader: Host, from: number, to: number
   }
 }
 
+/** The first part of a snapshot for replica 1, which makes it write. */
+function firstPart(group: ShardGroup) {
+  return {
+    v: 1,
+    from: "0.1",
+    to: "1.1",
+    term: 1,
+    meta: { index: 99, term: 1, membership: { voters: group.members, learners: [] } },
+    part: 0,
+    isLast: false,
+    bytes: new Uint8Array(0),
+    checksum: hashBytes(new Uint8Array(0)),
+  };
+}
+
 describe("sleep", () => {
   test("an idle group has no timer armed and no call open", async () => {
     const group = new ShardGroup();
@@ -283,18 +298,21 @@ describe("snapshots", () => {
     await group.lead(0);
     const host = group.host(1);
     const zombie = host.superseded();
-    const part = {
-      v: 1,
-      from: "0.1",
-      to: "1.1",
-      term: 1,
-      meta: { index: 99, term: 1, membership: { voters: group.members, learners: [] } },
-      part: 0,
-      isLast: false,
-      bytes: new Uint8Array(0),
-      checksum: hashBytes(new Uint8Array(0)),
-    };
-    expect(() => zombie.receiveSnapshotPart(part)).toThrow("superseded");
+    expect(() => zombie.receiveSnapshotPart(firstPart(group))).toThrow("superseded");
+    expect(host.failures).toHaveLength(1);
+  });
+
+  test("a follower that fails while it checks on its leader leaves no promise without a handler", async () => {
+    const group = new ShardGroup();
+    const leader = await group.lead(0);
+    await putMany(group, leader, 0, 3);
+    await group.clock.pass(T.quiesceAfterMs * 2);
+    leader.crash();
+    const host = group.host(1);
+    void host.put("k", "v").catch(() => undefined);
+    // Race: the instance fails before its call to the leader does. Vitest fails the run if a rejection has no handler.
+    expect(() => host.superseded().receiveSnapshotPart(firstPart(group))).toThrow("superseded");
+    await group.clock.pass(T.electionMaxMs);
     expect(host.failures).toHaveLength(1);
   });
 
