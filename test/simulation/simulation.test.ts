@@ -5,6 +5,7 @@ import { availableParallelism } from "node:os";
 import { describe, expect, it } from "vitest";
 import type { Profile } from "../../tools/platform/profiles.ts";
 import { COUNTED, type Counted, coverageGaps, coverageTable, FULL_SEARCH_RUNS } from "./coverage.ts";
+import { PHASE_FAULT_KINDS, type PhaseFaultKind } from "./faulty-replica.ts";
 import { IDEAL_PLATFORM, platformOf } from "./platform-worlds.ts";
 import { search, seedsFrom } from "./search.ts";
 import type { SeedReport } from "./search-worker.ts";
@@ -14,6 +15,8 @@ import { drawSwarm, THEMES, WORKLOADS, type WorkloadName, workloadOf } from "./s
 
 /** The same ones in every test run: about half a minute of two cores. */
 const BATCH = Array.from({ length: 250 }, (_, at) => at + 1);
+/** Runs without a storm, for each kind of faulty replica. Each takes about a tenth of a second. */
+const FAULT_RUNS = 20;
 /** What is so rare that the batch may lack it is looked for in further seeds, a few at a time. */
 const FURTHER = { atOnce: 8, most: 400 };
 /** The workloads in which the rarest rows occur most often. Other rows are looked for in all worlds. */
@@ -40,6 +43,7 @@ async function reportsOf(
   jobs: number,
   workload?: WorkloadName,
   platform?: Profile | null,
+  fault?: PhaseFaultKind,
 ): Promise<readonly SeedReport[]> {
   const reports: SeedReport[] = [];
   await search({
@@ -47,6 +51,7 @@ async function reportsOf(
     jobs,
     workload,
     platform,
+    fault,
     onReport: (report) => {
       reports.push(report);
       return false;
@@ -137,6 +142,13 @@ describe("simulation", () => {
       expect(reports.map(({ operations }) => operations)).not.toContain(0);
     },
   );
+
+  it.each(PHASE_FAULT_KINDS)("keeps every promise while one replica has the fault %s", async (fault) => {
+    const reports = await reportsOf(seedsFrom(1, FAULT_RUNS), availableParallelism(), undefined, undefined, fault);
+    expect(reports.flatMap(({ seed, violations }) => violations.map((violation) => ({ seed, violation })))).toEqual([]);
+    const row: Counted = fault === "busy" ? "busy leader stayed the leader" : `progress with a faulty leader: ${fault}`;
+    expect(reports.some(({ counts }) => counts[row] !== undefined)).toBe(true);
+  });
 
   it("keeps every promise in a batch of worlds in which every fault and every rare path occurs", async () => {
     const reports = [...(await reportsOf(BATCH, availableParallelism())), ...(await reportsOfKept())];
