@@ -84,7 +84,9 @@ export interface SimulationOptions {
 
 export async function simulate(seed: number | string, options: SimulationOptions = {}): Promise<SimulationResult> {
   const { fault, platform, workload = fault && "faulty" } = options;
-  return new SimulationRun({ ...drawSwarm(seed, workload, platform), onlyFault: fault }, options).run();
+  const drawn = drawSwarm(seed, workload, platform);
+  const config = fault === undefined ? drawn : { ...drawn, onlyFault: fault, healthCheck: undefined };
+  return new SimulationRun(config, options).run();
 }
 
 class SimulationRun {
