@@ -34,17 +34,24 @@ export const readReplicaRegions: Kind<ReadReplicaRegions> = {
 
 export const standbyRegion: Kind<StandbyRegion> = choice(["auto", "off", ...STANDBY_REGIONS]);
 
-/** The incarnation and the region that it was recovered from, as in `2:enam`. The first incarnation is `1`. */
+const shardNumbers = list(integer({ min: 0, max: Number.MAX_SAFE_INTEGER }), "comma-separated shard numbers");
+
+/**
+ * The incarnation, the region that it was recovered from, and any abandoned shards, as in `2:enam` or `2:enam:1,3`. The
+ * first incarnation is `1`.
+ */
 export const incarnation: Kind<Incarnation> = {
   expected: `1, or the value written by \`npx halo-cache recover\`, such as 2:enam (up to ${INCARNATIONS_MAX})`,
-  summary: "1, or <number>:<region>",
+  summary: "1, or <number>:<region>[:<shards>]",
   read: (text): Read<Incarnation> => {
     if (text === "1") return { ok: true, value: FIRST_INCARNATION };
-    const [number = "", from = "", ...more] = text.split(":");
+    const [number = "", from = "", shards = "", ...more] = text.split(":");
     const [counted, placed] = [integer({ min: 2, max: INCARNATIONS_MAX }).read(number), standbyRegion.read(from)];
     if (!counted.ok || !placed.ok || placed.value === "auto" || placed.value === "off" || more.length > 0)
       return { ok: false };
-    return { ok: true, value: { number: counted.value, from: placed.value } };
+    const abandoned = shardNumbers.read(shards);
+    if (!abandoned.ok) return { ok: false };
+    return { ok: true, value: { number: counted.value, from: placed.value, abandoned: abandoned.value } };
   },
 };
 

@@ -157,7 +157,7 @@ function servicesOf(env: Env, settings: Settings, isolate: string): EdgeServices
     readHealth: () => directory.health(),
     reaches: async (probe, member) => stubOf(env, probe).reaches(probe.name, member),
     readSlowLog: (address) => port.slowLog(address),
-    readStandbys: (topology, region) => readStandbys(env, topology, region),
+    readStandbys: (request) => readStandbys(env, timers, request),
     findReadReplica: (address) => port.readReplica(address),
     probe: (target, request) => sendProbe(env, target, request),
     telemetry: {

@@ -44,6 +44,9 @@ const BOOTSTRAP_CONFIG_KEY = "bootstrapConfig";
 /** Present once a Directory of a new incarnation has the last topology of the lost home. */
 const BEGUN_KEY = "begun";
 
+/** How long a new Directory waits for a standby. The next call asks again. */
+const STANDBY_MS_MAX = 30_000;
+
 /**
  * The `state` for itty-durable's constructor. The constructor gets no `env`, because it would copy the bindings over
  * these fields.
@@ -230,17 +233,23 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
   }
 
   /**
-   * In a new incarnation, asks the standbys for the last topology of the lost home. Rejects until they answer: without
-   * that topology, shards that were added later would be missing. Race: of two concurrent calls, the first one's choice
+   * In a new incarnation, asks the standbys for the last topology of the lost home. Rejects until each has
+   * answered or is abandoned: a silent one may own any slot, and know of more shards.
+   * Race: of two concurrent calls, the first one's choice
    * of slot owners stays, because both have the same epoch.
    */
   async #begin(): Promise<void> {
-    const { number, from } = this.#incarnation;
+    const { number, from, abandoned } = this.#incarnation;
     const { kv } = this.ctx.storage;
     if (from === undefined || kv.get(BEGUN_KEY) !== undefined) return;
-    const first = buildTopology({ ...this.#config, incarnation: number - 1 });
-    const { topology, standbys } = await readStandbys(this.env, first, from);
-    await this.#call("begin", [recoveredTopology(topology, buildTopology(this.#config), standbys)]);
+    const known = buildTopology({ ...this.#config, incarnation: number - 1 });
+    const request = { known, region: from, abandoned, waitMs: STANDBY_MS_MAX };
+    const { topology, standbys, silent } = await readStandbys(this.env, this.#timers, request);
+    if (silent.length > 0) {
+      console.error(JSON.stringify({ event: "recovery_blocked", from, shards: silent }));
+      throw new Error(`the recovery waits for the standbys of these shards in ${from}: ${silent.join(", ")}`);
+    }
+    await this.#call("begin", [recoveredTopology(topology, buildTopology(this.#config), standbys, abandoned)]);
     kv.put(BEGUN_KEY, true);
   }
 

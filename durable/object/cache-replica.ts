@@ -357,10 +357,11 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     if (refusing !== undefined) return refusing;
     if (this.#retirement.isRetired) return refusingReplica(this.#ownership.wrongOwner());
     if (this.#open !== undefined || this.#placementOf(name) !== undefined) return this.#replica(name, epoch);
-    await this.#standbyAlarm.load();
     await this.#topology.refresh();
     const isRemoved = this.#placementOf(name) === undefined && epoch <= this.#ownership.epoch;
-    return isRemoved ? refusingReplica(this.#ownership.wrongOwner()) : this.#opened(name);
+    if (isRemoved) return refusingReplica(this.#ownership.wrongOwner());
+    // A shard that was added before a recovery is not in the first topology either, and has a standby to take over.
+    return this.#placementOf(name) === undefined ? this.#opened(name) : this.#replica(name);
   }
 
   /**

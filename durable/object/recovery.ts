@@ -8,7 +8,13 @@ import { generationIn, slotsOfShard, type Topology } from "../../routing/topolog
 import type { ObjectSettings } from "../../settings/read.ts";
 import type { Ownership } from "../shard/ownership.ts";
 import type { SnapshotCursor } from "../shard/ports.ts";
-import { completeStandby, type StandbyPart, standbyPart, takeOver } from "../shard/read-replicas/takeover.ts";
+import {
+  completeStandby,
+  emptyStandbyPart,
+  type StandbyPart,
+  standbyPart,
+  takeOver,
+} from "../shard/read-replicas/takeover.ts";
 import { SqlReplicaStorage } from "../storage/sql-storage.ts";
 import { slotClaims } from "../store/recovered-slots.ts";
 import { disposed } from "../wire/disposed.ts";
@@ -82,14 +88,17 @@ export class StandbyHolder {
 
   async #takeOver(name: string): Promise<void> {
     const { env, readTopology, settings, storage } = this.#parts;
-    const { number, from } = settings.HALO_INCARNATION;
+    const { number, from, abandoned } = settings.HALO_INCARNATION;
     const identity = parseReplicaName(name);
     if (identity === undefined || from === undefined) throw new Error(`${name} has no standby to take over`);
     const { cluster, shard } = identity;
     const source = { cluster, shard, epoch: firstEpochOf(number - 1) };
     // Only the Directory has seen the standbys of all shards, and knows which slots this one keeps.
     const successor = { member: memberId(identity), shard, topology: await readTopology() };
+    const isAbandoned = abandoned.includes(shard);
     await takeOver(this.#stored(name), successor, async (after) => {
+      // Race: the standby may answer again by now. The owners of the slots were chosen without it, so it is not asked.
+      if (isAbandoned) return emptyStandbyPart();
       for (let tries = 1; ; tries++) {
         const standby = standbyIn(env, from, source);
         const reply = await standby.stub.handOver(standby.name, after).then(disposed, (error: unknown) => {
@@ -99,7 +108,9 @@ export class StandbyHolder {
       }
     });
     storage.kv.put(TAKEN_OVER_KEY, true);
-    console.log(JSON.stringify({ event: "standby_taken_over", replica: name, from }));
+    console.log(
+      JSON.stringify({ event: isAbandoned ? "standby_abandoned" : "standby_taken_over", replica: name, from }),
+    );
   }
 
   #stored(name: string): SqlReplicaStorage {

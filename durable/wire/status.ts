@@ -1,6 +1,7 @@
 // Pure. Messages about the state of a replica: its own report, and an edge's suspicion that it is dead.
 
 import type { HistogramReading } from "../../common/telemetry/histogram.ts";
+import type { Region } from "../../routing/regions/region.ts";
 import type { SlotClaim } from "../../routing/topology/recovery.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
 import type { HotKey } from "../shard/reads/hot-keys.ts";
@@ -196,9 +197,21 @@ export interface StoredStandby {
   readonly topology: Topology | null;
 }
 
+export interface StandbysRequest {
+  /** A topology of the incarnation whose standbys are asked. */
+  readonly known: Topology;
+  readonly region: Region;
+  /** Shards whose standbys are not asked. */
+  readonly abandoned: readonly number[];
+  /** How long each standby may take to answer. */
+  readonly waitMs: number;
+}
+
 export interface Standbys {
   /** The newest topology that any of the read replicas knows. */
   readonly topology: Topology;
   /** By shard. */
   readonly standbys: ReadonlyMap<number, StoredStandby>;
+  /** Shards of `topology` whose standby was asked and has not answered, in ascending order. */
+  readonly silent: readonly number[];
 }

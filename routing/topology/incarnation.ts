@@ -11,9 +11,11 @@ export interface Incarnation {
   readonly number: number;
   /** Region with the standbys from which this incarnation began. Undefined in the first incarnation. */
   readonly from: Region | undefined;
+  /** Shards whose data the operator has given up. They begin empty, and their standbys are never asked. */
+  readonly abandoned: readonly number[];
 }
 
-export const FIRST_INCARNATION: Incarnation = { number: 1, from: undefined };
+export const FIRST_INCARNATION: Incarnation = { number: 1, from: undefined, abandoned: [] };
 
 /** Number of topology epochs in an incarnation. */
 const EPOCHS_PER_INCARNATION = 2 ** 20;

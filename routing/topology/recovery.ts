@@ -29,7 +29,10 @@ export interface RecoveredSlot {
   readonly owner: number;
   /** The shard to which the slot should move after the recovery. Equal to `owner` if it should stay. */
   readonly target: number;
-  /** Whether the standbys disagree about the slot, so that it may lack more than the last writes of its owner. */
+  /**
+   * Whether the standbys disagree about the slot, so that it may lack more than the last writes of its owner. False for
+   * the slots that an abandoned shard keeps, which is reported as a whole.
+   */
   readonly mayHaveLostData: boolean;
 }
 
@@ -43,8 +46,15 @@ export function ownershipEpochOf(incarnation: number): number {
   return firstEpochOf(incarnation) + 1;
 }
 
-/** Chooses the owner of each slot. `lost`: the last known topology of the lost home. */
-export function recoveredSlots(lost: Topology, standbys: ClaimsByShard): readonly RecoveredSlot[] {
+/**
+ * Chooses the owner of each slot. `lost`: the last known topology of the lost home. `abandoned`: shards that begin empty,
+ * and have no claims.
+ */
+export function recoveredSlots(
+  lost: Topology,
+  standbys: ClaimsByShard,
+  abandoned: readonly number[] = [],
+): readonly RecoveredSlot[] {
   const all = lost.shards.flatMap(({ shard }) => (standbys.get(shard)?.claims ?? []).map((one) => ({ ...one, shard })));
   const bySlot = Map.groupBy(all, ({ slot }) => slot);
   const movedAt = movedEpochs(lost);
@@ -52,6 +62,10 @@ export function recoveredSlots(lost: Topology, standbys: ClaimsByShard): readonl
   return lost.slots.map((listed, slot) => {
     const claims = bySlot.get(slot) ?? [];
     const best = bestOf(claims);
+    // A former owner keeps its claim for ever, and the rest of its rows may be of any age. So the slot begins empty.
+    if (abandoned.includes(listed) && (best === undefined || best.state === "moved")) {
+      return { slot, owner: listed, target: pending.get(slot) ?? listed, mayHaveLostData: false };
+    }
     const owner = best?.shard ?? listed;
     // The topology has recorded a move that the chosen standby does not have, so that move is made again.
     const isUndone = best !== undefined && owner !== listed && (movedAt.get(slot) ?? -1) >= best.move;
@@ -77,7 +91,12 @@ function bestOf(claims: readonly ShardClaim[]): ShardClaim | undefined {
  * The last topology of a lost home, with all replicas in the new home and one owner for each slot. Unfinished moves
  * begin again. `bootstrap`: the topology that follows from the variables of the new incarnation.
  */
-export function recoveredTopology(lost: Topology, bootstrap: Topology, standbys: ClaimsByShard): Topology {
+export function recoveredTopology(
+  lost: Topology,
+  bootstrap: Topology,
+  standbys: ClaimsByShard,
+  abandoned: readonly number[] = [],
+): Topology {
   const placed = bootstrap.shards[0]?.replicas[0];
   if (placed === undefined) throw new Error("a topology has shards with replicas");
   const { cluster, nextShard } = lost;
@@ -89,7 +108,7 @@ export function recoveredTopology(lost: Topology, bootstrap: Topology, standbys:
   }));
   // A move must be newer than what the logs record of its slot: see `ownershipEpochOf`.
   const epoch = bootstrap.epoch + 2;
-  const slots = recoveredSlots(lost, standbys);
+  const slots = recoveredSlots(lost, standbys, abandoned);
   const moves = slots.flatMap(({ slot, owner, target }): SlotMove[] =>
     owner === target ? [] : [{ slot, from: owner, to: target, epoch }],
   );

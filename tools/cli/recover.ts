@@ -1,6 +1,6 @@
 // `halo recover`: abandons a lost home region and starts a new incarnation (routing/topology/incarnation.ts) from the
 // standbys in another region. It changes only variables; isolates and objects that start with them do the rest, so the
-// lost region and its Directory are not needed. If the command is interrupted before it deploys, run it again.
+// lost region and its Directory are not needed. The command can be repeated, also after it has deployed.
 
 import type { Region } from "../../routing/regions/region.ts";
 import { STANDBY_REGIONS } from "../../routing/regions/standby.ts";
@@ -14,10 +14,13 @@ import { type Configuration, editedText, findConfiguration, writeConfiguration }
 import { checkEnvironment, placeOf } from "./project/environments.ts";
 import { deployWithWrangler } from "./project/wrangler.ts";
 import type { Session } from "./session.ts";
+import { parseNumber } from "./shard-arguments.ts";
 import { formatCount, formatDuration, formatSlots, plural } from "./terminal/units.ts";
 
 export interface RecoverOptions {
   readonly from: string;
+  /** Comma-separated shard numbers. */
+  readonly abandon?: string;
   readonly config?: string;
   readonly env?: string;
   readonly dryRun?: boolean;
@@ -30,17 +33,21 @@ export async function recover(session: Session, options: RecoverOptions): Promis
     throw usageError(
       `"${options.from}" is not a region that hosts Durable Objects: expected one of ${STANDBY_REGIONS.join(", ")}`,
     );
+  const abandon = options.abandon?.split(",").map((shard) => parseNumber(shard.trim())) ?? [];
   const isLocal = isLoopback((await session.target()).url);
   const configuration = isLocal || options.dryRun === true ? undefined : await configurationOf(options);
-  const view = await standbysIn(session, region);
+  const view = await standbysWithout(session, region, abandon);
   if (!out.isJson) printStandbys(session, view);
-  const variables = variablesFor(view.incarnation + 1, region);
+  const all = variablesFor(view.incarnation + 1, region, view.abandoned);
+  const variables = view.isDeployed ? { HALO_INCARNATION: all.HALO_INCARNATION } : all;
   const shown = { from: region, ...view, variables };
   if (options.dryRun === true) return out.isJson ? out.json(shown) : out.note("nothing was changed");
+  refuseSilentStandbys(view, region);
   refuseWithoutStandbys(view, region);
-  await session.confirm(
-    `Permanently abandon the current home region and recover in ${region}? You may lose ${lossText(view)}.`,
-  );
+  const question = view.isDeployed
+    ? `Continue the recovery in ${region} that is already deployed? Shards that it has restored keep their data.`
+    : `Permanently abandon the current home region and recover in ${region}?`;
+  await session.confirm(`${question} You may lose ${lossText(view)}.`);
   if (configuration === undefined) {
     if (out.isJson) return out.json(shown);
     const assignments = Object.entries(variables).map(([name, value]) => `${name}=${value}`);
@@ -58,14 +65,29 @@ export async function recover(session: Session, options: RecoverOptions): Promis
 }
 
 /** Pure. The variables of the new incarnation. Every isolate and every object that starts with them ignores the lost home. */
-export function variablesFor(incarnation: number, region: Region): Readonly<Record<string, string>> {
+export function variablesFor(incarnation: number, region: Region, abandoned: readonly number[] = []) {
   if (incarnation > INCARNATIONS_MAX)
     throw new CliError(EXIT.failed, `a cluster can be recovered at most ${INCARNATIONS_MAX - 1} times`);
-  return { HALO_INCARNATION: `${incarnation}:${region}`, HALO_HOME: region, HALO_PLACEMENT: "home", HALO_REGIONS: "" };
+  const HALO_INCARNATION = `${incarnation}:${region}${abandoned.length === 0 ? "" : `:${abandoned.join(",")}`}`;
+  return { HALO_INCARNATION, HALO_HOME: region, HALO_PLACEMENT: "home", HALO_REGIONS: "" };
 }
 
-function standbysIn(session: Session, region: Region): Promise<StandbysView> {
-  const path = `/admin/v1/standbys?region=${region}`;
+/** The standbys with which the recovery begins. Warns if the operator gives up data that could be restored. */
+async function standbysWithout(session: Session, region: Region, abandon: readonly number[]): Promise<StandbysView> {
+  if (abandon.length === 0) return standbysIn(session, region, []);
+  const [all, view] = await Promise.all([standbysIn(session, region, []), standbysIn(session, region, abandon)]);
+  const unknown = abandon.find((shard) => !view.abandoned.includes(shard));
+  if (unknown !== undefined) throw usageError(`--abandon: the cluster has no shard ${unknown}`);
+  for (const { shard, keys } of all.standbys.filter(({ shard }) => abandon.includes(shard))) {
+    session.out.note(
+      `warning: the standby of shard ${shard} answers, and --abandon discards its ${plural(keys, "key")}`,
+    );
+  }
+  return view;
+}
+
+function standbysIn(session: Session, region: Region, abandon: readonly number[]): Promise<StandbysView> {
+  const path = `/admin/v1/standbys?region=${region}${abandon.length === 0 ? "" : `&abandon=${abandon.join(",")}`}`;
   return session.admin().then((admin) => admin.read(path, standbysSchema, { signal: session.signal }));
 }
 
@@ -77,13 +99,24 @@ const COLUMNS = [
   { title: "MAXIMUM DATA LOSS" },
 ] as const;
 
-function printStandbys({ out }: Session, { atMs, standbys, slotsAtRisk }: StandbysView): void {
+function printStandbys({ out }: Session, { atMs, standbys, silent, abandoned, slotsAtRisk }: StandbysView): void {
+  const missing = (shard: number, text: string, loss: string) => [
+    shard,
+    "-",
+    "-",
+    { text, paint: out.paint("red") },
+    loss,
+  ];
   const rows = standbys.map(({ shard, index, keys, writtenMs }) =>
     index === 0
-      ? [shard, "-", "-", { text: "no data", paint: out.paint("red") }, "everything, if it was ever written"]
+      ? missing(shard, "no data", "everything, if it was ever written")
       : [shard, index, formatCount(keys), new Date(writtenMs).toISOString(), missingText(atMs - writtenMs)],
   );
-  out.table(COLUMNS, rows);
+  out.table(COLUMNS, [
+    ...rows,
+    ...silent.map((shard) => missing(shard, "no answer", "unknown")),
+    ...abandoned.map((shard) => missing(shard, "abandoned", "everything")),
+  ]);
   out.line();
   if (slotsAtRisk.length > 0) out.line(slotsAtRiskText(slotsAtRisk));
 }
@@ -101,19 +134,30 @@ function missingText(ms: number): string {
   return `the writes of the last ${Math.max(0, Math.ceil(ms / 1_000))} s`;
 }
 
-/** Pure. Throws if the region has no data at all: a new home without any is certainly a mistake. */
-export function refuseWithoutStandbys({ standbys }: Pick<StandbysView, "standbys">, region: Region): void {
-  if (standbys.some(({ index }) => index > 0)) return;
+/** Throws if a standby does not answer, because no shard of the new home would start. */
+function refuseSilentStandbys({ silent, abandoned }: StandbysView, region: Region): void {
+  if (silent.length === 0) return;
+  const found = `in ${region}, no standby answers for ${silent.length === 1 ? "shard" : "shards"} ${silent.join(", ")}`;
+  const advice = `try again, try another region, or give up that data with --abandon ${[...abandoned, ...silent].join(",")}`;
+  throw new CliError(EXIT.failed, `${found}: ${advice}`);
+}
+
+/** Pure. Throws if the region has no data at all: a new home without any is a mistake, unless the operator says so. */
+export function refuseWithoutStandbys(
+  { standbys, abandoned }: Pick<StandbysView, "standbys" | "abandoned">,
+  region: Region,
+): void {
+  if (standbys.some(({ index }) => index > 0) || (standbys.length === 0 && abandoned.length > 0)) return;
   const advice = "`npx halo-cache status` shows where the standby is, and --dry-run what another region has";
   throw new CliError(EXIT.notFound, `${region} has no standby or read replica of any shard: ${advice}`);
 }
 
 /** Pure. What may be lost at most, for the question. */
-export function lossText({ atMs, standbys }: Pick<StandbysView, "atMs" | "standbys">): string {
-  const empty = standbys.filter(({ index }) => index === 0);
+export function lossText({ atMs, standbys, abandoned }: Pick<StandbysView, "atMs" | "standbys" | "abandoned">): string {
+  const empty = standbys.filter(({ index }) => index === 0).length + abandoned.length;
   const lateMs = Math.max(0, ...standbys.filter(({ index }) => index > 0).map(({ writtenMs }) => atMs - writtenMs));
   const writes = `the writes of the last ${formatDuration(lateMs)}`;
-  return empty.length === 0 ? writes : `${writes} and all data of ${plural(empty.length, "shard")}`;
+  return empty === 0 ? writes : `${writes} and all data of ${plural(empty, "shard")}`;
 }
 
 async function configurationOf({ config, env }: RecoverOptions): Promise<Configuration> {
@@ -161,7 +205,10 @@ async function untilAllAnswer(session: Session): Promise<void> {
       return;
     } catch (error) {
       session.signal.throwIfAborted();
-      if (attempt === ATTEMPTS_MAX) throw error;
+      if (attempt === ATTEMPTS_MAX) {
+        session.out.note("not all shards answer: run this command again to see whether a standby blocks the recovery");
+        throw error;
+      }
       session.out.note("waiting for the new home region …");
       await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
     }

@@ -367,13 +367,21 @@ export const slowLogSchema = named(
   }),
 );
 
-export const standbysQuerySchema = z.strictObject({ region: z.enum(STANDBY_REGIONS) });
+export const standbysQuerySchema = z.strictObject({
+  region: z.enum(STANDBY_REGIONS),
+  abandon: z
+    .optional(z.string().check(z.regex(/^\d{1,5}(?:,\d{1,5})*$/, "expected comma-separated shard numbers")))
+    .check(z.describe("The shards whose data a recovery would give up. Their standbys are not asked.")),
+});
 
 export const standbysSchema = named(
   "Standbys",
   z.object({
     atMs: time,
-    incarnation: z.int().check(z.describe("The cluster's incarnation. `npx halo-cache recover` starts the next one.")),
+    incarnation: z.int().check(z.describe("The standbys' incarnation. `npx halo-cache recover` starts the next one.")),
+    isDeployed: z.boolean().check(z.describe("Whether a recovery from these standbys is already deployed.")),
+    silent: z.array(shardNumber).check(z.describe("The shards whose standby does not answer. They block a recovery.")),
+    abandoned: z.array(shardNumber).check(z.describe("The shards that begin empty after the recovery.")),
     epoch: z.int().check(z.describe("The latest topology epoch known to the standbys or to this edge.")),
     slotsAtRisk: z
       .array(z.object({ slot: z.int(), owner: shardNumber }))

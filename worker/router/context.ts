@@ -4,9 +4,8 @@ import type { SlowEntry } from "../../common/telemetry/slow-log.ts";
 import type { HealthView } from "../../durable/wire/health-protocol.ts";
 import type { ProbeReply, ProbeRequest, ProbeTarget } from "../../durable/wire/probe.ts";
 import type { ReadReplicaReport } from "../../durable/wire/protocol.ts";
-import type { Standbys } from "../../durable/wire/status.ts";
+import type { Standbys, StandbysRequest } from "../../durable/wire/status.ts";
 import type { ChangeReply } from "../../durable/wire/topology-replies.ts";
-import type { Region } from "../../routing/regions/region.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
 import type { Planner, TopologyChange } from "../../routing/topology/topology-change.ts";
 import type { ReplicaView } from "../../routing/topology/topology-view.ts";
@@ -42,7 +41,7 @@ export interface AdminDeps {
   readonly reaches?: ((probe: ReplicaView, member: string) => Promise<boolean>) | undefined;
   readonly readSlowLog?: ((address: ReplicaAddress) => Promise<readonly SlowEntry[]>) | undefined;
   /** Reads the state of the standbys in a region. */
-  readonly readStandbys?: ((known: Topology, region: Region) => Promise<Standbys>) | undefined;
+  readonly readStandbys?: ((request: StandbysRequest) => Promise<Standbys>) | undefined;
   /** Asks an object whether it is a read replica, without making it one. */
   readonly findReadReplica?: ((address: ReplicaAddress) => Promise<ReadReplicaReport | null>) | undefined;
   readonly probe?: ((target: ProbeTarget, request: ProbeRequest) => Promise<ProbeReply>) | undefined;

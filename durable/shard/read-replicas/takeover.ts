@@ -16,7 +16,7 @@ import {
 import type { MetadataRecord } from "../../store/entry.ts";
 import { withAdoptedSlots } from "../../store/recovered-slots.ts";
 import { metadataRecordBytes } from "../../store/sizes.ts";
-import { Store, type StoreOptions } from "../../store/store.ts";
+import { EMPTY_STORE_STATE, Store, type StoreOptions } from "../../store/store.ts";
 import type { ReplicaStorage, SnapshotCursor } from "../ports.ts";
 
 /** A part of a standby's data. All parts have the same `index` and `term`, because the standby no longer changes. */
@@ -49,6 +49,12 @@ export function completeStandby<Storage extends ReplicaStorage>(standby: Storage
 export function standbyPart(standby: ReplicaStorage, after: SnapshotCursor | undefined): StandbyPart {
   const index = standby.checkpointIndex;
   return { index, term: standby.term(index) ?? standby.snapshot.term, ...standby.exportChunk(after) };
+}
+
+/** The only part of a standby without data. It stands in for that of an abandoned shard. */
+export function emptyStandbyPart(): StandbyPart {
+  const chunk = { state: EMPTY_STORE_STATE, entries: [], idempotency: [], index: [], shardMetadata: [] };
+  return { index: 0, term: 0, bytes: encodeSnapshotChunk(chunk), next: undefined };
 }
 
 /** The replica that takes over a standby. */

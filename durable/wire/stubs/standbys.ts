@@ -1,12 +1,14 @@
 // Reaches the standbys of a cluster whose home region may be lost: the read replica of each shard in another region.
 // The topology also comes from them, because the Directory may be lost too.
 
+import { inTime } from "../../../common/time/in-time.ts";
+import type { ReplicaTimers } from "../../../common/time/port.ts";
 import { readReplicaIn } from "../../../routing/regions/read-replicas.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 import { incarnationStartOf } from "../../../routing/topology/incarnation.ts";
-import type { Topology } from "../../../routing/topology/topology.ts";
+import { nextShardNumber } from "../../../routing/topology/shard-change.ts";
 import { disposed } from "../disposed.ts";
-import type { Standbys, StoredStandby } from "../status.ts";
+import type { Standbys, StandbysRequest, StoredStandby } from "../status.ts";
 import { type HaloEnv, replicaNamespace } from "./namespaces.ts";
 import type { ReplicaRpc } from "./replica-rpc.ts";
 
@@ -18,26 +20,44 @@ export function standbyIn(env: HaloEnv, region: Region, shard: { cluster: string
   return { name: placed.name, stub: stub as unknown as Pick<ReplicaRpc, "storedStandby" | "handOver"> };
 }
 
-/** Queries the standbys of all shards in `region`. Rejects if one does not answer. */
-export async function readStandbys(env: HaloEnv, known: Topology, region: Region): Promise<Standbys> {
-  const standbys = new Map<number, StoredStandby>();
+/**
+ * How many shard numbers beyond the known topology are tried if a shard is abandoned. Its standby may have been the only
+ * one of the known shards that had heard of later shards.
+ */
+const UNLISTED_SHARDS_MAX = 8;
+
+/** Queries the standbys of all shards in a region. Never rejects. */
+export async function readStandbys(
+  env: HaloEnv,
+  timers: Pick<ReplicaTimers, "after">,
+  { known, region, abandoned, waitMs }: StandbysRequest,
+): Promise<Standbys> {
+  const { cluster, epoch } = known;
+  const answers = new Map<number, StoredStandby | undefined>();
   let topology = known;
+  const ask = async (shard: number): Promise<void> => {
+    const { name, stub } = standbyIn(env, region, { cluster, shard, epoch });
+    const answer = await inTime(stub.storedStandby(name).then(disposed), waitMs, timers);
+    answers.set(shard, answer);
+    const stored = answer?.topology ?? topology;
+    const isOfIncarnation = incarnationStartOf(stored.epoch) === incarnationStartOf(epoch);
+    if (isOfIncarnation && stored.epoch > topology.epoch) topology = stored;
+  };
+  const listed = () => topology.shards.map(({ shard }) => shard).filter((shard) => !abandoned.includes(shard));
+  const unlisted = () =>
+    Array.from({ length: abandoned.length === 0 ? 0 : UNLISTED_SHARDS_MAX }, (_, at) => nextShardNumber(topology) + at);
   // A newer topology may list more shards.
-  for (let isNew = true; isNew; ) {
-    const { cluster, epoch, shards } = topology;
-    const asked = shards.filter(({ shard }) => !standbys.has(shard));
-    isNew = asked.length > 0;
-    await Promise.all(
-      asked.map(async ({ shard }) => {
-        const { name, stub } = standbyIn(env, region, { cluster, shard, epoch });
-        standbys.set(shard, disposed(await stub.storedStandby(name)));
-      }),
-    );
-    for (const standby of standbys.values()) {
-      const isOfIncarnation =
-        standby.topology !== null && incarnationStartOf(standby.topology.epoch) === incarnationStartOf(epoch);
-      if (isOfIncarnation && standby.topology.epoch > topology.epoch) topology = standby.topology;
-    }
+  for (;;) {
+    const unasked = [...listed(), ...unlisted()].filter((shard) => !answers.has(shard) && !abandoned.includes(shard));
+    if (unasked.length === 0) break;
+    await Promise.all(unasked.map(ask));
   }
-  return { topology, standbys };
+  const standbys = new Map<number, StoredStandby>();
+  const silent: number[] = [];
+  for (const shard of listed().toSorted((one, other) => one - other)) {
+    const answer = answers.get(shard);
+    if (answer === undefined) silent.push(shard);
+    else standbys.set(shard, answer);
+  }
+  return { topology, standbys, silent };
 }

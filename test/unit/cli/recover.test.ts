@@ -26,18 +26,28 @@ const copy = (shard: number, index: number, agoMs: number) => ({
 
 test("it says how much may be missing, by the shard whose copy is the oldest", () => {
   const standbys = [copy(0, 7, 12_000), copy(1, 9, 48_000)];
-  expect(lossText({ atMs: NOW_MS, standbys })).toBe("the writes of the last 48s");
+  expect(lossText({ atMs: NOW_MS, standbys, abandoned: [] })).toBe("the writes of the last 48s");
 });
 
 test("it says which shards have no copy at all", () => {
   const standbys = [copy(0, 7, 12_000), copy(1, 0, 0)];
-  expect(lossText({ atMs: NOW_MS, standbys })).toBe("the writes of the last 12s and all data of 1 shard");
+  expect(lossText({ atMs: NOW_MS, standbys, abandoned: [] })).toBe(
+    "the writes of the last 12s and all data of 1 shard",
+  );
 });
 
 test("it names the slots that may have lost data, by the shard that keeps them", async () => {
   const printed = async (slotsAtRisk: readonly object[]) => {
     const stream = new PassThrough();
-    const view = { atMs: NOW_MS, incarnation: 1, epoch: 2, standbys: [copy(0, 7, 12_000)], slotsAtRisk };
+    const view = {
+      atMs: NOW_MS,
+      incarnation: 1,
+      epoch: 2,
+      standbys: [copy(0, 7, 12_000)],
+      slotsAtRisk,
+      silent: [],
+      abandoned: [],
+    };
     const session = {
       out: new Output({ stdout: stream as never, stderr: stream as never, isJson: false }),
       target: async () => ({ url: "http://127.0.0.1" }),
@@ -53,8 +63,10 @@ test("it names the slots that may have lost data, by the shard that keeps them",
 });
 
 test("it refuses a region that has no data at all", () => {
-  expect(() => refuseWithoutStandbys({ standbys: [copy(0, 0, 0), copy(1, 0, 0)] }, "oc")).toThrow("oc has no standby");
-  expect(() => refuseWithoutStandbys({ standbys: [copy(0, 0, 0), copy(1, 3, 9)] }, "oc")).not.toThrow();
+  expect(() => refuseWithoutStandbys({ standbys: [copy(0, 0, 0), copy(1, 0, 0)], abandoned: [] }, "oc")).toThrow(
+    "oc has no standby",
+  );
+  expect(() => refuseWithoutStandbys({ standbys: [copy(0, 0, 0), copy(1, 3, 9)], abandoned: [] }, "oc")).not.toThrow();
 });
 
 test("its variables are valid settings of a cluster that lives in the new home", () => {

@@ -21,6 +21,23 @@ function marksIn(state: SlotState | undefined): readonly MetadataRecord[] {
 }
 
 test.each([
+  // The target is abandoned. The rows of a former owner do not come back, unless its standby has missed the move.
+  [1, "moved", 1, false],
+  [1, "frozen", 0, true],
+  [1, undefined, 0, true],
+  // The source is abandoned.
+  [0, "owned", 1, false],
+  [0, "sealed", 1, true],
+  [0, "importing", 1, true],
+] as const)("shard %i is abandoned, the other has %s: shard %i owns the slot", (abandoned, state, owner, isAtRisk) => {
+  const other = 1 - abandoned;
+  const copies = new Map([[other, { claims: slotClaims(marksIn(state), slotsOfShard(first, other)) }]]);
+  const slots = recoveredSlots(lost, copies, [abandoned]);
+  expect(slots.map((one) => one.owner)).toEqual(first.slots.with(slot, owner));
+  expect(slots.filter((one) => one.mayHaveLostData).map((one) => one.slot)).toEqual(isAtRisk ? [slot] : []);
+});
+
+test.each([
   ["moved", undefined, 0, true],
   ["moved", "importing", 0, true],
   ["moved", "sealed", 1, true],

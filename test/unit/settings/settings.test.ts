@@ -40,7 +40,7 @@ const WRONG: Readonly<Record<SettingName, readonly unknown[]>> = {
   HALO_SIGNING_KEY_PREVIOUS: ["too short"],
   HALO_STANDBY: ["sam", "weur,enam", "on"],
   HALO_STANDBY_SECONDS: ["0", "3601", "1m"],
-  HALO_INCARNATION: ["0", "2", "1:enam", "2:sam", "2:auto", "201:enam", "2:enam:weur"],
+  HALO_INCARNATION: ["0", "2", "1:enam", "2:sam", "2:auto", "201:enam", "2:enam:weur", "2:enam:1,", "2:enam:1:2"],
   HALO_CORS_ORIGINS: [
     "app.example.com",
     "https://app.example.com/",

@@ -2,17 +2,19 @@
 // and the Directory are lost.
 
 import { problem } from "../../../common/http/problem.ts";
-import { inTime } from "../../../common/time/in-time.ts";
+import type { StandbysRequest } from "../../../durable/wire/status.ts";
 import { outsideProblem } from "../../../routing/regions/jurisdiction.ts";
 import { incarnationNumberOf } from "../../../routing/topology/incarnation.ts";
 import { recoveredSlots } from "../../../routing/topology/recovery.ts";
+import { buildTopology } from "../../../routing/topology/topology.ts";
+import { clusterOf } from "../../../settings/cluster.ts";
 import { OBSERVING } from "../../../settings/principal.ts";
 import { jsonReply, problemReply } from "../../router/replies.ts";
 import { route } from "../../router/route.ts";
 import { type StandbysView, standbysQuerySchema, standbysSchema } from "../admin-schemas.ts";
 
-/** How long the edge waits for the standbys. Their objects may have to start. */
-const STANDBYS_MS_MAX = 10_000;
+/** How long the edge waits for a standby. Its object may have to start, and clients wait six seconds for the reply. */
+const STANDBY_MS_MAX = 4_000;
 
 export const standbyRoutes = [
   route({
@@ -26,29 +28,46 @@ export const standbyRoutes = [
     problems: ["unavailable", "unknown-region"],
     async handler(c) {
       const { deps } = c.var;
-      const { now, readStandbys, timers } = deps;
-      const known = deps.topology.view.topology;
-      const { region } = c.req.valid("query");
-      const outside = outsideProblem(deps.settings.HALO_JURISDICTION, [region]);
+      const { now, readStandbys, settings } = deps;
+      const { region, abandon } = c.req.valid("query");
+      const outside = outsideProblem(settings.HALO_JURISDICTION, [region]);
       if (outside !== undefined) return problemReply(problem("unknown-region", outside));
-      const found = readStandbys && (await inTime(readStandbys(known, region), STANDBYS_MS_MAX, timers));
-      if (found === undefined) {
-        const detail = `not all read replicas in ${region} answer; ask again, or try another region`;
-        return problemReply(problem("unavailable", detail), { "Retry-After": "1" });
-      }
-      const { topology, standbys } = found;
+      if (readStandbys === undefined) return problemReply(problem("unavailable", "this host has no standbys"));
+      const known = deps.topology.view.topology;
+      const request = { known, region, abandoned: abandon?.split(",").map(Number) ?? [], waitMs: STANDBY_MS_MAX };
+      const earlier = deployedRecovery(settings, request);
+      const [current, recovered] = await Promise.all([readStandbys(request), earlier && readStandbys(earlier)]);
+      // Only a home that has moved away again has standbys in the region from which it was recovered.
+      const isDeployed = recovered !== undefined && [...current.standbys.values()].every(({ index }) => index === 0);
+      const { topology, standbys, silent } = isDeployed ? recovered : current;
+      const { abandoned } = (isDeployed && earlier) || request;
       const view: StandbysView = {
         atMs: now(),
         incarnation: incarnationNumberOf(topology.epoch),
         epoch: topology.epoch,
-        slotsAtRisk: recoveredSlots(topology, standbys).flatMap(({ slot, owner, mayHaveLostData }) =>
+        isDeployed,
+        silent: [...silent],
+        abandoned: topology.shards.map(({ shard }) => shard).filter((shard) => abandoned.includes(shard)),
+        slotsAtRisk: recoveredSlots(topology, standbys, abandoned).flatMap(({ slot, owner, mayHaveLostData }) =>
           mayHaveLostData ? [{ slot, owner }] : [],
         ),
-        standbys: [...standbys]
-          .map(([shard, { index, writtenMs, keys }]) => ({ shard, index, writtenMs, keys }))
-          .toSorted((one, other) => one.shard - other.shard),
+        standbys: [...standbys].map(([shard, { index, writtenMs, keys }]) => ({ shard, index, writtenMs, keys })),
       };
       return jsonReply(view, {});
     },
   }),
 ];
+
+/**
+ * The request for the standbys from which the deployed incarnation begins. That recovery may still wait for one of them.
+ * Undefined: it did not begin in this region.
+ */
+function deployedRecovery(
+  settings: Parameters<typeof clusterOf>[0],
+  request: StandbysRequest,
+): StandbysRequest | undefined {
+  const { number, from, abandoned } = settings.HALO_INCARNATION;
+  if (from !== request.region) return undefined;
+  const known = buildTopology({ ...clusterOf(settings), incarnation: number - 1 });
+  return { ...request, known, abandoned: [...abandoned, ...request.abandoned] };
+}
