@@ -2,7 +2,7 @@
 // occurs is a check that cannot fail, so every search prints these figures, and a full search fails if one stays at zero.
 
 import { RESET_FLAG_COMBINATIONS, type ResetFlag } from "./call-errors.ts";
-import { REPLICA_FAULT_KINDS } from "./replica-faults.ts";
+import { REPLICA_FAULT_KINDS } from "./replica-fault-kinds.ts";
 
 const SITUATIONS = [...REPLICA_FAULT_KINDS, "group awake", "group quiescent", "group hibernated"] as const;
 

@@ -7,7 +7,8 @@ import { Edge } from "./edge.ts";
 import type { Operation } from "./history.ts";
 import { hibernateIdleObjects } from "./idle.ts";
 import type { SeededRandom } from "./random.ts";
-import { beginFault, injectFault, possibleFaults, REPLICA_FAULT_KINDS } from "./replica-faults.ts";
+import { REPLICA_FAULT_KINDS } from "./replica-fault-kinds.ts";
+import { beginFault, injectFault, possibleFaults } from "./replica-faults.ts";
 import type { ReplicaHost } from "./replica-host.ts";
 import type { World } from "./world.ts";
 

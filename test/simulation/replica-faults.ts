@@ -4,19 +4,8 @@
 import { damageLogRow } from "./bit-rot.ts";
 import { drawResetFlags, type ResetFlag } from "./call-errors.ts";
 import type { SeededRandom } from "./random.ts";
+import { REPLICA_FAULT_KINDS, type ReplicaFaultKind } from "./replica-fault-kinds.ts";
 import type { ReplicaHost } from "./replica-host.ts";
-
-export const REPLICA_FAULT_KINDS = [
-  "read_only",
-  "damaged",
-  "outbound",
-  "inbound",
-  "rejecting",
-  "hang",
-  "slow",
-  "reset",
-] as const;
-export type ReplicaFaultKind = (typeof REPLICA_FAULT_KINDS)[number];
 
 /** What is wrong with a replica. The fault outlives its instances. An absent field means that this part works. */
 export interface ReplicaFault {
