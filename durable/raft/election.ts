@@ -29,9 +29,12 @@ export function suspect(replica: ReplicaState): void {
 
 /** Called when a caller needs a leader, and this replica does not lead. */
 export function seekLeader(replica: ReplicaState): void {
+  const silentMs = replica.nowMs - replica.heardMs;
   replica.lastActivityMs = replica.nowMs;
   if (isLastLeader(replica)) campaign(replica, isNearGroup(replica) ? "quiescent" : "vote");
-  else if (replica.quiescent || replica.leader === undefined) suspect(replica);
+  // The caller is background work, which has no way to come back. So a leader that has been silent for long is checked.
+  else if (replica.quiescent || replica.leader === undefined || silentMs >= replica.config.electionMinMs)
+    suspect(replica);
 }
 
 /**
@@ -168,7 +171,7 @@ export function handlePreVote(replica: ReplicaState, message: PreVoteMessage): v
   // While its lease grant lasts, a voter agrees only if it has missed two heartbeats too.
   const hearsLeader = grantedMs > 0 && replica.nowMs - replica.heardMs < 2 * replica.config.heartbeatMs;
   const isContested = replica.role === "leader" || hearsLeader || goesFirst(replica, message);
-  const granted = message.term > replica.term && isUpToDate && !isContested;
+  const granted = message.term > replica.term && isUpToDate && !isContested && !replica.isReadOnly;
   // A replica that the group has removed may ask for ever, and must not keep the group awake.
   const isStranger = !isMember(replica.membership, message.from) && replica.isMembershipCommitted;
   if (replica.leaderState !== undefined) {
@@ -190,7 +193,7 @@ export function handlePreVote(replica: ReplicaState, message: PreVoteMessage): v
     granted,
     grantRemainingMs: grantedMs,
     leader: replica.role === "candidate" ? replica.id : replica.leader,
-    ...(replica.role === "leader" ? { leads: true } : {}),
+    ...(replica.role === "leader" ? { leads: true, committed: replica.committed } : {}),
     stranger: isStranger,
   });
 }
@@ -240,6 +243,8 @@ export function handlePreVoteReply(replica: ReplicaState, message: PreVoteReplyM
     // This replica sends its clients to the leader, and is quiescent until the leader's next append.
     becomeFollower(replica, term, from);
     replica.quiescent = true;
+    // Race: the leader's own calls fail, so this replica has to send the last write to the standby.
+    if (message.committed !== undefined) replica.learnCommitted(message.committed);
   } else if (isLater) {
     // Race: this replica asked before it knew of the election that is just ending. Asking again would depose the winner.
     if (leader !== undefined && leader !== replica.id) presumeLeader(replica, leader);
@@ -347,11 +352,12 @@ function isElectable(replica: ReplicaState): boolean {
 }
 
 /**
- * When this pre-candidate may ask for votes. Race: another voter's pre-vote may arrive before the answer of a leader
- * that lives, and would make a majority.
+ * When this pre-candidate may ask for votes. Unless all voters agree, it waits. Race: another voter's pre-vote arrives
+ * before the answer of a leader that lives. Race: a voter with a newer log has refused, and is about to campaign. If the
+ * voter that has agreed cannot store its vote, this replica would raise the term ahead of the better one for ever.
  */
 function electableFromMs({ ballot, membership }: ReplicaState): number {
   const { electableMs, lateVoters, leaderDueMs, votes } = ballot;
-  const hasHeardAll = membership.voters.every((voter) => votes.has(voter) || lateVoters.includes(voter));
-  return hasHeardAll ? electableMs : Math.max(electableMs, leaderDueMs);
+  const isUnopposed = membership.voters.every((voter) => votes.get(voter) ?? lateVoters.includes(voter));
+  return isUnopposed ? electableMs : Math.max(electableMs, leaderDueMs);
 }

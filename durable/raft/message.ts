@@ -33,6 +33,8 @@ export interface PreVoteReplyMessage extends MessageHeader {
   readonly leader?: string | undefined;
   /** The sender leads the group. A leader grants no pre-vote: it may have been silent for lack of requests. */
   readonly leads?: true | undefined;
+  /** If the sender leads: the last entry that it knows to be committed. */
+  readonly committed?: { readonly index: number; readonly term: number } | undefined;
   /**
    * Whether the receiver is missing from the sender's committed membership. The receiver may have been removed, but
    * this is only a hint.

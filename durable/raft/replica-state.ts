@@ -233,6 +233,16 @@ export class ReplicaState {
     this.commitIndex = index;
   }
 
+  /** The position of the last committed entry. */
+  get committed(): { readonly index: number; readonly term: number } {
+    return { index: this.commitIndex, term: this.log.term(this.commitIndex) ?? 0 };
+  }
+
+  /** Commits an entry that a leader has committed. The term must match: another leader may have used the same index. */
+  learnCommitted({ index, term }: { readonly index: number; readonly term: number }): void {
+    if (this.role !== "leader" && this.log.term(index) === term) this.commitTo(index);
+  }
+
   /** Replaces the whole log by a snapshot, which holds applied entries only. */
   replaceLog(snapshot: SnapshotMeta): void {
     this.log.resetTo(snapshot);

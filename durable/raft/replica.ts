@@ -254,11 +254,10 @@ export class Replica {
   /**
    * Called when a client knows that a leader acknowledged the entry at this position. So the entry is committed. Race:
    * that leader may have died before it told its followers, and reads that must see the entry would wait for the next
-   * leader. The term must match, because another leader may have written a different entry at the same index.
+   * leader.
    */
-  learnCommitted({ term, index }: Position): void {
-    const replica = this.#change();
-    if (replica.role !== "leader" && replica.log.term(index) === term) replica.commitTo(index);
+  learnCommitted(position: Position): void {
+    this.#change().learnCommitted(position);
   }
 
   /**

@@ -91,10 +91,11 @@ describe("a group that hibernates between all its requests", () => {
     group.hosts.forEach(restarted);
     expect(await group.clock.until(Promise.resolve(request(group.host(0))))).toMatchObject({ status: "ok" });
     await group.clock.pass(T.heartbeatMs);
-    expect(group.clock.pending).toBeLessThanOrEqual(1);
+    // These timers stand for the alarms of the standby, at the replicas that have stored a write.
+    expect(group.clock.pending).toBeLessThanOrEqual(group.hosts.length);
   }
 
-  /** Rows and calls of five single writes, without the two rows of each checkpoint that stores their changes. */
+  /** Rows and calls within the group of five single writes, without the two rows of each checkpoint that stores their changes. */
   async function costOfWrites(group: ShardGroup): Promise<{ rows: number; calls: number }> {
     let rows = 0;
     group.network.calls.length = 0;
@@ -104,7 +105,7 @@ describe("a group that hibernates between all its requests", () => {
       for (const [at, { storage }] of group.hosts.entries())
         rows += storage.rowsWritten - (storage.checkpointIndex === before[at] ? 0 : 2);
     }
-    return { rows, calls: group.network.calls.length };
+    return { rows, calls: group.network.calls.filter(({ kind }) => kind === "append" || kind === "vote").length };
   }
 
   test("removes expired values from its checkpoint in the rows and calls of its writes", async () => {

@@ -11,7 +11,7 @@ import { quorumSize } from "../../../routing/topology/quorum.ts";
 import type { Redirect } from "../operations.ts";
 import type { CallContext, CallPlan, CallResult } from "./call-plan.ts";
 import type { GroupMember } from "./group-member.ts";
-import { CONFIRMED_MS, type ShardGroup } from "./shard-group.ts";
+import type { ShardGroup } from "./shard-group.ts";
 
 export interface Attempt {
   /** The group that `member` belongs to. The call may have gone on to another shard before the answer arrives. */
@@ -115,7 +115,11 @@ export class CallRound<Result extends CallResult> {
     // No leader is known, but any replica that answers can name it. A suspect replica is asked only if all are suspect,
     // because a write that gets lost there ends as `unknown`.
     const trusted = members.filter((member) => group.isTrusted(member, nowMs));
-    const open = (trusted.length > 0 ? trusted : members).filter((member) => !this.#asked.includes(member));
+    const unasked = members.filter((member) => !this.#asked.includes(member));
+    let open = trusted.length > 0 ? unasked.filter((member) => trusted.includes(member)) : unasked;
+    // Race: the healthy replicas were silent during a slow election, and only a faulty one that refuses at once is trusted.
+    if (open.length === 0 && this.#plan.isRepeatable)
+      open = unasked.filter((one) => one !== group.suspectedLeader && one.health.isAllowed(nowMs));
     const ordered = this.#context.balanced(open, nowMs, this.#plan.balance);
     // Race: if all replicas are suspect, the policy might choose the dead leader again and again, and each write would
     // be lost there. So the suspected leader comes last, and a replica whose breaker allows a probe comes first.
@@ -218,12 +222,10 @@ export class CallRound<Result extends CallResult> {
   }
 
   /** Notes that the replica, or the platform in front of it, sheds requests. */
-  noteShed(member: GroupMember, forMs: number, fromUrgency: number, by: "replica" | "platform"): void {
+  noteShed(member: GroupMember, forMs: number, fromUrgency: number): void {
     const nowMs = this.#context.now();
     member.shedding = { untilMs: nowMs + forMs, fromUrgency };
-    // A busy follower sheds requests before it redirects them. So a replica that serves none may not be the leader.
-    const isLeading = by === "replica" && nowMs - member.ledMs < CONFIRMED_MS;
-    if (this.needsLeader && !isLeading) this.group.onShed(member, nowMs);
+    if (this.needsLeader) this.group.onShed(member, nowMs);
   }
 
   /** Whether to reject the request at the edge, because the replica currently sheds requests of this urgency. */

@@ -177,7 +177,7 @@ export class ShardCall<Result extends CallResult> {
         return;
       case "overloaded":
         this.#context.counts.overloaded++;
-        if (reply.shedFrom !== undefined) this.#round.noteShed(member, reply.retryAfterMs, reply.shedFrom, "replica");
+        if (reply.shedFrom !== undefined) this.#round.noteShed(member, reply.retryAfterMs, reply.shedFrom);
         this.#onOverloaded(reply.retryAfterMs, member);
         return;
       case "unknown":
@@ -275,7 +275,7 @@ export class ShardCall<Result extends CallResult> {
     if (kind === "overloaded") {
       counts.overloaded++;
       // The platform sheds load without regard to urgency, so requests of every urgency are affected.
-      this.#round.noteShed(member, times.overloadedRetryAfterMs, 0, "platform");
+      this.#round.noteShed(member, times.overloadedRetryAfterMs, 0);
     } else if (isBroken && !isExcused) this.#onFailure(attempt, "refused", nowMs);
     else counts.refused++;
     if (!this.#attempts.settle(attempt)) return;

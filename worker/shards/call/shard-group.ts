@@ -12,7 +12,7 @@ import type { ReplicaAddress } from "../ports.ts";
 import { createMember, type GroupMember, type MemberContext } from "./group-member.ts";
 import { NearReplica } from "./near-replica.ts";
 
-/** How long the edge takes a leader whose calls are shed for busy, after a follower has confirmed it. */
+/** How long the edge takes a leader whose calls are shed for busy, after it has served or was confirmed. */
 export const CONFIRMED_MS = 1_000;
 
 /**
@@ -225,10 +225,12 @@ export class ShardGroup {
 
   /**
    * Notes that a call to the replica was shed. Only its followers can tell a leader that is busy from one that
-   * no call reaches. The edge asks them rarely, because a busy group needs no more calls.
+   * no call reaches. The edge asks them rarely, because a busy group needs no more calls. Race: while the edge asks them,
+   * the leader loses its requests. If this edge is its only client, it would fall silent and be replaced.
    */
   onShed(member: GroupMember, nowMs: number): void {
-    if (this.members.length > 1 && nowMs - this.#confirmedMs >= CONFIRMED_MS) this.#suspect(member);
+    if (this.members.length > 1 && nowMs - Math.max(this.#confirmedMs, member.ledMs) >= CONFIRMED_MS)
+      this.#suspect(member);
   }
 
   #follow(member: GroupMember, term: number, nowMs: number): void {

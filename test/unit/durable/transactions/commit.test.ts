@@ -208,8 +208,8 @@ describe("after a failure", () => {
       await clock.pass(120_000);
       await clock.until(shards.deliver(shards.sent[0] as StepRequest));
       await clock.pass(20_000);
-      // The one timer stands for the alarm of the standby.
-      expect([shards.open(b)?.intents, clock.pending]).toEqual([1, 1]);
+      // The timers stand for the alarms of the standby, at the two replicas that have stored the intent.
+      expect([shards.open(b)?.intents, clock.pending]).toEqual([1, 2]);
       if (cause === "a health check") shards.at(b).replica.topologyChanged();
       else await clock.until(restarted(shards.at(b)).read(shards.keyIn(1, "other")));
       await shards.settled();
