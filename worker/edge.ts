@@ -4,6 +4,7 @@
 import { env as startupEnv, waitUntil } from "cloudflare:workers";
 import { isolateId } from "../common/isolate.ts";
 import { isolateBudget } from "../common/memory-budget.ts";
+import { log } from "../common/telemetry/log.ts";
 import { VERSION } from "../common/version.ts";
 import type { BootstrapRegions } from "../durable/wire/bootstrap-regions.ts";
 import { createDirectoryClient, type DirectoryClient } from "../durable/wire/stubs/directory-client.ts";
@@ -97,7 +98,7 @@ function createEdge(env: Env): Edge {
   const read = readSettings(env);
   const problems = [...missingClasses(env), ...(read.ok ? [] : read.problems)];
   if (!read.ok || problems.length > 0) {
-    for (const problem of problems) console.error(`halo: ${problem}`);
+    for (const problem of problems) log.error("invalid_configuration", { problem });
     return createClosedEdge(env, problems);
   }
   return servicesOf(env, read.settings, isolateId());
@@ -163,15 +164,15 @@ function servicesOf(env: Env, settings: Settings, isolate: string): EdgeServices
     telemetry: {
       isolate,
       version: VERSION,
-      log: (line) => console.log(line),
+      log: log.info,
       background: (work) => waitUntil(work),
       fetch: fetchPlainly,
       analytics: env.HALO_ANALYTICS,
     },
-    onAuditRecord: (record) => console.log(JSON.stringify({ event: "audit", ...record })),
-    onAuditUnwritten: (total) => console.error(JSON.stringify({ event: "audit_unwritten", total })),
-    onUnmetered: (principal) => console.error(JSON.stringify({ event: "quota_unmetered", principal })),
-    onInternalError: (name) => console.error(`halo: unexpected ${name} at the edge`),
+    onAuditRecord: (record) => log.info("audit", record),
+    onAuditUnwritten: (total) => log.error("audit_unwritten", { total }),
+    onUnmetered: (principal) => log.error("quota_unmetered", { principal }),
+    onInternalError: (name) => log.error("unexpected_error", { error: name }),
   });
 }
 

@@ -3,6 +3,7 @@
 
 import type { ReplicaTimers } from "../time/port.ts";
 import type { OtlpConfig } from "./config.ts";
+import type { Log } from "./log.ts";
 import { otlpTraces } from "./otlp-json.ts";
 import { OtlpPush } from "./otlp-push.ts";
 import { logForm, type Span } from "./trace-context.ts";
@@ -15,7 +16,7 @@ export interface SpanExportDeps {
   readonly otlp: OtlpConfig | undefined;
   readonly cluster: string;
   readonly replica: string;
-  log(line: string): void;
+  readonly log: Log<"info">;
   readonly timers: Pick<ReplicaTimers, "after">;
   readonly fetch: (url: string, init: RequestInit) => Promise<Response>;
 }
@@ -42,14 +43,14 @@ export class SpanExport {
           return otlpTraces(this.#spans.splice(0), resource);
         },
         onResult: (_, isOk) => {
-          if (!isOk) deps.log(JSON.stringify({ event: "spans_lost", replica }));
+          if (!isOk) deps.log("spans_lost", { replica });
         },
       });
     }
   }
 
   add(span: Span): void {
-    this.#deps.log(JSON.stringify({ event: "span", ...logForm(span) }));
+    this.#deps.log("span", logForm(span));
     if (this.#push === undefined || this.#spans.length >= SPANS_MAX) return;
     this.#spans.push(span);
     if (this.#spans.length === 1) this.#deps.timers.after(SPANS_WAIT_MS, () => void this.#push?.push());

@@ -9,6 +9,7 @@
 
 import { DurableObject } from "cloudflare:workers";
 import { createDurable } from "itty-durable";
+import { log } from "../../common/telemetry/log.ts";
 import { createTimers } from "../../common/time/timers.ts";
 import {
   type BootstrapConfig,
@@ -246,7 +247,7 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
     const request = { known, region: from, abandoned, waitMs: STANDBY_MS_MAX };
     const { topology, standbys, silent } = await readStandbys(this.env, this.#timers, request);
     if (silent.length > 0) {
-      console.error(JSON.stringify({ event: "recovery_blocked", from, shards: silent }));
+      log.error("recovery_blocked", { from, shards: silent });
       throw new Error(`the recovery waits for the standbys of these shards in ${from}: ${silent.join(", ")}`);
     }
     await this.#call("begin", [recoveredTopology(topology, buildTopology(this.#config), standbys, abandoned)]);

@@ -2,6 +2,7 @@
 // the original variables, and refuses edges if they have been edited since. The refusal says what differs and what to
 // do.
 
+import { log } from "../../common/telemetry/log.ts";
 import { inTime } from "../../common/time/in-time.ts";
 import type { ReplicaTimers } from "../../common/time/port.ts";
 import {
@@ -77,7 +78,7 @@ export class BootstrapGuard {
         ? undefined
         : bootstrapConfigProblem(bootstrapped, this.#variables, this.#ports.areRegionsApart);
     if (reason === undefined) return;
-    console.error(JSON.stringify({ event: "bootstrap_mismatch", reason }));
+    log.error("bootstrap_mismatch", { reason });
     this.#refusal = { status: "invalid", reason, code: "bootstrap_mismatch" };
   }
 }

@@ -3,6 +3,7 @@
 
 import { DurableObject } from "cloudflare:workers";
 import { isolateSeenFrom } from "../../common/isolate.ts";
+import { log } from "../../common/telemetry/log.ts";
 import { SLOW_ENTRIES_MAX, type SlowEntry } from "../../common/telemetry/slow-log.ts";
 import { createTimers } from "../../common/time/timers.ts";
 import { isOfIncarnation, isReadReplica } from "../../routing/regions/read-replicas.ts";
@@ -165,7 +166,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     // A running replica still has the deleted data in memory, so the object restarts.
     this.#isEnding = open !== undefined;
     await this.#idleExpiry.end();
-    console.log(JSON.stringify({ event: "read_replica_ended", replica: open?.name }));
+    log.info("read_replica_ended", { replica: open?.name });
     if (open !== undefined) this.#end("this read replica had no reads for a day");
   }
 
@@ -456,7 +457,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     const message = error instanceof Error ? error.message : String(error);
     const isDamaged = error instanceof DamagedStorageError;
     const event = isDamaged ? "replica_damaged" : "replica_restart";
-    console.error(JSON.stringify({ event, replica: this.#open?.name, message }));
+    log.error(event, { replica: this.#open?.name, message });
     // The record that the data is damaged must be durable before the object restarts.
     if (isDamaged) this.#end(message);
     else this.ctx.abort(message);

@@ -3,6 +3,7 @@
 
 import { leaseClock } from "../../common/memory-budget.ts";
 import type { TelemetryConfig } from "../../common/telemetry/config.ts";
+import { log } from "../../common/telemetry/log.ts";
 import { SpanExport } from "../../common/telemetry/span-export.ts";
 import type { Span } from "../../common/telemetry/trace-context.ts";
 import type { ReplicaTimers } from "../../common/time/port.ts";
@@ -85,16 +86,14 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
       limitReached(limit) {
         if (limit === loggedLimit) return;
         loggedLimit = limit;
-        console.error(JSON.stringify({ event: "replica_read_only", replica: name, limit }));
+        log.error("replica_read_only", { replica: name, limit });
         // The object forgets the limit when it hibernates, and cannot store it. At the quota, the Directory cannot either.
         if (limit === "quota" || isReadReplica(identity.replica)) return;
         const directory = createDirectoryClient(env, ownership.view.topology.cluster);
         directory.noteRefusedWrite(identity.shard).catch(() => undefined);
       },
-      evictionStarted: (namespace) =>
-        console.warn(JSON.stringify({ event: "eviction_started", replica: name, namespace })),
-      snapshotAbandoned: (snapshot) =>
-        console.warn(JSON.stringify({ event: "snapshot_abandoned", leader: name, ...snapshot })),
+      evictionStarted: (namespace) => log.warn("eviction_started", { replica: name, namespace }),
+      snapshotAbandoned: (snapshot) => log.warn("snapshot_abandoned", { leader: name, ...snapshot }),
       isDiskFull: host.isDiskFull,
       topologySuspected: () => topology.suspect(),
       wakeUp(shard) {
@@ -103,7 +102,7 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
       },
       tellTopology: (member) => transport.tellEpoch(member),
       onSpan: spanPort(name, ownership.view.topology.cluster, telemetry, timers),
-      diverged: (found) => console.error(JSON.stringify({ event: "replica_diverged", leader: name, ...found })),
+      diverged: (found) => log.error("replica_diverged", { leader: name, ...found }),
       moves: movePort(host, stubs),
       shards: {
         send: async (to, request) => unpack(await stubs.call(to, (stub) => stub.transact(pack(request)))),
@@ -123,13 +122,13 @@ function openStorage(host: ReplicaHost, name: string, shard: number): SqlReplica
   try {
     const opened = new SqlReplicaStorage(storage, ownership.bootstrapMembership(shard), restart, limits);
     if (opened.recovered !== undefined) {
-      console.error(JSON.stringify({ event: "replica_recovers", replica: name, ...opened.recovered }));
+      log.error("replica_recovers", { replica: name, ...opened.recovered });
     }
     return opened;
   } catch (error) {
     // The replica's votes and acknowledgements cannot be read, so it must be replaced (docs/operate/cluster.md).
     if (error instanceof DamagedStorageError) {
-      console.error(JSON.stringify({ event: "replica_damaged", replica: name, message: error.message }));
+      log.error("replica_damaged", { replica: name, message: error.message });
     }
     throw error;
   }
@@ -151,7 +150,7 @@ function spanPort(replica: string, cluster: string, { otlp, traceSample }: Telem
     otlp,
     cluster,
     replica,
-    log: (line) => console.log(line),
+    log: log.info,
     timers,
     fetch: (url, init) => fetch(url, init),
   });

@@ -2,6 +2,7 @@
 // replica hands over its data. The first replica of each shard in the new home takes it over, before it answers
 // anything.
 
+import { log } from "../../common/telemetry/log.ts";
 import { firstEpochOf } from "../../routing/topology/incarnation.ts";
 import { memberId, parseReplicaName } from "../../routing/topology/replica-name.ts";
 import { generationIn, slotsOfShard, type Topology } from "../../routing/topology/topology.ts";
@@ -108,9 +109,7 @@ export class StandbyHolder {
       }
     });
     storage.kv.put(TAKEN_OVER_KEY, true);
-    console.log(
-      JSON.stringify({ event: isAbandoned ? "standby_abandoned" : "standby_taken_over", replica: name, from }),
-    );
+    log.info(isAbandoned ? "standby_abandoned" : "standby_taken_over", { replica: name, from });
   }
 
   #stored(name: string): SqlReplicaStorage {

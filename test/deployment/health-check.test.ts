@@ -55,7 +55,7 @@ async function nextHealthCheck(cluster: Cluster) {
   return {
     faulty: takeEvents(cluster, "replica_faulty").map(({ replica, fault }) => [replica, fault]),
     blocked: takeEvents(cluster, "shard_cannot_commit").map(({ reason }) => reason),
-    summary: takeEvents(cluster, "healthCheck").at(-1),
+    summary: takeEvents(cluster, "health_check").at(-1),
   };
 }
 
@@ -208,7 +208,13 @@ describe("a shard that cannot commit", () => {
       expect((await doctorFailures(cluster)).commits).toContain("00:00 UTC");
       for (const { disk } of cluster.deployment.objects.values()) disk.onStatement = () => {};
       const { summary } = await nextHealthCheck(cluster);
-      expect(summary).toEqual({ event: "healthCheck", unreachable: 0, faulty: 0, underReplicated: 0, cannotCommit: 0 });
+      expect(summary).toEqual({
+        event: "health_check",
+        unreachable: 0,
+        faulty: 0,
+        underReplicated: 0,
+        cannotCommit: 0,
+      });
     }));
 });
 

@@ -29,7 +29,7 @@ test("a health check of a hibernated cluster finds every replica", () =>
     await halo.count();
     await operator.untilHibernated();
     await deployment.cron();
-    expect(JSON.parse(deployment.log.at(-1) ?? "")).toMatchObject({ event: "healthCheck", unreachable: 0 });
+    expect(JSON.parse(deployment.log.at(-1) ?? "")).toMatchObject({ event: "health_check", unreachable: 0 });
   }));
 
 test("a new object waits for a hibernated Directory before it serves edited variables", () =>

@@ -1,5 +1,5 @@
 // `npm run generate`: writes the generated parts of docs/ and package.json. Run it after you change a setting, route,
-// header, problem, command or metric.
+// header, problem, command, metric or log event.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";

@@ -1,8 +1,9 @@
-// The tables in docs/ that are generated from code: routes, headers and problems of the API, commands of the CLI, and
-// metrics. Each table is between two markers in its page. `npm run generate` (generate.ts) writes them.
+// The tables in docs/ that are generated from code: routes, headers and problems of the API, commands of the CLI,
+// metrics and log events. Each table is between two markers in its page. `npm run generate` (generate.ts) writes them.
 
 import type { Command } from "commander";
 import { PROBLEMS } from "../../common/http/problem.ts";
+import { LOG_EVENTS, type LogEvent } from "../../common/telemetry/log-events.ts";
 import { openApiDocument } from "../../worker/admin/openapi.ts";
 import { ROUTES } from "../../worker/admin/routes.ts";
 import { type Operation, operationsOf } from "../../worker/router/route.ts";
@@ -17,6 +18,7 @@ const OPERATIONS = ROUTES.flatMap(operationsOf);
 export const TABLES: Readonly<Record<string, Readonly<Record<string, () => string>>>> = {
   "docs/use/api.md": { routes, headers, problems },
   "docs/operate/cli.md": { commands },
+  "docs/operate/logs.md": { events },
   "docs/operate/metrics.md": {
     "edge metrics": () => metrics("halo_edge_"),
     "replica metrics": () => metrics("halo_replica_", ["shard", "replica"]),
@@ -109,4 +111,18 @@ function metrics(prefix: string, commonLabels: readonly string[] = []): string {
       help,
     ]);
   return markdownTable(["Metric", "Type", "Labels", "Description"], rows);
+}
+
+function events(): string {
+  const sections = Object.entries(LOG_EVENTS).map(([heading, listed]) => {
+    const rows = Object.entries<LogEvent>(listed).map(([name, { level, meaning, effect, action }]) => [
+      `\`${name}\``,
+      level,
+      meaning,
+      effect,
+      action,
+    ]);
+    return `### ${heading}\n\n${markdownTable(["`event`", "Level", "What happened", "Effect", "What to do"], rows)}`;
+  });
+  return sections.join("\n\n");
 }

@@ -1,5 +1,6 @@
 // Connects the health check (health-check.ts) to the platform: stubs, deadlines and the Directory.
 
+import { log } from "../../common/telemetry/log.ts";
 import { inTime } from "../../common/time/in-time.ts";
 import { createTimers } from "../../common/time/timers.ts";
 import { ANSWER_DEADLINE_MS, limitOf } from "../../durable/wire/health-protocol.ts";
@@ -19,8 +20,7 @@ export function healthCheckPorts(env: HaloEnv, cluster: string): HealthCheckPort
     topology: () => directory.read(),
     health: () => directory.health(),
     record: (record) => {
-      for (const found of record.diverged ?? [])
-        console.error(JSON.stringify({ event: "replicas_diverged", ...found }));
+      for (const found of record.diverged ?? []) log.error("replicas_diverged", found);
       return directory.noteHealthCheck(record);
     },
     status: (replica, options) => statusOn(env, timers, { wantsStates: true, ...options })(replica),
@@ -39,7 +39,7 @@ export function healthCheckPorts(env: HaloEnv, cluster: string): HealthCheckPort
         },
       );
       if (reply.status === "ok") return reply.topology.epoch;
-      console.error(JSON.stringify({ event: "replacement_refused", ...replacement, status: reply.status }));
+      log.error("replacement_refused", { ...replacement, status: reply.status });
       return undefined;
     },
   };

@@ -1,5 +1,6 @@
 // The cron trigger's handler: runs the health check, and pushes its metrics.
 
+import { log } from "../../common/telemetry/log.ts";
 import { VERSION } from "../../common/version.ts";
 import { regionsIn } from "../../routing/regions/jurisdiction.ts";
 import { readSettings, type Variables } from "../../settings/read.ts";
@@ -18,9 +19,8 @@ export async function runHealthCheck(env: Variables): Promise<void> {
   const recorder = new StatusRecorder(healthCheckPorts(env, cluster.cluster));
   const result = await healthCheck(recorder.ports, { replaceAfterMs, regions });
   const { unreachable, faulty, underReplicated, cannotCommit, replaced, isUnrecorded } = result;
-  for (const { name, fault } of faulty)
-    console.error(JSON.stringify({ event: "replica_faulty", replica: name, fault }));
-  for (const blocked of cannotCommit) console.error(JSON.stringify({ event: "shard_cannot_commit", ...blocked }));
+  for (const { name, fault } of faulty) log.error("replica_faulty", { replica: name, fault });
+  for (const blocked of cannotCommit) log.error("shard_cannot_commit", blocked);
   const found = {
     unreachable: unreachable.length,
     faulty: faulty.length,
@@ -36,5 +36,5 @@ export async function runHealthCheck(env: Variables): Promise<void> {
     fetch: (url: string, init: RequestInit) => fetch(url, init),
   };
   const isPushed = otlp === undefined ? undefined : await pushReplicas({ ...deps, otlp }, recorder.reports, Date.now());
-  console.log(JSON.stringify({ event: "healthCheck", ...found, pushed: isPushed }));
+  log.info("health_check", { ...found, pushed: isPushed });
 }

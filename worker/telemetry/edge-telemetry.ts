@@ -6,6 +6,8 @@
 
 import { DEFAULT_NAMESPACE } from "../../common/keys/keyspace.ts";
 import type { TelemetryConfig } from "../../common/telemetry/config.ts";
+import type { Log } from "../../common/telemetry/log.ts";
+import type { LogEventName } from "../../common/telemetry/log-events.ts";
 import { otlpTraces } from "../../common/telemetry/otlp-json.ts";
 import { OtlpPush, type OtlpPushDeps } from "../../common/telemetry/otlp-push.ts";
 import { type SlowEntry, SlowLog } from "../../common/telemetry/slow-log.ts";
@@ -53,8 +55,7 @@ export interface EdgeTelemetryDeps {
   now(): number;
   /** Returns a random number in [0, 1). */
   random(): number;
-  /** Writes one line, which is already JSON. */
-  log(line: string): void;
+  readonly log: Log<"info">;
   /** Keeps the work going after the request has been answered. */
   background(work: Promise<unknown>): void;
   readonly fetch: OtlpPushDeps["fetch"];
@@ -195,7 +196,7 @@ export class EdgeTelemetry {
     const traceId = trace?.traceId ?? null;
     const entry = { atMs, ms, operation, shard, replica: "edge", level: note.level ?? null, traceId };
     this.slowLog.note({ ...entry, ...keyOfRequest(request), status: `${status}` });
-    this.#log({ event: "slow_request", operation, ms, shard, status, trace_id: traceId }, atMs);
+    this.#log("slow_request", { operation, ms, shard, status, trace_id: traceId }, atMs);
   }
 
   #noteSpan({ operation, request, note, startedMs }: Observed, trace: ActiveTrace, response: Response, endMs: number) {
@@ -219,17 +220,17 @@ export class EdgeTelemetry {
       },
     };
     if (this.#push !== undefined && this.#spans.length < SPANS_MAX) this.#spans.push(span);
-    this.#log({ event: "span", ...logForm(span) }, endMs);
+    this.#log("span", logForm(span), endMs);
   }
 
-  #log(line: Readonly<Record<string, unknown>>, nowMs: number): void {
+  #log(event: LogEventName<"info">, fields: object, nowMs: number): void {
     const second = Math.floor(nowMs / SECOND_MS);
     if (second !== this.#logSecond) {
       this.#logSecond = second;
       this.#logLines = 0;
     }
     this.#logLines += 1;
-    if (this.#logLines <= LOG_LINES_PER_SECOND_MAX) this.#deps.log(JSON.stringify(line));
+    if (this.#logLines <= LOG_LINES_PER_SECOND_MAX) this.#deps.log(event, fields);
   }
 
   #metricsPayload(nowMs: number): Uint8Array {

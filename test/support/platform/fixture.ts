@@ -14,7 +14,8 @@ export interface Cluster {
 }
 
 /** What a healthy Worker never logs, whatever happens to its objects. */
-const BUGS = /"replica_(restart|damaged|diverged|recovers)"|"replicas_diverged"|^halo: |^uncaught/;
+const BUGS =
+  /"replica_(restart|damaged|diverged|recovers)"|"(replicas_diverged|unexpected_error|invalid_configuration)"|^uncaught/;
 
 /** The same seed gives the same run. `PLATFORM_SEED=2` tries the tests with other random numbers and IDs. */
 const SEED = Number(process.env.PLATFORM_SEED ?? 1);

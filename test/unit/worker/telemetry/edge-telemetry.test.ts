@@ -68,7 +68,7 @@ function edge(variables: Record<string, string> = {}, fetchPush = fetch) {
     telemetry: {
       isolate: "an-isolate",
       version: "1.2.3",
-      log: (line) => lines.push(JSON.parse(line)),
+      log: (event, fields) => lines.push({ event, ...fields }),
       background: (promise) => work.push(promise),
       fetch: (url, init) => fetchPush(url, init),
       analytics: { writeDataPoint: (point) => points.push(point) },
