@@ -2,6 +2,7 @@
 
 import { createHandler } from "./handler.ts";
 
+export { HaloAdmin } from "./admin-entrypoint.ts";
 export { HaloDirectory, HaloEntrypoint, HaloReplica, scheduled } from "./core.ts";
 export { createHandler, type HandlerContext, type HandlerOptions } from "./handler.ts";
 

@@ -2,11 +2,12 @@
 // do to it who only write keys.
 
 import type { Browser } from "playwright-core";
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { leaderOf, readStatus } from "../../tools/local/status.ts";
 import { type RegionCluster, startRegionCluster } from "../../tools/local/supervisor.ts";
 import { newToken } from "../../tools/local/token.ts";
 import { until } from "../../tools/local/until.ts";
+import { Command } from "../cluster/support/command.ts";
 import { launchChromium } from "./support/chromium.ts";
 import {
   type ConsolePage,
@@ -93,6 +94,25 @@ describe("signing in", () => {
     await page.reload();
     await signIn(page, cluster.token);
     await page.getByRole("button", { name: "Sign out" }).click();
+    await page.getByLabel("Token").waitFor();
+  });
+
+  test("the link of `halo console` signs in, leaves the address bar, and lasts over a reload", async () => {
+    const environment = { HALO_URL: cluster.url, HALO_TOKEN: cluster.token };
+    const command = new Command(process.execPath, ["tools/cli/main.ts", "console"], environment);
+    onTestFinished(() => command.dispose());
+    const [link, url = "", token = ""] = await command.untilOutput(/(http:\S+)\/console#token=(\S+)(?=\n)/);
+    opened = await openConsole(browser, { url, token });
+    const { page } = opened;
+    await page.goto("about:blank");
+    await page.goto(link);
+    await page.getByRole("navigation").waitFor();
+    expect(page.url()).not.toContain(token);
+    await showView(page, "Overview");
+    await page.reload();
+    await shardRow(page, 0).waitFor();
+    await page.getByRole("button", { name: "Sign out" }).click();
+    await page.reload();
     await page.getByLabel("Token").waitFor();
   });
 

@@ -64,7 +64,7 @@ test("the binding goes to the account of .env, with its props", { timeout: TEST_
       {
         url: expect.stringMatching(/^\/accounts\/account\//),
         token: "Bearer token",
-        bindings: [{ name: "SESSIONS", type: "service", ...SERVICE }],
+        bindings: [{ name: expect.stringMatching(/^HALO_[\da-f]{32}$/), type: "service", ...SERVICE }],
       },
     ],
   });

@@ -13,6 +13,7 @@ import { newToken } from "../../tools/local/token.ts";
 import { KV_GUIDE, migrateBeside, migrateInside } from "./kv-guide.ts";
 import { packInto, UserProject } from "./project.ts";
 import { blocksOf, LANGUAGES, TESTED } from "./start-page.ts";
+import { operateWithoutHttp } from "./without-http.ts";
 
 const WORKER = ["wrangler", "typescript"];
 const GENERATED_TYPES = ["./worker-configuration.d.ts"];
@@ -116,7 +117,7 @@ describe("docs/use/start.md", () => {
 
   test("has no block that these tests leave out", () => expect(LANGUAGES).toEqual(TESTED));
 
-  test("step 1: the Worker has at most 250 KiB, minified and gzipped, and no part of the HTTP interface", async () => {
+  test("step 1: the Worker has at most 250 KiB, minified and gzipped, and HaloAdmin adds only the admin routes", async () => {
     const project = await create("start", WORKER);
     await project.write("src/index.ts", blocksOf(1)[1] ?? "");
     await project.run("npx", "halo-cache", "init", "--yes");
@@ -125,8 +126,12 @@ describe("docs/use/start.md", () => {
       return await readFile(path.join(project.directory, "out/index.js"), "utf8");
     };
     const httpParts = (code: string) => HTTP_ONLY.filter((text) => code.includes(text));
+    const withAdmin = await bundle();
+    expect(httpParts(withAdmin)).toEqual(['"/admin/v1/topology"', '"/admin/v1/export"']);
+    await project.write("src/index.ts", (blocksOf(1)[1] ?? "").replace("HaloAdmin, ", ""));
     const code = await bundle();
     expect(httpParts(code)).toEqual([]);
+    expect(gzipSync(withAdmin).length - gzipSync(code).length).toBeLessThanOrEqual(35 * 1024);
     expect(gzipSync(code).length).toBeLessThanOrEqual(250 * 1024);
     // Shows that the search finds these parts where they exist.
     await project.write(
@@ -207,6 +212,10 @@ describe("docs/use/kv.md", () => {
   });
 
   test("with --beside, no line of its code changes", async () => await migrateBeside(await create("kv", WORKER)));
+});
+
+test("without HTTP, the commands and the console work, and a data binding reaches no admin route", async () => {
+  await operateWithoutHttp(await create("kv", WORKER));
 });
 
 test("a Vitest project tests its own code without a cluster", async () => {

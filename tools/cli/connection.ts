@@ -1,6 +1,7 @@
 // Chooses the cluster and the token for a command. It sends a token only to the cluster that the token belongs to. So
 // the token of a profile never goes to a URL from an option or a variable.
 
+import type { Fetch } from "../../client/transport.ts";
 import type { Running } from "../local/running.ts";
 import { CliError, EXIT, usageError } from "./exit.ts";
 import { checkedToken, checkedUrl, type Environment, type Profile, type Profiles } from "./profiles.ts";
@@ -13,16 +14,36 @@ export interface Target {
   readonly source: string;
   /** The clone of Halo that runs the cluster, if the user has chosen none. */
   readonly clone?: string;
+  /** Sends a request through Wrangler. The URL and the token are placeholders then. Absent: requests go to the URL. */
+  readonly binding?: Fetch;
 }
 
 export interface TargetOptions {
   readonly url?: string | undefined;
   readonly profile?: string | undefined;
   readonly namespace?: string | undefined;
+  readonly local?: boolean | undefined;
+  readonly remote?: boolean | undefined;
+  readonly env?: string | undefined;
+  readonly config?: string | undefined;
 }
 
 /**
- * Chooses the cluster. Order of precedence: `--profile`; then `--url`, HALO_URL and HALO_TOKEN; then the profile in
+ * Whether the command uses the Wrangler project of its folder. `required`: the user has asked for it. `preferred`: if
+ * there is one, it goes before the default profile. `unused`: the user has named another cluster.
+ */
+export function projectUse(options: TargetOptions, environment: Environment): "required" | "preferred" | "unused" {
+  if (options.local === true || options.remote === true) return "required";
+  return (options.url ?? options.profile ?? variable(environment.HALO_URL)) === undefined ? "preferred" : "unused";
+}
+
+/** Names the cluster in a message. */
+export function labelOf({ url, source, binding }: Target): string {
+  return binding === undefined ? `${url} (${source})` : source;
+}
+
+/**
+ * Chooses a cluster that is reached over HTTP. Order of precedence: `--profile`; then `--url`, HALO_URL and HALO_TOKEN; then the profile in
  * use; then `running`, a cluster on this machine.
  */
 export function chooseTarget(
@@ -48,7 +69,7 @@ export function chooseTarget(
     if (running !== undefined)
       return { ...targetOf(running, `running in ${running.clone}`, options), clone: running.clone };
     throw usageError(
-      "no cluster selected: set HALO_URL and HALO_TOKEN, run `npx halo-cache profile add <name> --url <url>`, or start a cluster with `npm start` in a clone of Halo",
+      "no cluster selected: run this in the folder of a Worker that uses Halo, set HALO_URL and HALO_TOKEN, run `npx halo-cache profile add <name> --url <url>`, or start a cluster with `npm start` in a clone of Halo",
     );
   }
   const profile = named(profiles, profiles.current);

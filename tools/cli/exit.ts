@@ -32,10 +32,12 @@ export const EXIT = {
 } as const;
 export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
 
+export const END_SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+
 /** Returns a signal that aborts when the user or the system asks the process to end. */
 export function endSignalOf(host: Pick<NodeJS.Process, "exit" | "on" | "stderr" | "stdout">): AbortSignal {
   const asked = new AbortController();
-  for (const name of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
+  for (const name of END_SIGNALS) {
     host.on(name, () => asked.abort(new DOMException(`ended by ${name}`, "AbortError")));
   }
   for (const stream of [host.stdout, host.stderr]) {

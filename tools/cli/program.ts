@@ -1,11 +1,12 @@
 // Creates the program with all commands and their common options.
 
-import { Command } from "commander";
+import { Command, Option } from "commander";
 import { VERSION } from "../../common/version.ts";
 import { addAudit } from "./commands/audit.ts";
 import { addBackgroundCommands } from "./commands/background.ts";
 import { addBench } from "./commands/bench.ts";
 import { addCompletion } from "./commands/completion.ts";
+import { addConsole } from "./commands/console.ts";
 import { addDoctor } from "./commands/doctor.ts";
 import { addHomeCommands, addPlace } from "./commands/home.ts";
 import { addInit } from "./commands/init.ts";
@@ -29,6 +30,7 @@ type Add = (program: Command, start: Start) => void;
 const COMMANDS: readonly Add[] = [
   addStatus,
   addTop,
+  addConsole,
   addValueCommands,
   addShardCommands,
   addReplicaCommands,
@@ -52,7 +54,7 @@ const COMMANDS: readonly Add[] = [
 ];
 
 const MORE = `
-Select a cluster with HALO_URL and HALO_TOKEN or a profile (\`npx halo-cache profile add\`). Default: the local cluster of \`npm start\`.
+In a project's folder, commands reach its deployment through Wrangler, or \`wrangler dev\` with --local. Select another cluster with HALO_URL and HALO_TOKEN, or a profile.
 Exit codes: 0 ok, 1 failed, 2 usage, 3 not reachable, 4 not authorized, 5 not found, 6 conflict, 7 outcome unknown, 8 unavailable.`;
 
 export function createProgram(surroundings: Surroundings): Command {
@@ -60,7 +62,13 @@ export function createProgram(surroundings: Surroundings): Command {
     .description("Read, write and operate a Halo cluster")
     .version(VERSION, "-V, --version")
     .option("--json", "print JSON")
-    .option("--url <url>", "URL of the cluster; default: HALO_URL, or the default profile")
+    .addOption(
+      new Option("--local", "use the running `wrangler dev` of this project").conflicts(["remote", "url", "profile"]),
+    )
+    .addOption(new Option("--remote", "use the deployment of this project; the default").conflicts(["url", "profile"]))
+    .option("-e, --env <name>", "Wrangler environment")
+    .option("--config <file>", "Wrangler configuration; default: the one in this folder")
+    .option("--url <url>", "use the cluster at this URL; default: HALO_URL")
     .option("--profile <name>", "use the cluster of this profile")
     .option("-n, --namespace <name>", "namespace of keys and tags")
     .option("-y, --yes", "skip the confirmation of irreversible changes")

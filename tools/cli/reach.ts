@@ -23,9 +23,15 @@ export class Reach {
   #mayHaveArrived = false;
   #refusal: string | undefined;
 
+  readonly #send: Fetch;
+
+  constructor(send: Fetch = (url, init) => fetch(url, init)) {
+    this.#send = send;
+  }
+
   readonly fetch: Fetch = async (url, init) => {
     try {
-      const response = await fetch(url, init);
+      const response = await this.#send(url, init);
       if (response.status >= 500) this.#mayHaveArrived = true;
       return response;
     } catch (error) {

@@ -34,7 +34,8 @@ export async function recover(session: Session, options: RecoverOptions): Promis
       `"${options.from}" is not a region that hosts Durable Objects: expected one of ${STANDBY_REGIONS.join(", ")}`,
     );
   const abandon = options.abandon?.split(",").map((shard) => parseNumber(shard.trim())) ?? [];
-  const isLocal = isLoopback((await session.target()).url);
+  const target = await session.target({ readsProject: true });
+  const isLocal = isLoopback(target.url);
   const configuration = isLocal || options.dryRun === true ? undefined : await configurationOf(options);
   const view = await standbysWithout(session, region, abandon);
   if (!out.isJson) printStandbys(session, view);
@@ -51,9 +52,11 @@ export async function recover(session: Session, options: RecoverOptions): Promis
   if (configuration === undefined) {
     if (out.isJson) return out.json(shown);
     const assignments = Object.entries(variables).map(([name, value]) => `${name}=${value}`);
-    return out.line(
-      `Stop this local cluster, and start it with these variables:\n\n  ${assignments.join(" ")} npm start`,
-    );
+    const start =
+      target.binding === undefined
+        ? `${assignments.join(" ")} npm start`
+        : `npx wrangler dev ${assignments.map((each) => `--var ${each.replace("=", ":")}`).join(" ")}`;
+    return out.line(`Stop this local cluster, and start it with these variables:\n\n  ${start}`);
   }
   await change(configuration, options.env, variables);
   await deployWithWrangler(configuration.file, options.env, session.surroundings);

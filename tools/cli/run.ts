@@ -2,7 +2,7 @@
 
 import { type Command, CommanderError } from "commander";
 import { EXIT, type ExitCode, endingOf } from "./exit.ts";
-import { type GlobalOptions, Session, type Surroundings } from "./session.ts";
+import { type ConnectToProject, type GlobalOptions, Session, type Surroundings } from "./session.ts";
 import { printable } from "./terminal/escape.ts";
 
 /** The work of a command. It gets the command's arguments, then its options together with the global ones. */
@@ -15,13 +15,17 @@ export type Start = <Args extends readonly unknown[]>(handler: Handler<Args>) =>
 /** The exit code of each program, once its action has ended. `run` reads it here. */
 const endings = new WeakMap<Command, ExitCode>();
 
+/** Imports on demand, because a command for another cluster needs no parser of Wrangler's configuration. */
+const connectToProject: ConnectToProject = async (session, isRequired) =>
+  (await import("./wrangler/admin.ts")).connectToProject(session, isRequired);
+
 export function starter(surroundings: Surroundings): Start {
   return (handler) =>
     async (...args) => {
       // Commander passes the arguments, the options, then the command.
       const command = args.at(-1) as Command;
       const options = command.optsWithGlobals<GlobalOptions>();
-      const session = new Session(surroundings, options);
+      const session = new Session(surroundings, options, connectToProject);
       endings.set(
         rootOf(command),
         await ended(session, () => handler(session, ...(withOptions(args, options) as never))),
@@ -41,6 +45,8 @@ async function ended(session: Session, work: () => Promise<void>): Promise<ExitC
     const { exitCode, line } = endingOf(session.errorOf(error), session.secrets);
     session.surroundings.stderr.write(`${line}\n`);
     return exitCode;
+  } finally {
+    await session.close();
   }
 }
 

@@ -5,7 +5,7 @@ import { createCore } from "../../client/options/options.ts";
 import { type Fetch, type HaloRequest, type HaloResponse, httpTransport } from "../../client/transport.ts";
 import { findRunning } from "../local/running.ts";
 import type { Admin } from "./admin.ts";
-import { chooseTarget, type Target, type TargetOptions } from "./connection.ts";
+import { chooseTarget, labelOf, projectUse, type Target, type TargetOptions } from "./connection.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "./exit.ts";
 import { type Environment, profilesPath, readProfiles } from "./profiles.ts";
 import { Reach } from "./reach.ts";
@@ -26,6 +26,9 @@ export interface GlobalOptions extends TargetOptions {
   readonly yes?: boolean | undefined;
 }
 
+/** Connects to the cluster of the command's Wrangler project. Undefined: there is none, and it is not required. */
+export type ConnectToProject = (session: Session, isRequired: boolean) => Promise<Target | undefined>;
+
 /** The deadline of one call, for a person who waits at a terminal. */
 const DEADLINE_MS = 15_000;
 
@@ -33,12 +36,16 @@ export class Session {
   readonly surroundings: Surroundings;
   readonly options: GlobalOptions;
   readonly out: Output;
-  readonly #reach = new Reach();
+  readonly #reach = new Reach((url, init) => (this.#target?.binding ?? fetch)(url, init));
+  readonly #deferred: (() => Promise<void>)[] = [];
+  readonly #connect: ConnectToProject | undefined;
+  #choice: Promise<Target> | undefined;
   #target: Target | undefined;
   /** The exit code of a command that does not throw. Commands change it to report a problem. */
   exitCode: ExitCode = EXIT.ok;
 
-  constructor(surroundings: Surroundings, options: GlobalOptions) {
+  constructor(surroundings: Surroundings, options: GlobalOptions, connect?: ConnectToProject) {
+    this.#connect = connect;
     this.surroundings = surroundings;
     this.options = options;
     this.out = new Output({ ...surroundings, isJson: options.json === true });
@@ -62,15 +69,24 @@ export class Session {
     return this.#target === undefined ? [] : [this.#target.token];
   }
 
-  async target(): Promise<Target> {
-    if (this.#target === undefined) {
-      const [profiles, running] = await Promise.all([
-        readProfiles(this.profilesFile),
-        findRunning(this.surroundings.environment),
-      ]);
-      this.#target = chooseTarget(this.options, this.surroundings.environment, profiles, running);
-    }
+  /**
+   * Returns the command's cluster. The first call chooses it, and connects to that of a project. `readsProject`: the
+   * command has a use of its own for --env and --config, so they may come with any cluster.
+   */
+  async target({ readsProject = false } = {}): Promise<Target> {
+    this.#choice ??= this.#choose(readsProject);
+    this.#target = await this.#choice;
     return this.#target;
+  }
+
+  /** Runs `release` when the command ends, before those that were deferred earlier. */
+  defer(release: () => Promise<void>): void {
+    this.#deferred.unshift(release);
+  }
+
+  async close(): Promise<void> {
+    // The command has its result by now, which a failed release must not replace.
+    for (const release of this.#deferred.splice(0)) await release().catch(() => undefined);
   }
 
   async halo(namespace?: string, options: { readonly deadlineMs?: number } = {}): Promise<Halo> {
@@ -110,8 +126,7 @@ export class Session {
   errorOf(error: unknown): unknown {
     const { refusal } = this.#reach;
     if (refusal === undefined || error instanceof CliError || this.#target === undefined) return error;
-    const { url, source } = this.#target;
-    return new CliError(EXIT.unreachable, `not-reachable: cannot connect to ${url} (${source}): ${refusal}`);
+    return new CliError(EXIT.unreachable, `not-reachable: cannot connect to ${labelOf(this.#target)}: ${refusal}`);
   }
 
   /** Asks for confirmation of an irreversible change. Without a terminal, the user must pass --yes. */
@@ -123,6 +138,19 @@ export class Session {
     const { ask } = await import("./terminal/ask.ts");
     const answer = await ask(this.surroundings, `${question} [y/N] `);
     if (!/^y(es)?$/i.test(answer)) throw new CliError(EXIT.failed, "cancelled; nothing was changed");
+  }
+
+  async #choose(readsProject: boolean): Promise<Target> {
+    const { options } = this;
+    const { environment } = this.surroundings;
+    const use = projectUse(options, environment);
+    const ofProject = use === "unused" ? undefined : await this.#connect?.(this, use === "required");
+    if (ofProject !== undefined) return ofProject;
+    const [profiles, running] = await Promise.all([readProfiles(this.profilesFile), findRunning(environment)]);
+    const target = chooseTarget(options, environment, profiles, running);
+    // With `--env staging`, a command must not change production because HALO_URL names it.
+    if (readsProject || (options.env ?? options.config) === undefined) return target;
+    throw usageError(`--env and --config do not apply to ${labelOf(target)}: remove them, or pass --remote or --local`);
   }
 
   #clientOptions({ url, token }: Target) {

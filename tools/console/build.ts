@@ -14,7 +14,7 @@ import { build } from "esbuild";
 import type { ConsoleFiles } from "../../worker/admin/console/console-files.ts";
 
 const root = fileURLToPath(new URL(".", import.meta.url));
-const target = path.join(root, "../../worker/admin/console/dist/console.txt");
+export const CONSOLE_FILE = path.join(root, "../../worker/admin/console/dist/console.txt");
 
 /**
  * Writes the file. Returns the source files of the script and the style, relative to the project. Throws esbuild's
@@ -39,11 +39,11 @@ export async function buildConsole(): Promise<readonly string[]> {
     icon,
   };
   const text = JSON.stringify(files);
-  if (text !== (await readFile(target, "utf8").catch(() => ""))) {
-    await mkdir(path.dirname(target), { recursive: true });
-    const partial = `${target}.${process.pid}.partial`;
+  if (text !== (await readFile(CONSOLE_FILE, "utf8").catch(() => ""))) {
+    await mkdir(path.dirname(CONSOLE_FILE), { recursive: true });
+    const partial = `${CONSOLE_FILE}.${process.pid}.partial`;
     await writeFile(partial, text);
-    await rename(partial, target);
+    await rename(partial, CONSOLE_FILE);
   }
   return [...script.sources, ...style.sources];
 }

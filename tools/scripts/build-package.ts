@@ -8,6 +8,7 @@ import path from "node:path";
 import { type BuildOptions, build, type Metafile } from "esbuild";
 import { buildConsole } from "../console/build.ts";
 import { projectRoot } from "../local/project.ts";
+import { deferChunk } from "./defer-chunk.ts";
 
 const dist = path.join(projectRoot, "dist");
 
@@ -69,9 +70,14 @@ const builds = await Promise.all([
   }),
   build({
     ...COMMON,
-    // The two parts are entry points too, so that each gets its own chunk. Users' bundlers drop unused code by file, and
+    // The parts are entry points too, so that each gets its own chunk. Users' bundlers drop unused code by file, and
     // would otherwise keep the routes and schemas of the HTTP handler.
-    entryPoints: { ...WORKER, "worker/core": "worker/core.ts", "worker/handler": "worker/handler.ts" },
+    entryPoints: {
+      ...WORKER,
+      "worker/core": "worker/core.ts",
+      "worker/handler": "worker/handler.ts",
+      "worker/admin": "worker/admin-entrypoint.ts",
+    },
     // tools/cli/vitest.ts loads all modules of this folder.
     chunkNames: "worker/[name]-[hash]",
     platform: "browser",
@@ -87,6 +93,7 @@ const builds = await Promise.all([
   build({ ...COMMON, entryPoints: VITEST, platform: "node", external: ["wrangler"] }),
 ]);
 withoutBareImports(builds[1].metafile);
+deferAdministration(builds[1].metafile);
 writeLicences([...consoleSources, ...builds.flatMap(({ metafile }) => Object.keys(metafile.inputs))]);
 writeDeclarations({ ...LIBRARY, ...WORKER, ...VITEST });
 
@@ -99,6 +106,14 @@ function withoutBareImports({ outputs }: Metafile): void {
     const file = path.join(projectRoot, output);
     writeFileSync(file, readFileSync(file, "utf8").replaceAll(/^import "\.[^"]+";\n/gm, ""));
   }
+}
+
+/** Keeps the chunk with the admin routes out of the start-up of a Worker that does not serve HTTP. */
+function deferAdministration({ outputs }: Metafile): void {
+  const [output] = Object.entries(outputs).find(([, { inputs }]) => "worker/admin/routes.ts" in inputs) ?? [];
+  if (output === undefined) throw new Error("no chunk contains worker/admin/routes.ts");
+  const file = path.join(projectRoot, output);
+  writeFileSync(file, deferChunk(readFileSync(file, "utf8")));
 }
 
 /** Writes the licences of the bundled packages to one file, because most of them ask for a copy of their text. */

@@ -1,18 +1,18 @@
 // The complete application: the routes for clients and for operators, the OpenAPI document, the console and the proxy.
-// Service bindings reach only the routes for clients, so a Worker that serves no HTTP is bundled without this module.
+// A Worker that serves no HTTP is bundled without this module.
 
 import { createApp, type EdgeApp } from "../app.ts";
 import { byCredentials } from "../middleware/credentials.ts";
 import { cachingProxy } from "../proxy/middleware.ts";
 import { createConsole } from "./console/serve-console.ts";
 import { openApiDocument } from "./openapi.ts";
-import { ROUTES } from "./routes.ts";
+import { loadRoutes } from "./routes.ts";
 
 const CONSOLE_OFF = "the console is off; turn it on with createHandler({ console: true })\n";
 
 /** `consoleFiles`: the text that tools/console/build.ts writes. Undefined: the console is off. */
 export function createHttpApp(consoleFiles: string | undefined): EdgeApp {
-  const app = createApp(ROUTES, byCredentials, cachingProxy);
+  const app = createApp(loadRoutes(), byCredentials, cachingProxy);
   app.get("/openapi.json", (c) => c.json(openApiDocument(), 200, { "X-Content-Type-Options": "nosniff" }));
   if (consoleFiles === undefined) return app.all("/console/*", (c) => c.text(CONSOLE_OFF, 404));
   return app.route("/", createConsole(consoleFiles));

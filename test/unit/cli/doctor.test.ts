@@ -287,7 +287,7 @@ migrations = [{ tag = "v1", new_sqlite_classes = ["HaloReplica", "HaloDirectory"
     expect(failed.map(({ name, advice }) => [name, advice])).toEqual([
       ["platform", 'change it to compatibility_date = "2026-11-01"'],
       ["classes", expect.stringContaining('[exports.HaloReplica] type = "durable-object" storage = "sqlite"')],
-      ["entry", expect.stringContaining("export { HaloReplica, HaloDirectory, HaloEntrypoint }")],
+      ["entry", expect.stringContaining("export { HaloReplica, HaloDirectory, HaloEntrypoint, HaloAdmin }")],
     ]);
   });
 
@@ -308,7 +308,9 @@ migrations = [{ tag = "v1", new_sqlite_classes = ["HaloReplica", "HaloDirectory"
     };
     const classes = 'export { HaloReplica, HaloDirectory, HaloEntrypoint } from "halo-cache/worker";';
     const line = 'export { HaloKV } from "halo-cache/kv/worker";';
-    expect((await entryWith("", "app"))?.advice).toContain('HaloEntrypoint, HaloKV } from "halo-cache/kv/worker"');
+    expect((await entryWith("", "app"))?.advice).toContain(
+      'HaloEntrypoint, HaloAdmin, HaloKV } from "halo-cache/kv/worker"',
+    );
     expect(await entryWith(classes, "app")).toMatchObject({ verdict: "fail", advice: `it needs the line: ${line}` });
     expect((await entryWith(classes + line, "app"))?.verdict).toBe("pass");
     expect((await entryWith(classes, "other"))?.verdict).toBe("pass");

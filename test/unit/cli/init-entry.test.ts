@@ -6,7 +6,7 @@ import { readWithWrangler } from "../../../tools/cli/project/wrangler.ts";
 import { createProject, type Project, refusalOf } from "./init-project.ts";
 import { halo } from "./support.ts";
 
-const CLASSES = 'export { HaloReplica, HaloDirectory, HaloEntrypoint } from "halo-cache/worker";\n';
+const CLASSES = 'export { HaloReplica, HaloDirectory, HaloEntrypoint, HaloAdmin } from "halo-cache/worker";\n';
 const flags = (...compatibility_flags: readonly string[]) => ({ compatibility_flags });
 
 describe("a Worker that cannot host Halo", () => {

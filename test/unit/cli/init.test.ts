@@ -64,7 +64,9 @@ describe("an existing Worker", () => {
     });
     expect(await read("wrangler.jsonc")).toContain("  // My Worker.\n");
     expect(stdout).toContain('+  "vars": { "MINE": "1", "HALO_SHARDS": "1"');
-    expect(stdout).toContain('export { HaloReplica, HaloDirectory, HaloEntrypoint } from "halo-cache/worker";');
+    expect(stdout).toContain(
+      'export { HaloReplica, HaloDirectory, HaloEntrypoint, HaloAdmin } from "halo-cache/worker";',
+    );
     expect(stdout).toContain("scheduled: halo.scheduled,");
     expect(stdout).toContain("new Halo({ binding: ctx.exports.HaloEntrypoint, cf: request.cf })");
     expect(stdout).toContain("npx wrangler dev");
@@ -121,7 +123,7 @@ describe("an existing Worker", () => {
     await write(
       "src/index.ts",
       `import halo from "halo-cache/worker";
-export { HaloReplica, HaloDirectory, HaloEntrypoint } from "halo-cache/worker";
+export { HaloReplica, HaloDirectory, HaloEntrypoint, HaloAdmin } from "halo-cache/worker";
 export default { scheduled: halo.scheduled };`,
     );
     expect((await init("wrangler.jsonc")).stdout).not.toContain("Add to");
@@ -168,7 +170,7 @@ describe("the tokens", () => {
     const { stdout } = await init("wrangler.jsonc", ["--http"]);
     expect(stdout).toContain('const http = createHandler({ basePath: "/cache" });');
     expect(stdout).toContain(".workers.dev/cache --token-from");
-    const classes = 'export { HaloReplica, HaloDirectory, HaloEntrypoint } from "halo-cache/worker";';
+    const classes = 'export { HaloReplica, HaloDirectory, HaloEntrypoint, HaloAdmin } from "halo-cache/worker";';
     const healthCheck = 'import halo from "halo-cache/worker";\nexport default { scheduled: halo.scheduled };';
     await write("src/index.ts", `${classes}\n${healthCheck}`);
     expect((await init("wrangler.jsonc", ["--http"])).stdout).toMatch(/Add to .*:\n\n {2}\/\/ The HTTP API/);

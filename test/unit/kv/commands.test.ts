@@ -2,10 +2,11 @@
 
 import { describe, expect, test } from "vitest";
 import type { KVJob } from "../../../client/kv/jobs.ts";
-import { proxyConfigOf } from "../../../tools/cli/kv/binding.ts";
+import { kvBindingOf } from "../../../tools/cli/kv/binding.ts";
 import { type JobOptions, runJob } from "../../../tools/cli/kv/job.ts";
 import { readWithWrangler } from "../../../tools/cli/project/wrangler.ts";
 import { Session, type Surroundings } from "../../../tools/cli/session.ts";
+import { proxyConfigOf } from "../../../tools/cli/wrangler/binding.ts";
 import { createProject, refusalOf } from "../cli/init-project.ts";
 import { createWorld, pass } from "./world.ts";
 
@@ -83,16 +84,16 @@ test("the commands open only their binding, in the application's account", () =>
     kv_namespaces: RENAMED,
     services: [{ binding: "X", service: "x" }, serviceOf("app")],
   };
-  expect(proxyConfigOf(config, "SESSIONS", true)).toEqual({
+  expect(proxyConfigOf(config, kvBindingOf(config, "SESSIONS"))).toEqual({
     name: expect.any(String),
     compatibility_date: expect.any(String),
     account_id: "a",
-    services: [{ ...serviceOf("app"), remote: true }],
+    services: [serviceOf("app")],
   });
-  expect(() => proxyConfigOf(config, "X", true)).toThrow("X is not a binding to HaloKV: expected SESSIONS");
-  expect(() => proxyConfigOf(config, "OTHER", true)).toThrow("init --replace-kv OTHER");
-  expect(() => proxyConfigOf(config, "sessions", true)).toThrow("expected SESSIONS");
-  expect(() => proxyConfigOf(config, "SESSIONS_KV", true)).toThrow("pass SESSIONS, which replaces it");
+  expect(() => kvBindingOf(config, "X")).toThrow("X is not a binding to HaloKV: expected SESSIONS");
+  expect(() => kvBindingOf(config, "OTHER")).toThrow("init --replace-kv OTHER");
+  expect(() => kvBindingOf(config, "sessions")).toThrow("expected SESSIONS");
+  expect(() => kvBindingOf(config, "SESSIONS_KV")).toThrow("pass SESSIONS, which replaces it");
 });
 
 describe("kv backfill and reconcile", () => {

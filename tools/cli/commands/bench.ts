@@ -4,6 +4,7 @@
 import type { Command } from "commander";
 import type { LoadResult } from "../../load/workload.ts";
 import { BENCH_PREFIX, BenchWorkloads } from "../bench/workload.ts";
+import type { Target } from "../connection.ts";
 import { CliError, EXIT } from "../exit.ts";
 import { isLoopback } from "../profiles.ts";
 import type { Start } from "../run.ts";
@@ -48,12 +49,17 @@ interface Phase {
 }
 
 async function bench(session: Session, options: BenchOptions): Promise<void> {
-  const { url, token, namespace = NAMESPACE } = await session.target();
-  if (!isLoopback(url)) await session.confirm(`Run a load test against ${url}? Its requests are billed.`);
+  const cluster = await session.target();
+  const { namespace = NAMESPACE, binding } = cluster;
+  if (!isLoopback(cluster.url))
+    await session.confirm(
+      `Run a load test against ${binding === undefined ? cluster.url : cluster.source}? Its requests are billed.`,
+    );
   const { runClosedLoop } = await import("../../load/loops.ts");
   // Makes the command fail before any load if the cluster does not answer or refuses the token.
   const halo = await session.halo(NAMESPACE);
   await halo.count({ prefix: BENCH_PREFIX, signal: session.signal });
+  const { url, token } = binding === undefined ? cluster : await gatewayTo(session, cluster);
   const target = { url, headers: { Authorization: `Bearer ${token}`, "Halo-Namespace": namespace } };
   const { connections, seconds } = options;
   const loop = { connections, timeoutMs: TIMEOUT_MS, signal: session.signal };
@@ -72,6 +78,15 @@ async function bench(session: Session, options: BenchOptions): Promise<void> {
   }
   session.signal.throwIfAborted();
   report(session, phases);
+}
+
+/** The load generator opens sockets of its own, so it needs an address. */
+async function gatewayTo(session: Session, { url, token }: Target) {
+  const { openGateway } = await import("../gateway.ts");
+  const gateway = await openGateway({ url, token, fetch: session.fetch });
+  session.defer(gateway.close);
+  session.out.note("these figures include Wrangler's proxy; pass --url to measure the HTTP API");
+  return gateway;
 }
 
 function report({ out }: Session, phases: readonly Phase[]): void {

@@ -9,8 +9,6 @@ export function addDoctor(program: Command, start: Start): void {
   program
     .command("doctor")
     .description("check configuration, secrets and cluster health")
-    .option("--config <file>", "configuration to check; default: the one in this folder")
-    .option("--env <name>", "Wrangler environment to check")
     .addOption(new Option("--plan <plan>", "plan whose limits to check; default: HALO_PLAN").choices(PLANS))
     .option("--offline", "check only local files")
     .option("--strict", "fail on warnings too")

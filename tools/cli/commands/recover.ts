@@ -8,8 +8,6 @@ export function addRecover(program: Command, start: Start): void {
     .description("fail over to the standby after losing the home region")
     .requiredOption("--from <region>", "region to recover from, which becomes the new home region")
     .option("--abandon <shards>", "give up all data of these comma-separated shards, whose standbys do not answer")
-    .option("-c, --config <file>", "the Wrangler configuration; default: the one in this folder")
-    .option("--env <name>", "Wrangler environment to change")
     .option("--dry-run", "show the possible data loss without recovering")
     .action(
       start(async (session, options: RecoverOptions) => {

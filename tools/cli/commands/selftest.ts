@@ -20,10 +20,11 @@ async function run(session: Session, { quick, probe }: SelftestOptions): Promise
   const { selftest } = await import("../selftest/selftest.ts");
   const { failuresOf, printReport } = await import("../selftest/report.ts");
   const { out, signal } = session;
-  const { url, token } = await session.target();
+  const { url, token, binding } = await session.target();
   // Progress also shows with --json, because a run takes minutes.
   const onProgress = (line: string) => void out.stderr.write(`${line}\n`);
-  const report = await selftest({ url, token, fetch: session.fetch }, { quick, probe, signal, onProgress });
+  const deployment = { url, token, fetch: session.fetch, isBinding: binding !== undefined };
+  const report = await selftest(deployment, { quick, probe, signal, onProgress });
   if (out.isJson) out.json(report);
   else printReport(out, report);
   signal.throwIfAborted();

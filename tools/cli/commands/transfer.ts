@@ -35,7 +35,6 @@ export function addTransferCommands(program: Command, start: Start): void {
       parseInteger(text, { min: 0, max: SEGMENTS_MAX }),
     )
     .option("--settings <file>", "write only the settings to this Wrangler configuration or .env file")
-    .option("--env <name>", "the environment in that Wrangler configuration")
     .action(
       start(async (session, file: string, options: ImportOptions) => {
         const { importFrom } = await import("../transfer/import.ts");

@@ -8,11 +8,12 @@ import { storageBudgetOf } from "../../../common/keys/budget.ts";
 import type { Plan } from "../../../common/plan-limits.ts";
 import { VERSION } from "../../../common/version.ts";
 import { clusterViewSchema, costSchema, regionsSchema } from "../../../worker/admin/admin-schemas.ts";
-import type { Target } from "../connection.ts";
+import { labelOf, projectUse, type Target } from "../connection.ts";
 import { CliError, EXIT, endingOf } from "../exit.ts";
 import { isLoopback } from "../profiles.ts";
 import { type Configuration, findConfiguration } from "../project/configuration.ts";
 import { checkEnvironment } from "../project/environments.ts";
+import { BESIDE_CONFIGURATION } from "../project/halo-project.ts";
 import type { Session } from "../session.ts";
 import { printable } from "../terminal/escape.ts";
 import { plural } from "../terminal/units.ts";
@@ -31,15 +32,11 @@ export interface DoctorOptions {
   readonly strict?: boolean;
 }
 
-/**
- * The configuration that `halo init --beside` writes. If this file exists, the checks use it in place of the
- * application's own configuration.
- */
-const BESIDE = path.join("halo", "wrangler.jsonc");
-
 export async function doctor(session: Session, options: DoctorOptions): Promise<void> {
   const { offline, strict } = options;
-  const found = await findConfiguration(options.config ?? (existsSync(BESIDE) ? BESIDE : undefined));
+  // Halo's own configuration is checked in place of the application's.
+  const beside = existsSync(BESIDE_CONFIGURATION) ? BESIDE_CONFIGURATION : undefined;
+  const found = await findConfiguration(options.config ?? beside);
   const configured = await checkFiles(found, options);
   const remote = offline === true ? [] : await checkDeployment(session, found?.file, configured, options);
   const checks = [...configured.checks, ...remote];
@@ -92,19 +89,22 @@ async function checkDeployment(
   const checks: Check[] = [];
   let target: Target;
   try {
-    target = await session.target();
+    target = await session.target({ readsProject: true });
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
-    // The user has named no cluster. That is no failure, because a Worker may use Halo only through its binding.
-    if (!hasChosen(session)) return [skip("cluster", "not checked: add a cluster with `npx halo-cache profile add`")];
-    return [fail("cluster", error.message, "pass --offline to check only this machine", EXIT.usage)];
+    // The user has named no cluster. That is no failure, because the project may not be deployed yet.
+    if (projectUse(session.options, session.surroundings.environment) === "preferred")
+      return [skip("cluster", `not checked: ${error.message}`)];
+    const exitCode = error.exitCode === EXIT.unreachable ? EXIT.unreachable : EXIT.usage;
+    return [fail("cluster", error.message, "pass --offline to check only this machine", exitCode)];
   }
   // The cluster of a clone says nothing about another project, and would be compared with its configuration.
   if (target.clone !== undefined && file !== undefined && path.dirname(file) !== target.clone) {
-    const other = `${target.url} (${target.source}) belongs to another project`;
+    const other = `${labelOf(target)} belongs to another project`;
     return [skip("cluster", `not checked: ${other}; choose a cluster with --url or \`npx halo-cache profile add\``)];
   }
-  checks.push(checkUrl(target));
+  const isHttp = target.binding === undefined;
+  if (isHttp) checks.push(checkUrl(target));
   try {
     const admin = await session.admin();
     // Replicas look up their data centre when they are first asked, so only a later view has it.
@@ -114,8 +114,8 @@ async function checkDeployment(
     const view = await admin.cluster({ signal: session.signal });
     const answeredMs = Date.now();
     checks.push(
-      pass("reachable", `${target.url} answered in ${answeredMs - askedMs} ms`),
-      pass("token", "accepted, with access to the admin API"),
+      pass("reachable", `${isHttp ? target.url : target.source} answered in ${answeredMs - askedMs} ms`),
+      ...(isHttp ? [pass("token", "accepted, with access to the admin API")] : []),
     );
     const healthCheck = health === null ? null : health.healthCheck;
     const local = localOf(configured);
@@ -141,11 +141,6 @@ async function checkDeployment(
     session.signal.throwIfAborted();
     return [...checks, checkFailure(session, session.errorOf(error))];
   }
-}
-
-/** Whether the user said which cluster to check. */
-function hasChosen({ options, surroundings }: Session): boolean {
-  return (options.url ?? options.profile ?? surroundings.environment.HALO_URL) !== undefined;
 }
 
 function checkUrl({ url, source }: Target): Check {

@@ -173,7 +173,7 @@ function regionsOf(vars: Vars): readonly Region[] {
 }
 
 export function asksForHttp(questions: Questions): Promise<boolean> {
-  return questions.isYes("Enable HTTP access with a token? The console and the CLI need it.", false);
+  return questions.isYes("Enable HTTP access with a token? Only programs outside Cloudflare need it.", false);
 }
 
 function guessedRegion(): string | undefined {

@@ -14,7 +14,7 @@ import { knowsExports } from "../project/wrangler.ts";
 import type { Session } from "../session.ts";
 import { asksForHttp, chooseSize, type InitOptions, nameProblem, type Questions } from "./answers.ts";
 import { pendingNotes } from "./other-environments.ts";
-import { EVICTION_NOTE, jurisdictionNotes, type Plan, planConfiguration } from "./plan.ts";
+import { consoleCommand, EVICTION_NOTE, jurisdictionNotes, type Plan, planConfiguration } from "./plan.ts";
 import { bindingsIn, KV_ENTRYPOINT, planReplacement, type Replacement } from "./replace-kv.ts";
 import { DATE_TESTED, ENTRYPOINT, listAt, missingParts, requiredSecret, settingsOf } from "./requirements.ts";
 import { planSecrets } from "./secrets.ts";
@@ -179,5 +179,6 @@ function nextCommands(
       : ["npm install halo-cache"]),
     `npx wrangler dev${both} -c ${named(worker.file)}${environment}`,
     `${deploy}${secrets === undefined ? "" : ` --secrets-file ${named(secrets)}`}   # before your Worker`,
+    consoleCommand(environment),
   ];
 }

@@ -4,7 +4,7 @@
 
 import type { Entry } from "../project/entry.ts";
 import { KV_ENTRYPOINT } from "./replace-kv.ts";
-import { CLASSES, ENTRYPOINT, HEALTH_CHECK_CRON } from "./requirements.ts";
+import { ADMIN_ENTRYPOINT, ADMIN_EXPORT_LINE, CLASSES, ENTRYPOINT, HEALTH_CHECK_CRON } from "./requirements.ts";
 
 /**
  * Halo's trigger in a Worker with a `scheduled` handler of its own: every ten minutes, in a form that users do not
@@ -13,7 +13,8 @@ import { CLASSES, ENTRYPOINT, HEALTH_CHECK_CRON } from "./requirements.ts";
 export const SEPARATE_CRON = "3,13,23,33,43,53 * * * *";
 /** The proposed path of the HTTP API in the user's Worker. */
 export const BASE_PATH = "/cache";
-export const EXPORT_LINE = `export { ${[...CLASSES, ENTRYPOINT].join(", ")} } from "halo-cache/worker";`;
+const EXPORTS = [...CLASSES, ENTRYPOINT, ADMIN_ENTRYPOINT];
+export const EXPORT_LINE = `export { ${EXPORTS.join(", ")} } from "halo-cache/worker";`;
 
 /** Returns the trigger that starts Halo's health check. `crons`: the triggers that the environment has now. */
 export function cronFor({ scheduled }: Entry, crons: readonly unknown[]): string {
@@ -36,15 +37,24 @@ export function entryLines(
 ): readonly string[] {
   const paragraphs = [
     servesKV ? kvLines(entry) : entry.exportsClasses ? [] : [EXPORT_LINE, "", ...CLIENT_LINES],
+    entry.exportsClasses && !exportsAdmin(entry) ? ["// For `npx halo-cache`.", ADMIN_EXPORT_LINE] : [],
     scheduledLines(entry, crons),
     isOpen && entry.basePath === undefined ? MOUNT_LINES : [],
   ];
   return paragraphs.filter((lines) => lines.length > 0).flatMap((lines, at) => (at === 0 ? lines : ["", ...lines]));
 }
 
+/** Whether the entry file exports HaloAdmin. A file of Halo itself, which imports nothing from the package, does. */
+export function exportsAdmin({ code, isHalo }: Entry): boolean {
+  const isOwnFile = isHalo && !/\bfrom\s*["']halo-cache\//.test(code);
+  return (
+    isOwnFile || code.includes(ADMIN_ENTRYPOINT) || /\bexport\s*\*\s*from\s*["']halo-cache\/(?:kv\/)?worker/.test(code)
+  );
+}
+
 /** Returns the export that a Worker with HaloKV still needs. */
 export function kvLines({ code, exportsClasses }: Entry): readonly string[] {
-  const names = [...(exportsClasses ? [] : [...CLASSES, ENTRYPOINT]), KV_ENTRYPOINT];
+  const names = [...(exportsClasses ? [] : EXPORTS), KV_ENTRYPOINT];
   const isExported = new RegExp(String.raw`\b${KV_ENTRYPOINT}\b`).test(code);
   return isExported ? [] : [`export { ${names.join(", ")} } from "halo-cache/kv/worker";`];
 }

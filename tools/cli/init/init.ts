@@ -14,7 +14,7 @@ import { asksForHttp, chooseSize, type InitOptions, nameProblem, Questions } fro
 import { planBeside } from "./beside.ts";
 import { BASE_PATH, cronFor, entryLines } from "./entry-lines.ts";
 import { environmentNotes, shieldEnvironments } from "./other-environments.ts";
-import { applyPlan, EVICTION_NOTE, jurisdictionNotes, type Plan, planConfiguration } from "./plan.ts";
+import { applyPlan, consoleCommand, EVICTION_NOTE, jurisdictionNotes, type Plan, planConfiguration } from "./plan.ts";
 import { planReplacement } from "./replace-kv.ts";
 import {
   CLASSES,
@@ -140,7 +140,8 @@ function nextCommands(
   secrets?: string,
 ): readonly string[] {
   const options = `${given === undefined ? "" : ` --config ${named(file)}`}${env === undefined ? "" : ` --env ${env}`}`;
-  if (secrets === undefined) return ["types", "dev", "deploy"].map((name) => `npx wrangler ${name}${options}`);
+  if (secrets === undefined)
+    return [...["types", "dev", "deploy"].map((name) => `npx wrangler ${name}${options}`), consoleCommand(options)];
   const name = workerNameOf(config, env);
   const url = `https://${name}.<your subdomain>.workers.dev${basePath}`;
   return [

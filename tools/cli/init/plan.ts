@@ -46,6 +46,11 @@ export async function planConfiguration(
   return [{ file: found.file, before: found.text, after }];
 }
 
+/** The last of the next commands. `options`: those that select the configuration, each after a space. */
+export function consoleCommand(options: string): string {
+  return `npx halo-cache console${options}   # with --local for \`wrangler dev\`, like every command`;
+}
+
 /** For the plan of a new cluster. */
 export const EVICTION_NOTE =
   "Halo is a cache: a full shard evicts the least-used values, even those without a lifetime. " +

@@ -7,6 +7,9 @@ import { copyOfInherited, ownPlaceOf, placeOf, valueIn } from "../project/enviro
 /** Classes of Halo's Durable Objects. The entry file exports them. */
 export const CLASSES: readonly string[] = ["HaloReplica", "HaloDirectory"];
 export const ENTRYPOINT = "HaloEntrypoint";
+/** The entrypoint through which the commands reach the deployment. */
+export const ADMIN_ENTRYPOINT = "HaloAdmin";
+export const ADMIN_EXPORT_LINE = `export { ${ADMIN_ENTRYPOINT} } from "halo-cache/worker";`;
 export const HEALTH_CHECK_CRON = "*/10 * * * *";
 export const TOKEN_VARIABLE = "HALO_TOKEN";
 /**

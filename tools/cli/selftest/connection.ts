@@ -13,6 +13,8 @@ export interface Deployment {
   readonly url: string;
   readonly token: string;
   readonly fetch: Fetch;
+  /** Whether `fetch` goes through a binding, which needs no token. Default: false. */
+  readonly isBinding?: boolean;
 }
 
 export interface Limits {

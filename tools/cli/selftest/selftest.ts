@@ -34,6 +34,7 @@ const REQUESTS_MAX = Object.values(PHASES).reduce((sum, { requests }) => sum + r
 const SCOPES = ["read", "write", "purge", "admin"] as const;
 /** A measurement that waits is skipped unless this much time is left after the wait. */
 const MEASURE_MS = 10_000;
+const NEEDS_HTTP = "a binding needs no token; pass --url to check the HTTP API";
 const NEEDS_FAILURE = "a live replica cannot be made to fail; `npm run demo:failover` shows this in a clone of Halo";
 
 export interface SelftestOptions {
@@ -117,7 +118,9 @@ class Selftest {
     await this.#figures("starts of new objects", async () => ({ create: await platform.starts() }));
     await this.#figures("round trips between objects", () => platform.network());
     await this.#figures("the time of a write", async () => ({ write: await platform.write() }));
-    await this.#check("access", "access without a token", () => checkAccess(work, namespace));
+    await this.#check("access", "access without a token", async () =>
+      this.#deployment.isBinding === true ? notChecked(NEEDS_HTTP) : await checkAccess(work, namespace),
+    );
     await this.#check("contract", "the client's contract", async () => {
       const { tests, problems } = await runContract(work, `${namespace}-c`, describeOperations);
       return outcomeOf(problems, `${tests} tests of values, lifetimes, purges, scans, locks and rate limits`);

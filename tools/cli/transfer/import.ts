@@ -9,7 +9,7 @@ import { type HaloResponse, readBytes } from "../../../client/transport.ts";
 import type { SettingTexts } from "../../../settings/portable.ts";
 import { type ImportMode, type ImportReply, importReplySchema } from "../../../worker/admin/admin-schemas.ts";
 import { checked } from "../admin.ts";
-import { CliError, EXIT, usageError } from "../exit.ts";
+import { CliError, EXIT } from "../exit.ts";
 import type { Session } from "../session.ts";
 import { type Segment, surveySegments } from "../shared/segments.ts";
 import { printable } from "../terminal/escape.ts";
@@ -40,8 +40,6 @@ const PAUSE_MS = 1_000;
 export async function importFrom(session: Session, file: string, options: ImportOptions): Promise<void> {
   const { out } = session;
   const { mode, skip = 0, settings, env } = options;
-  if (env !== undefined && settings === undefined)
-    throw usageError("--env needs --settings; --profile chooses a cluster");
   const blob = await openAsBlob(file).catch((error: NodeJS.ErrnoException) => {
     throw new CliError(EXIT.failed, `${file} cannot be read: ${error.code ?? error.message}`);
   });

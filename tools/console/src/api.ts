@@ -1,5 +1,5 @@
 // Calls the API with the token of this tab, and turns problem replies (RFC 9457) into errors that the page can show.
-// The token is kept in memory only: a mounted console shares its origin, and so its storage, with every script of the
+// A typed token is kept in memory only: a mounted console shares its origin, and so its storage, with every script of the
 // application. It travels in a header. There is no cookie, which another site could make the browser send.
 
 import { signal } from "@preact/signals";
@@ -22,6 +22,10 @@ export class ApiError extends Error {
 
 /** The path below which the Worker serves Halo. Empty: the root. */
 const BASE_PATH = location.pathname.replace(/\/console$/, "");
+
+const IS_LOOPBACK = location.hostname === "127.0.0.1" || location.hostname === "localhost";
+/** The key in `sessionStorage` of the token from a link. */
+const LINK_TOKEN = "halo-link-token";
 
 export const token = signal<string | undefined>(undefined);
 /** Why the user has to sign in again. */
@@ -78,7 +82,28 @@ export function signIn(accepted: string): void {
   token.value = accepted;
 }
 
+/**
+ * Signs in with the token in the link that `npx halo-cache console` prints. That token ends with the command, and no
+ * application shares its origin, so the tab keeps it over a reload.
+ */
+export function signInByLink(): void {
+  if (!IS_LOOPBACK) return;
+  const takeToken = () => {
+    const given = /^#token=([\w-]+)$/.exec(location.hash)?.[1];
+    if (given !== undefined) {
+      sessionStorage.setItem(LINK_TOKEN, given);
+      history.replaceState(null, "", location.pathname);
+    }
+    return given;
+  };
+  const found = takeToken() ?? sessionStorage.getItem(LINK_TOKEN);
+  if (found !== null) signIn(found);
+  // With --port, the link of the next run opens in the same page.
+  addEventListener("hashchange", () => takeToken() !== undefined && location.reload());
+}
+
 export function signOut(reason?: string): void {
+  if (IS_LOOPBACK) sessionStorage.removeItem(LINK_TOKEN);
   signedOutBecause.value = reason;
   token.value = undefined;
 }

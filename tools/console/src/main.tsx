@@ -2,11 +2,13 @@
 
 import { render } from "preact";
 import { startAccess } from "./access.ts";
+import { signInByLink } from "./api.ts";
 import { App } from "./app.tsx";
 import { startLive } from "./live.ts";
 import { startRouter } from "./router.ts";
 import { startTheme } from "./theme.ts";
 
+signInByLink();
 startTheme();
 startRouter();
 startAccess();

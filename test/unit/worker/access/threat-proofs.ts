@@ -115,6 +115,9 @@ export const PROOFS: Readonly<Record<number, Readonly<Record<string, readonly st
     "test/cluster/binding.test.ts": [
       "the entrypoint refuses a path that is not for data, also one that only leads there by its dots",
     ],
+    "test/package/package.test.ts": [
+      "without HTTP, the commands and the console work, and a data binding reaches no admin route",
+    ],
   },
   23: {
     "test/unit/worker/access/threats.test.ts": [
@@ -197,4 +200,10 @@ export const PROOFS: Readonly<Record<number, Readonly<Record<string, readonly st
     "test/cluster/proxy.test.ts": ["no host, forged header, hop-by-hop header or body of a GET reaches the origin"],
   },
   39: { "test/cluster/proxy.test.ts": ["Halo's tokens never reach the origin, but the origin's own do"] },
+  40: {
+    "test/unit/cli/gateway.test.ts": [
+      "another local user or web page reaches nothing without the token of this run",
+      "a rebound host name or another origin is refused, even with the token",
+    ],
+  },
 };

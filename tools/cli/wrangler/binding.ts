@@ -1,0 +1,125 @@
+// Opens a service binding from this machine through Wrangler: to the deployment, with the user's Wrangler login, or to a
+// running `wrangler dev`. So a command needs no token of Halo and no HTTP route.
+
+import { Console } from "node:console";
+import { randomBytes } from "node:crypto";
+import { rmSync, statSync } from "node:fs";
+import { mkdtemp, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import path from "node:path";
+import { CliError, END_SIGNALS, EXIT } from "../exit.ts";
+import { DATE_TESTED } from "../init/requirements.ts";
+import { type Config, isObject } from "../project/change.ts";
+import type { Configuration } from "../project/configuration.ts";
+import { checkEnvironment } from "../project/environments.ts";
+import { loadWrangler, readWithWrangler } from "../project/wrangler.ts";
+import type { Session } from "../session.ts";
+import { printable } from "../terminal/escape.ts";
+
+export interface Binding {
+  /** The binding, as the `env` of a Worker would have it. */
+  readonly service: unknown;
+  /** Names the Worker and where it runs, for messages. */
+  readonly label: string;
+}
+
+/**
+ * Opens a binding until the session ends. `choose` gets the selected environment of the configuration, and returns the
+ * fields `service`, `entrypoint` and `props` of the binding.
+ */
+export async function openBinding(
+  session: Session,
+  project: Configuration,
+  choose: (config: Config) => Config,
+): Promise<Binding> {
+  const isLocal = session.options.local === true;
+  const environment = session.options.env || undefined;
+  checkEnvironment(project.config, environment);
+  loadEnvFiles(environment);
+  const config = await readWithWrangler(project.file, session.options.env);
+  const chosen = choose(config);
+  const label = `${isLocal ? "`wrangler dev` of" : "the deployed Worker"} ${chosen.service}`;
+  session.out.note(`using ${printable(label)}`);
+  // Wrangler's proxy on loopback serves a binding to every local user and web page that knows its name.
+  const name = `HALO_${randomBytes(16).toString("hex")}`;
+  const proxyConfig = proxyConfigOf(config, { ...chosen, binding: name, remote: !isLocal });
+  const env = await startProxy(session, project.file, proxyConfig).catch((error: Error) => {
+    throw isLocal || error instanceof CliError ? error : unreachable(error);
+  });
+  return { service: env[name], label };
+}
+
+/** Returns a configuration with only that binding, so that Wrangler opens no other resource of the account. */
+export function proxyConfigOf(config: Config, binding: Config): Config {
+  return {
+    name: "halo-command",
+    compatibility_date: DATE_TESTED,
+    account_id: config.account_id,
+    compliance_region: config.compliance_region,
+    services: [binding],
+  };
+}
+
+async function startProxy(session: Session, file: string, config: Config): Promise<Readonly<Record<string, unknown>>> {
+  const wrangler = await loadWrangler(file);
+  // Only its owner can read this folder.
+  const directory = await mkdtemp(path.join(tmpdir(), "halo-binding-"));
+  const remove = () => rmSync(directory, { recursive: true, force: true });
+  process.once("exit", remove);
+  const { console } = globalThis;
+  // Wrangler prints its progress and the link for a login. Standard output is for the result of this command.
+  globalThis.console = new Console(process.stderr) as typeof console;
+  session.defer(async () => {
+    globalThis.console = console;
+    process.off("exit", remove);
+    remove();
+  });
+  const configPath = path.join(directory, "wrangler.json");
+  await writeFile(configPath, JSON.stringify(config));
+  // Miniflare would otherwise download an example of `request.cf`, which no call here needs.
+  process.env.CLOUDFLARE_CF_FETCH_ENABLED ??= "false";
+  const { env, dispose } = await withOwnSignals(session.signal, () =>
+    // The empty name selects the top level, whatever CLOUDFLARE_ENV says.
+    wrangler.getPlatformProxy({ configPath, environment: "", persist: false }),
+  );
+  session.defer(dispose);
+  return env;
+}
+
+/**
+ * Runs `start`, and removes the signal handlers that it adds. Those of Miniflare end the process at once, so a command
+ * could not save its progress or restore the terminal. Until then a signal ends the process, because Wrangler's wait for
+ * a login cannot be aborted.
+ */
+async function withOwnSignals<T>(signal: AbortSignal, start: () => Promise<T>): Promise<T> {
+  signal.throwIfAborted();
+  const own = new Set(END_SIGNALS.flatMap((name) => process.listeners(name)));
+  const exit = () => process.exit(EXIT.interrupted);
+  signal.addEventListener("abort", exit);
+  try {
+    return await start();
+  } finally {
+    signal.removeEventListener("abort", exit);
+    for (const name of END_SIGNALS)
+      for (const listener of process.listeners(name)) if (!own.has(listener)) process.off(name, listener);
+  }
+}
+
+/**
+ * `wrangler deploy` takes its token and account from these files, but Wrangler's API does not. Without them, the command
+ * could reach a Worker of the same name in another account. A variable that is already set stays.
+ */
+function loadEnvFiles(environment: string | undefined): void {
+  const own = environment === undefined ? [] : [`.env.${environment}.local`, `.env.${environment}`];
+  for (const file of [...own, ".env.local", ".env"])
+    if (statSync(file, { throwIfNoEntry: false })?.isFile()) process.loadEnvFile(file);
+}
+
+/** The innermost cause says what is wrong. The notes of an API error have the reply of Cloudflare's API. */
+function unreachable(error: Error): CliError {
+  let inner: { readonly message?: string; readonly cause?: unknown; readonly notes?: { text: string }[] } = error;
+  while (isObject(inner.cause)) inner = inner.cause;
+  const reason = [inner.message ?? error.message, ...(inner.notes ?? []).map(({ text }) => text)].join(" ");
+  const advice = "check `npx wrangler whoami`, or pass --local for `wrangler dev`";
+  return new CliError(EXIT.unreachable, `cannot reach the deployment (${advice}): ${reason.replaceAll(/\s+/g, " ")}`);
+}

@@ -1,0 +1,24 @@
+// The entrypoint through which the CLI reaches a deployment that serves no HTTP (docs/operate/cli.md). It is separate
+// from HaloEntrypoint, so that a binding for data has no access to administration.
+
+import { WorkerEntrypoint } from "cloudflare:workers";
+import { loadRoutes } from "./admin/routes.ts";
+import { createApp, type EdgeApp } from "./app.ts";
+import { fromBinding } from "./auth/binding-callers.ts";
+import { serve } from "./edge.ts";
+
+/** The first call builds it, because most isolates never get one. */
+let app: EdgeApp | undefined;
+
+/**
+ * Serves the whole HTTP API, with all permissions, to a service binding that names this entrypoint. Export it, so that
+ * `npx halo-cache` works without a token. Never pass a visitor's request to it.
+ */
+export class HaloAdmin extends WorkerEntrypoint<object> {
+  override async fetch({ url, method, headers, body, signal }: Request): Promise<Response> {
+    app ??= createApp(loadRoutes());
+    // The copy has no `cf`, which describes the operator's machine and would decide the region of this isolate.
+    const request = new Request(url, { method, headers, body, signal, duplex: "half" } as RequestInit);
+    return await serve(app, fromBinding(request), this.env, this.ctx);
+  }
+}
