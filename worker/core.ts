@@ -3,7 +3,7 @@
 
 import { type DurableObject, WorkerEntrypoint } from "cloudflare:workers";
 import type { HaloBinding, HaloRequest, HaloResponse } from "../client/transport.ts";
-import { CacheReplica, Directory } from "../durable/index.ts";
+import { Directory, ReplicaObject } from "../durable/index.ts";
 import { createApp } from "./app.ts";
 import { serve } from "./edge.ts";
 import { answerBinding } from "./entrypoint.ts";
@@ -13,7 +13,7 @@ import { CLIENT_ROUTES } from "./v1/routes.ts";
 type ObjectClass = new (context: DurableObjectState, env: object) => DurableObject<object>;
 
 /** One replica of a shard, with its log and data. */
-export const HaloReplica: ObjectClass = CacheReplica;
+export const HaloReplica: ObjectClass = ReplicaObject;
 export type HaloReplica = DurableObject<object>;
 
 /** Keeps the topology: which replicas exist, and which shard owns each key. */

@@ -40,6 +40,18 @@ const REPLICAS = {
     effect: "If a majority agrees, the replica rebuilds its state. Reads from it may have been wrong.",
     action: "Report a bug.",
   },
+  unsupported_format: {
+    level: "error",
+    meaning: "An object has stopped, because its release cannot read its data or its group's log.",
+    effect: "Its data is unchanged. Requests fail with 503 if a majority of the shard's replicas is affected.",
+    action: "[Deploy a release that can](upgrade.md#the-format).",
+  },
+  unsupported_message: {
+    level: "warn",
+    meaning: "A replica has refused a request or message of [another release](upgrade.md#mixed-releases).",
+    effect: "The sender tries other replicas. A request that none supports fails with 503.",
+    action: "Finish the deployment, or roll it back.",
+  },
   replica_read_only: {
     level: "error",
     meaning: "A replica has reached a [limit](deploy.md#limits) of the platform, and cannot write.",

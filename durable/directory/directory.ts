@@ -27,7 +27,9 @@ import { successorProblem } from "../../routing/topology/topology-change.ts";
 import { parseMoves, parseTopology, type TopologyResult } from "../../routing/topology/topology-parser.ts";
 import { clusterOf } from "../../settings/cluster.ts";
 import { objectSettings, type Variables } from "../../settings/read.ts";
+import { FormatGate } from "../object/format-gate.ts";
 import type { MovesReply } from "../shard/ports.ts";
+import { putWithFormat, storeFormat } from "../storage/stored-format.ts";
 import type { HealthCheckRecord, HealthView, RefusedWrite } from "../wire/health-protocol.ts";
 import type { DirectoryRpc } from "../wire/stubs/directory-rpc.ts";
 import { assertInJurisdiction } from "../wire/stubs/namespaces.ts";
@@ -79,6 +81,9 @@ class DirectoryDocument extends createDurable() {
     const parsed = parseTopology(document);
     if (!parsed.ok) return { status: "invalid", problem: parsed.problem };
     const { topology } = parsed;
+    // An edge of another release may have sent it. Storing the rest would silently undo a part of its change.
+    const dropped = droppedField(document, topology);
+    if (dropped !== undefined) throw new Error(`the topology has the unknown field ${dropped}`);
     if (topology.cluster !== current.cluster) {
       return { status: "invalid", problem: `cluster: this is the Directory of ${current.cluster}` };
     }
@@ -124,6 +129,7 @@ class DirectoryDocument extends createDurable() {
       const stored = this.topology;
       this.topology = topology;
       try {
+        storeFormat(this.state.storage);
         await this.persist();
       } catch (error) {
         // The object survives a storage limit, and must not serve an epoch that it will forget.
@@ -138,10 +144,9 @@ class DirectoryDocument extends createDurable() {
 type DirectoryMethod = "read" | "begin" | "publish" | "completeMoves" | "settleCancelled" | "settleWiped";
 
 export class Directory extends DurableObject<Variables> implements DirectoryRpc {
-  readonly #document: DirectoryDocument;
+  readonly #gate: FormatGate<{ readonly config: ClusterConfig; readonly document: DirectoryDocument }>;
   readonly #timers = createTimers();
   readonly #bootstrapConfig: BootstrapConfig;
-  readonly #config: ClusterConfig;
   readonly #incarnation: Incarnation;
 
   constructor(ctx: DurableObjectState, env: Variables) {
@@ -151,11 +156,22 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
     const config = clusterOf(settings);
     this.#incarnation = settings.HALO_INCARNATION;
     this.#bootstrapConfig = bootstrapConfigOf(config);
-    // The variables with which the cluster was bootstrapped. They count even if they have been edited since.
-    const bootstrapped = ctx.storage.kv.get<BootstrapConfig>(BOOTSTRAP_CONFIG_KEY);
-    this.#config = bootstrappedConfig(config, bootstrapped);
-    const state: IttyState = { storage: ctx.storage, seed: buildTopology(this.#config) };
-    this.#document = new DirectoryDocument(state);
+    this.#gate = new FormatGate(ctx, () => {
+      // The variables with which the cluster was bootstrapped. They count even if they have been edited since.
+      const bootstrapped = bootstrappedConfig(config, ctx.storage.kv.get<BootstrapConfig>(BOOTSTRAP_CONFIG_KEY));
+      const state: IttyState = { storage: ctx.storage, seed: buildTopology(bootstrapped) };
+      return { config: bootstrapped, document: new DirectoryDocument(state) };
+    });
+  }
+
+  /** Throws if this release does not support the stored format. */
+  get #storage(): DurableObjectStorage {
+    this.#gate.enter();
+    return this.ctx.storage;
+  }
+
+  get #config(): ClusterConfig {
+    return this.#gate.enter().config;
   }
 
   async read(): Promise<Topology> {
@@ -167,11 +183,11 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
    * ones.
    */
   async bootstrap(bootstrapConfig: unknown): Promise<BootstrapConfig> {
-    const { kv } = this.ctx.storage;
+    const { kv } = this.#storage;
     const known = kv.get<BootstrapConfig>(BOOTSTRAP_CONFIG_KEY);
     if (known !== undefined) return known;
     const bootstrapped = parseBootstrapConfig(bootstrapConfig) ?? this.#bootstrapConfig;
-    kv.put(BOOTSTRAP_CONFIG_KEY, bootstrapped);
+    putWithFormat(this.#storage, BOOTSTRAP_CONFIG_KEY, bootstrapped);
     return bootstrapped;
   }
 
@@ -180,10 +196,10 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
   }
 
   async health(): Promise<HealthView> {
-    const healthCheck = this.ctx.storage.kv.get<HealthCheckRecord>(HEALTH_CHECK_KEY);
-    const refusedWrites = this.ctx.storage.kv.get<RefusedWrite[]>(REFUSED_WRITES_KEY);
+    const healthCheck = this.#storage.kv.get<HealthCheckRecord>(HEALTH_CHECK_KEY);
+    const refusedWrites = this.#storage.kv.get<RefusedWrite[]>(REFUSED_WRITES_KEY);
     const nowMs = this.#timers.now();
-    const pausedUntilMs = this.ctx.storage.kv.get<number>(PAUSED_KEY) ?? 0;
+    const pausedUntilMs = this.#storage.kv.get<number>(PAUSED_KEY) ?? 0;
     return {
       ...(healthCheck === undefined ? {} : { healthCheck }),
       ...(refusedWrites === undefined ? {} : { refusedWrites }),
@@ -197,7 +213,7 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
    */
   async pauseBackground(forMs: number): Promise<number> {
     const untilMs = this.#timers.now() + forMs;
-    this.ctx.storage.kv.put(PAUSED_KEY, untilMs);
+    putWithFormat(this.#storage, PAUSED_KEY, untilMs);
     return untilMs;
   }
 
@@ -206,15 +222,23 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
    * from it, perhaps an hour later.
    */
   async noteHealthCheck(record: HealthCheckRecord): Promise<void> {
-    const { kv } = this.ctx.storage;
-    kv.put(HEALTH_CHECK_KEY, newestHealthCheck(kv.get<HealthCheckRecord>(HEALTH_CHECK_KEY), record));
+    const { kv } = this.#storage;
+    putWithFormat(
+      this.#storage,
+      HEALTH_CHECK_KEY,
+      newestHealthCheck(kv.get<HealthCheckRecord>(HEALTH_CHECK_KEY), record),
+    );
   }
 
   /** Records that a replica of the shard could not write, so that the next health check tests the shard's writes. */
   async noteRefusedWrite(shard: number): Promise<void> {
-    const { kv } = this.ctx.storage;
+    const { kv } = this.#storage;
     const others = (kv.get<RefusedWrite[]>(REFUSED_WRITES_KEY) ?? []).filter((refused) => refused.shard !== shard);
-    kv.put(REFUSED_WRITES_KEY, [...others, { shard, atMs: this.#timers.now() }].slice(-REFUSED_WRITES_MAX));
+    putWithFormat(
+      this.#storage,
+      REFUSED_WRITES_KEY,
+      [...others, { shard, atMs: this.#timers.now() }].slice(-REFUSED_WRITES_MAX),
+    );
   }
 
   async completeMoves(moves: readonly SlotMove[]): Promise<MovesReply> {
@@ -241,7 +265,7 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
    */
   async #begin(): Promise<void> {
     const { number, from, abandoned } = this.#incarnation;
-    const { kv } = this.ctx.storage;
+    const { kv } = this.#storage;
     if (from === undefined || kv.get(BEGUN_KEY) !== undefined) return;
     const known = buildTopology({ ...this.#config, incarnation: number - 1 });
     const request = { known, region: from, abandoned, waitMs: STANDBY_MS_MAX };
@@ -251,7 +275,7 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
       throw new Error(`the recovery waits for the standbys of these shards in ${from}: ${silent.join(", ")}`);
     }
     await this.#call("begin", [recoveredTopology(topology, buildTopology(this.#config), standbys, abandoned)]);
-    kv.put(BEGUN_KEY, true);
+    putWithFormat(this.#storage, BEGUN_KEY, true);
   }
 
   /**
@@ -261,12 +285,21 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
   async #call(method: DirectoryMethod, args: readonly unknown[]): Promise<unknown> {
     if (method !== "begin") await this.#begin();
     const headers = { "do-content": JSON.stringify(args) };
-    const response: Response = await this.#document.fetch(
-      new Request(`https://directory.invalid/do/call/${method}`, { headers }),
-    );
+    const response: Response = await this.#gate
+      .enter()
+      .document.fetch(new Request(`https://directory.invalid/do/call/${method}`, { headers }));
     if (!response.ok) throw new Error(`the Directory failed to ${method}: ${await response.text()}`);
     return response.json();
   }
+}
+
+/** The first field of `given`, at any depth, that `parsed` lacks. */
+function droppedField(given: unknown, parsed: unknown): string | undefined {
+  if (typeof given !== "object" || given === null) return undefined;
+  const kept: Record<string, unknown> = Object(parsed);
+  return Object.entries(given)
+    .map(([name, value]) => (name in kept ? droppedField(value, kept[name]) : name))
+    .find(Boolean);
 }
 
 /**

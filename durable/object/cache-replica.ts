@@ -1,11 +1,11 @@
-// The Durable Object class: one replica of one shard. It runs the platform-free ShardReplica on this object's storage.
-// replica-rpc.ts describes its methods.
+// One replica of one shard in a Durable Object (replica-object.ts). It runs the platform-free ShardReplica on the
+// object's storage. replica-rpc.ts describes its methods.
 
-import { DurableObject } from "cloudflare:workers";
+import { FORMATS, UnsupportedFormatError } from "../../common/format.ts";
 import { isolateSeenFrom } from "../../common/isolate.ts";
 import { log } from "../../common/telemetry/log.ts";
 import { SLOW_ENTRIES_MAX, type SlowEntry } from "../../common/telemetry/slow-log.ts";
-import { createTimers } from "../../common/time/timers.ts";
+import type { ObjectTimers } from "../../common/time/object-timers.ts";
 import { isOfIncarnation, isReadReplica } from "../../routing/regions/read-replicas.ts";
 import { type BootstrapConfig, bootstrappedConfig, isSamePlacement } from "../../routing/topology/bootstrap-config.ts";
 import { bootstrapTopologyOf, startingTopology } from "../../routing/topology/bootstrap-topology.ts";
@@ -20,12 +20,11 @@ import { Ownership } from "../shard/ownership.ts";
 import type { PeerMessage } from "../shard/peer-message.ts";
 import type { Pong, SnapshotCursor, SnapshotPart, SnapshotPartReply, StandbyBacklog } from "../shard/ports.ts";
 import type { ShardReplica } from "../shard/shard-replica.ts";
-import { limitOrThrow, limitRefusal, tryWrite } from "../shard/storage-limit.ts";
+import { limitOf, limitRefusal, tryWrite } from "../shard/storage-limit.ts";
+import { putWithFormat, storeFormat } from "../storage/stored-format.ts";
 import type { BootstrapRegions, RegionCorrection } from "../wire/bootstrap-regions.ts";
-import { type Packed, pack, unpack } from "../wire/codec.ts";
 import type { ProbeReply, ProbeRequest } from "../wire/probe.ts";
 import {
-  EDGE_CALLS,
   type EdgeCall,
   type MoveReply,
   type MoveRequest,
@@ -39,8 +38,8 @@ import {
 import type { StoredStandby } from "../wire/status.ts";
 import { createDirectoryClient } from "../wire/stubs/directory-client.ts";
 import { haveFormerLeft } from "../wire/stubs/former-replicas.ts";
-import { areRegionsApart, assertInJurisdiction } from "../wire/stubs/namespaces.ts";
-import type { HandOverReply, ReplicaRpc, RetireReply } from "../wire/stubs/replica-rpc.ts";
+import { areRegionsApart } from "../wire/stubs/namespaces.ts";
+import type { HandOverReply, RetireReply } from "../wire/stubs/replica-rpc.ts";
 import { statusOn } from "../wire/stubs/topology-admin.ts";
 import type { StepRequest } from "../wire/transaction-step.ts";
 import { BootstrapGuard } from "./bootstrap-guard.ts";
@@ -49,7 +48,7 @@ import { ObservedColo } from "./observed-colo.ts";
 import { type OpenReplica, openReplica } from "./open-replica.ts";
 import { answerProbe } from "./probe.ts";
 import { StandbyHolder } from "./recovery.ts";
-import { type RoutedReplica, refusingReplica } from "./refusing-replica.ts";
+import { type RoutedReplica, refusalFor, refusingReplica } from "./refusing-replica.ts";
 import { Retirement } from "./retirement.ts";
 import { type ScheduledSync, StandbyAlarm } from "./standby-alarm.ts";
 import { TopologyWatch } from "./topology-watch.ts";
@@ -61,7 +60,23 @@ const PAUSED_KEY = "paused_until";
 /** Key in the object's key-value storage: the variables with which the cluster was bootstrapped (`BootstrapConfig`). */
 const BOOTSTRAP_CONFIG_KEY = "bootstrapConfig";
 
-export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc {
+/** What the object adds to its context. */
+interface ObjectPorts {
+  /** The format of the object's storage. */
+  readonly format: number;
+  readonly timers: ObjectTimers;
+  /** Makes the object refuse all later calls. Returns the error that they get. */
+  readonly halt: (error: UnsupportedFormatError) => UnsupportedFormatError;
+  /** Called when a message of another release was refused. */
+  readonly refused: (reason: string) => void;
+  /** Undefined: the host cannot see its disk. */
+  readonly isDiskFull: (() => boolean) | undefined;
+}
+
+export class CacheReplica {
+  private readonly ctx: DurableObjectState;
+  private readonly env: Variables;
+  readonly #ports: ObjectPorts;
   #open: OpenReplica | undefined;
   /** Whether the object is about to restart. If so, it serves no more requests. */
   #isEnding = false;
@@ -74,11 +89,13 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
   readonly #ownership: Ownership;
   readonly #topology: TopologyWatch;
   readonly #colo: ObservedColo;
-  readonly #timers = createTimers();
+  readonly #timers: ObjectTimers;
 
-  constructor(ctx: DurableObjectState, env: Variables) {
-    super(ctx, env);
-    assertInJurisdiction(env, ctx.id);
+  constructor(ctx: DurableObjectState, env: Variables, ports: ObjectPorts) {
+    this.ctx = ctx;
+    this.env = env;
+    this.#ports = ports;
+    this.#timers = ports.timers;
     this.#settings = objectSettings(env);
     const config = clusterOf(this.#settings);
     this.#colo = new ObservedColo(this.#settings.HALO_COLO_URL, (url, init) => fetch(url, init), this.#timers);
@@ -89,7 +106,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     const directory = createDirectoryClient(env, config.cluster);
     this.#bootstrapConfig = new BootstrapGuard(config, {
       stored: () => kv.get<BootstrapConfig>(BOOTSTRAP_CONFIG_KEY),
-      store: (bootstrapped) => tryWrite(() => kv.put(BOOTSTRAP_CONFIG_KEY, bootstrapped)),
+      store: (bootstrapped) => tryWrite(() => putWithFormat(ctx.storage, BOOTSTRAP_CONFIG_KEY, bootstrapped)),
       bootstrap: directory.bootstrap,
       timers: this.#timers,
       areRegionsApart: areRegionsApart(env),
@@ -109,16 +126,14 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     this.#topology = new TopologyWatch({
       ownership: this.#ownership,
       read: directory.read,
-      store: (topology) => kv.put(TOPOLOGY_KEY, topology),
+      store: (topology) => putWithFormat(ctx.storage, TOPOLOGY_KEY, topology),
       onInstalled: () => this.#open?.replica.topologyChanged(),
       timers: this.#timers,
     });
   }
 
-  async ask(call: EdgeCall, packed: Packed): Promise<Packed> {
-    if (!EDGE_CALLS.includes(call)) throw new Error(`expected one of ${EDGE_CALLS.join(", ")}, got ${call}`);
+  async ask(call: EdgeCall, request: ShardHeader): Promise<object> {
     const startedMs = this.#timers.now();
-    const request = unpack<ShardHeader>(packed);
     const correction = request.assumedRegions && this.#correctRegions(request.assumedRegions);
     const replica = await this.#routed(request.to, request.epoch);
     // The cast is safe: an edge sends the type of request that belongs to its `call`.
@@ -126,17 +141,16 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     const isRead = call === "read" || call === "quorumRead";
     if (!isRead) this.#inBackground(this.#standbyAlarm.retry());
     const timed = isRead ? this.#timed(reply, startedMs) : reply;
-    return pack({ ...timed, ...correction });
+    return { ...timed, ...correction };
   }
 
-  async reads(packed: Packed): Promise<Packed> {
+  async reads(requests: readonly ReadRequest[]): Promise<object> {
     const startedMs = this.#timers.now();
-    const requests = unpack<readonly ReadRequest[]>(packed);
     const [first] = requests;
-    if (first === undefined) return pack([]);
+    if (first === undefined) return [];
     const epoch = requests.reduce((newest, request) => Math.max(newest, request.epoch), 0);
     const replies = await (await this.#routed(first.to, epoch)).readTogether(requests);
-    return pack(replies.map((reply) => (reply === undefined ? null : this.#timed(reply, startedMs))));
+    return replies.map((reply) => (reply === undefined ? null : this.#timed(reply, startedMs)));
   }
 
   /** Corrects an edge at epoch 0 whose settings name other regions than the bootstrap configuration. */
@@ -157,7 +171,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
    * A voter's alarm syncs its standby. A read replica's alarm fires after a day in which neither a client nor the
    * leader has used it.
    */
-  override async alarm(): Promise<void> {
+  async alarm(): Promise<void> {
     const { scheduled } = this.#standbyAlarm;
     if (scheduled !== undefined) return this.#syncStandby(scheduled);
     const name = this.#open?.name ?? this.ctx.id.name;
@@ -197,9 +211,8 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     return (await this.#replica(request.to, request.epoch)).move(request);
   }
 
-  async transact(packed: Packed): Promise<Packed> {
-    const request = unpack<StepRequest>(packed);
-    return pack(await (await this.#routed(request.to, request.epoch)).transact(request));
+  async transact(request: StepRequest): Promise<object> {
+    return (await this.#routed(request.to, request.epoch)).transact(request);
   }
 
   async status(request: StatusRequest): Promise<ReplicaStatus> {
@@ -207,7 +220,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     const colo = this.#colo.known(request.wantsColo === true);
     // In a local cluster with a process for each region, all replicas of a region share an isolate.
     const isolate = areRegionsApart(this.env) ? undefined : isolateSeenFrom(request.isolate);
-    return { ...status, colo, isolate };
+    return { ...status, colo, isolate, format: { current: this.#ports.format, ...FORMATS } };
   }
 
   async readReplica(name: string): Promise<ReadReplicaReport | null> {
@@ -328,7 +341,12 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
       return this.#refusingOnBootstrapMismatch() ?? placed;
     } catch (error) {
       // An object that has never stored anything cannot start while its storage refuses writes.
-      const limit = limitOrThrow(error);
+      const limit = limitOf(error);
+      if (limit === undefined) {
+        const known = refusalFor(error, this.#timers.now());
+        if (known === undefined) throw error;
+        return refusingReplica(known);
+      }
       const hasPeers = this.#ownership.placed(parseReplicaName(name)?.shard ?? -1).length > 1;
       const refusal = limitRefusal(limit, this.#timers.now());
       // The other replicas may have space.
@@ -336,9 +354,6 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
       return refusingReplica(isLocal ? { status: "unavailable", reason: refusal.reason, term: 0 } : refusal);
     }
   }
-
-  /** Whether the disk is nearly full. Only a host that can see its disk defines this, such as the container. */
-  protected isDiskFull?(): boolean;
 
   #noteRead(): void {
     this.ctx.waitUntil(this.#idleExpiry.noteRead(this.#timers.now()));
@@ -393,7 +408,11 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     // Race: the shard may have been removed while the Directory was asked.
     if (this.#retirement.isRetired) throw new Error("this replica was removed, alone or with its shard");
     if (this.#isEnding) throw new Error("this replica has found its storage damaged and is about to restart");
-    if (this.#open === undefined) this.#open = this.#start(name);
+    try {
+      this.#open ??= this.#start(name);
+    } catch (error) {
+      throw error instanceof UnsupportedFormatError ? this.#ports.halt(error) : error;
+    }
     if (this.#open.name !== name) throw new Error(`this object is ${this.#open.name}, not ${name}`);
     this.#open.replica.noteRequest();
     this.#inBackground(this.#standbyAlarm.rearmIfOverdue(this.#timers.now()));
@@ -412,6 +431,7 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
     if (identity === undefined) throw new Error(`${name} is not the name of a replica`);
     const placement = this.#placementOf(name);
     if (placement === undefined) throw new Error(`${name} is not part of the topology`);
+    storeFormat(this.ctx.storage);
     this.#bootstrapConfig.record();
     if (isReadReplica(identity.replica)) this.#noteRead();
     const host = {
@@ -424,7 +444,8 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
       pausedUntilMs: this.ctx.storage.kv.get<number>(PAUSED_KEY),
       standbyBacklog: this.#standbyAlarm.pending,
       restart: (error: unknown) => this.#restart(error),
-      isDiskFull: this.isDiskFull?.bind(this),
+      isDiskFull: this.#ports.isDiskFull,
+      messageRefused: this.#ports.refused,
       scheduleStandbySync: (backlog: StandbyBacklog, afterMs: number) =>
         this.ctx.waitUntil(this.#standbyAlarm.schedule({ name, ...backlog }, this.#timers.now() + afterMs)),
     };
@@ -454,6 +475,10 @@ export class CacheReplica extends DurableObject<Variables> implements ReplicaRpc
 
   #restart(error: unknown): void {
     if (this.#isEnding) return;
+    if (error instanceof UnsupportedFormatError) {
+      this.#ports.halt(error);
+      return;
+    }
     const message = error instanceof Error ? error.message : String(error);
     const isDamaged = error instanceof DamagedStorageError;
     const event = isDamaged ? "replica_damaged" : "replica_restart";

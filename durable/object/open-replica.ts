@@ -44,6 +44,8 @@ export interface ReplicaHost {
   readonly pausedUntilMs: number | undefined;
   /** Restarts the object. Called when the replica has broken an invariant, or its storage is damaged. */
   readonly restart: (error: unknown) => void;
+  /** As in `ShardReplicaPorts`. */
+  readonly messageRefused: (reason: string) => void;
   /** Undefined: the host cannot see its disk. */
   readonly isDiskFull: (() => boolean) | undefined;
   /** As in `ShardReplicaOptions`. */
@@ -95,6 +97,7 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
       evictionStarted: (namespace) => log.warn("eviction_started", { replica: name, namespace }),
       snapshotAbandoned: (snapshot) => log.warn("snapshot_abandoned", { leader: name, ...snapshot }),
       isDiskFull: host.isDiskFull,
+      messageRefused: host.messageRefused,
       topologySuspected: () => topology.suspect(),
       wakeUp(shard) {
         for (const to of ownership.placed(shard))

@@ -17,6 +17,7 @@ import {
   takeOver,
 } from "../shard/read-replicas/takeover.ts";
 import { SqlReplicaStorage } from "../storage/sql-storage.ts";
+import { storeFormat } from "../storage/stored-format.ts";
 import { slotClaims } from "../store/recovered-slots.ts";
 import { disposed } from "../wire/disposed.ts";
 import type { StoredStandby } from "../wire/status.ts";
@@ -114,6 +115,7 @@ export class StandbyHolder {
 
   #stored(name: string): SqlReplicaStorage {
     const { ownership, storage } = this.#parts;
+    storeFormat(storage);
     return new SqlReplicaStorage(storage, ownership.bootstrapMembership(parseReplicaName(name)?.shard ?? 0));
   }
 }

@@ -1,13 +1,23 @@
-// Answers edges in place of a replica that must not serve them, always with the same refusal. There are two reasons for
-// this. The first: the topology no longer lists a replica here. The refusal then carries the newer topology. This
-// happens often, because isolates start with epoch 0. The second: the deployment's variables were edited after the
-// cluster was bootstrapped. Platform-free.
+// Answers edges in place of a replica that must not serve them, always with the same refusal. Most often the topology no
+// longer lists a replica here, because isolates start with epoch 0. The refusal then carries the newer topology.
+// Otherwise the deployment's variables were edited after the cluster was bootstrapped, or the replica cannot start.
+// Platform-free.
 
+import { UnsupportedFormatError } from "../../common/format.ts";
+import { isQuotaError, QUOTA_REASON, quotaResetsInMs } from "../../common/plan-limits.ts";
 import type { ShardReplica } from "../shard/shard-replica.ts";
 import type { EdgeCall, Refusal } from "../wire/protocol.ts";
 
 /** The calls that edges and other shards make. */
 export type RoutedReplica = Pick<ShardReplica, EdgeCall | "readTogether" | "transact">;
+
+/** The reply to a request that `error` has stopped before it had any effect. Undefined: the error is unexpected. */
+export function refusalFor(error: unknown, nowMs: number): Refusal | undefined {
+  if (error instanceof UnsupportedFormatError)
+    return { status: "unavailable", reason: error.message, term: 0, isUnsupported: true };
+  const isQuota = error instanceof Error && isQuotaError(error.message);
+  return isQuota ? { status: "full", reason: QUOTA_REASON, resetsInMs: quotaResetsInMs(nowMs) } : undefined;
+}
 
 export function refusingReplica(refusal: Refusal): RoutedReplica {
   const refuse = () => refusal;

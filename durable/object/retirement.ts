@@ -1,5 +1,7 @@
 // The end of an object that was removed, alone or with its shard: it deletes its data and remembers that it must not serve again.
 
+import { putWithFormat } from "../storage/stored-format.ts";
+
 /** Key in the object's key-value storage. Present once the object was removed. */
 const RETIRED_KEY = "retired";
 
@@ -52,6 +54,6 @@ export class Retirement {
 
   #put(record: RetirementRecord): void {
     this.#record = record;
-    this.#storage.kv.put(RETIRED_KEY, record);
+    putWithFormat(this.#storage, RETIRED_KEY, record);
   }
 }

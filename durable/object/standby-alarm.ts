@@ -59,7 +59,11 @@ export class StandbyAlarm {
    * can write without an await. Race: a crash during that await would keep a write and lose its alarm.
    */
   load(): Promise<void> {
-    this.#loading ??= this.#load();
+    this.#loading ??= this.#load().catch((error) => {
+      // The quota of rows read may reset while this instance lives.
+      this.#loading = undefined;
+      throw error;
+    });
     return this.#loading;
   }
 

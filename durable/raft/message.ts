@@ -1,5 +1,5 @@
-// Pure. The messages between replicas. During a deploy, the replicas of a group may run different versions: `v` is the
-// sender's version, and receivers ignore unknown fields.
+// Pure. The messages between replicas. During a deploy, the replicas of a group may run different releases. `v` is the
+// oldest version that handles the message correctly: a receiver refuses a higher one, and ignores unknown fields.
 
 import type { LogEntry } from "./log/entry.ts";
 import type { Membership } from "./membership/membership.ts";

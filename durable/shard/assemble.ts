@@ -74,6 +74,7 @@ export function assembleReplica(
       parts.collector.leadershipChanged();
       ports.limitReached?.(limit);
     },
+    refused: (reason) => ports.messageRefused?.(reason),
     fatal: ports.restart,
   });
   const parts: ReplicaParts = createParts({ ...createServices(options, ports, driver, store), activity, limited });

@@ -8,6 +8,7 @@ import type { LogEntry } from "../raft/log/entry.ts";
 import { interimHardState, type Ready } from "../raft/ready.ts";
 import type { Replica } from "../raft/replica.ts";
 import { PeerCalls } from "./peer-calls.ts";
+import { PeerCompatibility } from "./peer-compatibility.ts";
 import type { PeerMessage } from "./peer-message.ts";
 import type { ReplicaStorage, ReplicaTransport } from "./ports.ts";
 import { Replication } from "./replication.ts";
@@ -37,6 +38,8 @@ export interface DriverHooks {
   dueMs?(): number;
   /** Called within a turn, when the storage has refused a write and the core has become read-only. */
   limitReached?(limit: StorageLimit): void;
+  /** Called within a turn, when a message of another release was refused. */
+  refused?(reason: string): void;
   /** An invariant was broken or the storage has failed: the instance must end. */
   fatal(error: unknown): void;
 }
@@ -90,6 +93,7 @@ export class Driver {
   readonly #timers: ReplicaTimers;
   readonly #hooks: DriverHooks;
   readonly #calls = new PeerCalls();
+  readonly #compatibility = new PeerCompatibility();
   /** The peer whose message is being handled. Messages to it are returned as the reply to its call. */
   #replyTo: { readonly id: string; readonly replies: PeerMessage[] } | undefined;
   /** By peer: ends the wait for an answer of a later turn. */
@@ -186,12 +190,16 @@ export class Driver {
   receive(message: PeerMessage): readonly PeerMessage[] {
     const replies: PeerMessage[] = [];
     this.#replyTo = { id: message.from, replies };
+    let refusal = undefined as string | undefined;
     try {
-      this.turn((nowMs) => this.#step(message, nowMs));
+      this.turn((nowMs) => {
+        refusal = this.#step(message, nowMs);
+      });
     } finally {
       this.#replyTo = undefined;
     }
     // The peer treats this replica as unreachable, and turns to another without waiting.
+    if (refusal !== undefined) throw new Error(refusal);
     if (this.#limit !== undefined && message.kind !== "pre_vote") throw new Error(LIMIT_REASONS[this.#limit]);
     return replies;
   }
@@ -210,10 +218,15 @@ export class Driver {
     });
   }
 
-  #step(message: PeerMessage, nowMs: number): void {
-    if (this.#limit !== undefined && message.kind !== "pre_vote") return;
-    this.replication.step(message, nowMs);
-    this.#hooks.incoming(message);
+  /** Returns the reason if this release does not understand the message. */
+  #step(message: PeerMessage, nowMs: number): string | undefined {
+    const refusal = this.#compatibility.refusal(message);
+    if (refusal !== undefined) this.#hooks.refused?.(refusal);
+    else if (this.#limit === undefined || message.kind === "pre_vote") {
+      this.replication.step(message, nowMs);
+      this.#hooks.incoming(message);
+    }
+    return refusal;
   }
 
   /**

@@ -68,8 +68,13 @@ export interface ShardReplicaPorts {
   readonly ownership: Ownership;
   /** The memory that the replicas of this isolate share. Absent: only the replica's own limits apply. */
   readonly memory?: IsolateMemory | undefined;
-  /** Restarts the instance from its storage, after it has broken an invariant or lost access to the storage. */
+  /**
+   * Restarts the instance from its storage, after it has broken an invariant or lost access to the storage. After an
+   * UnsupportedFormatError, which a restart would not cure, the host only stops calling the instance.
+   */
   readonly restart: (error: unknown) => void;
+  /** Called each time that a message of another release is refused. */
+  readonly messageRefused?: ((reason: string) => void) | undefined;
   /** Called each time that the storage refuses an entry or a vote. */
   readonly limitReached?: ((limit: StorageLimit) => void) | undefined;
   /**

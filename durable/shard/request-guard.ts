@@ -9,14 +9,7 @@ import type { Mutation, ShardPosition } from "../store/command.ts";
 import type { SlotTable } from "../store/slots/slots.ts";
 import { slotBitmap } from "../store/slots/slots.ts";
 import type { Store } from "../store/store.ts";
-import {
-  type MovedSlot,
-  PROTOCOL_VERSION,
-  type Provenance,
-  type Refusal,
-  type RequestHeader,
-  type ShardHeader,
-} from "../wire/protocol.ts";
+import type { MovedSlot, Provenance, Refusal, RequestHeader, ShardHeader } from "../wire/protocol.ts";
 import type { Leadership } from "./leadership/leadership.ts";
 import { placedIn } from "./ownership.ts";
 import type { ShardReplicaOptions, ShardReplicaPorts } from "./replica-options.ts";
@@ -61,9 +54,6 @@ export class RequestGuard {
   }
 
   shardRefusal(header: ShardHeader): Refusal | undefined {
-    if (header.v !== PROTOCOL_VERSION) {
-      return { status: "invalid", reason: `protocol version ${header.v}: expected ${PROTOCOL_VERSION}` };
-    }
     if (header.to !== this.#deps.options.name)
       return { status: "invalid", reason: `this is ${this.#deps.options.name}, not ${header.to}` };
     return this.#placementRefusal(header.epoch);

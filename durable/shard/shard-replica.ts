@@ -32,6 +32,7 @@ import type { QuorumReadReply, QuorumReadRequest } from "../wire/quorum-read.ts"
 import type { StepRequest } from "../wire/transaction-step.ts";
 import { assembleReplica, type ReplicaParts } from "./assemble.ts";
 import { replicaOf } from "./ownership.ts";
+import { snapshotRefusal } from "./peer-compatibility.ts";
 import type { PeerMessage } from "./peer-message.ts";
 import type { PendingWork } from "./pending-work.ts";
 import type { Pong, SnapshotPart, SnapshotPartReply, StandbyBacklog } from "./ports.ts";
@@ -313,7 +314,11 @@ export class ShardReplica {
   }
 
   receiveSnapshotPart(part: SnapshotPart): SnapshotPartReply {
-    return this.#parts.checkpoints.receiveSnapshotPart(part);
+    const { checkpoints, core, ports } = this.#parts;
+    const refusal = snapshotRefusal(part);
+    if (refusal === undefined) return checkpoints.receiveSnapshotPart(part);
+    ports.messageRefused?.(refusal);
+    return { status: "refused", term: core.status.term };
   }
 
   /** Takes steps of a slot move from the leader of the shard that gives the slot to this one. */

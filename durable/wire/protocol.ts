@@ -1,8 +1,9 @@
 // Pure. The messages between the edge and the replicas: plain data, which codec.ts turns into bytes. Expected failures
 // are replies, never thrown errors.
 //
-// During a rolling deploy the edge and the replicas of one group run different releases. So every request has a version
-// `v`, later releases only add fields, and a receiver ignores fields that it does not know.
+// During a rolling deploy the edge and the replicas of one group run different releases. So every request has `v`, the
+// oldest version that handles it correctly. A replica refuses a higher version, and anything unknown in a mutation, as
+// `unavailable` (unsupported.ts). It ignores other unknown fields.
 
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import type { Listing } from "../../common/keys/listing.ts";
@@ -183,10 +184,11 @@ export type Refusal =
   | { readonly status: "wrong_owner"; readonly topology: Topology; readonly moved?: readonly MovedSlot[] | undefined }
   /**
    * The replica cannot reach the consistency level or accept the write now: no quorum, still recovering, or too far
-   * behind.
+   * behind. `isUnsupported`: its release cannot interpret the request or its data, so only a deployment will help.
    */
   | {
       readonly status: "unavailable";
+      readonly isUnsupported?: true | undefined;
       readonly reason: string;
       readonly leader?: number | undefined;
       readonly term: number;
@@ -207,7 +209,7 @@ export type Refusal =
       readonly isTable?: true | undefined;
       readonly resetsInMs?: number | undefined;
     }
-  /** The request is wrong: it names another replica, has an unknown protocol version, or is too large. */
+  /** The request is wrong: it names another replica, or is too large. */
   | { readonly status: "invalid"; readonly reason: string; readonly code?: InvalidCode | undefined };
 
 /** The `suspectedTerm` of a caller's next request, if it follows each redirect at once and has got this reply. */

@@ -87,6 +87,8 @@ export interface ReplicaStatus {
    * or on a developer's machine, where all objects share one isolate.
    */
   readonly isolate?: string | undefined;
+  /** The format of the replica's storage, and the range that its release supports. The object adds it. */
+  readonly format?: { readonly current: number; readonly min: number; readonly max: number } | undefined;
   readonly logBytes: number;
   /**
    * Number of changes that the next checkpoint has to write: entries, removals, idempotency records and metadata

@@ -66,6 +66,25 @@ const failureOf = (call: Promise<unknown>) =>
     (error: unknown) => error,
   );
 
+test.each([ONE, THREE])("when the day's reads of rows are used up, a write is refused at once (%#)", (variables) =>
+  withCluster(variables, async (cluster) => {
+    const { deployment, halo, time } = cluster;
+    for (const [at, restart] of [() => {}, () => deployment.deploy()].entries()) {
+      expect(await halo.increment("n")).toBe(BigInt(at + 1));
+      await time.pass(5_000);
+      restart();
+      beforeStatements(cluster, (_, query) => {
+        if (query.startsWith("SELECT")) throw new Error(PLATFORM_ERRORS.rowsRead);
+      });
+      const startedMs = time.nowMs;
+      expect(await failureOf(halo.increment("n"))).toMatchObject(NO_QUOTA);
+      expect(time.nowMs - startedMs).toBeLessThan(500);
+      beforeStatements(cluster, () => {});
+    }
+    expect(await halo.increment("n")).toBe(3n);
+  }),
+);
+
 describe("when the day's rows are used up", () => {
   const before: Readonly<Record<string, (cluster: Cluster) => unknown>> = {
     "still runs": () => {},

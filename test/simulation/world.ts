@@ -511,14 +511,14 @@ export class World {
     return this.networkRandom.next();
   }
 
-  /** A replica that runs newer code sends fields that older code does not know. */
+  /** A replica that runs newer code sends fields that older code does not know, and may ignore. */
   decorated<M extends PeerMessage>(message: M, by: Instance): M {
     const { hasNewCode, host } = by;
     if (!hasNewCode && !this.config.newerReplicas.includes(host.options.replica)) return message;
     if (hasNewCode && this.hostsOf(host.options.shard).some(({ current }) => current?.hasNewCode === false))
       this.coverage.count("old and new code side by side");
     this.coverage.count("message of a newer protocol");
-    return { ...message, v: message.v + 1, fieldOfTheFuture: { nested: true } };
+    return { ...message, fieldOfTheFuture: { nested: true } };
   }
 
   dispose(): void {

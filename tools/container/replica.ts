@@ -1,6 +1,6 @@
 // The container's replica: Halo's own, which also knows whether the volume is nearly full (disk-watch.ts).
 
-import { CacheReplica } from "../../durable/index.ts";
+import { ReplicaObject } from "../../durable/index.ts";
 import { DISK_CHECK_MS, hasFreePages, LOW_DISK_FILE } from "./disk-space.ts";
 
 /** Bindings of runtime-config.ts: the directory of all databases, and the name of the replicas' folder in it. */
@@ -15,7 +15,7 @@ interface DiskBindings {
  */
 let hadSpaceMs = Number.NEGATIVE_INFINITY;
 
-export class HaloReplica extends CacheReplica {
+export class HaloReplica extends ReplicaObject {
   #checkedMs = Number.NEGATIVE_INFINITY;
   /** The last check that found the volume nearly full, with the size of this object's database file. */
   #low: { readonly checkedMs: number; readonly fileBytes: number } | undefined;

@@ -60,6 +60,9 @@ export const replicaViewSchema = named(
       transactions: z
         .optional(z.object({ intents: z.int(), records: z.int() }))
         .check(z.describe("The intents and records of unfinished cross-shard transactions.")),
+      format: z
+        .optional(z.object({ current: z.int(), min: z.int(), max: z.int() }))
+        .check(z.describe("The format of the replica's data, and the range of formats that its release supports.")),
       logBytes: known(z.int()),
       bytes: known(z.int()).check(z.describe("The total size of all keys, values and metadata, in bytes.")),
       quiesced: known(z.boolean()).check(

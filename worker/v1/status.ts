@@ -2,6 +2,7 @@
 // edge reaches it. A replica that does not answer in time is listed with the reason.
 
 import * as z from "zod/mini";
+import { formatReasonIn } from "../../common/format.ts";
 import { inTime } from "../../common/time/in-time.ts";
 import type { HealthView } from "../../durable/wire/health-protocol.ts";
 import { PROTOCOL_VERSION, type ReplicaStatus, type StatusRequest } from "../../durable/wire/protocol.ts";
@@ -110,5 +111,6 @@ export function replicaReport(
 
 /** Says why a replica did not answer. `error` is undefined after a timeout. */
 export function reasonOf(error: unknown): string {
-  return error === undefined ? `no answer within ${STATUS_DEADLINE_MS} ms` : classifyTransportError(error).kind;
+  if (error === undefined) return `no answer within ${STATUS_DEADLINE_MS} ms`;
+  return formatReasonIn(String(error)) ?? classifyTransportError(error).kind;
 }

@@ -35,12 +35,13 @@ export function entryBytes(entry: LogEntry): number {
   return entry.data.byteLength + ENTRY_OVERHEAD_BYTES;
 }
 
-const KINDS: readonly EntryKind[] = ["noop", "batch", "config"];
-
-/** Unsigned 32-bit checksum of all fields. It also detects an intact entry at the wrong index or in the wrong term. */
+/**
+ * Unsigned 32-bit checksum of all fields. It also detects an intact entry at the wrong index or in the wrong term. It
+ * covers the first letter of the kind, so that a kind of a later release can be told from damage.
+ */
 export function entryChecksum({ index, term, kind, data }: UnsealedEntry): number {
   const place = Math.imul(index, 0x9e37_79b1) ^ Math.imul(term, 0x85eb_ca77) ^ Math.floor(index / 2 ** 32);
-  return hashBytes(data, place + KINDS.indexOf(kind));
+  return hashBytes(data, place + kind.charCodeAt(0));
 }
 
 export function withChecksum(entry: UnsealedEntry): LogEntry {

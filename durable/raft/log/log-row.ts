@@ -1,5 +1,6 @@
 // Pure. Log entries as rows of the database, with checksums that detect damage, and the recovery of a damaged log.
 
+import { UnsupportedFormatError } from "../../../common/format.ts";
 import type { SnapshotMeta } from "../message.ts";
 import { type EntryKind, type LogEntry, NO_DATA, withChecksum } from "./entry.ts";
 import type { HardState, LostEnd } from "./log-reader.ts";
@@ -60,23 +61,37 @@ export function packRow(records: readonly LogRecord[]): LogRow {
   return [index, kinds, commitIndex, bytes.buffer];
 }
 
-/** The entries of a row, as views of it. The last one has the index `last`. `readRecord` refuses those that are damaged. */
+/**
+ * The entries of a row, as views of it. The last one has the index `last`. `readRecord` refuses those that are damaged.
+ * Throws UnsupportedFormatError for an intact entry of an unknown kind.
+ */
 export function unpackRow([last, kinds, commitIndex, buffer]: LogRow): LogRecord[] {
   const view = new DataView(buffer);
   const records: LogRecord[] = [];
   let at = 0;
   for (let index = last - Math.max(0, kinds.length - 1); index <= last; index++) {
-    const kind = KINDS[kinds.charAt(records.length)];
+    const letter = kinds.charAt(records.length);
+    const kind = KINDS[letter];
     const start = at + RECORD_HEAD_BYTES;
     const end = start > buffer.byteLength ? start : start + view.getUint32(at + 12);
     // The checksum would not notice a fraction in the term.
     const term = end > buffer.byteLength ? Number.NaN : view.getFloat64(at);
-    if (kind === undefined || !Number.isSafeInteger(term)) {
-      records.push({ index, term: 0, kind: "noop", commitIndex, data: NO_DATA, checksum: Number.NaN });
-    } else {
+    let record: LogRecord | undefined;
+    if (Number.isSafeInteger(term)) {
       const data = new Uint8Array(buffer, start, end - start);
-      records.push({ index, term, kind, commitIndex, data, checksum: view.getUint32(at + 8) });
+      record = {
+        index,
+        term,
+        kind: kind ?? (letter as EntryKind),
+        commitIndex,
+        data,
+        checksum: view.getUint32(at + 8),
+      };
     }
+    if (kind !== undefined && record !== undefined) records.push(record);
+    else if (record !== undefined && readRecord(record) !== undefined)
+      throw new UnsupportedFormatError(`log entry ${index} has an unknown kind`);
+    else records.push({ index, term: 0, kind: "noop", commitIndex, data: NO_DATA, checksum: Number.NaN });
     at = end;
   }
   return records;

@@ -2,6 +2,7 @@
 // dissertation, section 4.1). Learners receive the log, but do not vote and do not count for a majority.
 
 import { decode, encode } from "@msgpack/msgpack";
+import { UnsupportedFormatError } from "../../../common/format.ts";
 import { invariant } from "../invariant.ts";
 
 export interface Membership {
@@ -39,7 +40,8 @@ export function decodeMembership(data: Uint8Array): Membership {
     Array.isArray(decoded) && isStringList(decoded[0]) && isStringList(decoded[1]) && isStringList(decoded[2] ?? []),
     "unreadable membership entry",
   );
-  const [voters, learners, everywhere] = decoded;
+  const [voters, learners, everywhere, ...unknown] = decoded;
+  if (unknown.length > 0) throw new UnsupportedFormatError("a membership entry has an unknown field");
   return { voters, learners, ...(everywhere === undefined ? {} : { everywhere }) };
 }
 

@@ -11,7 +11,6 @@ import {
   MORE_STEPS_MAX,
   type MoveReply,
   type MoveRequest,
-  PROTOCOL_VERSION,
   type StepReply,
   type TargetStep,
 } from "../../wire/protocol.ts";
@@ -68,8 +67,8 @@ export class MoveTarget {
   /** Puts the steps of one call into this shard's own log. */
   async take(request: MoveRequest): Promise<MoveReply> {
     const { core, leadership, options, ports } = this.#deps;
-    if (request.v !== PROTOCOL_VERSION || request.to !== options.name) {
-      return { status: "invalid", reason: `this is ${options.name} of version ${PROTOCOL_VERSION}, not ${request.to}` };
+    if (request.to !== options.name) {
+      return { status: "invalid", reason: `this is ${options.name}, not ${request.to}` };
     }
     const { more = [] } = request;
     const steps: readonly TargetStep[] = [request, ...more];

@@ -352,7 +352,7 @@ export class SlotMover {
     );
     // `past`: log positions of all earlier owners. A client that has seen the target's `own` entry has also seen this
     // log up to `appliedIndex`, and the older logs up to the positions that this shard knows.
-    const before = slots.past.filter(({ shard }) => shard !== move.to);
+    const before = slots.past.flatMap(({ shard, index }) => (shard === move.to ? [] : [{ shard, index }]));
     // A read replica of this shard may still answer for the slot. The new owner must not change it before that ends.
     await this.#deps.held.settled([slot]);
     const past = [...before, { shard: options.shard, index: core.status.appliedIndex }];

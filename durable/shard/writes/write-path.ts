@@ -3,7 +3,7 @@
 
 import { invariant } from "../../raft/invariant.ts";
 import type { LogEntry } from "../../raft/log/entry.ts";
-import { decodeBatch, encodeBatch } from "../../store/codec/codec.ts";
+import { encodeBatch } from "../../store/codec/codec.ts";
 import type { Batch, Mutation } from "../../store/command.ts";
 import { slotsRefusal } from "../../store/commands/change.ts";
 import { isKeyMutation } from "../../store/commands/table.ts";
@@ -13,6 +13,7 @@ import { isTransactionStep, type TransactionStep } from "../../store/transaction
 import type { Refusal, WriteReply, WriteRequest } from "../../wire/protocol.ts";
 import { MoveWaiters } from "../migration/move-waiters.ts";
 import { replicaOf } from "../ownership.ts";
+import { takeBatch } from "../peer-compatibility.ts";
 import type { PendingWork } from "../pending-work.ts";
 import { LEADER_WAIT_MS } from "../ports.ts";
 import { KeyWatch } from "../reads/key-watch.ts";
@@ -253,7 +254,7 @@ export class WritePath {
     }
     const isOwn = own?.term === entry.term;
     if (isOwn && own.proposedMs !== undefined) this.#timing.noteCommit(own.batch, own.proposedMs);
-    const batch = isOwn ? own.batch : decodeBatch(entry.data);
+    const batch = isOwn ? own.batch : takeBatch(entry);
     const outcomes = store.apply(batch);
     telemetry.count("mutations", outcomes.length);
     this.#deps.held.applied(entry, batch.mutations);

@@ -5,7 +5,8 @@
 // - A new release reads old bytes. So numbers of kinds are never reused, fields keep their position, and new fields are
 //   appended and optional.
 // - An old release refuses new bytes instead of skipping them: it throws at an unknown kind and at an additional field.
-//   So a new kind or field is written only one release after the one that can read it.
+//   So a new kind or field needs a new format, and is written only after the upgrade is finalized
+//   (docs/operate/upgrade.md).
 // - CODEC_VERSION changes only if the frame itself changes.
 
 import type { Batch } from "../command.ts";
@@ -13,7 +14,7 @@ import { MUTATION } from "../commands/table.ts";
 import { count, listOf, Row } from "./fields.ts";
 import { decodeFrame, encodeFrame, WIRE_ARRAY_LENGTH_MAX } from "./framing.ts";
 
-export { MalformedBytesError, UnknownCodecVersionError } from "./framing.ts";
+export { MalformedBytesError, UnsupportedFormatError } from "./framing.ts";
 
 /** Version of the format: the first byte of every encoded batch. */
 export const CODEC_VERSION = 1;
@@ -30,7 +31,7 @@ export function encodeBatch(batch: Batch): Uint8Array {
 }
 
 /**
- * Decodes a batch. Throws UnknownCodecVersionError or MalformedBytesError. The result shares no memory with `bytes`.
+ * Decodes a batch. Throws UnsupportedFormatError or MalformedBytesError. The result shares no memory with `bytes`.
  */
 export function decodeBatch(bytes: Uint8Array): Batch {
   return BATCH.fromWire("batch", decodeFrame("batch", CODEC_VERSION, bytes));

@@ -146,7 +146,7 @@ export function encodeMetadataRecord(metadataRecord: MetadataRecord): Uint8Array
   return encodeFrame(ENTRY_CODEC_VERSION, METADATA_RECORD.toWire(metadataRecord));
 }
 
-/** Decodes a metadata record. Throws UnknownCodecVersionError or MalformedBytesError. */
+/** Decodes a metadata record. Throws UnsupportedFormatError or MalformedBytesError. */
 export function decodeMetadataRecord(encoded: Uint8Array): MetadataRecord {
   return METADATA_RECORD.fromWire("metadata record", decodeFrame("metadata record", ENTRY_CODEC_VERSION, encoded));
 }

@@ -7,19 +7,24 @@ import {
   isCount,
   MalformedBytesError,
   trimmed,
-  UnknownCodecVersionError,
+  UnsupportedFormatError,
   WIRE_ARRAY_LENGTH_MAX,
   type Wire,
 } from "./framing.ts";
 
 export interface Field<T> {
   toWire(value: T): unknown;
-  /** Decodes a value. Checks its type but not its limits. Throws UnknownCodecVersionError or MalformedBytesError. */
+  /** Decodes a value. Checks its type but not its limits. Throws UnsupportedFormatError or MalformedBytesError. */
   fromWire(name: string, wire: unknown): T;
   /** Returns a validation error, or undefined if `value` is valid. Never throws. */
   problemOf(name: string, value: unknown): string | undefined;
   /** Upper bound of the encoded size in bytes, without the fixed-size parts that MUTATION_OVERHEAD_BYTES covers. */
   bytesOf(value: T): number;
+  /**
+   * Describes the first property or kind in `value` that has no encoding, and so comes from another release. Never
+   * throws. `tags`: properties that enclosing unions encode. Absent: the values have no properties or kinds.
+   */
+  unknownIn?(value: unknown, tags?: readonly string[]): string | undefined;
 }
 
 /** A field that is encoded as an array. */
@@ -46,9 +51,22 @@ export type Shape<F> = Flat<
  */
 export class Row<T extends object> implements Layout<T> {
   readonly #fields: readonly (readonly [name: string, field: Field<unknown>])[];
+  readonly #byName: ReadonlyMap<string, Field<unknown>>;
 
   constructor(schema: Schema<T>) {
     this.#fields = Object.entries(schema) as [string, Field<unknown>][];
+    this.#byName = new Map(this.#fields);
+  }
+
+  unknownIn(value: unknown, tags?: readonly string[]): string | undefined {
+    if (!isObject(value)) return undefined;
+    for (const name in value) {
+      const field = this.#byName.get(name);
+      if (value[name] === undefined || (field === undefined && tags?.includes(name) === true)) continue;
+      const unknown = field === undefined ? `the unknown field ${shown(name)}` : field.unknownIn?.(value[name]);
+      if (unknown !== undefined) return unknown;
+    }
+    return undefined;
   }
 
   toWire(value: T): Wire {
@@ -62,7 +80,7 @@ export class Row<T extends object> implements Layout<T> {
     const row = asArray(what, wire);
     // A newer release wrote the extra field. A replica that ignored it would diverge from the others.
     if (row.length > this.#fields.length) {
-      throw new UnknownCodecVersionError(`${what}: expected at most ${this.#fields.length} fields, got ${row.length}`);
+      throw new UnsupportedFormatError(`${what}: expected at most ${this.#fields.length} fields, got ${row.length}`);
     }
     const value: Record<string, unknown> = {};
     let at = 0;
@@ -130,6 +148,11 @@ export class Union<T extends object> implements Layout<T> {
     }
   }
 
+  /** The names of all variants. */
+  get names(): readonly string[] {
+    return [...this.#byNumber.values()].map(({ name }) => name);
+  }
+
   numberOf(name: unknown): number {
     return this.#named(name).number;
   }
@@ -157,6 +180,13 @@ export class Union<T extends object> implements Layout<T> {
     return this.#named(value[this.#tag as keyof T]).layout.bytesOf(value);
   }
 
+  unknownIn(value: unknown, tags: readonly string[] = []): string | undefined {
+    if (!isObject(value)) return undefined;
+    const found = this.#byName.get(value[this.#tag]);
+    if (found === undefined) return `the unknown ${this.#tag} ${shown(value[this.#tag])}`;
+    return found.layout.unknownIn?.(value, [...tags, this.#tag]);
+  }
+
   #named(name: unknown) {
     const found = this.#byName.get(name);
     if (found === undefined) throw new Error(`halo: the ${this.#tag} ${shown(name)} has no encoding`);
@@ -175,7 +205,7 @@ function pathOf(parent: string, name: string): string {
 
 /** An unknown number may come from a newer release. Anything else is corruption. */
 function unknownNumber(what: string, number: unknown): Error {
-  if (typeof number === "number") return new UnknownCodecVersionError(`${what}: unknown kind ${number}`);
+  if (typeof number === "number") return new UnsupportedFormatError(`${what}: unknown kind ${number}`);
   return new MalformedBytesError(`${what}: expected a kind number`);
 }
 
@@ -189,6 +219,7 @@ export function sized<T>(field: Field<T>, bytesOf: (value: T) => number): Field<
     toWire: (value) => field.toWire(value),
     fromWire: (name, wire) => field.fromWire(name, wire),
     problemOf: (name, value) => field.problemOf(name, value),
+    unknownIn: (value) => field.unknownIn?.(value),
     bytesOf,
   };
 }
@@ -199,6 +230,7 @@ export function optional<T>(field: Field<T>): Field<T | undefined> {
     fromWire: (name, wire) => (wire === undefined ? undefined : field.fromWire(name, wire)),
     problemOf: (name, value) => (value === undefined ? undefined : field.problemOf(name, value)),
     bytesOf: (value) => (value === undefined ? 0 : field.bytesOf(value)),
+    unknownIn: (value) => field.unknownIn?.(value),
   };
 }
 
@@ -217,6 +249,7 @@ export function listOf<T>(item: Field<T>, most = WIRE_ARRAY_LENGTH_MAX, overhead
       return undefined;
     },
     bytesOf: (list) => list.reduce((sum, one) => sum + overheadBytes + item.bytesOf(one), 0),
+    unknownIn: (list) => (Array.isArray(list) ? list.map((one) => item.unknownIn?.(one)).find(Boolean) : undefined),
   };
 }
 
@@ -263,6 +296,7 @@ export function oneOf<const T extends string>(...names: readonly T[]): Field<T> 
     },
     problemOf: (name, value) =>
       names.includes(value as T) ? undefined : `${name}: expected ${names.map(shown).join(" or ")}`,
+    unknownIn: (value) => (names.includes(value as T) ? undefined : `the unknown choice ${shown(value)}`),
   };
 }
 

@@ -10,6 +10,7 @@
 // A replica that cannot read its log must stop. So decoding errors are thrown, and never returned as values.
 
 import { Decoder, Encoder, ExtData, ExtensionCodec } from "@msgpack/msgpack";
+import { UnsupportedFormatError } from "../../../common/format.ts";
 import { readUtf8, toUtf8 } from "../../storage/lsm/utf8.ts";
 
 /**
@@ -24,10 +25,7 @@ export const WIRE_ARRAY_LENGTH_MAX = 65_536;
  */
 const CODEC_RETAINED_BYTES_MAX = 256 * 1024;
 
-/** Thrown if a newer release wrote the bytes: they have a version, kind or field that this release does not know. */
-export class UnknownCodecVersionError extends Error {
-  override readonly name = "UnknownCodecVersionError";
-}
+export { UnsupportedFormatError };
 
 /** Thrown if the bytes are truncated or damaged, or have another format. */
 export class MalformedBytesError extends Error {
@@ -73,7 +71,7 @@ export function encodeFrame(version: number, wire: unknown): Uint8Array {
 export function decodeFrame(what: string, version: number, frame: Uint8Array): readonly unknown[] {
   const found = frame[0];
   if (found === undefined) throw new MalformedBytesError(`${what}: expected a version byte, got no bytes`);
-  if (found !== version) throw new UnknownCodecVersionError(`${what}: expected codec version ${version}, got ${found}`);
+  if (found !== version) throw new UnsupportedFormatError(`${what}: expected codec version ${version}, got ${found}`);
   let wire: unknown;
   try {
     wire = decoder.decode(frame.subarray(1));

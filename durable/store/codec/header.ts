@@ -81,11 +81,12 @@ export const owner = optional(fieldValue(1, OWNER_CHARS_MAX));
 export const requestId = fieldValue(1, IDEMPOTENCY_KEY_BYTES_MAX);
 
 /** Fields that follow slot and key in each mutation of a key. */
-export const HEADER = new Row<Omit<MutationHeader, "slot" | "key">>({
+export const HEADER_FIELDS: Schema<Omit<MutationHeader, "slot" | "key">> = {
   ...CONDITIONS,
   idempotency: optional(new Row({ id: requestId, fingerprint: fieldValue(1, FINGERPRINT_BYTES_MAX) })),
   owner,
-});
+};
+export const HEADER = new Row<Omit<MutationHeader, "slot" | "key">>(HEADER_FIELDS);
 
 export const LIFETIME: Schema<Lifetime> = {
   ttlMs: optional(count(0, TTL_MS_MAX)),

@@ -83,7 +83,7 @@ export function encodeSnapshotChunk(chunk: SnapshotChunk): Uint8Array {
 }
 
 /**
- * Decodes a chunk. Throws UnknownCodecVersionError or MalformedBytesError. The result shares no memory with `bytes`.
+ * Decodes a chunk. Throws UnsupportedFormatError or MalformedBytesError. The result shares no memory with `bytes`.
  */
 export function decodeSnapshotChunk(bytes: Uint8Array): SnapshotChunk {
   if (bytes.byteLength > SNAPSHOT_CHUNK_BYTES_MAX) throw new MalformedBytesError(oversized(bytes));

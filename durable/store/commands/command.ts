@@ -2,9 +2,18 @@
 // registry.ts lists the commands.
 
 import { type KeyName, parseKey } from "../../../common/keys/keyspace.ts";
-import { type Layout, Row, row, type Schema, type Shape, type Tagged, type Variant } from "../codec/fields.ts";
+import {
+  type Fields,
+  type Layout,
+  Row,
+  row,
+  type Schema,
+  type Shape,
+  type Tagged,
+  type Variant,
+} from "../codec/fields.ts";
 import { asArray, trimmed } from "../codec/framing.ts";
-import { CONDITIONS, HEADER, TARGET } from "../codec/header.ts";
+import { CONDITIONS, HEADER, HEADER_FIELDS, TARGET } from "../codec/header.ts";
 import type { RowPosition } from "../entry.ts";
 import type { MutationHeader } from "../mutation.ts";
 import type { Failure, Success } from "../outcomes.ts";
@@ -82,7 +91,9 @@ const CONDITION_NAMES = Object.keys(CONDITIONS) as (keyof typeof CONDITIONS)[];
 /** The encoding of a command's mutations: `[slot, key, header, …fields]`. An empty header is nil. */
 export function variantOf<M extends KeyedMutation>(command: Command<M>): Variant<M["kind"], M> {
   const fields = new Row(command.fields);
+  const all = row({ ...TARGET, ...HEADER_FIELDS, ...(command.fields as Fields) });
   const layout: Layout<M> = {
+    unknownIn: (mutation, tags) => all.unknownIn(mutation, tags),
     toWire(mutation) {
       const header = HEADER.toWire(mutation);
       return trimmed([

@@ -14,7 +14,7 @@ const prefix = keyText((name, value) =>
   isText(value) ? keyLengthProblem(name, value, 0) : `${name}: expected well-formed Unicode text`,
 );
 
-export const SCOPE: Field<PurgeScope> = union("kind", {
+export const SCOPE: Required<Field<PurgeScope>> = union("kind", {
   0: variant("tag", { namespace, tag: tagField }),
   1: variant("prefix", { namespace, prefix }),
   2: variant("locks", { namespace }),

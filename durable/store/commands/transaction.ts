@@ -23,8 +23,8 @@ export type TransactionOperation = GetOperation | OperationMutation;
 
 const { commandOf, variants } = byKind<OperationMutation>(OPERATIONS);
 // Transactions cannot be nested, so corrupt bytes cannot cause unbounded recursion.
-const operation = new Union<TransactionOperation>("kind", numbered([variant("get", TARGET), ...variants]));
-const operations = listOf(operation, TRANSACTION_OPERATIONS_MAX, MUTATION_OVERHEAD_BYTES);
+export const OPERATION = new Union<TransactionOperation>("kind", numbered([variant("get", TARGET), ...variants]));
+const operations = listOf(OPERATION, TRANSACTION_OPERATIONS_MAX, MUTATION_OVERHEAD_BYTES);
 const comparison = new Row<Comparison>({ ...TARGET, ...CONDITIONS });
 
 const fields = {

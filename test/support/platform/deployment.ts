@@ -6,7 +6,7 @@ import { Halo } from "../../../client/index.ts";
 import type { ClientOptions } from "../../../client/options/options.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 import { locationOf, regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
-import { type ClassName, Scope, type ScopePorts } from "./isolate.ts";
+import { type ClassName, type Release, Scope, type ScopePorts, THIS_RELEASE } from "./isolate.ts";
 import { type Caller, type Commit, type CrashPoint, ObjectHost } from "./object-host.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
@@ -39,6 +39,8 @@ export class Deployment {
   onCall: (call: ObjectCall) => unknown = () => undefined;
   /** Called with each response of an edge. */
   onResponse: (response: Response) => void = () => undefined;
+  /** The code with which the named object, or the `edge`, starts. Undefined: this release. */
+  releaseOf: ((name: string) => Release) | undefined;
   #variables: Variables = {};
   readonly #edges = new Map<Region, Scope>();
 
@@ -86,6 +88,11 @@ export class Deployment {
     return this.time.until(this.#edge(this.home).worker.default.scheduled({}, this.#variables));
   }
 
+  /** Adds an object that has not been called yet, so that a test can fill its disk. */
+  addObject(className: ClassName, name: string, region: Region): ObjectHost {
+    return this.#object(className, name, region, undefined);
+  }
+
   /** Lets time advance while the client waits for the body. */
   #streamed(response: Response): Response {
     this.onResponse(response);
@@ -108,6 +115,7 @@ export class Deployment {
     const caller: Caller = { name: "edge", region, whenGateOpens: (send) => send(), waitFor: (reply) => reply };
     const edge = new Scope("edge", {
       time: this.time,
+      release: this.releaseOf?.("edge") ?? THIS_RELEASE,
       exports: this.#exportsFor(caller),
       log: (line) => this.log.push(line),
     });
@@ -144,6 +152,7 @@ export class Deployment {
         time: this.time,
         log: (line) => this.log.push(line),
         env: () => this.#variables,
+        release: () => this.releaseOf?.(name) ?? THIS_RELEASE,
         exportsFor: (caller) => this.#exportsFor(caller),
         onCommit: (commit) => this.onCommit(commit),
       });

@@ -43,6 +43,9 @@ export class Platform {
     this.#uninstall();
     const lines = new Set(this.#deployments.flatMap(({ log }) => log));
     expect([...lines].filter((line) => BUGS.test(line))).toEqual([]);
+    // A release understands its own data and messages.
+    const unmixed = this.#deployments.filter(({ releaseOf }) => releaseOf === undefined).flatMap(({ log }) => log);
+    expect(unmixed.filter((line) => line.includes('"unsupported_'))).toEqual([]);
   }
 }
 

@@ -31,7 +31,29 @@ const { outputFiles } = await build({
 });
 
 const GLOBALS = ["module", "require", "setTimeout", "clearTimeout", "console", "caches", "Cloudflare"] as const;
-const evaluate = compileFunction(`"use strict";${outputFiles[0]?.text}`, [...GLOBALS], { filename: "worker.js" });
+
+/** The code of a Worker. */
+export type Release = (...globals: unknown[]) => void;
+
+/** This release, with each text of its bundle replaced. Throws unless the text occurs exactly once. */
+export function releaseWith(...edits: readonly (readonly [text: string, replacement: string])[]): Release {
+  let code = outputFiles[0]?.text ?? "";
+  for (const [text, replacement] of edits) code = edited(code, text, replacement);
+  return compileFunction(`"use strict";${code}`, [...GLOBALS], { filename: "worker.js" }) as Release;
+}
+
+/** The bundler adds digits to names that occur twice. The names in `replacement` get the same digits. */
+function edited(code: string, text: string, replacement: string): string {
+  const variable = /(?<![.\w])[a-z_]\w*(?![\w:])/gi;
+  const names: readonly string[] = text.match(variable) ?? [];
+  const pattern = text.replace(/[^\w\s.:]/g, "\\$&").replace(variable, "($&\\d*)");
+  const [match, ...others] = code.matchAll(new RegExp(pattern, "g"));
+  if (match === undefined || others.length > 0) throw new Error(`expected "${text}" exactly once in the bundle`);
+  const renamed = new Map(names.map((name, at) => [name, match[at + 1]]));
+  return code.replace(match[0], () => replacement.replace(variable, (name) => renamed.get(name) ?? name));
+}
+
+export const THIS_RELEASE = releaseWith();
 
 /** The Cache API as on workers.dev, where it stores nothing. */
 export const CACHES = {
@@ -50,6 +72,7 @@ class PlatformClass {
 
 export interface ScopePorts {
   readonly time: VirtualTime;
+  readonly release: Release;
   /** The namespaces of the Worker's classes. */
   readonly exports: Readonly<Record<ClassName, object>>;
   readonly log: (line: string) => void;
@@ -84,7 +107,7 @@ class Isolate {
       caches: CACHES,
       Cloudflare: { compatibilityFlags: { handle_cross_request_promise_resolution: true } },
     };
-    evaluate(...GLOBALS.map((name) => globals[name]));
+    scope.ports.release(...GLOBALS.map((name) => globals[name]));
     this.worker = module.exports as WorkerModule;
   }
 }
@@ -113,9 +136,14 @@ export class Scope {
 
   /** The Worker's exports. For an object, first read this in an event of its own: the last owner's code must be over. */
   get worker(): WorkerModule {
-    this.#isolate ??= this.#idleIsolates?.pop() ?? new Isolate(this);
+    this.#isolate ??= this.#takeIdleIsolate() ?? new Isolate(this);
     this.#isolate.scope = this;
     return this.#isolate.worker;
+  }
+
+  #takeIdleIsolate(): Isolate | undefined {
+    const at = this.#idleIsolates?.findLastIndex(({ scope }) => scope.ports.release === this.ports.release) ?? -1;
+    return at === -1 ? undefined : this.#idleIsolates?.splice(at, 1)[0];
   }
 
   get hasTimers(): boolean {

@@ -2,8 +2,8 @@
 
 import type { Region } from "../../../routing/regions/region.ts";
 import { SqliteDisk } from "../sqlite-disk.ts";
-import { type ClassName, type Methods, Scope, type ScopePorts } from "./isolate.ts";
-import { ALARM_KEY, createPlatformTables, objectStorage, readKey, tablesOf } from "./object-storage.ts";
+import { type ClassName, type Methods, type Release, Scope, type ScopePorts } from "./isolate.ts";
+import { ALARM_KEY, createPlatformTables, lacksFormat, objectStorage, readKey, tablesOf } from "./object-storage.ts";
 
 const COLD_START_MS = 240;
 const WRITE_MS = 12;
@@ -36,6 +36,7 @@ export interface Commit {
 export interface HostPorts extends Pick<ScopePorts, "time" | "log"> {
   readonly jurisdiction?: string | undefined;
   readonly env: () => object;
+  readonly release: () => Release;
   readonly exportsFor: (caller: Caller) => ScopePorts["exports"];
   /** Called for each commit. Says whether the object crashes there. */
   readonly onCommit: (commit: Commit) => CrashPoint | undefined;
@@ -141,6 +142,7 @@ class Instance implements Caller {
     this.#scope = new Scope("object", {
       time,
       log,
+      release: ports.release(),
       exports: ports.exportsFor(this),
       onTimerEnded: () => this.#noteActivity(),
     });
@@ -230,6 +232,7 @@ class Instance implements Caller {
     if (!this.isAlive) return;
     const { disk } = this.#host;
     const changes = this.#changes.splice(0);
+    if (lacksFormat(disk.observe())) this.#ports.log(`uncaught: ${this.name} has stored data without a format`);
     const crashPoint = this.#ports.onCommit({ object: this.#host, changes });
     if (crashPoint !== "before") disk.flushed(disk.endTurn());
     if (crashPoint !== undefined) this.end();

@@ -4,6 +4,7 @@
 import { deserialize, serialize } from "node:v8";
 import { blob } from "../../../durable/storage/schema.ts";
 import type { SqlPort } from "../../../durable/storage/sql-port.ts";
+import { FORMAT_KEY } from "../../../durable/storage/stored-format.ts";
 
 export const ALARM_KEY = "alarm";
 
@@ -22,6 +23,12 @@ export function readKey({ sql }: SqlPort, key: string): unknown {
   return row === undefined ? undefined : deserialize(new Uint8Array(row.value));
 }
 
+/** Whether the object stores anything without its format, which would make the next instance refuse to run. */
+export function lacksFormat(port: SqlPort): boolean {
+  if (readKey(port, FORMAT_KEY) !== undefined) return false;
+  return [...tablesOf(port), ...port.sql.exec("SELECT 1 FROM _cf_KV WHERE key != ?", ALARM_KEY)].length > 0;
+}
+
 interface StoragePorts {
   /** Resolves when all earlier writes are durable. */
   readonly sync: () => Promise<void>;
@@ -33,6 +40,10 @@ export function objectStorage(port: SqlPort, { sync, onChange }: StoragePorts) {
   const { sql } = port;
   const kv = {
     get: (key: string) => readKey(port, key),
+    list: ({ limit }: { limit: number }) =>
+      [...sql.exec<{ key: string }>("SELECT key FROM _cf_KV WHERE key != ? LIMIT ?", ALARM_KEY, limit)].map(
+        ({ key }) => [key, readKey(port, key)],
+      ),
     put(key: string, value: unknown): void {
       sql.exec("INSERT OR REPLACE INTO _cf_KV VALUES (?, ?)", key, blob(serialize(value)));
       onChange(key);

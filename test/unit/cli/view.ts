@@ -23,6 +23,7 @@ export function replicaView(changed: Partial<ReplicaView> = {}): ReplicaView {
     checkpointIndex: 5,
     lag: 0,
     keys: 2,
+    format: { current: 1, min: 1, max: 1 },
     logBytes: 100,
     bytes: 198,
     quiesced: false,

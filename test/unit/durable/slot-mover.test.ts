@@ -765,12 +765,10 @@ describe("a leader that gets a slot from another shard", () => {
 });
 
 describe("a leader that gets a step from another shard", () => {
-  test("refuses steps that only a source takes, and other protocol versions", async () => {
+  test("refuses steps that only a source takes", async () => {
     const { leader, slot } = await begun();
     const request = { v: PROTOCOL_VERSION, to: leader.name, epoch: 0, deadlineMs: 100 };
     const out = { kind: "move", step: "out", slot, move: 1, attempt: 1 } as const;
     expect(await leader.replica.move({ ...request, mutation: out })).toMatchObject({ status: "invalid" });
-    const drop = { kind: "move", step: "drop", slot, move: 1 } as const;
-    expect(await leader.replica.move({ ...request, v: 99, mutation: drop })).toMatchObject({ status: "invalid" });
   });
 });

@@ -391,7 +391,6 @@ describe("limits and refusals", () => {
       const reply = await group.clock.until(leader.put("k", "v", options));
       return reply.status === "invalid" ? reply.reason : reply.status;
     };
-    expect(await refused({ v: 2 })).toBe("protocol version 2: expected 1");
     expect(await refused({ to: "halo:test:s0:r1:g1" })).toContain("not halo:test:s0:r1:g1");
     expect(await refused({ slot: 1023 })).toContain("slot 1023 is not the slot of the key");
     expect(await refused({ contentType: "x".repeat(300) })).toContain("contentType");

@@ -6,7 +6,7 @@ import {
   decodeBatch,
   encodeBatch,
   MalformedBytesError,
-  UnknownCodecVersionError,
+  UnsupportedFormatError,
 } from "../../../durable/store/codec/codec.ts";
 import { decodeFrame, encodeFrame } from "../../../durable/store/codec/framing.ts";
 import type { Batch, Outcome } from "../../../durable/store/command.ts";
@@ -131,7 +131,7 @@ describe("bytes that cannot be read", () => {
     fc.assert(
       fc.property(fc.oneof(garbage, damaged), fc.constantFrom(decodeBatch, decodeOutcome), (bytes, decoder) => {
         const error = errorOf(decoder as (bytes: Uint8Array) => unknown, bytes);
-        const isExpected = error instanceof MalformedBytesError || error instanceof UnknownCodecVersionError;
+        const isExpected = error instanceof MalformedBytesError || error instanceof UnsupportedFormatError;
         expect(error === undefined || isExpected).toBe(true);
       }),
       { numRuns: 2_000 },
@@ -142,7 +142,7 @@ describe("bytes that cannot be read", () => {
     const bytes = encodeBatch({ stampMs: 1, mutations: [] });
     for (const version of [0, CODEC_VERSION + 1, 255]) {
       bytes[0] = version;
-      expect(() => decodeBatch(bytes)).toThrow(UnknownCodecVersionError);
+      expect(() => decodeBatch(bytes)).toThrow(UnsupportedFormatError);
       expect(() => decodeBatch(bytes)).toThrow(`expected codec version ${CODEC_VERSION}, got ${version}`);
     }
   });
@@ -158,7 +158,7 @@ describe("bytes that cannot be read", () => {
         // All optional fields of this version first: only then is there a place that it does not know.
         while (row.length < FIELDS_MAX) row.push(null);
         row.push(field);
-        expect(errorOf(decodeBatch, frameOf(CODEC_VERSION, [stampMs, rows]))).toBeInstanceOf(UnknownCodecVersionError);
+        expect(errorOf(decodeBatch, frameOf(CODEC_VERSION, [stampMs, rows]))).toBeInstanceOf(UnsupportedFormatError);
       }),
     );
   });
@@ -173,7 +173,7 @@ describe("bytes that cannot be read", () => {
         if (error === undefined) {
           const read = decodeBatch(bytes);
           expect(decodeBatch(encodeBatch(read))).toEqual(read);
-        } else if (!(error instanceof MalformedBytesError)) expect(error).toBeInstanceOf(UnknownCodecVersionError);
+        } else if (!(error instanceof MalformedBytesError)) expect(error).toBeInstanceOf(UnsupportedFormatError);
       }),
       { numRuns: 1_000 },
     );
@@ -186,7 +186,7 @@ describe("bytes that cannot be read", () => {
     ["a field of the header", [1, [[1, 1, "a", [...Array(8).fill(null), "intent"]]]]],
     ["a field of the batch", [1, [], "field"]],
   ])("are refused if a newer release added %s", (_what, wire) => {
-    expect(errorOf(decodeBatch, frameOf(CODEC_VERSION, wire))).toBeInstanceOf(UnknownCodecVersionError);
+    expect(errorOf(decodeBatch, frameOf(CODEC_VERSION, wire))).toBeInstanceOf(UnsupportedFormatError);
   });
 
   it.each<[string, unknown]>([

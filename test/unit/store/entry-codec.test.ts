@@ -1,7 +1,7 @@
 import { encode } from "@msgpack/msgpack";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { MalformedBytesError, UnknownCodecVersionError } from "../../../durable/store/codec/codec.ts";
+import { MalformedBytesError, UnsupportedFormatError } from "../../../durable/store/codec/codec.ts";
 import {
   decodeMetadataRecord,
   EXTRAS,
@@ -63,8 +63,8 @@ describe("extras", () => {
   });
 
   it("are refused as newer with an unknown field or version", () => {
-    expect(() => decodeExtras(frameOf([...FULL_WIRE, "new"]))).toThrow(UnknownCodecVersionError);
-    expect(() => decodeExtras(frameOf(FULL_WIRE, 2))).toThrow(UnknownCodecVersionError);
+    expect(() => decodeExtras(frameOf([...FULL_WIRE, "new"]))).toThrow(UnsupportedFormatError);
+    expect(() => decodeExtras(frameOf(FULL_WIRE, 2))).toThrow(UnsupportedFormatError);
   });
 
   it("are malformed if a field has the wrong type", () => {
@@ -92,7 +92,7 @@ describe.each(GOLDEN_MARKS)("the metadata record %j", (metadataRecord, wire) => 
     // The last field, `owner`, is optional.
     const [known, needed] = [7, 5];
     const filled = [...wire, ...Array.from({ length: known - wire.length }, () => "h")];
-    expect(() => decodeMetadataRecord(frameOf([...filled, "new"]))).toThrow(UnknownCodecVersionError);
+    expect(() => decodeMetadataRecord(frameOf([...filled, "new"]))).toThrow(UnsupportedFormatError);
     expect(() => decodeMetadataRecord(frameOf(wire.slice(0, needed - 1)))).toThrow(MalformedBytesError);
     for (const at of wire.keys()) {
       const damaged = wire.map((field, index) => (index === at ? { not: "this" } : field));
@@ -118,6 +118,6 @@ describe("shardMetadata", () => {
   });
 
   it("of an unknown kind are refused as newer", () => {
-    expect(() => decodeMetadataRecord(frameOf([99, "x", 1, 2, 3]))).toThrow(UnknownCodecVersionError);
+    expect(() => decodeMetadataRecord(frameOf([99, "x", 1, 2, 3]))).toThrow(UnsupportedFormatError);
   });
 });

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { bytes, count, oneOf, optional, union, variant } from "../../../durable/store/codec/fields.ts";
-import { MalformedBytesError, UnknownCodecVersionError } from "../../../durable/store/codec/framing.ts";
+import { MalformedBytesError, UnsupportedFormatError } from "../../../durable/store/codec/framing.ts";
 import { put } from "../../../durable/store/commands/put.ts";
 import { byKind } from "../../../durable/store/commands/registry.ts";
 
@@ -18,7 +18,7 @@ describe("a union", () => {
 
   it("tells newer bytes from corrupt ones", () => {
     for (const wire of [[4], [3, 1], [7, 2, 2]])
-      expect(() => shapes.fromWire("shape", wire)).toThrow(UnknownCodecVersionError);
+      expect(() => shapes.fromWire("shape", wire)).toThrow(UnsupportedFormatError);
     expect(() => shapes.fromWire("shape", [4])).toThrow("unknown kind 4");
     for (const wire of [[], ["3"], [7], [7, 2, "solid"], 3])
       expect(() => shapes.fromWire("shape", wire)).toThrow(MalformedBytesError);

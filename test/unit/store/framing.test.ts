@@ -8,7 +8,7 @@ import {
   isCount,
   MalformedBytesError,
   trimmed,
-  UnknownCodecVersionError,
+  UnsupportedFormatError,
   WIRE_ARRAY_LENGTH_MAX,
 } from "../../../durable/store/codec/framing.ts";
 import { anyString } from "../../support/unicode.ts";
@@ -35,7 +35,7 @@ describe("a frame", () => {
   });
 
   it("of another version is refused by name", () => {
-    expect(() => decodeFrame("thing", 7, encodeFrame(8, []))).toThrow(UnknownCodecVersionError);
+    expect(() => decodeFrame("thing", 7, encodeFrame(8, []))).toThrow(UnsupportedFormatError);
     expect(() => decodeFrame("thing", 7, encodeFrame(8, []))).toThrow("thing: expected codec version 7, got 8");
   });
 
@@ -49,7 +49,7 @@ describe("a frame", () => {
 describe("fields", () => {
   it("that are unknown make a row newer", () => {
     expect(() => row({ a: count(), b: count() }).fromWire("thing", [1, 2])).not.toThrow();
-    expect(() => row({ a: count(), b: count() }).fromWire("thing", [1, 2, 3])).toThrow(UnknownCodecVersionError);
+    expect(() => row({ a: count(), b: count() }).fromWire("thing", [1, 2, 3])).toThrow(UnsupportedFormatError);
   });
 
   it("that are absent at the end are left out", () => {

@@ -2,7 +2,7 @@ import { decode } from "@msgpack/msgpack";
 import { describe, expect, it } from "vitest";
 import { decodeBatch, encodeBatch } from "../../../durable/store/codec/codec.ts";
 import { METADATA_RECORD } from "../../../durable/store/codec/entry-codec.ts";
-import { encodeFrame, MalformedBytesError, UnknownCodecVersionError } from "../../../durable/store/codec/framing.ts";
+import { encodeFrame, MalformedBytesError, UnsupportedFormatError } from "../../../durable/store/codec/framing.ts";
 import { MUTATION } from "../../../durable/store/commands/table.ts";
 import type { MetadataRecord } from "../../../durable/store/entry.ts";
 import type { MoveMutation, MoveStep, SlotMutation } from "../../../durable/store/slots/slot-mutation.ts";
@@ -85,7 +85,7 @@ describe.each(GOLDEN)("%s", (_what, mutation, wire) => {
   });
 
   it("is refused as newer with an unknown field", () => {
-    expect(errorOf(() => MUTATION.fromWire("mutation", [...wire, "new"]))).toBeInstanceOf(UnknownCodecVersionError);
+    expect(errorOf(() => MUTATION.fromWire("mutation", [...wire, "new"]))).toBeInstanceOf(UnsupportedFormatError);
   });
 
   it("is refused as malformed without its last required field", () => {
@@ -99,9 +99,9 @@ describe.each(GOLDEN)("%s", (_what, mutation, wire) => {
 
 describe("bytes of a newer release", () => {
   it("are refused if they have an unknown step or state", () => {
-    expect(errorOf(() => MUTATION.fromWire("mutation", [15, 9, 5, 2]))).toBeInstanceOf(UnknownCodecVersionError);
+    expect(errorOf(() => MUTATION.fromWire("mutation", [15, 9, 5, 2]))).toBeInstanceOf(UnsupportedFormatError);
     const mark = [4, "5", 5, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0];
-    expect(errorOf(() => METADATA_RECORD.fromWire("record", mark))).toBeInstanceOf(UnknownCodecVersionError);
+    expect(errorOf(() => METADATA_RECORD.fromWire("record", mark))).toBeInstanceOf(UnsupportedFormatError);
   });
 
   it("are malformed if a bitmap has the wrong length", () => {
@@ -136,6 +136,6 @@ describe("metadata records of slots", () => {
   ])("have a fixed encoding", (mark, wire) => {
     expect(METADATA_RECORD.toWire(mark)).toEqual(wire);
     expect(METADATA_RECORD.fromWire("record", wire)).toEqual(mark);
-    expect(errorOf(() => METADATA_RECORD.fromWire("record", [...wire, 1]))).toBeInstanceOf(UnknownCodecVersionError);
+    expect(errorOf(() => METADATA_RECORD.fromWire("record", [...wire, 1]))).toBeInstanceOf(UnsupportedFormatError);
   });
 });

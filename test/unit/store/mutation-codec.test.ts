@@ -3,7 +3,7 @@ import {
   decodeFrame,
   encodeFrame,
   MalformedBytesError,
-  UnknownCodecVersionError,
+  UnsupportedFormatError,
 } from "../../../durable/store/codec/framing.ts";
 import type { Mutation, PutMutation } from "../../../durable/store/command.ts";
 import { COMMANDS, MUTATION } from "../../../durable/store/commands/table.ts";
@@ -103,7 +103,7 @@ describe.each(MUTATIONS)("%s", (_what, mutation) => {
   it("is refused as newer with an unknown field", () => {
     const wire = wireOf(mutation);
     const longer = [...wire, ...new Array(FIELDS_MAX - wire.length).fill(null), "new"];
-    expect(errorOf(longer)).toBeInstanceOf(UnknownCodecVersionError);
+    expect(errorOf(longer)).toBeInstanceOf(UnsupportedFormatError);
   });
 
   it("is malformed if a field has the wrong type", () => {
@@ -142,7 +142,7 @@ describe("a mutation in newer or damaged bytes", () => {
     ["a kind of operation", [8, 5, "k", null, [], [[99, 5, "k"]], []]],
     ["a kind of mutation", [99, 5, "k"]],
   ])("is refused as newer: %s", (_what, wire) => {
-    expect(errorOf(wire)).toBeInstanceOf(UnknownCodecVersionError);
+    expect(errorOf(wire)).toBeInstanceOf(UnsupportedFormatError);
   });
 
   it.each<[string, unknown]>([
@@ -159,7 +159,7 @@ describe("a mutation in newer or damaged bytes", () => {
   it("is refused if transactions are nested, at any depth", () => {
     let wire: unknown = [8, 5, "k", null, [], [], []];
     for (let depth = 0; depth < 50_000; depth++) wire = [8, 5, "k", null, [], [wire], []];
-    expect(errorOf(wire)).toBeInstanceOf(UnknownCodecVersionError);
+    expect(errorOf(wire)).toBeInstanceOf(UnsupportedFormatError);
   });
 });
 

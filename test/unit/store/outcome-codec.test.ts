@@ -1,6 +1,6 @@
 import { decode } from "@msgpack/msgpack";
 import { describe, expect, it } from "vitest";
-import { encodeFrame, MalformedBytesError, UnknownCodecVersionError } from "../../../durable/store/codec/framing.ts";
+import { encodeFrame, MalformedBytesError, UnsupportedFormatError } from "../../../durable/store/codec/framing.ts";
 import type { Outcome } from "../../../durable/store/command.ts";
 import { OUTCOME } from "../../../durable/store/outcomes.ts";
 
@@ -81,7 +81,7 @@ describe.each(GOLDEN)("$0.kind", (outcome, wire) => {
   it("is newer with an unknown field, and malformed if a field has the wrong type", () => {
     const longest = GOLDEN.find(([, other]) => other[0] === wire[0])?.[1].length ?? 0;
     const longer = [...wire, ...new Array(longest - wire.length).fill(null), "new"];
-    expect(errorOf(longer)).toBeInstanceOf(UnknownCodecVersionError);
+    expect(errorOf(longer)).toBeInstanceOf(UnsupportedFormatError);
     for (const at of wire.keys()) {
       expect(errorOf(wire.map((field, index) => (index === at ? { not: "this" } : field)))).toBeInstanceOf(
         MalformedBytesError,
@@ -93,12 +93,12 @@ describe.each(GOLDEN)("$0.kind", (outcome, wire) => {
 describe("outcomes", () => {
   it("are all listed above, every kind of them", () => {
     expect(new Set(GOLDEN.map(([, wire]) => wire[0])).size).toBe(26);
-    expect(errorOf([99])).toBeInstanceOf(UnknownCodecVersionError);
+    expect(errorOf([99])).toBeInstanceOf(UnsupportedFormatError);
   });
 
   it("are refused if transactions are nested, at any depth", () => {
     let wire: readonly unknown[] = [13];
     for (let depth = 0; depth < 50_000; depth++) wire = depth % 2 === 0 ? [8, true, [wire]] : [22, 0, wire];
-    expect(errorOf(wire)).toBeInstanceOf(UnknownCodecVersionError);
+    expect(errorOf(wire)).toBeInstanceOf(UnsupportedFormatError);
   });
 });

@@ -15,7 +15,7 @@ import {
   TRANSACTION_OPERATIONS_MAX,
   VALUE_BYTES_MAX,
 } from "../../../common/keys/limits.ts";
-import { MalformedBytesError, UnknownCodecVersionError } from "../../../durable/store/codec/codec.ts";
+import { MalformedBytesError, UnsupportedFormatError } from "../../../durable/store/codec/codec.ts";
 import {
   decodeSnapshotChunk,
   encodeSnapshotChunk,
@@ -213,7 +213,7 @@ describe("snapshot chunks", () => {
     ["an entry", [[9, 1, 3, 300, 1, [], [], 0, []], [[1, "k", 1, new Uint8Array(0), "", 1, 1, 5, [4], "new"]], [], []]],
     ["a record", [[9, 1, 3, 300, 1, [], [], 0, []], [], [[1, "k", "i", "f", [13], 2, 3, 1, true, "new"]], []]],
   ])("are refused if a newer release added a field of %s", (_what, wire) => {
-    expect(() => decodeSnapshotChunk(Uint8Array.from([1, ...encode(wire)]))).toThrow(UnknownCodecVersionError);
+    expect(() => decodeSnapshotChunk(Uint8Array.from([1, ...encode(wire)]))).toThrow(UnsupportedFormatError);
   });
 
   it("are refused above the limit, by sender and receiver", () => {
@@ -261,7 +261,7 @@ describe("snapshot chunks", () => {
           const chunk = decodeSnapshotChunk(bytes);
           expect(decodeSnapshotChunk(encodeSnapshotChunk(chunk))).toEqual(chunk);
         } catch (error) {
-          if (!(error instanceof MalformedBytesError)) expect(error).toBeInstanceOf(UnknownCodecVersionError);
+          if (!(error instanceof MalformedBytesError)) expect(error).toBeInstanceOf(UnsupportedFormatError);
         }
       }),
       { numRuns: 1_000 },
@@ -271,6 +271,6 @@ describe("snapshot chunks", () => {
   it("are refused when their version is unknown", () => {
     const bytes = encodeSnapshotChunk({ state: STATE, entries: [], idempotency: [], shardMetadata: [], index: [] });
     bytes[0] = SNAPSHOT_CODEC_VERSION + 1;
-    expect(() => decodeSnapshotChunk(bytes)).toThrow(UnknownCodecVersionError);
+    expect(() => decodeSnapshotChunk(bytes)).toThrow(UnsupportedFormatError);
   });
 });

@@ -3,7 +3,7 @@
 import { evictAllDurableObjects, reset, runInDurableObject, SELF } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterEach, expect, test } from "vitest";
-import type { CacheReplica } from "../../../durable/object/cache-replica.ts";
+import type { ReplicaObject } from "../../../durable/object/replica-object.ts";
 import { createDirectoryClient } from "../../../durable/wire/stubs/directory-client.ts";
 import { type BootstrapConfig, bootstrapConfigOf } from "../../../routing/topology/bootstrap-config.ts";
 import { clusterOf } from "../../../settings/cluster.ts";
@@ -31,7 +31,7 @@ function other(): BootstrapConfig {
 }
 
 function remembered(name: string): Promise<BootstrapConfig | undefined> {
-  return runInDurableObject(stubOf(name), (_: CacheReplica, { storage }: DurableObjectState) =>
+  return runInDurableObject(stubOf(name), (_: ReplicaObject, { storage }: DurableObjectState) =>
     storage.kv.get<BootstrapConfig>("bootstrapConfig"),
   );
 }
@@ -59,7 +59,7 @@ test("a Worker whose variables are others is told which, by every object of befo
   );
   const set = async (bootstrapConfig: BootstrapConfig) => {
     for (const { name } of shard.replicas) {
-      await runInDurableObject(stubOf(name), (_: CacheReplica, { storage }: DurableObjectState) => {
+      await runInDurableObject(stubOf(name), (_: ReplicaObject, { storage }: DurableObjectState) => {
         storage.kv.put("bootstrapConfig", bootstrapConfig);
       });
     }

@@ -2,7 +2,7 @@
 
 import { SELF } from "cloudflare:test";
 import { env } from "cloudflare:workers";
-import type { CacheReplica } from "../../../durable/object/cache-replica.ts";
+import type { ReplicaObject } from "../../../durable/object/replica-object.ts";
 import { pack, unpack } from "../../../durable/wire/codec.ts";
 import {
   PROTOCOL_VERSION,
@@ -31,7 +31,7 @@ export function shardOf(key: string): ShardView {
   return topologyView().ownerOf(slotOf(key));
 }
 
-export function stubOf(name: string): DurableObjectStub<CacheReplica> {
+export function stubOf(name: string): DurableObjectStub<ReplicaObject> {
   return replicaNamespace(env, { region: "weur", replica: 0 }).getByName(name);
 }
 

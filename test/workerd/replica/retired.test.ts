@@ -3,7 +3,7 @@
 import { evictAllDurableObjects, reset, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterAll, describe, expect, test } from "vitest";
-import type { CacheReplica } from "../../../durable/object/cache-replica.ts";
+import type { ReplicaObject } from "../../../durable/object/replica-object.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { createDirectoryClient } from "../../../durable/wire/stubs/directory-client.ts";
 import { changeTopology, wakeSources } from "../../../durable/wire/stubs/topology-admin.ts";
@@ -17,7 +17,7 @@ const bindings = env as unknown as { readonly HALO_CLUSTER: string };
 const directory = createDirectoryClient(env, bindings.HALO_CLUSTER);
 const KEY = "retired/key";
 /** What an object keeps that was wiped. */
-const KEPT = ["retired", "topology"];
+const KEPT = ["format", "retired", "topology"];
 
 // The edge of this isolate never goes back to an older epoch, so each test goes on from the one before.
 afterAll(async () => {
@@ -59,7 +59,7 @@ async function remove(): Promise<number> {
 
 /** Everything that the object stores. */
 function stored(name: string): Promise<{ keys: readonly string[]; tables: readonly unknown[] }> {
-  return runInDurableObject(stubOf(name), (_: CacheReplica, state: DurableObjectState) => ({
+  return runInDurableObject(stubOf(name), (_: ReplicaObject, state: DurableObjectState) => ({
     keys: [...state.storage.kv.list()].map(([key]) => key),
     tables: state.storage.sql
       .exec("SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE '\\_cf%' ESCAPE '\\'")
@@ -113,7 +113,7 @@ describe("an object of a removed shard", () => {
     const name = shard.replicas[0]?.name ?? "";
     await evictAllDurableObjects();
     // As an instance that has ended after it was marked.
-    await runInDurableObject(stubOf(name), (_: CacheReplica, state: DurableObjectState) => {
+    await runInDurableObject(stubOf(name), (_: ReplicaObject, state: DurableObjectState) => {
       state.storage.kv.put("retired", { isWiped: false });
     });
     await evictAllDurableObjects();

@@ -4,6 +4,7 @@ import type { Command } from "commander";
 import type { ClusterView, ReplicaView, ShardView } from "../../../worker/admin/admin-schemas.ts";
 import type { Start } from "../run.ts";
 import { problemOf } from "../shared/faults.ts";
+import { formatsText } from "../shared/formats.ts";
 import { shardStatus } from "../shared/shard-status.ts";
 import type { Output } from "../terminal/output.ts";
 import type { Cell, Paint } from "../terminal/table.ts";
@@ -48,6 +49,7 @@ export function summaryOf(view: ClusterView): readonly (readonly [string, string
     ["cluster", `${cluster}, version ${version}, epoch ${epoch}`],
     ["replicas", `${replicas.length - silent} of ${replicas.length} reachable, ${plural(shards.length, "shard")}`],
     ["data", `${plural(keys, "key")}, ${formatBytes(bytes)}`],
+    ["format", formatsText(replicas) ?? "unknown"],
     ["defaults", `${defaults.consistency}, ${defaults.balance}`],
   ];
   for (const { shard, cannotCommit } of shards) {

@@ -1,12 +1,15 @@
 // Pure. Checks a running cluster by its own reports.
 
+import { FORMAT_ADVICE } from "../../../common/format.ts";
 import type { ClusterConfig } from "../../../routing/topology/cluster-config.ts";
 import type { ClusterView, ReplicaView, ShardView } from "../../../worker/admin/admin-schemas.ts";
 import { problemOf } from "../shared/faults.ts";
+import { refusesFormat } from "../shared/formats.ts";
 import { shardStatus } from "../shared/shard-status.ts";
 import { formatBytes, formatDuration, formatSlots, plural } from "../terminal/units.ts";
 import { shardNames, slotsOf, waitingText } from "../view.ts";
 import { type Check, fail, pass, skip, warn } from "./check.ts";
+import { checkFormat } from "./format.ts";
 import { checkHome, checkJurisdiction, checkPlacement, type PlacementSettings } from "./placement.ts";
 import { checkIncarnation, checkStandby } from "./standby.ts";
 
@@ -47,6 +50,7 @@ const CAPACITY_WARN = 0.9;
 export function checkCluster(findings: ClusterFindings): Check[] {
   return [
     checkVersion(findings),
+    checkFormat(findings.view),
     checkTopology(findings),
     checkHome(findings.view, findings.local?.placement),
     ...checkJurisdiction(findings.view, findings.local?.placement),
@@ -104,8 +108,9 @@ function checkTopology({ view, local }: ClusterFindings): Check {
 const REPLACE_ADVICE =
   "if this persists, run `npx halo-cache replica replace <shard> <replica>`; the health check does so after HALO_REPLACE_AFTER_SECONDS";
 
-/** What to do if a limit stops the shard, which no new replica would cure. Undefined: no limit does. */
+/** What to do if a limit or a format stops the shard, which no new replica would cure. Undefined: neither does. */
 function limitAdvice(shards: readonly ShardView[]): string | undefined {
+  if (shards.some(({ replicas }) => replicas.some(refusesFormat))) return FORMAT_ADVICE;
   if (shards.some(({ replicas }) => replicas.some(({ fault }) => fault === "quota")))
     return "wait until the daily quota resets at 00:00 UTC, or upgrade to the paid plan";
   const isFull = ({ replicas }: ShardView) =>

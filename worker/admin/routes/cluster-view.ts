@@ -224,6 +224,7 @@ function replicaViewOf(
     lag: leader === undefined ? null : Math.max(0, leader.commitIndex - appliedIndex),
     keys: report.keys,
     transactions: report.transactions,
+    format: report.format,
     logBytes: report.logBytes,
     bytes: report.bytes,
     quiesced: report.quiesced,

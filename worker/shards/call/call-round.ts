@@ -136,6 +136,10 @@ export class CallRound<Result extends CallResult> {
     if (member === this.group.leader) this.#askedTerm = this.group.leaderTerm;
   }
 
+  hasAsked(member: GroupMember): boolean {
+    return this.#asked.includes(member);
+  }
+
   /** Whether the round has asked the replica that the edge takes for the leader. */
   get hasAskedLeader(): boolean {
     return this.group.leader !== undefined && this.#asked.includes(this.group.leader);

@@ -44,6 +44,8 @@ export class ShardCall<Result extends CallResult> {
   /** Whether the call has already followed its slot to another shard. */
   #hasMoved = false;
   #wasRedirected = false;
+  /** The replicas whose release cannot serve the request. Undefined: there are none. */
+  #unsupported: Set<GroupMember> | undefined;
   #isDone = false;
   #lastReason = "no replica of the shard answered in time";
 
@@ -210,11 +212,30 @@ export class ShardCall<Result extends CallResult> {
     const isLeaderItself = reply.status === "unavailable" && reply.leader === member.address.replica;
     if (isLeaderItself) round.group.confirmLeader(member, reply.term, nowMs);
     else round.group.learnFromRefusal(member, reply, nowMs, suspectedTerm);
+    if (reply.status === "unavailable" && reply.isUnsupported === true) {
+      this.#onUnsupported(member, nowMs);
+      return;
+    }
     // After a follower has named a leader that was asked, the other followers would only name the same one.
     const isKnown = !isLeaderItself && round.hasAskedLeader && reply.leader === round.group.leader?.address.replica;
     if (!round.needsLeader || !isKnown) this.#proceed(nowMs);
     else if (round.isLeaderBusy) this.#onOverloaded(this.#context.times.overloadedRetryAfterMs);
     else this.#pause(nowMs);
+  }
+
+  /**
+   * Asks each other replica, even a suspected one. If all refuse, the call ends, because waiting for the deadline would
+   * only hide the reason from the client.
+   */
+  #onUnsupported(member: GroupMember, nowMs: number): void {
+    const refused = (this.#unsupported ?? new Set()).add(member);
+    this.#unsupported = refused;
+    const round = this.#round;
+    const others = round.group.members.filter((one) => !refused.has(one));
+    const unasked = others.find((one) => !round.hasAsked(one));
+    if (others.length === 0 || !this.#hasTime(nowMs)) this.#giveUp(this.#lastReason);
+    else if (unasked !== undefined && round.choose(nowMs) === undefined) this.#send(unasked, nowMs);
+    else this.#proceed(nowMs);
   }
 
   /**

@@ -1,0 +1,30 @@
+// Pure. The format: one integer for everything that the objects of a cluster must agree on. It covers tables, keys,
+// encodings, checksums, size accounting, state hashes and slots. docs/operate/upgrade.md says when it changes.
+
+/** The oldest and the newest format that this release reads and writes. New objects get the oldest. */
+export const FORMATS = { min: 1, max: 1 } as const;
+
+/** Thrown for stored data, or a message, that another release has written and this one cannot interpret. */
+export class UnsupportedFormatError extends Error {
+  override readonly name = "UnsupportedFormatError";
+}
+
+const REASON_PREFIX = "unsupported format: ";
+
+/** The text by which callers and operators learn of `error`. */
+export function formatReason({ message }: UnsupportedFormatError): string {
+  return `${REASON_PREFIX}${message}; this release supports ${describeFormats(FORMATS)}`;
+}
+
+/** Finds a `formatReason` in an error's message, which is all that survives a call to an object. */
+export function formatReasonIn(message: string): string | undefined {
+  const at = message.indexOf(REASON_PREFIX);
+  return at === -1 ? undefined : message.slice(at);
+}
+
+export function describeFormats({ min, max }: { readonly min: number; readonly max: number }): string {
+  return min === max ? `format ${min}` : `formats ${min} to ${max}`;
+}
+
+export const FORMAT_ADVICE =
+  "deploy the release that wrote the data, or a later one, to all objects; see docs/operate/upgrade.md";

@@ -1,0 +1,161 @@
+// The Durable Object class of replicas. Each call first passes the checks that let releases run side by side: the
+// stored format, and what the request contains. cache-replica.ts does the work, and replica-rpc.ts describes the methods.
+
+import { DurableObject } from "cloudflare:workers";
+import { UnsupportedFormatError } from "../../common/format.ts";
+import { log } from "../../common/telemetry/log.ts";
+import { createTimers } from "../../common/time/timers.ts";
+import type { Variables } from "../../settings/read.ts";
+import { checkFormat } from "../storage/stored-format.ts";
+import { type Packed, pack, unpack } from "../wire/codec.ts";
+import {
+  EDGE_CALLS,
+  type EdgeCall,
+  type MoveReply,
+  type MoveRequest,
+  type ReadRequest,
+  type Refusal,
+  type ShardHeader,
+} from "../wire/protocol.ts";
+import { assertInJurisdiction } from "../wire/stubs/namespaces.ts";
+import type { ReplicaRpc } from "../wire/stubs/replica-rpc.ts";
+import type { StepRequest } from "../wire/transaction-step.ts";
+import { unsupportedIn } from "../wire/unsupported.ts";
+import { CacheReplica } from "./cache-replica.ts";
+import { FormatGate } from "./format-gate.ts";
+import { refusalFor } from "./refusing-replica.ts";
+
+type Args<Method extends keyof CacheReplica> = Parameters<CacheReplica[Method]>;
+
+const WRITING_CALLS: readonly EdgeCall[] = ["write", "batch", "purge"];
+
+export class ReplicaObject extends DurableObject<Variables> implements ReplicaRpc {
+  readonly #gate: FormatGate<CacheReplica>;
+  readonly #timers = createTimers();
+  #hasLoggedRefusal = false;
+
+  constructor(ctx: DurableObjectState, env: Variables) {
+    super(ctx, env);
+    assertInJurisdiction(env, ctx.id);
+    this.#gate = new FormatGate(
+      ctx,
+      (format) =>
+        new CacheReplica(ctx, env, {
+          format,
+          timers: this.#timers,
+          halt: (error) => this.#gate.close(error),
+          refused: (reason) => this.#logRefusal(reason),
+          isDiskFull: this.isDiskFull?.bind(this),
+        }),
+    );
+  }
+
+  /** Whether the disk is nearly full. Only a host that can see its disk defines this, such as the container. */
+  protected isDiskFull?(): boolean;
+
+  async ask(call: EdgeCall, packed: Packed): Promise<Packed> {
+    const request = unpack<ShardHeader>(packed);
+    const unsupported = EDGE_CALLS.includes(call) ? unsupportedIn(request) : "an unknown call";
+    const refusal = this.#refusal(unsupported, WRITING_CALLS.includes(call));
+    return pack(refusal ?? (await this.#gate.enter().ask(call, request)));
+  }
+
+  async reads(packed: Packed): Promise<Packed> {
+    const requests = unpack<readonly ReadRequest[]>(packed);
+    const refusal = this.#refusal(requests.map(unsupportedIn).find(Boolean));
+    return pack(refusal === undefined ? await this.#gate.enter().reads(requests) : requests.map(() => refusal));
+  }
+
+  async move(request: MoveRequest): Promise<MoveReply> {
+    return this.#refusal(unsupportedIn(request)) ?? this.#gate.enter().move(request);
+  }
+
+  async transact(packed: Packed): Promise<Packed> {
+    const request = unpack<StepRequest>(packed);
+    return pack(this.#refusal(unsupportedIn(request)) ?? (await this.#gate.enter().transact(request)));
+  }
+
+  /** Why the object refuses a request before it has done anything. Undefined: it takes the request. */
+  #refusal(unsupported: string | undefined, isWrite = false): Refusal | undefined {
+    try {
+      this.#gate.enter();
+      // At the quota of rows read, this read fails. Later in the write, the same error would leave its outcome unknown.
+      if (isWrite) checkFormat(this.ctx.storage);
+      if (unsupported === undefined) return undefined;
+      throw new UnsupportedFormatError(this.#logRefusal(`a request of another release has ${unsupported}`));
+    } catch (error) {
+      const refusal = refusalFor(error, this.#timers.now());
+      if (refusal === undefined) throw error;
+      return refusal;
+    }
+  }
+
+  /** Logs only the first refusal of an instance, because senders retry. Returns `reason`. */
+  #logRefusal(reason: string): string {
+    if (!this.#hasLoggedRefusal) log.warn("unsupported_message", { replica: this.ctx.id.name, reason });
+    this.#hasLoggedRefusal = true;
+    return reason;
+  }
+
+  // The other calls have no reply for a refusal, so they reject. Their callers treat the replica as unreachable.
+
+  override async alarm(): Promise<void> {
+    return this.#gate.enter().alarm();
+  }
+
+  async status(...args: Args<"status">) {
+    return this.#gate.enter().status(...args);
+  }
+
+  async readReplica(...args: Args<"readReplica">) {
+    return this.#gate.enter().readReplica(...args);
+  }
+
+  async slowLog(...args: Args<"slowLog">) {
+    return this.#gate.enter().slowLog(...args);
+  }
+
+  async transferLeadership(...args: Args<"transferLeadership">) {
+    return this.#gate.enter().transferLeadership(...args);
+  }
+
+  async pauseBackground(...args: Args<"pauseBackground">) {
+    return this.#gate.enter().pauseBackground(...args);
+  }
+
+  async receive(...args: Args<"receive">) {
+    return this.#gate.enter().receive(...args);
+  }
+
+  async receiveSnapshotPart(...args: Args<"receiveSnapshotPart">) {
+    return this.#gate.enter().receiveSnapshotPart(...args);
+  }
+
+  async reaches(...args: Args<"reaches">) {
+    return this.#gate.enter().reaches(...args);
+  }
+
+  async ping(...args: Args<"ping">) {
+    return this.#gate.enter().ping(...args);
+  }
+
+  async probe(...args: Args<"probe">) {
+    return this.#gate.enter().probe(...args);
+  }
+
+  async topologyChanged(...args: Args<"topologyChanged">) {
+    return this.#gate.enter().topologyChanged(...args);
+  }
+
+  async retire(...args: Args<"retire">) {
+    return this.#gate.enter().retire(...args);
+  }
+
+  async storedStandby(...args: Args<"storedStandby">) {
+    return this.#gate.enter().storedStandby(...args);
+  }
+
+  async handOver(...args: Args<"handOver">) {
+    return this.#gate.enter().handOver(...args);
+  }
+}

@@ -1,0 +1,101 @@
+// A database that an earlier build has written must stay readable, and the same operations must give the same bytes. If
+// these tests fail, your change needs a new format: see "Change the format" in CONTRIBUTING.md.
+
+import { readFileSync, writeFileSync } from "node:fs";
+import { beforeAll, describe, expect, test } from "vitest";
+import { HaloLockHeldError, op, text } from "../../client/index.ts";
+import { FORMATS } from "../../common/format.ts";
+import { METADATA_RECORD } from "../../durable/store/codec/entry-codec.ts";
+import { MUTATION } from "../../durable/store/commands/table.ts";
+import { slotOf } from "../../routing/slots.ts";
+import { type Cluster, withCluster } from "../support/platform/fixture.ts";
+import {
+  entriesIn,
+  fileOf,
+  type Golden,
+  KEYS,
+  OPEN_TRANSACTION,
+  readGolden,
+  recordCluster,
+  restoreCluster,
+  VARIABLES,
+  valuesIn,
+  writeGolden,
+} from "./golden/golden.ts";
+import { replay } from "./golden/replay.ts";
+
+const SLOT_KEYS = ["a", "user:7", "{user:7}/cart", "{}a", "é 😀", "k".repeat(500)];
+
+/** The first replica of each shard has the whole log. */
+const replayAll = ({ objects }: Golden) =>
+  objects.filter(({ name }) => name.includes(":r0:")).map(({ name, database }) => ({ name, ...replay(database) }));
+
+const measure = (golden: Golden) => ({
+  slots: SLOT_KEYS.map(slotOf).join(" "),
+  ...Object.fromEntries(replayAll(golden).map(({ name, measured }) => [name, measured])),
+});
+
+beforeAll(async () => {
+  if (process.env.WRITE_GOLDEN === undefined) return;
+  const golden = await withCluster(VARIABLES, recordCluster, 1);
+  writeGolden(FORMATS.min, golden);
+  writeFileSync(fileOf(FORMATS.min, "measured.json"), `${JSON.stringify(measure(golden), null, 2)}\n`);
+}, 120_000);
+
+const formats = Array.from({ length: FORMATS.max - FORMATS.min + 1 }, (_, at) => FORMATS.min + at);
+
+describe.each(formats)("the checked-in cluster of format %i", (format) => {
+  function withGolden(work: (cluster: Cluster, golden: Golden) => Promise<void>): Promise<void> {
+    const golden = readGolden(format);
+    return withCluster(golden.variables, async (cluster) => {
+      await restoreCluster(cluster, golden);
+      await work(cluster, golden);
+    });
+  }
+
+  test("has every kind of log entry, mutation and metadata record", () => {
+    const all = [
+      ...["noop", "batch", "config"].map((kind) => `entry ${kind}`),
+      ...MUTATION.names.map((kind) => `mutation ${kind}`),
+      ...METADATA_RECORD.names.map((kind) => `record ${kind}`),
+    ];
+    const found = new Set(replayAll(readGolden(format)).flatMap(({ kinds }) => [...kinds]));
+    expect(all.filter((kind) => !found.has(kind))).toEqual([]);
+  });
+
+  test("has operations that still give the same bytes, sizes, hashes and slots", () => {
+    expect(measure(readGolden(format))).toEqual(JSON.parse(readFileSync(fileOf(format, "measured.json"), "utf8")));
+  });
+
+  test("is read, listed, exported and deleted", () =>
+    withGolden(async ({ halo, operator }, { exported, values }) => {
+      const expected = { ...values, [OPEN_TRANSACTION]: Object.fromEntries(KEYS.map((key) => [key, key])) };
+      for (const [name, stored] of Object.entries(expected))
+        expect(await valuesIn(halo.namespace(name)), name).toEqual(stored);
+      expect(exported.length).toBeGreaterThan(600);
+      expect(entriesIn(await operator.export())).toEqual(exported);
+
+      await expect(halo.namespace("locks").lock("held").acquire()).rejects.toThrow(HaloLockHeldError);
+      const repeated = await halo
+        .namespace("idempotency-records")
+        .getAndDelete("taken", text, { idempotencyKey: "order-7" });
+      expect(repeated).toBe("v");
+
+      for (const [name, stored] of Object.entries(expected)) {
+        const namespace = halo.namespace(name);
+        await namespace.batch(Object.keys(stored).map((key) => op.delete(key)));
+        expect(await valuesIn(namespace), name).toEqual({});
+      }
+      await halo.set("new", "value");
+      expect(await halo.get("new")).toBe("value");
+    }));
+
+  test("has standbys from which it recovers", () =>
+    withGolden(async ({ halo, operator }, { objects, values }) => {
+      const region = objects.find(({ region }) => region !== "weur")?.region ?? "weur";
+      await operator.loseHomeAndRecover(region);
+      await operator.shards();
+      for (const name of ["values", "large-values", "counters", "purges"])
+        expect(await valuesIn(halo.namespace(name)), name).toEqual(values[name]);
+    }));
+});

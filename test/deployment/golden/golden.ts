@@ -1,0 +1,156 @@
+// The checked-in databases of a whole cluster, and the operations that have written them.
+
+import { readFileSync, writeFileSync } from "node:fs";
+import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";
+import { Halo, op, text } from "../../../client/index.ts";
+import type { Region } from "../../../routing/regions/region.ts";
+import { type DatabaseDump, dumpDatabase, restoreDatabase } from "../../support/platform/database-dump.ts";
+import { ORIGIN, TOKEN, type Variables } from "../../support/platform/deployment.ts";
+import type { Cluster } from "../../support/platform/fixture.ts";
+import type { ClassName } from "../../support/platform/isolate.ts";
+import { FEATURES, lifetimes } from "../features.ts";
+
+export const VARIABLES: Variables = {
+  HALO_SHARDS: "2",
+  HALO_REPLICAS: "3",
+  HALO_HOME: "weur",
+  HALO_NAMESPACES: '{"garbage": {"quotaBytes": 1048576}}',
+};
+/** Enough keys to have some on every shard. */
+export const KEYS = [..."abcdefgh"];
+/** The namespace of a transaction that is committed, but not finished. The recorded export lacks it. */
+export const OPEN_TRANSACTION = "open-transaction";
+
+export interface Golden {
+  readonly variables: Variables;
+  /** The simulated time at which the cluster was stopped. */
+  readonly atMs: number;
+  readonly objects: readonly { className: ClassName; name: string; region: Region; database: DatabaseDump }[];
+  /** The entries of an export. */
+  readonly exported: readonly Record<string, unknown>[];
+  /** The values by namespace and key, as a listing and reads have returned them. */
+  readonly values: Readonly<Record<string, Readonly<Record<string, string | null>>>>;
+}
+
+export const fileOf = (format: number, ending: string) => new URL(`format-${format}.${ending}`, import.meta.url);
+
+export function readGolden(format: number): Golden {
+  return JSON.parse(brotliDecompressSync(readFileSync(fileOf(format, "json.br"))).toString());
+}
+
+export function writeGolden(format: number, golden: Golden): void {
+  // The large window finds what the replicas have in common.
+  const params = { [constants.BROTLI_PARAM_QUALITY]: 9, [constants.BROTLI_PARAM_LGWIN]: 24 };
+  writeFileSync(fileOf(format, "json.br"), brotliCompressSync(JSON.stringify(golden), { params }));
+}
+
+/** Puts the databases under a deployment that has not been called yet. */
+export async function restoreCluster({ deployment, time }: Cluster, { atMs, objects }: Golden): Promise<void> {
+  await time.pass(atMs - time.nowMs);
+  for (const { className, name, region, database } of objects) {
+    const object = deployment.addObject(className, name, region);
+    restoreDatabase(object.disk, database);
+    object.watchAlarm();
+  }
+}
+
+export function entriesIn(exported: string): Record<string, unknown>[] {
+  const lines = exported.trimEnd().split("\n");
+  return lines.map((line) => JSON.parse(line)).filter((line) => "key" in line && line.namespace !== OPEN_TRANSACTION);
+}
+
+export async function valuesIn(halo: Halo): Promise<Record<string, string | null>> {
+  const values: Record<string, string | null> = {};
+  for await (const { key } of halo.scan()) {
+    const stream = await halo.getStream(key);
+    values[key] = stream === undefined ? null : await new Response(stream).text();
+  }
+  return values;
+}
+
+/** Runs every feature and every kind of background work, then stops the cluster in the middle of a transaction. */
+export async function recordCluster(cluster: Cluster): Promise<Golden> {
+  const { deployment, halo, operator, time } = cluster;
+  await leaveGarbage(cluster);
+  const features = Object.entries({ ...FEATURES, lifetimes, "many keys": manyKeys, "deleted namespace": purgeAll });
+  const namespaces = features.map(([name]) => name.replaceAll(" ", "-"));
+  for (const [name, write] of features) await write(halo.namespace(name.replaceAll(" ", "-")));
+  await abortTransaction(cluster);
+  const slots = [...(await operator.slots()).entries()].flatMap(([slot, shard]) => (shard === 0 ? [slot] : []));
+  await operator.change({ kind: "move_slots", to: 1, slots: slots.slice(0, 12) });
+  await operator.change({ kind: "replace_replica", shard: 0, replica: 2, region: "weur" });
+  await deployment.cron();
+  // Quiescent replicas take checkpoints, and the standbys are synced.
+  await time.pass(120_000);
+  await operator.untilHibernated();
+  const values: Record<string, Record<string, string | null>> = {};
+  for (const name of namespaces) values[name] = await valuesIn(halo.namespace(name));
+  const exported = entriesIn(await operator.export());
+  await purgeAll(halo.namespace("recent-purges"));
+  deployment.onCall = (call) => (isStep(call.args, "finish") ? new Promise(() => {}) : undefined);
+  await transact(halo.namespace(OPEN_TRANSACTION));
+  await time.pass(100);
+  deployment.deploy();
+  const objects = [...deployment.objects.values()].map(({ className, name, region, disk }) => {
+    return { className, name, region, database: dumpDatabase(disk.observe()) };
+  });
+  return { variables: VARIABLES, atMs: time.nowMs, objects, exported, values };
+}
+
+const isStep = ([packed]: readonly unknown[], kind: string) =>
+  (packed as { text?: string } | undefined)?.text?.includes(`"step":{"kind":"${kind}"`) === true;
+
+const transact = (halo: Halo) => halo.transaction({ onSuccess: KEYS.map((key) => op.set(key, key, text)) });
+
+const manyKeys = (halo: Halo) =>
+  halo.setMany(
+    Array.from({ length: 600 }, (_, at) => [`key/${at}/é`, `value ${at}`]),
+    text,
+  );
+
+async function purgeAll(halo: Halo): Promise<void> {
+  for (const key of KEYS) await halo.set(key, key, text, { tags: ["tag"] });
+  await halo.purge({ tags: ["tag"], prefixes: ["a"] });
+  await halo.purge({ all: true });
+}
+
+/** Writes what the garbage collector deletes, and lets it run. */
+async function leaveGarbage({ deployment, halo: root, time }: Cluster): Promise<void> {
+  const halo = root.namespace("garbage");
+  await purgeAll(halo);
+  for (const key of KEYS) await halo.increment(key, 1, { idempotencyKey: key, ttlSeconds: 1 });
+  // These outcomes exceed their share of the quota.
+  for (const idempotencyKey of KEYS) {
+    await halo.set("large", "x".repeat(200_000), text);
+    await halo.getAndDelete("large", text, { idempotencyKey });
+  }
+  await halo.transaction({ onSuccess: [op.set("single", "shard", text, { ttlSeconds: 1 })] });
+  // The release of a fill lease is logged only if it has an idempotency key.
+  const keyed = (url: string, init: RequestInit) => {
+    const headers = new Headers(init.headers);
+    if (url.includes("/v1/fills/") && init.method === "DELETE") headers.set("Idempotency-Key", "release");
+    return deployment.fetch(url, { ...init, headers });
+  };
+  const filling = new Halo({ url: ORIGIN, token: TOKEN, namespace: "garbage", fetch: keyed });
+  await filling.getOrSet("failed", () => Promise.reject(new Error("no value")), text).catch(() => undefined);
+  for (let day = 0; day < 2; day++) {
+    await time.pass(25 * 3_600_000);
+    for (let round = 0; round < 4; round++) {
+      for (const key of KEYS) await halo.delete(`absent-${key}`);
+      await time.pass(500);
+    }
+  }
+}
+
+/** Crashes a coordinator after it has asked for votes, so that a participant aborts the attempt. */
+async function abortTransaction({ deployment, halo, time }: Cluster): Promise<void> {
+  deployment.onCall = ({ args, from }) => {
+    if (!isStep(args, "prepare")) return;
+    deployment.onCall = () => undefined;
+    deployment.objects.get(from)?.crash();
+  };
+  const aborted = halo.namespace("aborted");
+  await transact(aborted).catch(() => undefined);
+  await time.pass(5_000);
+  for (const key of KEYS) await aborted.delete(key);
+}

@@ -1,0 +1,78 @@
+// Applies the log of a checked-in database to an empty one, and measures everything that the format covers.
+
+import { createHash } from "node:crypto";
+import { withChecksum } from "../../../durable/raft/log/entry.ts";
+import { decodeMembership, encodeMembership } from "../../../durable/raft/membership/membership.ts";
+import { SqlReplicaStorage } from "../../../durable/storage/sql-storage.ts";
+import { decodeBatch, encodeBatch } from "../../../durable/store/codec/codec.ts";
+import { Store } from "../../../durable/store/store.ts";
+import { type DatabaseDump, dumpDatabase, restoreDatabase } from "../../support/platform/database-dump.ts";
+import { createPlatformTables } from "../../support/platform/object-storage.ts";
+import { SqliteDisk } from "../../support/sqlite-disk.ts";
+
+const MEMBERS = { voters: ["0.1"], learners: [] };
+
+function digest(value: unknown): string {
+  const json = JSON.stringify(value, (_, part) =>
+    part instanceof Uint8Array ? Buffer.from(part).toString("base64") : typeof part === "bigint" ? `${part}` : part,
+  );
+  return createHash("sha256").update(json).digest("hex").slice(0, 16);
+}
+
+function newDisk(): SqliteDisk {
+  const disk = new SqliteDisk();
+  createPlatformTables(disk.open());
+  return disk;
+}
+
+function logOf(database: DatabaseDump) {
+  const disk = newDisk();
+  restoreDatabase(disk, database);
+  const storage = new SqlReplicaStorage(disk.open(), MEMBERS);
+  if (storage.recovered !== undefined) throw new Error("this release takes the checked-in database for damaged");
+  if (storage.snapshot.index > 0) throw new Error("the recorded log must begin at its first entry");
+  const entries = storage.entries(1, storage.lastIndex, Number.POSITIVE_INFINITY);
+  disk.close();
+  return entries;
+}
+
+/** Returns the measurements, and the kinds of entries, mutations and metadata records that have occurred. */
+export function replay(database: DatabaseDump) {
+  const disk = newDisk();
+  const storage = new SqlReplicaStorage(disk.open(), MEMBERS);
+  const store = new Store(storage, storage.checkpointState);
+  const kinds = new Set<string>();
+  const stateHashes: number[] = [];
+  const sizes: number[] = [];
+  for (const { index, term, kind, data: recorded } of logOf(database)) {
+    let data = recorded;
+    kinds.add(`entry ${kind}`);
+    if (kind === "config") data = encodeMembership(decodeMembership(recorded));
+    if (kind === "batch") {
+      const batch = decodeBatch(recorded);
+      for (const mutation of batch.mutations) kinds.add(`mutation ${mutation.kind}`);
+      store.apply(batch);
+      data = encodeBatch(batch);
+    }
+    storage.appendLog([withChecksum({ index, term, kind, data })], index);
+    stateHashes.push(store.stateHash());
+    sizes.push(store.usage.bytes);
+  }
+  storage.stageRows(store.checkpointDelta());
+  storage.saveCheckpoint(store.state, storage.lastIndex);
+  for (const { kind } of storage.shardMetadata()) kinds.add(`record ${kind}`);
+  const chunks = [storage.exportChunk(undefined)];
+  for (let next = chunks[0]?.next; next !== undefined; next = chunks.at(-1)?.next)
+    chunks.push(storage.exportChunk(next));
+  const tables = Object.entries(dumpDatabase(disk.observe()).tables);
+  disk.close();
+  const measured = {
+    keys: store.usage.keys,
+    bytes: store.usage.bytes,
+    sizes: digest(sizes),
+    stateHashes: digest(stateHashes),
+    snapshot: digest(chunks.map(({ bytes }) => bytes)),
+    tables: Object.fromEntries(tables.map(([name, table]) => [name, digest(table)])),
+  };
+  return { measured, kinds };
+}
