@@ -22,6 +22,7 @@ import type { Pong, SnapshotCursor, SnapshotPart, SnapshotPartReply, StandbyBack
 import type { ShardReplica } from "../shard/shard-replica.ts";
 import { limitOf, limitRefusal, tryWrite } from "../shard/storage-limit.ts";
 import { putWithFormat, storeFormat } from "../storage/stored-format.ts";
+import { MalformedBytesError } from "../store/codec/framing.ts";
 import type { BootstrapRegions, RegionCorrection } from "../wire/bootstrap-regions.ts";
 import type { ProbeReply, ProbeRequest } from "../wire/probe.ts";
 import {
@@ -475,8 +476,9 @@ export class CacheReplica {
 
   #restart(error: unknown): void {
     if (this.#isEnding) return;
-    if (error instanceof UnsupportedFormatError) {
-      this.#ports.halt(error);
+    // Bytes are decoded only after their checksum has matched, so malformed ones are those of another release too.
+    if (error instanceof UnsupportedFormatError || error instanceof MalformedBytesError) {
+      this.#ports.halt(new UnsupportedFormatError(error.message));
       return;
     }
     const message = error instanceof Error ? error.message : String(error);

@@ -265,6 +265,38 @@ describe.each(Object.entries(CARELESS_LEADERS))("a log entry with an unknown %s"
     }));
 });
 
+test.each<[string, Edit]>([
+  ["a later version", ["SNAPSHOT_CODEC_VERSION = 1", "SNAPSHOT_CODEC_VERSION = 2"]],
+  ["another layout", ["CHUNK.toWire(chunk)", '["state", ...CHUNK.toWire(chunk).slice(1)]']],
+])("a snapshot with %s stops its receiver, which keeps its data", (_, edit) =>
+  withCluster({ ...THREE, HALO_STANDBY: "off" }, async (cluster) => {
+    const { deployment, halo, operator } = cluster;
+    const shortLog: Edit[] = [
+      ["entriesKept: 512", "entriesKept: 0"],
+      ["dirtyKeys: 8192", "dirtyKeys: 4"],
+    ];
+    deploy(cluster, releaseWith(edit, ...shortLog), /:r[01]:/);
+    await lead(cluster, 0);
+    const receiver = operator.object([...deployment.objects.keys()].find((name) => name.includes(":r2:")));
+    await operator.untilHibernated();
+    const { lastIndex } = await operator.status(receiver.name);
+    receiver.stop();
+    for (let at = 0; at < 30; at++) await halo.set(`k${at}`, at);
+    await operator.untilHibernated();
+    for (let at = 0; at < 30; at++) await halo.set(`k${at}`, at);
+    receiver.isDown = false;
+    await operator.until("the receiver stops", async () => {
+      await halo.set("k", "value");
+      return logged(cluster, "unsupported_format").length > 0;
+    });
+    receiver.crash();
+    expect(await operator.status(receiver.name)).toMatchObject({ lastIndex });
+    deploy(cluster);
+    await lead(cluster, 2);
+    expect(await halo.get("k29")).toBe(29);
+  }),
+);
+
 test.each(Object.entries(CARELESS_EDGES))("a write with an unknown %s is refused as retryable", (_, changed) =>
   withCluster(THREE, async (cluster) => {
     const { halo } = cluster;
