@@ -192,7 +192,7 @@ export class ShardReplica {
     return this.#parts.reads.part(request);
   }
 
-  status({ testsWrite, wantsStates, wakes }: Partial<StatusRequest> = {}): ReplicaStatus {
+  status({ testsWrite, wantsStates, wantsUsage, wakes }: Partial<StatusRequest> = {}): ReplicaStatus {
     if (wakes === true) this.#parts.waker.wakeOwnGroup();
     const tested = testsWrite === true ? { limit: testWrite(this.#parts) } : {};
     const status = statusOf(this.#parts, this.#parts.checkpoints, this.#parts.members);
@@ -202,6 +202,7 @@ export class ShardReplica {
       standby: this.#parts.standby.status,
       ...(status.role === "leader" ? { moves: this.#parts.mover.status } : {}),
       ...(wantsStates === true ? { states: this.#parts.states.all() } : {}),
+      ...(wantsUsage === true ? { usage: this.#parts.admission.usage } : {}),
     };
   }
 

@@ -21,6 +21,8 @@ export interface StatusRequest {
   readonly isolate?: string | undefined;
   /** Asks the replica to include `states` in its status. */
   readonly wantsStates?: true | undefined;
+  /** Asks the replica to include `usage` in its status. */
+  readonly wantsUsage?: true | undefined;
   /** Asks the leader of a quiescent group to wake it, so that all replicas soon apply the whole log. */
   readonly wakes?: true | undefined;
   /**
@@ -126,6 +128,8 @@ export interface ReplicaStatus {
    * first. Absent: not requested. Empty while the replica is being rebuilt.
    */
   readonly states?: readonly StateSummary[] | undefined;
+  /** Absent: not requested. */
+  readonly usage?: StorageUsage | undefined;
   /** The keys that are read or written most, hottest first. Keys are stored keys. */
   readonly hotKeys: readonly HotKey[];
   /** Reads of the last minutes by namespace, the most read first. */
@@ -136,6 +140,14 @@ export interface ReplicaStatus {
   readonly moves?: MoveStatus | undefined;
   /** The shard's standby. Absent: it has none, or this replica is one. */
   readonly standby?: StandbyStatus | undefined;
+}
+
+/** How much of its storage budget a replica uses, and for which namespaces. It comes from counters, not from a scan. */
+export interface StorageUsage {
+  /** What counts towards the budget: rows and idempotency records. */
+  readonly usedBytes: number;
+  readonly budgetBytes: number;
+  readonly namespaces: readonly { readonly namespace: string; readonly keys: number; readonly bytes: number }[];
 }
 
 /** What a replica knows of the shard's standby. */

@@ -125,6 +125,59 @@ describe("signing in", () => {
   });
 });
 
+describe("a user whose data is in KV namespaces", () => {
+  beforeAll(async () => {
+    const operations = Array.from({ length: 120 }, (_, at) => ({
+      op: "set",
+      key: `session/${at}`,
+      value: { json: at },
+    }));
+    const reply = await call("POST", "/v1/batch", { "Halo-Namespace": "kv.sessions" }, JSON.stringify({ operations }));
+    expect(reply.status, await reply.text()).toBe(200);
+    await put("logo", "x".repeat(200_000), { "Halo-Namespace": "kv.assets" });
+  });
+
+  beforeEach(async () => {
+    opened = await openConsole(browser, cluster, undefined, "");
+  });
+
+  afterEach(async () => {
+    const { problems } = opened;
+    await opened.close();
+    expect(problems).toEqual([]);
+  });
+
+  test("sees keys, the sizes of namespaces and how full the cache is, without a search or a count", async () => {
+    const { page } = opened;
+    const paths: string[] = [];
+    page.on("request", (request) => paths.push(new URL(request.url()).pathname));
+    await signIn(page, cluster.token);
+    await page.getByText("100 of about 120 keys in namespace kv.sessions").waitFor();
+    const rows = await page.locator("table.namespaces tbody tr").allInnerTexts();
+    expect(rows).toEqual([
+      expect.stringMatching(/^kv\.assets\s+1\s+19\d KiB/),
+      expect.stringMatching(/^kv\.sessions\s+120\s+\d+ KiB/),
+    ]);
+    expect(await page.getByRole("region", { name: "Storage" }).textContent()).toMatch(/% full2\d\d KiB of [\d.]+ GiB/);
+    await openKey(page, "session/1");
+    await page.getByRole("button", { name: "kv.assets" }).click();
+    await page.getByText("1 key in namespace kv.assets").waitFor();
+    expect(paths).not.toContain("/v1/count");
+  });
+
+  test("race: keeps the namespace that was typed before the list of namespaces arrived", async () => {
+    const { page } = opened;
+    const typed = Promise.withResolvers<void>();
+    await page.route("**/admin/v1/namespaces*", (route) => typed.promise.then(() => route.continue()));
+    await signIn(page, cluster.token);
+    await page.getByRole("textbox", { name: "Namespace" }).fill("kv.assets");
+    typed.resolve();
+    await page.getByRole("button", { name: "kv.sessions" }).waitFor();
+    await page.getByRole("button", { name: "Search" }).click();
+    await page.getByText("1 key in namespace kv.assets").waitFor();
+  });
+});
+
 describe("an operator", () => {
   beforeEach(async () => {
     opened = await openSignedIn(browser, cluster);

@@ -1,12 +1,15 @@
 // `halo export` and `halo import` between real clusters of different shapes: what arrives, and what a file that is not whole does.
 
-import { copyFile, mkdtemp, readFile, rm, stat, truncate, writeFile } from "node:fs/promises";
+import { execFile } from "node:child_process";
+import { copyFile, mkdir, mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
+import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { bytes, Halo, text } from "../../client/index.ts";
 import { EXIT } from "../../tools/cli/exit.ts";
 import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
+import { projectRoot } from "../../tools/local/project.ts";
 import { untilAllAnswer } from "../../tools/local/status.ts";
 import { newToken } from "../../tools/local/token.ts";
 import { until } from "../../tools/local/until.ts";
@@ -96,6 +99,35 @@ describe("a cluster's values, exported and imported into a cluster of another sh
     const second = await run(to, ["import", file, "--json"]);
     expect(JSON.parse(second.stdout)).toMatchObject({ entries: 23, stored: 0, skipped: 23 });
     expect(await halo.get("small/7", text)).toBe("newer");
+  });
+
+  test("the template's workflow makes an encrypted backup, and the commands of its README restore it", async () => {
+    const template = (name: string) => readFile(path.join(projectRoot, "examples/template", name), "utf8");
+    const workflow = await template(".github/workflows/backup.yml");
+    const [, backup = "false"] = /run: \|\n((?: {10}.*\n)+)/.exec(workflow) ?? [];
+    const [, artifact = ""] = / path: (.+)/.exec(workflow) ?? [];
+    const [, restore = "false"] = /## Restore.*?```sh\n(.*?)```/s.exec(await template("README.md")) ?? [];
+    const [runner, laptop] = [path.join(directory, "runner"), path.join(directory, "laptop")];
+    for (const folder of [runner, laptop]) await mkdir(folder);
+    const shell = (script: string, cwd: string, { url, token }: LocalCluster, passphrase = "a passphrase") => {
+      const npx = `npx() { [ "$1" = halo-cache ]; shift; "${process.execPath}" "${projectRoot}/tools/cli/halo.js" "$@"; }`;
+      const cluster = { HALO_URL: url, HALO_TOKEN: token, XDG_CONFIG_HOME: directory };
+      const env = { PATH: process.env.PATH, ...cluster, BACKUP_PASSPHRASE: passphrase };
+      // GitHub runs a step with `bash -e`.
+      return promisify(execFile)("bash", ["-e", "-c", `${npx}\n${script}`], { cwd, env });
+    };
+
+    await expect(shell(backup, runner, from, "")).rejects.toThrow("BACKUP_PASSPHRASE: is missing");
+    expect(await readdir(runner)).toEqual([]);
+    const sessions = Array.from({ length: 250 }, (_, at) => [`session/${at}`, `user ${at}`] as const);
+    await new Halo({ url: from.url, token: from.token }).namespace("kv.sessions").setMany(sessions, text);
+    await shell(backup, runner, from);
+    await copyFile(path.join(runner, artifact), path.join(laptop, artifact));
+    await expect(shell(restore, laptop, to, "another passphrase")).rejects.toThrow("gzip");
+    expect((await shell(restore, laptop, to)).stdout).toBe("250 stored, 23 skipped, 0 expired\n");
+    const restored = new Halo({ url: to.url, token: to.token }).namespace("kv.sessions");
+    expect([await restored.count(), await restored.get("session/249", text)]).toEqual([250, "user 249"]);
+    expect((await run(to, ["status"])).stdout).toMatch(/^kv\.sessions +250 +\d/m);
   });
 
   test("while both clusters are written to: nothing that stands still is missing, nothing acknowledged is replaced", async () => {

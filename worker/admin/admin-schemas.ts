@@ -342,6 +342,28 @@ export const importReplySchema = named(
 );
 export type ImportReply = z.infer<typeof importReplySchema>;
 
+// --- namespaces ---
+
+export const namespacesQuerySchema = z.strictObject({
+  wake: z
+    .optional(z.enum(["true", "false"]))
+    .check(z.describe("Whether to wake shards that have not applied their latest writes since they hibernated.")),
+});
+
+export const namespacesSchema = named(
+  "Namespaces",
+  z.object({
+    namespaces: z
+      .array(z.object({ namespace: z.string(), keys: z.int(), bytes: z.int() }))
+      .check(z.describe("The largest first. Expired and purged entries count until their space is reclaimed.")),
+    shards: z
+      .array(z.object({ shard: shardNumber, usedBytes: z.int(), budgetBytes: z.int() }))
+      .check(z.describe("How much of its storage budget each shard uses.")),
+    unanswered: z.array(shardNumber).check(z.describe("The shards that did not answer. Their data is not counted.")),
+  }),
+);
+export type NamespacesView = z.infer<typeof namespacesSchema>;
+
 // --- slow log and cost ---
 
 const SLOW_LOG_LIMIT_MAX = 1_000;

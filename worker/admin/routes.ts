@@ -11,6 +11,7 @@ import { costRoutes } from "./routes/cost.ts";
 import { eventRoutes } from "./routes/events.ts";
 import { keyRoutes } from "./routes/keys.ts";
 import { metricsRoutes } from "./routes/metrics.ts";
+import { namespaceRoutes } from "./routes/namespaces.ts";
 import { probeRoutes } from "./routes/probe.ts";
 import { regionRoutes } from "./routes/regions.ts";
 import { shardRoutes } from "./routes/shards.ts";
@@ -26,6 +27,7 @@ export const ROUTES: readonly Route[] = [
   STATUS_ROUTES,
   metricsRoutes,
   clusterRoutes,
+  namespaceRoutes,
   eventRoutes,
   shardRoutes,
   keyRoutes,

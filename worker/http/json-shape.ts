@@ -30,13 +30,9 @@ export function excessOfJson(text: Uint8Array, membersMax = JSON_MEMBERS_MAX): s
 export function membersOfJson(text: Uint8Array, membersMax = JSON_MEMBERS_MAX): number | string {
   let depth = 0;
   let members = 0;
-  let isInString = false;
   for (let at = 0; at < text.length; at++) {
     const byte = text[at];
-    if (isInString) {
-      if (byte === BACKSLASH) at++;
-      else if (byte === QUOTE) isInString = false;
-    } else if (byte === QUOTE) isInString = true;
+    if (byte === QUOTE) at = endOfString(text, at);
     else if (byte === CLOSE_ARRAY || byte === CLOSE_OBJECT) depth--;
     else if (byte === COMMA || byte === COLON || byte === OPEN_ARRAY || byte === OPEN_OBJECT) {
       members++;
@@ -46,4 +42,14 @@ export function membersOfJson(text: Uint8Array, membersMax = JSON_MEMBERS_MAX): 
     }
   }
   return members;
+}
+
+/** Returns the position of the quote that closes the string at `start`, or the end of the text. */
+function endOfString(text: Uint8Array, start: number): number {
+  for (let end = text.indexOf(QUOTE, start + 1); end !== -1; end = text.indexOf(QUOTE, end + 1)) {
+    let backslashes = 0;
+    while (text[end - 1 - backslashes] === BACKSLASH) backslashes++;
+    if (backslashes % 2 === 0) return end;
+  }
+  return text.length;
 }

@@ -102,7 +102,7 @@ export function healthReport({ readHealth, timers }: StatusDeps): Promise<Health
 export function replicaReport(
   { port, timers }: StatusDeps,
   address: ReplicaAddress,
-  options: Pick<StatusRequest, "wantsColo" | "wantsStates" | "wakes" | "isolate"> = {},
+  options: Pick<StatusRequest, "wantsColo" | "wantsStates" | "wantsUsage" | "wakes" | "isolate"> = {},
 ): Promise<ReplicaReport> {
   const { name, replica, region } = address;
   const status = port.status(address, { v: PROTOCOL_VERSION, to: name, ...options });

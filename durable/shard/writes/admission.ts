@@ -35,6 +35,7 @@ import type { EvictionPolicy } from "../../store/eviction/policy.ts";
 import { accountedBytes } from "../../store/sizes.ts";
 import type { Store } from "../../store/store.ts";
 import type { ArrivalSize, Refusal } from "../../wire/protocol.ts";
+import type { StorageUsage } from "../../wire/status.ts";
 import { LEADER_WAIT_MS } from "../ports.ts";
 import type { ShardReplicaOptions, ShardReplicaPorts, StorageOptions } from "../replica-options.ts";
 import { LIMIT_REASONS } from "../storage-limit.ts";
@@ -241,6 +242,11 @@ export class Admission {
     // What a namespace has above its own limit must not displace the records of others.
     if (found.length === 0) check(outcomeQueues.bytes, this.#outcomeBytesMax);
     return found;
+  }
+
+  get usage(): StorageUsage {
+    const namespaces = this.#deps.store.usage.all().map(({ namespace, keys, bytes }) => ({ namespace, keys, bytes }));
+    return { usedBytes: this.#usedBytes, budgetBytes: this.#bytesMax, namespaces };
   }
 
   /** What counts towards the budget. Records above their limit do not: they are about to be forgotten. */

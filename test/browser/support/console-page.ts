@@ -16,8 +16,13 @@ export interface ConsolePage {
 
 const WIDE: BrowserContextOptions = { viewport: { width: 1360, height: 860 }, colorScheme: "light" };
 
-/** At the form for signing in. */
-export async function openConsole(browser: Browser, { url }: Endpoint, options = WIDE): Promise<ConsolePage> {
+/** At the form for signing in, with a link to the overview unless `fragment` says otherwise. */
+export async function openConsole(
+  browser: Browser,
+  { url }: Endpoint,
+  options = WIDE,
+  fragment = "#/overview",
+): Promise<ConsolePage> {
   const context = await browser.newContext(options);
   const page = await context.newPage();
   page.setDefaultTimeout(WAIT_MS);
@@ -33,7 +38,7 @@ export async function openConsole(browser: Browser, { url }: Endpoint, options =
   page.on("console", (message) => {
     if (/Content Security Policy|Trusted/i.test(message.text())) problems.push(`policy: ${message.text()}`);
   });
-  await page.goto(`${url}/console`);
+  await page.goto(`${url}/console${fragment}`);
   return { page, problems, close: () => context.close() };
 }
 
@@ -64,7 +69,7 @@ export function shardRow(page: Page, shard: number): Locator {
 
 export async function searchKeys(page: Page, prefix: string, namespace = ""): Promise<void> {
   await showView(page, "Keys");
-  await page.getByLabel("Namespace").fill(namespace);
+  await page.getByRole("textbox", { name: "Namespace" }).fill(namespace);
   await page.getByLabel("Key prefix").fill(prefix);
   await page.getByRole("button", { name: "Search" }).click();
 }

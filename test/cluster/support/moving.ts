@@ -71,7 +71,13 @@ async function assertArrived(cluster: Endpoint, entries: readonly object[]): Pro
 
 /** Returns the entries with their times in milliseconds. An import renews a sliding lifetime, as a read does. */
 async function movedEntries({ url, token }: Endpoint): Promise<readonly { readonly expiresMs?: number }[]> {
-  const file = await (await fetch(`${url}/admin/v1/export`, { headers: { Authorization: `Bearer ${token}` } })).text();
+  const headers = { Authorization: `Bearer ${token}` };
+  let file = "";
+  for (let query: string | undefined = ""; query !== undefined; ) {
+    file += await (await fetch(`${url}/admin/v1/export${query}`, { headers })).text();
+    const { complete, cursor } = JSON.parse(file.slice(file.trimEnd().lastIndexOf("\n")));
+    query = complete ? undefined : `?cursor=${cursor}`;
+  }
   assert.ok(!file.includes(token));
   const lines = file.split("\n").filter((line) => line.includes('"key":"moved/'));
   return lines.map((line) => {

@@ -1,11 +1,10 @@
-// The check of an export's file in the CLI and the console: it accepts what a cluster exports, and finds what is cut or
+// The check of an export's file in the CLI: it accepts what a cluster exports, and finds what is cut or
 // altered.
 
 import { beforeAll, describe, expect, test } from "vitest";
 import { ALL_NAMESPACES, storedKey } from "../../../common/keys/keyspace.ts";
-import { BLOCK_BYTES_MAX, receivedSegment, surveySegments } from "../../../tools/cli/shared/segments.ts";
-import { exportSegment, readExportPage } from "../../../worker/admin/backup/exporter.ts";
-import { IMPORT_BLOCK_BYTES_MAX } from "../../../worker/admin/backup/format.ts";
+import { receivedSegment, surveySegments } from "../../../tools/cli/shared/segments.ts";
+import { exportSegment } from "../../../worker/admin/backup/exporter.ts";
 import { MemoryClient, NOW_MS } from "../worker/transfer/memory-client.ts";
 
 const SCOPE = { cluster: "tag", namespace: ALL_NAMESPACES, prefix: "" };
@@ -13,16 +12,13 @@ let text: string;
 
 beforeAll(async () => {
   const client = new MemoryClient();
-  for (let at = 0; at < 1_200; at++) {
+  for (let at = 0; at < 90; at++) {
     const value = new TextEncoder().encode(`ä value ${at}`);
     client.put({ key: storedKey("", `key ${at}`), value, contentType: "text/plain" });
   }
-  const first = await readExportPage(client, SCOPE, undefined);
-  if (first.status !== "ok") throw new Error(first.status);
-  const wish = { scope: SCOPE, cluster: "from-here", position: undefined, cursor: null };
-  const chunks: Uint8Array<ArrayBuffer>[] = [];
-  for await (const line of exportSegment({ client, now: () => NOW_MS }, wish, first)) chunks.push(new Uint8Array(line));
-  text = await new Blob(chunks).text();
+  const found = await exportSegment({ client, now: () => NOW_MS }, { scope: SCOPE, cluster: "from-here", start: {} });
+  if ("status" in found) throw new Error(found.status);
+  text = new TextDecoder().decode(found);
 });
 
 const lines = () => text.split(/(?<=\n)/);
@@ -35,7 +31,7 @@ describe("a file of an export", () => {
     const { segments, fault } = await surveySegments(file, (bytes) => seen.push(bytes));
     expect(fault).toBeUndefined();
     expect(segments).toEqual([
-      { start: 0, bytes: file.size, entries: 1_200, cluster: "from-here", begins: null, next: undefined },
+      { start: 0, bytes: file.size, entries: 90, cluster: "from-here", begins: null, next: undefined },
     ]);
     expect([seen.at(-1), seen.toSorted((one, other) => one - other)]).toEqual([file.size, seen]);
   });
@@ -45,9 +41,9 @@ describe("a file of an export", () => {
   });
 
   test.each([
-    ["the lines after the 900th", () => lines().slice(0, 900)],
+    ["the lines after the 60th", () => lines().slice(0, 60)],
     ["its first line", () => lines().slice(1)],
-    ["a line in the middle", () => lines().toSpliced(700, 1)],
+    ["a line in the middle", () => lines().toSpliced(70, 1)],
   ])("is faulty without %s", async (_what, altered) => {
     expect((await surveyOf(altered().join(""))).fault).toMatch(/truncated|missing/);
   });
@@ -68,11 +64,10 @@ describe("a file of an export", () => {
     expect([segments.length, fault]).toEqual([1, expect.stringContaining("does not continue the previous one")]);
   });
 
-  test("is faulty if a block is longer than the importing cluster accepts", async () => {
-    expect(BLOCK_BYTES_MAX).toBe(IMPORT_BLOCK_BYTES_MAX);
+  test("is faulty if a segment is longer than the importing cluster accepts", async () => {
     const [header = ""] = lines();
     const content = `${"x".repeat(1_000_000)}\n`;
-    expect((await surveyOf(header + content.repeat(5))).fault).toBe("line 6 is too far from the previous checksum");
+    expect((await surveyOf(header + content.repeat(5))).fault).toBe("line 6 is in a segment that is too long");
   });
 
   test.each(["", "\n", "{}\n", "not a file of ours", "null\n"])("is not %j", async (other) => {

@@ -14,10 +14,17 @@ const KEYS = Object.fromEntries(Array.from({ length: 60 }, (_, at) => [`t/${at}`
 const LARGE = new Uint8Array(2_500_000).map((_, at) => (at * 31) % 251);
 const SHOP = { "Halo-Namespace": "shop" };
 
-async function exported(query = ""): Promise<string> {
-  const response = await call("GET", `/admin/v1/export${query}`);
-  expect([response.status, response.headers.get("Content-Type")]).toEqual([200, "application/x-ndjson"]);
-  return response.text();
+async function exported(query = "?"): Promise<string> {
+  let file = "";
+  for (let next = ""; ; ) {
+    const response = await call("GET", `/admin/v1/export${query}${next}`);
+    expect([response.status, response.headers.get("Content-Type")]).toEqual([200, "application/x-ndjson"]);
+    const segment = await response.text();
+    file += segment;
+    const end = linesOf(segment).at(-1);
+    if (end?.complete === true) return file;
+    next = `&cursor=${end?.cursor}`;
+  }
 }
 
 async function imported(file: BodyInit, query = "") {
@@ -66,7 +73,7 @@ describe("an export", () => {
     const lines = linesOf(await exported());
     const entries = lines.filter(({ type }) => type === "entry");
     expect(lines[0]).toMatchObject({ halo: "export", version: 1, cluster: "halo", namespace: null, cursor: null });
-    expect(lines.at(-1)).toMatchObject({ type: "end", entries: 63, complete: true, cursor: null });
+    expect(lines.at(-1)).toMatchObject({ type: "end", complete: true, cursor: null });
     expect(entries.map(({ namespace, key }) => `${namespace}/${key}`).sort()).toEqual(
       [...Object.keys(KEYS).map((key) => `/${key}`), "/t/large", "/sliding", "shop/cart"].sort(),
     );
@@ -84,7 +91,7 @@ describe("an export", () => {
   test("of one namespace holds that alone", async () => {
     const [header, entry, end, ...rest] = linesOf(await exported("?namespace=shop"));
     expect([header?.namespace, entry?.key, end?.entries, rest]).toEqual(["shop", "cart", 1, []]);
-    expect(linesOf(await exported("?namespace=")).at(-1)?.entries).toBe(62);
+    expect(linesOf(await exported("?namespace=")).filter(({ type }) => type === "entry")).toHaveLength(62);
   });
 
   test("goes on from a cursor, and not from one of another", async () => {

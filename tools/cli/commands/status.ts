@@ -1,7 +1,13 @@
 // `halo status`: shows the current state of the cluster.
 
 import type { Command } from "commander";
-import type { ClusterView, ReplicaView, ShardView } from "../../../worker/admin/admin-schemas.ts";
+import {
+  type ClusterView,
+  type NamespacesView,
+  namespacesSchema,
+  type ReplicaView,
+  type ShardView,
+} from "../../../worker/admin/admin-schemas.ts";
 import type { Start } from "../run.ts";
 import { problemOf } from "../shared/faults.ts";
 import { formatsText } from "../shared/formats.ts";
@@ -14,7 +20,7 @@ import { followerText, lateStandbys, placeOf, slotsOf, standbyRegions, waitingTe
 export function addStatus(program: Command, start: Start): void {
   program
     .command("status")
-    .description("show shards, leaders and lag")
+    .description("show shards, leaders, lag and namespaces")
     .option("--replicas", "show one line for each replica")
     .action(
       start(async (session, { replicas }: { replicas?: boolean }) => {
@@ -22,6 +28,11 @@ export function addStatus(program: Command, start: Start): void {
         const view = await admin.cluster({ signal: session.signal });
         if (session.out.isJson) return session.out.json(view);
         printView(session.out, view, replicas === true);
+        if (replicas === true) return;
+        printNamespaces(
+          session.out,
+          await admin.read("/admin/v1/namespaces", namespacesSchema, { signal: session.signal }),
+        );
       }),
     );
 }
@@ -35,6 +46,20 @@ export function printView(out: Output, view: ClusterView, withReplicas: boolean)
       view.shards.flatMap(({ replicas }) => replicas.map(replicaRow(out))),
     );
   else out.table(SHARD_COLUMNS, view.shards.map(shardRow(out)));
+}
+
+const NAMESPACE_ROWS_MAX = 20;
+
+function printNamespaces(out: Output, { namespaces, shards }: NamespacesView): void {
+  if (namespaces.length === 0) return;
+  const rows = namespaces
+    .slice(0, NAMESPACE_ROWS_MAX)
+    .map(({ namespace, keys, bytes }) => [namespace || "(default)", formatCount(keys), formatBytes(bytes)]);
+  out.line();
+  out.table([{ title: "NAMESPACE" }, { title: "KEYS", align: "right" }, { title: "BYTES", align: "right" }], rows);
+  if (namespaces.length > rows.length) out.line(`and ${plural(namespaces.length - rows.length, "smaller namespace")}`);
+  const fullest = Math.max(...shards.map(({ usedBytes, budgetBytes }) => usedBytes / budgetBytes));
+  out.line(`the fullest shard uses ${Math.floor(100 * fullest)} % of its storage budget`);
 }
 
 export function summaryOf(view: ClusterView): readonly (readonly [string, string])[] {

@@ -1,17 +1,15 @@
 // Checks the file of an export (docs/operate/backup.md) and finds its segments. A cluster exports and imports each
-// segment separately. This module holds one block of lines in memory, and checks digests and order. The importing cluster
+// segment separately. This module holds one segment in memory, and checks digests and order. The importing cluster
 // checks what the lines say.
 
 import { linesOf } from "../../../worker/admin/backup/lines.ts";
 import {
   FORMAT_VERSION,
+  IMPORT_SEGMENT_BYTES_MAX,
   kindOfLine,
   LINE_BYTES_MAX,
   SegmentDigest,
 } from "../../../worker/admin/backup/segment-lines.ts";
-
-/** The most bytes of lines between two digests. The importing cluster has the same limit (`IMPORT_BLOCK_BYTES_MAX`). */
-export const BLOCK_BYTES_MAX = 4 * 1024 * 1024;
 
 export interface Segment {
   /** The position of the segment's first byte in the file. */
@@ -26,7 +24,7 @@ export interface Segment {
   readonly begins: string | null;
   /** The export cursor at which the next segment begins. Undefined: this segment is the last. */
   readonly next: string | null | undefined;
-  /** Why the cluster ended the segment early. Undefined: the segment was full, or is the last. */
+  /** Why the next segment has to read a key again. Undefined: the export has advanced. */
   readonly stopped: string | undefined;
 }
 
@@ -86,10 +84,10 @@ class SegmentReader {
       return "is out of place: the file is not an export, or parts of it are missing";
     }
     if (!text.endsWith("\n")) return "is incomplete: the file is truncated";
-    if (kind === "check" || kind === "end") return this.#confirm(text.slice(0, -1), kind);
+    if (kind === "end") return this.#confirm(text.slice(0, -1));
     const fault = kind === "header" ? this.#begin(text) : undefined;
     this.#digest.add(line);
-    return this.#digest.bytes > BLOCK_BYTES_MAX ? "is too far from the previous checksum" : fault;
+    return this.#digest.bytes > IMPORT_SEGMENT_BYTES_MAX ? "is in a segment that is too long" : fault;
   }
 
   #begin(text: string): string | undefined {
@@ -104,12 +102,11 @@ class SegmentReader {
     return undefined;
   }
 
-  async #confirm(text: string, kind: "check" | "end"): Promise<string | undefined> {
+  async #confirm(text: string): Promise<string | undefined> {
     const { sha256, entries = 0, complete, cursor = null, stopped } = fieldsOf(text);
     if ((await this.#digest.seal(text)) !== sha256) {
       return "has a checksum mismatch: the preceding lines were altered, or some are missing";
     }
-    if (kind === "check") return undefined;
     const { cluster = "", settings, cursor: begins = null } = this.#header ?? {};
     const next = complete === true ? undefined : cursor;
     const bytes = this.bytes - this.#start;

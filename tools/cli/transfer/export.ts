@@ -35,13 +35,20 @@ export async function exportTo(session: Session, file: string, options: ExportOp
   const { namespace } = await session.target();
   const admin = await session.admin();
   const progress = new Progress(out, "entries");
+  let entries = segments.reduce((sum, segment) => sum + segment.entries, 0);
   try {
-    for (let failures = 0; segments.length === 0 || segments.at(-1)?.next !== undefined; ) {
+    for (let failures = 0, restarts = 0; segments.length === 0 || segments.at(-1)?.next !== undefined; ) {
       const found = await nextSegment(session, admin, { file, namespace, after: segments.at(-1) });
       if (typeof found !== "string") {
         failures = 0;
         segments.push(found);
-        progress.at(entriesOf(segments));
+        entries += found.entries;
+        progress.at(entries);
+        // Race: a large value that changes faster than its parts are read would be started again for ever.
+        if (found.entries > 0) restarts = 0;
+        if (found.stopped !== undefined && ++restarts === ATTEMPTS_MAX) {
+          throw new CliError(EXIT.unavailable, `${printable(found.stopped)}, ${restarts} times; ${resumeHint(file)}`);
+        }
         continue;
       }
       failures += 1;
@@ -56,7 +63,6 @@ export async function exportTo(session: Session, file: string, options: ExportOp
     progress.end();
   }
   await syncToDisk(file);
-  const entries = entriesOf(segments);
   const bytes = segments.reduce((sum, segment) => sum + segment.bytes, 0);
   if (out.isJson) out.json({ file, entries, bytes, segments: segments.length });
   else out.line(`${plural(entries, "entry", "entries")} in ${printable(file)}, complete and verified`);
@@ -133,10 +139,6 @@ function isDiskError(error: unknown): boolean {
 
 function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
-}
-
-function entriesOf(segments: readonly Segment[]): number {
-  return segments.reduce((sum, { entries }) => sum + entries, 0);
 }
 
 function resumeHint(file: string): string {

@@ -55,13 +55,17 @@ export async function importFrom(session: Session, file: string, options: Import
   const total = segments.reduce((sum, { entries }) => sum + entries, 0);
   const sum = { entries: 0, stored: 0, skipped: 0, expired: 0 };
   let passed = segments.slice(0, skip).reduce((before, { entries }) => before + entries, 0);
+  // The segments of a large value need the same key, by which its entry finds its parts.
+  const idempotencyKey = crypto.randomUUID();
+  let resumeAt = skip;
   try {
     for (const [at, segment] of segments.entries()) {
       if (at < skip) continue;
       progress.at(passed, total);
-      const counts = await oneSegment(session, { blob, segment, mode, at, progress });
+      const counts = await oneSegment(session, { blob, segment, mode, resumeAt, idempotencyKey, progress });
       for (const name of ["entries", "stored", "skipped", "expired"] as const) sum[name] += counts[name];
       passed += segment.entries;
+      if (segment.entries > 0) resumeAt = at + 1;
     }
     progress.at(passed, total);
   } finally {
@@ -95,21 +99,24 @@ interface Sending {
   readonly blob: Blob;
   readonly segment: Segment;
   readonly mode: ImportMode;
-  readonly at: number;
+  /** The segment at which another run can continue. It is never within a large value. */
+  readonly resumeAt: number;
+  readonly idempotencyKey: string;
   readonly progress: Progress;
 }
 
 async function oneSegment(session: Session, sending: Sending): Promise<Counts> {
-  const { blob, segment, at } = sending;
+  const { blob, segment, resumeAt, idempotencyKey } = sending;
   const body = blob.slice(segment.start, segment.start + segment.bytes);
-  const idempotencyKey = crypto.randomUUID();
   for (let attempt = 1; ; attempt++) {
     const found = await sendSegment(session, body, sending.mode, idempotencyKey);
     if (!(found instanceof Error)) return found;
     const isTemporary = found.status === 503 || found instanceof HaloNetworkError;
+    // The free plan's daily limit can end a large import. The user needs to know where to continue tomorrow.
+    if (!isTemporary && resumeAt > 0) sending.progress.note(`\`--skip ${resumeAt}\` continues from here`);
     if (!isTemporary) throw found;
     if (attempt === ATTEMPTS_MAX) {
-      throw new CliError(EXIT.unavailable, `${found.message}; pass \`--skip ${at}\` to continue from here`);
+      throw new CliError(EXIT.unavailable, `${found.message}; pass \`--skip ${resumeAt}\` to continue from here`);
     }
     sending.progress.note(`retrying: ${printable(found.message)}`);
     await pause(PAUSE_MS * 2 ** attempt, undefined, { signal: session.signal });

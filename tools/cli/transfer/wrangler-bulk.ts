@@ -18,8 +18,10 @@ import { printable } from "../terminal/escape.ts";
 import { Progress } from "../terminal/progress.ts";
 import { formatCount, plural } from "../terminal/units.ts";
 
-const PAGE_KEYS = 500;
-/** The largest value that is sent in a batch. A page of such values fits into one request, even as base64. */
+/** The limits of one request, which has 10 ms of CPU time on the free plan. */
+const PAGE_KEYS = 100;
+const BATCH_BYTES_MAX = 128 * 1024;
+/** The largest value that is sent in a batch. */
 const BATCHED_BYTES_MAX = 8 * 1024;
 /** The time for one request, which may carry 25 MiB. */
 const CALL = { deadlineMs: 300_000 };
@@ -109,17 +111,32 @@ async function putOfItem(given: unknown): Promise<Put> {
 
 /** Returns for each write, in any order, whether it was stored. */
 async function writeAll(store: KVStore, puts: readonly Put[], ifAbsent: boolean): Promise<readonly boolean[]> {
-  const sets = puts
-    .filter(({ value }) => value.length <= BATCHED_BYTES_MAX)
-    .map(({ key, value, expiry, metadata }) =>
+  const stored: boolean[] = [];
+  for (const batch of batchesOf(puts.filter(({ value }) => value.length <= BATCHED_BYTES_MAX))) {
+    const sets = batch.map(({ key, value, expiry, metadata }) =>
       op.set(key, value, bytes, { ...lifetimeOf(expiry), metadata, ifAbsent }),
     );
-  const stored = (await store.batch(sets)).map((result) => {
-    if (result.ok || result.error instanceof HaloPreconditionFailedError) return result.ok;
-    throw result.error;
-  });
+    for (const result of await store.batch(sets)) {
+      if (!result.ok && !(result.error instanceof HaloPreconditionFailedError)) throw result.error;
+      stored.push(result.ok);
+    }
+  }
   for (const put of puts) if (put.value.length > BATCHED_BYTES_MAX) stored.push(await store.write(put, { ifAbsent }));
   return stored;
+}
+
+function batchesOf(puts: readonly Put[]): readonly (readonly Put[])[] {
+  const batches: Put[][] = [];
+  let bytesLeft = -1;
+  for (const put of puts) {
+    if (put.value.length > bytesLeft) {
+      batches.push([]);
+      bytesLeft = BATCH_BYTES_MAX;
+    }
+    batches.at(-1)?.push(put);
+    bytesLeft -= put.value.length;
+  }
+  return batches;
 }
 
 /** Writes a draft and renames it, so that the file is complete if it exists. */

@@ -1,8 +1,9 @@
 // The name of the current view is in the URL's fragment, so that views have links and the browser's back button works.
 
-import { signal } from "@preact/signals";
+import { computed, signal } from "@preact/signals";
+import { may, me } from "./access.ts";
 
-export const VIEWS = ["overview", "shards", "slots", "traffic", "keys", "activity", "cost", "maintenance"] as const;
+export const VIEWS = ["keys", "overview", "shards", "slots", "traffic", "activity", "cost", "maintenance"] as const;
 export type ViewName = (typeof VIEWS)[number];
 
 export const TITLES: Readonly<Record<ViewName, string>> = {
@@ -16,11 +17,14 @@ export const TITLES: Readonly<Record<ViewName, string>> = {
   maintenance: "Maintenance",
 };
 
-export const current = signal<ViewName>(read());
+const linked = signal(read());
+
+/** Without a link to a view, the console opens on the keys, unless the token may not read them. */
+export const current = computed(() => linked.value ?? (me.value === undefined || may("read") ? "keys" : "overview"));
 
 export function startRouter(): void {
   addEventListener("hashchange", () => {
-    current.value = read();
+    linked.value = read();
   });
 }
 
@@ -28,6 +32,6 @@ export function linkTo(name: ViewName): string {
   return `#/${name}`;
 }
 
-function read(): ViewName {
-  return VIEWS.find((name) => location.hash === linkTo(name)) ?? "overview";
+function read(): ViewName | undefined {
+  return VIEWS.find((name) => location.hash === linkTo(name));
 }

@@ -1,5 +1,5 @@
-// Reads an export file block by block. It returns a block only after its checksum is confirmed, so it holds one block
-// in memory.
+// Reads an export file segment by segment. It returns a segment only after its checksum is confirmed, so it holds one
+// segment in memory.
 //
 // Each segment begins with a header and ends with an `end` line. Each further segment begins at the cursor at which the
 // previous segment ended. A file without its last `end` line is truncated.
@@ -8,31 +8,34 @@ import type * as z from "zod/mini";
 import { validate } from "../../../common/validate.ts";
 import { excessOfJson } from "../../http/json-shape.ts";
 import {
-  BLOCK_ENTRIES_MAX,
-  checkSchema,
   type ExportEnd,
   type ExportEntry,
   type ExportHeader,
+  type ExportPart,
   endSchema,
   type FileFault,
   headerSchema,
-  IMPORT_BLOCK_BYTES_MAX,
+  IMPORT_SEGMENT_LINES_MAX,
   lineSchema,
-  type partSchema,
 } from "./format.ts";
 import { linesOf } from "./lines.ts";
-import { FORMAT_VERSION, kindOfLine, LINE_BYTES_MAX, SegmentDigest } from "./segment-lines.ts";
+import {
+  FORMAT_VERSION,
+  IMPORT_SEGMENT_BYTES_MAX,
+  kindOfLine,
+  LINE_BYTES_MAX,
+  SegmentDigest,
+} from "./segment-lines.ts";
 
-export type ContentLine = ExportEntry | z.infer<typeof partSchema>;
+export type ContentLine = ExportEntry | ExportPart;
 
 /** Confirmed lines, in order, with their digest. */
-export interface Block {
+export interface Segment {
   readonly lines: readonly ContentLine[];
   readonly sha256: string;
   /** The cursor at which the segment begins. Null: it begins with the first key. */
   readonly start: string | null;
-  /** The `end` line, if this block is the last of its segment. */
-  readonly end: ExportEnd | undefined;
+  readonly end: ExportEnd;
 }
 
 const UNREADABLE = {
@@ -51,23 +54,22 @@ export class FileReader {
   #header: ExportHeader | undefined;
   #digest = new SegmentDigest();
   #texts: string[] = [];
-  #entries = 0;
   #line = 0;
   #lastEnd: ExportEnd | undefined;
 
-  /** Returns the blocks of the file. Ends at the end of the file, or at the first fault. */
-  async *blocks(body: ReadableStream<Uint8Array>): AsyncGenerator<Block, void> {
+  /** Returns the segments of the file. Ends at the end of the file, or at the first fault. */
+  async *segments(body: ReadableStream<Uint8Array>): AsyncGenerator<Segment, void> {
     for await (const line of linesOf(body, LINE_BYTES_MAX)) {
       this.#line += 1;
-      const block = typeof line === "string" ? this.#refuse(UNREADABLE[line]) : await this.#take(line);
+      const segment = typeof line === "string" ? this.#refuse(UNREADABLE[line]) : await this.#take(line);
       if (this.fault !== undefined) return;
-      if (block !== undefined) yield block;
+      if (segment !== undefined) yield segment;
     }
     if (this.#header !== undefined) this.#refuse("is missing: the file is cut");
     else if (this.#lastEnd === undefined) this.#refuse("is missing: the file is empty");
   }
 
-  async #take(bytes: Uint8Array): Promise<Block | undefined> {
+  async #take(bytes: Uint8Array): Promise<Segment | undefined> {
     const excess = excessOfJson(bytes, LINE_MEMBERS_MAX);
     if (excess !== undefined) return this.#refuse(excess);
     const text = textOf(bytes);
@@ -82,9 +84,8 @@ export class FileReader {
         return this.#refuse("is a header before the segment's end");
       case "content":
         return this.#keep(bytes, text);
-      case "check":
       case "end":
-        return this.#confirm(text, kind);
+        return this.#confirm(text);
     }
   }
 
@@ -103,20 +104,19 @@ export class FileReader {
     this.#header = header.data;
     this.#digest = new SegmentDigest();
     this.#digest.add(bytes);
-    this.#entries = 0;
     return undefined;
   }
 
   #keep(bytes: Uint8Array, text: string): undefined {
     this.#digest.add(bytes);
     this.#texts.push(text);
-    const isLong = this.#digest.bytes > IMPORT_BLOCK_BYTES_MAX || this.#texts.length > 2 * BLOCK_ENTRIES_MAX;
-    return isLong ? this.#refuse("comes without a check for too long") : undefined;
+    const isLong = this.#digest.bytes > IMPORT_SEGMENT_BYTES_MAX || this.#texts.length > IMPORT_SEGMENT_LINES_MAX;
+    return isLong ? this.#refuse("is in a segment that is too long") : undefined;
   }
 
-  async #confirm(text: string, kind: "check" | "end"): Promise<Block | undefined> {
-    const found = validate(kind === "check" ? checkSchema : endSchema, jsonOf(text));
-    if (!found.success) return this.#refuse(`is no ${kind}`);
+  async #confirm(text: string): Promise<Segment | undefined> {
+    const found = validate(endSchema, jsonOf(text));
+    if (!found.success) return this.#refuse("is not the end of a segment");
     const { sha256, entries } = found.data;
     if ((await this.#digest.seal(text)) !== sha256) {
       return this.#refuse("has another digest than the lines before it: they were altered, or some are missing");
@@ -129,15 +129,12 @@ export class FileReader {
       lines.push(line.data);
     }
     this.#texts = [];
-    this.#entries += lines.filter(({ type }) => type === "entry").length;
-    if (this.#entries !== entries) return this.#refuse(`counts ${entries} entries; there were ${this.#entries}`);
+    const counted = lines.filter(({ type }) => type === "entry").length;
+    if (counted !== entries) return this.#refuse(`counts ${entries} entries; there were ${counted}`);
     const start = this.#header?.cursor ?? null;
-    const end = found.data.type === "end" ? found.data : undefined;
-    if (end !== undefined) {
-      this.#header = undefined;
-      this.#lastEnd = end;
-    }
-    return { lines, sha256, start, end };
+    this.#header = undefined;
+    this.#lastEnd = found.data;
+    return { lines, sha256, start, end: found.data };
   }
 
   #refuse(what: string): undefined {

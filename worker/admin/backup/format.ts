@@ -1,31 +1,25 @@
 // The format of an export file: lines of JSON (NDJSON) in UTF-8. docs/operate/backup.md describes it for other programs.
 //
-//   {"halo":"export","version":1,…}        header: the cluster, its settings, the time, and the first cursor
-//   {"type":"part",…}                      a part of a value that is too large for one line; its entry follows
+//   {"halo":"export","version":1,…}        header: the cluster, the time and the cursor; the first also has the settings
+//   {"type":"part",…}                      a part of a value that is too large for one line; its entry follows the last
 //   {"type":"entry",…}                     a key with its value and metadata
-//   {"type":"check",…,"sha256":"…"}        confirms the lines before it; an importer ignores lines without a check
-//   {"type":"end",…,"sha256":"…"}          the last line, also a check; its cursor says where the next segment begins
+//   {"type":"end",…,"sha256":"…"}          confirms the segment; its cursor says where the next segment begins
 //
-// A file has one or more segments. Each begins where the one before has ended.
+// A file has one or more segments. Each begins where the one before has ended, which may be between two parts.
 //
-// A digest covers the digest before it in the segment, all lines since, and its own line up to the digest. So it
-// finds lines that were changed, lost or moved by accident. It is not a signature: a forger can compute it.
+// The digest covers the segment's bytes up to `,"sha256"`. Digests and cursors find lines and segments that were changed,
+// lost or moved by accident. They are not a signature: a forger can compute them.
 
 import * as z from "zod/mini";
-import { TAG_CHARS_MAX, TAGS_MAX, TIME_MS_MAX, TTL_MS_MAX } from "../../../common/keys/limits.ts";
+import { PARTS_MAX, TAG_CHARS_MAX, TAGS_MAX, TIME_MS_MAX, TTL_MS_MAX } from "../../../common/keys/limits.ts";
 import { keySchema } from "../../v1/schemas/schema-parts.ts";
 
-/** The size at which a block ends. A check follows each block. */
-export const BLOCK_BYTES_MAX = 1024 * 1024;
-/**
- * The largest block that an import accepts. The importer holds the lines of a block in memory until their check
- * arrives.
- */
-export const IMPORT_BLOCK_BYTES_MAX = 4 * 1024 * 1024;
-export const BLOCK_ENTRIES_MAX = 500;
+/** The most entries and parts in a segment that an import accepts. It writes a segment in one batch. */
+export const IMPORT_SEGMENT_LINES_MAX = 1_000;
 const time = z.int().check(z.minimum(0), z.maximum(TIME_MS_MAX));
 const duration = z.int().check(z.minimum(0), z.maximum(TTL_MS_MAX));
-const bytes = z.base64();
+/** Base64. The importer checks it while it decodes it; `z.base64()` would decode it once more. */
+const bytes = z.string();
 
 /** The settings that move with the data (settings/portable.ts), by name. Those that have their default are left out. */
 export const settingsSchema = z.record(z.string(), z.string());
@@ -43,7 +37,7 @@ export const headerSchema = z.object({
   startedMs: time,
   /** The cursor at which the segment begins. Null: it begins with the first key. */
   cursor: z.nullable(z.string()),
-  /** Absent in the export of one namespace, whose reader must not learn of the others. */
+  /** Only in the first segment. Absent in the export of one namespace, whose reader must not learn of the others. */
   settings: z.optional(settingsSchema),
 });
 export type ExportHeader = z.infer<typeof headerSchema>;
@@ -53,9 +47,13 @@ const name = { key: keySchema, namespace: z.string() };
 export const partSchema = z.strictObject({
   type: z.literal("part"),
   ...name,
-  part: z.int().check(z.minimum(0)),
+  /** The version and size of the entry that this part belongs to. */
+  version: z.int().check(z.minimum(0)),
+  size: z.int().check(z.minimum(0)),
+  part: z.int().check(z.minimum(0), z.lt(PARTS_MAX)),
   value: bytes,
 });
+export type ExportPart = z.infer<typeof partSchema>;
 
 export const entrySchema = z.strictObject({
   type: z.literal("entry"),
@@ -80,12 +78,6 @@ export const entrySchema = z.strictObject({
 export type ExportEntry = z.infer<typeof entrySchema>;
 
 const digest = z.string().check(z.regex(/^[0-9a-f]{64}$/));
-export const checkSchema = z.strictObject({
-  type: z.literal("check"),
-  /** The number of entries in this segment so far. */
-  entries: z.int().check(z.minimum(0)),
-  sha256: digest,
-});
 export const endSchema = z.strictObject({
   type: z.literal("end"),
   entries: z.int().check(z.minimum(0)),
@@ -96,7 +88,7 @@ export const endSchema = z.strictObject({
    * The cursor of the next segment. Null if the export is complete, or if nothing could be read from the first key on.
    */
   cursor: z.nullable(z.string()),
-  /** Why the segment stopped before its limits. Absent: it reached a limit, or the export is complete. */
+  /** Why the next segment has to read a key again. Absent: the export has advanced. */
   stopped: z.optional(z.string()),
   sha256: digest,
 });

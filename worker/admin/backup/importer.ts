@@ -1,59 +1,80 @@
-// Stores the entries of an export in this cluster. Each block is written before the next is read. The importer holds
-// one block and one part of a large value in memory.
+// Stores the entries of an export in this cluster. Each segment is written before the next is read. The importer keeps
+// nothing between segments, so each may come in a request of its own, even within a large value.
 //
 // An import can be repeated safely: existing entries are kept, or replaced by the same value. After a failure, the
-// client sends the file again. With `resume`, the importer skips the blocks that are already stored.
+// client sends the file again. With `resume`, the importer skips the segments that are already stored.
 
 import { defined } from "../../../client/options/given.ts";
 import { type Parsed, type Problem, type ProblemSlug, parsed, problem, refused } from "../../../common/http/problem.ts";
 import { tagsOf } from "../../../common/http/tags.ts";
 import type { Conditions } from "../../../common/keys/conditions.ts";
 import { NAMESPACE_PATTERN } from "../../../common/keys/keyspace.ts";
+import { isKVNamespace } from "../../../common/keys/kv-namespace.ts";
 import type { Lifetime } from "../../../common/keys/lifetime.ts";
+import {
+  CACHE_VALUE_BYTES_MAX,
+  LARGE_VALUE_BYTES_MAX,
+  PART_BYTES_MAX,
+  UPLOAD_CHARS_MAX,
+} from "../../../common/keys/limits.ts";
 import type { PutMutation } from "../../../durable/wire/commands.ts";
 import type { BatchItem, ReadEntry } from "../../../durable/wire/protocol.ts";
+import { sha256Hex } from "../../auth/scoped-tokens.ts";
 import { type KeyTarget, targetIn } from "../../http/key-target.ts";
 import type { FinalRefusal, Operations } from "../../shards/operations.ts";
-import type { RetryingWriter } from "../../shards/retrying-write.ts";
-import { type ReceivedValue, Upload } from "../../v1/kv/large-value.ts";
+import { type RetryingWriter, writeWithRetries } from "../../shards/retrying-write.ts";
+import { problemOfStage, type ReceivedValue } from "../../v1/kv/large-value.ts";
 import { resultOfItem } from "../../v1/schemas/results.ts";
-import { bytesOfValue } from "../../v1/schemas/values.ts";
+import { fromBase64 } from "../../v1/schemas/values.ts";
 import type { ImportMode, ImportReply } from "../admin-schemas.ts";
-import { type Block, type ContentLine, FileReader } from "./file-reader.ts";
-import type { ExportEntry } from "./format.ts";
+import { type ContentLine, FileReader, type Segment } from "./file-reader.ts";
+import type { ExportEntry, ExportPart } from "./format.ts";
 
 /**
  * The most attempts of a write that its shard sheds, or for which the shard has no leader. Together they take about
  * half a minute.
  */
 export const WRITE_ATTEMPTS_MAX = 10;
+/**
+ * The most calls to shards for the writes of one segment. The free plan allows a request 50 subrequests, and a part and
+ * the audit log need some too. With many shards there are fewer attempts, and the client repeats the request instead.
+ */
+export const WRITE_CALLS_MAX = 40;
 const PAUSE_MIN_MS = 100;
 const PAUSE_MAX_MS = 5_000;
 
-/** Number of characters of a block's digest that identify the block in an idempotency key. */
+/** Number of characters of a segment's digest that identify the segment in an idempotency key. */
 const DIGEST_CHARS = 12;
 
 /** Problems after which the write is repeated. Its idempotency key makes that safe. */
 const PASSING: ReadonlySet<string> = new Set(["unavailable", "overloaded", "unknown-outcome"] satisfies ProblemSlug[]);
 
+const PARTS_MISSING =
+  "an entry comes without the parts of its value; send its segments in order, with the same Idempotency-Key";
+
 export interface ImporterDeps extends RetryingWriter {
   readonly client: Pick<Operations, "batch"> & RetryingWriter["client"];
+  /** The number of shards. A batch may call each of them. */
+  readonly shards: number;
   now(): number;
 }
 
 export interface ImportOptions {
   readonly mode: ImportMode;
-  /** The same for all attempts to import this file. With it, shards apply each entry once. */
+  /**
+   * The same for all attempts to import this file, and for all segments of a large value. With it, shards apply each
+   * entry once, and an entry finds its parts.
+   */
   readonly id: string;
   /**
-   * The digest of the last block that is already stored, to continue after it. Undefined: begin with the first block.
+   * The digest of the last segment that is already stored, to continue after it. Undefined: begin with the first segment.
    */
   readonly resume: string | undefined;
 }
 
 /** Progress of the import, also after a failure. */
 export interface ImportProgress extends ImportReply {
-  /** Digest of the last block that is stored completely. */
+  /** Digest of the last segment that is stored completely. */
   readonly confirmed: string | undefined;
 }
 
@@ -62,7 +83,6 @@ export class Importer {
   readonly #options: ImportOptions;
   #isApplying: boolean;
   #hasBegun = false;
-  #upload: { readonly line: PartLine; readonly upload: Upload; next: number } | undefined;
   #progress: ImportProgress = {
     complete: false,
     start: null,
@@ -87,16 +107,16 @@ export class Importer {
   /** Imports the file. Returns the problem that has stopped the import, or undefined if everything is stored. */
   async run(body: ReadableStream<Uint8Array>): Promise<Problem | undefined> {
     const reader = new FileReader();
-    for await (const block of reader.blocks(body)) {
-      const failure = await this.#take(block);
+    for await (const segment of reader.segments(body)) {
+      const failure = await this.#take(segment);
       if (failure !== undefined) return failure;
     }
     if (reader.fault !== undefined) return problem(reader.fault.slug, reader.fault.detail);
     if (this.#isApplying) return undefined;
-    return problem("malformed-import", "resume: there is no block of this digest in the file; nothing was done");
+    return problem("malformed-import", "resume: there is no segment of this digest in the file; nothing was done");
   }
 
-  async #take({ lines, sha256, start, end }: Block): Promise<Problem | undefined> {
+  async #take({ lines, sha256, start, end }: Segment): Promise<Problem | undefined> {
     const entries = lines.filter(({ type }) => type === "entry").length;
     if (!this.#hasBegun) this.#progress = { ...this.#progress, start };
     this.#hasBegun = true;
@@ -107,14 +127,14 @@ export class Importer {
     } else {
       this.#count({ entries, resumed: entries });
       this.#isApplying = sha256 === this.#options.resume;
-      // If this block ends with a part of a value, the value would be stored without that part, which is skipped here.
+      // If this segment ends with a part of a value, the value would be stored without that part, which is skipped here.
       if (this.#isApplying && lines.at(-1)?.type === "part") {
-        return problem("malformed-import", "resume: this block ends within a value; name an earlier one");
+        return problem("malformed-import", "resume: this segment ends within a value; name an earlier one");
       }
     }
-    this.#progress = { ...this.#progress, complete: end?.complete === true };
-    // The import can be resumed after this block, unless the block ends within a large value.
-    if (this.#isApplying && this.#upload === undefined) this.#progress = { ...this.#progress, confirmed: sha256 };
+    this.#progress = { ...this.#progress, complete: end.complete };
+    // The import can be resumed after this segment, unless the segment ends within a large value.
+    if (this.#isApplying && lines.at(-1)?.type !== "part") this.#progress = { ...this.#progress, confirmed: sha256 };
     return undefined;
   }
 
@@ -128,7 +148,7 @@ export class Importer {
         if (failure !== undefined) return failure;
         continue;
       }
-      const value = await this.#valueOf(line);
+      const value = line.parts === undefined ? inlineValueOf(line) : await this.#partsOf(line, line.parts);
       if (!value.ok) return value.problem;
       // Race: a delayed attempt may arrive after the import has ended, and the key was written or deleted again.
       const idempotency = { id: `${this.#options.id} ${digest.slice(0, DIGEST_CHARS)} ${at}`, fingerprint: "import" };
@@ -138,42 +158,43 @@ export class Importer {
     return puts.length === 0 ? undefined : this.#write(puts);
   }
 
-  async #addPart(line: PartLine, target: KeyTarget): Promise<Problem | undefined> {
-    if (line.part === 0) this.#upload = { line, upload: new Upload(this.#deps, target, false), next: 0 };
-    const current = this.#upload;
-    if (current === undefined || !isSame(current.line, line) || current.next !== line.part) {
-      return problem("malformed-import", "a part comes without those before it");
-    }
-    current.next += 1;
-    return current.upload.add(bytesOfValue({ base64: line.value }));
+  async #addPart(line: ExportPart, target: KeyTarget): Promise<Problem | undefined> {
+    const { part, size } = line;
+    const value = bytesOf(line.value, Math.min(PART_BYTES_MAX, size - part * PART_BYTES_MAX));
+    if (!value.ok) return value.problem;
+    const upload = await this.#uploadOf(line);
+    if (!upload.ok) return upload.problem;
+    const mutation = { kind: "stage", ...target, upload: upload.value, part, value: value.value } as const;
+    return problemOfStage(await writeWithRetries(this.#deps, mutation));
   }
 
-  /** Returns the entry's value, from its line or from the parts before it. */
-  async #valueOf(line: ExportEntry): Promise<Parsed<ReceivedValue>> {
-    const current = this.#upload;
-    this.#upload = undefined;
-    const isInParts = line.parts !== undefined;
-    if (isInParts === (line.value !== undefined)) {
-      return refused("malformed-import", "an entry has a value or parts, and not both");
+  /** Names the parts of a large value. The shard refuses the entry unless it has all of them. */
+  async #partsOf(line: ExportEntry, count: number): Promise<Parsed<ReceivedValue>> {
+    if (line.value !== undefined || count !== Math.ceil(line.size / PART_BYTES_MAX)) {
+      return refused("malformed-import", "an entry in parts has no value, and one part for each MiB of its size");
     }
-    if (!isInParts) return this.#sized(line, parsed({ value: bytesOfValue({ base64: line.value }) }));
-    if (current === undefined || !isSame(current.line, line) || current.next !== line.parts) {
-      return refused("malformed-import", "an entry comes without the parts of its value");
-    }
-    return this.#sized(line, await current.upload.finish());
+    const upload = await this.#uploadOf(line);
+    if (!upload.ok) return upload;
+    return parsed({ value: new Uint8Array(0), parts: { upload: upload.value, count, bytes: line.size } });
   }
 
-  #sized({ size }: ExportEntry, received: Parsed<ReceivedValue>): Parsed<ReceivedValue> {
-    if (!received.ok) return received;
-    const { parts, value } = received.value;
-    const bytes = parts?.bytes ?? value.byteLength;
-    return bytes === size ? received : refused("malformed-import", `a value has ${bytes} bytes and says ${size}`);
+  /**
+   * Returns the id under which the parts of a value are staged. Race: the value changed during the export, so the file
+   * has parts of two versions. Each version has an id of its own.
+   */
+  async #uploadOf({ namespace, key, version, size }: ContentLine): Promise<Parsed<string>> {
+    const bytesMax = isKVNamespace(namespace) ? LARGE_VALUE_BYTES_MAX : CACHE_VALUE_BYTES_MAX;
+    if (size > bytesMax) return refused("malformed-import", `a value has ${size} bytes; expected at most ${bytesMax}`);
+    const digest = await sha256Hex(JSON.stringify([this.#options.id, namespace, key, version, size]));
+    return parsed(digest.slice(0, UPLOAD_CHARS_MAX));
   }
 
   async #write(puts: readonly Put[]): Promise<Problem | undefined> {
     let open = puts;
     let failure: Problem | undefined;
-    for (let attempt = 0; attempt < WRITE_ATTEMPTS_MAX; attempt++) {
+    const callsOfAttempt = Math.min(this.#deps.shards, puts.length) * (this.#options.mode === "if-newer" ? 2 : 1);
+    const attempts = Math.max(1, Math.min(WRITE_ATTEMPTS_MAX, Math.floor(WRITE_CALLS_MAX / callsOfAttempt)));
+    for (let attempt = 0; attempt < attempts; attempt++) {
       if (attempt > 0) await this.#pause(attempt);
       const conditional =
         this.#options.mode === "if-newer" ? await this.#newer(open) : open.map((put) => this.#onlyIf(put));
@@ -203,6 +224,8 @@ export class Importer {
   /** Counts the result. Returns undefined if the entry was stored, or if the existing entry was kept. */
   #outcome(item: BatchItem | FinalRefusal | undefined): Problem | undefined {
     if (item === undefined) throw new Error("halo: one item for each operation");
+    if ("outcome" in item && item.outcome.kind === "incomplete_upload")
+      return problem("malformed-import", PARTS_MISSING);
     const { problem: slug, detail = "" } = resultOfItem(item);
     if (slug === undefined) this.#count({ stored: 1 });
     else if (slug === "precondition-failed") this.#count({ skipped: 1 });
@@ -253,8 +276,6 @@ export class Importer {
   }
 }
 
-type PartLine = Extract<ContentLine, { type: "part" }>;
-
 interface Put {
   readonly line: ExportEntry;
   readonly mutation: PutMutation;
@@ -271,8 +292,21 @@ function targetOf({ namespace, key }: ContentLine): Parsed<KeyTarget> {
   return parsed(targetIn(namespace, key));
 }
 
-function isSame(one: Pick<PartLine, "namespace" | "key">, other: Pick<PartLine, "namespace" | "key">): boolean {
-  return one.namespace === other.namespace && one.key === other.key;
+function inlineValueOf({ value, size }: ExportEntry): Parsed<ReceivedValue> {
+  if (value === undefined) return refused("malformed-import", "an entry has neither a value nor parts");
+  const bytes = bytesOf(value, size);
+  return bytes.ok ? parsed({ value: bytes.value }) : bytes;
+}
+
+function bytesOf(base64: string, size: number): Parsed<Uint8Array> {
+  let bytes: Uint8Array;
+  try {
+    bytes = fromBase64(base64);
+  } catch {
+    return refused("malformed-import", "a value is not in base64");
+  }
+  if (bytes.byteLength === size) return parsed(bytes);
+  return refused("malformed-import", `a value has ${bytes.byteLength} bytes; expected ${size}`);
 }
 
 /**

@@ -20,13 +20,16 @@ export async function* linesOf(
       const read = await reader.read().catch(() => "broken" as const);
       if (read === "broken") return yield "broken";
       if (read.done) break;
-      const chunk = read.value;
+      // The source may reuse its buffer, and the caller keeps the lines.
+      const chunk = new Uint8Array(read.value);
       for (let at = 0; at < chunk.byteLength; ) {
         const end = chunk.indexOf(NEWLINE, at);
         const piece = chunk.subarray(at, end === -1 ? undefined : end + 1);
-        if (line.add(piece).byteLength > 0) return yield "too_long";
         at += piece.byteLength;
-        if (end !== -1) yield line.take();
+        // Most lines lie within one chunk, and need no copy of their own.
+        if (end !== -1 && line.length === 0 && piece.byteLength <= lineBytesMax) yield piece;
+        else if (line.add(piece).byteLength > 0) return yield "too_long";
+        else if (end !== -1) yield line.take();
       }
     }
     if (line.length > 0) yield line.take();

@@ -1,5 +1,5 @@
 // Pure. Recognises the lines of an export file (format.ts) and computes the digest over them. The schemas are in
-// another file, so that the console can check a file without loading zod.
+// another file, so that the CLI can check a file without loading zod.
 
 export const FORMAT_VERSION = 1;
 
@@ -9,12 +9,14 @@ export const FORMAT_VERSION = 1;
  */
 export const LINE_BYTES_MAX = 1_500_000;
 
+/** The largest segment that an import accepts. The importer holds a segment in memory until its digest arrives. */
+export const IMPORT_SEGMENT_BYTES_MAX = 4 * 1024 * 1024;
+
 const HEADER_START = '{"halo":"export"';
-const CHECK_START = '{"type":"check"';
 const END_START = '{"type":"end"';
 const DIGEST_PREFIX = ',"sha256":"';
 
-export type LineKind = "header" | "check" | "end" | "content";
+export type LineKind = "header" | "end" | "content";
 
 /**
  * Returns the kind of a line, by its first characters. The rest of the line is parsed only after its digest is
@@ -22,43 +24,51 @@ export type LineKind = "header" | "check" | "end" | "content";
  */
 export function kindOfLine(text: string): LineKind {
   if (text.startsWith(HEADER_START)) return "header";
-  if (text.startsWith(CHECK_START)) return "check";
   return text.startsWith(END_START) ? "end" : "content";
 }
 
 const encoder = new TextEncoder();
 
-/** The running digest of a segment. */
+/** The digest of one segment. */
 export class SegmentDigest {
-  #before = "";
-  #pending: Uint8Array<ArrayBuffer>[] = [];
+  readonly #lines: Uint8Array[] = [];
   #bytes = 0;
 
-  /** Bytes of the lines since the last digest. */
   get bytes(): number {
     return this.#bytes;
   }
 
+  /** Adds a line with its newline. The caller must not change the bytes afterwards. */
   add(line: Uint8Array): void {
-    this.#pending.push(new Uint8Array(line));
+    this.#lines.push(line);
     this.#bytes += line.byteLength;
   }
 
-  /** Returns the digest of everything so far, including the part of `line` before its own digest. */
-  async seal(line: string): Promise<string> {
-    const end = line.lastIndexOf(DIGEST_PREFIX);
-    const own = encoder.encode(end === -1 ? line : line.slice(0, end));
-    const all = new Blob([encoder.encode(this.#before), ...this.#pending, own]);
-    this.#pending = [];
-    this.#bytes = 0;
-    const hash = await crypto.subtle.digest("SHA-256", await all.arrayBuffer());
-    this.#before = Array.from(new Uint8Array(hash), (byte) => byte.toString(16).padStart(2, "0")).join("");
-    return this.#before;
+  /** Returns the digest of all lines, and of the part of the `end` line before its own digest. */
+  seal(end: string): Promise<string> {
+    const length = end.lastIndexOf(DIGEST_PREFIX);
+    this.add(encoder.encode(length === -1 ? end : end.slice(0, length)));
+    const all = new Uint8Array(this.#bytes);
+    let at = 0;
+    for (const line of this.#lines) {
+      all.set(line, at);
+      at += line.byteLength;
+    }
+    return sha256Of(all);
   }
 }
 
-/** Writes a line that ends in the digest of its segment so far. */
-export async function sealed(segment: SegmentDigest, fields: object): Promise<string> {
-  const text = JSON.stringify(fields).slice(0, -1);
-  return `${text}${DIGEST_PREFIX}${await segment.seal(text)}"}`;
+/** Returns the bytes of a segment: its lines, and an `end` line with these fields and the digest. */
+export async function sealedSegment(lines: readonly string[], end: object): Promise<Uint8Array> {
+  const covered = encoder.encode(`${lines.join("\n")}\n${JSON.stringify(end).slice(0, -1)}`);
+  const seal = encoder.encode(`${DIGEST_PREFIX}${await sha256Of(covered)}"}\n`);
+  const segment = new Uint8Array(covered.byteLength + seal.byteLength);
+  segment.set(covered);
+  segment.set(seal, covered.byteLength);
+  return segment;
+}
+
+async function sha256Of(bytes: Uint8Array): Promise<string> {
+  const hash = await crypto.subtle.digest("SHA-256", bytes as Uint8Array<ArrayBuffer>);
+  return Array.from(new Uint8Array(hash), (byte) => byte.toString(16).padStart(2, "0")).join("");
 }

@@ -11,15 +11,15 @@ import { jsonReply, orThrow, problemReply, refusalReply, uncachedReply } from ".
 import { route } from "../../router/route.ts";
 import { SHARD_PROBLEMS } from "../../router/route-problems.ts";
 import { requestIdOf } from "../../v1/kv/idempotency.ts";
-import { type CursorScope, decodeCursor } from "../../v1/schemas/cursor.ts";
+import type { CursorScope } from "../../v1/schemas/cursor.ts";
 import { exportQuerySchema, type ImportReply, importQuerySchema, importReplySchema } from "../admin-schemas.ts";
-import { exportSegment, readExportPage } from "../backup/exporter.ts";
+import { decodeExportCursor, exportSegment } from "../backup/exporter.ts";
 import { settingsSchema } from "../backup/format.ts";
 import { Importer } from "../backup/importer.ts";
 
-/** The memory of an export: a page of 4 MiB, the lines of a block for its digest, and a part. */
+/** The memory of an export: the largest value or part as bytes, as text, and twice as encoded text. */
 const EXPORT_MEMORY_BYTES = 8 * 1024 * 1024;
-/** The memory of an import: a block as bytes, as text and as values, and the parts of an upload. */
+/** The memory of an import: a segment as bytes, as text and as values. */
 const IMPORT_MEMORY_BYTES = 10 * 1024 * 1024;
 
 /** Problems that are in the file itself, so that sending it again does not help. */
@@ -46,35 +46,33 @@ export const backupRoutes = [
       const { cursor, namespace: requested } = c.req.valid("query");
       const namespace = orThrow(namespaceOf(requested));
       const scope: CursorScope = { cluster: deps.bookmarkTag, namespace, prefix: "" };
-      const position = orThrow(decodeCursor(scope, cursor));
+      const start = orThrow(decodeExportCursor(scope, cursor));
       if (!(await deps.memory.reserve("reply", EXPORT_MEMORY_BYTES))) return problemReply(NO_MEMORY);
-      const first = await readExportPage(deps.unguarded, scope, position);
-      if (first.status !== "ok") {
-        deps.memory.settle("reply", 0);
-        return refusalReply(first);
-      }
-      // An export changes nothing, but it is audited because it reads everything.
-      await deps.audit(deps.principal, "export", requested ?? ALL_NAMESPACES, { cursor: cursor ?? null }, "ok");
       const { cluster } = deps;
-      const lines = exportSegment(
+      const settings = portableSettings(deps.variables ?? {});
+      const segment = await exportSegment(
         { client: deps.unguarded, now: deps.now },
-        { scope, cluster, position, cursor: cursor ?? null, settings: portableSettings(deps.variables ?? {}) },
-        first,
+        { scope, cluster, start, settings },
       );
+      deps.memory.settle("reply", segment instanceof Uint8Array ? segment.byteLength : 0);
+      if (!(segment instanceof Uint8Array)) return refusalReply(segment);
+      // An export changes nothing, but it is audited because it reads everything. A record for each of its thousands of
+      // segments would displace the rest of the audit log.
+      if (cursor === undefined) await deps.audit(deps.principal, "export", requested ?? ALL_NAMESPACES, {}, "ok");
       const attachment = { "Content-Disposition": `attachment; filename="halo-${cluster}.ndjson"` };
-      return uncachedReply(streamOf(lines), "application/x-ndjson", attachment);
+      return uncachedReply(segment, "application/x-ndjson", attachment);
     },
   }),
   route({
     method: "POST",
     path: "/admin/v1/import",
     id: "import",
-    summary: "Imports an export file. Repeating an import is safe.",
+    summary: "Imports segments of an export file. Repeating an import is safe.",
     scope: "admin",
     headers: ["Idempotency-Key"],
     query: importQuerySchema,
     body: { schema: "lines" },
-    responses: { 200: { description: "The whole file was imported.", body: importReplySchema } },
+    responses: { 200: { description: "All segments in the body were imported.", body: importReplySchema } },
     problems: [
       "malformed-import",
       "unsupported-import",
@@ -91,10 +89,15 @@ export const backupRoutes = [
       const id = orThrow(await requestIdOf(c.req.raw.headers, [deps.principal.id, mode]));
       if (!(await deps.memory.reserve("body", IMPORT_MEMORY_BYTES))) return problemReply(NO_MEMORY);
       const reader = new BodyReader(deps.memory, body);
-      const importer = new Importer({ ...deps, client: deps.unguarded }, { mode, resume, id });
+      const importer = new Importer(
+        { ...deps, client: deps.unguarded, shards: deps.topology.view.shards.length },
+        { mode, resume, id },
+      );
       const done = importer.run(fileOf(reader)).then(async (failure) => {
         const { confirmed: _, ...counts } = importer.progress;
-        await deps.audit(deps.principal, "import", mode, counts, failure?.slug ?? "ok");
+        // Of a file in many requests, the audit log records the first, the last, and those that fail.
+        const isAudited = counts.start === null || counts.complete || failure !== undefined;
+        if (isAudited) await deps.audit(deps.principal, "import", mode, counts, failure?.slug ?? "ok");
         return failure;
       });
       waitUntil(done);
@@ -116,23 +119,6 @@ export const backupRoutes = [
     handler: (c) => jsonReply(portableSettings(c.var.deps.variables ?? {})),
   }),
 ];
-
-/** Streams the lines. Reads the next line only when the client has taken the last one. */
-function streamOf(lines: AsyncGenerator<Uint8Array>) {
-  return new ReadableStream<Uint8Array>(
-    {
-      async pull(controller) {
-        const line = await lines.next();
-        if (line.done === true) controller.close();
-        else controller.enqueue(line.value);
-      },
-      async cancel() {
-        await lines.return(undefined);
-      },
-    },
-    { highWaterMark: 0 },
-  );
-}
 
 /** The body of an import. The stream fails if the client stalls. */
 function fileOf(reader: BodyReader) {

@@ -117,7 +117,7 @@ export class Upload {
   }
 }
 
-function problemOfStage(result: WriteResult): Problem | undefined {
+export function problemOfStage(result: WriteResult): Problem | undefined {
   if (result.status === "ok") return problemOfOutcome(result.outcome)?.problem;
   // The value is unchanged, whether or not this part was stored, because no entry names the parts yet.
   if (result.status === "unknown") return problem("unavailable", `${result.reason}; nothing was changed`);

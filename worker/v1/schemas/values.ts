@@ -33,7 +33,7 @@ const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 export function bytesOfValue({ text, base64, json }: WireValue): Uint8Array {
   if (text !== undefined) return encoder.encode(text);
-  if (base64 !== undefined) return decodeBase64(base64);
+  if (base64 !== undefined) return fromBase64(base64);
   return encoder.encode(JSON.stringify(json));
 }
 
@@ -69,7 +69,20 @@ export function valueOfBytes(bytes: Uint8Array): ReadValue {
  */
 const CHARS_AT_ONCE = 8_192;
 
+/** workerd has native conversions, which are many times faster. Node 24 lacks them. */
+interface NativeBase64 {
+  toBase64?(): string;
+  fromBase64?(text: string): Uint8Array;
+}
+
+/** Throws if the text is not base64. */
+export function fromBase64(text: string): Uint8Array {
+  return (Uint8Array as NativeBase64).fromBase64?.(text) ?? decodeBase64(text);
+}
+
 export function toBase64(bytes: Uint8Array): string {
+  const native = (bytes as NativeBase64).toBase64?.();
+  if (native !== undefined) return native;
   let binary = "";
   for (let at = 0; at < bytes.byteLength; at += CHARS_AT_ONCE) {
     binary += String.fromCharCode(...bytes.subarray(at, at + CHARS_AT_ONCE));

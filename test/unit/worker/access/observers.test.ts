@@ -27,6 +27,7 @@ describe("an observer", () => {
     "readCluster",
     "readStandbys",
     "readCost",
+    "readNamespaces",
     "readRegions",
     "readSlots",
     "readSlowLog",

@@ -16,10 +16,8 @@ type Client = Pick<Operations, "batch" | "scan" | "part"> & { write(mutation: Ke
 export class MemoryClient implements Client {
   readonly entries = new Map<string, ReadEntry>();
   readonly parts = new Map<string, Uint8Array>();
-  /** Rows of each page. The limit of the request is ignored. */
-  pageRows = 3;
-  /** Calls that each page costs. */
-  shards = 1;
+  /** The most rows of a page, whatever the limit of the request is. */
+  pageRows = Number.POSITIVE_INFINITY;
   /** Called before every operation. A refusal becomes the operation's result. */
   refuse: (operation: BatchOperation | KeyMutation) => FinalRefusal | undefined = () => undefined;
   onPart: (part: number) => void = () => undefined;
@@ -35,11 +33,15 @@ export class MemoryClient implements Client {
       .map(([key, entry]): ScanItem => ({ slot: slotOf(key), key, ...entry }))
       .filter(({ key }) => isInRange(indexKeyOf(key), rangeOf(query)))
       .sort((left, right) => compareListed(indexKeyOf(left.key), indexKeyOf(right.key)));
-    const items = rows.slice(0, this.pageRows);
+    let bytesLeft = query.replyBytesMax ?? Number.POSITIVE_INFINITY;
+    const items = rows.slice(0, Math.min(query.limit, this.pageRows)).filter(({ value }, at) => {
+      bytesLeft -= value?.byteLength ?? 0;
+      return at === 0 || bytesLeft >= 0;
+    });
     const last = items.length < rows.length ? items.at(-1) : undefined;
     const next = last && positionAfter(indexKeyOf(last.key));
     const refusal = items[0] === undefined ? undefined : this.refuse({ kind: "get", ...items[0] });
-    return refusal ?? { status: "ok", items, next, from: new Array(this.shards).fill(from(0)), level: "strong" };
+    return refusal ?? { status: "ok", items, next, from: [from(0)], level: "strong" };
   };
 
   batch: Client["batch"] = async (operations) => {
@@ -73,6 +75,9 @@ export class MemoryClient implements Client {
     const isMatched = ifMatch === undefined || (ifMatch !== "any" && ifMatch.includes(present?.version ?? -1));
     if (!isMatched || (ifNoneMatch === "any" && present !== undefined)) {
       return { kind: "precondition_failed", version: present?.version };
+    }
+    for (let part = 0; parts !== undefined && part < parts.count; part++) {
+      if (!this.parts.has(partKey(key, parts.upload, part))) return { kind: "incomplete_upload" };
     }
     this.#version += 1;
     const { expiresMs, ...times } = timesFrom(mutation, NOW_MS);

@@ -3,15 +3,20 @@
 import { createHash } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { ALL_NAMESPACES, storedKey } from "../../../../common/keys/keyspace.ts";
+import { ALL_NAMESPACES, partKey, storedKey } from "../../../../common/keys/keyspace.ts";
 import { indexKeyOf } from "../../../../common/keys/listing.ts";
 import type { ImportMode } from "../../../../worker/admin/admin-schemas.ts";
-import { exportSegment, readExportPage, SEGMENT_CALLS_MAX } from "../../../../worker/admin/backup/exporter.ts";
+import {
+  decodeExportCursor,
+  exportSegment,
+  SEGMENT_BYTES_MAX,
+  SEGMENT_ENTRIES_MAX,
+} from "../../../../worker/admin/backup/exporter.ts";
 import { FileReader } from "../../../../worker/admin/backup/file-reader.ts";
 import { Importer, WRITE_ATTEMPTS_MAX } from "../../../../worker/admin/backup/importer.ts";
 import { checkKey } from "../../../../worker/http/key.ts";
 import { targetIn } from "../../../../worker/http/key-target.ts";
-import { decodeCursor, encodeCursor } from "../../../../worker/v1/schemas/cursor.ts";
+import { encodeCursor } from "../../../../worker/v1/schemas/cursor.ts";
 import { MemoryClient, NOW_MS } from "./memory-client.ts";
 
 const SCOPE = { cluster: "tag", namespace: ALL_NAMESPACES, prefix: "" };
@@ -35,16 +40,21 @@ function filled(count = 8): MemoryClient {
 }
 
 async function segment(client: MemoryClient, cursor: string | null = null, scope = SCOPE): Promise<string> {
-  const decoded = cursor === null ? undefined : decodeCursor(scope, cursor);
-  if (decoded?.ok === false) throw new Error(decoded.problem.detail);
-  const position = decoded?.value;
-  const first = await readExportPage(client, scope, position);
-  if (first.status !== "ok") throw new Error(first.status);
-  let text = "";
-  for await (const line of exportSegment({ client, now }, { scope, cluster: "c", position, cursor }, first)) {
-    text += new TextDecoder().decode(line);
+  const start = decodeExportCursor(scope, cursor ?? undefined);
+  if (!start.ok) throw new Error(start.problem.detail);
+  const found = await exportSegment({ client, now }, { scope, cluster: "c", start: start.value, settings: { A: "b" } });
+  if ("status" in found) throw new Error(found.status);
+  return new TextDecoder().decode(found);
+}
+
+/** The segments of a whole export. `between` runs after each, with the number of segments so far. */
+async function segments(client: MemoryClient, between: (count: number) => void = () => {}): Promise<string[]> {
+  const all = [await segment(client)];
+  for (let end = endOf(all[0] ?? ""); !end.complete; end = endOf(all.at(-1) ?? "")) {
+    between(all.length);
+    all.push(await segment(client, end.cursor));
   }
-  return text;
+  return all;
 }
 
 /** The file as a stream of chunks that end anywhere. */
@@ -64,9 +74,9 @@ async function imported(
   client: MemoryClient,
   text: string | Uint8Array,
   mode: ImportMode = "if-absent",
-  resume?: string,
+  { resume, id = "import", shards = 1 }: { resume?: string | undefined; id?: string; shards?: number } = {},
 ) {
-  const importer = new Importer({ client, timers, now, random: () => 0.5 }, { mode, resume, id: "import" });
+  const importer = new Importer({ client, timers, now, random: () => 0.5, shards }, { mode, resume, id });
   const problem = await importer.run(streamOf(text));
   return { problem, ...importer.progress };
 }
@@ -86,7 +96,7 @@ describe("what is exported", () => {
     for (const pieceBytes of [1, 7, 100_000]) {
       const target = new MemoryClient();
       const importer = new Importer(
-        { client: target, timers, now, random: Math.random },
+        { client: target, timers, now, random: Math.random, shards: 1 },
         { mode: "if-absent", resume: undefined, id: "import" },
       );
       expect(await importer.run(streamOf(text, pieceBytes))).toBeUndefined();
@@ -103,22 +113,9 @@ describe("what is exported", () => {
     expect([...other.entries.values()].map(({ extras }) => extras?.tags)).toEqual([["shop"]]);
   });
 
-  test("can be checked by other programs: each digest covers the one before and all lines since", async () => {
-    const client = filled(4);
-    let before = "";
-    let since = "";
-    let checks = 0;
-    for (const line of (await segment(client)).split(/(?<=\n)/)) {
-      const at = line.lastIndexOf(',"sha256":');
-      if (!line.startsWith('{"type":"check"') && !line.startsWith('{"type":"end"')) since += line;
-      else {
-        before = createHash("sha256").update(before).update(since).update(line.slice(0, at)).digest("hex");
-        expect(JSON.parse(line).sha256).toBe(before);
-        since = "";
-        checks += 1;
-      }
-    }
-    expect(checks).toBe(1);
+  test("can be checked by other programs: the digest covers the segment up to itself", async () => {
+    const [covered = "", digest = ""] = (await segment(filled(4))).split(',"sha256":');
+    expect(digest).toBe(`"${createHash("sha256").update(covered).digest("hex")}"}\n`);
   });
 
   test("of any keys and values is the same afterwards", async () => {
@@ -135,7 +132,7 @@ describe("what is exported", () => {
           client.put({ key: storedKey(namespace, name), value, contentType: "x/y" });
         }
         const target = new MemoryClient();
-        expect(await imported(target, await segment(client))).toMatchObject({
+        expect(await imported(target, (await segments(client)).join(""))).toMatchObject({
           problem: undefined,
           stored: list.length,
         });
@@ -164,9 +161,9 @@ describe("what is exported", () => {
 describe("a large value", () => {
   const PARTS = [new Uint8Array(1024 * 1024).fill(7), new Uint8Array(1024 * 1024).fill(8), bytes("the rest")];
 
-  function withParts(upload: string, client = new MemoryClient()): MemoryClient {
+  function withParts(upload: string, client = new MemoryClient(), parts = PARTS): MemoryClient {
     const size = PARTS.reduce((sum, part) => sum + part.byteLength, 0);
-    for (const [part, value] of PARTS.entries()) {
+    for (const [part, value] of parts.entries()) {
       void client.write({ kind: "stage", ...targetIn("", "large"), upload, part, value });
     }
     client.put({
@@ -178,78 +175,82 @@ describe("a large value", () => {
     return client;
   }
 
+  /** Digests, because `toEqual` takes seconds for megabytes. */
+  const digestOf = (part: Uint8Array | undefined) => part && createHash("sha256").update(part).digest("hex");
   const storedParts = (client: MemoryClient) => {
     const { upload = "" } = client.entries.get("large")?.extras?.parts ?? {};
-    return PARTS.map((_, part) =>
-      client.parts.get([...client.parts.keys()].find((key) => key.includes(`${upload}\u0001${part}`)) ?? ""),
-    );
+    return PARTS.map((_, part) => digestOf(client.parts.get(partKey("large", upload, part))));
   };
+  const typesOf = (text: string) => Array.from(text.matchAll(/"type":"(\w+)"/g), ([, type]) => type).join(" ");
 
-  test("travels in parts, with checks between them", async () => {
-    const text = await segment(withParts("one"));
-    expect(text.match(/"type":"(\w+)"/g)?.map((match) => match.slice(8, -1))).toEqual([
-      "part",
-      "check",
-      "part",
-      "check",
-      "part",
-      "entry",
-      "end",
-    ]);
-    const target = new MemoryClient();
-    expect(await imported(target, text)).toMatchObject({ problem: undefined, stored: 1, entries: 1 });
-    expect(storedParts(target)).toEqual(PARTS);
-  });
-
-  test("that is replaced while it is read is in the file once, in its new form", async () => {
+  test("takes a segment for each part, and each segment can be imported by a request of its own", async () => {
     const client = withParts("one");
-    let isReplaced = false;
-    client.onPart = (part) => {
-      if (part !== 1 || isReplaced) return;
-      isReplaced = true;
-      client.parts.clear();
-      withParts("two", client);
-    };
-    const text = await segment(client);
-    expect(text.match(/"part":\d/g)).toEqual(['"part":0', '"part":0', '"part":1', '"part":2']);
+    for (const key of ["a", "z"]) client.put({ key, value: bytes(key), contentType: "x/y" });
+    const all = await segments(client);
+    expect(all.map(typesOf)).toEqual(["entry end", "part end", "part end", "part entry end", "entry end"]);
     const target = new MemoryClient();
-    expect(await imported(target, text)).toMatchObject({ problem: undefined, stored: 1, entries: 1 });
-    expect(storedParts(target)).toEqual(PARTS);
+    for (const text of all) expect((await imported(target, text)).problem).toBeUndefined();
+    expect([[...target.entries.keys()], storedParts(target)]).toEqual([["a", "large", "z"], PARTS.map(digestOf)]);
   });
 
-  test("that is removed while it is read is not in the file", async () => {
+  test.each(["between two segments", "within a segment"])(
+    "that is replaced %s is in the file once, and no old part is mixed into it",
+    async (when) => {
+      const newer = PARTS.map((part) => part.map((byte) => byte + 1));
+      const client = withParts("one");
+      const replace = () => {
+        client.onPart = () => undefined;
+        client.parts.clear();
+        withParts("two", client, newer);
+      };
+      if (when === "within a segment") client.onPart = (part) => part === 1 && replace();
+      const all = await segments(client, (count) => when === "between two segments" && count === 2 && replace());
+      expect(all.join("").match(/"part":\d/g)).toEqual(['"part":0', '"part":0', '"part":1', '"part":2']);
+      expect(all.flatMap((text) => endOf(text).stopped ?? [])).toEqual(["a large value changed while it was read"]);
+      const target = new MemoryClient();
+      expect(await imported(target, all.join(""))).toMatchObject({ problem: undefined, stored: 1, entries: 1 });
+      expect(storedParts(target)).toEqual(newer.map(digestOf));
+    },
+  );
+
+  test("that is removed while it is read is not in the file, and the next key is", async () => {
     const client = withParts("one");
-    client.onPart = () => {
-      client.parts.clear();
-      client.entries.clear();
-    };
-    const text = await segment(client);
-    expect(endOf(text)).toMatchObject({ entries: 0, complete: true });
-    expect(await imported(new MemoryClient(), text)).toMatchObject({ problem: undefined, stored: 0 });
+    client.put({ key: "z", value: bytes("z"), contentType: "x/y" });
+    const all = await segments(client, (count) => count === 2 && client.entries.delete("large"));
+    const target = new MemoryClient();
+    expect(await imported(target, all.join(""))).toMatchObject({ problem: undefined, complete: true });
+    expect([...target.entries.keys()]).toEqual(["z"]);
   });
 
-  test("cannot be resumed in its middle", async () => {
-    const text = await segment(withParts("one"));
-    const cut = text
-      .split(/(?<=\n)/)
-      .slice(0, 5)
-      .join("");
+  test("is refused if its segments come with different idempotency keys", async () => {
+    const all = await segments(withParts("one"));
     const target = new MemoryClient();
-    expect(await imported(target, cut)).toMatchObject({ problem: { slug: "malformed-import" }, confirmed: undefined });
+    expect(await imported(target, all.slice(0, -2).join(""))).toMatchObject({ problem: undefined });
+    const { problem } = await imported(target, all.slice(-2).join(""), "if-absent", { id: "other" });
+    expect(problem).toMatchObject({ slug: "malformed-import", detail: expect.stringContaining("Idempotency-Key") });
     expect(target.entries.size).toBe(0);
+  });
+
+  test("is refused if a part before its last is short, which would shift every range that is read", async () => {
+    const client = withParts("one", undefined, PARTS.toReversed());
+    const { problem } = await imported(new MemoryClient(), (await segments(client)).join(""));
+    expect(problem).toMatchObject({ slug: "malformed-import", detail: "a value has 8 bytes; expected 1048576" });
   });
 });
 
 describe("segments", () => {
+  test("are limited in entries and in bytes, and only the first has the settings", async () => {
+    const many = await segments(filled(2 * SEGMENT_ENTRIES_MAX + 1));
+    expect(many.map((text) => endOf(text).entries)).toEqual([SEGMENT_ENTRIES_MAX, SEGMENT_ENTRIES_MAX, 1]);
+    expect(many.map((text) => text.includes('"settings"'))).toEqual([true, false, false]);
+    const client = new MemoryClient();
+    for (const key of "abcde") client.put({ key, value: new Uint8Array(SEGMENT_BYTES_MAX / 2), contentType: "x/y" });
+    expect((await segments(client)).map((text) => endOf(text).entries)).toEqual([2, 2, 1]);
+  });
+
   test("begin where the last one has ended, and form one file", async () => {
     const client = filled(200);
-    client.pageRows = 4;
-    client.shards = 20;
-    const each = (client.pageRows * SEGMENT_CALLS_MAX) / client.shards;
-    const first = await segment(client);
-    expect(endOf(first)).toMatchObject({ complete: false, entries: each });
-    const second = await segment(client, endOf(first).cursor);
-    expect(endOf(second)).toMatchObject({ complete: true, entries: 200 - each });
+    const [first = "", second = ""] = await segments(client);
     const target = new MemoryClient();
     expect(await imported(target, first + second)).toMatchObject({ complete: true, start: null, stored: 200 });
     expect(contentOf(target)).toEqual(contentOf(client));
@@ -264,33 +265,41 @@ describe("segments", () => {
     }
   });
 
-  test("that stop because of a shard say why, and where to resume", async () => {
-    const client = filled(8);
-    let pages = 0;
-    client.refuse = () => (++pages === 2 ? { status: "unavailable", reason: "no leader", term: 1 } : undefined);
-    const first = await segment(client);
-    expect(endOf(first)).toMatchObject({ complete: false, entries: 3, stopped: expect.stringContaining("no leader") });
-    const target = new MemoryClient();
-    expect(await imported(target, first + (await segment(client, endOf(first).cursor)))).toMatchObject({ stored: 8 });
+  test("that a shard refuses can be requested again with the same cursor", async () => {
+    const client = filled(SEGMENT_ENTRIES_MAX + 1);
+    const { cursor } = endOf(await segment(client));
+    client.refuse = () => ({ status: "unavailable", reason: "no leader", term: 1 });
+    await expect(segment(client, cursor)).rejects.toThrow("unavailable");
+    client.refuse = () => undefined;
+    expect(endOf(await segment(client, cursor))).toMatchObject({ complete: true, entries: 1 });
   });
 
   test("have cursors that another export does not take", () => {
     const cursor = encodeCursor(SCOPE, indexKeyOf(storedKey("shop", "a.b")));
-    expect(decodeCursor(SCOPE, cursor)).toMatchObject({ ok: true, value: "shop\u0001a.b" });
+    expect(decodeExportCursor(SCOPE, cursor)).toEqual({ ok: true, value: { position: "shop\u0001a.b" } });
     for (const other of [
       { ...SCOPE, cluster: "other" },
       { ...SCOPE, namespace: "shop" },
     ]) {
-      expect(decodeCursor(other, cursor)).toMatchObject({ ok: false });
+      expect(decodeExportCursor(other, cursor)).toMatchObject({ ok: false });
     }
-    for (const text of ["", "AAAA", `${cursor}A`, cursor.slice(1), "x".repeat(9_000), "%%%"]) {
-      expect(decodeCursor(SCOPE, text)).toMatchObject({ ok: false, problem: { slug: "malformed-cursor" } });
+    for (const text of [
+      "",
+      "AAAA",
+      `${cursor}A`,
+      cursor.slice(1),
+      "x".repeat(9_000),
+      "%%%",
+      `${cursor}.`,
+      `${cursor}.${cursor}`,
+    ]) {
+      expect(decodeExportCursor(SCOPE, text)).toMatchObject({ ok: false, problem: { slug: "malformed-cursor" } });
     }
   });
 });
 
 describe("a file that is not whole", () => {
-  test("is refused if it is truncated, and no line of the truncated block is stored", async () => {
+  test("is refused if it is truncated, and no line of the truncated segment is stored", async () => {
     const text = await segment(filled(3));
     for (let length = 0; length < text.length; length += 1) {
       const target = new MemoryClient();
@@ -332,7 +341,7 @@ describe("a file that is not whole", () => {
     });
   });
 
-  test("is refused, with little of it in memory, if a line or a block never ends", async () => {
+  test("is refused, with little of it in memory, if a line or a segment never ends", async () => {
     const endless = (unit: string) => {
       const piece = bytes(unit.repeat(Math.ceil(100_000 / unit.length)));
       let sent = 0;
@@ -351,7 +360,7 @@ describe("a file that is not whole", () => {
     for (const unit of ["x", `${JSON.stringify({ type: "entry" })}\n`]) {
       const { body, sent } = endless(unit);
       const reader = new FileReader();
-      for await (const _ of reader.blocks(body)) throw new Error("there is no block in it");
+      for await (const _ of reader.segments(body)) throw new Error("there is no segment in it");
       expect(reader.fault?.slug).toBe("malformed-import");
       expect(sent()).toBeLessThan(5_000_000);
     }
@@ -364,7 +373,7 @@ describe("a file that is not whole", () => {
       },
     });
     const importer = new Importer(
-      { client: new MemoryClient(), timers, now, random: Math.random },
+      { client: new MemoryClient(), timers, now, random: Math.random, shards: 1 },
       { mode: "if-absent", resume: undefined, id: "import" },
     );
     expect(await importer.run(body)).toMatchObject({ slug: "malformed-import" });
@@ -387,25 +396,25 @@ describe("an import that stops half way", () => {
   const isPut = (operation: { kind: string }) => operation.kind === "put";
 
   test("says what it has stored, and continues from there when it is resumed", async () => {
-    const client = filled(1_300);
-    const text = await segment(client);
+    const client = filled(260);
+    const text = (await segments(client)).join("");
     const target = new MemoryClient();
     let puts = 0;
     target.refuse = (operation) =>
-      isPut(operation) && ++puts > 700 ? { status: "unavailable", reason: "no leader", term: 1 } : undefined;
+      isPut(operation) && ++puts > 140 ? { status: "unavailable", reason: "no leader", term: 1 } : undefined;
     const stopped = await imported(target, text);
-    expect(stopped).toMatchObject({ problem: { slug: "unavailable" }, complete: false, entries: 500, stored: 700 });
+    expect(stopped).toMatchObject({ problem: { slug: "unavailable" }, complete: false, entries: 100, stored: 140 });
     target.refuse = () => undefined;
     target.batches = [];
-    const resumed = await imported(target, text, "if-absent", stopped.confirmed);
-    expect(resumed).toMatchObject({ problem: undefined, complete: true, resumed: 500, stored: 600, skipped: 200 });
-    expect(target.batches.flat()).toHaveLength(800);
+    const resumed = await imported(target, text, "if-absent", { resume: stopped.confirmed });
+    expect(resumed).toMatchObject({ problem: undefined, complete: true, resumed: 100, stored: 120, skipped: 40 });
+    expect(target.batches.flat()).toHaveLength(160);
     expect(contentOf(target)).toEqual(contentOf(client));
   });
 
-  test("stores nothing if no block has the digest to resume from", async () => {
+  test("stores nothing if no segment has the digest to resume from", async () => {
     const target = new MemoryClient();
-    const found = await imported(target, await segment(filled(2)), "if-absent", "0".repeat(64));
+    const found = await imported(target, await segment(filled(2)), "if-absent", { resume: "0".repeat(64) });
     expect(found).toMatchObject({ problem: { slug: "malformed-import" }, stored: 0, confirmed: undefined });
     expect(target.entries.size).toBe(0);
   });
@@ -428,6 +437,18 @@ describe("an import that stops half way", () => {
       stored: 0,
     });
     expect(target.batches).toHaveLength(WRITE_ATTEMPTS_MAX);
+  });
+
+  test.each<[ImportMode, number]>([
+    ["overwrite", 8],
+    ["if-newer", 4],
+    ["if-newer", 16],
+  ])("in mode %s on %i shards has made fewer than the free plan's 50 subrequests", async (mode, shards) => {
+    const target = new MemoryClient();
+    target.refuse = (operation) => (isPut(operation) ? { status: "overloaded", retryAfterMs: 1 } : undefined);
+    const { problem } = await imported(target, await segment(filled(100)), mode, { shards });
+    expect(problem?.slug).toBe("overloaded");
+    expect(target.batches.length * shards).toBeLessThan(50);
   });
 
   test("does not retry if the shard is full", async () => {

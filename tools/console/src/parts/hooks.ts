@@ -40,9 +40,9 @@ export type Polled<T> =
 
 /**
  * Reads `path` at once, and then every `everyMs`. Skips a turn while the last request still runs, or while the cluster
- * is unreachable.
+ * is unreachable. A new `revision` reads it again at once.
  */
-export function usePolled<T>(path: string, everyMs: number): Polled<T> {
+export function usePolled<T>(path: string, everyMs: number, revision = 0): Polled<T> {
   const [polled, setPolled] = useState<Polled<T>>({ state: "loading" });
   const isThere = hasRoute(path.replace(/\?.*/, ""));
   useEffect(() => {
@@ -67,6 +67,6 @@ export function usePolled<T>(path: string, everyMs: number): Polled<T> {
       clearInterval(timer);
       ended.abort();
     };
-  }, [path, everyMs, isThere]);
+  }, [path, everyMs, isThere, revision]);
   return isThere === false ? { state: "missing" } : polled;
 }

@@ -1,6 +1,7 @@
-// The key explorer: finds keys by namespace and prefix, and shows, changes or deletes a key.
+// The key explorer: lists the namespaces, finds keys by namespace and prefix, and shows, changes or deletes a key.
 
-import { useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
+import { may } from "../access.ts";
 import { bytes, count, dateTime, plural, relative } from "../format.ts";
 import { view } from "../live.ts";
 import { Problem } from "../parts/dialog.tsx";
@@ -9,6 +10,7 @@ import { KeyEditor } from "../parts/key-editor.tsx";
 import { KeyPanel } from "../parts/key-panel.tsx";
 import { countKeys, type Item, scan } from "../parts/keyspace.ts";
 import { NamespaceField } from "../parts/namespace-field.tsx";
+import { Namespaces, useNamespaces } from "../parts/namespaces.tsx";
 import { Empty, Panel, Table } from "../parts/panel.tsx";
 import { PurgeDialog } from "../parts/purge-dialog.tsx";
 import { ScopedButton } from "../parts/scoped-button.tsx";
@@ -18,6 +20,7 @@ interface Found {
   readonly prefix: string;
   readonly items: readonly Item[];
   readonly cursor: string | undefined;
+  /** The number of keys with the prefix. Undefined: the namespace's counter has it, which costs no scan. */
   readonly total: number | undefined;
 }
 
@@ -29,13 +32,35 @@ export function KeysView() {
   const [dialog, setDialog] = useState<"purge" | "new" | undefined>(undefined);
   const { isBusy, problem, run } = useAction();
 
-  const search = () =>
+  const { usage, refresh } = useNamespaces();
+  const namespaces = usage.state === "here" ? usage.data.namespaces : undefined;
+  const hasUserActed = useRef(false);
+
+  const list = (namespace: string, prefix: string) =>
     run(async () => {
+      hasUserActed.current = true;
       setChosen(undefined);
       const { items, cursor } = await scan(namespace, prefix);
-      const total = cursor === undefined ? items.length : await countKeys(namespace, prefix);
+      const total =
+        cursor === undefined ? items.length : prefix === "" ? undefined : await countKeys(namespace, prefix);
       setFound({ namespace, prefix, items, cursor, total });
     });
+  const search = () => {
+    list(namespace, prefix);
+    refresh();
+  };
+  const open = (name: string) => {
+    setNamespace(name);
+    setPrefix("");
+    list(name, "");
+  };
+  const mayRead = may("read");
+  // Opens the namespace with the most keys. Race: before the namespaces arrived, the user may have begun to type,
+  // or opened a dialog to purge another namespace.
+  useEffect(() => {
+    if (usage.state === "loading" || !mayRead || hasUserActed.current || dialog !== undefined) return;
+    open(namespaces?.toSorted((one, other) => other.keys - one.keys)[0]?.namespace ?? "");
+  }, [usage.state, mayRead]);
   const more = () =>
     run(async () => {
       if (found?.cursor === undefined) return;
@@ -44,12 +69,17 @@ export function KeysView() {
     });
   // A page that met only deleted keys is empty, and has a cursor.
   const isEmpty = found?.items.length === 0 && (found.cursor === undefined || found.total === 0);
+  const counted = namespaces?.find((one) => one.namespace === found?.namespace)?.keys;
   const chosenItem = found?.items.find(({ key }) => key === chosen);
   return (
     <>
+      <Namespaces usage={usage} chosen={found?.namespace} isBusy={isBusy} onChoose={open} />
       <search>
         <form
           class="toolbar"
+          onFocusIn={() => {
+            hasUserActed.current = true;
+          }}
           onSubmit={(event) => {
             event.preventDefault();
             search();
@@ -79,9 +109,13 @@ export function KeysView() {
       </search>
       <Problem text={problem} />
       <div class={`columns ${chosen === undefined ? "" : "key-columns"}`}>
-        <Panel title="Keys" note={found === undefined ? undefined : noteOf(found)} className="wide">
-          {found === undefined && <Empty>Search to list the keys of a namespace.</Empty>}
-          {isEmpty && <Empty>No keys match this prefix.</Empty>}
+        <Panel title="Keys" note={found === undefined ? undefined : noteOf(found, counted)} className="wide">
+          {found === undefined && (
+            <Empty>{isBusy ? "Loading" : "Choose a namespace, or search, to list its keys."}</Empty>
+          )}
+          {isEmpty && (
+            <Empty>{found.prefix === "" ? "This namespace has no keys." : "No keys match this prefix."}</Empty>
+          )}
           {found !== undefined && !isEmpty && (
             <>
               <KeyTable items={found.items} chosen={chosen} onChoose={setChosen} />
@@ -115,13 +149,12 @@ export function KeysView() {
   );
 }
 
-function noteOf({ items, total, namespace }: Found): string {
+/** `counted`: the namespace's counter of keys, which includes expired and purged ones. */
+function noteOf({ items, total, namespace, cursor }: Found, counted: number | undefined): string {
   const where = namespace === "" ? "the default namespace" : `namespace ${namespace}`;
-  const shown =
-    total !== undefined && total > items.length
-      ? `${count(items.length)} of ${count(total)} keys`
-      : plural(items.length, "key");
-  return `${shown} in ${where}`;
+  if (cursor === undefined) return `${plural(items.length, "key")} in ${where}`;
+  const all = total === undefined ? `about ${count(counted)}` : count(total);
+  return `${count(items.length)} of ${all} keys in ${where}`;
 }
 
 interface KeyTableProps {
