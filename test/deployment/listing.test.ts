@@ -47,11 +47,14 @@ test("every page continues where the last one ended, and every count is exact, w
 /** Four calls for each of the three shards. */
 const CALLS_MAX = 12;
 
+/** An operation of several requests calls `onRequest` after each. */
+type Operation = (cluster: Cluster, keys: readonly string[], onRequest: () => void) => Promise<number>;
+
 /** Each operation asks every shard. It resolves with the number of keys that it has seen. */
-const OPERATIONS: Record<string, (cluster: Cluster, keys: readonly string[]) => Promise<number>> = {
+const OPERATIONS: Record<string, Operation> = {
   scan: async ({ halo }) => (await halo.scanPage({ pageSize: 1_000 })).items.length,
   count: ({ halo }) => halo.count(),
-  export: async ({ operator }) => (await operator.export()).match(/"key \d+"/g)?.length ?? 0,
+  export: async ({ operator }, _, onRequest) => (await operator.export(onRequest)).match(/"key \d+"/g)?.length ?? 0,
   purge: ({ halo }, keys) => halo.purge({ tags: ["unused"] }).then(() => keys.length),
   getMany: async ({ halo }, keys) => (await halo.getMany(keys, text)).filter((value) => value === "v").length,
   setMany: ({ halo }, keys) => store(halo, keys).then(() => keys.length),
@@ -83,8 +86,12 @@ test.for([
         for (const [name, run] of Object.entries(OPERATIONS)) {
           await time.pass(300);
           calls = 0;
-          expect(await run({ ...cluster, halo }, KEYS), name).toBe(KEYS.length);
-          expect(calls, name).toBeLessThanOrEqual(CALLS_MAX);
+          const checkCalls = () => {
+            expect(calls, name).toBeLessThanOrEqual(CALLS_MAX);
+            calls = 0;
+          };
+          expect(await run({ ...cluster, halo }, KEYS, checkCalls), name).toBe(KEYS.length);
+          checkCalls();
         }
       }
       expect(rounds).toBeGreaterThan(1);

@@ -86,11 +86,12 @@ export class Operator {
     await this.send("POST", `/admin/v1/shards/${shard}/transfer`, JSON.stringify({ to }));
   }
 
-  /** Returns the export file: all segments, one after another. */
-  async export(): Promise<string> {
+  /** Returns the export file: all segments, one after another. `onSegment` is called after each request. */
+  async export(onSegment: () => void = () => {}): Promise<string> {
     let file = "";
     for (let query = ""; ; ) {
       file += await this.send("GET", `/admin/v1/export${query}`);
+      onSegment();
       const { complete, cursor } = JSON.parse(file.slice(file.trimEnd().lastIndexOf("\n")));
       if (complete) return file;
       query = `?cursor=${cursor}`;
