@@ -97,7 +97,7 @@ describe("signing in", () => {
     await page.getByLabel("Token").waitFor();
   });
 
-  test("the link of `halo console` signs in, leaves the address bar, and lasts over a reload", async () => {
+  test("the link of the `console` command signs in, leaves the address bar, and lasts over a reload", async () => {
     const environment = { HALO_URL: cluster.url, HALO_TOKEN: cluster.token };
     const command = new Command(process.execPath, ["tools/cli/main.ts", "console"], environment);
     onTestFinished(() => command.dispose());

@@ -347,7 +347,7 @@ export type ImportReply = z.infer<typeof importReplySchema>;
 export const namespacesQuerySchema = z.strictObject({
   wake: z
     .optional(z.enum(["true", "false"]))
-    .check(z.describe("Whether to wake shards that have not applied their latest writes since they hibernated.")),
+    .check(z.describe("Whether to wake shards that have not applied their latest writes since a restart.")),
 });
 
 export const namespacesSchema = named(

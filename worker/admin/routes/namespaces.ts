@@ -30,7 +30,7 @@ export const namespaceRoutes = [
       const { shards } = await readTopology(deps);
       const askAll = () => Promise.all(shards.map((shard) => mostAdvanced(deps, shard)));
       let statuses = await askAll();
-      // A replica that has hibernated has forgotten its commit index, so its counters may lack the latest writes. A
+      // A replica that has restarted has forgotten its commit index, so its counters may lack the latest writes. A
       // strong read makes each shard apply them.
       if (c.req.valid("query").wake === "true" && statuses.some((one) => one && one.appliedIndex < one.lastIndex)) {
         const query = { level: "strong", namespace: ALL_NAMESPACES, prefix: "", limit: 1, withValues: false } as const;
