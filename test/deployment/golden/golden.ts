@@ -54,9 +54,13 @@ export async function restoreCluster({ deployment, time }: Cluster, { atMs, obje
   }
 }
 
+/** Returns the entries and parts. A part repeats the size and version of its entry, which are compared there. */
 export function entriesIn(exported: string): Record<string, unknown>[] {
   const lines = exported.trimEnd().split("\n");
-  return lines.map((line) => JSON.parse(line)).filter((line) => "key" in line && line.namespace !== OPEN_TRANSACTION);
+  return lines
+    .map((line) => JSON.parse(line))
+    .filter((line) => "key" in line && line.namespace !== OPEN_TRANSACTION)
+    .map((line) => (line.type === "part" ? { ...line, size: undefined, version: undefined } : line));
 }
 
 export async function valuesIn(halo: Halo): Promise<Record<string, string | null>> {
