@@ -36,3 +36,13 @@ export function slotsToHex(has: (slot: number) => boolean): string {
 export function hexHasSlot(hex: string, slot: number): boolean {
   return (Number.parseInt(hex.charAt(slot >> 2), 16) & (1 << (slot & 3))) !== 0;
 }
+
+/** Formats ascending slot numbers as the command line accepts them: `3,7-9`. */
+export function formatSlots(slots: readonly number[]): string {
+  return slots
+    .map((slot, at) => {
+      if (slots[at - 1] !== slot - 1) return `${at === 0 ? "" : ","}${slot}`;
+      return slots[at + 1] === slot + 1 ? "" : `-${slot}`;
+    })
+    .join("");
+}

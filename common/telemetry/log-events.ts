@@ -30,9 +30,27 @@ const REPLICAS = {
   },
   replica_recovers: {
     level: "error",
-    meaning: "A replica has found damage in its storage, and is restoring from its leader.",
+    meaning: "A replica has found damage in its storage, has quarantined its data, and waits for a leader.",
     effect: "The shard has one copy less until the replica has caught up.",
-    action: NOTHING,
+    action: "Nothing, if another replica is intact. Otherwise [repair the shard](damage.md#repair-a-shard).",
+  },
+  block_damaged: {
+    level: "error",
+    meaning: "A shard's only replica cannot read a block. `slots` lists the affected slots.",
+    effect: "Requests that need the block fail with 503. All others succeed.",
+    action: "[Repair the shard](damage.md#repair-a-shard).",
+  },
+  shard_repaired: {
+    level: "warn",
+    meaning: "`shard repair` has rebuilt a shard.",
+    effect: "The shard serves all requests again. `lostSlots` and `lostEntries` count what was given up.",
+    action: "Write any lost keys again.",
+  },
+  cluster_started: {
+    level: "warn",
+    meaning: "An empty cluster has started: the first one, or after an edit of `HALO_CLUSTER` or `HALO_JURISDICTION`.",
+    effect: "No key of an earlier cluster is found.",
+    action: "If you expected data, [restore the settings](damage.md#if-all-keys-are-missing).",
   },
   replica_diverged: {
     level: "error",

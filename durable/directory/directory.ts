@@ -30,7 +30,8 @@ import { objectSettings, type Variables } from "../../settings/read.ts";
 import { FormatGate } from "../object/format-gate.ts";
 import type { MovesReply } from "../shard/ports.ts";
 import { putWithFormat, storeFormat } from "../storage/stored-format.ts";
-import type { HealthCheckRecord, HealthView, RefusedWrite } from "../wire/health-protocol.ts";
+import type { ClusterStart, HealthCheckRecord, HealthView, RefusedWrite } from "../wire/health-protocol.ts";
+import { exchangeClusterName } from "../wire/stubs/directory-client.ts";
 import type { DirectoryRpc } from "../wire/stubs/directory-rpc.ts";
 import { assertInJurisdiction } from "../wire/stubs/namespaces.ts";
 import { readStandbys } from "../wire/stubs/standbys.ts";
@@ -42,6 +43,8 @@ const HEALTH_CHECK_KEY = "healthCheck";
 const REFUSED_WRITES_KEY = "refused_writes";
 /** As many as a cluster can have shards. Older reports are those of removed shards. */
 const REFUSED_WRITES_MAX = 256;
+const STARTED_KEY = "started";
+const NEWEST_CLUSTER_KEY = "newest_cluster";
 const PAUSED_KEY = "paused_until";
 const BOOTSTRAP_CONFIG_KEY = "bootstrapConfig";
 /** Present once a Directory of a new incarnation has the last topology of the lost home. */
@@ -188,7 +191,28 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
     if (known !== undefined) return known;
     const bootstrapped = parseBootstrapConfig(bootstrapConfig) ?? this.#bootstrapConfig;
     putWithFormat(this.#storage, BOOTSTRAP_CONFIG_KEY, bootstrapped);
+    // A later incarnation starts with the data of the standbys.
+    if (this.#incarnation.number === 1) this.ctx.waitUntil(this.#noteStart().catch(() => undefined));
     return bootstrapped;
+  }
+
+  /** Logs that an empty cluster starts. After an edit of its name or jurisdiction, every key would silently be missing. */
+  async #noteStart(): Promise<void> {
+    const { cluster } = this.#config;
+    const atMs = this.#timers.now();
+    const newest = await exchangeClusterName(this.env, cluster).catch(() => null);
+    const formerCluster = newest === null || newest === cluster ? undefined : newest;
+    const message =
+      "an empty cluster starts; if you expected data, undo the last edit of HALO_CLUSTER or HALO_JURISDICTION";
+    log.warn("cluster_started", { cluster, formerCluster, message });
+    putWithFormat(this.#storage, STARTED_KEY, { atMs, formerCluster } satisfies ClusterStart);
+  }
+
+  /** See `exchangeClusterName` in directory-client.ts. */
+  async exchangeClusterName(cluster: string): Promise<string | null> {
+    const former = this.#storage.kv.get<string>(NEWEST_CLUSTER_KEY) ?? null;
+    putWithFormat(this.#storage, NEWEST_CLUSTER_KEY, cluster);
+    return former;
   }
 
   async publish(document: unknown, expectedEpoch: number): Promise<PublishReply> {
@@ -200,7 +224,9 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
     const refusedWrites = this.#storage.kv.get<RefusedWrite[]>(REFUSED_WRITES_KEY);
     const nowMs = this.#timers.now();
     const pausedUntilMs = this.#storage.kv.get<number>(PAUSED_KEY) ?? 0;
+    const started = this.#storage.kv.get<ClusterStart>(STARTED_KEY);
     return {
+      ...(started === undefined ? {} : { started }),
       ...(healthCheck === undefined ? {} : { healthCheck }),
       ...(refusedWrites === undefined ? {} : { refusedWrites }),
       ...(pausedUntilMs > nowMs ? { pausedUntilMs } : {}),

@@ -19,6 +19,7 @@ import { DamagedStorageError } from "../shard/damage.ts";
 import { Ownership } from "../shard/ownership.ts";
 import type { PeerMessage } from "../shard/peer-message.ts";
 import type { Pong, SnapshotCursor, SnapshotPart, SnapshotPartReply, StandbyBacklog } from "../shard/ports.ts";
+import { type StandbyPart, standbyPart } from "../shard/read-replicas/takeover.ts";
 import type { ShardReplica } from "../shard/shard-replica.ts";
 import { limitOf, limitRefusal, tryWrite } from "../shard/storage-limit.ts";
 import { putWithFormat, storeFormat } from "../storage/stored-format.ts";
@@ -36,6 +37,7 @@ import {
   type ShardHeader,
   type StatusRequest,
 } from "../wire/protocol.ts";
+import type { RepairReply, RepairRequest } from "../wire/repair.ts";
 import type { StoredStandby } from "../wire/status.ts";
 import { createDirectoryClient } from "../wire/stubs/directory-client.ts";
 import { haveFormerLeft } from "../wire/stubs/former-replicas.ts";
@@ -50,6 +52,7 @@ import { type OpenReplica, openReplica } from "./open-replica.ts";
 import { answerProbe } from "./probe.ts";
 import { StandbyHolder } from "./recovery.ts";
 import { type RoutedReplica, refusalFor, refusingReplica } from "./refusing-replica.ts";
+import { Repairer } from "./repairer.ts";
 import { Retirement } from "./retirement.ts";
 import { type ScheduledSync, StandbyAlarm } from "./standby-alarm.ts";
 import { TopologyWatch } from "./topology-watch.ts";
@@ -86,6 +89,7 @@ export class CacheReplica {
   readonly #idleExpiry: IdleExpiry;
   readonly #standbyAlarm: StandbyAlarm;
   readonly #standbyHolder: StandbyHolder;
+  readonly #repairer: Repairer;
   readonly #bootstrapConfig: BootstrapGuard;
   readonly #ownership: Ownership;
   readonly #topology: TopologyWatch;
@@ -123,6 +127,13 @@ export class CacheReplica {
       ownership: this.#ownership,
       bootstrap,
       readTopology: directory.read,
+    });
+    this.#repairer = new Repairer({
+      env,
+      storage: ctx.storage,
+      settings: this.#settings,
+      ownership: this.#ownership,
+      timers: this.#timers,
     });
     this.#topology = new TopologyWatch({
       ownership: this.#ownership,
@@ -314,6 +325,20 @@ export class CacheReplica {
     return { status: "ending" };
   }
 
+  async repair(request: RepairRequest): Promise<RepairReply> {
+    if (this.#open === undefined) return this.#repairer.step(request);
+    this.#repairer.hold();
+    this.#end("this replica restarts for a repair");
+    return { status: "working" };
+  }
+
+  async readStandby(name: string, after: SnapshotCursor | undefined): Promise<StandbyPart> {
+    const replica = await this.#replica(name);
+    if (this.#open?.isReadReplica !== true) throw new Error(`${name} is not a standby`);
+    if (after === undefined) replica.storeAll();
+    return standbyPart(this.#open.storage, after);
+  }
+
   async #mayRetire(name: string, epoch: number): Promise<boolean> {
     const identity = parseReplicaName(name);
     const { view } = this.#ownership;
@@ -432,6 +457,7 @@ export class CacheReplica {
     if (identity === undefined) throw new Error(`${name} is not the name of a replica`);
     const placement = this.#placementOf(name);
     if (placement === undefined) throw new Error(`${name} is not part of the topology`);
+    this.#repairer.assertNoRepair();
     storeFormat(this.ctx.storage);
     this.#bootstrapConfig.record();
     if (isReadReplica(identity.replica)) this.#noteRead();

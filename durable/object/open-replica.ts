@@ -8,6 +8,7 @@ import { SpanExport } from "../../common/telemetry/span-export.ts";
 import type { Span } from "../../common/telemetry/trace-context.ts";
 import type { ReplicaTimers } from "../../common/time/port.ts";
 import { isReadReplica } from "../../routing/regions/read-replicas.ts";
+import { formatSlots } from "../../routing/slots.ts";
 import { memberId, type ReplicaIdentity } from "../../routing/topology/replica-name.ts";
 import type { ReplicaView } from "../../routing/topology/topology-view.ts";
 import type { ObjectSettings } from "../../settings/read.ts";
@@ -74,7 +75,7 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
     (member) => ownership.peer(identity.shard, member),
     () => ownership.epoch,
   );
-  const storage = openStorage(host, name, identity.shard);
+  const storage = openStorage(host, name, identity);
   let loggedLimit: StorageLimit | undefined;
   const replica = new ShardReplica(
     { ...identity, name, region, ...replicaSettings(settings), pausedUntilMs, standbyBacklog, random: Math.random },
@@ -118,12 +119,15 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
   return { name, replica, transport, storage, isReadReplica: isReadReplica(identity.replica), hasServerTiming };
 }
 
-function openStorage(host: ReplicaHost, name: string, shard: number): SqlReplicaStorage {
+function openStorage(host: ReplicaHost, name: string, identity: ReplicaIdentity): SqlReplicaStorage {
   const { storage, ownership, restart } = host;
   // A host that sees its disk keeps free space on it. Filler rows would only use that up.
   const limits = { ...storageLimits, hasReserve: host.isDiskFull === undefined };
   try {
-    const opened = new SqlReplicaStorage(storage, ownership.bootstrapMembership(shard), restart, limits);
+    const opened = new SqlReplicaStorage(storage, ownership.bootstrapMembership(identity.shard), restart, limits, {
+      member: memberId(identity),
+      onUnreadable: (slots) => log.error("block_damaged", { replica: name, slots: formatSlots(slots) }),
+    });
     if (opened.recovered !== undefined) {
       log.error("replica_recovers", { replica: name, ...opened.recovered });
     }

@@ -151,6 +151,14 @@ export class ReplicaObject extends DurableObject<Variables> implements ReplicaRp
     return this.#gate.enter().retire(...args);
   }
 
+  async repair(...args: Args<"repair">) {
+    return this.#gate.enter().repair(...args);
+  }
+
+  async readStandby(...args: Args<"readStandby">) {
+    return this.#gate.enter().readStandby(...args);
+  }
+
   async storedStandby(...args: Args<"storedStandby">) {
     return this.#gate.enter().storedStandby(...args);
   }

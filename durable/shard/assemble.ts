@@ -8,6 +8,7 @@ import { memberId } from "../../routing/topology/replica-name.ts";
 import { DEFAULT_LIMITS, type ReplicationConfig } from "../raft/config.ts";
 import { Replica } from "../raft/replica.ts";
 import { Store } from "../store/store.ts";
+import { tryRead } from "./damage.ts";
 import { Driver, NO_LOG, NO_LOG_LIMITS } from "./driver.ts";
 import { ReplicaMemory } from "./isolate-memory.ts";
 import { type LimitedTransport, limitLateCalls } from "./late-peers.ts";
@@ -52,7 +53,12 @@ export function assembleReplica(
   const driver = new Driver(core, isReadReplica(options.replica) ? NO_LOG : storage, transport, timers, {
     stored: (entries) => parts.standby.noteStored(entries),
     apply: (entry) => {
-      parts.writes.apply(entry);
+      const unreadable = tryRead(() => parts.writes.apply(entry));
+      if (unreadable !== undefined) {
+        // A committed entry cannot be skipped, so the replica cannot serve around this block.
+        storage.condemn();
+        throw unreadable;
+      }
       if (entry.kind === "batch") ports.inspector?.batchApplied(store);
       parts.states.applied(entry.index);
       parts.checkpoints.applied(entry.index, parts.memory?.update());

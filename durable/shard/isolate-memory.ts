@@ -12,7 +12,8 @@
 import { LruCache } from "../../common/lru-cache.ts";
 import { type Lease, MemoryBudget } from "../../common/memory-budget.ts";
 import type { Replica } from "../raft/replica.ts";
-import { DEFAULT_TREE_LIMITS, indexCache } from "../storage/lsm/tree.ts";
+import { indexCache } from "../storage/lsm/run-reader.ts";
+import { DEFAULT_TREE_LIMITS } from "../storage/lsm/tree.ts";
 import type { Entry } from "../store/entry.ts";
 import { entryBytes } from "../store/sizes.ts";
 import { CACHED_ENTRY_BYTES_MAX, type EntryCache, type Store } from "../store/store.ts";

@@ -42,8 +42,18 @@ export interface ReplicaStorage extends LogReader, CheckpointReader {
   saveHardState(state: HardState): void;
   /** Throws if the storage refuses a small write now. Stores nothing. Absent: it never refuses one. */
   testWrite?(): void;
-  /** Marks the state as damaged: the next instance that opens this storage starts without it. */
-  condemn(): void;
+  /**
+   * Marks the state as damaged: the next instance that opens this storage starts without it. That instance quarantines
+   * the data until it has a complete replacement. `keepsData`: false deletes it at once. Default: true.
+   */
+  condemn(keepsData?: boolean): void;
+  /** Data that waits for its replacement. `keys`: those of its checkpoint, if it has one. Absent: there is none. */
+  readonly quarantined?: { readonly keys: number | undefined } | undefined;
+  /**
+   * The slots in which a shard's only voter has found damaged blocks. A read that needs one throws UnreadableError, but
+   * `headsAfter` leaves its rows out. Absent: no block is known to be damaged.
+   */
+  readonly damagedSlots?: readonly number[] | undefined;
   /** Damage that was found and repaired when this storage was opened. */
   readonly recovered: Recovery | undefined;
   /** Throws if a newer instance of this object has replaced the current one. */

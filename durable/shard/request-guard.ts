@@ -10,6 +10,7 @@ import type { SlotTable } from "../store/slots/slots.ts";
 import { slotBitmap } from "../store/slots/slots.ts";
 import type { Store } from "../store/store.ts";
 import type { MovedSlot, Provenance, Refusal, RequestHeader, ShardHeader } from "../wire/protocol.ts";
+import { damageRefusal } from "./damage-guard.ts";
 import type { Leadership } from "./leadership/leadership.ts";
 import { placedIn } from "./ownership.ts";
 import type { ShardReplicaOptions, ShardReplicaPorts } from "./replica-options.ts";
@@ -147,8 +148,12 @@ export class RequestGuard {
       const isLeaderNew = core.status.leader !== undefined && placedIn(core.status.leader) > epoch;
       if (isOver || (isLeaderNew && !leads)) return ports.ownership.wrongOwner();
     }
+    const { isVoter, lost, membership } = core.status;
+    // No leader can send what the only listed replica has lost, and any key may depend on it.
+    if (lost !== undefined && isVoter && membership.voters.length === 1 && members.length === 1)
+      return damageRefusal(options.shard, "data that all its slots need is damaged");
     // A learner may still lack most of the data, and so may a replica whose storage has lost some.
-    return core.status.isVoter && core.status.lost === undefined ? undefined : this.#deps.leadership.notLeader();
+    return isVoter && lost === undefined ? undefined : this.#deps.leadership.notLeader();
   }
 
   /**

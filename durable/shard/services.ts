@@ -7,6 +7,7 @@ import { EvictionPolicy } from "../store/eviction/policy.ts";
 import type { Store } from "../store/store.ts";
 import { HitCounter } from "../wire/hit-counts.ts";
 import { BackgroundPause } from "./background-pause.ts";
+import { DamageGuard } from "./damage-guard.ts";
 import type { Driver } from "./driver.ts";
 import { Leadership } from "./leadership/leadership.ts";
 import { HeldReplies } from "./read-replicas/held-replies.ts";
@@ -41,6 +42,7 @@ export function createServices(options: ShardReplicaOptions, ports: ShardReplica
     leadership,
     eviction,
     guard: new RequestGuard({ ...base, leadership }),
+    damage: new DamageGuard(base),
     clock: new ShardClock(base),
     admission: new Admission({ options, ports, store, eviction, onShortage }),
     held: new HeldReplies(base),

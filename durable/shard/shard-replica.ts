@@ -68,12 +68,15 @@ export class ShardReplica {
   // --- the edge's calls ---
 
   read(request: ReadRequest): ReadReply | Promise<ReadReply> {
-    const { held, quorum, reads, tracer, waker } = this.#parts;
+    const { damage, held, quorum, reads, tracer, waker } = this.#parts;
     waker.checkLeader(request.slot);
     if (request.level === "strong") quorum.noteStrongRead();
     const shed = this.#admit(request);
     if (shed !== undefined) return shed;
-    const reply = held.hold(reads.read(request), (ready) => (isStrong(ready) ? held.slotsServed([request]) : []));
+    const reply = held.hold(
+      damage.reading(() => reads.read(request)),
+      (ready) => (isStrong(ready) ? held.slotsServed([request]) : []),
+    );
     // The platform's clock stands still within a turn, so a reply without a wait takes 0 ms. Only a trace needs to
     // record it.
     if (!(reply instanceof Promise) && request.trace === undefined) return reply;
@@ -110,7 +113,7 @@ export class ShardReplica {
     // An interrupted change of members or slots continues at the next request, even if all requests are reads.
     if (first !== undefined && !(members.isSettled && members.hasList && mover.isSettled))
       waker.checkLeader(first.slot);
-    const reply = this.#admit(request) ?? quorum.answer(request);
+    const reply = this.#admit(request) ?? (this.#parts.damage.reading(() => quorum.answer(request)) as QuorumReadReply);
     const trace = tracer.traceOf(request.trace);
     if (trace !== undefined)
       tracer.ended({ operation: "read", level: "strong", key: null, trace }, reply.status, this.#nowMs);
@@ -155,7 +158,10 @@ export class ShardReplica {
     if (!hasWrites && request.level === "strong") this.#parts.quorum.noteStrongRead();
     return tracer.timed(
       { operation: "batch", level: request.level, key: null, trace },
-      held.hold(hasWrites ? this.#orLimit(batches.run(request)) : batches.run(request), shown),
+      held.hold(
+        hasWrites ? this.#orLimit(batches.run(request)) : this.#parts.damage.reading(() => batches.run(request)),
+        shown,
+      ),
     );
   }
 
@@ -164,15 +170,19 @@ export class ShardReplica {
     waker.suspect(request.suspectedTerm);
     telemetry.count("client_requests");
     quorum.noteStrongRead();
-    return held.hold(fillPath.fill(request), () => held.slotsServed([request]));
+    return held.hold(
+      this.#parts.damage.reading(() => fillPath.fill(request)),
+      () => held.slotsServed([request]),
+    );
   }
 
   scan(request: ScanRequest): ScanReply | Promise<ScanReply> {
     const { held, scans } = this.#parts;
     const shed = this.#admit(request);
     if (shed !== undefined) return shed;
-    return held.hold(scans.scan(request), (ready) =>
-      isStrong(ready) && held.isNamespaceServed(request.namespace) ? "all" : [],
+    return held.hold(
+      this.#parts.damage.reading(() => scans.scan(request)),
+      (ready) => (isStrong(ready) && held.isNamespaceServed(request.namespace) ? "all" : []),
     );
   }
 
@@ -189,7 +199,7 @@ export class ShardReplica {
 
   part(request: PartRequest): PartReply | Promise<PartReply> {
     this.#parts.waker.suspect(request.suspectedTerm);
-    return this.#parts.reads.part(request);
+    return this.#parts.damage.reading(() => this.#parts.reads.part(request));
   }
 
   status({ testsWrite, wantsStates, wantsUsage, wakes }: Partial<StatusRequest> = {}): ReplicaStatus {

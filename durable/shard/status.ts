@@ -43,9 +43,12 @@ export function statusOf(deps: StatusDeps, checkpoints: Checkpoints, members: Me
     limit: driver.limit,
     isFull: storage.reserve?.isReleased === true || ports.isDiskFull?.() === true,
     lostIndex: core.status.lost?.index,
+    lostTerm: core.status.lost?.term,
+    damagedSlots: storage.damagedSlots,
     epoch: ports.ownership.epoch,
     ...(slots.isBootstrapped ? { ownedSlots: slotsToHex((slot) => slots.owns(slot)) } : {}),
-    keys: store.usage.keys,
+    // A replica whose replacement has not begun still has its quarantined keys.
+    keys: core.status.appliedIndex === 0 ? (storage.quarantined?.keys ?? store.usage.keys) : store.usage.keys,
     bytes: store.usage.bytes,
     transactions: store.shardMetadata.transactions.counts,
     logBytes: storage.logBytes,

@@ -4,7 +4,7 @@
 import { VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
 import { type IndexRange, indexKeyOf } from "../../common/keys/listing.ts";
 import { invariant } from "../raft/invariant.ts";
-import { DamagedStorageError } from "../shard/damage.ts";
+import { intactOrUndefined } from "../shard/damage.ts";
 import {
   decodeSnapshotChunk,
   encodeSnapshotChunk,
@@ -26,7 +26,6 @@ import type {
 import { OutcomeQueues } from "../store/idempotency/outcome-queues.ts";
 import { entryBytes, headBytes, idempotencyRecordBytes, metadataRecordBytes } from "../store/sizes.ts";
 import { RangeHashes } from "../store/slots/range-hashes.ts";
-import { EMPTY_STORE_STATE } from "../store/store.ts";
 import { BlockTables } from "./block-tables.ts";
 import {
   ENTRIES,
@@ -45,9 +44,19 @@ import {
   tableOf,
   toTreeRows,
 } from "./lsm/checkpoint-codec.ts";
-import { successor } from "./lsm/row.ts";
-import type { RunWriter, Segment } from "./lsm/segment.ts";
-import { DEFAULT_TREE_LIMITS, idsOf, type Run, Tree, type TreeContent, type TreeLimits } from "./lsm/tree.ts";
+import { DamagedBlockError, type KeyRange, type Row, successor } from "./lsm/row.ts";
+import type { Run } from "./lsm/run-reader.ts";
+import type { RunWriter } from "./lsm/segment.ts";
+import { DEFAULT_TREE_LIMITS, idsOf, Tree, type TreeContent, type TreeLimits } from "./lsm/tree.ts";
+import {
+  type ManifestName,
+  NO_CHECKPOINT,
+  readManifest,
+  runOf,
+  type Saved,
+  type StoredCheckpoint,
+  storedRunOf,
+} from "./manifest.ts";
 import type { MetaTable } from "./meta-table.ts";
 import type { MeteredSql } from "./metered-sql.ts";
 import type { SqlPort } from "./sql-port.ts";
@@ -63,26 +72,6 @@ export const DEFAULT_CHECKPOINT_STORAGE_LIMITS: CheckpointStorageLimits = {
   ...DEFAULT_TREE_LIMITS,
   snapshotPartBytes: SNAPSHOT_CHUNK_BYTES_TARGET,
 };
-
-interface Saved {
-  /** Log index of the last entry whose effect is in the checkpoint. */
-  readonly index: number;
-  readonly state: StoreState;
-  /** Indexes of the log's membership entries up to `index`, so that a start need not search that part of the log. */
-  readonly configs: readonly number[];
-}
-
-const NO_CHECKPOINT: Saved = { index: 0, state: EMPTY_STORE_STATE, configs: [] };
-
-/** The manifest. Keys are in base64. SEGMENTS_MAX keeps it within one row. */
-interface StoredCheckpoint extends Saved {
-  readonly runs: readonly {
-    readonly segments: readonly (Omit<Segment, "first"> & { readonly first: string })[];
-    readonly from?: string | undefined;
-  }[];
-  /** See `Tree.correction`. It is above 1 if rows are much larger than `accountedBytes` counts. */
-  readonly correction?: number | undefined;
-}
 
 /**
  * Maximum bytes on disk for each byte of live entries and of idempotency records, before a full compaction starts. The
@@ -127,18 +116,19 @@ export class Checkpoint implements CheckpointReader {
   /** Whether opening found damage. The caller must then `reset` the checkpoint before it reads anything. */
   readonly isDamaged: boolean;
 
-  /** Opens the stored checkpoint. A version stays readable while the caller keeps it in `pinned`. */
+  /** Opens the stored checkpoint. `isPinned`: whether the caller still needs a segment or blob of an earlier one. A quarantined checkpoint must only be read. */
   constructor(
     storage: SqlPort,
     sql: MeteredSql,
     meta: MetaTable,
     limits: CheckpointStorageLimits,
-    pinned: ReadonlySet<CheckpointVersion>,
+    isPinned: (id: number) => boolean,
+    name: ManifestName = "checkpoint",
   ) {
     this.#storage = storage;
     this.#meta = meta;
     this.#limits = limits;
-    const stored = intactOrUndefined(() => meta.get<StoredCheckpoint>("checkpoint") ?? { ...NO_CHECKPOINT, runs: [] });
+    const stored = readManifest(meta, name);
     if (stored !== undefined) this.#saved = { index: stored.index, state: stored.state, configs: stored.configs };
     this.#outcomes = new OutcomeQueues(this.#saved.state.outcomes);
     const { entries, outcomes } = SPACE_AMPLIFICATION;
@@ -146,7 +136,7 @@ export class Checkpoint implements CheckpointReader {
       isForgotten: (row) => tableOf(row) === RECORDS && this.#isForgotten(recordFromRow(row)),
       bytesMax: () =>
         (this.#isFull ? FULL_SPACE_AMPLIFICATION : entries) * this.#saved.state.bytes + outcomes * this.#outcomes.bytes,
-      isPinned: (id) => [...pinned].some(({ ids }) => ids.has(id)),
+      isPinned,
     };
     this.#tree = new Tree(new BlockTables(sql), (stored?.runs ?? []).map(runOf), limits, content, stored?.correction);
     this.isDamaged = stored === undefined || intactOrUndefined(() => this.shardMetadata()) === undefined;
@@ -186,29 +176,27 @@ export class Checkpoint implements CheckpointReader {
   }
 
   heads(slot: number, from: string, limit: number): readonly EntryHead[] {
-    return this.#heads(slotKey(ENTRIES, slot, from), slotKey(ENTRIES, slot + 1, ""), limit);
+    return headsOf(this.#tree.scan(slotKey(ENTRIES, slot, from), slotKey(ENTRIES, slot + 1, "")), limit);
   }
 
-  headsAfter({ slot, key }: RowPosition, limit: number): readonly EntryHead[] {
+  /** `skipsDamage`: leaves out the rows that cannot be read, instead of throwing. */
+  headsAfter({ slot, key }: RowPosition, limit: number, skipsDamage = false): readonly EntryHead[] {
     const from = slot < 0 ? START_OF_ENTRIES : successor(slotKey(ENTRIES, slot, key));
-    return this.#heads(from, START_OF_RECORDS, limit);
+    const to = START_OF_RECORDS;
+    return headsOf(skipsDamage ? this.#tree.salvage({ from, to }) : this.#tree.scan(from, to), limit);
   }
 
   *index({ from, to }: IndexRange, reverse: boolean): Generator<IndexRow, void> {
     for (const row of this.#tree.range(indexRowKey(from), indexRowKey(to), reverse)) yield indexRowFromRow(row);
   }
 
-  shardMetadata(): readonly MetadataRecord[] {
-    return Array.from(this.#tree.scan(START_OF_ALL, START_OF_ENTRIES), metadataFromRow);
+  /** See `RunReader.salvage`. */
+  salvage(keys: KeyRange, onGap?: (gap: KeyRange) => void): Generator<Row, void> {
+    return this.#tree.salvage(keys, onGap);
   }
 
-  #heads(from: Uint8Array, end: Uint8Array, limit: number): readonly EntryHead[] {
-    const heads: EntryHead[] = [];
-    for (const row of this.#tree.scan(from, end)) {
-      if (heads.length >= limit) break;
-      heads.push(headFromRow(row));
-    }
-    return heads;
+  shardMetadata(): readonly MetadataRecord[] {
+    return Array.from(this.#tree.scan(START_OF_ALL, START_OF_ENTRIES), metadataFromRow);
   }
 
   /**
@@ -236,17 +224,31 @@ export class Checkpoint implements CheckpointReader {
     this.#staged = undefined;
   }
 
-  /** Runs a bounded amount of compaction. Returns whether more is due. */
+  /** Runs a bounded amount of compaction. Returns whether more is due. Throws at a damaged block, but only once. */
   compact(isFull = false): boolean {
     this.#isFull = isFull;
-    return this.#storage.transactionSync(() => {
-      for (let steps = this.#tree.pace; steps > 0; steps--) {
-        const progress = this.#tree.compact(isFull);
-        if (progress === "idle") return false;
-        if (progress === "changed") this.#store(this.#saved);
+    const result = this.#storage.transactionSync(() => {
+      try {
+        return this.#compactSteps(isFull);
+      } catch (error) {
+        if (!(error instanceof DamagedBlockError)) throw error;
+        // The transaction must commit: the tree in memory has the earlier steps.
+        this.#tree.freeze();
+        this.#store(this.#saved);
+        return error;
       }
-      return true;
     });
+    if (result instanceof DamagedBlockError) throw result;
+    return result;
+  }
+
+  #compactSteps(isFull: boolean): boolean {
+    for (let steps = this.#tree.pace; steps > 0; steps--) {
+      const progress = this.#tree.compact(isFull);
+      if (progress === "idle") return false;
+      if (progress === "changed") this.#store(this.#saved);
+    }
+    return true;
   }
 
   dropUnused(): void {
@@ -362,39 +364,16 @@ export class Checkpoint implements CheckpointReader {
   }
 }
 
+function headsOf(rows: Iterable<Row>, limit: number): readonly EntryHead[] {
+  const heads: EntryHead[] = [];
+  for (const row of rows) {
+    if (heads.length >= limit) break;
+    heads.push(headFromRow(row));
+  }
+  return heads;
+}
+
 function pushed<T>(list: T[], item: T): T {
   list.push(item);
   return item;
-}
-
-function storedRunOf({ segments, from }: Run): StoredCheckpoint["runs"][number] {
-  return {
-    segments: segments.map((segment) => ({ ...segment, first: textOf(segment.first) })),
-    from: from && textOf(from),
-  };
-}
-
-function runOf({ segments, from }: StoredCheckpoint["runs"][number]): Run {
-  return {
-    segments: segments.map((segment) => ({ ...segment, first: bytesOf(segment.first) })),
-    from: from === undefined ? undefined : bytesOf(from),
-  };
-}
-
-function textOf(bytes: Uint8Array): string {
-  return btoa(String.fromCharCode(...bytes));
-}
-
-function bytesOf(text: string): Uint8Array {
-  return Uint8Array.from(atob(text), (char) => char.charCodeAt(0));
-}
-
-/** Returns undefined if `read` finds damage. */
-function intactOrUndefined<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch (error) {
-    if (error instanceof DamagedStorageError) return undefined;
-    throw error;
-  }
 }

@@ -15,8 +15,13 @@ export type MetaName =
   | "full"
   /** Written by a write test, which is always rolled back. */
   | "write_test"
-  /** Set when corruption was found. The next instance must reset the storage. */
-  | "condemned";
+  /** Set when corruption was found. The next instance starts empty. True: it quarantines the data. False: it deletes it. */
+  | "condemned"
+  /** The slots in which a shard's only voter has found damaged blocks. */
+  | "damaged_slots"
+  /** What is quarantined, and the manifest of the quarantined checkpoint (quarantine.ts). */
+  | "quarantine"
+  | "quarantined_checkpoint";
 
 export class MetaTable {
   readonly #sql: MeteredSql;
@@ -44,6 +49,11 @@ export class MetaTable {
   set(name: MetaName, value: unknown): void {
     const text = JSON.stringify(value);
     this.#sql.insert("OR REPLACE INTO meta (name, value, checksum)", name, text, hash32(text));
+  }
+
+  /** Moves a value without reading it, so it may be damaged. */
+  rename(from: MetaName, to: MetaName): void {
+    this.#sql.run("UPDATE OR REPLACE meta SET name = ? WHERE name = ?", to, from);
   }
 
   delete(name: MetaName): void {

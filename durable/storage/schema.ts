@@ -2,6 +2,7 @@
 //
 //   meta         the replica's metadata, by name (meta-table.ts)
 //   reserve      filler rows, which are dropped when the database is full (space-reserve.ts)
+//   quarantined_log_N   log rows of a damaged replica (quarantine.ts)
 //   log_N        a part of the log, from index N on (log-table.ts)
 //   segment_N    pages of the checkpoint (block-tables.ts)
 //

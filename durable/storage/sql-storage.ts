@@ -2,8 +2,9 @@
 // because the platform commits what is written between two awaits as one transaction.
 //
 // Everything has a checksum, which is checked whenever it is read. Opening the storage reads the log from the
-// checkpoint on, and nothing else that grows with the data. If a read finds corruption, the instance aborts, and the
-// next one repairs the storage when it opens it (`#recover`).
+// checkpoint on, and nothing else that grows with the data. If a read finds corruption, the instance aborts. The
+// next one quarantines the data when it opens the storage (`#recover`), and gets it again from the leader. A shard's only
+// voter has no leader to ask, so it keeps using the rest of its checkpoint (`#checked`).
 
 import type { IndexRange } from "../../common/keys/listing.ts";
 import { invariant } from "../raft/invariant.ts";
@@ -12,7 +13,7 @@ import type { HardState } from "../raft/log/log-reader.ts";
 import { type Recovery, readRecord, recoveryOf } from "../raft/log/log-row.ts";
 import { decodeMembership, type Membership } from "../raft/membership/membership.ts";
 import type { SnapshotMeta } from "../raft/message.ts";
-import { DamagedStorageError } from "../shard/damage.ts";
+import { DamagedStorageError, intactOrUndefined, tryRead, UnreadableError } from "../shard/damage.ts";
 import type { PinnedCheckpoint, ReplicaStorage, SnapshotCursor } from "../shard/ports.ts";
 import { limitOf, tryWrite } from "../shard/storage-limit.ts";
 import type {
@@ -29,8 +30,11 @@ import type {
 } from "../store/entry.ts";
 import { Checkpoint, type CheckpointVersion, DEFAULT_CHECKPOINT_STORAGE_LIMITS } from "./checkpoint.ts";
 import { DEFAULT_LOG_LIMITS, LogTable } from "./log-table.ts";
+import { slotsWithin } from "./lsm/checkpoint-codec.ts";
+import { DamagedBlockError } from "./lsm/row.ts";
 import { MetaTable } from "./meta-table.ts";
 import { MeteredSql } from "./metered-sql.ts";
+import { Quarantine } from "./quarantine.ts";
 import { META_SCHEMA } from "./schema.ts";
 import { SpaceReserve } from "./space-reserve.ts";
 import type { SqlPort } from "./sql-port.ts";
@@ -45,6 +49,16 @@ export type StorageLimits = typeof DEFAULT_STORAGE_LIMITS & {
   readonly hasReserve?: boolean;
 };
 
+/** The replica that opens the storage. */
+export interface StorageOwner {
+  /** Its id in its group. */
+  readonly member: string;
+  /** Called when the group's only voter finds damage in further slots, or for the first time. */
+  readonly onUnreadable?: (slots: readonly number[]) => void;
+  /** Whether a repair opens the storage. It reads the quarantine, so that must not give way to an import. */
+  readonly isRepair?: boolean;
+}
+
 export class SqlReplicaStorage implements ReplicaStorage {
   readonly #storage: SqlPort;
   readonly #sql: MeteredSql;
@@ -52,6 +66,9 @@ export class SqlReplicaStorage implements ReplicaStorage {
   readonly #meta: MetaTable;
   readonly #limits: StorageLimits;
   readonly reserve: SpaceReserve;
+  readonly #owner: StorageOwner | undefined;
+  readonly #quarantine: Quarantine;
+  #damagedSlots: readonly number[] | undefined;
   #log: LogTable;
   #checkpoint: Checkpoint;
   /** Kept here, because a refused write replaces `#checkpoint`. */
@@ -72,7 +89,9 @@ export class SqlReplicaStorage implements ReplicaStorage {
     bootstrap: Membership,
     onDamage: (error: DamagedStorageError) => void = () => {},
     limits: StorageLimits = DEFAULT_STORAGE_LIMITS,
+    owner?: StorageOwner,
   ) {
+    this.#owner = owner;
     this.#storage = storage;
     this.#sql = new MeteredSql(storage.sql);
     this.#onDamage = onDamage;
@@ -82,7 +101,9 @@ export class SqlReplicaStorage implements ReplicaStorage {
     this.#hardState = this.#meta.get<HardState>("hard_state") ?? { term: 0, quiesced: true };
     this.#snapshot = this.#meta.get<SnapshotMeta>("compacted") ?? this.#bootstrap(bootstrap);
     this.#log = new LogTable(storage, this.#sql, this.#snapshot.index, limits.log);
-    this.#checkpoint = new Checkpoint(storage, this.#sql, this.#meta, limits.checkpoint, this.#pinned);
+    this.#quarantine = new Quarantine(this.#sql, this.#meta);
+    this.#damagedSlots = intactOrUndefined(() => this.#meta.get<number[]>("damaged_slots"));
+    this.#checkpoint = this.#openCheckpoint();
     this.reserve = new SpaceReserve(storage, this.#sql, this.#meta);
     this.recovered = this.#recover();
     this.#commitIndex = Math.max(this.#log.record(this.lastIndex)?.commitIndex ?? 0, this.checkpointIndex);
@@ -132,6 +153,14 @@ export class SqlReplicaStorage implements ReplicaStorage {
     return this.#checkpoint.saved.state;
   }
 
+  get damagedSlots(): readonly number[] | undefined {
+    return this.#damagedSlots;
+  }
+
+  get quarantined(): { readonly keys: number | undefined } | undefined {
+    return this.#quarantine.isEmpty ? undefined : { keys: this.#quarantine.keys };
+  }
+
   // --- log ---
 
   term(index: number): number | undefined {
@@ -139,7 +168,15 @@ export class SqlReplicaStorage implements ReplicaStorage {
   }
 
   entries(from: number, to: number, bytesMax: number): readonly LogEntry[] {
-    return this.#checked(() => this.#log.entries(from, to, bytesMax), from >= this.checkpointIndex);
+    try {
+      return this.#log.entries(from, to, bytesMax);
+    } catch (error) {
+      if (!(error instanceof DamagedStorageError)) throw error;
+      // The next instance finds damage from the checkpoint on by itself.
+      if (from < this.checkpointIndex && !this.#dropCheckpointedLog()) this.condemn();
+      this.#onDamage(error);
+      throw error;
+    }
   }
 
   configEntries(): readonly LogEntry[] {
@@ -153,7 +190,7 @@ export class SqlReplicaStorage implements ReplicaStorage {
   }
 
   appendLog(entries: readonly LogEntry[], commitIndex: number): void {
-    this.#writeLog(() => this.#log.append(entries, commitIndex));
+    this.#writeLog(() => this.#log.append(entries, commitIndex), true);
   }
 
   compactLog(meta: SnapshotMeta): void {
@@ -170,6 +207,7 @@ export class SqlReplicaStorage implements ReplicaStorage {
   saveHardState(state: HardState): void {
     this.#writeLog(() => this.#meta.set("hard_state", state));
     this.#hardState = state;
+    if (state.lost === undefined) this.#clearQuarantine();
   }
 
   assertNotFenced(): void {
@@ -199,7 +237,8 @@ export class SqlReplicaStorage implements ReplicaStorage {
   }
 
   headsAfter(after: RowPosition, limit: number): readonly EntryHead[] {
-    return this.#checked(() => this.#checkpoint.headsAfter(after, limit));
+    const heads = tryRead(() => this.#checked(() => this.#checkpoint.headsAfter(after, limit)));
+    return heads instanceof UnreadableError ? this.#checkpoint.headsAfter(after, limit, true) : heads;
   }
 
   *index(range: IndexRange, reverse: boolean): Generator<IndexRow, void> {
@@ -223,9 +262,11 @@ export class SqlReplicaStorage implements ReplicaStorage {
   }
 
   compact(isFull = false): boolean {
+    // A read replica never saves its hard state.
+    if (this.checkpointIndex >= (this.#hardState.lost?.index ?? 0)) this.#clearQuarantine();
     return this.#writeTree(() => {
       if (this.reserve.isSpent) throw new Error("SQLITE_FULL: the rest of the reserve is for the log");
-      return this.#checked(() => this.#checkpoint.compact(isFull));
+      return tryRead(() => this.#checked(() => this.#checkpoint.compact(isFull))) !== false;
     });
   }
 
@@ -238,6 +279,8 @@ export class SqlReplicaStorage implements ReplicaStorage {
     readonly bytes: Uint8Array;
     readonly next: SnapshotCursor | undefined;
   } {
+    // Every attempt would send the parts up to the damaged block again.
+    if (this.#damagedSlots !== undefined && this.#isOnlyVoter()) throw new UnreadableError(this.#damagedSlots);
     return this.#checked(() => this.#checkpoint.exportChunk(version, after as Uint8Array | undefined));
   }
 
@@ -246,7 +289,7 @@ export class SqlReplicaStorage implements ReplicaStorage {
     this.#pinned.add(version);
     return {
       exportChunk: (after) => {
-        // A deleted segment would look like damage, and the replica would delete its data.
+        // A deleted segment would look like damage, and the replica would give up its data.
         invariant(this.#pinned.has(version), "a checkpoint is read only while it is pinned");
         return this.exportChunk(after, version);
       },
@@ -265,7 +308,7 @@ export class SqlReplicaStorage implements ReplicaStorage {
 
   importChunk(bytes: Uint8Array): void {
     this.assertNotFenced();
-    this.#writeTree(() => this.#checkpoint.importChunk(bytes));
+    this.#writeTree(() => this.#checkpoint.importChunk(bytes), this.#owner?.isRepair !== true);
   }
 
   finishImport(meta: SnapshotMeta): void {
@@ -273,8 +316,10 @@ export class SqlReplicaStorage implements ReplicaStorage {
       this.#checkpoint.finishImport(meta.index, () => {
         this.#log.restartAfter(meta.index);
         this.#meta.set("compacted", meta);
+        if (this.#damagedSlots !== undefined) this.#meta.delete("damaged_slots");
       }),
     );
+    this.#damagedSlots = undefined;
     this.#snapshot = meta;
     this.#commitIndex = meta.index;
   }
@@ -295,33 +340,46 @@ export class SqlReplicaStorage implements ReplicaStorage {
     }
   }
 
-  /** Runs a write of the log or the hard state. If the database is full, it may use the reserve. */
-  #writeLog(write: () => void): void {
+  /**
+   * Runs a write of the log or the hard state. If the database is full, it may use the reserve. `isFromLeader`: the data
+   * has another copy, so the quarantine gives way first.
+   */
+  #writeLog(write: () => void, isFromLeader = false): void {
     try {
       write();
     } catch (error) {
       const limit = limitOf(error);
       if (limit !== undefined) this.#reopenLog();
-      if (limit !== "full" || !this.reserve.release()) throw error;
+      if (limit !== "full" || !this.#freeSpace(isFromLeader)) throw error;
       this.#writeLog(write);
     }
   }
 
   /** Runs a write of the tree. If a limit stops it, the tree is opened again, as after a crash. */
-  #writeTree<T>(write: () => T): T {
+  #writeTree<T>(write: () => T, isFromLeader = false): T {
     try {
       return write();
     } catch (error) {
       const limit = limitOf(error);
       if (limit === undefined) throw error;
       this.#reopenLog();
-      this.#checkpoint = new Checkpoint(this.#storage, this.#sql, this.#meta, this.#limits.checkpoint, this.#pinned);
+      this.#checkpoint = this.#openCheckpoint();
       if (limit === "full") {
-        this.reserve.release();
+        this.#freeSpace(isFromLeader);
         tryWrite(() => this.#checkpoint.dropUnused());
       }
       throw error;
     }
+  }
+
+  /** Returns false if there is nothing left to free. */
+  #freeSpace(isFromLeader: boolean): boolean {
+    return (isFromLeader && this.#clearQuarantine()) || this.reserve.release();
+  }
+
+  #openCheckpoint(): Checkpoint {
+    const isPinned = (id: number) => this.#quarantine.holds(id) || [...this.#pinned].some(({ ids }) => ids.has(id));
+    return new Checkpoint(this.#storage, this.#sql, this.#meta, this.#limits.checkpoint, isPinned);
   }
 
   /** A rollback restores the tables, but not what `#log` knows about them. */
@@ -341,31 +399,35 @@ export class SqlReplicaStorage implements ReplicaStorage {
     return start;
   }
 
-  condemn(): void {
-    this.#meta.set("condemned", true);
+  condemn(keepsData = true): void {
+    this.#meta.set("condemned", keepsData);
   }
 
   /**
-   * Repairs damage before anything is used. If only the end of the log is damaged, that end is deleted, and the leader
-   * sends it again. Otherwise everything is deleted, and the replica starts like a new one. In both cases it remembers
+   * Repairs damage before anything is used. If only the end of the log is damaged, that end is quarantined, and the
+   * leader sends it again. Otherwise everything is, and the replica starts like a new one. In both cases it remembers
    * how far it had acknowledged entries (`HardState.lost`).
    */
   #recover(): Recovery | undefined {
-    const hasDamagedMembers = this.#configs(this.checkpointIndex).some((index) => {
-      const record = this.#log.record(index);
-      return record === undefined || readRecord(record) === undefined;
-    });
-    const recovery = recoveryOf({
-      rows: this.#log.records(this.checkpointIndex),
-      compacted: this.#snapshot,
-      checkpointIndex: this.checkpointIndex,
-      hardState: this.#hardState,
-      isCondemned: this.#meta.has("condemned") || this.#checkpoint.isDamaged || hasDamagedMembers,
-    });
+    // A replica that had to serve around damage can be rebuilt once its group has other voters.
+    const canBeRebuilt = this.#damagedSlots !== undefined && !this.#isOnlyVoter();
+    const isCondemned = this.#meta.has("condemned") || this.#checkpoint.isDamaged || canBeRebuilt;
+    const decide = () =>
+      recoveryOf({
+        rows: this.#log.records(this.checkpointIndex),
+        compacted: this.#snapshot,
+        checkpointIndex: this.checkpointIndex,
+        hardState: this.#hardState,
+        isCondemned: isCondemned || this.#configsRead(this.checkpointIndex).includes(undefined),
+      });
+    let recovery = decide();
+    if (recovery?.kind === "begin_anew" && !isCondemned && this.#dropCheckpointedLog()) recovery = decide();
     if (recovery === undefined) return undefined;
     this.#storage.transactionSync(() => {
-      if (recovery.kind === "cut") this.#log.deleteFrom(recovery.from);
-      else this.#reset();
+      if (recovery.kind === "cut") {
+        this.#quarantine.addLogFrom(recovery.from);
+        this.#log.deleteFrom(recovery.from);
+      } else this.#reset();
       this.saveHardState({ ...this.#hardState, lost: recovery.lost });
     });
     return recovery;
@@ -379,25 +441,83 @@ export class SqlReplicaStorage implements ReplicaStorage {
       const entry = readRecord(row);
       if (entry?.kind === "config") membership = decodeMembership(entry.data);
     }
+    if (intactOrUndefined(() => this.#meta.get<boolean>("condemned")) === false) this.#clearQuarantine();
+    else this.#quarantine.addAll(this.checkpointState.keys);
     this.#meta.delete("condemned");
+    this.#meta.delete("damaged_slots");
+    this.#damagedSlots = undefined;
     this.#checkpoint.reset();
+    this.#reopenLog();
     this.#snapshot = this.#bootstrap(membership);
     this.#log.restartAfter(this.#snapshot.index);
   }
 
+  /** Returns false if nothing was quarantined. */
+  #clearQuarantine(): boolean {
+    if (this.#quarantine.isEmpty) return false;
+    this.#quarantine.clear();
+    this.#checkpoint.dropUnused();
+    return true;
+  }
+
   /**
-   * Runs a read. If it finds corruption, the instance aborts. `isCheckedAtStart`: whether the next instance will find
-   * the damage by itself. If not, a flag is stored for it.
+   * A group's only voter deletes the damaged log up to its checkpoint, which has the effect of these entries. A replica
+   * that lacks them gets a snapshot. Returns false for any other replica.
    */
-  #checked<T>(read: () => T, isCheckedAtStart = false): T {
+  #dropCheckpointedLog(): boolean {
+    const index = this.checkpointIndex;
+    const membership = this.#isOnlyVoter() ? this.#membershipAt(index) : undefined;
+    if (membership === undefined || index <= this.#snapshot.index) return false;
+    // If the entry's own term is unreadable, the next known one stands in. A standby that disagrees is rebuilt.
+    const { term } =
+      [...this.#log.records(index)].find((record) => readRecord(record) !== undefined) ?? this.#hardState;
+    this.compactLog({ index, term, membership });
+    return true;
+  }
+
+  /** The membership entries up to `index`, which is at least the checkpoint's. A damaged one is undefined. */
+  #configsRead(index: number): readonly (LogEntry | undefined)[] {
+    const records = this.#configs(index).map((config) => this.#log.record(config));
+    return records.map((record) => record && readRecord(record));
+  }
+
+  /** The members after the entry at `index`. Undefined: a membership entry is damaged. */
+  #membershipAt(index: number): Membership | undefined {
+    const entries = this.#configsRead(index);
+    if (entries.includes(undefined)) return undefined;
+    const newest = entries.at(-1);
+    return newest === undefined ? this.#snapshot.membership : decodeMembership(newest.data);
+  }
+
+  #isOnlyVoter(): boolean {
+    const voters = this.#owner && this.#membershipAt(this.lastIndex)?.voters;
+    return voters?.length === 1 && voters[0] === this.#owner?.member;
+  }
+
+  /**
+   * Runs a read of the checkpoint. If it finds corruption, the group's only voter notes the slots and throws
+   * UnreadableError. Any other replica stores a flag for its next instance, and aborts.
+   */
+  #checked<T>(read: () => T): T {
     try {
       return read();
     } catch (error) {
+      if (error instanceof DamagedBlockError && this.#isOnlyVoter()) throw this.#unreadable(slotsWithin(error.keys));
       if (error instanceof DamagedStorageError) {
-        if (!isCheckedAtStart) this.condemn();
+        this.condemn();
         this.#onDamage(error);
       }
       throw error;
     }
+  }
+
+  #unreadable(slots: readonly number[]): UnreadableError {
+    const all = [...new Set([...(this.#damagedSlots ?? []), ...slots])].sort((one, other) => one - other);
+    if (all.length !== this.#damagedSlots?.length) {
+      this.#damagedSlots = all;
+      tryWrite(() => this.#meta.set("damaged_slots", all));
+      this.#owner?.onUnreadable?.(slots);
+    }
+    return new UnreadableError(slots);
   }
 }

@@ -10,13 +10,31 @@ export const ANSWER_DEADLINE_MS = 2_000;
 
 /**
  * What can be wrong with a replica that answers. `full`, `quota`: its storage refuses writes at that limit.
- * `write_failed`: its writes fail with another error. `lost_entries`: it has deleted damaged entries, and cannot lead
- * until it has them again. `outbound`: it reaches no other replica. `inbound`: no other replica reaches it.
+ * `write_failed`: its writes fail with another error. `lost_entries`: it has quarantined damaged data, and cannot lead
+ * until it has it again. `damaged`: it is its shard's only voter, and cannot read some blocks.
+ * `outbound`: it reaches no other replica. `inbound`: no other replica reaches it.
  */
-export const REPLICA_FAULTS = ["full", "quota", "write_failed", "lost_entries", "outbound", "inbound"] as const;
+export const REPLICA_FAULTS = [
+  "full",
+  "quota",
+  "write_failed",
+  "lost_entries",
+  "damaged",
+  "outbound",
+  "inbound",
+] as const;
 export type ReplicaFault = (typeof REPLICA_FAULTS)[number];
 
+/** When a cluster started empty, by the Directory's clock. */
+export interface ClusterStart {
+  readonly atMs: number;
+  /** The HALO_CLUSTER that this Worker started before. Absent: none is known in this jurisdiction. */
+  readonly formerCluster?: string | undefined;
+}
+
 export interface HealthView {
+  /** Absent before the first replica has started, and after a recovery. */
+  readonly started?: ClusterStart | undefined;
   /** Result of the latest health check. Absent before the first one. */
   readonly healthCheck?: HealthCheckRecord | undefined;
   /** When the pause of background work ends, by the Directory's clock. Absent: there is no pause. */

@@ -220,11 +220,12 @@ export function laterTerm(term: number | undefined, reply: object | undefined): 
 }
 
 /**
- * Why a request is `invalid`. `bootstrap_mismatch`: the deployment's settings are wrong, not the request. `value_too_large`:
+ * Why a request is `invalid`. `damaged`: it needs data that the shard's only voter cannot read, so a retry would not help.
+ * `bootstrap_mismatch`: the deployment's settings are wrong, not the request. `value_too_large`:
  * the value is larger than its namespace allows. `foreign_bookmark`: `after` is a position that this cluster's log
  * never reached. `too_many_shards`: a transaction spans too many shards. Absent: another reason.
  */
-export type InvalidCode = "bootstrap_mismatch" | "value_too_large" | "foreign_bookmark" | "too_many_shards";
+export type InvalidCode = "damaged" | "bootstrap_mismatch" | "value_too_large" | "foreign_bookmark" | "too_many_shards";
 
 export interface ReadOk {
   readonly status: "ok";

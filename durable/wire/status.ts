@@ -76,8 +76,12 @@ export interface ReplicaStatus {
   readonly limit?: "full" | "quota" | undefined;
   /** Whether the database has no space for more values. It may still store entries that delete some. */
   readonly isFull?: boolean | undefined;
-  /** Where the log ended before damaged entries were deleted. Absent: the replica has all that it has acknowledged. */
+  /** Where the log ended before damaged entries were quarantined. Absent: the replica has all that it has acknowledged. */
   readonly lostIndex?: number | undefined;
+  /** Term of the entry at `lostIndex`. */
+  readonly lostTerm?: number | undefined;
+  /** The slots in which a shard's only voter has found damaged blocks. Empty: only listings fail. Absent: none is known. */
+  readonly damagedSlots?: readonly number[] | undefined;
   readonly epoch: number;
   readonly keys: number;
   /** Size of all rows, as budgets and quotas count it. */

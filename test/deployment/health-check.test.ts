@@ -175,7 +175,13 @@ describe("a shard that cannot commit", () => {
     { fault: "full", count: 3, size: THREE, reason: "0 of 3 voters can store entries", advice: "free storage" },
     { fault: "full", count: 1, size: ONE, reason: "0 of 1 voters can store entries", advice: "free storage" },
     { fault: "outbound", count: 3, size: THREE, reason: "no voter with a complete log reaches a majority" },
-    { fault: "lost_entries", count: 3, size: THREE, reason: "no voter with a complete log reaches a majority" },
+    {
+      fault: "lost_entries",
+      count: 3,
+      size: THREE,
+      reason: "no voter with a complete log reaches a majority",
+      advice: "if this persists, run `npx halo-cache shard repair 0`",
+    },
   ] as const)("$count of $size.HALO_REPLICAS $fault: is reported, and nothing is replaced", (row) =>
     withChecked(row.size, async (cluster) => {
       const { fault, count, reason } = row;

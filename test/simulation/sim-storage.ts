@@ -197,7 +197,8 @@ export class SimStorage implements ReplicaStorage {
     return [...this.content.tables.shardMetadata.values()];
   }
 
-  condemn(): void {
+  /** Has no quarantine: only an operator's repair reads one, and bit-rot.ts always leaves intact replicas. */
+  condemn(_keepsData?: boolean): void {
     this.#write(condemn());
   }
 

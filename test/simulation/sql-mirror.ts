@@ -130,8 +130,8 @@ export class SqlMirror implements ReplicaStorage {
   saveHardState(state: HardState): void {
     this.#write("saveHardState", (storage) => storage.saveHardState(state));
   }
-  condemn(): void {
-    this.#write("condemn", (storage) => storage.condemn());
+  condemn(keepsData?: boolean): void {
+    this.#write("condemn", (storage) => storage.condemn(keepsData));
   }
   stageRows(rows: CheckpointRows): void {
     this.#write("stageRows", (storage) => storage.stageRows(rows));

@@ -45,9 +45,9 @@ export class Admin {
     path: string,
     body: unknown,
     schema: S,
-    options: CallOptions = {},
+    { waitMs = CHANGE_WAIT_MS, ...options }: CallOptions & { readonly waitMs?: number } = {},
   ): Promise<z.infer<S>> {
-    const call: Call = { method: "POST", path, ...jsonBody(body), kind: "plain", waitMs: CHANGE_WAIT_MS };
+    const call: Call = { method: "POST", path, ...jsonBody(body), kind: "plain", waitMs };
     return checked(schema, path, await this.#json(call, options));
   }
 

@@ -4,6 +4,7 @@
 
 import type { Region } from "../../routing/regions/region.ts";
 import { STANDBY_REGIONS } from "../../routing/regions/standby.ts";
+import { formatSlots } from "../../routing/slots.ts";
 import { INCARNATIONS_MAX } from "../../routing/topology/incarnation.ts";
 import { type StandbysView, standbysSchema } from "../../worker/admin/admin-schemas.ts";
 import { CliError, EXIT, usageError } from "./exit.ts";
@@ -15,7 +16,7 @@ import { checkEnvironment, placeOf } from "./project/environments.ts";
 import { deployWithWrangler } from "./project/wrangler.ts";
 import type { Session } from "./session.ts";
 import { parseNumber } from "./shard-arguments.ts";
-import { formatCount, formatDuration, formatSlots, plural } from "./terminal/units.ts";
+import { formatCount, formatDuration, plural } from "./terminal/units.ts";
 
 export interface RecoverOptions {
   readonly from: string;

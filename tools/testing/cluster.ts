@@ -45,7 +45,7 @@ export function createCluster(clock: SkippingClock): HaloBinding {
     now: clock.now,
     random: Math.random,
     admin: { read: async () => topology, change: unsupported, pauseBackground: unsupported },
-    replicas: { transferLeadership: unsupported, pauseBackground: unsupported },
+    replicas: { transferLeadership: unsupported, pauseBackground: unsupported, repair: unsupported },
     onInternalError: (name) => console.error(`halo: unexpected ${name} in the test Halo`),
   });
   return { request: (request) => answerBinding((sent) => app.fetch(sent, services, CONTEXT), request) };

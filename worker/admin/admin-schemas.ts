@@ -43,6 +43,9 @@ export const replicaViewSchema = named(
       fault: z
         .optional(z.enum(REPLICA_FAULTS))
         .check(z.describe("What the replica cannot do, according to itself or to the last check. Omitted if nothing.")),
+      damagedSlots: z
+        .optional(z.array(z.int()))
+        .check(z.describe("With the fault `damaged`, the slots in which requests may fail.")),
       error: known(z.string()).check(
         z.describe("The reason why the replica did not respond. If set, its other figures are null."),
       ),
@@ -123,6 +126,9 @@ export const clusterViewSchema = named(
   z.object({
     cluster: z.string(),
     jurisdiction: z.optional(z.enum(JURISDICTIONS)),
+    started: z
+      .optional(z.object({ atMs: time, formerCluster: z.optional(z.string()) }))
+      .check(z.describe("When the cluster started empty, and the Worker's `HALO_CLUSTER` before that.")),
     version: z.string(),
     epoch: z.int(),
     atMs: time,

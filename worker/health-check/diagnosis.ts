@@ -8,7 +8,7 @@ import { quorumSize } from "../../routing/topology/quorum.ts";
 /** A member of the shard's group that has answered. */
 export interface Member {
   readonly id: string;
-  readonly status: Pick<ReplicaStatus, "lastIndex" | "limit" | "lostIndex" | "role">;
+  readonly status: Pick<ReplicaStatus, "damagedSlots" | "lastIndex" | "limit" | "lostIndex" | "role">;
   /** Whether its write test has failed without naming a limit. */
   readonly hasFailedWrite: boolean;
   /** Ids of the other answering members that it has tried to call and not reached. */
@@ -21,7 +21,8 @@ export function isStorageFault(fault: ReplicaFault | undefined): boolean {
 }
 
 /** The fault that a replica knows of itself. Undefined: it knows of none. */
-export function reportedFault({ limit, lostIndex }: Member["status"]): ReplicaFault | undefined {
+export function reportedFault({ damagedSlots, limit, lostIndex }: Member["status"]): ReplicaFault | undefined {
+  if (damagedSlots !== undefined) return "damaged";
   return limit ?? (lostIndex === undefined ? undefined : "lost_entries");
 }
 
@@ -57,4 +58,23 @@ export function commitProblem(voters: readonly string[], members: readonly Membe
 /** A voter that has lost entries votes only for a candidate that has them. */
 function supports({ id, status: { lostIndex = 0 } }: Member, { status, unreached }: Member): boolean {
   return !unreached.includes(id) && (status.role === "leader" || status.lastIndex >= lostIndex);
+}
+
+/**
+ * The replica from whose data an operator must rebuild the shard: the damaged one with the newest log. `statuses`: those
+ * of all listed replicas. Undefined: none is damaged, or an intact one can be elected, and then restores the others.
+ */
+export function replicaToRepair(statuses: readonly ReplicaStatus[]): ReplicaStatus | undefined {
+  const onlyVoter = statuses.find(({ damagedSlots, voters }) => damagedSlots !== undefined && voters.length === 1);
+  if (onlyVoter !== undefined) return onlyVoter;
+  const lost = statuses.filter(({ lostIndex }) => lostIndex !== undefined);
+  const canLead = (candidate: ReplicaStatus) => {
+    const supporters = statuses.filter(({ lostIndex = 0 }) => lostIndex <= candidate.lastIndex);
+    const isVoter = candidate.role !== "learner" && candidate.voters.length > 0;
+    return candidate.role === "leader" || (isVoter && supporters.length >= quorumSize(candidate.voters.length));
+  };
+  if (statuses.some((status) => !lost.includes(status) && canLead(status))) return undefined;
+  return lost.toSorted(
+    (one, other) => (other.lostTerm ?? 0) - (one.lostTerm ?? 0) || (other.lostIndex ?? 0) - (one.lostIndex ?? 0),
+  )[0];
 }

@@ -98,9 +98,9 @@ export function unpackRow([last, kinds, commitIndex, buffer]: LogRow): LogRecord
 }
 
 /**
- * How a replica recovers from damaged storage before it uses any of it. `cut`: it deletes the log from the first
+ * How a replica recovers from damaged storage before it uses any of it. `cut`: it gives up the log from the first
  * damaged row on and gets the rest from the leader again; the checkpoint is older than the damage. `begin_anew`: it
- * deletes everything. In both cases it remembers the end of its old log (ReplicatedLog.lost).
+ * gives up everything. In both cases it remembers the end of its old log (ReplicatedLog.lost).
  */
 export type Recovery =
   | { readonly kind: "cut"; readonly from: number; readonly lost: LostEnd }

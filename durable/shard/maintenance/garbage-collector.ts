@@ -20,6 +20,7 @@ import { EvictionScan } from "../../store/eviction/eviction-scan.ts";
 import { exists } from "../../store/lifetime.ts";
 import { accountedBytes } from "../../store/sizes.ts";
 import { revisionOf } from "../../store/slots/slots.ts";
+import { tryRead, UnreadableError } from "../damage.ts";
 import type { Ports } from "../replica-options.ts";
 import type { Services } from "../services.ts";
 import type { Excess } from "../writes/admission.ts";
@@ -93,7 +94,7 @@ interface PassResult {
 }
 
 type GarbageCollectorDeps = Ports<"storage" | "evictionStarted"> &
-  Services<"core" | "store" | "telemetry" | "admission" | "eviction" | "fills" | "locks" | "background">;
+  Services<"damage" | "core" | "store" | "telemetry" | "admission" | "eviction" | "fills" | "locks" | "background">;
 
 export class GarbageCollector {
   readonly #deps: GarbageCollectorDeps;
@@ -189,8 +190,8 @@ export class GarbageCollector {
       if (!isBudgetAwaited && !admission.isQuotaAwaited(chargedNamespaceOf(key) ?? "")) continue;
       this.#evictedParts.delete(key);
       this.#forgetOrphan(key);
-      const version = store.peek(slot, key)?.version;
-      if (version !== undefined) rows.push({ slot, key, version });
+      const version = tryRead(() => store.peek(slot, key)?.version);
+      if (typeof version === "number") rows.push({ slot, key, version });
     }
     if (rows.length === 0) return false;
     telemetry.count("rows_reclaimed", rows.length);
@@ -385,7 +386,8 @@ export class GarbageCollector {
     const part = parsePartKey(row.key);
     if (part === undefined) return false;
     this.#deps.admission.mayHaveParts = true;
-    const owner = this.#deps.store.peek(row.slot, part.key);
+    const owner = tryRead(() => this.#deps.store.peek(row.slot, part.key));
+    if (owner instanceof UnreadableError) return false;
     if (owner?.extras?.parts?.upload === part.upload) {
       this.#forgetOrphan(row.key);
       return false;

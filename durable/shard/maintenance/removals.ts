@@ -12,7 +12,7 @@ const HELD_ROWS_MAX = 64;
 
 type RowName = Pick<EntryHead, "slot" | "key" | "version">;
 
-type RemovalsDeps = Services<"core" | "store">;
+type RemovalsDeps = Services<"damage" | "core" | "store">;
 
 export class Removals {
   readonly #deps: RemovalsDeps;
@@ -45,7 +45,8 @@ export class Removals {
     const { core, store } = this.#deps;
     const held: Mutation[] = this.#held.size === 0 ? [] : [{ kind: "reclaim", rows: [...this.#held.values()] }];
     this.#held.clear();
-    const batch: Batch = { stampMs: Math.max(nowMs, store.clockMs), mutations: [...held, ...mutations] };
+    const readable = [...held, ...mutations].map((mutation) => this.#deps.damage.readable(mutation));
+    const batch: Batch = { stampMs: Math.max(nowMs, store.clockMs), mutations: readable };
     const proposal = core.propose("batch", encodeBatch(batch), nowMs, { isClients: false });
     invariant(proposal !== undefined, "the core accepts a proposal while it can propose");
     this.proposedIndex = proposal.index;

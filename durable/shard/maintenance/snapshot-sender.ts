@@ -5,6 +5,7 @@
 // its transfer. Pins are only in memory, so a restart ends them too.
 
 import { invariant } from "../../raft/invariant.ts";
+import { UnreadableError } from "../damage.ts";
 import type { PinnedCheckpoint } from "../ports.ts";
 import type { Ports } from "../replica-options.ts";
 import type { Services } from "../services.ts";
@@ -75,7 +76,14 @@ export class SnapshotSender {
     };
     const mayContinue = () => this.#transfers.has(transfer);
     streamSnapshot({ from, to, term, meta, storage: { exportChunk }, transport, timers, mayContinue })
-      .then((held) => this.#streamEnded(transfer, held))
+      .then(
+        (held) => this.#streamEnded(transfer, held),
+        (error: unknown) => {
+          // The receiver never installs an incomplete snapshot, so it keeps what it has.
+          if (!(error instanceof UnreadableError)) throw error;
+          this.#streamEnded(transfer, undefined);
+        },
+      )
       .catch(ports.restart);
   }
 

@@ -24,6 +24,7 @@ import type { SlotMove } from "../../../routing/topology/topology.ts";
 import { invariant } from "../../raft/invariant.ts";
 import type { MoveId } from "../../store/slots/slot-mutation.ts";
 import type { MoveStatus, WaitingMove } from "../../wire/protocol.ts";
+import { UnreadableError } from "../damage.ts";
 import type { PendingWork } from "../pending-work.ts";
 import type { MovePort, MovesReply } from "../ports.ts";
 import type { Options, Ports } from "../replica-options.ts";
@@ -207,7 +208,9 @@ export class SlotMover {
       .then(
         () => this.#ended(task, leadership, undefined),
         (error) => {
-          if (!(error instanceof MoveInterrupted)) this.#deps.ports.restart(error);
+          // The slot stays here until the shard is repaired. Like a lack of capacity, the reason is shown in the status.
+          if (error instanceof UnreadableError) this.#ended(task, leadership, new NoCapacity(error.message));
+          else if (!(error instanceof MoveInterrupted)) this.#deps.ports.restart(error);
           else this.#ended(task, leadership, error);
         },
       )

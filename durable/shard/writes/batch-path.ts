@@ -43,7 +43,7 @@ type Items = (BatchItem | undefined)[];
 
 interface BatchPathDeps
   extends Ports<"timers">,
-    Services<"core" | "store" | "guard" | "leadership" | "clock">,
+    Services<"damage" | "core" | "store" | "guard" | "leadership" | "clock">,
     Services<"admission" | "eviction" | "hotKeys" | "hits" | "fills" | "held" | "locks"> {
   readonly reads: Pick<ReadPath, "serve" | "unlocked">;
   readonly writes: Pick<WritePath, "estimates" | "evictionWait" | "leadFor" | "movedReply" | "submit">;
@@ -128,6 +128,11 @@ export class BatchPath {
         () => operations.every(({ key }) => held.isServedEverywhere(key)),
       );
     }
+    const unreadable = this.#deps.damage.writeRefusal(
+      mutations.map(({ mutation }) => mutation),
+      operations.filter(({ kind }) => kind === "get"),
+    );
+    if (unreadable !== undefined) return unreadable;
     const early = await this.#write(request, mutations, items, hasWaited);
     if (early !== undefined) return early;
     const { timers } = this.#deps.ports;

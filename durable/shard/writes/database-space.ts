@@ -59,6 +59,8 @@ export class DatabaseSpace {
 
   /** Called when checkpoints and merges have freed what they can, and the database is still full with `bytes` of values. */
   cleanedUp(bytes: number): void {
+    // Quarantined data gives way by itself, and is no reason to evict values from the whole shard.
+    if (this.#ports.storage.quarantined !== undefined) return;
     if (bytes >= EVICTED_BYTES_MIN && bytes <= this.#evictToBytes) this.#evictToBytes = bytes * KEPT_SHARE;
   }
 
@@ -68,13 +70,13 @@ export class DatabaseSpace {
   }
 
   /**
-   * Ends the instance, so that the next one deletes its data as after damage. Call it within a turn, and only if this
+   * Ends the instance, so that the next one deletes its data without a quarantine. Call it within a turn, and only if this
    * replica lacks a committed entry: a majority without it then has that entry and all earlier ones, so nothing is lost.
    */
   startOver(): void {
     const { storage } = this.#ports;
     if (storage.reserve?.isReleased !== true || storage.lastIndex === 0) return;
-    if (tryWrite(() => storage.condemn()) !== undefined) return;
+    if (tryWrite(() => storage.condemn(false)) !== undefined) return;
     throw new DamagedStorageError("the database has no space to catch up, so the replica deletes its data first");
   }
 

@@ -57,7 +57,7 @@ export interface SubmitOptions {
 
 type WritePathDeps = Options<"gathersWrites" | "queue"> &
   Ports<"restart" | "timers"> &
-  Services<"core" | "driver" | "store" | "guard" | "leadership" | "clock"> &
+  Services<"core" | "driver" | "store" | "guard" | "leadership" | "clock" | "damage"> &
   Services<"telemetry" | "admission" | "hotKeys" | "fills" | "held" | "locks" | "expiry">;
 
 export class WritePath {
@@ -140,6 +140,8 @@ export class WritePath {
     if (refusal !== undefined && !isAwaited) return refusal;
     const problem = !isKeyMutation(mutation) ? "kind: expected a client's command" : mutationProblem(mutation);
     if (problem !== undefined) return { status: "invalid", reason: problem };
+    const unreadable = this.#deps.damage.writeRefusal([mutation]);
+    if (unreadable !== undefined) return unreadable;
     const waitMs = isAwaited ? Math.min(request.deadlineMs, OWNER_WAIT_MS) : request.deadlineMs;
     const deadlineMs = ports.timers.now() + waitMs;
     const bytes = mutationBytes(mutation);
@@ -380,10 +382,8 @@ export class WritePath {
     { step }: SubmitOptions = {},
   ): readonly Promise<WriteResult>[] {
     const { core, driver, ports } = this.#deps;
-    if (core.status.role !== "leader") {
-      const lost: WriteResult = { status: "not_applied", reason: "leadership was lost" };
-      return mutations.map(() => Promise.resolve(lost));
-    }
+    const reason = core.status.role === "leader" ? this.#deps.damage.stepProblem(mutations) : "leadership was lost";
+    if (reason !== undefined) return mutations.map(() => Promise.resolve({ status: "not_applied", reason }));
     driver.retryWrites();
     // Computes the sizes before any promise exists. Race: if a newer instance has replaced this one, the storage is
     // lost, and this line fails. If promises existed by then, their rejections would have no handler.

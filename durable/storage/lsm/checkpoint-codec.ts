@@ -10,6 +10,7 @@
 
 import { compareKeys } from "../../../common/keys/keyspace.ts";
 import { storedKeyOf } from "../../../common/keys/listing.ts";
+import { SLOT_COUNT } from "../../../routing/slots.ts";
 import {
   decodeMetadataRecord,
   EXTRAS,
@@ -30,11 +31,11 @@ import type {
   MetadataRecord,
   StoredRow,
 } from "../../store/entry.ts";
-import { compareBytes, type Row } from "./row.ts";
-import { UNFILTERED } from "./segment.ts";
+import { compareBytes, type KeyRange, type Row } from "./row.ts";
+import { READ_AT_START, UNFILTERED } from "./segment.ts";
 import { readUtf8, toUtf8 } from "./utf8.ts";
 
-export const METADATA = 0;
+export const METADATA = READ_AT_START;
 export const ENTRIES = 1;
 export const RECORDS = 2;
 export const INDEX = UNFILTERED;
@@ -113,6 +114,15 @@ export function tableOf({ key }: Row): number {
 
 export function slotOfRow({ key }: Row): number {
   return ((key[1] ?? 0) << 8) | (key[2] ?? 0);
+}
+
+/** The slots that may have entries or idempotency records among these keys, in ascending order. */
+export function slotsWithin({ from, to }: KeyRange): readonly number[] {
+  const positionOf = (key: Uint8Array) => ((key[0] ?? 0) << 16) | ((key[1] ?? 0) << 8) | (key[2] ?? 0);
+  const [first, last] = [positionOf(from), positionOf(to)];
+  const overlaps = (table: number, slot: number) => first <= (table << 16) + slot && (table << 16) + slot <= last;
+  const all = Array.from({ length: SLOT_COUNT }, (_, slot) => slot);
+  return all.filter((slot) => overlaps(ENTRIES, slot) || overlaps(RECORDS, slot));
 }
 
 /** Encodes the rows in the order of the tree. `bodyBytes`: as BODY_BYTES_MIN. */

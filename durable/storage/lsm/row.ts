@@ -1,5 +1,7 @@
 // Pure. The rows of the tree: keys and values are bytes, and rows are sorted by the bytes of their keys.
 
+import { DamagedStorageError } from "../../shard/damage.ts";
+
 /** The location of a block: its segment or blob, its page, and its byte range in the page. */
 export type BlockAddress = Readonly<Record<"id" | "page" | "start" | "length" | "checksum", number>>;
 
@@ -11,6 +13,31 @@ export interface Row {
   readonly body?: (() => Uint8Array) | undefined;
   /** Where the body is, if it is stored as a blob (segment.ts). */
   readonly blob?: BlockAddress | undefined;
+}
+
+/** The keys from `from` to before `to`. */
+export interface KeyRange {
+  readonly from: Uint8Array;
+  readonly to: Uint8Array;
+}
+
+export function isWithin(key: Uint8Array, { from, to }: KeyRange): boolean {
+  return compareBytes(from, key) <= 0 && compareBytes(key, to) < 0;
+}
+
+/** A block is damaged. `keys`: those that it may hold. */
+export class DamagedBlockError extends DamagedStorageError {
+  readonly keys: KeyRange;
+
+  constructor(message: string, keys: KeyRange) {
+    super(message);
+    this.keys = keys;
+  }
+}
+
+/** Adds the keys of a block to the error of reading it. */
+export function withKeys(error: unknown, from: Uint8Array, to: Uint8Array): unknown {
+  return error instanceof DamagedStorageError ? new DamagedBlockError(error.message, { from, to }) : error;
 }
 
 export function compareBytes(left: Uint8Array, right: Uint8Array): number {

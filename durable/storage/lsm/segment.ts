@@ -11,7 +11,7 @@
 
 import { type BlockRow, blockChecksum, encodeBlock, rowBytes } from "./block.ts";
 import { filterHash, filterOf } from "./filter.ts";
-import { type BlockAddress, compareBytes, type Row } from "./row.ts";
+import { type BlockAddress, compareBytes, type Row, successor, withKeys } from "./row.ts";
 
 /** Stores segments, whose ids are positive, and blobs, whose ids are negative. A blob has one page. */
 export interface BlockStorage {
@@ -53,6 +53,8 @@ export interface SegmentLimits {
 export const FILTER_KEY = new Uint8Array([0xff]);
 /** Rows whose keys start with this byte are only scanned. Filters leave them out, so `Tree.get` may miss them. */
 export const UNFILTERED = 0xfe;
+/** Rows whose keys start with this byte are read at every start. They share no block with others, or its damage. */
+export const READ_AT_START = 0;
 const NOTHING = new Uint8Array(0);
 const PLACE_BYTES = 20;
 
@@ -121,6 +123,7 @@ class SegmentWriter {
   }
 
   add({ key, value, body, blob }: Row): void {
+    if (key[0] !== READ_AT_START && this.#block.rows[0]?.key[0] === READ_AT_START) this.#endBlock();
     const place = value && body && (blob ?? this.#writeBody(body()));
     if (place !== undefined && place.id < 0) {
       this.blobs.push(place.id);
@@ -201,5 +204,12 @@ export function rowOf(row: BlockRow, storage: BlockStorage): Row {
   if (row.hasSeparateBody !== true) return row;
   const place = placeIn(row);
   const blob = place.id < 0 ? place : undefined;
-  return { key: row.key, value: row.value?.subarray(PLACE_BYTES), body: () => storage.read(place), blob };
+  const body = () => {
+    try {
+      return storage.read(place);
+    } catch (error) {
+      throw withKeys(error, row.key, successor(row.key));
+    }
+  };
+  return { key: row.key, value: row.value?.subarray(PLACE_BYTES), body, blob };
 }

@@ -8,29 +8,11 @@
 // does not list are garbage: they were compacted, or an instance crashed while writing them. Runs never change, so a
 // reader can keep earlier ones, if the owner reports their segments as pinned.
 
-import { LruCache } from "../../../common/lru-cache.ts";
-import { Block } from "./block.ts";
-import { filterHash, mayContain } from "./filter.ts";
-import { type BlockAddress, compareBytes, mergeRows, type Row, successor } from "./row.ts";
-import {
-  type BlockStorage,
-  FILTER_KEY,
-  placeIn,
-  RunWriter,
-  rowOf,
-  type Segment,
-  type SegmentLimits,
-} from "./segment.ts";
-
-export interface Run {
-  /** In order of their keys. */
-  readonly segments: readonly Segment[];
-  /**
-   * The run's first live key. An unfinished compaction has already merged the rows before it into its output run.
-   * Absent: all rows are live.
-   */
-  readonly from?: Uint8Array | undefined;
-}
+import type { LruCache } from "../../../common/lru-cache.ts";
+import type { Block } from "./block.ts";
+import { type BlockAddress, compareBytes, type KeyRange, mergeRows, type Row, successor } from "./row.ts";
+import { type Run, RunReader, segmentsBefore } from "./run-reader.ts";
+import { type BlockStorage, FILTER_KEY, RunWriter, type Segment, type SegmentLimits } from "./segment.ts";
 
 export interface TreeLimits extends SegmentLimits {
   /**
@@ -110,19 +92,11 @@ interface Merge {
   readonly bytesMax: number;
 }
 
-const sizeOf = ({ bytes }: Block) => bytes;
-
-/** Returns a cache of indexes. It compares addresses by identity, so two trees never find each other's indexes. */
-export function indexCache(maxSize: number): LruCache<BlockAddress, Block> {
-  return new LruCache(maxSize, sizeOf);
-}
-
 export class Tree {
   readonly #storage: BlockStorage;
   readonly #limits: TreeLimits;
   readonly #content: TreeContent;
-  readonly #blocks: LruCache<string, Block>;
-  readonly #indexes: LruCache<BlockAddress, Block>;
+  readonly #reader: RunReader;
   #runs: readonly Run[];
   #merge: Merge | undefined;
   /** Segments and blobs that can be deleted once they are not pinned. */
@@ -142,8 +116,7 @@ export class Tree {
     this.#storage = storage;
     this.#limits = limits;
     this.#content = content;
-    this.#blocks = new LruCache(limits.cacheBytes, sizeOf);
-    this.#indexes = limits.indexes ?? indexCache(limits.indexCacheBytes);
+    this.#reader = new RunReader(storage, limits);
     this.#runs = runs;
     this.#correction = correction;
   }
@@ -171,22 +144,12 @@ export class Tree {
   }
 
   get(key: Uint8Array): Row | undefined {
-    const hash = filterHash(key);
-    const next = successor(key);
-    for (const run of this.#runs) {
-      if (run.from !== undefined && compareBytes(key, run.from) < 0) continue;
-      const segment = run.segments[segmentsBefore(run, next) - 1];
-      if (segment === undefined) continue;
-      const index = this.#index(segment);
-      const filter = index.row(index.count - 1);
-      if (!mayContain(filter.value ?? FIRST_KEY, hash)) continue;
-      const block = this.#block(placeIn(index.row(index.countBefore(next) - 1)));
-      const at = block.countBefore(key);
-      const row = at < block.count ? block.row(at) : undefined;
-      if (row === undefined || compareBytes(row.key, key) !== 0) continue;
-      return row.value === undefined ? undefined : rowOf(row, this.#storage);
-    }
-    return undefined;
+    return this.#reader.get(this.#runs, key);
+  }
+
+  /** See `RunReader.salvage`. */
+  salvage(keys: KeyRange, onGap?: (gap: KeyRange) => void): Generator<Row, void> {
+    return this.#reader.salvage(this.#runs, keys, onGap);
   }
 
   /**
@@ -200,7 +163,9 @@ export class Tree {
   /** Like `scan`, but in either direction, and with tombstones, so that the caller can limit its work. */
   *range(from: Uint8Array, to: Uint8Array, reverse: boolean, all = this.#runs): Generator<Row, void> {
     const runs = all.filter((run) => segmentsBefore(run, to) > 0);
-    const rows = runs.map((run) => (reverse ? this.#rowsBefore(run, to) : this.#rowsOf(run, from, true)));
+    const rows = runs.map((run) =>
+      reverse ? this.#reader.rowsBefore(run, { from, to }) : this.#reader.rowsOf(run, { from, to }),
+    );
     for (const row of mergeRows(rows, reverse)) {
       if (reverse ? compareBytes(row.key, from) < 0 : compareBytes(row.key, to) >= 0) return;
       yield row;
@@ -243,6 +208,17 @@ export class Tree {
     if (this.#dropOne()) return "working";
     this.#merge ??= this.#nextMerge(isFull);
     return this.#merge === undefined ? "idle" : this.#continue(this.#merge);
+  }
+
+  /**
+   * Excludes all current runs from compaction, because a merge has found a damaged block in them. Without the block, the
+   * output would have the older rows that the block hides. The caller must then store `runs`.
+   */
+  freeze(): void {
+    const used = idsOf(this.#runs);
+    for (const id of this.#merge?.writer.ids ?? []) if (!used.has(id)) this.#unused.add(id);
+    this.#merge = undefined;
+    this.#runs = this.#runs.map((run) => ({ ...run, isFrozen: true }));
   }
 
   /** Deletes all unused segments at once, except pinned ones. */
@@ -298,17 +274,19 @@ export class Tree {
    * runs replaces a begun one, which may never fit because it lacks the newer deletions.
    */
   #nextMerge(isFull: boolean): Merge | undefined {
-    const runs = this.#runs;
+    const runs = this.#runs.filter(({ isFrozen }) => isFrozen !== true);
     const first = runs.findIndex(({ from }) => from !== undefined);
-    const begun = isFull && first > 0 && this.#dueRuns() === runs.length ? -1 : first;
-    const inputs = begun === -1 ? this.#dueRuns() : runs.filter(({ from }) => from !== undefined).length;
+    const begun = isFull && first > 0 && this.#dueRuns(runs) === runs.length ? -1 : first;
+    const inputs = begun === -1 ? this.#dueRuns(runs) : runs.filter(({ from }) => from !== undefined).length;
     if (inputs === 0) return undefined;
     const start = Math.max(begun, 0);
     const written = begun === -1 ? [] : (runs[start + inputs]?.segments ?? []);
     const writer = this.newRun();
     writer.segments.push(...written);
-    const older = runs.length - start - inputs - (begun === -1 ? 0 : 1);
-    const rows = mergeRows(runs.slice(start, start + inputs).map((run) => this.#rowsOf(run, FIRST_KEY, false)));
+    const older = this.#runs.length - start - inputs - (begun === -1 ? 0 : 1);
+    const rows = mergeRows(
+      runs.slice(start, start + inputs).map((run) => this.#reader.rowsOf(run, ALL_KEYS, { isCached: false })),
+    );
     return { rows, writer, inputs, older, written, bytesMax: this.#bytesMax() };
   }
 
@@ -316,12 +294,14 @@ export class Tree {
     return Math.max(this.#content.bytesMax(), this.#limits.segmentBytes);
   }
 
-  /** Number of runs, from the newest on, that should be merged. */
-  #dueRuns(): number {
-    const runs = this.#runs;
+  /** Number of `runs`, from the newest on, that should be merged. `runs`: all that are not frozen. */
+  #dueRuns(runs: readonly Run[]): number {
     const isMostlyRemoved = sumOf(runs, "removals") > REMOVALS_SHARE * sumOf(runs, "rows");
-    if (isMostlyRemoved && sumOf(runs, "bytes") >= this.#limits.segmentBytes) return runs.length;
-    if (sumOf(runs, "bytes") > this.#correction * this.#bytesMax()) return runs.length;
+    const bytes = sumOf(runs, "bytes");
+    const wastesSpace =
+      (isMostlyRemoved && bytes >= this.#limits.segmentBytes) || bytes > this.#correction * this.#bytesMax();
+    // Above frozen runs, tombstones must stay, so such a merge would be due again at once.
+    if (wastesSpace && runs.length === this.#runs.length) return runs.length;
     if (runs.length < this.#limits.runsMerged) return 0;
     let [due, newer] = [0, 0];
     for (const [at, run] of runs.entries()) {
@@ -347,57 +327,9 @@ export class Tree {
     for (const id of idsOf(this.#runs)) if (!used.has(id)) this.#unused.add(id);
     this.#runs = runs;
   }
-
-  // --- reading ---
-
-  /** The run's live rows from the key `from` on, including tombstones. */
-  *#rowsOf(run: Run, from: Uint8Array, isCached: boolean): Generator<Row, void> {
-    const start = run.from !== undefined && compareBytes(run.from, from) > 0 ? run.from : from;
-    const next = successor(start);
-    for (const segment of run.segments.slice(Math.max(0, segmentsBefore(run, next) - 1))) {
-      const index = this.#index(segment);
-      for (let number = Math.max(0, index.countBefore(next) - 1); number < index.count - 1; number++) {
-        const place = placeIn(index.row(number));
-        const block = isCached ? this.#block(place) : new Block(this.#storage.read(place));
-        for (let at = block.countBefore(start); at < block.count; at++) yield rowOf(block.row(at), this.#storage);
-      }
-    }
-  }
-
-  /** The run's live rows before the key `to`, in descending order, including tombstones. */
-  *#rowsBefore(run: Run, to: Uint8Array): Generator<Row, void> {
-    for (const segment of run.segments.slice(0, segmentsBefore(run, to)).reverse()) {
-      const index = this.#index(segment);
-      for (let number = index.countBefore(to) - 1; number >= 0; number--) {
-        const block = this.#block(placeIn(index.row(number)));
-        for (let at = block.countBefore(to) - 1; at >= 0; at--) {
-          const row = block.row(at);
-          if (run.from !== undefined && compareBytes(row.key, run.from) < 0) return;
-          yield rowOf(row, this.#storage);
-        }
-      }
-    }
-  }
-
-  #index({ index }: Segment): Block {
-    return this.#cached(this.#indexes, index, index);
-  }
-
-  #block(place: BlockAddress): Block {
-    return this.#cached(this.#blocks, `${place.id} ${place.page} ${place.start}`, place);
-  }
-
-  #cached<Name extends BlockAddress | string>(cache: LruCache<Name, Block>, name: Name, place: BlockAddress): Block {
-    let block = cache.get(name);
-    if (block === undefined) {
-      block = new Block(this.#storage.read(place));
-      cache.set(name, block);
-    }
-    return block;
-  }
 }
 
-const FIRST_KEY = new Uint8Array(0);
+const ALL_KEYS: KeyRange = { from: new Uint8Array(0), to: FILTER_KEY };
 
 function sumOf(runs: readonly Run[], field: "bytes" | "rows" | "removals"): number {
   return runs.flatMap(({ segments }) => segments).reduce((sum, segment) => sum + segment[field], 0);
@@ -406,18 +338,6 @@ function sumOf(runs: readonly Run[], field: "bytes" | "rows" | "removals"): numb
 /** Ids of the segments and blobs of `runs`. */
 export function idsOf(runs: readonly Run[]): Set<number> {
   return new Set(runs.flatMap(({ segments }) => segments.flatMap(({ id, blobs }) => [id, ...blobs])));
-}
-
-/** Number of the run's segments whose first keys sort before `key`. */
-function segmentsBefore({ segments }: Run, key: Uint8Array): number {
-  let [low, high] = [0, segments.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    const segment = segments[middle];
-    if (segment !== undefined && compareBytes(segment.first, key) < 0) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }
 
 /** The run without its rows before `from`, and without the segments that have only such rows. */

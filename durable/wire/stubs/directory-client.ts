@@ -7,7 +7,7 @@ import type { DirectoryRpc } from "./directory-rpc.ts";
 import { directoryNamespace, type HaloEnv } from "./namespaces.ts";
 
 /** Its methods reject if the Directory does not answer. */
-export type DirectoryClient = Omit<DirectoryRpc, keyof Rpc.DurableObjectBranded>;
+export type DirectoryClient = Omit<DirectoryRpc, keyof Rpc.DurableObjectBranded | "exchangeClusterName">;
 
 /**
  * Makes a new stub for each call, because a stub belongs to the request that created it. The runtime retries failed
@@ -17,7 +17,7 @@ export function createDirectoryClient(env: HaloEnv, cluster: string): DirectoryC
   const stub = () =>
     // The cast restores plain data: the platform's own type wraps every field in promises.
     directoryNamespace(env).getByName(directoryName(cluster, settingOf(env, "HALO_INCARNATION")?.number), {
-      locationHint: settingOf(env, "HALO_REGIONS")?.[0] ?? settingOf(env, "HALO_HOME"),
+      locationHint: homeOf(env),
     }) as unknown as DirectoryRpc;
   return {
     read: async () => disposed(await stub().read()),
@@ -38,6 +38,20 @@ export function createDirectoryClient(env: HaloEnv, cluster: string): DirectoryC
  */
 export function directoryName(cluster: string, incarnation = 1): string {
   return `halo:${cluster}:directory${incarnation === 1 ? "" : `:${incarnation}`}`;
+}
+
+/**
+ * Records `cluster` as this Worker's newest cluster, and returns the one before. Null: there was none. The object that
+ * keeps this name belongs to no cluster, and is called only when one starts.
+ */
+export function exchangeClusterName(env: HaloEnv, cluster: string): Promise<string | null> {
+  return (
+    directoryNamespace(env).getByName("halo:newest-cluster", { locationHint: homeOf(env) }) as unknown as DirectoryRpc
+  ).exchangeClusterName(cluster);
+}
+
+function homeOf(env: HaloEnv) {
+  return settingOf(env, "HALO_REGIONS")?.[0] ?? settingOf(env, "HALO_HOME");
 }
 
 /** A setting of the Worker. Undefined: it is invalid, which is reported elsewhere. */

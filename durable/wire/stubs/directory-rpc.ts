@@ -10,6 +10,7 @@ import type { PublishReply } from "../topology-replies.ts";
 export interface DirectoryRpc extends Rpc.DurableObjectBranded {
   read(): Promise<Topology>;
   bootstrap(bootstrapConfig: unknown): Promise<BootstrapConfig>;
+  exchangeClusterName(cluster: string): Promise<string | null>;
   publish(document: unknown, expectedEpoch: number): Promise<PublishReply>;
   health(): Promise<HealthView>;
   pauseBackground(forMs: number): Promise<number>;

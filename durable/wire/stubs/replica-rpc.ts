@@ -8,6 +8,7 @@ import type { StandbyPart } from "../../shard/read-replicas/takeover.ts";
 import type { Packed } from "../codec.ts";
 import type { ProbeReply, ProbeRequest } from "../probe.ts";
 import type { EdgeCall, MoveReply, MoveRequest, ReadReplicaReport, ReplicaStatus, StatusRequest } from "../protocol.ts";
+import type { RepairReply, RepairRequest } from "../repair.ts";
 import type { StoredStandby } from "../status.ts";
 
 /**
@@ -61,6 +62,10 @@ export interface ReplicaRpc extends Rpc.DurableObjectBranded {
    * Directory's document confirms that. A former replica also asks the listed ones whether it has left their group.
    */
   retire(name: string, epoch: number): Promise<RetireReply>;
+  /** Runs a part of a repair of this voter. The first call may fail, because it ends the running replica. */
+  repair(request: RepairRequest): Promise<RepairReply>;
+  /** Returns a chunk of this standby's data for a repair. The standby keeps running. */
+  readStandby(name: string, after: SnapshotCursor | undefined): Promise<StandbyPart>;
   /** What this read replica has stored. */
   storedStandby(name: string): Promise<StoredStandby>;
   /**

@@ -4,8 +4,9 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { filterHash, filterOf, mayContain } from "../../../durable/storage/lsm/filter.ts";
 import { type BlockAddress, compareBytes, type Row } from "../../../durable/storage/lsm/row.ts";
+import type { Run } from "../../../durable/storage/lsm/run-reader.ts";
 import type { BlockStorage } from "../../../durable/storage/lsm/segment.ts";
-import { type Run, Tree, type TreeLimits } from "../../../durable/storage/lsm/tree.ts";
+import { Tree, type TreeLimits } from "../../../durable/storage/lsm/tree.ts";
 
 const LIMITS: TreeLimits = {
   blockBytes: 40,

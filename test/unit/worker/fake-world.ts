@@ -206,6 +206,10 @@ export class FakeReplicas implements AdminPort {
     return answer(this.onPause(address));
   }
 
+  repair(): Promise<never> {
+    return Promise.reject(new Error("these replicas are never damaged"));
+  }
+
   transferLeadership(address: ReplicaAddress, to: number): Promise<boolean> {
     const { shard, replica } = address;
     this.transfers.push({ shard, from: replica, to });

@@ -234,6 +234,7 @@ describe("the guard", () => {
       "bootstrap",
       "completeMoves",
       "constructor",
+      "exchangeClusterName",
       "fetch",
       "health",
       "noteHealthCheck",

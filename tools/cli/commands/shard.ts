@@ -14,6 +14,7 @@ import { parseNumber, parseRegion, parseRegions } from "../shard-arguments.ts";
 import { printable } from "../terminal/escape.ts";
 import type { Output } from "../terminal/output.ts";
 import { plural } from "../terminal/units.ts";
+import { addRepair } from "./repair.ts";
 import { addReplicaCount } from "./replica-count.ts";
 
 const SLOT_RANGE = /^(\d{1,4})(?:-(\d{1,4}))?$/;
@@ -87,6 +88,8 @@ export function addShardCommands(program: Command, start: Start): void {
   changing(shard.command("cancel"))
     .description("cancel pending migrations")
     .action(start((session, options: ChangeOptions) => change(session, { kind: "cancel_moves" }, options)));
+
+  addRepair(shard, start);
 }
 
 interface MoveOptions extends ChangeOptions {

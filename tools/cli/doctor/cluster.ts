@@ -1,14 +1,16 @@
 // Pure. Checks a running cluster by its own reports.
 
 import { FORMAT_ADVICE } from "../../../common/format.ts";
+import { formatSlots } from "../../../routing/slots.ts";
 import type { ClusterConfig } from "../../../routing/topology/cluster-config.ts";
 import type { ClusterView, ReplicaView, ShardView } from "../../../worker/admin/admin-schemas.ts";
 import { problemOf } from "../shared/faults.ts";
 import { refusesFormat } from "../shared/formats.ts";
 import { shardStatus } from "../shared/shard-status.ts";
-import { formatBytes, formatDuration, formatSlots, plural } from "../terminal/units.ts";
+import { formatBytes, formatDuration, plural } from "../terminal/units.ts";
 import { shardNames, slotsOf, waitingText } from "../view.ts";
 import { type Check, fail, pass, skip, warn } from "./check.ts";
+import { checkStart } from "./cluster-start.ts";
 import { checkFormat } from "./format.ts";
 import { checkHome, checkJurisdiction, checkPlacement, type PlacementSettings } from "./placement.ts";
 import { checkIncarnation, checkStandby } from "./standby.ts";
@@ -52,6 +54,7 @@ export function checkCluster(findings: ClusterFindings): Check[] {
     checkVersion(findings),
     checkFormat(findings.view),
     checkTopology(findings),
+    ...checkStart(findings.view),
     checkHome(findings.view, findings.local?.placement),
     ...checkJurisdiction(findings.view, findings.local?.placement),
     checkPlacement(findings.view),
@@ -108,9 +111,13 @@ function checkTopology({ view, local }: ClusterFindings): Check {
 const REPLACE_ADVICE =
   "if this persists, run `npx halo-cache replica replace <shard> <replica>`; the health check does so after HALO_REPLACE_AFTER_SECONDS";
 
-/** What to do if a limit or a format stops the shard, which no new replica would cure. Undefined: neither does. */
-function limitAdvice(shards: readonly ShardView[]): string | undefined {
+/** What to do if a limit, a format or damage stops the shard, which no new replica would cure. Undefined: none does. */
+function storageAdvice(shards: readonly ShardView[]): string | undefined {
   if (shards.some(({ replicas }) => replicas.some(refusesFormat))) return FORMAT_ADVICE;
+  const isDamaged = ({ fault }: ShardView["replicas"][number]) => fault === "damaged" || fault === "lost_entries";
+  const damaged = shards.find(({ replicas }) => replicas.filter(isDamaged).length > replicas.length / 2);
+  if (damaged !== undefined)
+    return `if this persists, run \`npx halo-cache shard repair ${damaged.shard}\`: see docs/operate/damage.md`;
   if (shards.some(({ replicas }) => replicas.some(({ fault }) => fault === "quota")))
     return "wait until the daily quota resets at 00:00 UTC, or upgrade to the paid plan";
   const isFull = ({ replicas }: ShardView) =>
@@ -126,7 +133,7 @@ function checkCommits({ shards }: ClusterView): Check {
   const text = blocked.map(({ shard, cannotCommit }) => `shard ${shard} cannot commit: ${cannotCommit}`).join("; ");
   const advice =
     "check cloudflarestatus.com, and redeploy to restart the replicas; a replacement needs a majority, so if none returns, see docs/operate/lost-region.md";
-  return fail("commits", text, limitAdvice(blocked) ?? advice);
+  return fail("commits", text, storageAdvice(blocked) ?? advice);
 }
 
 function checkReplication({ shards, underReplicated }: ClusterView): Check {
@@ -138,7 +145,7 @@ function checkReplication({ shards, underReplicated }: ClusterView): Check {
   return fail(
     name,
     text,
-    limitAdvice(shards) ??
+    storageAdvice(shards) ??
       "wait if the replica was just added or deployed; otherwise run `npx halo-cache replica replace <shard> <replica>`",
   );
 }
@@ -157,7 +164,7 @@ function checkReplicas({ shards }: ClusterView): Check[] {
       : verdict(
           "replicas",
           `${alive} of ${replicas.length} healthy; ${lists.join("; ")}`,
-          limitAdvice(shards) ?? REPLACE_ADVICE,
+          storageAdvice(shards) ?? REPLACE_ADVICE,
         );
   const leaderless = shards.filter((shard) => shardStatus(shard) === "no leader");
   const quiescent = shards.filter((shard) => shardStatus(shard) === "quiescent");

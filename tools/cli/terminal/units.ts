@@ -67,13 +67,3 @@ export function parseInteger(text: string, { min, max }: { readonly min: number;
 export function collected(value: string, before: readonly string[] = []): readonly string[] {
   return [...before, value];
 }
-
-/** Formats ascending slot numbers as the command line accepts them: `3,7-9`. */
-export function formatSlots(slots: readonly number[]): string {
-  return slots
-    .map((slot, at) => {
-      if (slots[at - 1] !== slot - 1) return `${at === 0 ? "" : ","}${slot}`;
-      return slots[at + 1] === slot + 1 ? "" : `-${slot}`;
-    })
-    .join("");
-}

@@ -47,6 +47,7 @@ export async function readClusterView(deps: EdgeDeps, examined?: Examined): Prom
   return {
     version: VERSION,
     jurisdiction: deps.settings.HALO_JURISDICTION,
+    started: health?.started,
     defaults: {
       consistency: describeConsistency(deps.settings.HALO_DEFAULT_CONSISTENCY),
       balance: deps.settings.HALO_BALANCE,
@@ -102,9 +103,9 @@ interface Failures {
   readonly faults: ReadonlyMap<string, ReplicaFault>;
 }
 
-/** A replica knows best whether it lacks entries. Other faults it may not know of, or have forgotten. */
+/** A replica knows best whether it is damaged. Other faults it may not know of, or have forgotten. */
 function faultsAmong(reports: Findings["reports"], examined: Examined | undefined): Failures["faults"] {
-  const found = (examined?.faulty ?? []).filter(({ fault }) => fault !== "lost_entries");
+  const found = (examined?.faulty ?? []).filter(({ fault }) => fault !== "lost_entries" && fault !== "damaged");
   const faults = new Map(found.map(({ name, fault }) => [name, fault]));
   for (const [name, report] of reports) {
     const fault = "error" in report ? undefined : reportedFault(report);
@@ -212,6 +213,7 @@ function replicaViewOf(
     isolate: report.isolate ?? null,
     health: faults.has(name) ? "faulty" : "alive",
     fault: faults.get(name),
+    damagedSlots: report.damagedSlots && [...report.damagedSlots],
     error: null,
     role,
     term,

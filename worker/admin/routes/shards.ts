@@ -1,8 +1,9 @@
-// Transfers the leadership of a shard to another replica, and replaces a replica.
+// Transfers the leadership of a shard to another replica, replaces a replica, and repairs a shard.
 
 import { type Parsed, parsed, problem, refused } from "../../../common/http/problem.ts";
 import { pause } from "../../../common/time/in-time.ts";
 import type { Provenance } from "../../../durable/wire/protocol.ts";
+import type { AcceptedLoss } from "../../../durable/wire/repair.ts";
 import type { ReplicaView, ShardView } from "../../../routing/topology/topology-view.ts";
 import type { EdgeDeps } from "../../router/context.ts";
 import { jsonReply, orThrow, problemOfRefusal, problemReply } from "../../router/replies.ts";
@@ -10,8 +11,10 @@ import { route } from "../../router/route.ts";
 import { SHARD_PROBLEMS, TOPOLOGY_PROBLEMS } from "../../router/route-problems.ts";
 import type { AdminPort } from "../../shards/ports.ts";
 import { replaceSchema, type TransferReply, transferReplySchema, transferSchema } from "../admin-schemas.ts";
+import { repairReplySchema, repairSchema } from "../repair-schemas.ts";
 import { changeReplySchema } from "../topology-schemas.ts";
 import { readTopology } from "./cluster-view.ts";
+import { repairShard } from "./repair.ts";
 import { published } from "./topology.ts";
 
 /**
@@ -66,7 +69,32 @@ export const shardRoutes = [
       return published(deps, replacement, epoch, waitUntil);
     },
   }),
+  route({
+    method: "POST",
+    path: "/admin/v1/shards/{shard}/repair",
+    id: "repairShard",
+    summary: "Rebuilds a shard without an intact replica, from its standby or its readable data.",
+    scope: "admin",
+    auditAction: () => "shard.repair",
+    body: { schema: repairSchema },
+    responses: { 200: { description: "The shard was rebuilt. The body says what was lost.", body: repairReplySchema } },
+    problems: ["unavailable", "unknown-shard", "nothing-to-change", "repair-refused"],
+    async handler(c) {
+      const { deps, waitUntil } = c.var;
+      const shard = orThrow(await readShard(deps, c.req.param("shard")));
+      const repair = auditedRepair(deps, shard, c.req.valid("json").accept);
+      waitUntil(repair);
+      return repair;
+    },
+  }),
 ];
+
+async function auditedRepair(deps: EdgeDeps, shard: ShardView, accept: AcceptedLoss): Promise<Response> {
+  const found = await repairShard(deps, shard, accept);
+  const detail = { shard: shard.shard, accept };
+  await deps.audit(deps.principal, "shard.repair", String(shard.shard), detail, found.ok ? "ok" : found.problem.slug);
+  return found.ok ? jsonReply(found.value, {}) : problemReply(found.problem);
+}
 
 async function auditedTransfer(deps: EdgeDeps, shard: ShardView, to: ReplicaView): Promise<Response> {
   const found = await transferTo(deps, shard, to);

@@ -27,6 +27,7 @@ import {
   topologyChangeSchema,
   topologyReplySchema,
 } from "../topology-schemas.ts";
+import { replacementProblem } from "./repair.ts";
 
 /** How long the edge waits for the Directory. After that, the Directory counts as unreachable. */
 export const DIRECTORY_MS_MAX = 5_000;
@@ -176,12 +177,14 @@ export async function published(
   }
 }
 
-async function publish(
-  { admin, audit, principal, timers }: EdgeDeps,
-  change: TopologyChange,
-  epoch: number,
-): Promise<ChangeReply | undefined> {
-  const reply = await inTime(admin.change(change, epoch, changedTopology), CHANGE_MS_MAX, timers);
+async function publish(deps: EdgeDeps, change: TopologyChange, epoch: number): Promise<ChangeReply | undefined> {
+  const { admin, audit, principal, timers } = deps;
+  const shard = change.kind === "replace_replica" ? deps.topology.view.shard(change.shard) : undefined;
+  const problem = shard && (await replacementProblem(deps, shard));
+  const reply: ChangeReply | undefined =
+    problem === undefined
+      ? await inTime(admin.change(change, epoch, changedTopology), CHANGE_MS_MAX, timers)
+      : { status: "invalid", problem };
   await audit(principal, "topology.change", change.kind, { ...change, epoch }, outcomeOf(reply));
   return reply;
 }

@@ -89,6 +89,7 @@ export function createReplicaPort(
     slowLog: (address) => stubOf(address).slowLog({ v: PROTOCOL_VERSION, to: address.name }) as never,
     readReplica: (address) => stubOf(address).readReplica(address.name) as never,
     transferLeadership: (address, to) => stubOf(address).transferLeadership(address.name, to),
+    repair: (address, request) => stubOf(address).repair(request) as never,
     ping: (address) => stubOf(address).ping(address.name),
   };
 }

@@ -19,7 +19,7 @@ import {
 import type { AuditRecord } from "../../../../worker/audit/audit-record.ts";
 import { DAY_MS } from "../../../../worker/auth/token-limits.ts";
 import { problemOf, setUp } from "../fake-edge.ts";
-import { FakeClock, from, settle } from "../fake-world.ts";
+import { connectionLost, FakeClock, from, settle } from "../fake-world.ts";
 import { ROUTES } from "../routes.ts";
 import { StoreClient } from "./store-client.ts";
 import { bearer, scoped, tokensVariable } from "./tokens.ts";
@@ -255,6 +255,7 @@ describe("every administrative act that changes something", () => {
     ["DELETE", "/admin/v1/topology/moves?epoch=0", undefined, "topology.change"],
     ["POST", "/admin/v1/shards/0/transfer", JSON.stringify({ to: 0 }), "shard.transfer"],
     ["POST", "/admin/v1/shards/0/replicas/1/replace", JSON.stringify({ epoch: 0 }), "topology.change"],
+    ["POST", "/admin/v1/shards/0/repair", JSON.stringify({ accept: "nothing" }), "shard.repair"],
     ["POST", "/admin/v1/background", JSON.stringify({ paused: false }), "background"],
     ["POST", "/admin/v1/import", "not an export", "import"],
     ["POST", "/v1/purge", JSON.stringify({ all: true }), "purge"],
@@ -264,6 +265,7 @@ describe("every administrative act that changes something", () => {
     const { call, audited, port } = setUp();
     port.onScan = () => ({ status: "ok", items: [], count: 0, level: "strong", clockMs: 1, from: from(0) });
     port.onPurge = () => ({ status: "ok", outcomes: [{ kind: "purged", revision: 1 }], from: from(0) });
+    port.onStatus = connectionLost;
     await call(method, path, {}, body);
     // A purge does not wait for its record.
     await settle();

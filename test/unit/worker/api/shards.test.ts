@@ -16,6 +16,7 @@ const REPLACE = "/admin/v1/shards/0/replicas/1/replace";
 /** A shard whose replica `leader` leads, in a term that rises with every change of it. */
 function edge() {
   const world = setUp();
+  world.port.onStatus = connectionLost;
   const state = { leader: 0, term: 1 };
   world.port.onScan = ({ replica }): ScanReply =>
     replica === state.leader

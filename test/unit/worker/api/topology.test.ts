@@ -6,6 +6,7 @@ import { slotOf } from "../../../../routing/slots.ts";
 import { withCompleted } from "../../../../routing/topology/slot-moves.ts";
 import type { Topology } from "../../../../routing/topology/topology.ts";
 import { problemOf, setUp } from "../fake-edge.ts";
+import { connectionLost } from "../fake-world.ts";
 
 const PATH = "/admin/v1/topology";
 const ADD = { kind: "add_shard", epoch: 0, replicas: 3, regions: ["weur", "enam", "apac"] };
@@ -19,6 +20,7 @@ function settled(topology: Topology, count?: number): Topology {
 
 function edge() {
   const world = setUp();
+  world.port.onStatus = connectionLost;
   const post = (change: object, query = "") => world.call("POST", `${PATH}${query}`, {}, JSON.stringify(change));
   return { ...world, post };
 }

@@ -1,0 +1,67 @@
+// Repairs a shard that no intact replica can restore.
+
+import { type Parsed, parsed, refused } from "../../../common/http/problem.ts";
+import { pause } from "../../../common/time/in-time.ts";
+import type { ReplicaStatus } from "../../../durable/wire/protocol.ts";
+import type { AcceptedLoss, RepairResult } from "../../../durable/wire/repair.ts";
+import type { ShardView } from "../../../routing/topology/topology-view.ts";
+import { replicaToRepair } from "../../health-check/diagnosis.ts";
+import type { EdgeDeps } from "../../router/context.ts";
+import { replicaReport } from "../../v1/status.ts";
+
+/** Maximum number of calls for one repair. Each copies up to 128 parts, so the largest shard needs fewer. */
+const CALLS_MAX = 400;
+/** Maximum number of calls that may fail. One or two do, because the object restarts without its replica. */
+const FAILED_CALLS_MAX = 5;
+const RETRY_MS = 200;
+
+/** The statuses of the shard's listed replicas. Undefined: one does not answer. */
+async function statusesOf(
+  deps: EdgeDeps,
+  { shard, replicas }: ShardView,
+): Promise<readonly ReplicaStatus[] | undefined> {
+  const reports = await Promise.all(replicas.map((placed) => replicaReport(deps, { ...placed, shard })));
+  const statuses = reports.flatMap((report) => ("error" in report ? [] : [report]));
+  return statuses.length === replicas.length ? statuses : undefined;
+}
+
+/** Why a new replica of this shard could not get the data. Undefined: nothing is known to prevent that. */
+export async function replacementProblem(deps: EdgeDeps, shard: ShardView): Promise<string | undefined> {
+  const statuses = await statusesOf(deps, shard);
+  if (statuses === undefined && shard.replicas.length === 1)
+    return `the only replica of shard ${shard.shard} does not answer, so a new one could not get its data`;
+  if (statuses === undefined || replicaToRepair(statuses) === undefined) return undefined;
+  return `shard ${shard.shard} has no intact replica to copy: run \`npx halo-cache shard repair ${shard.shard}\` first`;
+}
+
+export async function repairShard(
+  deps: EdgeDeps,
+  shard: ShardView,
+  accept: AcceptedLoss,
+): Promise<Parsed<RepairResult>> {
+  const statuses = await statusesOf(deps, shard);
+  if (statuses === undefined)
+    return refused(
+      "unavailable",
+      "a replica is being repaired, or does not answer and may be intact; nothing was changed",
+    );
+  const chosen = replicaToRepair(statuses);
+  const placed = shard.replicas.find(({ name }) => name === chosen?.name);
+  if (placed === undefined)
+    return refused("nothing-to-change", `shard ${shard.shard} has an intact replica, which restores any damaged one`);
+  const term = Math.max(...statuses.map((status) => status.term));
+  const index = Math.max(...statuses.flatMap(({ lastIndex, lostIndex = 0 }) => [lastIndex, lostIndex]));
+  const address = { ...placed, shard: shard.shard };
+  for (let calls = 0, failed = 0; calls < CALLS_MAX && failed < FAILED_CALLS_MAX; calls++) {
+    const reply = await deps.replicas.repair(address, { to: placed.name, accept, term, index }).catch(() => undefined);
+    if (reply?.status === "refused") return refused("repair-refused", `${reply.reason}; nothing was changed`);
+    if (reply?.status === "repaired") {
+      const { source, keys, lostSlots, lostEntries } = reply;
+      return parsed({ source, keys, lostSlots, lostEntries });
+    }
+    if (reply !== undefined) continue;
+    failed += 1;
+    await pause(RETRY_MS, deps.timers);
+  }
+  return refused("unavailable", `${placed.name} has not confirmed the repair: check the shard's status, and try again`);
+}
