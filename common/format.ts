@@ -1,11 +1,13 @@
 // Pure. The format: one integer for everything that the objects of a cluster must agree on. It covers tables, keys,
 // encodings, checksums, size accounting, state hashes and slots. docs/operate/upgrade.md says when it changes.
 
+import { ExpectedError } from "./expected-error.ts";
+
 /** The oldest and the newest format that this release reads and writes. New objects get the oldest. */
 export const FORMATS = { min: 1, max: 1 } as const;
 
 /** Thrown for stored data, or a message, that another release has written and this one cannot interpret. */
-export class UnsupportedFormatError extends Error {
+export class UnsupportedFormatError extends ExpectedError {
   override readonly name = "UnsupportedFormatError";
 }
 

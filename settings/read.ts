@@ -1,6 +1,7 @@
 // Pure. The only parser of a deployment's variables. A variable is text, or a number or table if wrangler.toml has no
 // quotes around it. An absent or empty variable has its default value.
 
+import { ExpectedError } from "../common/expected-error.ts";
 import { jurisdictionProblem, shapeProblem } from "./cluster.ts";
 import { type Kind, quoted } from "./kinds.ts";
 import { SETTINGS, type Setting } from "./table.ts";
@@ -47,7 +48,7 @@ export function readObjectSettings(variables: Variables): SettingsResult<ObjectS
  */
 export function objectSettings(variables: Variables): ObjectSettings {
   const read = readObjectSettings(variables);
-  if (!read.ok) throw new Error(read.problems.join("; "));
+  if (!read.ok) throw new ExpectedError(read.problems.join("; "));
   return read.settings;
 }
 

@@ -12,6 +12,7 @@ import { allowMethods, validate } from "./middleware/validate.ts";
 import type { EdgeEnv } from "./router/context.ts";
 import { ProblemError, problemReply } from "./router/replies.ts";
 import { KEY_PARAMETER, operationsOf, type Route } from "./router/route.ts";
+import { internalErrorReply, recordError } from "./router/unexpected.ts";
 
 export type EdgeApp = HonoBase<EdgeEnv>;
 
@@ -38,8 +39,7 @@ export function createApp(
   app.notFound(() => problemReply(problem("unknown-path", "expected one of the paths in /openapi.json")));
   app.onError((error, c) => {
     if (error instanceof ProblemError) return error.getResponse();
-    c.env.onInternalError(error.name);
-    return problemReply(problem("internal", "unexpected error; the request may have been carried out"));
+    return internalErrorReply(recordError(c, error));
   });
   return app;
 }

@@ -4,6 +4,7 @@
 import { env as startupEnv, waitUntil } from "cloudflare:workers";
 import { isolateId } from "../common/isolate.ts";
 import { isolateBudget } from "../common/memory-budget.ts";
+import { errorLog, logIfUnexpected } from "../common/telemetry/error-log.ts";
 import { log } from "../common/telemetry/log.ts";
 import { VERSION } from "../common/version.ts";
 import type { BootstrapRegions } from "../durable/wire/bootstrap-regions.ts";
@@ -24,6 +25,7 @@ import { type EdgeConfig, edgeConfigOf } from "./config.ts";
 import { dataCentreCache } from "./near-cache/data-centre.ts";
 import type { EdgeServices, TopologyAdmin } from "./router/context.ts";
 import { createClosedEdge } from "./router/misconfigured.ts";
+import { internalErrorReply } from "./router/unexpected.ts";
 import { discardUnreadBody } from "./router/unread-body.ts";
 import { createServices } from "./services.ts";
 import type { Timers } from "./shards/ports.ts";
@@ -79,6 +81,19 @@ if (startupSettings.ok) servicesOf(startupEnv as Env, startupSettings.settings, 
 
 /** Answers a request with `app`, which gets the services of this isolate as its environment. */
 export async function serve(app: EdgeApp, request: Request, env: Env, context: ExecutionContext): Promise<Response> {
+  try {
+    return await respond(app, request, env, context);
+  } catch (error) {
+    // The application handles its own errors, except thrown values that are not an `Error`.
+    return internalErrorReply(errorLog.record(error, { operation: "request" }));
+  }
+}
+
+function inBackground(work: Promise<unknown>): void {
+  waitUntil(work.catch((error) => logIfUnexpected(error, { operation: "background" })));
+}
+
+async function respond(app: EdgeApp, request: Request, env: Env, context: ExecutionContext): Promise<Response> {
   const found =
     region === undefined && request.cf !== undefined
       ? regionNear(request.cf as IncomingRequestCfProperties)
@@ -149,11 +164,11 @@ function servicesOf(env: Env, settings: Settings, isolate: string): EdgeServices
     // The Cache API stores values in the data centre of the request, which may be outside the jurisdiction.
     nearCache: {
       shared: settings.HALO_JURISDICTION === undefined ? dataCentreCache(config.cluster.cluster) : undefined,
-      background: (work) => waitUntil(work),
+      background: inBackground,
     },
     health: {
       ping: (address) => port.ping(address),
-      background: (work) => waitUntil(work),
+      background: inBackground,
     },
     readHealth: () => directory.health(),
     reaches: async (probe, member) => stubOf(env, probe).reaches(probe.name, member),
@@ -165,14 +180,14 @@ function servicesOf(env: Env, settings: Settings, isolate: string): EdgeServices
       isolate,
       version: VERSION,
       log: log.info,
-      background: (work) => waitUntil(work),
+      background: inBackground,
       fetch: fetchPlainly,
       analytics: env.HALO_ANALYTICS,
     },
     onAuditRecord: (record) => log.info("audit", record),
     onAuditUnwritten: (total) => log.error("audit_unwritten", { total }),
     onUnmetered: (principal) => log.error("quota_unmetered", { principal }),
-    onInternalError: (name) => log.error("unexpected_error", { error: name }),
+    onInternalError: (error, context) => errorLog.record(error, context),
   });
 }
 
@@ -184,7 +199,7 @@ function createTopologyAdmin(env: Env, cluster: string, directory: DirectoryClie
       const isMoving = (topology.moves ?? topology.cancelled) !== undefined;
       if (isMoving && Date.now() - lastWokenMs >= WAKE_INTERVAL_MS) {
         lastWokenMs = Date.now();
-        waitUntil(wakeSources(env, topology));
+        inBackground(wakeSources(env, topology));
       }
       return topology;
     },

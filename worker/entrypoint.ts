@@ -4,6 +4,7 @@
 // Small replies arrive as bytes in the same RPC message, so that the caller has no stream to read or to cancel.
 
 import { byteStream, type ClientLocation, type HaloRequest, type HaloResponse } from "../client/transport.ts";
+import { reported } from "../common/telemetry/error-log.ts";
 import { fromBinding } from "./auth/binding-callers.ts";
 
 /**
@@ -23,7 +24,12 @@ export async function answerBinding(
   handle: (request: Request) => Response | Promise<Response>,
   request: HaloRequest,
 ): Promise<HaloResponse> {
-  return await dataOf(await handle(fromBinding(requestOf(request))));
+  const checked = fromBinding(requestOf(request));
+  try {
+    return await dataOf(await handle(checked));
+  } catch (error) {
+    throw reported(error, { operation: "binding" });
+  }
 }
 
 function requestOf({ method, path, headers, body, cf }: HaloRequest): Request {

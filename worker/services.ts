@@ -2,6 +2,7 @@
 // the application on a scripted cluster.
 
 import { MemoryBudget } from "../common/memory-budget.ts";
+import type { ErrorContext } from "../common/telemetry/error-log.ts";
 import { EVENT_STREAMS, OpenStreams } from "./admin/routes/open-streams.ts";
 import { type AuditLog, type AuditLogDeps, createAuditLog } from "./audit/audit-log.ts";
 import { TokenLimits } from "./auth/token-limits.ts";
@@ -31,8 +32,8 @@ export interface ServiceDeps extends Omit<ShardClientDeps, "options">, AdminDeps
   readonly onAuditUnwritten?: AuditLogDeps["onUnwritten"];
   /** Called when a token's quota could not be checked. */
   readonly onUnmetered?: (principal: string) => void;
-  /** Called for unexpected errors. It gets only the error's name, because the message can contain secrets. */
-  readonly onInternalError: (name: string) => void;
+  /** Logs an unexpected error, and returns its id. */
+  readonly onInternalError: (error: unknown, context: ErrorContext) => string;
 }
 
 export function createServices(deps: ServiceDeps): EdgeServices {

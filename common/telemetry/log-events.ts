@@ -18,7 +18,7 @@ const NOTHING = "Nothing.";
 const REPLICAS = {
   replica_restart: {
     level: "error",
-    meaning: "A replica has hit an unexpected error, and restarts from its storage.",
+    meaning: "A replica has hit an [unexpected error](#locate-an-error), and restarts from its storage.",
     effect: "Acknowledged writes are kept. Writes in progress may or may not take effect.",
     action: "Report a bug if it recurs.",
   },
@@ -165,7 +165,7 @@ const EDGE = {
   },
   unexpected_error: {
     level: "error",
-    meaning: "Halo's code has thrown an error that it does not expect.",
+    meaning: "Halo's code has thrown an [unexpected error](#locate-an-error).",
     effect: "The operation has failed. A write may or may not have taken effect.",
     action: "Report a bug, with this event.",
   },

@@ -28,13 +28,15 @@ interface Timer {
 
 export class ObjectTimers implements ReplicaTimers {
   readonly #platform: ReplicaTimers;
+  readonly #mapError: (error: unknown) => unknown;
   /** The timers that are set on the platform. */
   readonly #pending = new Set<Timer>();
   /** No pending timer is due before this time. */
   #earliestMs = Number.POSITIVE_INFINITY;
 
   /** `platform`: the runtime's own clock and timers. Nothing else in the object may use them. */
-  constructor(platform: ReplicaTimers) {
+  constructor(platform: ReplicaTimers, mapError = (error: unknown) => error) {
+    this.#mapError = mapError;
     this.#platform = platform;
   }
 
@@ -62,7 +64,11 @@ export class ObjectTimers implements ReplicaTimers {
       if (isOver) return;
       isOver = true;
       this.#pending.delete(timer);
-      run();
+      try {
+        run();
+      } catch (error) {
+        throw this.#mapError(error);
+      }
     };
     const timer: Timer = { dueMs: this.now() + delayMs, fire, cancelOnPlatform: this.#platform.after(delayMs, fire) };
     this.#pending.add(timer);

@@ -9,6 +9,8 @@
 
 import { DurableObject } from "cloudflare:workers";
 import { createDurable } from "itty-durable";
+import { ExpectedError } from "../../common/expected-error.ts";
+import { reported } from "../../common/telemetry/error-log.ts";
 import { log } from "../../common/telemetry/log.ts";
 import { createTimers } from "../../common/time/timers.ts";
 import {
@@ -63,7 +65,12 @@ interface IttyState {
   readonly seed: Topology;
 }
 
-class DirectoryDocument extends createDurable() {
+/** By default, itty-durable turns an error into a response, and its stack is lost. */
+function rethrow(error: unknown): never {
+  throw error;
+}
+
+class DirectoryDocument extends createDurable({ onError: rethrow }) {
   declare state: IttyState;
   /** The last published document. itty-durable persists all fields except `state` under one key. */
   topology: Topology | null = null;
@@ -86,7 +93,7 @@ class DirectoryDocument extends createDurable() {
     const { topology } = parsed;
     // An edge of another release may have sent it. Storing the rest would silently undo a part of its change.
     const dropped = droppedField(document, topology);
-    if (dropped !== undefined) throw new Error(`the topology has the unknown field ${dropped}`);
+    if (dropped !== undefined) throw new ExpectedError(`the topology has the unknown field ${dropped}`);
     if (topology.cluster !== current.cluster) {
       return { status: "invalid", problem: `cluster: this is the Directory of ${current.cluster}` };
     }
@@ -148,7 +155,7 @@ type DirectoryMethod = "read" | "begin" | "publish" | "completeMoves" | "settleC
 
 export class Directory extends DurableObject<Variables> implements DirectoryRpc {
   readonly #gate: FormatGate<{ readonly config: ClusterConfig; readonly document: DirectoryDocument }>;
-  readonly #timers = createTimers();
+  readonly #timers = createTimers((error) => reported(error, { operation: "directory.timer" }));
   readonly #bootstrapConfig: BootstrapConfig;
   readonly #incarnation: Incarnation;
 
@@ -298,7 +305,7 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
     const { topology, standbys, silent } = await readStandbys(this.env, this.#timers, request);
     if (silent.length > 0) {
       log.error("recovery_blocked", { from, shards: silent });
-      throw new Error(`the recovery waits for the standbys of these shards in ${from}: ${silent.join(", ")}`);
+      throw new ExpectedError(`the recovery waits for the standbys of these shards in ${from}: ${silent.join(", ")}`);
     }
     await this.#call("begin", [recoveredTopology(topology, buildTopology(this.#config), standbys, abandoned)]);
     putWithFormat(this.#storage, BEGUN_KEY, true);

@@ -2,7 +2,10 @@
 // object's storage. replica-rpc.ts describes its methods.
 
 import { FORMATS, UnsupportedFormatError } from "../../common/format.ts";
+import { ExpectedError } from "../../common/expected-error.ts";
 import { isolateSeenFrom } from "../../common/isolate.ts";
+import { isExpected } from "../../common/telemetry/error-details.ts";
+import { errorLog, logIfUnexpected, redacted } from "../../common/telemetry/error-log.ts";
 import { log } from "../../common/telemetry/log.ts";
 import { SLOW_ENTRIES_MAX, type SlowEntry } from "../../common/telemetry/slow-log.ts";
 import type { ObjectTimers } from "../../common/time/object-timers.ts";
@@ -46,6 +49,7 @@ import type { HandOverReply, RetireReply } from "../wire/stubs/replica-rpc.ts";
 import { statusOn } from "../wire/stubs/topology-admin.ts";
 import type { StepRequest } from "../wire/transaction-step.ts";
 import { BootstrapGuard } from "./bootstrap-guard.ts";
+import { replicaErrorContext } from "./error-context.ts";
 import { IdleExpiry } from "./idle-expiry.ts";
 import { ObservedColo } from "./observed-colo.ts";
 import { type OpenReplica, openReplica } from "./open-replica.ts";
@@ -140,6 +144,7 @@ export class CacheReplica {
       read: directory.read,
       store: (topology) => putWithFormat(ctx.storage, TOPOLOGY_KEY, topology),
       onInstalled: () => this.#open?.replica.topologyChanged(),
+      onError: (error) => logIfUnexpected(error, this.#errorContext("background")),
       timers: this.#timers,
     });
   }
@@ -259,7 +264,7 @@ export class CacheReplica {
   async receive(name: string, message: PeerMessage, epoch: number, trace?: string): Promise<readonly PeerMessage[]> {
     const replica = await this.#replica(name);
     if (message.kind === "ship_append" && message.ack === "durable")
-      this.ctx.waitUntil(this.#idleExpiry.noteUse(this.#timers.now()));
+      this.#inBackground(this.#idleExpiry.noteUse(this.#timers.now()));
     this.#topology.heardFromPeer(epoch, () => this.#open?.transport.tellEpoch(message.from));
     if (message.kind === "append") this.#inBackground(this.#standbyAlarm.retry());
     return replica.receive(message, trace);
@@ -334,7 +339,7 @@ export class CacheReplica {
 
   async readStandby(name: string, after: SnapshotCursor | undefined): Promise<StandbyPart> {
     const replica = await this.#replica(name);
-    if (this.#open?.isReadReplica !== true) throw new Error(`${name} is not a standby`);
+    if (this.#open?.isReadReplica !== true) throw new ExpectedError(`${name} is not a standby`);
     if (after === undefined) replica.storeAll();
     return standbyPart(this.#open.storage, after);
   }
@@ -382,7 +387,7 @@ export class CacheReplica {
   }
 
   #noteRead(): void {
-    this.ctx.waitUntil(this.#idleExpiry.noteRead(this.#timers.now()));
+    this.#inBackground(this.#idleExpiry.noteRead(this.#timers.now()));
   }
 
   #refusingOnBootstrapMismatch(): RoutedReplica | undefined {
@@ -414,11 +419,11 @@ export class CacheReplica {
     // Race: the call may wait for the Directory, and go on in the callback of the timer that ends that wait.
     this.#timers.noteArrival();
     if (this.#open === undefined) await this.#standbyAlarm.load();
-    if (this.#retirement.isRetired) throw new Error("this replica was removed, alone or with its shard");
+    if (this.#retirement.isRetired) throw new ExpectedError("this replica was removed, alone or with its shard");
     const takingOver = this.#open === undefined ? this.#standbyHolder.takingOver(name) : undefined;
     if (takingOver !== undefined) {
       // The caller may give up before a large standby has arrived.
-      this.ctx.waitUntil(takingOver.catch(() => undefined));
+      this.#inBackground(takingOver);
       // The Directory has the last topology of the lost home.
       return takingOver.then(() => this.#topology.refresh()).then(() => this.#replica(name, epoch));
     }
@@ -432,31 +437,41 @@ export class CacheReplica {
 
   #opened(name: string): ShardReplica {
     // Race: the shard may have been removed while the Directory was asked.
-    if (this.#retirement.isRetired) throw new Error("this replica was removed, alone or with its shard");
-    if (this.#isEnding) throw new Error("this replica has found its storage damaged and is about to restart");
+    if (this.#retirement.isRetired) throw new ExpectedError("this replica was removed, alone or with its shard");
+    if (this.#isEnding) throw new ExpectedError("this replica has found its storage damaged and is about to restart");
     try {
       this.#open ??= this.#start(name);
     } catch (error) {
       throw error instanceof UnsupportedFormatError ? this.#ports.halt(error) : error;
     }
-    if (this.#open.name !== name) throw new Error(`this object is ${this.#open.name}, not ${name}`);
+    if (this.#open.name !== name) throw new ExpectedError(`this object is ${this.#open.name}, not ${name}`);
     this.#open.replica.noteRequest();
     this.#inBackground(this.#standbyAlarm.rearmIfOverdue(this.#timers.now()));
     return this.#open.replica;
   }
 
   #inBackground(work: Promise<void> | undefined): void {
-    if (work !== undefined) this.ctx.waitUntil(work);
+    if (work === undefined) return;
+    this.ctx.waitUntil(work.catch((error) => logIfUnexpected(error, this.#errorContext("background"))));
+  }
+
+  /** Undefined: an object of a local cluster has opened no replica yet. */
+  get name(): string | undefined {
+    return this.#open?.name ?? this.ctx.id.name;
+  }
+
+  #errorContext(operation: string) {
+    return replicaErrorContext(operation, this.name);
   }
 
   #start(name: string): OpenReplica {
     if (this.ctx.id.name !== undefined && this.ctx.id.name !== name) {
-      throw new Error(`this object is ${this.ctx.id.name}, not ${name}`);
+      throw new ExpectedError(`this object is ${this.ctx.id.name}, not ${name}`);
     }
     const identity = parseReplicaName(name);
-    if (identity === undefined) throw new Error(`${name} is not the name of a replica`);
+    if (identity === undefined) throw new ExpectedError(`${name} is not the name of a replica`);
     const placement = this.#placementOf(name);
-    if (placement === undefined) throw new Error(`${name} is not part of the topology`);
+    if (placement === undefined) throw new ExpectedError(`${name} is not part of the topology`);
     this.#repairer.assertNoRepair();
     storeFormat(this.ctx.storage);
     this.#bootstrapConfig.record();
@@ -474,7 +489,7 @@ export class CacheReplica {
       isDiskFull: this.#ports.isDiskFull,
       messageRefused: this.#ports.refused,
       scheduleStandbySync: (backlog: StandbyBacklog, afterMs: number) =>
-        this.ctx.waitUntil(this.#standbyAlarm.schedule({ name, ...backlog }, this.#timers.now() + afterMs)),
+        this.#inBackground(this.#standbyAlarm.schedule({ name, ...backlog }, this.#timers.now() + afterMs)),
     };
     const open = openReplica(host, identity, placement);
     if (!open.isReadReplica) this.#followStandbySetting(open.replica);
@@ -507,12 +522,14 @@ export class CacheReplica {
       this.#ports.halt(new UnsupportedFormatError(error.message));
       return;
     }
-    const message = error instanceof Error ? error.message : String(error);
-    const isDamaged = error instanceof DamagedStorageError;
-    const event = isDamaged ? "replica_damaged" : "replica_restart";
-    log.error(event, { replica: this.#open?.name, message });
-    // The record that the data is damaged must be durable before the object restarts.
-    if (isDamaged) this.#end(message);
-    else this.ctx.abort(message);
+    if (error instanceof DamagedStorageError) {
+      log.error("replica_damaged", { replica: this.#open?.name, message: error.message });
+      // The record that the data is damaged must be durable before the object restarts.
+      this.#end(error.message);
+      return;
+    }
+    const id = errorLog.record(error, this.#errorContext("replication"), "replica_restart");
+    // Calls in progress fail with this message. They must still recognize an error of the platform.
+    this.ctx.abort((isExpected(error) ? (error as Error) : redacted(error, id)).message);
   }
 }

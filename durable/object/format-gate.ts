@@ -17,6 +17,11 @@ export class FormatGate<Content> {
     this.#start = start;
   }
 
+  /** The content, if it has been created. */
+  get started(): Content | undefined {
+    return this.#content;
+  }
+
   /** Returns the content. Throws UnsupportedFormatError if the gate is closed. */
   enter(): Content {
     if (this.#closedBy !== undefined) throw this.#closedBy;

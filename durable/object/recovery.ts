@@ -2,6 +2,7 @@
 // replica hands over its data. The first replica of each shard in the new home takes it over, before it answers
 // anything.
 
+import { ExpectedError } from "../../common/expected-error.ts";
 import { log } from "../../common/telemetry/log.ts";
 import { firstEpochOf } from "../../routing/topology/incarnation.ts";
 import { memberId, parseReplicaName } from "../../routing/topology/replica-name.ts";
@@ -92,7 +93,7 @@ export class StandbyHolder {
     const { env, readTopology, settings, storage } = this.#parts;
     const { number, from, abandoned } = settings.HALO_INCARNATION;
     const identity = parseReplicaName(name);
-    if (identity === undefined || from === undefined) throw new Error(`${name} has no standby to take over`);
+    if (identity === undefined || from === undefined) throw new ExpectedError(`${name} has no standby to take over`);
     const { cluster, shard } = identity;
     const source = { cluster, shard, epoch: firstEpochOf(number - 1) };
     // Only the Directory has seen the standbys of all shards, and knows which slots this one keeps.

@@ -1,6 +1,7 @@
 // An object's part in an operator's repair (storage/repair.ts). The repair takes many calls, so that each stays within
 // the platform's limit of processor time. The object runs no replica meanwhile.
 
+import { ExpectedError } from "../../common/expected-error.ts";
 import { log } from "../../common/telemetry/log.ts";
 import type { ReplicaTimers } from "../../common/time/port.ts";
 import { memberId, parseReplicaName } from "../../routing/topology/replica-name.ts";
@@ -45,7 +46,7 @@ export class Repairer {
   assertNoRepair(): void {
     const { storage, timers } = this.#parts;
     const isHeld = this.#isStepping || timers.now() < (storage.kv.get<number>(REPAIR_KEY) ?? 0);
-    if (isHeld) throw new Error("this replica is being repaired");
+    if (isHeld) throw new ExpectedError("this replica is being repaired");
     this.#job = undefined;
   }
 
@@ -81,7 +82,7 @@ export class Repairer {
   #begin(request: RepairRequest): AsyncGenerator<void, RepairEnd> {
     const { env, ownership, settings, storage } = this.#parts;
     const identity = parseReplicaName(request.to);
-    if (identity === undefined) throw new Error(`${request.to} is not the name of a replica`);
+    if (identity === undefined) throw new ExpectedError(`${request.to} is not the name of a replica`);
     const { shard } = identity;
     const standby = ownership.standby(shard, settings.HALO_STANDBY);
     // A silent standby stops the repair: it may have the only intact copy, which the result would replace.
@@ -91,7 +92,7 @@ export class Repairer {
         stubOf(env, standby)
           .readStandby(standby.name, after)
           .then(disposed, () => {
-            throw new Error(`the standby in ${standby.region} does not answer: try again, or set HALO_STANDBY to off`);
+            throw new ExpectedError(`the standby in ${standby.region} does not answer: try again, or set HALO_STANDBY to off`);
           }));
     const self = { member: memberId(identity), shard, topology: ownership.view.topology };
     return new Repair(storage, self, request).run(readStandby);

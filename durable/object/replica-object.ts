@@ -1,6 +1,8 @@
 // The Durable Object class of replicas. Each call first passes the checks that let releases run side by side: the
 // stored format, and what the request contains. cache-replica.ts does the work, and replica-rpc.ts describes the methods.
 
+import { replicaErrorContext } from "./error-context.ts";
+import { reported } from "../../common/telemetry/error-log.ts";
 import { DurableObject } from "cloudflare:workers";
 import { UnsupportedFormatError } from "../../common/format.ts";
 import { log } from "../../common/telemetry/log.ts";
@@ -25,13 +27,13 @@ import { CacheReplica } from "./cache-replica.ts";
 import { FormatGate } from "./format-gate.ts";
 import { refusalFor } from "./refusing-replica.ts";
 
-type Args<Method extends keyof CacheReplica> = Parameters<CacheReplica[Method]>;
+type Args<Method extends Exclude<keyof CacheReplica, "name">> = Parameters<CacheReplica[Method]>;
 
 const WRITING_CALLS: readonly EdgeCall[] = ["write", "batch", "purge"];
 
 export class ReplicaObject extends DurableObject<Variables> implements ReplicaRpc {
   readonly #gate: FormatGate<CacheReplica>;
-  readonly #timers = createTimers();
+  readonly #timers = createTimers((error) => reported(error, replicaErrorContext("timer", ReplicaObject.nameOf(this))));
   #hasLoggedRefusal = false;
 
   constructor(ctx: DurableObjectState, env: Variables) {
@@ -48,6 +50,10 @@ export class ReplicaObject extends DurableObject<Variables> implements ReplicaRp
           isDiskFull: this.isDiskFull?.bind(this),
         }),
     );
+  }
+
+  static nameOf(object: ReplicaObject): string | undefined {
+    return object.#gate.started?.name ?? object.ctx.id.name;
   }
 
   /** Whether the disk is nearly full. Only a host that can see its disk defines this, such as the container. */

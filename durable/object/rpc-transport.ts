@@ -1,5 +1,6 @@
 // ReplicaTransport over Durable Object RPC.
 
+import { ExpectedError } from "../../common/expected-error.ts";
 import type { ReplicaView } from "../../routing/topology/topology-view.ts";
 import type { PeerMessage } from "../shard/peer-message.ts";
 import type { Pong, ReplicaTransport, SnapshotPart, SnapshotPartReply } from "../shard/ports.ts";
@@ -53,7 +54,7 @@ export class RpcTransport implements ReplicaTransport {
 
   async #call<T>(to: string, run: (stub: ReplicaRpc, name: string) => Promise<T>): Promise<T> {
     const peer = this.#peerOf(to);
-    if (peer === undefined) throw new Error(`no replica ${to} in the topology`);
+    if (peer === undefined) throw new ExpectedError(`no replica ${to} in the topology`);
     return this.#stubs.call(peer, (stub) => run(stub, peer.name));
   }
 }

@@ -30,6 +30,8 @@ export interface TopologyWatchOptions {
   readonly store: (topology: Topology) => void;
   /** Called after a newer topology has been installed. */
   readonly onInstalled: () => void;
+  /** Called if a refresh fails that no caller waits for. */
+  readonly onError: (error: unknown) => void;
   readonly timers: ReplicaTimers;
 }
 
@@ -87,7 +89,7 @@ export class TopologyWatch {
 
   /** If the storage fails, the replica keeps its old topology. The health check reports the failing writes. */
   #refreshInBackground(): void {
-    this.refresh().catch(() => undefined);
+    this.refresh().catch(this.#options.onError);
   }
 
   /** Reads the topology from the Directory. Resolves even if the Directory does not answer. */

@@ -1,9 +1,10 @@
 // Pure. The errors for stored data that has changed since it was written, by a fault of the disk or a bug.
 
+import { ExpectedError } from "../../common/expected-error.ts";
 import { formatSlots } from "../../routing/slots.ts";
 
 /** The replica must serve nothing that depends on the damaged data. */
-export class DamagedStorageError extends Error {
+export class DamagedStorageError extends ExpectedError {
   override readonly name: string = "DamagedStorageError";
 }
 

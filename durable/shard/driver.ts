@@ -2,6 +2,7 @@
 // synchronous: nothing is awaited between `ready()` and the writes. The other parts of a replica (snapshots, batches,
 // reads) are called through hooks. Platform-free: storage, transport and timers are ports.
 
+import { ExpectedError } from "../../common/expected-error.ts";
 import type { ReplicaTimers } from "../../common/time/port.ts";
 import { invariant } from "../raft/invariant.ts";
 import type { LogEntry } from "../raft/log/entry.ts";
@@ -149,7 +150,7 @@ export class Driver {
    */
   turn(action?: TurnAction): void {
     invariant(!this.#isRunning, "turns do not nest");
-    if (this.#failed) throw new Error("halo: this replica has failed and is about to restart");
+    if (this.#failed) throw new ExpectedError("halo: this replica has failed and is about to restart");
     this.#isRunning = true;
     try {
       const nowMs = this.#timers.now();
@@ -199,8 +200,8 @@ export class Driver {
       this.#replyTo = undefined;
     }
     // The peer treats this replica as unreachable, and turns to another without waiting.
-    if (refusal !== undefined) throw new Error(refusal);
-    if (this.#limit !== undefined && message.kind !== "pre_vote") throw new Error(LIMIT_REASONS[this.#limit]);
+    if (refusal !== undefined) throw new ExpectedError(refusal);
+    if (this.#limit !== undefined && message.kind !== "pre_vote") throw new ExpectedError(LIMIT_REASONS[this.#limit]);
     return replies;
   }
 

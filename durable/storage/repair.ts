@@ -6,6 +6,7 @@
 // Invariants: nothing changes before the last step, which is one transaction. It loses no more than the operator has
 // accepted. Terms, log indexes and versions continue above all earlier ones, so every other replica takes a snapshot.
 
+import { ExpectedError } from "../../common/expected-error.ts";
 import { compareListed, indexKeyOf } from "../../common/keys/listing.ts";
 import { formatSlots } from "../../routing/slots.ts";
 import { continuedIn, incarnationNumberOf } from "../../routing/topology/incarnation.ts";
@@ -139,7 +140,7 @@ export class Repair {
 
   async *#importStandby(first: StandbyPart, readStandby: ReadStandby): AsyncGenerator<void, void> {
     for (let part = first; ; part = await readStandby(part.next)) {
-      if (part.index !== first.index) throw new Error("the standby has changed during the repair");
+      if (part.index !== first.index) throw new ExpectedError("the standby has changed during the repair");
       this.#storage.importChunk(part.bytes);
       if (part.next === undefined) return;
       yield;

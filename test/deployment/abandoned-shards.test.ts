@@ -62,7 +62,8 @@ test.for(["fails", "hangs"])("a standby that %s is named, abandoned, and ignored
     const version = await versionOf();
     await loseHome(cluster);
     const { name } = standbyOf(cluster, 1);
-    const silence = () => (fault === "fails" ? Promise.reject(new Error("lost")) : new Promise(() => undefined));
+    const silence = () =>
+      fault === "fails" ? Promise.reject(new Error("Network connection lost.")) : new Promise(() => undefined);
     deployment.onCall = ({ to }) => (to === name ? silence() : undefined);
     await expect(runRecover(cluster)).rejects.toThrow(/no standby answers for shard 1: .* --abandon 1$/);
     await expect(runRecover(cluster, "1,7")).rejects.toThrow("the cluster has no shard 7");
@@ -86,7 +87,7 @@ test.for(["storedStandby", "handOver"])("a deployed recovery that waits for %s c
     await runRecover(cluster);
     const { name } = standbyOf(cluster, 1);
     deployment.onCall = ({ to, method }) => {
-      if (to === name && (method === silentTo || method === "handOver")) throw new Error("lost");
+      if (to === name && (method === silentTo || method === "handOver")) throw new Error("Network connection lost.");
     };
     await expect(halo.get(lost, text)).rejects.toThrow();
     const isBlocked = deployment.log.some((line) => line.includes("recovery_blocked"));
@@ -137,7 +138,7 @@ test.for(["coordinator", "participant"])("an unfinished transaction ends if its 
     const [[first = ""] = [], [second = ""] = []] = await fill(cluster);
     deployment.onCall = ({ method, args: [request] }) => {
       if (method === "transact" && unpack<StepRequest>(request as never).step.kind !== "prepare")
-        throw new Error("lost");
+        throw new Error("Network connection lost.");
     };
     await halo.transaction({ onSuccess: [first, second].map((key) => op.set(key, "new", text)) });
     await loseHome(cluster);

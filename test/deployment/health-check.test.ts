@@ -151,7 +151,8 @@ describe("one faulty replica of three", () => {
       await operator.untilSettled();
       expect(await halo.get("key")).toBe("value");
       expect(await doctorFailures(cluster)).toEqual({});
-      if (fault === "write_failed") takeEvents(cluster, "replica_restart");
+      if (fault === "write_failed")
+        for (const event of ["replica_restart", "unexpected_error"]) takeEvents(cluster, event);
     }),
   );
 

@@ -137,6 +137,7 @@ export class Instance implements Caller {
     this.watch = new TopologyWatch({
       ownership: this.ownership,
       read: () => world.readDirectory(this),
+      onError: () => undefined,
       store: (topology) => {
         if (!this.storage.isGone) host.topology = topology;
       },

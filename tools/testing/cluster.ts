@@ -2,6 +2,7 @@
 // tests get the same responses, limits and errors as a deployment.
 
 import type { HaloBinding } from "../../client/transport.ts";
+import { errorLog } from "../../common/telemetry/error-log.ts";
 import { replicaSettings } from "../../durable/object/replica-settings.ts";
 import { Ownership } from "../../durable/shard/ownership.ts";
 import { ShardReplica } from "../../durable/shard/shard-replica.ts";
@@ -46,7 +47,7 @@ export function createCluster(clock: SkippingClock): HaloBinding {
     random: Math.random,
     admin: { read: async () => topology, change: unsupported, pauseBackground: unsupported },
     replicas: { transferLeadership: unsupported, pauseBackground: unsupported, repair: unsupported },
-    onInternalError: (name) => console.error(`halo: unexpected ${name} in the test Halo`),
+    onInternalError: (error, context) => errorLog.record(error, context),
   });
   return { request: (request) => answerBinding((sent) => app.fetch(sent, services, CONTEXT), request) };
 }

@@ -1,5 +1,7 @@
 // The cron trigger's handler: runs the health check, and pushes its metrics.
 
+import { ExpectedError } from "../../common/expected-error.ts";
+import { reported } from "../../common/telemetry/error-log.ts";
 import { log } from "../../common/telemetry/log.ts";
 import { VERSION } from "../../common/version.ts";
 import { regionsIn } from "../../routing/regions/jurisdiction.ts";
@@ -11,8 +13,16 @@ import { healthCheckPorts } from "./ports.ts";
 
 /** Examines the replicas, logs what is wrong, and replaces those that have been gone or faulty for too long. */
 export async function runHealthCheck(env: Variables): Promise<void> {
+  try {
+    await checkAndLog(env);
+  } catch (error) {
+    throw reported(error, { operation: "healthCheck" });
+  }
+}
+
+async function checkAndLog(env: Variables): Promise<void> {
   const read = readSettings(env);
-  if (!read.ok) throw new Error(read.problems.join("; "));
+  if (!read.ok) throw new ExpectedError(read.problems.join("; "));
   const { cluster, telemetry } = edgeConfigOf(read.settings);
   const replaceAfterMs = read.settings.HALO_REPLACE_AFTER_SECONDS * 1_000;
   const regions = regionsIn(read.settings.HALO_JURISDICTION);

@@ -1,6 +1,7 @@
 // The two ways in which bytes cross between a request and its peer. Both move one chunk at a time, and end if the peer
 // stalls (request-memory.ts).
 
+import { ExpectedError } from "../../common/expected-error.ts";
 import { type Parsed, type Problem, parsed, problem, refused } from "../../common/http/problem.ts";
 import { CHUNK_BYTES, NO_MEMORY, type RequestMemory } from "./request-memory.ts";
 
@@ -171,7 +172,7 @@ class PacedSource {
   #awaitPeer(controller: ReadableStreamDefaultController<Uint8Array>): void {
     this.#memory.awaitPeer(() => {
       this.cancel();
-      controller.error(new Error("the reply was read too slowly"));
+      controller.error(new ExpectedError("the reply was read too slowly"));
     });
   }
 }

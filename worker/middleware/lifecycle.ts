@@ -1,16 +1,22 @@
 // The resources of a request: its background work, its body and its share of the isolate's memory (../memory/).
 
 import { createMiddleware } from "hono/factory";
+import { isExpected } from "../../common/telemetry/error-details.ts";
 import { budgetedClient } from "../memory/budgeted-client.ts";
 import { RequestMemory } from "../memory/request-memory.ts";
 import { releasing } from "../memory/streams.ts";
 import type { EdgeEnv } from "../router/context.ts";
+import { ProblemError } from "../router/replies.ts";
+import { recordError } from "../router/unexpected.ts";
 import { discardUnreadBody } from "../router/unread-body.ts";
 import { tracedClient } from "../shards/shard-client.ts";
 
 /** Provides `c.var.waitUntil`, and holds the response back until the client has sent the whole request. */
 export const lifecycle = createMiddleware<EdgeEnv>(async (c, next) => {
-  c.set("waitUntil", (promise) => c.executionCtx.waitUntil(promise));
+  const onError = (error: unknown): void => {
+    if (!isExpected(error) && !(error instanceof ProblemError)) recordError(c, error);
+  };
+  c.set("waitUntil", (promise) => c.executionCtx.waitUntil(promise.catch(onError)));
   await next();
   await discardUnreadBody(c.env.timers, c.req.raw);
 });

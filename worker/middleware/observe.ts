@@ -8,6 +8,7 @@ import type { Route } from "../router/route.ts";
 export const observe = ({ id, head }: Route) =>
   createMiddleware<EdgeEnv>(async (c, next) => {
     const operation = c.req.method === "HEAD" && head !== undefined ? head.id : id;
+    c.set("operation", operation);
     await c.env.telemetry.observe(operation, c.req.raw, async (note, trace) => {
       c.set("note", note);
       c.set("trace", trace);

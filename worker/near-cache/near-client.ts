@@ -220,7 +220,7 @@ class NearReads {
       if (hotKey.fetchingSinceMs === startedMs) hotKey.fetchingSinceMs = undefined;
     });
     // If the client disconnects, the fetch must go on for the other requests.
-    this.#deps.background(fetched.catch(ignore));
+    this.#deps.background(fetched);
     return fetched;
   }
 

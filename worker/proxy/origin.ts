@@ -3,6 +3,7 @@
 import { fetchUncached } from "../../client/responses/exchange.ts";
 import { VERBATIM } from "../../client/responses/reply.ts";
 import type { OriginRequest } from "../../client/responses/rules/forwarding.ts";
+import { ExpectedError } from "../../common/expected-error.ts";
 
 /** The least and the most time that a request with a body gets for its upload, beside HALO_ORIGIN_TIMEOUT_MS. */
 const UPLOAD_MS_MIN = 300_000;
@@ -48,7 +49,7 @@ export async function askOrigin(request: Request, sent: OriginRequest, timeoutMs
     const isEncoded = headers.has("content-encoding") && status >= 200 && status <= 599;
     return isEncoded ? new Response(response.body, { status, headers, ...VERBATIM }) : response;
   } catch (error) {
-    throw signal.aborted ? new OriginTimeout() : error;
+    throw signal.aborted ? new OriginTimeout() : new ExpectedError("the origin did not answer", { cause: error });
   } finally {
     clearTimeout(timer);
   }

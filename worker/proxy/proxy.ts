@@ -17,6 +17,8 @@ import { problem } from "../../common/http/problem.ts";
 import { MISS_REPORT_KEY, MISS_REPORT_SECONDS } from "../../common/http/response-keys.ts";
 import { VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
 import { RESPONSES_CALLER } from "../../common/memory-budget.ts";
+import { isProgrammingError } from "../../common/telemetry/error-details.ts";
+import { errorLog } from "../../common/telemetry/error-log.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
 import { SCOPED_TOKEN } from "../auth/scoped-tokens.ts";
 import { clusterTag } from "../http/bookmark.ts";
@@ -127,7 +129,8 @@ export class CachingProxy {
       return rewritten(reply, { origin: this.#origin, site, target: `${pathname}${search}` });
     } catch (error) {
       if (error instanceof OriginTimeout) return ownReply(504, "fwd=miss; detail=origin-timeout");
-      return ownReply(502, "fwd=miss; detail=origin-error");
+      if (!isProgrammingError(error)) return ownReply(502, "fwd=miss; detail=origin-error");
+      return ownReply(502, `fwd=miss; detail=error-id-${errorLog.record(error, { operation: "proxy" })}`);
     }
   }
 

@@ -1,5 +1,6 @@
 // The Hono context of the edge: `c.env` has the services of the isolate, and `c.var` what middleware sets for a request.
 
+import type { ErrorContext } from "../../common/telemetry/error-log.ts";
 import type { SlowEntry } from "../../common/telemetry/slow-log.ts";
 import type { HealthView } from "../../durable/wire/health-protocol.ts";
 import type { ProbeReply, ProbeRequest, ProbeTarget } from "../../durable/wire/probe.ts";
@@ -64,7 +65,7 @@ export interface EdgeDeps extends KvDeps, AccessDeps, AdminDeps {
 export interface EdgeServices extends Omit<Shared<EdgeDeps>, "principal"> {
   readonly config: EdgeConfig;
   readonly limits: TokenLimits;
-  readonly onInternalError: (name: string) => void;
+  readonly onInternalError: (error: unknown, context: ErrorContext) => string;
 }
 
 export interface EdgeEnv {
@@ -76,7 +77,8 @@ export interface EdgeEnv {
     caller: Caller;
     /** The shard client with the caller's permissions. Set by `authorize`. */
     client: ShardClient;
-    /** Set by `observe`, as is `trace`. */
+    /** Set by `observe`, as are `note` and `trace`. */
+    operation: string | undefined;
     note: RequestNote;
     trace: ActiveTrace | undefined;
     /** Set by `reserveMemory`. */

@@ -15,6 +15,7 @@ import type { InvalidCode, Provenance } from "../../durable/wire/protocol.ts";
 import { SERVED_BY, servedBy } from "../http/served-by.ts";
 import { CHUNK_BYTES, type RequestMemory } from "../memory/request-memory.ts";
 import type { FinalRefusal } from "../shards/operations.ts";
+import { lazyBody } from "./lazy-body.ts";
 
 export type ReplyHeaders = Record<string, string>;
 
@@ -171,7 +172,7 @@ export function jsonListReply<Element>(
     controller.enqueue(encoder.encode(unsent.pop() ?? nextText()));
     if (list.length === 0) controller.close();
   };
-  return uncachedReply(new ReadableStream({ pull }, { highWaterMark: 0 }), JSON_TYPE, headers);
+  return uncachedReply(lazyBody("stream.list", { pull }), JSON_TYPE, headers);
 }
 
 /** A reply that caches must not store, and whose content type browsers must not guess. */

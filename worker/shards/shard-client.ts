@@ -3,6 +3,8 @@
 // ports. So the simulator runs it unchanged. The client keeps what it learns as long as the isolate lives, and treats
 // it as a hint.
 
+import { isProgrammingError, referencedErrorId } from "../../common/telemetry/error-details.ts";
+import type { ErrorContext } from "../../common/telemetry/error-log.ts";
 import type { LoadBalancer } from "../../routing/balancing/load-balancer.ts";
 import { HEDGE_BUDGET, RETRY_BUDGET, RequestBudget } from "../../routing/balancing/request-budget.ts";
 import type { Region } from "../../routing/regions/region.ts";
@@ -92,6 +94,8 @@ export interface ShardClientDeps {
   /** Set if the replicas run in this process and answer every call. Calls in flight then have no timeout. */
   readonly alwaysAnswers?: boolean | undefined;
   readonly options?: Partial<ShardClientOptions>;
+  /** Logs an unexpected error, and returns its id. Absent: errors are not logged. */
+  readonly onInternalError?: ((error: unknown, context: ErrorContext) => string) | undefined;
 }
 
 /** A count that no row matches. It only serves to learn which replica leads. */
@@ -189,6 +193,8 @@ function createCallContext(
     alwaysAnswers: deps.alwaysAnswers === true,
     balanced: (members, nowMs, balance) => order.balanced(members, nowMs, balance),
     maybeMove: (moved) => topology.maybeMove(moved),
+    onCallError: (error, operation, shard) =>
+      isProgrammingError(error) ? deps.onInternalError?.(error, { operation, shard }) : referencedErrorId(error),
     refreshTopology() {
       const nowMs = now();
       if (nowMs - lastTopologyReadMs < TOPOLOGY_READ_INTERVAL_MS) return;

@@ -1,6 +1,7 @@
 // Checkpoints, log compaction and snapshots of one replica. Decides when the changes in memory are written, and how much
 // log is kept. Sends the whole state to a member that is too far behind. Platform-free.
 
+import { ExpectedError } from "../../../common/expected-error.ts";
 import { STORAGE_BYTES_MAX_DEFAULT } from "../../../common/keys/budget.ts";
 import { isSystemKey } from "../../../common/keys/keyspace.ts";
 import { invariant } from "../../raft/invariant.ts";
@@ -266,7 +267,7 @@ export class Checkpoints {
     this.#deps.driver.turn(() => {
       limit = attempt(write);
     });
-    if (limit !== undefined) throw new Error(LIMIT_REASONS[limit]);
+    if (limit !== undefined) throw new ExpectedError(LIMIT_REASONS[limit]);
   }
 
   /** Takes a checkpoint of everything that is applied, in one turn. */
@@ -338,7 +339,7 @@ export class Checkpoints {
       invariant(meta !== undefined, "a read replica knows the term of its checkpoint");
       // This write must be stored with the checkpoint or not at all, so a limit ends the instance like any other error.
       const limit = tryWrite(() => storage.compactLog(meta));
-      if (limit !== undefined) throw new Error(`the log of a read replica was not cut: ${limit}`);
+      if (limit !== undefined) throw new ExpectedError(`the log of a read replica was not cut: ${limit}`);
       return;
     }
     const { entriesKept, logBytes, keptBytesMax } = this.#limits;

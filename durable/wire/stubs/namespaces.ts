@@ -6,6 +6,7 @@
 // Every stub comes from a namespace of this file. So HALO_JURISDICTION, which restricts them, holds for every object.
 
 import { exports } from "cloudflare:workers";
+import { ExpectedError } from "../../../common/expected-error.ts";
 import type { Jurisdiction } from "../../../routing/regions/jurisdiction.ts";
 import { DIRECTORY_BINDING, replicaBindingName } from "../../../routing/regions/region.ts";
 import type { ReplicaPlacement } from "../../../routing/topology/topology.ts";
@@ -69,14 +70,14 @@ export function assertInJurisdiction(env: HaloEnv, id: DurableObjectId): void {
   if (own === wanted) return;
   const namespace = unrestricted(env, DIRECTORY_BINDING, DIRECTORY_CLASS);
   const isLocal = own === undefined && restricted(namespace, wanted) === namespace;
-  if (!isLocal) throw new Error(`HALO_JURISDICTION was ${own ?? "unset"} when this object was created`);
+  if (!isLocal) throw new ExpectedError(`HALO_JURISDICTION was ${own ?? "unset"} when this object was created`);
 }
 
 /** Throws if the setting is invalid, so that a typing error creates no object outside. */
 export function jurisdictionOf(env: Variables): Jurisdiction | undefined {
   if (env.HALO_JURISDICTION === undefined) return undefined;
   const read = readSetting("HALO_JURISDICTION", env.HALO_JURISDICTION);
-  if (!read.ok) throw new Error(read.problem);
+  if (!read.ok) throw new ExpectedError(read.problem);
   return read.value as Jurisdiction | undefined;
 }
 
@@ -99,7 +100,7 @@ function unrestricted(env: HaloEnv, binding: string, className: string): unknown
   const bound = (env as Readonly<Record<string, unknown>>)[binding];
   if (bound !== undefined) return bound;
   const problem = problemWith(className);
-  if (problem !== undefined) throw new Error(problem);
+  if (problem !== undefined) throw new ExpectedError(problem);
   return exported(className);
 }
 

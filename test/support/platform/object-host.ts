@@ -158,7 +158,7 @@ class Instance implements Caller {
       id: { name: host.name, jurisdiction: ports.jurisdiction },
       storage: this.#storage,
       waitUntil: this.#scope.waitUntil,
-      abort: () => this.end(),
+      abort: (message?: string) => this.end(message),
     };
     this.#started = new Promise<void>((resolve) => time.after(COLD_START_MS, () => this.isAlive && resolve())).then(
       () => new this.#scope.worker[host.className](context, ports.env()),
@@ -203,14 +203,14 @@ class Instance implements Caller {
   }
 
   /** Writes that are not committed yet are lost. */
-  end(): void {
+  end(message = "Durable Object reset."): void {
     if (!this.isAlive) return;
     this.isAlive = false;
     this.#scope.end();
     this.#cancelHibernation();
     this.#host.disk.crash(0);
     for (const reject of this.#incoming) {
-      reject(Object.assign(new Error("Durable Object reset."), { durableObjectReset: true }));
+      reject(Object.assign(new Error(message), { durableObjectReset: true }));
     }
   }
 

@@ -69,6 +69,7 @@ describe("the topology watch", () => {
     const events: string[] = [];
     const watch = new TopologyWatch({
       ownership,
+      onError: () => undefined,
       read: () => {
         const answer = answers.shift() ?? "silent";
         events.push("asked");

@@ -3,6 +3,7 @@
 import type { ExecutionContext } from "hono";
 import { expect } from "vitest";
 import { MemoryBudget } from "../../../common/memory-budget.ts";
+import { detailsOf } from "../../../common/telemetry/error-details.ts";
 import { readSettings } from "../../../settings/read.ts";
 import { createHttpApp } from "../../../worker/admin/app.ts";
 import type { AuditDetail } from "../../../worker/audit/audit.ts";
@@ -54,7 +55,7 @@ export function setUp(
     port: world.port,
     config: edgeConfigOf(read.settings),
     auditLog,
-    onInternalError: (name) => internalErrors.push(name),
+    onInternalError: (error) => String(internalErrors.push(detailsOf(error).error)),
   });
   const hono = deps.consoleFiles === undefined ? APP : createHttpApp(deps.consoleFiles);
   const app = {

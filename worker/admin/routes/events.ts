@@ -5,6 +5,7 @@
 import { problem } from "../../../common/http/problem.ts";
 import { OBSERVING } from "../../../settings/principal.ts";
 import type { EdgeDeps } from "../../router/context.ts";
+import { lazyBody } from "../../router/lazy-body.ts";
 import { problemReply } from "../../router/replies.ts";
 import { route } from "../../router/route.ts";
 import { type ClusterChange, type ClusterView, type EventsEnd, eventsQuerySchema } from "../admin-schemas.ts";
@@ -57,8 +58,8 @@ export const eventRoutes = [
         return problemReply(problem("too-many-streams", detail), { "Retry-After": "5" });
       }
       const watch = new Watch(deps, stream, intervalMs);
-      // With a high-water mark of 0, replicas are asked only when the client reads.
-      const body = new ReadableStream<Uint8Array>(watch, { highWaterMark: 0 });
+      // Replicas are asked only when the client reads.
+      const body = lazyBody("stream.events", watch);
       return new Response(body, {
         headers: {
           "Content-Type": "text/event-stream",

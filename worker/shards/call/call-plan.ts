@@ -44,6 +44,8 @@ export interface CallContext {
   /** The given replicas, in the order of the balance policy. */
   balanced(members: readonly GroupMember[], nowMs: number, balance: BalancePolicy | undefined): readonly GroupMember[];
   readonly counts: CallCounts;
+  /** Logs the error of a call if the edge has a bug. Returns its id, also if the replica has logged it. */
+  onCallError(error: unknown, operation: string, shard: number): string | undefined;
   /** The budget for repeating requests that had no answer, or that no replica could serve. */
   readonly retries: RequestBudget;
   /** The budget for sending a read below `strong` to one more replica. */

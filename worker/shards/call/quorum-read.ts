@@ -112,6 +112,7 @@ export class QuorumRead {
       reply = await this.#send(member, member === this.#primary);
     } catch (error) {
       member.heardMs = Number.NEGATIVE_INFINITY;
+      context.onCallError(error, "call.quorumRead", this.#group.view.shard);
       const { kind } = classifyTransportError(error);
       context.counts[kind === "overloaded" ? kind : "refused"]++;
       if (kind === "overloaded" || kind === "quota")

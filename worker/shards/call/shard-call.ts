@@ -6,6 +6,7 @@
 // write may have been applied.
 
 import { QUOTA_REASON, quotaResetsInMs } from "../../../common/plan-limits.ts";
+import { errorReference } from "../../../common/telemetry/error-details.ts";
 import type { Refusal } from "../../../durable/wire/protocol.ts";
 import type { RequestBudget } from "../../../routing/balancing/request-budget.ts";
 import type { FailureKind } from "../../../routing/health/replica-health.ts";
@@ -48,6 +49,8 @@ export class ShardCall<Result extends CallResult> {
   #unsupported: Set<GroupMember> | undefined;
   #isDone = false;
   #lastReason = "no replica of the shard answered in time";
+  /** The id of the last logged error that has failed an attempt. */
+  #errorId: string | undefined;
 
   private constructor(context: CallContext, plan: CallPlan<Result>, nowMs: number) {
     this.#context = context;
@@ -291,6 +294,8 @@ export class ShardCall<Result extends CallResult> {
     const { counts, now, times } = this.#context;
     const { member } = attempt;
     const nowMs = now();
+    const operation = isWrite(this.#plan) ? "call.write" : "call.read";
+    this.#errorId = this.#context.onCallError(error, operation, attempt.group.view.shard) ?? this.#errorId;
     const isBroken = kind === "refused" || kind === "failed";
     const isExcused = isBroken && (this.#plan.isRepeatable || !maybeDelivered) && member.health.excuseError();
     if (kind === "overloaded") {
@@ -419,11 +424,15 @@ export class ShardCall<Result extends CallResult> {
   }
 
   #unknownOutcome(reason: string): Result | FinalRefusal {
-    return this.#plan.unknown?.(reason, this.#round.group.leaderTerm) ?? this.#unavailable(reason);
+    return this.#plan.unknown?.(this.#withErrorId(reason), this.#round.group.leaderTerm) ?? this.#unavailable(reason);
   }
 
   #unavailable(reason: string): FinalRefusal {
-    return { status: "unavailable", reason, term: this.#round.group.leaderTerm };
+    return { status: "unavailable", reason: this.#withErrorId(reason), term: this.#round.group.leaderTerm };
+  }
+
+  #withErrorId(reason: string): string {
+    return this.#errorId === undefined ? reason : `${reason} ${errorReference(this.#errorId)}`;
   }
 
   #finish(result: Result | FinalRefusal, answeredBy?: GroupMember): void {

@@ -2,6 +2,7 @@
 // stages each part in the shard as soon as it has arrived. The final put names all parts and makes the value visible.
 // The shard removes the parts of uploads that were never finished.
 
+import { ExpectedError } from "../../../common/expected-error.ts";
 import { type Parsed, type Problem, parsed, problem } from "../../../common/http/problem.ts";
 import type { ByteRange } from "../../../common/http/range.ts";
 import { namespaceOf } from "../../../common/keys/keyspace.ts";
@@ -14,6 +15,7 @@ import { GrowingBytes } from "../../http/growing-bytes.ts";
 import type { KeyTarget } from "../../http/key-target.ts";
 import type { RequestMemory } from "../../memory/request-memory.ts";
 import { receiveBody } from "../../memory/streams.ts";
+import { lazyBody } from "../../router/lazy-body.ts";
 import { problemOfRefusal, problemReply, refusalReply } from "../../router/replies.ts";
 import type { FinalRefusal, Operations, WriteResult } from "../../shards/operations.ts";
 import { type RetryingWriter, writeWithRetries } from "../../shards/retrying-write.ts";
@@ -149,7 +151,7 @@ export async function streamParts(
       const part = next++;
       const bytes = fetched.pop() ?? (await client.part(slot, key, upload, part));
       if (!(bytes instanceof Uint8Array)) {
-        controller.error(new Error("the value was replaced while it was being read"));
+        controller.error(new ExpectedError("the value was replaced while it was being read"));
         return;
       }
       const start = part * PART_BYTES_MAX;
@@ -157,7 +159,7 @@ export async function streamParts(
       if (part >= end) controller.close();
     },
   };
-  return new ReadableStream<Uint8Array>(source, { highWaterMark: 0 });
+  return lazyBody("stream.value", source);
 }
 
 /** Responds with a range of the entry's value, whether it is in the entry or in parts. */

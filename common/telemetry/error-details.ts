@@ -1,0 +1,60 @@
+// Pure. What may be said about an error. Its message never is: it can quote a key, a value or a token.
+
+import { ExpectedError } from "../expected-error.ts";
+
+export const FRAMES_MAX = 16;
+const FRAME_CHARACTERS_MAX = 300;
+
+export interface ErrorDetails {
+  /** The error's name, or the type of a thrown value that is not an error. */
+  readonly error: string;
+  /** The stack frames, innermost first, such as `Store.apply (index.js:12:345)`. */
+  readonly frames: readonly string[];
+}
+
+export function detailsOf(error: unknown): ErrorDetails {
+  if (!(error instanceof Error)) return { error: typeof error, frames: [] };
+  return { error: /^\w{1,64}$/.test(error.name) ? error.name : "Error", frames: framesOf(error) };
+}
+
+/** V8 begins the stack with the message, whose lines may look like frames. */
+function framesOf({ message, stack = "" }: Error): readonly string[] {
+  const start = stack.indexOf(message);
+  const lines = (start < 0 ? stack : stack.slice(start + message.length)).split("\n");
+  const first = 1 + lines.findLastIndex((line, at) => at === 0 || !line.startsWith("    at "));
+  return lines.slice(first, first + FRAMES_MAX).map((line) => line.slice("    at ".length, FRAME_CHARACTERS_MAX));
+}
+
+/** The words by which an error's message, or the `detail` of a problem, refers to a logged error. */
+export function errorReference(id: string): string {
+  return `(error id ${id})`;
+}
+
+/** Returns the id to which the error's message refers. Only the message survives a call between objects. */
+export function referencedErrorId(error: unknown): string | undefined {
+  return error instanceof Error ? /halo: unexpected \w+ \(error id (\w{8})\)$/.exec(error.message)?.[1] : undefined;
+}
+
+/** The messages of platform errors that have no flag. Callers tell them apart by their text. */
+const PLATFORM_MESSAGES = [
+  /^(Network connection lost|Durable Object |Your account is generating too much load|Worker ".*" not found)/,
+  /connection (refused|reset)|ECONNREFUSED|disconnected/i,
+  /SQLITE_FULL|database or disk is full|Exceeded allowed /,
+];
+
+/** Whether the error is part of normal operation, comes from the platform, or was thrown by another object. */
+export function isExpected(error: unknown): boolean {
+  if (error instanceof ExpectedError) return true;
+  if (!(error instanceof Error)) return false;
+  const { durableObjectReset, overloaded, remote, retryable }: Record<string, unknown> = Object(error);
+  if (durableObjectReset === true || overloaded === true || remote === true || retryable === true) return true;
+  return error.name === "Error" && PLATFORM_MESSAGES.some((pattern) => pattern.test(error.message));
+}
+
+/**
+ * Whether a failed call shows a mistake in the caller's own code. A plain `Error` does not, because the platform has
+ * more ways to fail a call than it documents.
+ */
+export function isProgrammingError(error: unknown): boolean {
+  return !isExpected(error) && /^(Type|Range|Reference|Syntax|DataClone|Invariant)Error$/.test(detailsOf(error).error);
+}

@@ -1,0 +1,44 @@
+// The outermost handler of a Durable Object's errors. It covers the constructor and every public method, so a new
+// method needs nothing to have its errors logged.
+
+import { type ErrorContext, reported } from "../common/telemetry/error-log.ts";
+
+// biome-ignore lint/suspicious/noExplicitAny: TypeScript lets only a constructor of this type be extended generically.
+type ObjectClass = new (...args: any[]) => object;
+
+interface Call<Instance> {
+  /** Undefined: the constructor has thrown. */
+  readonly object: Instance | undefined;
+  readonly method: string;
+  readonly args: readonly unknown[];
+}
+
+/** Returns a subclass that logs unexpected errors, and throws them on with their id in place of their message. */
+export function withErrorBoundary<Class extends ObjectClass>(
+  Base: Class,
+  contextOf: (call: Call<InstanceType<Class>>) => ErrorContext,
+): Class {
+  class Guarded extends Base {
+    // biome-ignore lint/suspicious/noExplicitAny: see ObjectClass.
+    constructor(...args: any[]) {
+      try {
+        super(...args);
+      } catch (error) {
+        throw reported(error, contextOf({ object: undefined, method: "constructor", args }));
+      }
+    }
+  }
+  for (const [method, descriptor] of Object.entries(Object.getOwnPropertyDescriptors(Base.prototype))) {
+    const run = descriptor.value;
+    if (method === "constructor" || typeof run !== "function") continue;
+    async function value(this: InstanceType<Class>, ...args: unknown[]): Promise<unknown> {
+      try {
+        return await run.apply(this, args);
+      } catch (error) {
+        throw reported(error, contextOf({ object: this, method, args }));
+      }
+    }
+    Object.defineProperty(Guarded.prototype, method, { ...descriptor, value });
+  }
+  return Guarded;
+}
