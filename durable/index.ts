@@ -2,8 +2,8 @@
 
 import { Directory as BareDirectory } from "./directory/directory.ts";
 import { withErrorBoundary } from "./error-boundary.ts";
-import { ReplicaObject as BareReplica } from "./object/replica-object.ts";
 import { replicaErrorContext } from "./object/error-context.ts";
+import { ReplicaObject as BareReplica } from "./object/replica-object.ts";
 import { EDGE_CALLS } from "./wire/protocol.ts";
 
 export const Directory = /* @__PURE__ */ withErrorBoundary(BareDirectory, ({ method }) => ({

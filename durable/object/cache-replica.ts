@@ -1,8 +1,8 @@
 // One replica of one shard in a Durable Object (replica-object.ts). It runs the platform-free ShardReplica on the
 // object's storage. replica-rpc.ts describes its methods.
 
-import { FORMATS, UnsupportedFormatError } from "../../common/format.ts";
 import { ExpectedError } from "../../common/expected-error.ts";
+import { FORMATS, UnsupportedFormatError } from "../../common/format.ts";
 import { isolateSeenFrom } from "../../common/isolate.ts";
 import { isExpected } from "../../common/telemetry/error-details.ts";
 import { errorLog, logIfUnexpected, redacted } from "../../common/telemetry/error-log.ts";

@@ -1,10 +1,9 @@
 // The Durable Object class of replicas. Each call first passes the checks that let releases run side by side: the
 // stored format, and what the request contains. cache-replica.ts does the work, and replica-rpc.ts describes the methods.
 
-import { replicaErrorContext } from "./error-context.ts";
-import { reported } from "../../common/telemetry/error-log.ts";
 import { DurableObject } from "cloudflare:workers";
 import { UnsupportedFormatError } from "../../common/format.ts";
+import { reported } from "../../common/telemetry/error-log.ts";
 import { log } from "../../common/telemetry/log.ts";
 import { createTimers } from "../../common/time/timers.ts";
 import type { Variables } from "../../settings/read.ts";
@@ -24,6 +23,7 @@ import type { ReplicaRpc } from "../wire/stubs/replica-rpc.ts";
 import type { StepRequest } from "../wire/transaction-step.ts";
 import { unsupportedIn } from "../wire/unsupported.ts";
 import { CacheReplica } from "./cache-replica.ts";
+import { replicaErrorContext } from "./error-context.ts";
 import { FormatGate } from "./format-gate.ts";
 import { refusalFor } from "./refusing-replica.ts";
 

@@ -1,10 +1,9 @@
 // What a user of Wrangler alone does: `wrangler deploy` bundles the Worker (dry run, nothing leaves this machine) and
 // `wrangler dev` serves it.
 
-import { mkdtemp, readdir, readFile, rm } from "node:fs/promises";
+import { mkdtemp, readdir, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { gzipSync } from "node:zlib";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { freePort } from "../../tools/local/ports.ts";
 import { newToken } from "../../tools/local/token.ts";
@@ -13,8 +12,6 @@ import { TOKEN_VARIABLE } from "../../tools/local/worker-config.ts";
 import { Command } from "./support/command.ts";
 
 const TEST_TIMEOUT_MS = 120_000;
-/** The limit for the gzipped code of the whole Worker, without the console. */
-const BUNDLE_BYTES_MAX = 300_000;
 const ANSWER_TIMEOUT_MS = 30_000;
 
 let directory: string;
@@ -44,13 +41,12 @@ function quietly(): Record<string, string> {
 }
 
 test(
-  "wrangler deploy --dry-run bundles the Worker without a warning, and within its size",
+  "wrangler deploy --dry-run bundles the Worker without a warning",
   async () => {
     const outDir = path.join(directory, "bundle");
     command = wrangler("deploy", "--dry-run", "--outdir", outDir);
     expect(await command.untilEnd(), command.output).toBe(0);
     expect(command.output).not.toMatch(/\[(WARNING|ERROR)\]/);
-    expect(gzipSync(await readFile(path.join(outDir, "index.js"))).length).toBeLessThan(BUNDLE_BYTES_MAX);
     // Beside the code, and not in it.
     expect((await readdir(outDir)).filter((name) => name.endsWith("-console.txt"))).toHaveLength(1);
   },

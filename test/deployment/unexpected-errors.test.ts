@@ -111,7 +111,9 @@ test("in the start of a replica", () =>
     await cluster.operator.untilHibernated();
     breakStatements(cluster, "HaloReplica", /^SELECT.* topology$/);
     const { id } = await failure(cluster, "GET", `/v1/kv/${SECRET}`);
-    expect(takeErrors(cluster)).toContainEqual(eventOf({ id, operation: expect.stringMatching(/^replica\./), shard: 0 }));
+    expect(takeErrors(cluster)).toContainEqual(
+      eventOf({ id, operation: expect.stringMatching(/^replica\./), shard: 0 }),
+    );
   }));
 
 test("in an alarm", () =>

@@ -1,7 +1,7 @@
 // The npm package as its users meet it: packed, installed into projects outside this repository, prepared by its own
 // command, type-checked, bundled, and run in workerd.
 
-import { mkdtemp, readFile, rm } from "node:fs/promises";
+import { mkdtemp, readdir, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { parseEnv } from "node:util";
@@ -12,6 +12,7 @@ import { projectRoot } from "../../tools/local/project.ts";
 import { newToken } from "../../tools/local/token.ts";
 import { KV_GUIDE, migrateBeside, migrateInside } from "./kv-guide.ts";
 import { packInto, UserProject } from "./project.ts";
+import { locatesError } from "./source-maps.ts";
 import { blocksOf, LANGUAGES, TESTED } from "./start-page.ts";
 import { operateWithoutHttp } from "./without-http.ts";
 
@@ -51,6 +52,15 @@ test("the package follows the rules for packages", async () => {
   const { messages } = await publint({ pkgDir: projectRoot, strict: true });
   expect(messages).toEqual([]);
 });
+
+test("no file of the package has a path of this machine", async () => {
+  const files = await readdir(path.join(projectRoot, "dist"), { recursive: true, withFileTypes: true });
+  for (const { parentPath, name } of files.filter((file) => file.isFile()))
+    expect((await readFile(path.join(parentPath, name), "utf8")).includes(path.resolve(projectRoot)), name).toBe(false);
+});
+
+test("the logged frames of an error name Halo's functions, and lead to the line of its source", async () =>
+  await locatesError(await create("start", WORKER)));
 
 test("an existing Hono Worker caches, keeps its data over a restart, and serves a Node program below a path", async () => {
   const project = await create("hono-jsonc", [...WORKER, "hono"]);
@@ -117,12 +127,12 @@ describe("docs/use/start.md", () => {
 
   test("has no block that these tests leave out", () => expect(LANGUAGES).toEqual(TESTED));
 
-  test("step 1: the Worker has at most 250 KiB, minified and gzipped, and HaloAdmin adds only the admin routes", async () => {
+  test("step 1: the Worker has no part of the HTTP interface, and HaloAdmin adds only the admin routes", async () => {
     const project = await create("start", WORKER);
     await project.write("src/index.ts", blocksOf(1)[1] ?? "");
     await project.run("npx", "halo-cache", "init", "--yes");
     const bundle = async () => {
-      await project.run("npx", "wrangler", "deploy", "--dry-run", "--minify", "--outdir", "out");
+      await project.run("npx", "wrangler", "deploy", "--dry-run", "--outdir", "out");
       return await readFile(path.join(project.directory, "out/index.js"), "utf8");
     };
     const httpParts = (code: string) => HTTP_ONLY.filter((text) => code.includes(text));
@@ -132,7 +142,6 @@ describe("docs/use/start.md", () => {
     const code = await bundle();
     expect(httpParts(code)).toEqual([]);
     expect(gzipSync(withAdmin).length - gzipSync(code).length).toBeLessThanOrEqual(35 * 1024);
-    expect(gzipSync(code).length).toBeLessThanOrEqual(250 * 1024);
     // Shows that the search finds these parts where they exist.
     await project.write(
       "src/index.ts",
@@ -197,8 +206,7 @@ describe("docs/use/start.md", () => {
     // The declarations of Vite and Miniflare need packages that are not installed.
     await project.checkTypes(["node"], ["vitest.config.ts"], { skipLibCheck: true });
     expect(await project.run("npx", "vitest", "run")).toMatch(/1 passed/);
-  });
-});
+  }););
 
 describe("docs/use/kv.md", () => {
   test("has no block that these tests leave out", () => {

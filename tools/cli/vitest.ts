@@ -37,7 +37,9 @@ export function haloWorker({ configPath = "halo/wrangler.jsonc", environment }: 
   const { modulesRules: _, ...options } = unstable_getMiniflareWorkerOptions(config, environment).workerOptions;
   // The build puts this module beside the Worker's bundle, whose chunks are in a folder of their own.
   const modulesRoot = path.dirname(fileURLToPath(import.meta.url));
-  const chunks = readdirSync(path.join(modulesRoot, "worker")).map((name) => path.join("worker", name));
+  const chunks = readdirSync(path.join(modulesRoot, "worker"))
+    .filter((name) => name.endsWith(".js"))
+    .map((name) => path.join("worker", name));
   const main = config.main?.endsWith("kv-worker.js") ? "kv-worker.js" : "worker.js";
   const modules = [main, ...chunks].map((name) => ({
     type: "ESModule" as const,

@@ -34,6 +34,10 @@ const WORKER = { worker: "worker/index.ts", "kv-worker": "worker/kv.ts" };
 const VITEST = { vitest: "tools/cli/vitest.ts" };
 const COMMAND = { cli: "tools/cli/main.ts" };
 
+/**
+ * Nothing is minified, so that stack frames have real names. The users' own build minifies, and follows the source maps
+ * of the code that runs in their Worker.
+ */
 const COMMON = {
   absWorkingDir: projectRoot,
   bundle: true,
@@ -61,9 +65,7 @@ const builds = await Promise.all([
   build({
     ...COMMON,
     entryPoints: LIBRARY,
-    // Wrangler keeps the name of every function by default, so long names would add to each Worker.
-    minifyIdentifiers: true,
-    minifySyntax: true,
+    sourcemap: true,
     platform: "neutral",
     mainFields: ["module", "main"],
     external: ["http", "url"],
@@ -83,28 +85,26 @@ const builds = await Promise.all([
     platform: "browser",
     conditions: ["workerd", "worker", "browser"],
     external: ["cloudflare:*", "node:*", "http", "url"],
-    // The users' own build decides about the whitespace. Without it, esbuild would also leave out the marks of pure
-    // calls, with which that build finds out what a Worker does not use.
-    minifyIdentifiers: true,
-    minifySyntax: true,
+    sourcemap: true,
   }),
   // `module` first: the CommonJS form of jsonc-parser cannot be bundled.
   build({ ...COMMON, entryPoints: COMMAND, platform: "node", mainFields: ["module", "main"], banner }),
   build({ ...COMMON, entryPoints: VITEST, platform: "node", external: ["wrangler"] }),
 ]);
-withoutBareImports(builds[1].metafile);
 deferAdministration(builds[1].metafile);
+withoutBareImports(builds[1].metafile);
+for (const { metafile } of builds) assertOwnSources(metafile);
 writeLicences([...consoleSources, ...builds.flatMap(({ metafile }) => Object.keys(metafile.inputs))]);
 writeDeclarations({ ...LIBRARY, ...WORKER, ...VITEST });
 
 /**
  * Removes the imports that import no name. esbuild writes them for their side effects. These modules have none, as
- * package.json says, so Wrangler would warn of each.
+ * package.json says, so Wrangler would warn of each. Their lines stay, because the source maps count them.
  */
 function withoutBareImports({ outputs }: Metafile): void {
-  for (const output of Object.keys(outputs)) {
+  for (const output of Object.keys(outputs).filter((name) => name.endsWith(".js"))) {
     const file = path.join(projectRoot, output);
-    writeFileSync(file, readFileSync(file, "utf8").replaceAll(/^import "\.[^"]+";\n/gm, ""));
+    writeFileSync(file, readFileSync(file, "utf8").replaceAll(/^import "\.[^"]+";$/gm, ""));
   }
 }
 
@@ -114,6 +114,12 @@ function deferAdministration({ outputs }: Metafile): void {
   if (output === undefined) throw new Error("no chunk contains worker/admin/routes.ts");
   const file = path.join(projectRoot, output);
   writeFileSync(file, deferChunk(readFileSync(file, "utf8")));
+}
+
+/** A source outside the project, such as a linked package, would put a path of this machine into the package. */
+function assertOwnSources({ inputs }: Metafile): void {
+  const outside = Object.keys(inputs).find((file) => file.startsWith("..") || path.isAbsolute(file));
+  if (outside !== undefined) throw new Error(`${outside} is outside the project: run \`npm ci\` first`);
 }
 
 /** Writes the licences of the bundled packages to one file, because most of them ask for a copy of their text. */

@@ -60,6 +60,8 @@ describe("an existing Worker", () => {
       exports: { HaloReplica: declared, HaloDirectory: declared },
       triggers: { crons: ["*/10 * * * *"] },
       observability: { enabled: false, logs: { invocation_logs: false } },
+      minify: true,
+      upload_source_maps: true,
       vars: { MINE: "1", HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_PLAN: "free" },
     });
     expect(await read("wrangler.jsonc")).toContain("  // My Worker.\n");

@@ -8,7 +8,14 @@ import { copyOfInherited, environmentsOf, inherits, ownPlaceOf, valueIn } from "
 import { hasExportedObjects, listAt, problemsOf, variablesOf } from "./requirements.ts";
 
 /** The inherited fields that `init` changes, and the value that means the same as none. */
-const EMPTY = { exports: {}, migrations: [], observability: { enabled: false }, triggers: {} } as const;
+const EMPTY = {
+  exports: {},
+  migrations: [],
+  observability: { enabled: false },
+  triggers: {},
+  minify: false,
+  upload_source_maps: false,
+} as const;
 
 /** Returns the changes that keep `changes` of the top level from the environments that cannot inherit them. */
 export function shieldEnvironments(config: Config, changes: readonly Change[]): readonly Change[] {

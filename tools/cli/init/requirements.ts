@@ -56,6 +56,7 @@ export function missingParts(config: Config, wanted: InitOptions): readonly Chan
     ...missingClasses(config, wanted),
     ...(hasCron ? [] : [...copyOfInherited(config, environment, "triggers"), trigger]),
     ...withoutInvocationLogs(config, environment),
+    ...missingBuildOptions(config, environment),
     ...Object.entries(variables)
       .filter(([name, value]) => String(vars[name] ?? "") !== value)
       .map(([name, value]) => ({ path: [...ownPlaceOf(environment, "vars"), name], value })),
@@ -78,6 +79,18 @@ export function withoutInvocationLogs(config: Config, environment: string | unde
       ? { path: [...path, "logs"], value: { invocation_logs: false } }
       : { path: [...path, "logs", "invocation_logs"], value: false },
   ];
+}
+
+/**
+ * Returns the changes that turn on `minify` and `upload_source_maps`, unless the user has set them on or off. Halo's
+ * package is not minified, and Cloudflare needs the source map to show the stack of a minified Worker.
+ */
+function missingBuildOptions(config: Config, environment: string | undefined): readonly Change[] {
+  // Wrangler cannot minify what it does not bundle, and warns.
+  const fields = valueIn(config, environment, "no_bundle") === true ? [] : ["minify", "upload_source_maps"];
+  return fields
+    .filter((field) => valueIn(config, environment, field) === undefined)
+    .map((field) => ({ path: ownPlaceOf(environment, field), value: true }));
 }
 
 /** Whether the Worker keeps logs. */
