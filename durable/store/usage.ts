@@ -60,6 +60,14 @@ export class UsageCounter {
     return { namespace, keys, bytes, pinnedBytes };
   }
 
+  /** The bytes of the values, and of their parts, in the namespaces that `isCounted` accepts. */
+  valueBytesIn(isCounted: (namespace: string) => boolean): number {
+    let sum = 0;
+    for (const [namespace, { bytes, pinnedBytes }] of this.#byNamespace)
+      if (isCounted(namespace)) sum += bytes - pinnedBytes;
+    return sum;
+  }
+
   all(): readonly Usage[] {
     const usage = Array.from(this.#byNamespace, ([namespace, counts]) => ({ namespace, ...counts }));
     return usage.sort((left, right) => (left.namespace < right.namespace ? -1 : 1));

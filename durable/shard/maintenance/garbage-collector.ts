@@ -221,7 +221,7 @@ export class GarbageCollector {
   #mustEvict(nowMs: number): boolean {
     const { admission } = this.#deps;
     const namespaces = this.#excesses().map(({ namespace }) => namespace);
-    this.#overLimit = this.#excessBytes() > 0 ? [ALL_NAMESPACES, ...namespaces] : namespaces;
+    this.#overLimit = this.#excessBytes() > 0 && this.#mayFreeSpace ? [ALL_NAMESPACES, ...namespaces] : namespaces;
     const last = this.#lastPass;
     const isBetweenPasses = this.#pass === undefined && last !== undefined && nowMs < last.endedMs + PASS_PAUSE_MS;
     const paused = isBetweenPasses ? last.exhausted : [];
@@ -229,6 +229,12 @@ export class GarbageCollector {
     // then refused as `full`, because trying again soon would not help.
     if (!this.#isEvicting && paused.length === 0) admission.isExhausted = false;
     return this.#overLimit.some((name) => !paused.includes(name));
+  }
+
+  /** Whether the counters leave a chance that a pass finds values that may be evicted, have expired or were purged. */
+  get #mayFreeSpace(): boolean {
+    const { admission, store } = this.#deps;
+    return store.usage.expiring + store.shardMetadata.purges > 0 || admission.evictableBytes > 0;
   }
 
   /**

@@ -208,6 +208,11 @@ export class Admission {
     return Math.max(aboveBudget, this.#deps.store.usage.bytes - this.space.evictToBytes);
   }
 
+  /** The most bytes that eviction could free in the shard. */
+  get evictableBytes(): number {
+    return this.#deps.store.usage.valueBytesIn((namespace) => isEvictableNamespace(this.#namespaces, namespace));
+  }
+
   /** The namespaces above their quota that allow eviction. `isUnderWay`: whether eviction has started. */
   excesses(isUnderWay: boolean): readonly Excess[] {
     const found: Excess[] = [];
@@ -362,8 +367,10 @@ export class Admission {
       return { status: "full", reason: `the quota of the namespace "${namespace}" is used up in this shard` };
     }
     if (this.#usedBytes + addedInAll <= this.#bytesMax) return undefined;
-    if (!this.isExhausted) return EVICTION_IS_BEHIND;
-    return { status: "full", reason: "the shard's storage budget is used up, and nothing in it may be evicted" };
+    // The counters answer at once. A pass over the rows of a large shard takes minutes to find the same.
+    const fitsAfterEviction = this.#usedBytes - this.evictableBytes + addedInAll <= this.#bytesMax;
+    if (fitsAfterEviction && !this.isExhausted) return EVICTION_IS_BEHIND;
+    return { status: "full", reason: "the shard's storage budget is used up, and too little in it may be evicted" };
   }
 
   /** Refuses a new lock or rate limit if the namespace would hold more of PINNED_SHARE than stays free (as in shares.ts). */

@@ -437,12 +437,53 @@ describe("eviction", () => {
     expect(keeping.admission.arrivalProblem({ bytes: 5_000, keptBytes: 5_000 }, []) === undefined).toBe(isEvicted);
   });
 
+  describe("a shard that is full of values that must stay", () => {
+    const session = (number: number) => storedKey("kv.sessions", String(number).padStart(5, "0"));
+    /** Holds many slices of rows, of which the collector has seen none. */
+    function filled(options: { ttlMs?: number }, cachedBytes?: number) {
+      const shard = new CollectedShard({ storageBytesMax: 10 * SLICE_ROWS * 200, namespaces: new Map() });
+      if (cachedBytes !== undefined) shard.write(put("cached", { value: new Uint8Array(cachedBytes) }));
+      let number = 0;
+      while ("kind" in shard.write(put(session(number), options))) number++;
+      shard.checkpoint();
+      return shard;
+    }
+    const large = put(session(99_999), { value: new Uint8Array(1_000) });
+
+    test.each([
+      ["nothing", undefined, "full"],
+      ["less than the write", 10, "full"],
+      ["enough", 2_000, "overloaded"],
+    ])("and may evict %s answers from its counters, before any pass", (_, cachedBytes, status) => {
+      expect(filled({ ttlMs: 3_600_000 }, cachedBytes).write(large)).toMatchObject({ status });
+    });
+
+    test("does not search its rows again and again", () => {
+      const shard = filled({});
+      shard.settle();
+      const { headReads } = shard.table;
+      shard.nowMs += PASS_PAUSE_MS;
+      expect(shard.write(large)).toMatchObject({ status: "full" });
+      shard.settle();
+      expect(shard.table.headReads).toBe(headReads);
+    });
+
+    test("takes writes again once they have expired, even while background work is paused", () => {
+      const shard = filled({ ttlMs: 1_000 });
+      shard.nowMs += 2_000;
+      shard.background.pause(shard.nowMs + 3_600_000);
+      expect(shard.write(large)).toMatchObject({ status: "full" });
+      shard.settle();
+      expect(shard.write(large)).toMatchObject({ kind: "stored" });
+    });
+  });
+
   test("spares no-evict namespaces, locks and limits; with nothing else left, writes are refused as full", () => {
     const namespaces: Namespaces = new Map([["ledger", { evict: false }]]);
     const keeping = new CollectedShard({ storageBytesMax: 100 * 200, namespaces });
     const key = (number: number) => storedKey("ledger", String(number).padStart(4, "0"));
     const replies = range(200).map((number) => keeping.write(put(key(number))));
-    expect(replies.at(-1)).toMatchObject({ status: "overloaded" });
+    expect(replies.at(-1)).toMatchObject({ status: "full" });
     const held = keeping.store.usage.keys;
     const turns = keeping.settle();
     expect(turns).toBeLessThan(100);
