@@ -206,7 +206,8 @@ describe("docs/use/start.md", () => {
     // The declarations of Vite and Miniflare need packages that are not installed.
     await project.checkTypes(["node"], ["vitest.config.ts"], { skipLibCheck: true });
     expect(await project.run("npx", "vitest", "run")).toMatch(/1 passed/);
-  }););
+  });
+});
 
 describe("docs/use/kv.md", () => {
   test("has no block that these tests leave out", () => {

@@ -20,8 +20,8 @@ const ENVIRONMENTS = ["", "staging", "live"];
 async function deployments({ file }: Project): Promise<Record<string, Config>> {
   const all = ENVIRONMENTS.map(async (name) => {
     const config = JSON.parse(JSON.stringify(await readWithWrangler(file, name)));
-    // Wrangler deploys a configuration without `observability` with this value.
-    return [name, { observability: { enabled: false }, ...config }];
+    // Wrangler deploys a configuration without these fields with these values.
+    return [name, { observability: { enabled: false }, minify: false, upload_source_maps: false, ...config }];
   });
   return Object.fromEntries(await Promise.all(all));
 }

@@ -79,7 +79,7 @@ describe("an existing Worker", () => {
     await write("wrangler.toml", TOML);
     expect((await init("wrangler.toml", ["--plan", "paid", "--shards", "2"])).status).toBe(EXIT.ok);
     const text = await read("wrangler.toml");
-    expect(text.startsWith(TOML)).toBe(true);
+    expect(text.replace("minify = true\nupload_source_maps = true\n", "").startsWith(TOML), text).toBe(true);
     expect(parseToml(text)).toMatchObject({
       migrations: [{ tag: "v1" }, { tag: "halo-1", new_sqlite_classes: ["HaloReplica", "HaloDirectory"] }],
       vars: { HALO_SHARDS: "2", HALO_REPLICAS: "3" },

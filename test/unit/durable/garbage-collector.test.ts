@@ -471,7 +471,7 @@ describe("eviction", () => {
     test("takes writes again once they have expired, even while background work is paused", () => {
       const shard = filled({ ttlMs: 1_000 });
       shard.nowMs += 2_000;
-      shard.background.pause(shard.nowMs + 3_600_000);
+      shard.background.until(shard.nowMs + 3_600_000);
       expect(shard.write(large)).toMatchObject({ status: "full" });
       shard.settle();
       expect(shard.write(large)).toMatchObject({ kind: "stored" });
