@@ -5,6 +5,7 @@
 //
 // The end of the wait does not cancel the call. After a cold start, its late reply still lets the value be stored.
 
+import { log } from "../common/telemetry/log.ts";
 import type { Circuit } from "./circuit.ts";
 import {
   HaloBatchError,
@@ -122,12 +123,14 @@ function outage<T>(policy: FallbackPolicy, error: HaloError, running: Promise<T>
 
 /** Passes an error that is not thrown to `onError`. A callback that throws does not fail the application's call. */
 export function report({ onError = warn }: Pick<FallbackPolicy, "onError">, error: HaloError): void {
-  new Promise((resolve) => resolve(onError(error))).catch((thrown) => console.warn("halo: onError threw", thrown));
+  new Promise((resolve) => resolve(onError(error))).catch((thrown) =>
+    log.warn("on_error_threw", { error: String(thrown) }),
+  );
 }
 
 /** Logs the failure that opens a circuit, but not every call that skips Halo afterwards. */
 function warn(error: HaloError): void {
-  if (error.slug !== CIRCUIT_OPEN) console.warn(`halo: continuing without the cache: ${error.message}`);
+  if (error.slug !== CIRCUIT_OPEN) log.warn("cache_fallback", { message: error.message });
 }
 
 const OUTAGES = [

@@ -4,6 +4,7 @@
 //   written   by a backfill that ends without differences, or if KV is empty: in a new application, or one that leaves Halo
 //   removed   by a reconciliation that ends without differences while KV answers the reads. Code may then write only to KV.
 
+import { log } from "../../common/telemetry/log.ts";
 import { text } from "../codec.ts";
 import type { KVStore } from "./store.ts";
 import type { KVMethods } from "./types.ts";
@@ -38,9 +39,10 @@ export class BackfillRecord {
     if (known !== undefined && Date.now() - known < MISSING_MS) return false;
     const exists = (await this.#isStored()) || (known === undefined && (await this.#writeIfKVIsEmpty()));
     if (!exists && !this.#known.has(this.#key))
-      console.error(
-        `halo: ${this.#namespace} still reads from KV, although "read" is "halo": run \`npx halo-cache kv backfill\` until it succeeds`,
-      );
+      log.error("kv_backfill_missing", {
+        namespace: this.#namespace,
+        advice: "reads still go to KV: run `npx halo-cache kv backfill` until it succeeds",
+      });
     // Race: a concurrent call has found the record since.
     if (this.#known.get(this.#key) !== true) this.#known.set(this.#key, exists || Date.now());
     return exists;

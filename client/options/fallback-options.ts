@@ -9,7 +9,7 @@ export interface FallbackOptions {
   readonly onUnavailable?: "fallback" | "throw" | undefined;
   /**
    * Called with each error of Halo that a cache does not throw. Its slug is `circuit-open` if the call did not wait for
-   * Halo because of a recent failure. Default: `console.warn`, for all errors but those.
+   * Halo because of a recent failure. Default: logs `cache_fallback`, for all errors but those.
    */
   readonly onError?: ((error: HaloError) => void) | undefined;
 }

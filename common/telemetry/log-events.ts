@@ -207,12 +207,71 @@ const EDGE = {
   },
 } as const satisfies Record<string, LogEvent>;
 
+const CLIENT = {
+  cache_fallback: {
+    level: "warn",
+    meaning: "A call to Halo has failed, and the client has no `onError`.",
+    effect: "The application [continues without the cache](../use/outages.md).",
+    action: "Run `doctor` if it recurs.",
+  },
+  on_error_threw: {
+    level: "warn",
+    meaning: "The application's `onError` has thrown. `error` is the application's own text.",
+    effect: "The call continues without the cache.",
+    action: "Fix the callback.",
+  },
+  kv_backfill_missing: {
+    level: "error",
+    meaning: "A [migration](../use/kv.md) is set to read from Halo, but its backfill has not finished.",
+    effect: "Reads still go to Workers KV, and atomic operations fail.",
+    action: "Run `npx halo-cache kv backfill` until it succeeds.",
+  },
+} as const satisfies Record<string, LogEvent>;
+
+/** The container writes these itself (tools/container/log.ts). */
+const CONTAINER = {
+  started: { level: "info", meaning: "The cluster is ready.", effect: "It serves requests.", action: NOTHING },
+  stopping: {
+    level: "info",
+    meaning: "The container has received a signal.",
+    effect: "Requests in progress get time to finish.",
+    action: NOTHING,
+  },
+  stopped: { level: "info", meaning: "The cluster has shut down.", effect: "The container exits.", action: NOTHING },
+  crashed: {
+    level: "error",
+    meaning: "The runtime has ended by itself.",
+    effect: "It restarts from the stored data, unless it has crashed too often.",
+    action: "Read the lines before, and check the memory limit.",
+  },
+  failed: {
+    level: "error",
+    meaning: "The cluster could not start, or has crashed too often.",
+    effect: "The container exits with an error.",
+    action: "Correct what `message` names.",
+  },
+  runtime: {
+    level: "info",
+    meaning: "The runtime has printed a line of text, which is in `message`.",
+    effect: "None.",
+    action: NOTHING,
+  },
+  worker: {
+    level: "info",
+    meaning: "The runtime has printed JSON without an `event`.",
+    effect: "None.",
+    action: NOTHING,
+  },
+} as const satisfies Record<string, LogEvent>;
+
 /** The events, by the heading under which the documentation lists them. */
 export const LOG_EVENTS = {
   Edge: EDGE,
   Replicas: REPLICAS,
   "Health check": HEALTH_CHECK,
   "Disaster recovery": DISASTER_RECOVERY,
+  Client: CLIENT,
+  Container: CONTAINER,
 } as const;
 
 type NamesIn<Events, Level> = Events extends unknown

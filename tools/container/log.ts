@@ -1,6 +1,8 @@
 // The container's log: lines of JSON on standard output. The Worker's own records already are such lines.
 
-export function log(event: string, details: Readonly<Record<string, unknown>> = {}): void {
+import type { LogEventName } from "../../common/telemetry/log-events.ts";
+
+export function log(event: LogEventName, details: Readonly<Record<string, unknown>> = {}): void {
   console.log(JSON.stringify({ time: new Date().toISOString(), event, ...details }));
 }
 

@@ -30,7 +30,7 @@ describe('"read": "halo" before the backfill', () => {
     expect([kv.text("c"), await onlyHalo.get("c"), kv.text("b")]).toEqual(["3", "3", undefined]);
     const calls = [readsHalo.increment("a"), readsHalo.getAndDelete("a"), readsHalo.compareAndSet("a", null, "")];
     await Promise.all(calls.map((call) => expect(call).rejects.toThrow("Finish the backfill")));
-    expect(logged.mock.calls).toEqual([[expect.stringContaining("kv still reads from KV")]]);
+    expect(logged.mock.calls).toEqual([[expect.stringContaining('"event":"kv_backfill_missing","namespace":"kv"')]]);
   });
 
   test("takes effect by itself when the backfill has ended, and not before", async () => {
