@@ -10,7 +10,7 @@
 import { DurableObject } from "cloudflare:workers";
 import { createDurable } from "itty-durable";
 import { ExpectedError } from "../../common/expected-error.ts";
-import { reported } from "../../common/telemetry/error-log.ts";
+import { logIfUnexpected, reported } from "../../common/telemetry/error-log.ts";
 import { log } from "../../common/telemetry/log.ts";
 import { createTimers } from "../../common/time/timers.ts";
 import {
@@ -199,7 +199,10 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
     const bootstrapped = parseBootstrapConfig(bootstrapConfig) ?? this.#bootstrapConfig;
     putWithFormat(this.#storage, BOOTSTRAP_CONFIG_KEY, bootstrapped);
     // A later incarnation starts with the data of the standbys.
-    if (this.#incarnation.number === 1) this.ctx.waitUntil(this.#noteStart().catch(() => undefined));
+    if (this.#incarnation.number === 1)
+      this.ctx.waitUntil(
+        this.#noteStart().catch((error) => logIfUnexpected(error, { operation: "directory.background" })),
+      );
     return bootstrapped;
   }
 

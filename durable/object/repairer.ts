@@ -92,7 +92,9 @@ export class Repairer {
         stubOf(env, standby)
           .readStandby(standby.name, after)
           .then(disposed, () => {
-            throw new ExpectedError(`the standby in ${standby.region} does not answer: try again, or set HALO_STANDBY to off`);
+            throw new ExpectedError(
+              `the standby in ${standby.region} does not answer: try again, or set HALO_STANDBY to off`,
+            );
           }));
     const self = { member: memberId(identity), shard, topology: ownership.view.topology };
     return new Repair(storage, self, request).run(readStandby);
