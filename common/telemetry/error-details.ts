@@ -1,4 +1,4 @@
-// Pure. What may be said about an error. Its message never is: it can quote a key, a value or a token.
+// What may be said about an error. Its message never is: it can quote a key, a value or a token.
 
 import { ExpectedError } from "../expected-error.ts";
 
@@ -42,10 +42,18 @@ const PLATFORM_MESSAGES = [
   /SQLITE_FULL|database or disk is full|Exceeded allowed /,
 ];
 
+const explained = new WeakSet<Error>();
+
+/** Makes an error count as expected from now on, because another event has explained it. */
+export function markExplained(error: Error): void {
+  explained.add(error);
+}
+
 /** Whether the error is part of normal operation, comes from the platform, or was thrown by another object. */
 export function isExpected(error: unknown): boolean {
   if (error instanceof ExpectedError) return true;
   if (!(error instanceof Error)) return false;
+  if (explained.has(error)) return true;
   const { durableObjectReset, overloaded, remote, retryable }: Record<string, unknown> = Object(error);
   if (durableObjectReset === true || overloaded === true || remote === true || retryable === true) return true;
   return error.name === "Error" && PLATFORM_MESSAGES.some((pattern) => pattern.test(error.message));

@@ -4,7 +4,7 @@
 import { ExpectedError } from "../../common/expected-error.ts";
 import { FORMATS, UnsupportedFormatError } from "../../common/format.ts";
 import { isolateSeenFrom } from "../../common/isolate.ts";
-import { isExpected } from "../../common/telemetry/error-details.ts";
+import { isExpected, markExplained } from "../../common/telemetry/error-details.ts";
 import { errorLog, logIfUnexpected, redacted } from "../../common/telemetry/error-log.ts";
 import { log } from "../../common/telemetry/log.ts";
 import { SLOW_ENTRIES_MAX, type SlowEntry } from "../../common/telemetry/slow-log.ts";
@@ -520,6 +520,7 @@ export class CacheReplica {
     // Bytes are decoded only after their checksum has matched, so malformed ones are those of another release too.
     if (error instanceof UnsupportedFormatError || error instanceof MalformedBytesError) {
       this.#ports.halt(new UnsupportedFormatError(error.message));
+      markExplained(error);
       return;
     }
     if (error instanceof DamagedStorageError) {
