@@ -326,6 +326,8 @@ function recordVote(replica: ReplicaState, from: string, granted: boolean, grant
     // A single refusal leaves the election undecided if one of three members is dead, so this replica asks again. If
     // the voter has refused because of a lease, this replica asks when that lease ends. Otherwise another candidate has
     // a newer log or already has the vote, and the delay gives that candidate time to win.
+    if (grantedMs > 0 && replica.role === "pre_candidate")
+      replica.ballot.lateVoters = [...replica.ballot.lateVoters, from];
     const delayMs = grantedMs > 0 ? grantedMs : (1 + replica.config.random()) * CAMPAIGN_PAUSE_MS;
     replica.electionDeadlineMs = Math.min(replica.electionDeadlineMs, replica.nowMs + delayMs);
   }
@@ -358,6 +360,6 @@ function isElectable(replica: ReplicaState): boolean {
  */
 function electableFromMs({ ballot, membership }: ReplicaState): number {
   const { electableMs, lateVoters, leaderDueMs, votes } = ballot;
-  const isUnopposed = membership.voters.every((voter) => votes.get(voter) ?? lateVoters.includes(voter));
+  const isUnopposed = membership.voters.every((voter) => votes.get(voter) === true || lateVoters.includes(voter));
   return isUnopposed ? electableMs : Math.max(electableMs, leaderDueMs);
 }
