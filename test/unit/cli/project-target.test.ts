@@ -3,6 +3,7 @@
 import { readFileSync } from "node:fs";
 import path from "node:path";
 import { beforeEach, describe, expect, test, vi } from "vitest";
+import { unstable_readConfig } from "wrangler";
 import { EXIT } from "../../../tools/cli/exit.ts";
 import { profilesPath, writeProfiles } from "../../../tools/cli/profiles.ts";
 import { findProject } from "../../../tools/cli/project/halo-project.ts";
@@ -10,35 +11,37 @@ import { projectRoot } from "../../../tools/local/project.ts";
 import { createProject } from "./init-project.ts";
 import { halo } from "./support.ts";
 
-const proxy = vi.hoisted(() => ({ opened: [] as Record<string, unknown>[], open: 0, service: {} as object }));
+const proxy = { opened: [] as Record<string, unknown>[], open: 0, service: {} as object };
 
-vi.mock("../../../tools/cli/project/wrangler.ts", async (original) => ({
-  ...(await original<object>()),
-  loadWrangler: async () => ({
-    async getPlatformProxy({ configPath }: { configPath: string }) {
-      const [binding] = JSON.parse(readFileSync(configPath, "utf8")).services;
-      proxy.opened.push(binding);
-      proxy.open += 1;
-      const dispose = async () => {
-        proxy.open -= 1;
-      };
-      return { env: { [binding.binding]: proxy.service }, dispose };
-    },
-  }),
-}));
+async function getPlatformProxy({ configPath }: { configPath: string }) {
+  const [binding] = JSON.parse(readFileSync(configPath, "utf8")).services;
+  proxy.opened.push(binding);
+  proxy.open += 1;
+  const dispose = async () => {
+    proxy.open -= 1;
+  };
+  return { env: { [binding.binding]: proxy.service }, dispose };
+}
+
+/** Commands load the project's own Wrangler, so this one keeps them away from the account of the developer. */
+const WRANGLER = { "node_modules/wrangler/index.js": "module.exports = { ...globalThis.imitatedWrangler };" };
 
 const OBJECT = { type: "durable-object", storage: "sqlite" };
 const INSIDE = { exports: { HaloReplica: OBJECT, HaloDirectory: OBJECT }, env: { staging: {} } };
 const KV = { binding: "SESSIONS", service: "app-halo", entrypoint: "HaloKV", props: { namespace: "kv.sessions" } };
 
 beforeEach(() => {
+  vi.stubGlobal("imitatedWrangler", { unstable_readConfig, getPlatformProxy });
   proxy.opened = [];
   proxy.service = { fetch: async () => Response.json({ count: 7 }) };
-  return () => expect(proxy.open).toBe(0);
+  return () => {
+    vi.unstubAllGlobals();
+    expect(proxy.open).toBe(0);
+  };
 });
 
 async function run(config: object, args: readonly string[], environment = {}) {
-  const { file, directory } = await createProject(config);
+  const { file, directory } = await createProject(config, WRANGLER);
   const variables = { XDG_CONFIG_HOME: directory, ...environment };
   const profiles = { other: { url: "http://127.0.0.1:1", token: "token-of-other" } };
   await writeProfiles(profilesPath(variables), { version: 1, current: "other", profiles });
