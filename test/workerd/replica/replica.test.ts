@@ -95,6 +95,20 @@ describe("a restarted group", () => {
     expect((await leaderOf(shardOf("reset"))).term).toBeGreaterThan(before.term);
   });
 
+  test("names the logged error when a bug restarts its leader", async () => {
+    await put("buggy", "before");
+    const { name } = await leaderOf(shardOf("buggy"));
+    await runInDurableObject(stubOf(name), (_, { storage: { sql } }) => {
+      const exec = sql.exec.bind(sql);
+      sql.exec = (query, ...bindings) => {
+        if (query.startsWith("INSERT")) throw new TypeError("s3cret");
+        return exec(query, ...bindings);
+      };
+    });
+    const failed = await put("buggy", "after");
+    expect([failed.status, await failed.text()]).toEqual([503, expect.stringMatching(/\(error id \w{8}\)/)]);
+  });
+
   test("goes on when its leader alone is reset", async () => {
     await put("leaderless", "before");
     const shard = shardOf("leaderless");
