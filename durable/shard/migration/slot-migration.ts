@@ -284,7 +284,8 @@ class ChunkBuilder implements Chunk {
 
   /** Adds an idempotency record. Undefined: the record has expired, so there is nothing to add. */
   addRecord(record: IdempotencyRecord | undefined): void {
-    if (record === undefined) return;
+    // Race: the record of a purge says that this shard has applied it. A target that got it would skip its own purge.
+    if (record === undefined || record.outcome.kind === "purged") return;
     this.records.push(record);
     this.#bytes += idempotencyRecordBytes(record);
   }

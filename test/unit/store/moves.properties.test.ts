@@ -4,7 +4,7 @@
 
 import fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
-import { limitKey } from "../../../common/keys/keyspace.ts";
+import { limitKey, storedKey } from "../../../common/keys/keyspace.ts";
 import { CHANGED_MAX, DEFAULT_MIGRATION_LIMITS } from "../../../durable/shard/migration/migration-limits.ts";
 import { type Chunk, SlotMigration, type Total } from "../../../durable/shard/migration/slot-migration.ts";
 import { decodeBatch, encodeBatch } from "../../../durable/store/codec/codec.ts";
@@ -13,6 +13,7 @@ import { isStale } from "../../../durable/store/lifetime.ts";
 import type { MoveStep } from "../../../durable/store/slots/slot-mutation.ts";
 import { slotBitmap } from "../../../durable/store/slots/slots.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
+import { slotOf } from "../../../routing/slots.ts";
 import { CheckpointTable } from "./checkpoint-table.ts";
 import { append, increment, limit, prefix, purge, put, remove, SLOT, START_MS, tag, touch } from "./one-shard.ts";
 
@@ -442,4 +443,20 @@ it("a chunk that fills up in the middle of a page of idempotency records leaves 
     copied.push(...chunk.records.map(({ id }) => id));
   }
   expect(copied).toEqual(sent);
+});
+
+it.each([0, 1])("race: a purge reaches the target in round %i, after a slot of a purged source", (round) => {
+  const slot = slotOf(storedKey("", ""));
+  const [source, target] = [new Shard(), new Shard()];
+  const attempt = (round: number) => ({ ...purge(prefix("")), attempt: { id: "p", round } });
+  source.apply(START_MS, attempt(0));
+  target.apply(START_MS, { kind: "bootstrap_slots", slots: slotBitmap([SLOT]) });
+  target.apply(START_MS, put("a", "old"));
+  const id = { slot, move: 1, attempt: 1 };
+  const chunk = new SlotMigration(source.store, source.reader, slot).next() as Chunk;
+  expect(target.apply(START_MS, { kind: "move", step: "import", ...id, from: 0 })).toMatchObject({ isDone: true });
+  expect(target.apply(START_MS, { kind: "import", ...id, ...chunk })).toMatchObject({ isDone: true });
+  expect(target.store.read(SLOT, "a", START_MS)).toBeDefined();
+  expect(target.apply(START_MS, attempt(round))).toMatchObject({ kind: "purged" });
+  expect(target.store.read(SLOT, "a", START_MS)).toBeUndefined();
 });
