@@ -23,6 +23,8 @@ let circuitCount = 0;
 export class Circuit {
   /** Unique in the isolate. */
   readonly id = ++circuitCount;
+  /** The number of acknowledged requests that may have changed many keys (shared-loads.ts). */
+  generation = 0;
   #answers = 0;
   #open: { readonly cause: HaloError; untilMs: number } | undefined;
   #probeEndMs = 0;

@@ -28,6 +28,7 @@ import {
   sleep,
   withDeadline,
 } from "./retry.ts";
+import { revokeLoads } from "./shared-loads.ts";
 import {
   type ByteStream,
   type Bytes,
@@ -266,7 +267,10 @@ export class Core {
           const body = isStream ? byteStream(source, bytesMax, refuse) : source;
           this.#allowTransfer(byteLength, restart);
           const response = await this.options.transport({ method, path, headers, body }, attemptSignal);
-          if (response.status < 300 || response.status === 404) this.options.wait?.restart(0);
+          if (response.status < 300 || response.status === 404) {
+            this.options.wait?.restart(0);
+            if (call.kind !== "read") revokeLoads(this.circuit, path);
+          }
           if (method !== "HEAD") this.#allowTransfer(Number(response.headers["content-length"]), restart);
           return this.#take(call, response);
         },

@@ -81,7 +81,7 @@ class Fill<T> {
     writeHeaders(this.#options);
     this.#leaseMs = Math.ceil(this.#options.leaseMs ?? 0);
     this.#waitMs = Math.ceil(this.#options.waitMs ?? 0);
-    this.#sharedLoad = new SharedLoad(`${core.circuit.id} ${key}`);
+    this.#sharedLoad = new SharedLoad(core.circuit, key);
   }
 
   async run(): Promise<Filled<T>> {

@@ -4,10 +4,14 @@
 // Invariant: only bytes pass from one caller to another. Workers cannot use the streams of another request, and callers
 // must not get the same mutable object.
 //
+// Race: Halo acknowledges a purge or write while a load runs. As with a lease, later callers must not get its value.
+//
 // Race: Workers cancel the request that is loading, so its promise never settles. Its timers stop too. The loading
 // caller therefore counts heartbeats, and a waiting caller takes over when they stop.
 
 import { LruCache } from "../common/lru-cache.ts";
+import type { Circuit } from "./circuit.ts";
+import { pathOf } from "./headers.ts";
 import { nowMs, onAbort } from "./retry.ts";
 import type { Bytes } from "./transport.ts";
 
@@ -36,14 +40,25 @@ const loads = /* @__PURE__ */ new LruCache<string, Load>(LOADS_BYTES_MAX);
 /** Orders calls and the ends of loads. The clock cannot, because it stands still while a Worker computes. */
 let events = 0;
 
+/** The circuit identifies the namespace, the token and the cluster. */
+function nameOf({ id, generation }: Circuit, encodedKey: string): string {
+  return `${id} ${generation} ${encodedKey}`;
+}
+
+/** Called when Halo has acknowledged a write to `path`. Later callers do not share the loads that it may have outdated. */
+export function revokeLoads(circuit: Circuit, path: string): void {
+  const encodedKey = /^\/v1\/(?:kv|counters|append)\/(.+)/.exec(path)?.[1];
+  if (encodedKey !== undefined) loads.delete(nameOf(circuit, encodedKey));
+  else if (/^\/v1\/(purge|batch|transactions)$/.test(path)) circuit.generation++;
+}
+
 /** One caller's part in the loads of a key. Create it when the call begins. */
 export class SharedLoad {
   readonly #name: string;
   readonly #startEvent = ++events;
 
-  /** `name` identifies the key, its namespace, the token and the cluster. */
-  constructor(name: string) {
-    this.#name = name;
+  constructor(circuit: Circuit, key: string) {
+    this.#name = nameOf(circuit, pathOf("", key));
   }
 
   /**

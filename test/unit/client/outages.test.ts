@@ -221,6 +221,23 @@ describe("concurrent loads during an outage", () => {
     expect((await timed(world.get("a", () => "newer"))).result).toMatchObject({ value: "newer" });
   });
 
+  test.each<[string, (halo: Halo) => Promise<unknown>, string]>([
+    ["a purge", (halo) => halo.purge({ tags: ["t"] }), "new"],
+    ["a delete of the key", (halo) => halo.delete("a b"), "new"],
+    ["a write of the key", (halo) => halo.set("a b", "new"), "new"],
+    ["a write of another key", (halo) => halo.set("b", 1), "old"],
+  ])("race: %s is acknowledged during the load, and another call begins", async (_, change, value) => {
+    const world = isolate();
+    world.failWith("refused");
+    await timed(world.get("a b", () => 1));
+    world.before = () => undefined;
+    const slow = world.get("a b", () => later(1_000, "old"));
+    await pass(0);
+    await timed(change(world.halo()));
+    expect((await timed(world.get("a b", () => "new"))).result).toMatchObject({ value, source: "unstored" });
+    await timed(slow);
+  });
+
   test("are not shared between keys, namespaces or tokens", async () => {
     const world = isolate();
     world.failWith("hang");
