@@ -61,24 +61,24 @@ export class ReplicaObject extends DurableObject<Variables> implements ReplicaRp
 
   async ask(call: EdgeCall, packed: Packed): Promise<Packed> {
     const request = unpack<ShardHeader>(packed);
-    const unsupported = EDGE_CALLS.includes(call) ? unsupportedIn(request) : "an unknown call";
+    const unsupported = EDGE_CALLS.includes(call) ? unsupportedIn(call, request) : "an unknown call";
     const refusal = this.#refusal(unsupported, WRITING_CALLS.includes(call));
     return pack(refusal ?? (await this.#gate.enter().ask(call, request)));
   }
 
   async reads(packed: Packed): Promise<Packed> {
     const requests = unpack<readonly ReadRequest[]>(packed);
-    const refusal = this.#refusal(requests.map(unsupportedIn).find(Boolean));
+    const refusal = this.#refusal(requests.map((request) => unsupportedIn("read", request)).find(Boolean));
     return pack(refusal === undefined ? await this.#gate.enter().reads(requests) : requests.map(() => refusal));
   }
 
   async move(request: MoveRequest): Promise<MoveReply> {
-    return this.#refusal(unsupportedIn(request)) ?? this.#gate.enter().move(request);
+    return this.#refusal(unsupportedIn("move", request)) ?? this.#gate.enter().move(request);
   }
 
   async transact(packed: Packed): Promise<Packed> {
     const request = unpack<StepRequest>(packed);
-    return pack(this.#refusal(unsupportedIn(request)) ?? (await this.#gate.enter().transact(request)));
+    return pack(this.#refusal(unsupportedIn("transact", request)) ?? (await this.#gate.enter().transact(request)));
   }
 
   /** Why the object refuses a request before it has done anything. Undefined: it takes the request. */

@@ -2,8 +2,8 @@
 // are replies, never thrown errors.
 //
 // During a rolling deploy the edge and the replicas of one group run different releases. So every request has `v`, the
-// oldest version that handles it correctly. A replica refuses a higher version, and anything unknown in a mutation, as
-// `unavailable` (unsupported.ts). It ignores other unknown fields.
+// oldest version that handles it correctly. A replica refuses a higher version, and any unknown field outside `hints`, as
+// `unavailable` (unsupported.ts).
 
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import type { Listing } from "../../common/keys/listing.ts";
@@ -62,6 +62,8 @@ export interface ShardHeader {
   readonly trace?: string | undefined;
   /** The regions that the edge assumes at epoch 0, for the replica to check. Absent in most requests. */
   readonly assumedRegions?: BootstrapRegions | undefined;
+  /** Fields of later releases that a replica may ignore. This release sends and reads none. */
+  readonly hints?: object | undefined;
 }
 
 export interface RequestHeader extends ShardHeader {

@@ -1,32 +1,120 @@
-// Pure. Finds what this release does not know in a request. The encoder of log entries would silently drop such a field,
-// and with it, for example, the condition of a write.
+// Pure. Finds what this release does not know in a request. A replica would silently ignore such a field, and with it,
+// for example, the condition of a write or the freshness of a read. Only the content of `hints` may be unknown.
 
+import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
+import { shown } from "../store/codec/fields.ts";
 import { SCOPE } from "../store/commands/purge.ts";
 import { MUTATION } from "../store/commands/table.ts";
 import { OPERATION } from "../store/commands/transaction.ts";
-import { PROTOCOL_VERSION } from "./protocol.ts";
+import {
+  type BatchRequest,
+  type EdgeCall,
+  type FillRequest,
+  type Freshness,
+  type MoveRequest,
+  type PartRequest,
+  PROTOCOL_VERSION,
+  type PurgeRequest,
+  type ReadRequest,
+  type ScanRequest,
+  type ShardHeader,
+  type TargetStep,
+  type WriteRequest,
+} from "./protocol.ts";
+import type { QuorumReadRequest } from "./quorum-read.ts";
+import type { ReadStep, StepRequest } from "./transaction-step.ts";
 
-/** The parts of all kinds of requests that can reach the log. */
+export type Call = EdgeCall | "move" | "transact";
+
+/** The names of all fields of `T`. A missing name is a type error. */
+type Names<T> = Readonly<Record<keyof T, true>>;
+
+const HEADER: Names<ShardHeader> = {
+  v: true,
+  to: true,
+  epoch: true,
+  urgency: true,
+  suspectedTerm: true,
+  trace: true,
+  assumedRegions: true,
+  hints: true,
+};
+const FRESHNESS: Names<Freshness> = { level: true, after: true, isAcknowledged: true, boundMs: true };
+const KEY = { slot: true, key: true } as const;
+const READ_OPTIONS = { omitValue: true, maxStaleMs: true, omitValueOfVersions: true } as const;
+const LISTING = { namespace: true, prefix: true, start: true, end: true, reverse: true, position: true } as const;
+const TARGET_STEP: Names<TargetStep> = { mutation: true, followedBy: true, size: true };
+const READ_STEP: Names<ReadStep> = { kind: true, transaction: true, omitsResults: true };
+
+function fieldsOf<T>(names: Names<Omit<T, keyof ShardHeader>>): object {
+  return { ...HEADER, ...names };
+}
+
+const FIELDS: Readonly<Record<Call, object>> = {
+  read: fieldsOf<ReadRequest>({ ...KEY, ...FRESHNESS, ...READ_OPTIONS, nearCacheHits: true, region: true }),
+  quorumRead: fieldsOf<QuorumReadRequest>({ ...READ_OPTIONS, keys: true, valueBytesMax: true, counts: true }),
+  write: fieldsOf<WriteRequest>({ slot: true, mutation: true, deadlineMs: true }),
+  batch: fieldsOf<BatchRequest>({
+    ...FRESHNESS,
+    operations: true,
+    deadlineMs: true,
+    replyBytesMax: true,
+    omitValues: true,
+  }),
+  fill: fieldsOf<FillRequest>({ ...KEY, leaseMs: true, waitMs: true, isEarly: true, holder: true, owner: true }),
+  scan: fieldsOf<ScanRequest>({ ...FRESHNESS, ...LISTING, slots: true, limit: true, what: true, bytesMax: true }),
+  purge: fieldsOf<PurgeRequest>({ scopes: true, isSoft: true, attempt: true, deadlineMs: true, owner: true }),
+  part: fieldsOf<PartRequest>({ ...KEY, upload: true, part: true }),
+  move: fieldsOf<MoveRequest>({ ...TARGET_STEP, deadlineMs: true, more: true }),
+  transact: fieldsOf<StepRequest>({ step: true, deadlineMs: true, mayWait: true, voteBytesMax: true }),
+};
+
+const LEVELS: Readonly<Record<ConsistencyLevel, true>> = { strong: true, session: true, bounded: true, eventual: true };
+const SCANS: Readonly<Record<ScanRequest["what"], true>> = { keys: true, values: true, count: true };
+
+/** The parts of all kinds of requests that have fields or choices of their own. */
 interface Request {
   readonly v: number;
+  readonly level?: string;
+  readonly what?: string;
   readonly mutation?: unknown;
   readonly followedBy?: unknown;
   readonly more?: readonly Pick<Request, "mutation" | "followedBy">[] | undefined;
   readonly operations?: readonly unknown[];
+  readonly keys?: readonly object[];
   readonly scopes?: readonly unknown[];
   readonly step?: { readonly kind: string; readonly transaction?: unknown };
 }
 
-/** Describes the first unknown version, kind or field. Undefined: there is none. */
-export function unsupportedIn(request: Request): string | undefined {
-  const { v, more, operations, scopes, step } = request;
+/** Describes the first unknown version, field, kind or choice. Undefined: there is none. */
+export function unsupportedIn(call: Call, request: Request): string | undefined {
+  const { v, level, what } = request;
   if (!(v >= 1 && v <= PROTOCOL_VERSION)) return `protocol version ${v}`;
-  if (step !== undefined) return MUTATION.unknownIn(step.kind === "read" ? step.transaction : step);
+  if (level !== undefined && !Object.hasOwn(LEVELS, level)) return `the unknown level ${shown(level)}`;
+  if (what !== undefined && !Object.hasOwn(SCANS, what)) return `the unknown scan ${shown(what)}`;
+  return unknownField(request, FIELDS[call]) ?? unknownInParts(request);
+}
+
+function unknownInParts(request: Request): string | undefined {
+  const { more, operations, keys, scopes, step } = request;
+  if (step?.kind === "read") return unknownField(step, READ_STEP) ?? MUTATION.unknownIn(step.transaction);
+  if (step !== undefined) return MUTATION.unknownIn(step);
   if (operations !== undefined) return operations.map((one) => OPERATION.unknownIn(one)).find(Boolean);
+  // The keys of a quorum read may be the `get` operations of a batch.
+  if (keys !== undefined) return keys.map((one) => OPERATION.unknownIn({ kind: "get", ...one })).find(Boolean);
   if (scopes !== undefined) return scopes.map((one) => SCOPE.unknownIn(one)).find(Boolean);
-  return unknownInMutations(request) ?? more?.map(unknownInMutations).find(Boolean);
+  const unknownInStep = (one: object) => unknownField(one, TARGET_STEP) ?? unknownInMutations(one);
+  return unknownInMutations(request) ?? more?.map(unknownInStep).find(Boolean);
 }
 
 function unknownInMutations({ mutation, followedBy }: Pick<Request, "mutation" | "followedBy">): string | undefined {
   return MUTATION.unknownIn(mutation) ?? MUTATION.unknownIn(followedBy);
+}
+
+function unknownField(given: object, known: object): string | undefined {
+  for (const name in given) {
+    if (!Object.hasOwn(known, name) && given[name as keyof object] !== undefined)
+      return `the unknown field ${shown(name)}`;
+  }
+  return undefined;
 }

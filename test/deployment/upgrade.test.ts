@@ -23,7 +23,7 @@ const NEXT = releaseWith(
   SUPPORTS_2,
   KNOWS_FIELD,
   ["v: MESSAGE_VERSION, from: this.#from", "v: MESSAGE_VERSION, hint: true, from: this.#from"],
-  [PACKS, `${PACKS} if (message.v !== undefined) message = { ...(message), hint: true };`],
+  [PACKS, `${PACKS} if (message.v !== undefined) message = { ...(message), hints: { hint: true } };`],
 );
 
 /** Has finalized its upgrade: its objects have format 2, another checksum and another table. */
@@ -310,6 +310,22 @@ test.each(Object.entries(CARELESS_EDGES))("a write with an unknown %s is refused
     expect(await halo.getMany(["next", "plain"])).toEqual([undefined, "value"]);
     expect(logged(cluster, "unsupported_message")[0]).toContain("unknown");
   }),
+);
+
+test.each(["ifFresh: true", 'level: "causal"'])(
+  "a request with the unknown option %s is refused as retryable",
+  (option) =>
+    withCluster(THREE, async (cluster) => {
+      const { halo } = cluster;
+      await halo.set("k", "value");
+      const edit = `${PACKS} if (message.v !== undefined) message = { ...(message), ${option} };`;
+      deploy(cluster, releaseWith([PACKS, edit]), /^edge$/);
+      await expect(halo.set("k", "other")).rejects.toMatchObject(UNAVAILABLE);
+      for (const consistency of ["strong", "eventual"] as const)
+        await expect(halo.get("k", { consistency })).rejects.toMatchObject(UNAVAILABLE);
+      deploy(cluster);
+      expect(await halo.get("k")).toBe("value");
+    }),
 );
 
 test("an edge of a later protocol version is served by the replicas that know it", () =>

@@ -17,7 +17,7 @@ import { SqlReplicaStorage } from "../../durable/storage/sql-storage.ts";
 import type { Store } from "../../durable/store/store.ts";
 import { KeptStubs } from "../../durable/wire/kept-stubs.ts";
 import type { ReadReply, ReadRequest, WriteReply, WriteRequest } from "../../durable/wire/protocol.ts";
-import { unsupportedIn } from "../../durable/wire/unsupported.ts";
+import { type Call, unsupportedIn } from "../../durable/wire/unsupported.ts";
 import { isReadReplica } from "../../routing/regions/read-replicas.ts";
 import { memberId } from "../../routing/topology/replica-name.ts";
 import type { SlotMove } from "../../routing/topology/topology.ts";
@@ -494,7 +494,7 @@ export class Instance implements Caller {
           isRepeatable: true,
           onLeave: () => world.checks.told(this),
           run: (instance) =>
-            instance.atEpoch(request.epoch, () => instance.replica.transact(instance.#supported(request))),
+            instance.atEpoch(request.epoch, () => instance.replica.transact(instance.#supported("transact", request))),
           onReplyLeaves: (_, by) => world.checks.told(by),
         });
       },
@@ -513,7 +513,8 @@ export class Instance implements Caller {
           kind: "other",
           isRepeatable: true,
           onLeave: () => world.checks.told(this),
-          run: (instance) => instance.atEpoch(request.epoch, () => instance.replica.move(instance.#supported(request))),
+          run: (instance) =>
+            instance.atEpoch(request.epoch, () => instance.replica.move(instance.#supported("move", request))),
           onReplyLeaves: (reply) => world.moveAnswered(request, reply),
         });
       },
@@ -590,8 +591,8 @@ export class Instance implements Caller {
   }
 
   /** The object refuses a mutation with a stray property, so no replica may send one. */
-  #supported<Request extends Parameters<typeof unsupportedIn>[0]>(request: Request): Request {
-    const unsupported = unsupportedIn(request);
+  #supported<Request extends Parameters<typeof unsupportedIn>[1]>(call: Call, request: Request): Request {
+    const unsupported = unsupportedIn(call, request);
     if (unsupported !== undefined) this.#fail(new Error(`a request of this release has ${unsupported}`));
     return request;
   }

@@ -245,14 +245,15 @@ export class ShardRequests {
 
   fill(options: FillOptions): Promise<FillOk | FinalRefusal> {
     const { context, port } = this.#deps;
-    const { slot, key, isEarly } = options;
+    const { slot, key, leaseMs, waitMs, isEarly, holder, owner } = options;
+    const fields = { slot, key, leaseMs, waitMs, isEarly, holder, owner };
     const call: CallPlan<FillOk | FinalRefusal> = {
       slot,
       order: leaderOnly,
       // If the reply that grants the lease gets lost, the shard recognises `holder` and grants it again.
       isRepeatable: true,
-      waitsMs: options.waitMs,
-      send: (address, route) => port.fill(address, { ...header(address, route), ...options }),
+      waitsMs: waitMs,
+      send: (address, route) => port.fill(address, defined({ ...header(address, route), ...fields })),
     };
     if (isEarly) return ShardCall.run(context, call);
     return this.#strong.read<FillOk | FinalRefusal>(

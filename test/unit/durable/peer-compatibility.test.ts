@@ -6,7 +6,7 @@ import { PeerCompatibility, snapshotRefusal } from "../../../durable/shard/peer-
 import type { PeerMessage } from "../../../durable/shard/peer-message.ts";
 import type { SnapshotPart } from "../../../durable/shard/ports.ts";
 import { encodeFrame } from "../../../durable/store/codec/framing.ts";
-import { unsupportedIn } from "../../../durable/wire/unsupported.ts";
+import { type Call, unsupportedIn } from "../../../durable/wire/unsupported.ts";
 
 const entry = (kind: string, data: Uint8Array) => withChecksum({ index: 5, term: 2, kind: kind as EntryKind, data });
 const message = (fields: object) => ({ v: 1, from: "0.1", to: "1.1", term: 2, ...fields }) as PeerMessage;
@@ -77,18 +77,38 @@ describe("a request", () => {
     batch: (more) => ({ operations: [remove, { kind: "get", slot: 1, key: "k", ...more }] }),
     purge: (more) => ({ scopes: [{ kind: "locks", namespace: "n", ...more }] }),
     move: (more) => ({ mutation: drop, more: [{ mutation: drop, followedBy: { ...drop, ...more } }] }),
-    step: (more) => ({
+    quorumRead: (more) => ({
+      keys: [
+        { slot: 1, key: "k" },
+        { kind: "get", slot: 1, key: "k", ...more },
+      ],
+    }),
+    transact: (more) => ({
       step: { kind: "prepare", transaction: { kind: "transaction", compare: [{ slot: 1, ...more }] } },
     }),
   };
 
-  test.each(Object.entries(requests))("is refused for an unknown field or version: %s", (_, requestWith) => {
-    expect(unsupportedIn({ v: 1, ...{ hint: true }, ...requestWith({ absent: undefined }) })).toBeUndefined();
-    expect(unsupportedIn({ v: 1, ...requestWith({ ifTag: "t" }) })).toBe('the unknown field "ifTag"');
-    expect(unsupportedIn({ v: 2, ...requestWith({}) })).toBe("protocol version 2");
+  test.each(Object.entries(requests))("is refused for an unknown field or version: %s", (name, requestWith) => {
+    const unsupported = (fields: object) => unsupportedIn(name as Call, { v: 1, ...fields });
+    expect(
+      unsupported({ hints: { any: true }, absent: undefined, ...requestWith({ absent: undefined }) }),
+    ).toBeUndefined();
+    expect(unsupported({ ifTag: "t", ...requestWith({}) })).toBe('the unknown field "ifTag"');
+    expect(unsupported(requestWith({ ifTag: "t" }))).toBe('the unknown field "ifTag"');
+    expect(unsupported({ v: 2, ...requestWith({}) })).toBe("protocol version 2");
   });
 
   test("is refused for a field that only another command has", () => {
-    expect(unsupportedIn({ v: 1, mutation: { ...remove, ttlMs: 1 } })).toBe('the unknown field "ttlMs"');
+    expect(unsupportedIn("write", { v: 1, mutation: { ...remove, ttlMs: 1 } })).toBe('the unknown field "ttlMs"');
+  });
+
+  test.each<[Call, object, string]>([
+    ["batch", { maxStaleMs: 1 }, 'the unknown field "maxStaleMs"'],
+    ["read", { level: "causal" }, 'the unknown level "causal"'],
+    ["scan", { what: "sizes" }, 'the unknown scan "sizes"'],
+    ["move", { more: [{ mutation: drop, ifEmpty: true }] }, 'the unknown field "ifEmpty"'],
+    ["transact", { step: { kind: "read", asOf: 1 } }, 'the unknown field "asOf"'],
+  ])("is refused for an option that its call does not have: %s", (call, fields, reason) => {
+    expect(unsupportedIn(call, { v: 1, ...fields })).toBe(reason);
   });
 });
