@@ -23,7 +23,8 @@ export class ManualClock {
 
   /** Returns a function that cancels. */
   after(ms: number, run: () => void): () => void {
-    const timer: Timer = { atMs: this.nowMs + Math.max(0, ms), run };
+    // Like the platform's clock, this one shows whole milliseconds. A log entry cannot hold another time.
+    const timer: Timer = { atMs: this.nowMs + Math.ceil(Math.max(0, ms)), run };
     this.#timers.add(timer);
     return () => this.#timers.delete(timer);
   }

@@ -62,6 +62,7 @@ export class CollectedShard {
       store: this.store,
       telemetry: this.#telemetry,
       onShortage() {},
+      damage: { readable: (mutation: Mutation) => mutation },
       eviction: this.eviction,
       background: this.background,
       options: { shard: 0, storage },

@@ -1,13 +1,7 @@
 // `halo status`: shows the current state of the cluster.
 
 import type { Command } from "commander";
-import {
-  type ClusterView,
-  type NamespacesView,
-  namespacesSchema,
-  type ReplicaView,
-  type ShardView,
-} from "../../../worker/admin/admin-schemas.ts";
+import type { ClusterView, NamespacesView, ReplicaView, ShardView } from "../../../worker/admin/admin-schemas.ts";
 import type { Start } from "../run.ts";
 import { problemOf } from "../shared/faults.ts";
 import { formatsText } from "../shared/formats.ts";
@@ -29,6 +23,7 @@ export function addStatus(program: Command, start: Start): void {
         if (session.out.isJson) return session.out.json(view);
         printView(session.out, view, replicas === true);
         if (replicas === true) return;
+        const { namespacesSchema } = await import("../../../worker/admin/admin-schemas.ts");
         printNamespaces(
           session.out,
           await admin.read("/admin/v1/namespaces", namespacesSchema, { signal: session.signal }),
