@@ -31,7 +31,7 @@ const checks: readonly Step[] = [
   command("types: tests in workerd", "tsc", ["-p", "test/workerd/tsconfig.json"]),
 ];
 
-/** Lanes run side by side. The steps of the last lane compute, while those of the others mostly wait. */
+/** Lanes run side by side. Steps that compute run in the background, because the others mostly wait. */
 function lanesOf(isSlow: boolean): readonly (readonly Step[])[] {
   const background = { isBackground: true };
   if (!isSlow) {
@@ -44,8 +44,8 @@ function lanesOf(isSlow: boolean): readonly (readonly Step[])[] {
   const browser = mayTestBrowser() ? ["browser"] : [];
   return [
     [vitest(["cluster"])],
-    [vitest(["package", ...browser])],
-    [vitest(["deployment"], background), vitest(["simulation"], background)],
+    [vitest(["package", ...browser]), vitest(["simulation"], background)],
+    [vitest(["deployment"], background)],
   ];
 }
 

@@ -39,6 +39,7 @@ export function referencedErrorId(error: unknown): string | undefined {
 const PLATFORM_MESSAGES = [
   /^(Network connection lost|Durable Object |Your account is generating too much load|Worker ".*" not found)/,
   /connection (refused|reset)|ECONNREFUSED|disconnected/i,
+  /^Subrequest depth limit exceeded/,
   /SQLITE_FULL|database or disk is full|Exceeded allowed /,
 ];
 

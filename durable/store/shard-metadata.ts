@@ -179,13 +179,20 @@ export class ShardMetadata {
    * refused.
    */
   forgetPurges(revision: number): void {
-    const upTo = Math.min(revision, this.slots.importsSince);
-    for (const record of this.#tombstones()) {
-      const newest = newestOf(record);
-      if (newest > upTo) continue;
-      this.#forgottenPurge = Math.max(this.#forgottenPurge, newest);
+    for (const record of this.#forgettable(revision)) {
+      this.#forgottenPurge = Math.max(this.#forgottenPurge, newestOf(record));
       this.#delete(record);
     }
+  }
+
+  /** Whether `forgetPurges` would change anything. */
+  mayForgetPurges(revision: number): boolean {
+    return this.#forgettable(revision).length > 0;
+  }
+
+  #forgettable(revision: number) {
+    const upTo = Math.min(revision, this.slots.importsSince);
+    return [...this.#tombstones()].filter((record) => newestOf(record) <= upTo);
   }
 
   /** Revision of the newest purge that concerns one of Halo's own rows. 0: there is none. */

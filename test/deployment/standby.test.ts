@@ -120,3 +120,18 @@ test("a write sets an alarm at a majority, and an idle shard sets none", () =>
     }
     expect([notes.length, new Set(notes).size]).toEqual([2, 2]);
   }));
+
+test("race: a shard becomes idle although each sync may elect a leader, and a stale value keeps a soft purge", () =>
+  withCluster(VARIABLES, async (cluster) => {
+    const { deployment, halo, time } = cluster;
+    const leader = await begin(cluster);
+    await halo.set("stale", "v", text, { tags: ["pages"], staleWhileRevalidateSeconds: 86_400, ttlSeconds: 86_400 });
+    await halo.purge({ tags: ["pages"], soft: true });
+    leader.stop();
+    await halo.set("last", "v", text);
+    await time.pass(10 * MINUTE_MS);
+    const methods: string[] = [];
+    deployment.onCall = ({ method }) => methods.push(method);
+    await time.pass(5 * MINUTE_MS);
+    expect(methods).toEqual([]);
+  }));

@@ -23,8 +23,7 @@ export class ManualClock {
 
   /** Returns a function that cancels. */
   after(ms: number, run: () => void): () => void {
-    // Like the platform's clock, this one shows whole milliseconds. A log entry cannot hold another time.
-    const timer: Timer = { atMs: this.nowMs + Math.ceil(Math.max(0, ms)), run };
+    const timer: Timer = { atMs: this.nowMs + Math.max(0, ms), run };
     this.#timers.add(timer);
     return () => this.#timers.delete(timer);
   }

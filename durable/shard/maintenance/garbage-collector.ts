@@ -500,6 +500,9 @@ export class GarbageCollector {
     // A value is refused if it was loaded before the newest forgotten purge. So purges are kept while an older fill
     // lease is valid.
     const upTo = Math.min(pass.forgetUpTo, this.#deps.fills.oldestRevision(this.#clockMs(nowMs)));
+    // Race: each new leader makes a pass. An entry without effect would set the standby's alarm, whose sync may elect the
+    // next leader, and an idle shard would never stop.
+    if (!shardMetadata.mayForgetPurges(upTo)) return;
     this.#removals.propose([{ kind: "forget_purges", revision: upTo }], nowMs);
   }
 }

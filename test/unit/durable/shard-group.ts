@@ -171,7 +171,8 @@ export class Host {
       transport: this.#transport(),
       timers: this.wrapTimers({
         now: () => clock.nowMs + this.clockOffsetMs,
-        after: (ms, run) => clock.after(ms, () => isCurrent() && run()),
+        // Like the platform's clock, this one shows whole milliseconds. A log entry cannot hold another time.
+        after: (ms, run) => clock.after(Math.ceil(ms), () => isCurrent() && run()),
       }),
       ownership: this.ownership,
       memory: this.group.memory,
