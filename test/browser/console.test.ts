@@ -97,6 +97,15 @@ describe("signing in", () => {
     await page.getByLabel("Token").waitFor();
   });
 
+  test("a healthy cluster without requests shows no error", async () => {
+    opened = await openSignedIn(browser, cluster);
+    const { page } = opened;
+    await shardRow(page, 0).getByTestId("leader").filter({ hasText: "quiescent" }).waitFor();
+    await page.locator(".figure.ok").filter({ hasText: "Shards available" }).filter({ hasText: "2/2" }).waitFor();
+    expect(await page.locator(".tag.bad, .figure.bad").count()).toBe(0);
+  });
+
+  // This test is last, because the view of keys wakes the shards.
   test("the link of the `console` command signs in, leaves the address bar, and lasts over a reload", async () => {
     const environment = { HALO_URL: cluster.url, HALO_TOKEN: cluster.token };
     const command = new Command(process.execPath, ["tools/cli/main.ts", "console"], environment);
@@ -108,20 +117,16 @@ describe("signing in", () => {
     await page.goto(link);
     await page.getByRole("navigation").waitFor();
     expect(page.url()).not.toContain(token);
+    await page.getByRole("region", { name: "Storage" }).getByText("% full").waitFor();
+    const metrics = page.waitForResponse(`${url}/metrics`);
+    await showView(page, "Traffic");
+    expect((await metrics).status()).toBe(200);
     await showView(page, "Overview");
     await page.reload();
     await shardRow(page, 0).waitFor();
     await page.getByRole("button", { name: "Sign out" }).click();
     await page.reload();
     await page.getByLabel("Token").waitFor();
-  });
-
-  test("a healthy cluster without requests shows no error", async () => {
-    opened = await openSignedIn(browser, cluster);
-    const { page } = opened;
-    await shardRow(page, 0).getByTestId("leader").filter({ hasText: "quiescent" }).waitFor();
-    await page.locator(".figure.ok").filter({ hasText: "Shards available" }).filter({ hasText: "2/2" }).waitFor();
-    expect(await page.locator(".tag.bad, .figure.bad").count()).toBe(0);
   });
 });
 

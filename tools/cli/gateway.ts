@@ -36,7 +36,7 @@ export interface Gateway {
 }
 
 const HOST = "127.0.0.1";
-const API_PATH = /^\/(?:admin\/)?v1\//;
+const API_PATH = /^\/(?:(?:admin\/)?v1\/|metrics$)/;
 /** Headers that describe one connection or the browser, or that `fetch` has already applied to the body. */
 const UNFORWARDED =
   /^(?:host|connection|keep-alive|upgrade|expect|te|trailer|transfer-encoding|accept-encoding|content-encoding|(?:set-)?cookie|origin|referer|(?:proxy|sec|access-control|mf|cf)-.*)$/;
@@ -60,7 +60,7 @@ export async function openGateway(upstream: Upstream, { port = 0, page }: Gatewa
     // The parser resolves dot segments, so the path that is checked is the path that is forwarded.
     const url = new URL(request.url ?? "/", `http://${host}`);
     if (!API_PATH.test(url.pathname)) {
-      if (page === undefined) return refusal("unknown-path", "expected a path under /v1/ or /admin/v1/");
+      if (page === undefined) return refusal("unknown-path", "expected /metrics, or a path under /v1/ or /admin/v1/");
       return await page(new Request(url, { method: request.method ?? "GET", headers: forwarded(request) }));
     }
     if (!equalsInConstantTime(authorization, `Bearer ${token}`))

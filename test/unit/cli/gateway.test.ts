@@ -26,7 +26,7 @@ test("another local user or web page reaches nothing without the token of this r
   expect(url).toMatch(/^http:\/\/127\.0\.0\.1:/);
   const guesses = [{}, { authorization: other.authorization }, { authorization: "Bearer root" }, { cookie: token }];
   for (const headers of guesses as Record<string, string>[])
-    for (const path of [`/admin/v1/export?token=${token}`, "/v1/kv/a", "/console/../v1/kv/a"])
+    for (const path of [`/admin/v1/export?token=${token}`, "/v1/kv/a", "/console/../v1/kv/a", "/metrics"])
       expect((await send(path, headers, "POST")).status).toBe(401);
   expect(await send("/console", {})).toMatchObject({ status: 200, text: "page" });
   expect(upstream).not.toHaveBeenCalled();
@@ -58,6 +58,12 @@ test("the cluster's token goes only to the cluster's API, and cookies go nowhere
   expect(upstream.mock.calls.map(([to, { headers }]) => [to, headers])).toEqual([
     ["https://halo.example/cache/v1/kv/a%2Fb?x=1", { authorization: "Bearer root", "if-match": '"1"' }],
   ]);
+});
+
+test("the metrics, which the console's latency charts read, come from the cluster", async () => {
+  const { send, authorization } = await open();
+  expect((await send("/metrics", { authorization })).text).toBe("data");
+  expect((await send("/metrics-of-another-app", { authorization })).text).toBe("page");
 });
 
 test("bodies are streamed, and a closed tab ends its request", async () => {

@@ -1,14 +1,13 @@
 // The frame around every view: the cluster's name, whether the data is current, and the navigation.
 
 import type { FunctionComponent } from "preact";
-import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
+import { useLayoutEffect, useRef } from "preact/hooks";
 import { isReadOnly, me } from "./access.ts";
 import { signOut, token } from "./api.ts";
 import { duration } from "./format.ts";
 import { link, linkProblem, staleMs, view } from "./live.ts";
 import { notice } from "./parts/notice.ts";
 import { current, linkTo, TITLES, VIEWS, type ViewName } from "./router.ts";
-import { readRoutes } from "./routes.ts";
 import { SignIn } from "./sign-in.tsx";
 import { theme, toggleTheme } from "./theme.ts";
 import { ActivityView } from "./views/activity.tsx";
@@ -40,9 +39,6 @@ function Console() {
   const isFirst = useRef(true);
   const name = current.value;
   const Content = CONTENT[name];
-  useEffect(() => {
-    void readRoutes().catch(() => undefined);
-  }, []);
   // Race: `useEffect` runs a frame after the view has appeared, and would take the focus from a user who has moved on.
   useLayoutEffect(() => {
     document.title = `${TITLES[name]} · Halo console`;

@@ -1,22 +1,13 @@
-// Charts of latencies, for deployments with metrics.
+// Charts of latencies.
 
 import { useEffect } from "preact/hooks";
 import { milliseconds } from "../format.ts";
 import { type Latencies, latencies, watchLatencies } from "../latencies.ts";
-import { Empty, Panel } from "../parts/panel.tsx";
-import { hasRoute } from "../routes.ts";
+import { Panel } from "../parts/panel.tsx";
 import { Chart } from "./chart.tsx";
 
 export function LatencyPanels() {
-  const isThere = hasRoute("/metrics");
-  useEffect(() => (isThere === true ? watchLatencies() : undefined), [isThere]);
-  if (isThere !== true) {
-    return (
-      <Panel title="Latency">
-        <Empty>{isThere === undefined ? "Loading" : "Not available in this deployment."}</Empty>
-      </Panel>
-    );
-  }
+  useEffect(watchLatencies, []);
   return (
     <>
       <LatencyPanel title="Read latency" note="sampled from one edge isolate" of="reads" />

@@ -3,7 +3,6 @@
 import { useEffect, useState } from "preact/hooks";
 import { callJson, messageOf } from "../api.ts";
 import { staleMs } from "../live.ts";
-import { hasRoute } from "../routes.ts";
 
 export interface Action {
   readonly isBusy: boolean;
@@ -33,8 +32,6 @@ export function useAction(): Action {
 
 export type Polled<T> =
   | { readonly state: "loading" }
-  /** The deployment lacks this route. */
-  | { readonly state: "missing" }
   | { readonly state: "failed"; readonly problem: string }
   | { readonly state: "here"; readonly data: T };
 
@@ -44,9 +41,7 @@ export type Polled<T> =
  */
 export function usePolled<T>(path: string, everyMs: number, revision = 0): Polled<T> {
   const [polled, setPolled] = useState<Polled<T>>({ state: "loading" });
-  const isThere = hasRoute(path.replace(/\?.*/, ""));
   useEffect(() => {
-    if (isThere !== true) return;
     const ended = new AbortController();
     let isReading = false;
     const read = async () => {
@@ -67,6 +62,6 @@ export function usePolled<T>(path: string, everyMs: number, revision = 0): Polle
       clearInterval(timer);
       ended.abort();
     };
-  }, [path, everyMs, isThere, revision]);
-  return isThere === false ? { state: "missing" } : polled;
+  }, [path, everyMs, revision]);
+  return polled;
 }

@@ -5,7 +5,6 @@ import { encodeKey } from "../../../../common/keys/key-path.ts";
 import type { KeyView } from "../../../../worker/admin/admin-schemas.ts";
 import { callJson, messageOf } from "../api.ts";
 import { bytes, count, dateTime } from "../format.ts";
-import { hasRoute } from "../routes.ts";
 import { Role, ShardBadge } from "./badges.tsx";
 import { ConfirmAction, Problem } from "./dialog.tsx";
 import { KeyEditor } from "./key-editor.tsx";
@@ -92,8 +91,7 @@ export function KeyPanel({ namespace, name, item, onGone, onChanged, onClose }: 
   );
 }
 
-async function inspect(namespace: string, name: string): Promise<KeyView | undefined> {
-  if (hasRoute("/admin/v1/keys/{}") !== true) return undefined;
+async function inspect(namespace: string, name: string): Promise<KeyView> {
   return await callJson<KeyView>(`/admin/v1/keys/${encodeKey(name)}`, { headers: namespaceHeaders(namespace) });
 }
 

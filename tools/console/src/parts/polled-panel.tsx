@@ -17,7 +17,6 @@ export function PolledPanel<T>({ polled, children, ...panel }: PolledPanelProps<
   return (
     <Panel {...panel}>
       {polled.state === "loading" && <Empty>Loading</Empty>}
-      {polled.state === "missing" && <Empty>Not available in this deployment.</Empty>}
       {polled.state === "failed" && <Problem text={polled.problem} />}
       {polled.state === "here" && children(polled.data)}
     </Panel>

@@ -8,10 +8,7 @@ import { Health, Role, ShardBadge, ShardState } from "../parts/badges.tsx";
 import { Moves } from "../parts/moves.tsx";
 import { Panel, Table } from "../parts/panel.tsx";
 import { ScopedButton } from "../parts/scoped-button.tsx";
-import { hasRoute } from "../routes.ts";
 import { type Action, ActionDialog } from "./shard-actions.tsx";
-
-export const TRANSFER_ROUTE = "/admin/v1/shards/{}/transfer";
 
 export function ShardsView() {
   const [action, setAction] = useState<Action | undefined>(undefined);
@@ -113,7 +110,7 @@ function ShardPanel({ shard, onAction }: ShardPanelProps) {
 
 function ReplicaRow({ shard, replica, onAction }: ShardPanelProps & { readonly replica: ReplicaView }) {
   const { name, role, error } = replica;
-  const canLead = error === null && role === "follower" && hasRoute(TRANSFER_ROUTE) === true;
+  const canLead = error === null && role === "follower";
   return (
     <tr data-testid={`replica-${name}`}>
       <th scope="row" title={name}>
