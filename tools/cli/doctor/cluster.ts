@@ -243,7 +243,7 @@ function checkHealthCheck({ healthCheck, local, view }: ClusterFindings): Check 
     return warn(
       name,
       "has not run yet",
-      "it runs within ten minutes of a deployment, if a cron trigger is set and `scheduled` in the entry file calls Halo",
+      "it runs within ten minutes of a deployment, if a cron trigger is set and `scheduled` in the entry file calls Halo; `wrangler dev` runs no cron triggers",
     );
   const ageMs = view.atMs - healthCheck.atMs;
   if (ageMs <= HEALTH_CHECK_AGE_MS_MAX) return pass(name, `${formatDuration(Math.max(0, ageMs))} ago`);
