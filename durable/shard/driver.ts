@@ -315,9 +315,14 @@ export class Driver {
         this.backgroundTurn((nowMs) => {
           for (const reply of replies) this.#step(reply, nowMs);
         }),
-      // The call may fail at once, while this turn still runs. Turns do not nest, so the report waits for the end of
-      // this turn.
-      () => queueMicrotask(() => this.backgroundTurn((nowMs) => this.replication.reportUnreachable(message.to, nowMs))),
+      (error) => {
+        // Race: the platform sheds a pre-vote to a leader that is only busy. That leader gets the time of a silent one,
+        // in which its next append ends the campaign.
+        if (message.kind === "pre_vote" && Object(error).overloaded === true) return;
+        // The call may fail at once, while this turn still runs. Turns do not nest, so the report waits for the end of
+        // this turn.
+        queueMicrotask(() => this.backgroundTurn((nowMs) => this.replication.reportUnreachable(message.to, nowMs)));
+      },
     );
   }
 

@@ -29,7 +29,13 @@ export class PeerCalls {
    * Starts a call. `onLost` runs if the call fails, or at once if too many calls are open. A call that passes its
    * deadline is reported by `expire` instead.
    */
-  start<T>(to: string, nowMs: number, call: () => Promise<T>, onAnswer: (answer: T) => void, onLost: () => void): void {
+  start<T>(
+    to: string,
+    nowMs: number,
+    call: () => Promise<T>,
+    onAnswer: (answer: T) => void,
+    onLost: (error?: unknown) => void,
+  ): void {
     const calls = this.#open.get(to) ?? new Set<OpenCall>();
     this.#open.set(to, calls);
     if (calls.size >= OPEN_CALLS_MAX) {
@@ -43,9 +49,9 @@ export class PeerCalls {
         calls.delete(open);
         onAnswer(answer);
       },
-      () => {
+      (error) => {
         calls.delete(open);
-        if (!open.givenUp) onLost();
+        if (!open.givenUp) onLost(error);
       },
     );
   }

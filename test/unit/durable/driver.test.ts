@@ -128,6 +128,20 @@ describe("the order of writes and messages", () => {
     await made.clock.pass(0);
   }
 
+  test.each([
+    ["fails", {}, "candidate"],
+    ["is shed, because it may be a busy leader", { overloaded: true }, "pre_candidate"],
+  ])("race: a candidate waits only for a voter that may lead: its pre-vote %s", async (_, flags, role) => {
+    const made = rig(({ kind, to, term }) => {
+      if (to === "b") return Promise.reject(Object.assign(new Error("the call failed"), flags));
+      if (kind !== "pre_vote") return new Promise(() => undefined);
+      const grant = { granted: true, grantRemainingMs: 0, stranger: false };
+      return Promise.resolve([{ v: 1, kind: "pre_vote_reply", from: to, to: "a", term, ...grant }]);
+    });
+    await electionOn(made);
+    expect(made.driver.core.status.role).toBe(role);
+  });
+
   test("a request for votes leaves after the own vote is stored, and an append before its entry is", async () => {
     const atSend: string[] = [];
     const made = rig((message) => {
