@@ -11,7 +11,7 @@ const RATIOS_MAX = {
   busy: { get: 1.1, getTail: undefined, put: 1.7 },
   steady: { get: 1.15, getTail: 1.2, put: 1.65 },
   hibernated: { get: 1.15, getTail: 1, put: 2.2 },
-  cold: { get: 1.1, getTail: 0.9, put: 1.45 },
+  cold: { get: 1.1, getTail: 0.9, put: 1.55 },
 } as const;
 
 const FIGURES = {

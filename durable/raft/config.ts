@@ -83,9 +83,9 @@ export const PRE_VOTE_LEAD = 1 / 3;
 export const CAMPAIGN_PAUSE_MS = 40;
 /**
  * Shortest time for which a candidate waits for the pre-votes of all voters: one of them may be a live leader that had no
- * reason to send anything. With the time for which a caller has waited, this is longer than a pause for garbage collection.
+ * reason to send anything. This is longer than a pause for garbage collection, and than the usual start of an object.
  */
-export const LEADER_ANSWER_MS_MIN = 150;
+export const LEADER_ANSWER_MS_MIN = 250;
 
 /** The shortest time for which a leader waits for a follower, however fast it usually answers. */
 export const ANSWER_DUE_MS_MIN = 30;

@@ -16,6 +16,9 @@ import type { Ballot, ReplicaState } from "./replica-state.ts";
 import { voterOrder } from "./rounds.ts";
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from "./transitions.ts";
 
+/** A write and the entry before it, which may have opened the term. */
+const SKIPPED_ENTRIES_MAX = 2;
+
 /** Makes a follower forget its leader, and ask for pre-votes as soon as they can succeed. */
 export function suspect(replica: ReplicaState): void {
   replica.lastActivityMs = replica.nowMs;
@@ -177,7 +180,7 @@ export function handlePreVote(replica: ReplicaState, message: PreVoteMessage): v
   if (replica.leaderState !== undefined) {
     // The candidate lacks entries, or this leader was quiescent throughout a later term and would refuse for ever. In
     // that case, the replies to its appends depose it.
-    const mustWake = !isStranger && (!isUpToDate || message.term > replica.term + 1);
+    const mustWake = !isStranger && ((!isUpToDate && !wasSkipped(replica, message)) || message.term > replica.term + 1);
     if (mustWake && replica.quiescent) keepAwake(replica);
     if (!replica.quiescent) replica.leaderState.roundWanted = "all";
     // Only the live instance may say that it leads.
@@ -196,6 +199,11 @@ export function handlePreVote(replica: ReplicaState, message: PreVoteMessage): v
     ...(replica.role === "leader" ? { leads: true, committed: replica.committed } : {}),
     stranger: isStranger,
   });
+}
+
+/** Whether the candidate lacks only what a leader's turns leave out (rounds.ts). Waking the group for that costs more. */
+function wasSkipped(replica: ReplicaState, { lastIndex, lastTerm }: PreVoteMessage): boolean {
+  return isNearGroup(replica) && lastTerm > 0 && replica.log.lastIndex - lastIndex <= SKIPPED_ENTRIES_MAX;
 }
 
 /** Whether this replica is campaigning itself, and is ahead of the rival. */

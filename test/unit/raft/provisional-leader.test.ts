@@ -94,9 +94,9 @@ describe("races", () => {
     const candidate = group.node("b");
     group.silence("a");
     report(candidate);
-    group.nowMs += 160;
+    group.nowMs += 260;
     group.deliver();
-    group.pass(79);
+    group.pass(129);
     expect(candidate.view.role).toBe("pre_candidate");
     group.pass(1);
     expect(candidate.view.role).toBe("leader");
@@ -107,7 +107,7 @@ describe("races", () => {
     const candidate = group.node("b");
     group.silence("a");
     report(candidate);
-    group.nowMs += 160;
+    group.nowMs += 260;
     group.deliver();
     candidate.step({ v: 1, kind: "pre_vote", from: "a", to: "b", term: 1, lastIndex: 0, lastTerm: 0 });
     expect(only(group.take("pre_vote_reply")).granted).toBe(false);

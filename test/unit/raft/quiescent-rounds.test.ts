@@ -257,6 +257,19 @@ describe("a leader that restarted", () => {
   });
 });
 
+test("a leader stays quiescent when a follower that it has left out of the last write checks it", () => {
+  const group = new CoreGroup(undefined, undefined, { quiescentRequestsMax: 40 });
+  const leader = group.elect("a");
+  group.pass(2 * T.quiesceAfterMs);
+  leader.propose("x");
+  group.deliver();
+  const skipped = ["b", "c"].map((id) => group.node(id)).find(({ log }) => log !== leader.log);
+  skipped?.suspectLeader();
+  group.pass(T.heartbeatMs);
+  expect(skipped?.view).toMatchObject({ leader: "a", quiescent: true });
+  expect(leader.view).toMatchObject({ role: "leader", quiescent: true });
+});
+
 describe("a single write", () => {
   const persisted = (node: Node) => node.journal.filter((line) => line === "persist log").length;
 
