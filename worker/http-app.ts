@@ -10,7 +10,7 @@ import { cachingProxy } from "./proxy/middleware.ts";
 
 const CONSOLE_OFF = "the console is off; turn it on with createHandler({ console: true })\n";
 
-/** `consoleFiles`: the text that tools/console/build.ts writes. Undefined: the console is off. */
+/** `consoleFiles`: the text that console/build.ts writes. Undefined: the console is off. */
 export function createHttpApp(consoleFiles: string | undefined): EdgeApp {
   const app = createApp(loadRoutes(), byCredentials, cachingProxy);
   app.get("/openapi.json", (c) => c.json(openApiDocument(), 200, { "X-Content-Type-Options": "nosniff" }));

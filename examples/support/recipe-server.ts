@@ -6,7 +6,7 @@ import path from "node:path";
 import { parseEnv } from "node:util";
 import { build } from "esbuild";
 import { createTestHarness } from "wrangler";
-import { buildConsole } from "../../tools/console/build.ts";
+import { buildConsole } from "../../console/build.ts";
 import { WORKER_BUILD } from "../../tools/local/build.ts";
 import { newToken } from "../../tools/local/token.ts";
 

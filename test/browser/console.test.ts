@@ -108,7 +108,7 @@ describe("signing in", () => {
   // This test is last, because the view of keys wakes the shards.
   test("the link of the `console` command signs in, leaves the address bar, and lasts over a reload", async () => {
     const environment = { HALO_URL: cluster.url, HALO_TOKEN: cluster.token };
-    const command = new Command(process.execPath, ["tools/cli/main.ts", "console"], environment);
+    const command = new Command(process.execPath, ["cli/main.ts", "console"], environment);
     onTestFinished(() => command.dispose());
     const [link, url = "", token = ""] = await command.untilOutput(/(http:\S+)\/console#token=(\S+)(?=\n)/);
     opened = await openConsole(browser, { url, token });

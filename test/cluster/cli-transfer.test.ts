@@ -6,8 +6,8 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { EXIT } from "../../cli/exit.ts";
 import { bytes, Halo, text } from "../../client/index.ts";
-import { EXIT } from "../../tools/cli/exit.ts";
 import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
 import { projectRoot } from "../../tools/local/project.ts";
 import { untilAllAnswer } from "../../tools/local/status.ts";
@@ -110,7 +110,7 @@ describe("a cluster's values, exported and imported into a cluster of another sh
     const [runner, laptop] = [path.join(directory, "runner"), path.join(directory, "laptop")];
     for (const folder of [runner, laptop]) await mkdir(folder);
     const shell = (script: string, cwd: string, { url, token }: LocalCluster, passphrase = "a passphrase") => {
-      const npx = `npx() { [ "$1" = halo-cache ]; shift; "${process.execPath}" "${projectRoot}/tools/cli/halo.js" "$@"; }`;
+      const npx = `npx() { [ "$1" = halo-cache ]; shift; "${process.execPath}" "${projectRoot}/cli/halo.js" "$@"; }`;
       const cluster = { HALO_URL: url, HALO_TOKEN: token, XDG_CONFIG_HOME: directory };
       const env = { PATH: process.env.PATH, ...cluster, BACKUP_PASSPHRASE: passphrase };
       // GitHub runs a step with `bash -e`.

@@ -6,8 +6,8 @@ import { cp, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { EXIT } from "../../cli/exit.ts";
 import { readSetting } from "../../settings/read.ts";
-import { EXIT } from "../../tools/cli/exit.ts";
 import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
 import { freePort } from "../../tools/local/ports.ts";
 import { projectRoot } from "../../tools/local/project.ts";
@@ -388,7 +388,7 @@ describe("halo", () => {
   test("a reader that has seen enough is no error", async () => {
     for (let at = 0; at < 3; at++) await halo(["set", `pipe/${at}`, "x"]);
     const env = { ...process.env, HALO_URL: cluster.url, HALO_TOKEN: cluster.token };
-    const line = `"${process.execPath}" tools/cli/halo.js scan pipe/ --json --limit 3 | true; echo "$PIPESTATUS"`;
+    const line = `"${process.execPath}" cli/halo.js scan pipe/ --json --limit 3 | true; echo "$PIPESTATUS"`;
     const { stdout, stderr } = spawnSync("bash", ["-c", line], { env, encoding: "utf8" });
     expect([stdout, stderr]).toEqual(["0\n", ""]);
   });

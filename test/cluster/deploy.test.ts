@@ -5,7 +5,7 @@ import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeAll, beforeEach, expect, test } from "vitest";
-import { buildConsole } from "../../tools/console/build.ts";
+import { buildConsole } from "../../console/build.ts";
 import { projectRoot } from "../../tools/local/project.ts";
 import { Command } from "./support/command.ts";
 
@@ -65,7 +65,7 @@ async function run(program: string, ...args: string[]): Promise<string> {
   return command.output;
 }
 
-const init = (...args: string[]) => run("tools/cli/halo.js", "init", ...args);
+const init = (...args: string[]) => run("cli/halo.js", "init", ...args);
 const wrangler = (...args: string[]) => run("node_modules/wrangler/bin/wrangler.js", ...args);
 
 async function deploy(...args: string[]): Promise<string> {
@@ -117,7 +117,7 @@ test(
   async () => {
     const page = await readFile(path.join(projectRoot, "docs/operate/first-deployment.md"), "utf8");
     const argsOf = (start: string) => new RegExp(`^npx \\S+ (${start}.*)$`, "m").exec(page)?.[1]?.split(" ") ?? [start];
-    const halo = (start: string) => run("tools/cli/halo.js", ...argsOf(start));
+    const halo = (start: string) => run("cli/halo.js", ...argsOf(start));
     // The console is already built.
     const configuration = await readFile(path.join(projectRoot, "wrangler.toml"), "utf8");
     await write("wrangler.toml", configuration.replace(/^\[build\].*?\n\n/ms, ""));

@@ -8,7 +8,7 @@ import type { AddressInfo } from "node:net";
 import path from "node:path";
 import { text } from "node:stream/consumers";
 import { expect, onTestFinished, test } from "vitest";
-import { EXIT } from "../../tools/cli/exit.ts";
+import { EXIT } from "../../cli/exit.ts";
 import { LOOPBACK } from "../../tools/local/ports.ts";
 import { projectRoot } from "../../tools/local/project.ts";
 import { createProject } from "../unit/cli/init-project.ts";
@@ -35,7 +35,7 @@ async function backfill(files: Readonly<Record<string, string>>) {
     WRANGLER_SEND_METRICS: "false",
     CLOUDFLARE_API_BASE_URL: `http://${LOOPBACK}:${(api.address() as AddressInfo).port}`,
   };
-  const args = [path.join(projectRoot, "tools/cli/main.ts"), "kv", "backfill", "SESSIONS", "--json"];
+  const args = [path.join(projectRoot, "cli/main.ts"), "kv", "backfill", "SESSIONS", "--json"];
   const child = spawn(process.execPath, args, { cwd: directory, env, stdio: ["ignore", "pipe", "pipe"] });
   onTestFinished(() => void child.kill());
   const [stdout, stderr, [status]] = await Promise.all([text(child.stdout), text(child.stderr), once(child, "close")]);

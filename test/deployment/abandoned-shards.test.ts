@@ -2,13 +2,13 @@
 
 import { PassThrough } from "node:stream";
 import { expect, test } from "vitest";
+import { recover } from "../../cli/recover.ts";
+import { Output } from "../../cli/terminal/output.ts";
 import { op, text } from "../../client/index.ts";
 import { unpack } from "../../durable/wire/codec.ts";
 import type { StepRequest } from "../../durable/wire/transaction-step.ts";
 import { slotOf } from "../../routing/slots.ts";
 import { readReplicaIn } from "../../routing/topology/read-replicas.ts";
-import { recover } from "../../tools/cli/recover.ts";
-import { Output } from "../../tools/cli/terminal/output.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
 const VARIABLES = { HALO_STANDBY: "enam", HALO_REPLICAS: "1" };

@@ -2,9 +2,9 @@
 // shard that has no intact replica.
 
 import { describe, expect, test } from "vitest";
+import { checkStart } from "../../cli/doctor/cluster-start.ts";
 import { text as textCodec } from "../../client/index.ts";
 import type { AcceptedLoss } from "../../durable/wire/repair.ts";
-import { checkStart } from "../../tools/cli/doctor/cluster-start.ts";
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import { repairReplySchema } from "../../worker/admin/repair-schemas.ts";
 import { cellsOf, damage, damageEverywhere, latin1 } from "../support/platform/damage.ts";

@@ -2,8 +2,8 @@
 // also after the replicas have hibernated and forgotten their refused writes.
 
 import { describe, expect, test } from "vitest";
+import { checkCluster } from "../../cli/doctor/cluster.ts";
 import type { ReplicaFault } from "../../durable/wire/health-protocol.ts";
-import { checkCluster } from "../../tools/cli/doctor/cluster.ts";
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import { clusterViewSchema } from "../../worker/admin/admin-schemas.ts";
 import { REPLACE_AFTER_MS } from "../../worker/health-check/repair.ts";

@@ -4,7 +4,7 @@ import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { EXIT } from "../../tools/cli/exit.ts";
+import { EXIT } from "../../cli/exit.ts";
 import { runCli } from "../support/platform/cli.ts";
 import { type Cluster, Platform } from "../support/platform/fixture.ts";
 import { clientOf, FOUR_HOMES, lose, objectsOf, send, valuesIn, writeNames } from "../support/platform/homes.ts";

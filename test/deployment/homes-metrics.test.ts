@@ -1,7 +1,7 @@
 // Metrics, the slow log and the cost of a deployment with several homes.
 
 import { expect, test } from "vitest";
-import { readSamples } from "../../tools/console/src/histograms.ts";
+import { readSamples } from "../../console/src/histograms.ts";
 import { costSchema } from "../../worker/admin/admin-schemas.ts";
 import { runCli } from "../support/platform/cli.ts";
 import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";

@@ -1,9 +1,9 @@
 // `halo home move` moves one of several homes, and says how to keep its name. Slots move within a home.
 
 import { expect, onTestFinished, test, vi } from "vitest";
+import { Admin } from "../../cli/admin.ts";
+import * as settle from "../../cli/settle.ts";
 import { coreOf } from "../../client/adapters/roles.ts";
-import { Admin } from "../../tools/cli/admin.ts";
-import * as settle from "../../tools/cli/settle.ts";
 import { runCli } from "../support/platform/cli.ts";
 import { withCluster } from "../support/platform/fixture.ts";
 import { FOUR_HOMES, send, valuesIn, writeNames } from "../support/platform/homes.ts";

@@ -3,7 +3,7 @@
 
 import { beforeEach, describe, expect, test } from "vitest";
 import { type Halo, op, text } from "../../client/index.ts";
-import { createTestHalo } from "../../tools/testing/index.ts";
+import { createTestHalo } from "../../testing/index.ts";
 import { withCluster } from "../support/platform/fixture.ts";
 
 const NAMESPACES = [undefined, "use", "user", "users", "user.1", "user-1"];

@@ -3,16 +3,16 @@
 
 import { readFile } from "node:fs/promises";
 import { describe, expect, test } from "vitest";
-import type { Fetch } from "../../client/transport.ts";
 import {
   bindingCallsFinding,
   objectDataCentreFinding,
   saturationFinding,
   workerDataCentreFinding,
-} from "../../tools/cli/selftest/assumptions.ts";
-import { Connection } from "../../tools/cli/selftest/connection.ts";
-import { LIMIT_PROBE_CALLS_MAX, PlatformMeter } from "../../tools/cli/selftest/platform.ts";
-import { findSaturation, SATURATION_LIMITS } from "../../tools/cli/selftest/saturation.ts";
+} from "../../cli/selftest/assumptions.ts";
+import { Connection } from "../../cli/selftest/connection.ts";
+import { LIMIT_PROBE_CALLS_MAX, PlatformMeter } from "../../cli/selftest/platform.ts";
+import { findSaturation, SATURATION_LIMITS } from "../../cli/selftest/saturation.ts";
+import type { Fetch } from "../../client/transport.ts";
 import { OpenCalls } from "../../tools/platform/call-limits.ts";
 import { PROBE_LOAD_CALLS_MAX } from "../../worker/admin/probe-schemas.ts";
 import { CallQueue } from "../support/platform/capacity.ts";

@@ -2,7 +2,7 @@
 
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { EXIT } from "../../tools/cli/exit.ts";
+import { EXIT } from "../../cli/exit.ts";
 import { runCli } from "../support/platform/cli.ts";
 import { ORIGIN } from "../support/platform/deployment.ts";
 import type { Cluster } from "../support/platform/fixture.ts";

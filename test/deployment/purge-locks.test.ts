@@ -1,8 +1,8 @@
 // The purge of locks and rate limits, from the client and the command line down to the shards.
 
 import { afterEach, expect, test, vi } from "vitest";
+import { EXIT } from "../../cli/exit.ts";
 import { text } from "../../client/index.ts";
-import { EXIT } from "../../tools/cli/exit.ts";
 import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { halo as command } from "../unit/cli/support.ts";

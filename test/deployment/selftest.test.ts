@@ -1,9 +1,9 @@
 // `halo selftest` in simulated time, where a whole run takes seconds and the load of the machine changes no figure.
 
 import { expect, test } from "vitest";
+import { failuresOf, type Report } from "../../cli/selftest/report.ts";
+import { type SelftestOptions, selftest } from "../../cli/selftest/selftest.ts";
 import type { Fetch } from "../../client/transport.ts";
-import { failuresOf, type Report } from "../../tools/cli/selftest/report.ts";
-import { type SelftestOptions, selftest } from "../../tools/cli/selftest/selftest.ts";
 import { parseProfile } from "../../tools/platform/profiles.ts";
 import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";

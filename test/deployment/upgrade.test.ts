@@ -2,8 +2,8 @@
 // may restart or be taken for damage (the fixture checks the log).
 
 import { describe, expect, test } from "vitest";
+import { checkFormat } from "../../cli/doctor/format.ts";
 import { op, text } from "../../client/index.ts";
-import { checkFormat } from "../../tools/cli/doctor/format.ts";
 import { dumpDatabase } from "../support/platform/database-dump.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { type Release, releaseWith, THIS_RELEASE } from "../support/platform/isolate.ts";

@@ -1,11 +1,11 @@
 // A move of the home in simulated time, with the distances of real regions, under load: as `halo home move` does it.
 
 import { expect, test } from "vitest";
+import { stepsOf } from "../../cli/commands/home.ts";
 import { DEFAULT_TIMING } from "../../common/time/replica-timing.ts";
 import { regionsOfShard } from "../../routing/regions/home.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import { TopologyView } from "../../routing/topology/topology-view.ts";
-import { stepsOf } from "../../tools/cli/commands/home.ts";
 import { Client } from "./clients.ts";
 import { Edge } from "./edge.ts";
 import type { Operation } from "./history.ts";

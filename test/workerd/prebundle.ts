@@ -8,7 +8,7 @@ import { globSync, mkdirSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { type BuildOptions, build } from "esbuild";
 import type { Plugin } from "vitest/config";
-import { buildConsole } from "../../tools/console/build.ts";
+import { buildConsole } from "../../console/build.ts";
 import { projectRoot } from "../../tools/local/project.ts";
 
 const TESTS = path.join(projectRoot, "test", path.sep);

@@ -1,6 +1,6 @@
 // The test Halo in the Workers runtime, where applications test their Workers.
 
-import { createTestHalo } from "../../tools/testing/index.ts";
+import { createTestHalo } from "../../testing/index.ts";
 import { contractSuite } from "../support/client-contract.ts";
 
 const halo = createTestHalo();

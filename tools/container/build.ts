@@ -44,7 +44,7 @@ await build({
 });
 await build({
   ...COMMON,
-  entryPoints: { main: "tools/cli/main.ts" },
+  entryPoints: { main: "cli/main.ts" },
   splitting: true,
   outdir: path.join(directory, "cli"),
 });

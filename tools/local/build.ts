@@ -7,7 +7,7 @@ import { existsSync } from "node:fs";
 import { mkdir, rename, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { type BuildOptions, build } from "esbuild";
-import { buildConsole } from "../console/build.ts";
+import { buildConsole } from "../../console/build.ts";
 import { projectRoot, stateDir } from "./project.ts";
 
 const buildDir = path.join(stateDir, "build");

@@ -7,14 +7,14 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync }
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { type BuildOptions, build, type Metafile } from "esbuild";
-import { buildConsole } from "../console/build.ts";
+import { buildConsole } from "../../console/build.ts";
 import { projectRoot } from "../local/project.ts";
 import { deferChunk } from "./defer-chunk.ts";
 import { LIBRARY, VITEST, WORKER } from "./entry-points.ts";
 
 const dist = path.join(projectRoot, "dist");
 
-const COMMAND = { cli: "tools/cli/main.ts" };
+const COMMAND = { cli: "cli/main.ts" };
 
 /**
  * Nothing is minified, so that stack frames have real names. The users' own build minifies, and follows the source maps
@@ -58,7 +58,7 @@ const builds = await Promise.all([
       "worker/handler": "worker/handler.ts",
       "worker/admin": "worker/admin-entrypoint.ts",
     },
-    // tools/cli/vitest.ts loads all modules of this folder.
+    // cli/vitest.ts loads all modules of this folder.
     chunkNames: "worker/[name]-[hash]",
     platform: "browser",
     conditions: ["workerd", "worker", "browser"],
@@ -122,7 +122,7 @@ function writeDeclarations(entryPoints: Readonly<Record<string, string>>): void 
   const all = mkdtempSync(path.join(tmpdir(), "halo-types-"));
   const compiler = path.join(projectRoot, "node_modules/typescript/bin/tsc");
   // Two runs, because the types of workerd and of Node do not fit into one program.
-  for (const project of ["tsconfig.package.json", "tools/cli/tsconfig.package.json"])
+  for (const project of ["tsconfig.package.json", "cli/tsconfig.package.json"])
     execFileSync(process.execPath, [compiler, "-p", project, "--outDir", all], { cwd: projectRoot, stdio: "inherit" });
   const files = new Set(Object.values(entryPoints).map((source) => source.replace(/\.ts$/, ".d.ts")));
   // This loop also reaches the files that it adds to the set.

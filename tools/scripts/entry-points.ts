@@ -6,7 +6,7 @@ export const LIBRARY = {
   http: "client/adapters/http.ts",
   signing: "client/signing.ts",
   kv: "client/kv/index.ts",
-  testing: "tools/testing/index.ts",
+  testing: "testing/index.ts",
   hono: "client/adapters/hono.ts",
   keyv: "client/adapters/keyv.ts",
   unstorage: "client/adapters/unstorage.ts",
@@ -20,7 +20,7 @@ export const LIBRARY = {
   "react-router": "client/adapters/react-router.ts",
 };
 export const WORKER = { worker: "worker/index.ts", "kv-worker": "worker/kv.ts" };
-export const VITEST = { vitest: "tools/cli/vitest.ts" };
+export const VITEST = { vitest: "cli/vitest.ts" };
 
 /** Source of each entry point, by the name under which users import it. */
 export const ENTRY_POINTS: Readonly<Record<string, string>> = Object.fromEntries(

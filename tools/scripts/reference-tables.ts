@@ -3,12 +3,12 @@
 
 import { readFileSync } from "node:fs";
 import type { Command } from "commander";
+import { createProgram } from "../../cli/program.ts";
 import { ROUTES } from "../../worker/admin/routes/all-routes.ts";
 import { openApiDocument } from "../../worker/admin/routes/openapi.ts";
 import { type Operation, operationsOf } from "../../worker/router/route.ts";
 import { HEADERS, type HeaderName } from "../../worker/router/route-headers.ts";
 import { METRICS } from "../../worker/telemetry/catalogue.ts";
-import { createProgram } from "../cli/program.ts";
 import { clientErrorEntries, eventEntries, problemEntries } from "./explanations.ts";
 import { markdownTable } from "./markdown-table.ts";
 

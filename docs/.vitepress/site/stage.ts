@@ -23,7 +23,7 @@ const NO_RECIPE = "examples/template/README.md";
 const IMAGE = /\.(?:svg|png|webp|jpe?g|gif)$/;
 /** Files that are served as they are, by their path in the site. */
 const ASSETS = {
-  "icon.svg": "tools/console/icon.svg",
+  "icon.svg": "console/icon.svg",
   // This build of Mermaid is one finished file. Bundling the full package would take longer than the rest of the site.
   "mermaid.js": "docs/node_modules/@mermaid-js/tiny/dist/mermaid.tiny.js",
 };

@@ -24,7 +24,7 @@ export interface HaloOptions {
 }
 
 export function runHalo(args: readonly string[], options: HaloOptions = {}): Promise<Ran> {
-  const child = spawn(process.execPath, [path.join(projectRoot, "tools/cli/halo.js"), ...args], {
+  const child = spawn(process.execPath, [path.join(projectRoot, "cli/halo.js"), ...args], {
     cwd: options.cwd ?? projectRoot,
     env: { PATH: process.env.PATH ?? "", ...options.environment },
     stdio: ["pipe", "pipe", "pipe"],

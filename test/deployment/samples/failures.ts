@@ -1,8 +1,8 @@
 // The broken states of the runbooks. Each scenario also takes the runbook's steps, and checks that they cure it.
 
 import { expect } from "vitest";
+import { EXIT } from "../../../cli/exit.ts";
 import { op, text } from "../../../client/index.ts";
-import { EXIT } from "../../../tools/cli/exit.ts";
 import { PLATFORM_ERRORS } from "../../../tools/platform/profiles.ts";
 import { damageEverywhere } from "../../support/platform/damage.ts";
 import { DataCentres } from "../../support/platform/data-centres.ts";

@@ -2,9 +2,9 @@
 
 import { PassThrough } from "node:stream";
 import { vi } from "vitest";
-import { createProgram } from "../../../tools/cli/program.ts";
-import { run } from "../../../tools/cli/run.ts";
-import type { Surroundings } from "../../../tools/cli/session.ts";
+import { createProgram } from "../../../cli/program.ts";
+import { run } from "../../../cli/run.ts";
+import type { Surroundings } from "../../../cli/session.ts";
 import { ORIGIN, TOKEN } from "./deployment.ts";
 import type { Cluster } from "./fixture.ts";
 

@@ -1,5 +1,7 @@
 // What an operator does to a simulated deployment, through the administrative API as the command line does.
 
+import { Admin } from "../../../cli/admin.ts";
+import { variablesFor } from "../../../cli/recover.ts";
 import { createCore } from "../../../client/options.ts";
 import { storedKey } from "../../../common/keys/keyspace.ts";
 import { PROTOCOL_VERSION, type ReplicaStatus } from "../../../durable/wire/protocol.ts";
@@ -11,8 +13,6 @@ import { slotOf } from "../../../routing/slots.ts";
 import type { Topology } from "../../../routing/topology/topology.ts";
 import type { TopologyChange } from "../../../routing/topology/topology-change.ts";
 import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
-import { Admin } from "../../../tools/cli/admin.ts";
-import { variablesFor } from "../../../tools/cli/recover.ts";
 import { type ShardView, standbysSchema } from "../../../worker/admin/admin-schemas.ts";
 import { withChosenMoves } from "../chosen-moves.ts";
 import { type Deployment, ORIGIN, TOKEN } from "./deployment.ts";

@@ -7,7 +7,7 @@ import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { expect } from "vitest";
-import { EXIT } from "../../../tools/cli/exit.ts";
+import { EXIT } from "../../../cli/exit.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { type Block, blocksOf, HEADING_OR_BLOCK, readPage } from "../procedure.ts";
 import { runCli } from "./cli.ts";

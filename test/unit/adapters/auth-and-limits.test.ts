@@ -7,7 +7,7 @@ import { REFUSED_CALLERS_MAX } from "../../../client/adapters/limits.ts";
 import { Halo, HaloFullError, HaloUnavailableError } from "../../../client/index.ts";
 import type { HaloRequest } from "../../../client/transport.ts";
 import { isEvictableNamespace, NO_NAMESPACES } from "../../../settings/namespace-settings.ts";
-import { createTestHalo, type TestHalo } from "../../../tools/testing/index.ts";
+import { createTestHalo, type TestHalo } from "../../../testing/index.ts";
 
 const DAY_MS = 86_400_000;
 const SESSION = JSON.stringify({ session: { token: "t" }, user: {} });

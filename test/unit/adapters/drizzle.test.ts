@@ -12,7 +12,7 @@ import { type HaloCacheOptions, haloCache } from "../../../client/adapters/drizz
 import { ASSUMED_QUERY_MS, QUERY_MS_MAX } from "../../../client/adapters/limits.ts";
 import { tablesIn } from "../../../client/adapters/sql-tables.ts";
 import { Halo, HaloUnavailableError } from "../../../client/index.ts";
-import { createTestHalo, type TestHalo } from "../../../tools/testing/index.ts";
+import { createTestHalo, type TestHalo } from "../../../testing/index.ts";
 import { SeededRandom } from "../../simulation/random.ts";
 
 const MUTATION_MS = 5_000;

@@ -8,7 +8,7 @@ import { haloSessionDriver } from "../../../client/adapters/astro.ts";
 import { haloIncrementalCache, haloTagCache } from "../../../client/adapters/opennext.ts";
 import { haloSessionStorage, type SessionStrategy } from "../../../client/adapters/react-router.ts";
 import { Halo, HaloUnavailableError, text } from "../../../client/index.ts";
-import { createTestHalo } from "../../../tools/testing/index.ts";
+import { createTestHalo } from "../../../testing/index.ts";
 
 let halo: ReturnType<typeof createTestHalo>;
 const requests = new AsyncLocalStorage<object>();

@@ -11,7 +11,7 @@ import { haloCache } from "../../../client/adapters/cachified.ts";
 import { headOf, keyOf } from "../../../client/adapters/keys.ts";
 import { KeyvHalo } from "../../../client/adapters/keyv.ts";
 import unstorageDriver from "../../../client/adapters/unstorage.ts";
-import { createTestHalo } from "../../../tools/testing/index.ts";
+import { createTestHalo } from "../../../testing/index.ts";
 import { checkKey } from "../../../worker/http/key.ts";
 
 const halo = createTestHalo();

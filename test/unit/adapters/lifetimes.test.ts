@@ -8,7 +8,7 @@ import { KeyvHalo } from "../../../client/adapters/keyv.ts";
 import { haloSessionStorage, type SessionStrategy } from "../../../client/adapters/react-router.ts";
 import unstorage from "../../../client/adapters/unstorage.ts";
 import type { Halo } from "../../../client/index.ts";
-import { createTestHalo } from "../../../tools/testing/index.ts";
+import { createTestHalo } from "../../../testing/index.ts";
 
 const YEAR_MS = 365 * 24 * 3_600_000;
 

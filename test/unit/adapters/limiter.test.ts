@@ -5,7 +5,7 @@ import { rateLimiter } from "hono-rate-limiter";
 import { describe, expect, test, vi } from "vitest";
 import { HaloStore } from "../../../client/adapters/hono-rate-limiter.ts";
 import { addressKey, Halo, type HaloRequest } from "../../../client/index.ts";
-import { createTestHalo } from "../../../tools/testing/index.ts";
+import { createTestHalo } from "../../../testing/index.ts";
 
 const YEAR_MS = 365 * 86_400_000;
 

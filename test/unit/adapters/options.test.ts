@@ -16,7 +16,7 @@ import unstorageDriver from "../../../client/adapters/unstorage.ts";
 import { Halo } from "../../../client/index.ts";
 import { haloKV, migrateKV } from "../../../client/kv/index.ts";
 import { signUrl } from "../../../client/signing.ts";
-import { createTestHalo } from "../../../tools/testing/index.ts";
+import { createTestHalo } from "../../../testing/index.ts";
 
 const halo = createTestHalo();
 const misspelt: object = { namspace: "a" };

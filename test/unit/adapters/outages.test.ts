@@ -17,7 +17,7 @@ import unstorage from "../../../client/adapters/unstorage.ts";
 import { FALLBACK_AFTER_MS } from "../../../client/fallback.ts";
 import { type ClientOptions, Halo, type LimitFallbackOptions } from "../../../client/index.ts";
 import { haloKV } from "../../../client/kv/index.ts";
-import { createTestHalo } from "../../../tools/testing/index.ts";
+import { createTestHalo } from "../../../testing/index.ts";
 import { pass, timed } from "../../support/fake-time.ts";
 
 beforeEach(() => void vi.useFakeTimers());

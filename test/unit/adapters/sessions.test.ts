@@ -8,7 +8,7 @@ import { haloSessionStorage, type SessionStrategy } from "../../../client/adapte
 import unstorage from "../../../client/adapters/unstorage.ts";
 import { Halo, HaloFullError } from "../../../client/index.ts";
 import type { HaloRequest } from "../../../client/transport.ts";
-import { createTestHalo } from "../../../tools/testing/index.ts";
+import { createTestHalo } from "../../../testing/index.ts";
 import { authOn } from "../../support/better-auth.ts";
 
 const LARGE = "x".repeat(1_200_000);

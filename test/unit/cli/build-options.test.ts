@@ -1,9 +1,9 @@
 // `init` turns on `minify` and `upload_source_maps` where the user has not chosen. Wrangler's own parser judges.
 
 import { expect, test } from "vitest";
-import { EXIT } from "../../../tools/cli/exit.ts";
-import { findConfiguration } from "../../../tools/cli/project/configuration.ts";
-import { readWithWrangler } from "../../../tools/cli/project/wrangler.ts";
+import { EXIT } from "../../../cli/exit.ts";
+import { findConfiguration } from "../../../cli/project/configuration.ts";
+import { readWithWrangler } from "../../../cli/project/wrangler.ts";
 import { createProject } from "./init-project.ts";
 
 const TOML = 'name = "app"\nmain = "src/index.ts"\ncompatibility_date = "2026-11-01"\n';

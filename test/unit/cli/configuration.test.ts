@@ -1,11 +1,11 @@
 // How `halo init` changes a user's configuration: it adds what was asked for, and every other character stays.
 
 import { describe, expect, test } from "vitest";
-import type { Change } from "../../../tools/cli/project/change.ts";
-import { editedText, linesFor } from "../../../tools/cli/project/configuration.ts";
-import { difference } from "../../../tools/cli/project/files.ts";
-import { parseJsonc } from "../../../tools/cli/project/jsonc.ts";
-import { parseToml } from "../../../tools/cli/project/toml.ts";
+import type { Change } from "../../../cli/project/change.ts";
+import { editedText, linesFor } from "../../../cli/project/configuration.ts";
+import { difference } from "../../../cli/project/files.ts";
+import { parseJsonc } from "../../../cli/project/jsonc.ts";
+import { parseToml } from "../../../cli/project/toml.ts";
 
 const ADD: readonly Change[] = [
   { path: ["exports", "HaloReplica"], value: { type: "durable-object", storage: "sqlite" } },

@@ -4,7 +4,7 @@ import { chmod, mkdtemp, readdir, readFile, rm, stat, writeFile } from "node:fs/
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { chooseTarget } from "../../../tools/cli/connection.ts";
+import { chooseTarget } from "../../../cli/connection.ts";
 import {
   checkedToken,
   checkedUrl,
@@ -12,7 +12,7 @@ import {
   profilesPath,
   readProfiles,
   writeProfiles,
-} from "../../../tools/cli/profiles.ts";
+} from "../../../cli/profiles.ts";
 
 const PROFILES: Profiles = {
   version: 1,

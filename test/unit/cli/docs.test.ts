@@ -4,8 +4,8 @@ import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { beforeAll, describe, expect, test } from "vitest";
-import { EXIT } from "../../../tools/cli/exit.ts";
-import { readWithWrangler } from "../../../tools/cli/project/wrangler.ts";
+import { EXIT } from "../../../cli/exit.ts";
+import { readWithWrangler } from "../../../cli/project/wrangler.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 
 describe("docs/operate/cli.md", () => {

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
+import { checkPlan, totalOf } from "../../../cli/doctor/plan.ts";
 import { PLAN_LIMITS } from "../../../common/plan-limits.ts";
-import { checkPlan, totalOf } from "../../../tools/cli/doctor/plan.ts";
 
 test("the homes together can reach a limit of the account that none reaches alone", () => {
   const lines = [{ what: "rows_written", units: Number(PLAN_LIMITS.free.rowsWrittenPerDay) / 2 }];

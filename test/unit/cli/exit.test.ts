@@ -2,9 +2,9 @@
 
 import { EventEmitter } from "node:events";
 import { describe, expect, test, vi } from "vitest";
+import { CliError, EXIT, endingOf, endSignalOf } from "../../../cli/exit.ts";
+import { usageLine } from "../../../cli/run.ts";
 import { errorOf } from "../../../client/errors.ts";
-import { CliError, EXIT, endingOf, endSignalOf } from "../../../tools/cli/exit.ts";
-import { usageLine } from "../../../tools/cli/run.ts";
 
 describe("an error", () => {
   const CODES = [

@@ -4,8 +4,8 @@ import { once } from "node:events";
 import { type IncomingMessage, request } from "node:http";
 import { text } from "node:stream/consumers";
 import { expect, onTestFinished, test, vi } from "vitest";
+import { openGateway } from "../../../cli/gateway.ts";
 import type { Fetch } from "../../../client/transport.ts";
-import { openGateway } from "../../../tools/cli/gateway.ts";
 
 async function open(reply: Fetch = async () => new Response("data")) {
   const upstream = vi.fn(reply);

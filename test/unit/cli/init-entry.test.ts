@@ -1,8 +1,8 @@
 // Which Workers `init` accepts as hosts, and what its advice does to their own `scheduled` handler.
 
 import { describe, expect, test } from "vitest";
-import { EXIT } from "../../../tools/cli/exit.ts";
-import { readWithWrangler } from "../../../tools/cli/project/wrangler.ts";
+import { EXIT } from "../../../cli/exit.ts";
+import { readWithWrangler } from "../../../cli/project/wrangler.ts";
 import { createProject, type Project, refusalOf } from "./init-project.ts";
 import { halo } from "./support.ts";
 

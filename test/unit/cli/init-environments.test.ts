@@ -1,12 +1,12 @@
 // `init` in configurations with several environments. Wrangler's own parser judges the result.
 
 import { describe, expect, test } from "vitest";
-import { EXIT } from "../../../tools/cli/exit.ts";
-import { undeclaredClasses } from "../../../tools/cli/init/requirements.ts";
-import type { Change, Config } from "../../../tools/cli/project/change.ts";
-import { editedText } from "../../../tools/cli/project/configuration.ts";
-import { readWithWrangler } from "../../../tools/cli/project/wrangler.ts";
-import { writeSettings } from "../../../tools/cli/transfer/settings.ts";
+import { EXIT } from "../../../cli/exit.ts";
+import { undeclaredClasses } from "../../../cli/init/requirements.ts";
+import type { Change, Config } from "../../../cli/project/change.ts";
+import { editedText } from "../../../cli/project/configuration.ts";
+import { readWithWrangler } from "../../../cli/project/wrangler.ts";
+import { writeSettings } from "../../../cli/transfer/settings.ts";
 import { createProject, HEAD, type Project, refusalOf } from "./init-project.ts";
 import { halo } from "./support.ts";
 

@@ -2,11 +2,11 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { EXIT } from "../../../cli/exit.ts";
+import { fieldAt } from "../../../cli/project/change.ts";
+import { parseJsonc } from "../../../cli/project/jsonc.ts";
+import { parseToml } from "../../../cli/project/toml.ts";
 import { readSettings } from "../../../settings/read.ts";
-import { EXIT } from "../../../tools/cli/exit.ts";
-import { fieldAt } from "../../../tools/cli/project/change.ts";
-import { parseJsonc } from "../../../tools/cli/project/jsonc.ts";
-import { parseToml } from "../../../tools/cli/project/toml.ts";
 import { createProject, HEAD, type Project } from "./init-project.ts";
 
 const OWN = { vars: { MINE: "1" }, kv_namespaces: [{ binding: "KV", id: "0".repeat(32) }] };

@@ -4,8 +4,8 @@ import { execFileSync } from "node:child_process";
 import { lstat, symlink } from "node:fs/promises";
 import { parseEnv } from "node:util";
 import { describe, expect, test } from "vitest";
-import { EXIT } from "../../../tools/cli/exit.ts";
-import { ignoring } from "../../../tools/cli/project/ignore-file.ts";
+import { EXIT } from "../../../cli/exit.ts";
+import { ignoring } from "../../../cli/project/ignore-file.ts";
 import { createProject, type Project, refusalOf } from "./init-project.ts";
 import { halo } from "./support.ts";
 

@@ -5,9 +5,9 @@ import { mkdir, mkdtemp, readFile, rm, stat, writeFile } from "node:fs/promises"
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { EXIT } from "../../../tools/cli/exit.ts";
-import { parseJsonc } from "../../../tools/cli/project/jsonc.ts";
-import { parseToml } from "../../../tools/cli/project/toml.ts";
+import { EXIT } from "../../../cli/exit.ts";
+import { parseJsonc } from "../../../cli/project/jsonc.ts";
+import { parseToml } from "../../../cli/project/toml.ts";
 import { type Answer, halo, type Ran } from "./support.ts";
 
 const JSONC = `{

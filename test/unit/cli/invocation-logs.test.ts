@@ -3,11 +3,11 @@
 import { globSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { describe, expect, test } from "vitest";
-import { checkConfiguration } from "../../../tools/cli/doctor/configuration.ts";
-import { EXIT } from "../../../tools/cli/exit.ts";
-import { fieldAt } from "../../../tools/cli/project/change.ts";
-import { type Configuration, findConfiguration } from "../../../tools/cli/project/configuration.ts";
-import { readWithWrangler } from "../../../tools/cli/project/wrangler.ts";
+import { checkConfiguration } from "../../../cli/doctor/configuration.ts";
+import { EXIT } from "../../../cli/exit.ts";
+import { fieldAt } from "../../../cli/project/change.ts";
+import { type Configuration, findConfiguration } from "../../../cli/project/configuration.ts";
+import { readWithWrangler } from "../../../cli/project/wrangler.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { createProject } from "./init-project.ts";
 

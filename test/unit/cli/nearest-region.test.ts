@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { regionOfTimeZone } from "../../../tools/cli/init/nearest-region.ts";
+import { regionOfTimeZone } from "../../../cli/init/nearest-region.ts";
 
 test.each([
   ["Europe/Berlin", 1, "weur"],

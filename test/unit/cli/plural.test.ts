@@ -1,10 +1,10 @@
 // Messages about one thing have a noun in the singular.
 
 import { expect, test } from "vitest";
-import { summaryOf } from "../../../tools/cli/commands/status.ts";
-import { checkCluster } from "../../../tools/cli/doctor/cluster.ts";
-import { plural } from "../../../tools/cli/shared/plural.ts";
-import { screenLines, viewLine } from "../../../tools/cli/top/frame.ts";
+import { summaryOf } from "../../../cli/commands/status.ts";
+import { checkCluster } from "../../../cli/doctor/cluster.ts";
+import { plural } from "../../../cli/shared/plural.ts";
+import { screenLines, viewLine } from "../../../cli/top/frame.ts";
 import type { ClusterView } from "../../../worker/admin/admin-schemas.ts";
 import { clusterView, replicaView, shardView } from "./view.ts";
 

@@ -1,7 +1,7 @@
 // Operations per second in `halo top` and in the console.
 
 import { expect, test } from "vitest";
-import { sampleBetween } from "../../../tools/cli/shared/rates.ts";
+import { sampleBetween } from "../../../cli/shared/rates.ts";
 import { clusterView, replicaView, shardView } from "./view.ts";
 
 type Counters = Readonly<Record<string, number>> | null;

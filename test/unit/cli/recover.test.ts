@@ -5,16 +5,16 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { PassThrough } from "node:stream";
 import { describe, expect, test } from "vitest";
+import { checkIncarnation, checkStandby } from "../../../cli/doctor/standby.ts";
+import { editedText } from "../../../cli/project/configuration.ts";
+import { parseToml } from "../../../cli/project/toml.ts";
+import { deployWithWrangler } from "../../../cli/project/wrangler.ts";
+import { changesFor, lossText, recover, refuseWithoutStandbys, variablesFor } from "../../../cli/recover.ts";
+import { parseNumber } from "../../../cli/shard-arguments.ts";
+import { Output } from "../../../cli/terminal/output.ts";
 import { firstEpochOf, INCARNATIONS_MAX } from "../../../routing/topology/incarnation.ts";
 import { clusterOf } from "../../../settings/cluster.ts";
 import { readSettings } from "../../../settings/read.ts";
-import { checkIncarnation, checkStandby } from "../../../tools/cli/doctor/standby.ts";
-import { editedText } from "../../../tools/cli/project/configuration.ts";
-import { parseToml } from "../../../tools/cli/project/toml.ts";
-import { deployWithWrangler } from "../../../tools/cli/project/wrangler.ts";
-import { changesFor, lossText, recover, refuseWithoutStandbys, variablesFor } from "../../../tools/cli/recover.ts";
-import { parseNumber } from "../../../tools/cli/shard-arguments.ts";
-import { Output } from "../../../tools/cli/terminal/output.ts";
 
 const NOW_MS = 1_800_000_000_000;
 const copy = (shard: number, index: number, agoMs: number) => ({

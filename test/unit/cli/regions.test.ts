@@ -1,7 +1,7 @@
 // What `halo doctor` says about regions.
 
 import { expect, test } from "vitest";
-import { checkReadReplicas } from "../../../tools/cli/doctor/regions.ts";
+import { checkReadReplicas } from "../../../cli/doctor/regions.ts";
 import type { RegionsView } from "../../../worker/admin/admin-schemas.ts";
 
 const HOUR_MS = 3_600_000;

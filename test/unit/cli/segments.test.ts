@@ -2,8 +2,8 @@
 // altered.
 
 import { beforeAll, describe, expect, test } from "vitest";
+import { receivedSegment, surveySegments } from "../../../cli/shared/segments.ts";
 import { ALL_NAMESPACES, storedKey } from "../../../common/keys/keyspace.ts";
-import { receivedSegment, surveySegments } from "../../../tools/cli/shared/segments.ts";
 import { exportSegment } from "../../../worker/admin/backup/exporter.ts";
 import { NOW_MS, StoreClient } from "../worker/store-client.ts";
 

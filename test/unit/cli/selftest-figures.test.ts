@@ -1,10 +1,10 @@
 // The self-test's measurements against a probe that draws its times from the profile `paid`. No clock takes part.
 
 import { expect, test } from "vitest";
+import { Connection } from "../../../cli/selftest/connection.ts";
+import { PlatformMeter } from "../../../cli/selftest/platform.ts";
+import { PHASES } from "../../../cli/selftest/selftest.ts";
 import type { Fetch } from "../../../client/transport.ts";
-import { Connection } from "../../../tools/cli/selftest/connection.ts";
-import { PlatformMeter } from "../../../tools/cli/selftest/platform.ts";
-import { PHASES } from "../../../tools/cli/selftest/selftest.ts";
 import { SeededRandom } from "../../../tools/load/seeded-random.ts";
 import { drawDataCentre, drawMs, extraRoundTripMs, profileNamed } from "../../../tools/platform/profiles.ts";
 import { type Experiment, experimentSchema, type TimedCall } from "../../../worker/admin/probe-schemas.ts";

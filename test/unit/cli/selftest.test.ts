@@ -3,7 +3,7 @@
 import { readFile } from "node:fs/promises";
 import path from "node:path";
 import { describe, expect, test } from "vitest";
-import { Connection, DRAIN_MS } from "../../../tools/cli/selftest/connection.ts";
+import { Connection, DRAIN_MS } from "../../../cli/selftest/connection.ts";
 import {
   distancesOf,
   isClockHeldBackIn,
@@ -11,10 +11,10 @@ import {
   latencyOf,
   openCallsMaxOf,
   startTimes,
-} from "../../../tools/cli/selftest/estimates.ts";
-import { expect as ownExpect } from "../../../tools/cli/selftest/expect.ts";
-import { GUARANTEES } from "../../../tools/cli/selftest/report.ts";
-import { PHASES, selftest } from "../../../tools/cli/selftest/selftest.ts";
+} from "../../../cli/selftest/estimates.ts";
+import { expect as ownExpect } from "../../../cli/selftest/expect.ts";
+import { GUARANTEES } from "../../../cli/selftest/report.ts";
+import { PHASES, selftest } from "../../../cli/selftest/selftest.ts";
 import type { Matchers } from "../../../tools/contract/suite.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { extraRoundTripMs, profileNamed } from "../../../tools/platform/profiles.ts";

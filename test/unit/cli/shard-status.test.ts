@@ -1,7 +1,7 @@
 // The name of a shard's state, as the command line and the console show it.
 
 import { expect, test } from "vitest";
-import { shardStatus } from "../../../tools/cli/shared/shard-status.ts";
+import { shardStatus } from "../../../cli/shared/shard-status.ts";
 import type { ReplicaView } from "../../../worker/admin/admin-schemas.ts";
 
 const idle = { error: null, quiesced: true };

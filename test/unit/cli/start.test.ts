@@ -15,7 +15,7 @@ process.on("exit", () => console.error(JSON.stringify(urls)));`;
 
 async function loadedBy(...args: string[]): Promise<readonly string[]> {
   const watch = `data:text/javascript,${encodeURIComponent(WATCH)}`;
-  const halo = path.join(root, "tools/cli/halo.js");
+  const halo = path.join(root, "cli/halo.js");
   const environment = { ...process.env, XDG_CONFIG_HOME: path.join(root, "test/none"), HALO_URL: "", HALO_TOKEN: "" };
   const found = await promisify(execFile)(process.execPath, ["--import", watch, halo, ...args], {
     cwd: root,

@@ -4,10 +4,10 @@ import { existsSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { parseEnv } from "node:util";
 import { describe, expect, test } from "vitest";
+import { CLASSES, DATE_TESTED, missingParts, problemsOf, variablesOf } from "../../../cli/init/requirements.ts";
+import { findConfiguration } from "../../../cli/project/configuration.ts";
+import { readEntry } from "../../../cli/project/entry.ts";
 import { readSettings } from "../../../settings/read.ts";
-import { CLASSES, DATE_TESTED, missingParts, problemsOf, variablesOf } from "../../../tools/cli/init/requirements.ts";
-import { findConfiguration } from "../../../tools/cli/project/configuration.ts";
-import { readEntry } from "../../../tools/cli/project/entry.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { readWorkerConfig } from "../../../tools/local/worker-config.ts";
 

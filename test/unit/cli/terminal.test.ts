@@ -2,15 +2,9 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { printable, printableJson, printableLines } from "../../../tools/cli/terminal/escape.ts";
-import { tableLines } from "../../../tools/cli/terminal/table.ts";
-import {
-  formatBytes,
-  formatDuration,
-  formatRate,
-  parseInteger,
-  parseSeconds,
-} from "../../../tools/cli/terminal/units.ts";
+import { printable, printableJson, printableLines } from "../../../cli/terminal/escape.ts";
+import { tableLines } from "../../../cli/terminal/table.ts";
+import { formatBytes, formatDuration, formatRate, parseInteger, parseSeconds } from "../../../cli/terminal/units.ts";
 
 /** What a terminal acts on, or what makes a line look like another one. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what this is about

@@ -1,9 +1,9 @@
 // What `halo top` and `--wait` show of the cluster's views.
 
 import { describe, expect, test } from "vitest";
-import { remainingWork } from "../../../tools/cli/settle.ts";
-import { progressText } from "../../../tools/cli/terminal/progress.ts";
-import { type Moment, screenLines, viewLine } from "../../../tools/cli/top/frame.ts";
+import { remainingWork } from "../../../cli/settle.ts";
+import { progressText } from "../../../cli/terminal/progress.ts";
+import { type Moment, screenLines, viewLine } from "../../../cli/top/frame.ts";
 import { clusterView, replicaView, shardView } from "./view.ts";
 
 const PLAIN = {

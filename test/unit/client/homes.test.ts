@@ -14,7 +14,7 @@ import haloDriver from "../../../client/adapters/unstorage.ts";
 import { type ClientOptions, Halo, type HaloRequest, op } from "../../../client/index.ts";
 import { finishKVMigration, haloKV } from "../../../client/kv/index.ts";
 import { RETRIES_MAX } from "../../../client/retry.ts";
-import { createTestHalo } from "../../../tools/testing/index.ts";
+import { createTestHalo } from "../../../testing/index.ts";
 
 const SYDNEY = { cf: { latitude: "-33.87", longitude: "151.21" } };
 const PERTH = { cf: { latitude: "-31.95", longitude: "115.86" } };

@@ -3,7 +3,7 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import { httpCache } from "../../../client/adapters/http.ts";
 import { Halo, HaloBatchError, op, text } from "../../../client/index.ts";
-import { createTestHalo } from "../../../tools/testing/index.ts";
+import { createTestHalo } from "../../../testing/index.ts";
 
 const halo = createTestHalo();
 beforeEach(() => halo.clear());

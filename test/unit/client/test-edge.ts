@@ -2,7 +2,7 @@
 // them fail by script. The cluster follows `Date.now()`, so fake timers move its clock.
 
 import { type Fetch, type HaloRequest, type HaloResponse, readBytes } from "../../../client/transport.ts";
-import { createTestHalo } from "../../../tools/testing/index.ts";
+import { createTestHalo } from "../../../testing/index.ts";
 
 /** A scripted failure of a request. `lost` and `applies`: the request is executed, but its reply does not arrive. */
 export type Failure =

@@ -5,7 +5,7 @@ import path from "node:path";
 import { describe, expect, test } from "vitest";
 import { type HaloRequest, type Lifetime, op } from "../../../client/index.ts";
 import { namespaceSettings } from "../../../settings/namespaces.ts";
-import { createTestHalo } from "../../../tools/testing/index.ts";
+import { createTestHalo } from "../../../testing/index.ts";
 import { openApiDocument } from "../../../worker/admin/routes/openapi.ts";
 import { parseExactLifetime } from "../../../worker/http/lifetime.ts";
 
@@ -42,8 +42,8 @@ function declarationsOf(file: string, only?: readonly string[]): string[] {
 describe("names", () => {
   test("the declarations of every entry point follow the rule, except where a library defines them", () => {
     const build = readFileSync(path.join(ROOT, "tools/scripts/entry-points.ts"), "utf8");
-    const files = [...build.matchAll(/[\w"]: "((?:client|tools\/testing|tools\/cli\/vitest)[\w/-]*\.ts)"/g)].map(
-      ([, file]) => path.join(ROOT, file ?? ""),
+    const files = [...build.matchAll(/[\w"]: "((?:client|testing|cli\/vitest)[\w/-]*\.ts)"/g)].map(([, file]) =>
+      path.join(ROOT, file ?? ""),
     );
     expect(files.filter(existsSync).length).toBeGreaterThan(15);
     const fields = files.flatMap((file) =>

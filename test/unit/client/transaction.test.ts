@@ -9,7 +9,7 @@ import {
   type TransactionContext,
   text,
 } from "../../../client/index.ts";
-import { createTestHalo } from "../../../tools/testing/index.ts";
+import { createTestHalo } from "../../../testing/index.ts";
 
 const counting = () => vi.fn(async (tx: TransactionContext) => tx.set("a", ((await tx.get("a")) ?? 0) + 1));
 

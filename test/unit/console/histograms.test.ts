@@ -1,7 +1,7 @@
 // Quantiles of the values that were added between two readings of /metrics.
 
 import { describe, expect, test } from "vitest";
-import { between, histograms, quantile, readSamples } from "../../../tools/console/src/histograms.ts";
+import { between, histograms, quantile, readSamples } from "../../../console/src/histograms.ts";
 
 const NAME = "wait_seconds_bucket";
 

@@ -1,8 +1,8 @@
 // The console's pure functions: the ring as SVG paths, and numbers as text.
 
 import { describe, expect, test } from "vitest";
-import * as format from "../../../tools/console/src/format.ts";
-import { gridPath, ringPath, runsByOwner, sharesOf } from "../../../tools/console/src/slots.ts";
+import * as format from "../../../console/src/format.ts";
+import { gridPath, ringPath, runsByOwner, sharesOf } from "../../../console/src/slots.ts";
 
 describe("the ring", () => {
   test("joins adjacent slots of a shard into one run, and has each slot once", () => {

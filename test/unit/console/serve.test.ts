@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import { gzipSync } from "node:zlib";
 import { beforeAll, describe, expect, test } from "vitest";
-import { buildConsole } from "../../../tools/console/build.ts";
+import { buildConsole } from "../../../console/build.ts";
 import type { ConsoleFiles } from "../../../worker/admin/console/console-files.ts";
 import { createConsole } from "../../../worker/admin/console/serve-console.ts";
 

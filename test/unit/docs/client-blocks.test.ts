@@ -8,13 +8,13 @@ import * as http from "../../../client/adapters/http.ts";
 import * as client from "../../../client/index.ts";
 import * as kv from "../../../client/kv/index.ts";
 import * as signing from "../../../client/signing.ts";
-import * as testing from "../../../tools/testing/index.ts";
+import * as testing from "../../../testing/index.ts";
 import { connect, URL_OF_TESTS } from "../client/connect.ts";
 import { blocksOfDocstrings, blocksOfPage, find, read } from "./code-blocks.ts";
 import { runBlock } from "./run-block.ts";
 
 const PAGES = ["README.md", "docs/use/client.md", "docs/use/consistency.md", "docs/use/outages.md"];
-const SOURCES = find("{client/*.ts,client/kv/*.ts,client/adapters/http.ts,tools/testing/*.ts}");
+const SOURCES = find("{client/*.ts,client/kv/*.ts,client/adapters/http.ts,testing/*.ts}");
 
 const examples = [
   ...PAGES.map((page) => blocksOfPage(page, read(page))),

@@ -1,8 +1,8 @@
 // The versions that docs/operate/compatibility.md promises are those of the code.
 
 import { expect, test } from "vitest";
+import { DATE_TESTED, problemsOf } from "../../../cli/init/requirements.ts";
 import { FORMATS } from "../../../common/format.ts";
-import { DATE_TESTED, problemsOf } from "../../../tools/cli/init/requirements.ts";
 import { readPage } from "../../support/procedure.ts";
 
 const PAGE = readPage("docs/operate/compatibility.md");

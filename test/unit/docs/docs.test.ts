@@ -5,7 +5,7 @@ import { existsSync, globSync, readFileSync } from "node:fs";
 import path from "node:path";
 import type { Command } from "commander";
 import { describe, expect, test } from "vitest";
-import { createProgram } from "../../../tools/cli/program.ts";
+import { createProgram } from "../../../cli/program.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { TABLES, withTables } from "../../../tools/scripts/reference-tables.ts";
 
@@ -119,7 +119,7 @@ test.each(Object.keys(TABLES))("the tables in %s are up to date: `npm run genera
 });
 
 test("mistakes are found", () => {
-  const text = "[a](docs/none.md), [b](LICENSE), [c](README.md#none), `tools/none.ts`, `tools/cli/`, docs/none.md";
+  const text = "[a](docs/none.md), [b](LICENSE), [c](README.md#none), `tools/none.ts`, `cli/`, docs/none.md";
   expect(brokenLinks("README.md", text)).toEqual(["docs/none.md", "README.md#none"]);
   expect(missingFiles(text)).toEqual(["tools/none.ts"]);
   expect(missingPages(`docs/none${".md"}`)).toHaveLength(1);

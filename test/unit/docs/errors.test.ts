@@ -30,7 +30,7 @@ test("the page has the client's own slugs, with their classes", () => {
 });
 
 test("the page has every slug that the CLI raises itself", () => {
-  const cli = globSync("tools/cli/**/*.ts").map((file) => readFileSync(file, "utf8"));
+  const cli = globSync("cli/**/*.ts").map((file) => readFileSync(file, "utf8"));
   const slugs = Array.from(
     cli.join().matchAll(/(?<=["`])[a-z]+(?:-[a-z]+)+(?=: )|(?<=slug: ")[\w-]+/g),
     ([slug]) => slug,
@@ -41,7 +41,7 @@ test("the page has every slug that the CLI raises itself", () => {
 });
 
 test("the runbooks name every check of `doctor` that can warn or fail", () => {
-  const checks = globSync("tools/cli/doctor/*.ts")
+  const checks = globSync("cli/doctor/*.ts")
     .map((file) => readFileSync(file, "utf8"))
     .filter((text) => /\b(?:fail|warn)\(/.test(text));
   const names = checks.join().matchAll(/(?:\b(?:fail|warn|verdict)\(\s*|const name = )"([^"]+)"/g);

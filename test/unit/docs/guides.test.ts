@@ -4,9 +4,9 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, beforeEach, describe, expect, test } from "vitest";
+import type { TestHalo } from "../../../testing/index.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { ENTRY_POINTS } from "../../../tools/scripts/entry-points.ts";
-import type { TestHalo } from "../../../tools/testing/index.ts";
 import { blocksOfPage, read } from "./code-blocks.ts";
 
 const directory = mkdtempSync(path.join(tmpdir(), "halo-test-"));

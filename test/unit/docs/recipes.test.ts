@@ -4,9 +4,9 @@
 import { readFileSync } from "node:fs";
 import path from "node:path";
 import { describe, expect, test } from "vitest";
-import { checkConfiguration } from "../../../tools/cli/doctor/configuration.ts";
-import { fieldAt } from "../../../tools/cli/project/change.ts";
-import { type Configuration, findConfiguration } from "../../../tools/cli/project/configuration.ts";
+import { checkConfiguration } from "../../../cli/doctor/configuration.ts";
+import { fieldAt } from "../../../cli/project/change.ts";
+import { type Configuration, findConfiguration } from "../../../cli/project/configuration.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { withExampleFiles } from "../../../tools/scripts/example-pages.ts";
 import { find } from "./code-blocks.ts";

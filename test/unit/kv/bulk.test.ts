@@ -6,8 +6,8 @@ import path from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { haloKV } from "../../../client/kv/index.ts";
 import type { HaloRequest } from "../../../client/transport.ts";
+import { createTestHalo } from "../../../testing/test-halo.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
-import { createTestHalo } from "../../../tools/testing/test-halo.ts";
 import { halo as command } from "../cli/support.ts";
 
 const ORIGIN = "https://halo.example";

@@ -1,12 +1,12 @@
 // `init --replace-kv`, and the commands of a migration.
 
 import { describe, expect, test } from "vitest";
+import { kvBindingOf } from "../../../cli/kv/binding.ts";
+import { type JobOptions, runJob } from "../../../cli/kv/job.ts";
+import { readWithWrangler } from "../../../cli/project/wrangler.ts";
+import { Session, type Surroundings } from "../../../cli/session.ts";
+import { proxyConfigOf } from "../../../cli/wrangler/binding.ts";
 import { finishKVMigration, type KVJob } from "../../../client/kv/jobs.ts";
-import { kvBindingOf } from "../../../tools/cli/kv/binding.ts";
-import { type JobOptions, runJob } from "../../../tools/cli/kv/job.ts";
-import { readWithWrangler } from "../../../tools/cli/project/wrangler.ts";
-import { Session, type Surroundings } from "../../../tools/cli/session.ts";
-import { proxyConfigOf } from "../../../tools/cli/wrangler/binding.ts";
 import { createProject, refusalOf } from "../cli/init-project.ts";
 import { createWorld, pass } from "./world.ts";
 

@@ -1,12 +1,12 @@
 // Writes that go to KV first while Halo fails. interleavings.test.ts generates such cases; these pin down each rule.
 
 import { beforeEach, describe, expect, test, vi } from "vitest";
+import { reportOf } from "../../../cli/kv/status.ts";
 import { Halo } from "../../../client/halo.ts";
 import { haloKV, kvMigrationStatus } from "../../../client/kv/index.ts";
 import { HALO_WAIT_MS } from "../../../client/kv/migration.ts";
 import { newPendingId, PENDING_PREFIX } from "../../../client/kv/pending-writes.ts";
 import { GATE_CHECK_MS, KV_CHECK_MS } from "../../../client/kv/read-gate.ts";
-import { reportOf } from "../../../tools/cli/kv/status.ts";
 import { createWorld, now, pass } from "./world.ts";
 
 const REPAIR = { name: "repair" } as const;

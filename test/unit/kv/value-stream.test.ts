@@ -6,7 +6,7 @@ import { KVStore } from "../../../client/kv/store.ts";
 import { readStreamEntry } from "../../../client/kv/value-stream.ts";
 import { type Bytes, type HaloRequest, readBytes } from "../../../client/transport.ts";
 import { isolateBudget, MemoryBudget } from "../../../common/memory-budget.ts";
-import { createTestHalo } from "../../../tools/testing/test-halo.ts";
+import { createTestHalo } from "../../../testing/test-halo.ts";
 
 const SIZE = 2_500_000;
 const VALUE = Uint8Array.from({ length: SIZE }, (_, at) => at % 251);

@@ -10,7 +10,7 @@ import { KVStore } from "../../../client/kv/store.ts";
 import type { KVListOptions, KVMethods, KVPutOptions } from "../../../client/kv/types.ts";
 import type { HaloRequest } from "../../../client/transport.ts";
 import { PROBLEM_CONTENT_TYPE, problem, problemBody } from "../../../common/http/problem.ts";
-import { createTestHalo } from "../../../tools/testing/test-halo.ts";
+import { createTestHalo } from "../../../testing/test-halo.ts";
 
 export const now = () => Math.floor(Date.now() / 1_000);
 export const pass = (seconds: number) => void vi.setSystemTime(Date.now() + seconds * 1_000);

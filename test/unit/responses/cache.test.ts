@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { httpCache } from "../../../client/adapters/http.ts";
-import { createTestHalo } from "../../../tools/testing/index.ts";
+import { createTestHalo } from "../../../testing/index.ts";
 import { PAGE, stopDate } from "./site.ts";
 
 stopDate();

@@ -5,7 +5,7 @@ import { cors } from "hono/cors";
 import { stream } from "hono/streaming";
 import { expect, test } from "vitest";
 import { cache } from "../../../client/adapters/hono.ts";
-import { createTestHalo } from "../../../tools/testing/index.ts";
+import { createTestHalo } from "../../../testing/index.ts";
 import { stopDate } from "./site.ts";
 
 stopDate();

@@ -2,7 +2,7 @@
 
 import { afterEach, beforeEach, vi } from "vitest";
 import { type FetchOptions, httpCache } from "../../../client/adapters/http.ts";
-import { createTestHalo } from "../../../tools/testing/index.ts";
+import { createTestHalo } from "../../../testing/index.ts";
 
 export const PAGE = "https://site.test/page";
 export const NOW = "Thu, 01 Jan 2026 12:00:00 GMT";

@@ -4,9 +4,9 @@ import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, expect, test } from "vitest";
+import { writeSettings } from "../../../cli/transfer/settings.ts";
 import { portableSettings, settingsToChange } from "../../../settings/portable.ts";
 import { SETTING_NAMES } from "../../../settings/read.ts";
-import { writeSettings } from "../../../tools/cli/transfer/settings.ts";
 
 const directory = await mkdtemp(path.join(tmpdir(), "halo-test-"));
 afterAll(() => rm(directory, { recursive: true }));

@@ -1,6 +1,6 @@
 // The test Halo keeps the contract that real clusters keep.
 
-import { createTestHalo } from "../../../tools/testing/index.ts";
+import { createTestHalo } from "../../../testing/index.ts";
 import { contractSuite } from "../../support/client-contract.ts";
 
 const halo = createTestHalo();

@@ -2,7 +2,7 @@
 
 import * as vitest from "vitest";
 import * as client from "../../../client/index.ts";
-import * as testing from "../../../tools/testing/index.ts";
+import * as testing from "../../../testing/index.ts";
 import { blocksOfPage, read } from "../docs/code-blocks.ts";
 import { runBlock } from "../docs/run-block.ts";
 

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { Halo } from "../../../client/halo.ts";
 import type { PurgeScope } from "../../../client/many.ts";
 import type { HaloBinding } from "../../../client/transport.ts";
-import { createTestHalo } from "../../../tools/testing/test-halo.ts";
+import { createTestHalo } from "../../../testing/test-halo.ts";
 
 /** A client whose first attempt fails without arriving. `deliver` lets that attempt arrive. */
 function delaying(binding: HaloBinding) {

@@ -10,7 +10,7 @@ import {
   op,
   text,
 } from "../../../client/index.ts";
-import { createTestHalo } from "../../../tools/testing/index.ts";
+import { createTestHalo } from "../../../testing/index.ts";
 
 const halo = createTestHalo();
 

@@ -1,4 +1,4 @@
-// The console's page and the files that it loads, as text. tools/console/build.ts writes them, serve-console.ts reads them.
+// The console's page and the files that it loads, as text. console/build.ts writes them, serve-console.ts reads them.
 
 export interface ConsoleFiles {
   /** Changes whenever one of the files changes. */

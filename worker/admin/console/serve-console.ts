@@ -35,7 +35,7 @@ const HEADERS = {
 const FOR_EVER = "public, max-age=31536000, immutable";
 
 /**
- * Returns the console's routes. `text`: the module that tools/console/build.ts has written. The page's links are
+ * Returns the console's routes. `text`: the module that console/build.ts has written. The page's links are
  * relative, so that Halo can be mounted below any path.
  */
 export function createConsole(text: string): Hono<EdgeEnv> {

@@ -10,7 +10,7 @@ import { bearer } from "./tokens.ts";
 
 const root = path.join(import.meta.dirname, "../../../..");
 const run = (...args: string[]) =>
-  promisify(execFile)(process.execPath, [path.join(root, "tools/cli/halo.js"), "token", "new", ...args], { cwd: root });
+  promisify(execFile)(process.execPath, [path.join(root, "cli/halo.js"), "token", "new", ...args], { cwd: root });
 
 test("the deployment accepts the command's token by the command's entry, and each token is different", async () => {
   const [first, second] = await Promise.all([

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { bytes, op } from "../../../../client/index.ts";
 import { TRANSACTION_VALUE_BYTES_MAX } from "../../../../common/keys/limits.ts";
 import type { WriteReply, WriteRequest } from "../../../../durable/wire/protocol.ts";
-import { createTestHalo } from "../../../../tools/testing/index.ts";
+import { createTestHalo } from "../../../../testing/index.ts";
 import { setUp } from "../fake-edge.ts";
 import { connectionLost, from } from "../fake-world.ts";
 

@@ -1,0 +1,22 @@
+// `halo doctor`: checks everything, and says how to repair what is wrong. It changes no data.
+
+import { type Command, Option } from "commander";
+import { PLANS } from "../../common/plan-limits.ts";
+import type { DoctorOptions } from "../doctor/doctor.ts";
+import type { Start } from "../run.ts";
+
+export function addDoctor(program: Command, start: Start): void {
+  program
+    .command("doctor")
+    .description("check configuration, secrets and cluster health")
+    .addOption(new Option("--plan <plan>", "plan whose limits to check; default: HALO_PLAN").choices(PLANS))
+    .option("--offline", "check only local files")
+    .option("--strict", "fail on warnings too")
+    .action(
+      start(async (session, options: DoctorOptions) => {
+        // Imported on demand, because this module loads Wrangler, which would slow down every other command.
+        const { doctor } = await import("../doctor/doctor.ts");
+        await doctor(session, options);
+      }),
+    );
+}

@@ -1,0 +1,143 @@
+// `halo home move` moves the replicas of a running cluster to another region, one at a time. A new object in that
+// region learns the shard's log, and votes before the old one leaves. So each shard keeps its majority, and requests
+// continue. If the command is stopped, running it again moves the rest.
+
+import type { Command } from "commander";
+import { PLACEMENTS, type Relocation, regionsOfShard, relocations } from "../../routing/regions/home.ts";
+import { homeOfCluster } from "../../routing/regions/homes.ts";
+import { outsideProblem } from "../../routing/regions/jurisdiction.ts";
+import type { Region } from "../../routing/regions/region.ts";
+import { homeSettingAfterMove } from "../../routing/topology/home-registry.ts";
+import { replicaName } from "../../routing/topology/replica-name.ts";
+import { generationIn } from "../../routing/topology/topology.ts";
+import type { ShardView } from "../../worker/admin/admin-schemas.ts";
+import { CliError, EXIT, usageError } from "../exit.ts";
+import { readHomes } from "../homes.ts";
+import type { Start } from "../run.ts";
+import type { Session } from "../session.ts";
+import { waitUntilSettled } from "../settle.ts";
+import { parseRegion } from "../shard-arguments.ts";
+import { plural } from "../terminal/units.ts";
+
+interface MoveOptions {
+  readonly spread?: boolean;
+  readonly dryRun?: boolean;
+}
+
+export function addHomeCommands(program: Command, start: Start): void {
+  program
+    .command("home")
+    .description("manage the home region")
+    .command("move <region>")
+    .description("move all replicas to a region")
+    .option("--spread", "place one replica per shard there and the others in the nearest regions")
+    .option("--dry-run", "show the plan without applying it")
+    .action(start((session, region: string, options: MoveOptions) => moveHome(session, parseRegion(region), options)));
+}
+
+async function moveHome(session: Session, home: Region, options: MoveOptions): Promise<void> {
+  const { out, signal } = session;
+  const placement = PLACEMENTS[options.spread === true ? 1 : 0];
+  const isDryRun = options.dryRun === true;
+  const planned = (shard: ShardView) => stepsOf(shard, regionsOfShard(home, placement, shard.replicas.length));
+  const admin = await session.admin();
+  const view = await admin.cluster({ signal });
+  // The cluster would refuse only the first step that leaves the jurisdiction, when others are already done.
+  const outside = outsideProblem(
+    view.jurisdiction,
+    view.shards.flatMap(planned).map(({ to }) => to),
+  );
+  if (outside !== undefined) throw usageError(outside);
+  const total = view.shards.flatMap(planned).length;
+  const line = (text: string) => (out.isJson ? undefined : out.line(text));
+  if (isDryRun) for (const shard of view.shards) for (const step of planned(shard)) line(textOf(shard, step));
+  else if (total > 0) await session.confirm(`Move ${plural(total, "replica")} to ${home}?`);
+  let { epoch } = view;
+  let done = 0;
+  for (const { shard } of isDryRun ? [] : view.shards) {
+    for (;;) {
+      // Reads the cluster again before each step, because the last step may have changed the leader.
+      const now = (await admin.cluster({ signal })).shards.find((listed) => listed.shard === shard);
+      const [step] = now === undefined ? [] : planned(now);
+      if (now === undefined || step === undefined) break;
+      done += 1;
+      line(`${textOf(now, step)} (${done} of ${Math.max(done, total)})`);
+      epoch = await moveReplica(session, view.cluster, shard, step);
+    }
+    if (placement === "spread") await leadFrom(session, home, shard);
+  }
+  if (out.isJson) return out.json({ epoch, home, placement, replicas: isDryRun ? total : done, dryRun: isDryRun });
+  if (total === 0) return out.line("nothing to change: all replicas are already in place");
+  if (isDryRun) return out.note("nothing was changed");
+  const setting = `HALO_HOME to ${await homeSetting(session, home)}`;
+  // The other two settings describe the main home.
+  const isMain = homeOfCluster(view.cluster) === undefined;
+  const edit = isMain
+    ? `${setting} and HALO_PLACEMENT to ${placement} in your configuration, and remove HALO_REGIONS`
+    : `${setting} in your configuration`;
+  out.note(`done, epoch ${epoch}; now set ${edit}`);
+}
+
+/** The HALO_HOME that describes the deployment once the selected home runs in `region`. Every home keeps its name. */
+async function homeSetting(session: Session, region: Region): Promise<string> {
+  const { parseTopology } = await import("../../routing/topology/topology-parser.ts");
+  const { signal } = session;
+  const admin = await session.admin();
+  const [{ topology }, homes] = await Promise.all([admin.topology({ signal }), readHomes(session)]);
+  const [first, ...others] = homes.filter(({ isListed }) => isListed);
+  const read = parseTopology(topology);
+  if (!read.ok)
+    throw new CliError(EXIT.failed, `the replicas have moved, but the topology is invalid: ${read.problem}`);
+  return (first && homeSettingAfterMove(read.topology, [first, ...others], region)) ?? region;
+}
+
+/** Transfers the leadership of a shard whose replicas are spread to the one at home, where most writers are. */
+async function leadFrom(session: Session, home: Region, shard: number): Promise<void> {
+  const { transferReplySchema } = await import("../../worker/admin/admin-schemas.ts");
+  const { signal } = session;
+  const admin = await session.admin();
+  const listed = (await admin.cluster({ signal })).shards.find((each) => each.shard === shard);
+  const to = listed?.replicas.find(({ region }) => region === home);
+  if (to === undefined || to.name === listed?.leader) return;
+  await admin.post(`/admin/v1/shards/${shard}/transfer`, { to: to.replica }, transferReplySchema, { signal });
+}
+
+/** Replaces a replica by a new one in another region, and waits until the new one votes. Returns the epoch. */
+async function moveReplica(
+  session: Session,
+  cluster: string,
+  shard: number,
+  { replica, to }: Relocation,
+): Promise<number> {
+  const { signal } = session;
+  try {
+    const change = { kind: "replace_replica", shard, replica, region: to } as const;
+    const { epoch } = await (await session.admin()).change(change, { isDryRun: false, signal });
+    const name = replicaName({ cluster, shard, replica, generation: generationIn(epoch) });
+    await waitUntilSettled(session, { epoch, until: "replicas", total: 1, only: name });
+    return epoch;
+  } catch (error) {
+    if (!signal.aborted) throw error;
+    throw new CliError(EXIT.interrupted, "interrupted: run the same command to move the remaining replicas");
+  }
+}
+
+interface Led {
+  /** Name of the leader. Null: the group is quiescent or in an election. */
+  readonly leader: string | null;
+  readonly replicas: readonly { readonly name: string; readonly replica: number; readonly region: string }[];
+}
+
+/**
+ * Pure. Returns the moves of a shard in order. The leader moves last, so that writes wait for a single change of
+ * leaders, and the next leader is already in its new region.
+ */
+export function stepsOf(shard: Led, regions: readonly Region[]): readonly Relocation[] {
+  const leader = shard.replicas.find(({ name }) => name === shard.leader)?.replica;
+  const isLast = ({ replica }: Relocation) => Number(replica === leader);
+  return relocations(shard.replicas, regions).toSorted((one, other) => isLast(one) - isLast(other));
+}
+
+function textOf({ shard }: ShardView, { replica, from, to }: Relocation): string {
+  return `shard ${shard}, replica ${replica}: ${from} → ${to}`;
+}

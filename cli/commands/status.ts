@@ -1,0 +1,234 @@
+// `halo status`: shows the current state of the cluster, or of each home.
+
+import type { Command } from "commander";
+import type { Home } from "../../routing/regions/homes.ts";
+import type { ClusterView, NamespacesView, ReplicaView, ShardView } from "../../worker/admin/admin-schemas.ts";
+import { EXIT, endingOf } from "../exit.ts";
+import { type HomeRow, homesIfKnown, REGISTRY_ADVICE, titleOf } from "../homes.ts";
+import type { Start } from "../run.ts";
+import type { Session } from "../session.ts";
+import { problemOf } from "../shared/faults.ts";
+import { formatsText } from "../shared/formats.ts";
+import { hasMajority } from "../shared/shard-status.ts";
+import type { Output } from "../terminal/output.ts";
+import type { Cell, Paint } from "../terminal/table.ts";
+import { formatBytes, formatCount, formatDuration, plural } from "../terminal/units.ts";
+import { lateStandbys, placeOf, replicaCells, shardNames, slotsOf, standbyRegions, waitingText } from "../view.ts";
+
+export function addStatus(program: Command, start: Start): void {
+  program
+    .command("status")
+    .description("show shards, leaders, lag and namespaces")
+    .option("--replicas", "show one line for each replica")
+    .action(start((session, { replicas }: { replicas?: boolean }) => status(session, replicas === true)));
+}
+
+async function status(session: Session, withReplicas: boolean): Promise<void> {
+  const { out } = session;
+  const homes = session.home === undefined ? await homesIfKnown(session) : [];
+  if (homes === undefined) {
+    out.note(`any other homes are not shown: ${REGISTRY_ADVICE}`);
+    session.exitCode = EXIT.unavailable;
+  } else if (homes.length > 1) return await statusOfHomes(session, homes, withReplicas);
+  const view = await readView(session, session.home);
+  if (out.isJson) return out.json(view);
+  await printHome(session, session.home, view, withReplicas);
+}
+
+/** The shards that own slots, and whose majority does not answer. */
+function shardsDown({ shards }: ClusterView): readonly ShardView[] {
+  return shards.filter((shard) => shard.slots > 0 && !hasMajority(shard));
+}
+
+/** Reads the view of a home, and makes the command fail if a shard is down. */
+async function readView(session: Session, home: Home | undefined): Promise<ClusterView> {
+  const { signal } = session;
+  const admin = await session.admin(home);
+  const first = await admin.cluster({ signal });
+  // Race: a healthy replica that has hibernated can take longer to start than the first view waits for it.
+  const view = shardsDown(first).length === 0 ? first : await admin.cluster({ signal });
+  if (shardsDown(view).length > 0 && session.exitCode === EXIT.ok) session.exitCode = EXIT.unavailable;
+  return view;
+}
+
+/** A home that fails hides no other. The first failure decides the exit code. */
+async function statusOfHomes(session: Session, homes: readonly HomeRow[], withReplicas: boolean): Promise<void> {
+  const { out, signal } = session;
+  const failed = (error: unknown): string => {
+    signal.throwIfAborted();
+    const { exitCode, line } = endingOf(error, session.secrets);
+    if (session.exitCode === EXIT.ok) session.exitCode = exitCode;
+    return line.replace(/^halo: /, "");
+  };
+  const read = async (row: HomeRow): Promise<HomeRow & { view?: ClusterView; error?: string }> => {
+    if (!row.isCreated) return row;
+    const view = await readView(session, row.home).catch(failed);
+    return typeof view === "string" ? { ...row, error: view } : { ...row, view };
+  };
+  const found = await Promise.all(homes.map(read));
+  if (out.isJson) return out.json({ homes: found });
+  for (const [at, { view, error, ...row }] of found.entries()) {
+    if (at > 0) out.line();
+    out.line(out.paint("bold")(titleOf(row)));
+    const problem = view === undefined ? error : await printHome(session, row.home, view, withReplicas).catch(failed);
+    if (typeof problem === "string") out.line(out.paint("red")(problem));
+  }
+}
+
+async function printHome(session: Session, home: Home | undefined, view: ClusterView, withReplicas: boolean) {
+  const { out, signal } = session;
+  printView(out, view, withReplicas);
+  if (withReplicas) return;
+  printDecisions(out, view);
+  const { namespacesSchema } = await import("../../worker/admin/admin-schemas.ts");
+  const admin = await session.admin(home);
+  printNamespaces(out, await admin.read("/admin/v1/namespaces", namespacesSchema, { signal }));
+}
+
+export function printView(out: Output, view: ClusterView, withReplicas: boolean): void {
+  out.pairs(summaryOf(view));
+  out.line();
+  if (withReplicas)
+    out.table(
+      REPLICA_COLUMNS,
+      view.shards.flatMap(({ replicas }) => replicas.map(replicaRow(out))),
+    );
+  else out.table(SHARD_COLUMNS, view.shards.map(shardRow(out)));
+}
+
+const DECISION_ROWS_MAX = 8;
+
+function printDecisions(out: Output, { recordedAt, decisions = [] }: ClusterView): void {
+  if (decisions.length === 0) return;
+  const rows = decisions
+    .slice(0, DECISION_ROWS_MAX)
+    .map(({ decidedAt, action, reason }) => [
+      `${formatDuration(Math.max(0, recordedAt - decidedAt))} ago`,
+      action,
+      reason,
+    ]);
+  out.line();
+  out.table([{ title: "WHEN", align: "right" }, { title: "AUTOPILOT" }, { title: "REASON" }], rows);
+}
+
+const NAMESPACE_ROWS_MAX = 20;
+
+function printNamespaces(out: Output, { namespaces, shards }: NamespacesView): void {
+  if (namespaces.length === 0) return;
+  const rows = namespaces
+    .slice(0, NAMESPACE_ROWS_MAX)
+    .map(({ namespace, keys, bytes }) => [namespace || "(default)", formatCount(keys), formatBytes(bytes)]);
+  out.line();
+  out.table([{ title: "NAMESPACE" }, { title: "KEYS", align: "right" }, { title: "BYTES", align: "right" }], rows);
+  if (namespaces.length > rows.length) out.line(`and ${plural(namespaces.length - rows.length, "smaller namespace")}`);
+  const fullest = Math.max(...shards.map(({ usedBytes, budgetBytes }) => usedBytes / budgetBytes));
+  out.line(`the fullest shard uses ${Math.floor(100 * fullest)} % of its storage budget`);
+}
+
+export function summaryOf(view: ClusterView): readonly (readonly [string, string])[] {
+  const { cluster, version, epoch, defaults, moves, underReplicated, background, shards } = view;
+  const replicas = shards.flatMap((shard) => shard.replicas);
+  const silent = replicas.filter(({ error }) => error !== null).length;
+  const pending = slotsOf(moves.pending);
+  const cancelled = slotsOf(moves.cancelled);
+  const keys = shards.reduce((sum, shard) => sum + shard.keys, 0);
+  const bytes = shards.reduce((sum, shard) => sum + shard.bytes, 0);
+  const pairs: [string, string][] = [
+    ["cluster", `${cluster}, version ${version}, epoch ${epoch}`],
+    ["replicas", `${replicas.length - silent} of ${replicas.length} reachable, ${plural(shards.length, "shard")}`],
+    ["data", `${plural(keys, "key")}, ${formatBytes(bytes)}`],
+    ["format", formatsText(replicas) ?? "unknown"],
+    ["defaults", `${defaults.consistency}, ${defaults.balance}`],
+  ];
+  const { min = 0, max = 0 } = view.shardRange ?? {};
+  if (min < max) pairs.push(["autopilot", `${min} to ${max} shards`]);
+  const down = shardsDown(view);
+  if (down.length > 0) pairs.push(["down", `${shardNames(down)}: a majority of the replicas does not answer`]);
+  for (const { shard, cannotCommit } of shards) {
+    if (cannotCommit !== undefined) pairs.push(["cannot commit", `shard ${shard}: ${cannotCommit}`]);
+  }
+  for (const replica of replicas) {
+    if (replica.fault !== undefined) pairs.push(["faulty", `${replica.name} (${problemOf(replica)})`]);
+  }
+  if (pending + cancelled > 0) pairs.push(["moving", `${plural(pending, "slot")}, ${cancelled} being cancelled`]);
+  const waiting = waitingText(moves);
+  if (waiting !== undefined) pairs.push(["move waits", waiting]);
+  if (underReplicated.length > 0) {
+    pairs.push([
+      "under-replicated",
+      underReplicated.map(({ shard, missing }) => `${shard} (${missing.join(", ")})`).join("; "),
+    ]);
+  }
+  const regions = standbyRegions(shards);
+  const late = lateStandbys(shards).map(
+    ({ shard, behindMs }) => `shard ${shard} is ${formatDuration(behindMs)} behind`,
+  );
+  if (regions.length > 0) pairs.push(["standby", `${regions.join(", ")}: ${late.join("; ") || "up to date"}`]);
+  if (background.paused) pairs.push(["background", "paused"]);
+  return pairs;
+}
+
+const SHARD_COLUMNS = [
+  { title: "SHARD", align: "right" },
+  { title: "STATE" },
+  { title: "SLOTS", align: "right" },
+  { title: "KEYS", align: "right" },
+  { title: "BYTES", align: "right" },
+  { title: "TERM", align: "right" },
+  { title: "LEADER" },
+  { title: "FOLLOWERS (LAG)" },
+] as const;
+
+function shardRow(out: Output): (shard: ShardView) => Cell[] {
+  return (shard) => [
+    shard.shard,
+    hasMajority(shard) ? shard.state : { text: "down", paint: out.paint("red") },
+    shard.slots,
+    formatCount(shard.keys),
+    formatBytes(shard.bytes),
+    shard.term ?? "-",
+    ...replicaCells(shard, { warning: out.paint("yellow"), bad: out.paint("red") }),
+  ];
+}
+
+const REPLICA_COLUMNS = [
+  { title: "SHARD", align: "right" },
+  { title: "REPLICA", align: "right" },
+  { title: "LOCATION" },
+  { title: "ROLE" },
+  { title: "HEALTH" },
+  { title: "TERM", align: "right" },
+  { title: "COMMIT", align: "right" },
+  { title: "APPLIED", align: "right" },
+  { title: "LAG", align: "right" },
+  { title: "KEYS", align: "right" },
+  { title: "LOG", align: "right" },
+  { title: "NAME" },
+] as const;
+
+function replicaRow(out: Output): (replica: ReplicaView) => Cell[] {
+  return (replica) => [
+    replica.shard,
+    replica.replica,
+    placeOf(replica),
+    replica.role === null ? "-" : `${replica.role}${replica.quiesced === true ? ", quiescent" : ""}`,
+    { text: healthText(replica), paint: healthPaint(out, replica) },
+    replica.term ?? "-",
+    replica.commitIndex ?? "-",
+    replica.appliedIndex ?? "-",
+    replica.lag ?? "-",
+    replica.keys === null ? "-" : formatCount(replica.keys),
+    replica.logBytes === null ? "-" : formatBytes(replica.logBytes),
+    replica.name,
+  ];
+}
+
+function healthText(replica: ReplicaView): string {
+  const problem = problemOf(replica);
+  return problem === undefined ? replica.health : `${replica.health}: ${problem}`;
+}
+
+function healthPaint(out: Output, { health, error }: ReplicaView): Paint {
+  if (health === "alive" && error === null) return out.paint("green");
+  return out.paint(health === "dead" ? "red" : "yellow");
+}

@@ -1,0 +1,130 @@
+// `halo token`: creates tokens on this machine, and sends nothing. The deployment stores only the hash of a limited
+// token. So this command prints the token once, and nothing can recover it later.
+
+import { createHash, randomBytes } from "node:crypto";
+import { mkdir, readFile } from "node:fs/promises";
+import path from "node:path";
+import { type Command, Option } from "commander";
+import { SCOPES } from "../../settings/principal.ts";
+import { CliError, EXIT, usageError } from "../exit.ts";
+import { writePrivately } from "../profiles.ts";
+import type { Start } from "../run.ts";
+import type { Session } from "../session.ts";
+import { printable } from "../terminal/escape.ts";
+import { collected, parseInteger, parseSeconds, plural } from "../terminal/units.ts";
+
+const SECRET_BYTES = 32;
+const RATE_MAX = 100_000;
+const QUOTA_MAX = 1_000_000_000;
+
+export function addTokenCommands(program: Command, start: Start): void {
+  const token = program.command("token").description("generate tokens locally");
+
+  token
+    .command("root")
+    .description("generate a value for HALO_TOKEN")
+    .action(
+      start(async ({ out }) => {
+        const made = newRootToken();
+        if (out.isJson) out.json({ token: made });
+        else out.line(made);
+      }),
+    );
+
+  token
+    .command("new <id>")
+    .description("generate a scoped token and its HALO_TOKENS entry")
+    .addOption(
+      new Option("-s, --scope <scope>", "scope to grant; may be repeated").choices(SCOPES).argParser(parseScope),
+    )
+    .option("--for-namespace <name>", "allow only this namespace; may be repeated", collected)
+    .option("--for-home <home>", "allow only this home; may be repeated", collected)
+    .option("--prefix <prefix>", "allow only keys with this prefix; may be repeated", collected)
+    .option("--expires <time>", "expire after 90d or 12h, or at 2027-01-31T00:00:00Z", parseExpiry)
+    .option("--rate <per second>", "requests allowed per second", (text) =>
+      parseInteger(text, { min: 1, max: RATE_MAX }),
+    )
+    .option("--quota <per day>", "requests allowed per day", (text) => parseInteger(text, { min: 1, max: QUOTA_MAX }))
+    .option("--list <file>", "add the entry to this file; create the file if it is missing")
+    .action(start(newToken));
+}
+
+export function newRootToken(): string {
+  return randomBytes(SECRET_BYTES).toString("base64url");
+}
+
+interface NewOptions {
+  readonly scope?: readonly string[];
+  readonly forNamespace?: readonly string[];
+  readonly forHome?: readonly string[];
+  readonly prefix?: readonly string[];
+  readonly expires?: string;
+  readonly rate?: number;
+  readonly quota?: number;
+  readonly list?: string;
+}
+
+async function newToken({ out, home }: Session, id: string, options: NewOptions): Promise<void> {
+  if (home !== undefined) throw usageError(`--home does not limit a token: pass --for-home ${home}`);
+  const { scope: scopes, forNamespace: namespaces, prefix: prefixes, expires, rate, quota, list } = options;
+  if (scopes === undefined) throw usageError(`expected --scope, one or more of ${SCOPES.join(", ")}`);
+  const token = `halo_${id}_${randomBytes(SECRET_BYTES).toString("base64url")}`;
+  const sha256 = createHash("sha256").update(token).digest("hex");
+  const entry = {
+    id,
+    sha256,
+    scopes,
+    homes: options.forHome,
+    namespaces,
+    prefixes,
+    expiresAt: expires,
+    ratePerSecond: rate,
+    quotaPerDay: quota,
+  };
+  const entries = list === undefined ? [entry] : [...(await listed(list)), entry];
+  const text = JSON.stringify(entries);
+  const { readSetting } = await import("../../settings/read.ts");
+  // Checks the list with the Worker's own parser. So this command fails before it prints a token that the deployment
+  // would refuse.
+  const read = readSetting("HALO_TOKENS", text);
+  if (!read.ok) throw usageError(read.problem);
+  if (list !== undefined) {
+    await mkdir(path.dirname(list), { recursive: true });
+    await writePrivately(list, `${text}\n`);
+  }
+  if (out.isJson) return out.json({ token, entry });
+  out.line(token);
+  out.note("");
+  if (list === undefined) out.note(`Add this entry to HALO_TOKENS:\n\n  ${printable(JSON.stringify(entry))}`);
+  else
+    out.note(
+      `${printable(list)} has ${plural(entries.length, "entry", "entries")} now. Next:\n\n  npx wrangler secret put HALO_TOKENS < ${printable(list)}`,
+    );
+}
+
+async function listed(file: string): Promise<unknown[]> {
+  let text: string;
+  try {
+    text = await readFile(file, "utf8");
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return [];
+    throw error;
+  }
+  const { readSetting } = await import("../../settings/read.ts");
+  const read = readSetting("HALO_TOKENS", text);
+  if (!read.ok) throw new CliError(EXIT.failed, `${path.basename(file)}: ${read.problem}`);
+  return text.trim() === "" ? [] : JSON.parse(text);
+}
+
+function parseScope(text: string, before: readonly string[] = []): readonly string[] {
+  const unknown = text.split(",").find((scope) => !SCOPES.some((known) => known === scope));
+  if (unknown !== undefined) throw usageError(`"${unknown}" is not a scope: expected ${SCOPES.join(", ")}`);
+  return [...before, ...text.split(",")];
+}
+
+function parseExpiry(text: string): string {
+  const isTime = /^\d{4}-/.test(text);
+  const date = isTime ? new Date(text) : new Date(Date.now() + parseSeconds(text) * 1_000);
+  if (Number.isNaN(date.getTime())) throw usageError(`"${text}" is not a time: expected 90d, or 2027-01-31T00:00:00Z`);
+  return date.toISOString();
+}

@@ -1,0 +1,351 @@
+// `halo get`, `set`, `del`, `scan`, `count` and `purge`: read and change values through the typed client.
+
+import { createWriteStream, openAsBlob } from "node:fs";
+import { stat } from "node:fs/promises";
+import { Readable } from "node:stream";
+import { pipeline } from "node:stream/promises";
+import { type Command, Option } from "commander";
+import { toWire } from "../../client/codec.ts";
+import type { EntryInfo } from "../../client/entry.ts";
+import {
+  bytes,
+  type Codec,
+  type Consistency,
+  type Lifetime,
+  type ScanItem,
+  type SetOptions,
+} from "../../client/index.ts";
+import { LARGE_VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
+import { CliError, EXIT, usageError } from "../exit.ts";
+import { noteOtherHomes } from "../homes.ts";
+import type { Start } from "../run.ts";
+import type { Session } from "../session.ts";
+import { printable, printableLines } from "../terminal/escape.ts";
+import { collected, formatBytes, formatDuration, parseDurationMs, parseInteger, plural } from "../terminal/units.ts";
+
+/** The most keys in one page of a scan. */
+const PAGE_MAX = 1_000;
+const LIMIT_MAX = 1_000_000_000;
+
+export function addValueCommands(program: Command, start: Start): void {
+  program
+    .command("get <key>")
+    .description("print a value")
+    .addOption(consistencyOption())
+    .option("-o, --output <file>", "write the value to this file")
+    .option("--raw", "print raw bytes even on a terminal")
+    .option("--info", "print the value's metadata only")
+    .action(start(get));
+
+  program
+    .command("set <key> [value]")
+    .description("store a value from an argument, a file or stdin")
+    .option("-f, --file <file>", "store the file's content")
+    .option("--type <content type>", "default: text/plain for an argument, else application/octet-stream")
+    .option("--ttl <time>", "time to live: 90, 90s, 15m, 2h, 7d", parseDurationMs)
+    .option("--swr <time>", "stale-while-revalidate window", parseDurationMs)
+    .option("--sie <time>", "stale-if-error window", parseDurationMs)
+    .option("--sliding <time>", "sliding TTL, renewed by every read", parseDurationMs)
+    .option("-t, --tag <tag>", "tag to purge by; may be repeated", collected)
+    .option("--metadata <text>", "text that is returned with every read")
+    .option("--if-absent", "only if the key does not exist")
+    .option("--if-exists", "only if the key exists")
+    .option("--if-version <version>", "only if the key has this version", (text) => parseInteger(text, VERSIONS))
+    .action(start(set));
+
+  program.command("del <keys...>").description("delete keys").action(start(del));
+
+  program
+    .command("scan [prefix]")
+    .description("list keys in order")
+    .option("--start <key>", "lowest key, inclusive")
+    .option("--end <key>", "highest key, exclusive")
+    .option("--reverse", "list in descending order")
+    .option("--limit <count>", "maximum number of keys", (text) => parseInteger(text, { min: 1, max: LIMIT_MAX }))
+    .option("--cursor <cursor>", "continue after an earlier scan")
+    .option("--values", "print values too")
+    .addOption(new Option("--keys", "print only keys, one per line").conflicts("values"))
+    .addOption(new Option("-0, --null", "print raw keys, each terminated by NUL").conflicts(["values", "keys", "json"]))
+    .action(start(scan));
+
+  program
+    .command("count [prefix]")
+    .description("count keys")
+    .option("--start <key>", "lowest key, inclusive")
+    .option("--end <key>", "highest key, exclusive")
+    .action(
+      start(async (session, prefix: string | undefined, range: RangeOptions) => {
+        const halo = await session.halo();
+        const count = await halo.count({ prefix, start: range.start, end: range.end, signal: session.signal });
+        if (session.out.isJson) return session.out.json({ count });
+        session.out.line(String(count));
+      }),
+    );
+
+  program
+    .command("purge")
+    .description("purge by key, tag, prefix or namespace")
+    .option("-k, --key <key>", "purge this key; may be repeated, like --tag and --prefix", collected)
+    .option("-t, --tag <tag>", "purge keys with this tag", collected)
+    .option("-p, --prefix <prefix>", "purge keys with this prefix", collected)
+    .option("--all", "purge the whole namespace")
+    .option("--locks-and-limits", "release the namespace's locks and reset its rate limits; requires the admin scope")
+    .option("--soft", "mark the keys stale instead of removing them")
+    .action(start(purge));
+}
+
+const VERSIONS = { min: 0, max: Number.MAX_SAFE_INTEGER };
+
+function consistencyOption(): Option {
+  return new Option("-c, --consistency <level>", "strong, session, eventual, or bounded=<ms>").argParser(
+    parseConsistency,
+  );
+}
+
+export function parseConsistency(text: string): Consistency {
+  if (text === "strong" || text === "session" || text === "eventual") return text;
+  const bound = /^bounded=(\d{1,9})$/.exec(text);
+  if (bound !== null) return { boundedMs: Number(bound[1]) };
+  throw usageError(`"${text}" is not a consistency level: expected strong, session, eventual or bounded=<ms>`);
+}
+
+interface GetOptions {
+  readonly consistency?: Consistency;
+  readonly output?: string;
+  readonly raw?: boolean;
+  readonly info?: boolean;
+}
+
+async function get(session: Session, key: string, options: GetOptions): Promise<void> {
+  const halo = await session.halo();
+  const { consistency, output } = options;
+  const { out, signal } = session;
+  if (options.info === true) {
+    const info = await found(session, key, await halo.head(key, { consistency, signal }));
+    return out.isJson ? out.json({ key, ...info }) : out.pairs(infoPairs(info));
+  }
+  if (output !== undefined) {
+    const { value, ...info } = await found(session, key, await halo.getStreamEntry(key, { consistency, signal }));
+    await pipeline(Readable.fromWeb(value as never), createWriteStream(output));
+    return out.isJson ? out.json({ key, ...info, output }) : out.note(`version ${info.version} → ${printable(output)}`);
+  }
+  if (out.isJson || (out.stdout.isTTY && options.raw !== true)) {
+    const { value, ...info } = await found(session, key, await halo.getEntry(key, bytes, { consistency, signal }));
+    return out.isJson ? out.json({ key, ...info, value: toWire(new Uint8Array(value)) }) : showValue(session, value);
+  }
+  const value = await found(session, key, await halo.getStream(key, { consistency, signal }));
+  await pipeline(Readable.fromWeb(value as never), out.stdout, { end: false });
+}
+
+async function found<T>(session: Session, key: string, entry: T | undefined): Promise<T> {
+  if (entry !== undefined) return entry;
+  await noteOtherHomes(session);
+  throw new CliError(EXIT.notFound, `not-found: there is no key "${key}"`);
+}
+
+function infoPairs(info: EntryInfo): [string, string][] {
+  const { version, contentType, ageMs, lifetimeMs, isStale, metadata, tags, sourceVersion } = info;
+  const pairs: [string, string][] = [
+    ["version", String(version)],
+    ["type", contentType],
+    ["age", ageMs === undefined ? "?" : formatDuration(ageMs)],
+    ["ttl", lifetimeMs === undefined ? "none" : formatDuration(lifetimeMs)],
+  ];
+  if (isStale) pairs.push(["stale", "yes"]);
+  if (tags.length > 0) pairs.push(["tags", tags.join(", ")]);
+  if (metadata !== undefined) pairs.push(["metadata", metadata]);
+  if (sourceVersion !== undefined) pairs.push(["source version", String(sourceVersion)]);
+  return pairs;
+}
+
+/** Prints text with its control characters escaped. For any other value, prints only the size. */
+function showValue({ out }: Session, value: Uint8Array): void {
+  const wire = toWire(new Uint8Array(value));
+  if ("text" in wire) out.line(printableLines(wire.text));
+  else out.note(`${formatBytes(value.byteLength)} of binary data: use --output or --raw`);
+}
+
+interface SetCommandOptions {
+  readonly file?: string;
+  readonly type?: string;
+  readonly ttl?: number;
+  readonly swr?: number;
+  readonly sie?: number;
+  readonly sliding?: number;
+  readonly tag?: readonly string[];
+  readonly metadata?: string;
+  readonly ifAbsent?: boolean;
+  readonly ifExists?: boolean;
+  readonly ifVersion?: number;
+}
+
+async function set(
+  session: Session,
+  key: string,
+  value: string | undefined,
+  options: SetCommandOptions,
+): Promise<void> {
+  if (value !== undefined && options.file !== undefined) throw usageError("expected either a value or --file");
+  const lifetime: Lifetime = {
+    ttlMs: options.ttl,
+    staleWhileRevalidateMs: options.swr,
+    staleIfErrorMs: options.sie,
+    slidingMs: options.sliding,
+  };
+  const { tag, metadata, ifAbsent, ifExists, ifVersion } = options;
+  const how: SetOptions = { ...lifetime, tags: tag, metadata, ifAbsent, ifExists, ifVersion, signal: session.signal };
+  const halo = await session.halo();
+  const stored =
+    options.file === undefined
+      ? await halo.set(key, await givenValue(session, value), codecOf(value, options.type), how)
+      : await halo.setStream(key, await fileOf(options.file), { ...how, contentType: options.type });
+  const { out } = session;
+  if (out.isJson) return out.json({ key, ...stored });
+  out.line(`${stored.created ? "created" : "replaced"}, version ${stored.version}`);
+}
+
+function codecOf(value: string | undefined, type: string | undefined): Codec<Uint8Array> {
+  return { ...bytes, contentType: type ?? (value === undefined ? bytes.contentType : "text/plain; charset=utf-8") };
+}
+
+async function givenValue({ surroundings }: Session, value: string | undefined): Promise<Uint8Array> {
+  if (value !== undefined) return new TextEncoder().encode(value);
+  const chunks: Buffer[] = [];
+  let size = 0;
+  for await (const chunk of surroundings.stdin) {
+    size += chunk.length;
+    if (size > LARGE_VALUE_BYTES_MAX) throw tooLarge("standard input");
+    chunks.push(Buffer.from(chunk));
+  }
+  return Buffer.concat(chunks);
+}
+
+/** Opens the file as a blob, so that another attempt can read it again, and the whole file is never in memory. */
+async function fileOf(file: string): Promise<Blob> {
+  const { size } = await stat(file).catch((error: NodeJS.ErrnoException) => {
+    throw new CliError(EXIT.failed, `${file} cannot be read: ${error.code}`);
+  });
+  if (size > LARGE_VALUE_BYTES_MAX) throw tooLarge(file);
+  return await openAsBlob(file);
+}
+
+function tooLarge(what: string): CliError {
+  return usageError(`value-too-large: ${what} exceeds ${formatBytes(LARGE_VALUE_BYTES_MAX)}`);
+}
+
+async function del(session: Session, keys: readonly string[]): Promise<void> {
+  const halo = await session.halo();
+  const removed: string[] = [];
+  for (const key of keys) {
+    if (await halo.delete(key, { signal: session.signal })) removed.push(key);
+  }
+  const { out } = session;
+  if (out.isJson) return out.json({ removed, missing: keys.filter((key) => !removed.includes(key)) });
+  out.line(`${removed.length} of ${keys.length} removed`);
+  if (removed.length < keys.length) await noteOtherHomes(session);
+}
+
+interface RangeOptions {
+  readonly start?: string;
+  readonly end?: string;
+}
+
+interface ScanCommandOptions extends RangeOptions {
+  readonly reverse?: boolean;
+  readonly limit?: number;
+  readonly cursor?: string;
+  readonly values?: boolean;
+  readonly keys?: boolean;
+  readonly null?: boolean;
+}
+
+async function scan(session: Session, prefix: string | undefined, options: ScanCommandOptions): Promise<void> {
+  const halo = await session.halo();
+  const { out, signal } = session;
+  let left = options.limit ?? Number.POSITIVE_INFINITY;
+  const { start, end, reverse } = options;
+  let { cursor } = options;
+  do {
+    const query = { prefix, start, end, reverse, cursor, pageSize: Math.min(left, PAGE_MAX), signal };
+    const page =
+      options.values === true ? await halo.scanPage({ ...query, values: bytes }) : await halo.scanPage(query);
+    printItems(session, page.items, options);
+    left -= page.items.length;
+    cursor = page.cursor;
+  } while (cursor !== undefined && left > 0);
+  if (cursor === undefined) return;
+  if (out.isJson) out.jsonLine({ cursor });
+  else out.note(`for more keys: --cursor ${printable(cursor)}`);
+}
+
+function printItems({ out }: Session, items: readonly ScanItem<Uint8Array | undefined>[], options: ScanCommandOptions) {
+  if (out.isJson) {
+    for (const { value, ...item } of items) {
+      out.jsonLine(value === undefined ? item : { ...item, value: toWire(new Uint8Array(value)) });
+    }
+    return;
+  }
+  if (options.null === true) {
+    for (const { key } of items) out.stdout.write(`${key}\0`);
+    return;
+  }
+  if (options.keys === true) {
+    for (const { key } of items) out.line(printable(key));
+    return;
+  }
+  if (items.length === 0) return;
+  const columns = [{ title: "KEY" }, { title: "VERSION", align: "right" }, { title: "SIZE", align: "right" }] as const;
+  const more = [{ title: "EXPIRES IN" }, { title: "TAGS" }, ...(options.values === true ? [{ title: "VALUE" }] : [])];
+  const nowMs = Date.now();
+  out.table(
+    [...columns, ...more],
+    items.map(({ key, version, size, expiresAt, tags, value }) => [
+      key,
+      version,
+      formatBytes(size),
+      expiresAt === undefined ? "never" : formatDuration(expiresAt - nowMs),
+      tags?.join(",") ?? "",
+      ...(options.values === true ? [valueCell(value)] : []),
+    ]),
+  );
+}
+
+const CELL_CHARS_MAX = 60;
+
+function valueCell(value: Uint8Array | undefined): string {
+  const wire = value === undefined ? undefined : toWire(new Uint8Array(value));
+  if (wire === undefined) return "(too large for a page)";
+  if (!("text" in wire)) return "(binary)";
+  return wire.text.length > CELL_CHARS_MAX ? `${wire.text.slice(0, CELL_CHARS_MAX)}…` : wire.text;
+}
+
+interface PurgeCommandOptions {
+  readonly key?: readonly string[];
+  readonly tag?: readonly string[];
+  readonly prefix?: readonly string[];
+  readonly all?: true;
+  readonly locksAndLimits?: true;
+  readonly soft?: boolean;
+}
+
+async function purge(session: Session, options: PurgeCommandOptions): Promise<void> {
+  const { key, tag, prefix, all, locksAndLimits, soft } = options;
+  if ([key, tag, prefix, all, locksAndLimits].every((given) => given === undefined)) {
+    throw usageError("nothing to purge: expected --key, --tag, --prefix, --all or --locks-and-limits");
+  }
+  const { namespace } = await session.target();
+  const where = namespace === undefined ? "the default namespace" : `the namespace ${printable(namespace)}`;
+  const scope = session.home === undefined ? `${where} of every home` : where;
+  if (all === true) await session.confirm(`Purge everything in ${scope}?`);
+  if (locksAndLimits === true) await session.confirm(`Release all locks and reset all rate limits in ${scope}?`);
+  const halo = await session.halo();
+  const result = await halo.purge(
+    { keys: key, tags: tag, prefixes: prefix, all, locksAndLimits, soft },
+    { signal: session.signal },
+  );
+  const { out } = session;
+  if (out.isJson) return out.json(result);
+  const homes = [...new Set(result.shards.flatMap(({ home = session.home }) => home ?? []))];
+  const of = homes.length === 0 ? "" : ` of ${printable(homes.join(", "))}`;
+  out.line(`purged on ${plural(result.shards.length, "shard")}${of}, in ${where}`);
+}

@@ -1,0 +1,264 @@
+// Pure. Checks a running cluster by its own reports.
+
+import { FORMAT_ADVICE } from "../../common/format.ts";
+import { clusterOfHome, homeOfCluster } from "../../routing/regions/homes.ts";
+import { formatSlots } from "../../routing/slots.ts";
+import type { ClusterConfig } from "../../routing/topology/cluster-config.ts";
+import type { ClusterView, ReplicaView, ShardView } from "../../worker/admin/admin-schemas.ts";
+import { problemOf } from "../shared/faults.ts";
+import { refusesFormat } from "../shared/formats.ts";
+import { shardStatus } from "../shared/shard-status.ts";
+import { formatBytes, formatDuration, plural } from "../terminal/units.ts";
+import { shardNames, slotsOf, waitingText } from "../view.ts";
+import { type Check, fail, pass, skip, warn } from "./check.ts";
+import { checkStart } from "./cluster-start.ts";
+import { checkFormat } from "./format.ts";
+import { checkHome, checkJurisdiction, checkPlacement, type PlacementSettings } from "./placement.ts";
+import { checkIncarnation, checkStandby } from "./standby.ts";
+
+export interface ClusterFindings {
+  readonly view: ClusterView;
+  /** When this machine requested the view, on its own clock. */
+  readonly askedMs: number;
+  /** When the view arrived, on the same clock. */
+  readonly answeredMs: number;
+  /** The last health check. Undefined: there was none. Null: the Directory did not answer. */
+  readonly healthCheck: { readonly atMs: number } | undefined | null;
+  /** The deployed HALO_HOME lacks this home, so it does not report its last health check. Default: false. */
+  readonly isUnlisted?: boolean;
+  /** The configuration on this machine. Undefined: there is none, or it is invalid. */
+  readonly local: LocalConfig | undefined;
+  readonly localVersion: string;
+}
+
+export interface LocalConfig {
+  readonly cluster: ClusterConfig;
+  readonly placement: PlacementSettings;
+  readonly hasHealthCheck: boolean;
+  readonly storageBytesMax: number;
+}
+
+/**
+ * The clock difference from which the check warns. Such a difference also shifts the expiry of certificates, signed
+ * tokens and keys.
+ */
+const SKEW_WARN_MS = 2_000;
+const SKEW_FAIL_MS = 30_000;
+/**
+ * The age at which the last health check is overdue: two of its ten-minute runs were missed.
+ */
+const HEALTH_CHECK_AGE_MS_MAX = 30 * 60_000;
+/** The lag from which the check warns, in log entries. Even under load, a healthy follower lags by less. */
+const LAG_WARN = 1_000;
+const CAPACITY_WARN = 0.9;
+
+export function checkCluster(findings: ClusterFindings): Check[] {
+  // Only the main home has a standby and incarnations.
+  const isMain = homeOfCluster(findings.view.cluster) === undefined;
+  return [
+    checkVersion(findings),
+    checkFormat(findings.view),
+    checkTopology(findings),
+    ...checkStart(findings.view),
+    checkHome(findings.view, findings.local?.placement),
+    ...checkJurisdiction(findings.view, findings.local?.placement),
+    checkPlacement(findings.view),
+    checkCommits(findings.view),
+    checkReplication(findings.view),
+    ...(isMain ? [checkStandby(findings.view), ...checkIncarnation(findings.view, findings.local?.cluster)] : []),
+    ...checkReplicas(findings.view),
+    checkLag(findings.view),
+    checkOwnership(findings.view),
+    checkMoves(findings.view),
+    checkBackground(findings.view),
+    ...(findings.isUnlisted === true ? [] : [checkHealthCheck(findings)]),
+    checkCapacity(findings),
+    checkClock(findings),
+  ];
+}
+
+function checkVersion({ view, localVersion }: ClusterFindings): Check {
+  if (view.version === localVersion) return pass("version", view.version);
+  const text = `the deployment runs ${view.version}, but this CLI is ${localVersion}`;
+  return warn("version", text, "redeploy, or install the deployed version");
+}
+
+function checkTopology({ view, local }: ClusterFindings): Check {
+  const name = "topology";
+  const { epoch, shards } = view;
+  if (local === undefined) return skip(name, "no local configuration to compare with");
+  const { cluster } = local;
+  const home = homeOfCluster(view.cluster);
+  if (view.cluster !== (home === undefined ? cluster.cluster : clusterOfHome(cluster.cluster, home))) {
+    const text = `the deployed cluster is "${view.cluster}", but the local HALO_CLUSTER is "${cluster.cluster}"`;
+    return fail(name, text, "restore the name, or the next deployment will start an empty cluster");
+  }
+  return pass(name, `epoch ${epoch}, ${plural(shards.length, "shard")}`);
+}
+
+const REPLACE_ADVICE =
+  "the health check replaces a replica that fails for 15 minutes; to do so now, run `npx halo-cache replica replace <shard> <replica>`";
+
+/** What to do if a limit, a format or damage stops the shard, which no new replica would cure. Undefined: none does. */
+function storageAdvice(shards: readonly ShardView[]): string | undefined {
+  if (shards.some(({ replicas }) => replicas.some(refusesFormat))) return FORMAT_ADVICE;
+  const isDamaged = ({ fault }: ShardView["replicas"][number]) => fault === "damaged" || fault === "lost_entries";
+  const damaged = shards.find(({ replicas }) => replicas.filter(isDamaged).length > replicas.length / 2);
+  if (damaged !== undefined)
+    return `if this persists, run \`npx halo-cache repair ${damaged.shard}\`: see docs/operate/damage.md`;
+  if (shards.some(({ replicas }) => replicas.some(({ fault }) => fault === "quota")))
+    return "wait until the daily quota resets at 00:00 UTC, or upgrade to the paid plan";
+  const isFull = ({ replicas }: ShardView) =>
+    replicas.filter(({ fault }) => fault === "full").length > replicas.length / 2;
+  return shards.some(isFull)
+    ? "free storage in the account or on the disk, then delete values or add a shard"
+    : undefined;
+}
+
+/** What to do if no replacement would help, or none is possible. Undefined: a replica can be replaced. */
+function adviceBeforeReplacing(shards: readonly ShardView[]): string | undefined {
+  const isBlocked = shards.some(({ cannotCommit }) => cannotCommit !== undefined);
+  return storageAdvice(shards) ?? (isBlocked ? "first follow the advice of the check `commits`" : undefined);
+}
+
+function checkCommits({ shards }: ClusterView): Check {
+  const blocked = shards.filter(({ cannotCommit }) => cannotCommit !== undefined);
+  if (blocked.length === 0) return pass("commits", "every shard can commit");
+  const text = blocked.map(({ shard, cannotCommit }) => `shard ${shard} cannot commit: ${cannotCommit}`).join("; ");
+  const advice =
+    "check cloudflarestatus.com, and redeploy to restart the replicas; a replacement needs a majority, so if none returns, see docs/operate/lost-region.md";
+  return fail("commits", text, storageAdvice(blocked) ?? advice);
+}
+
+function checkReplication({ shards, underReplicated }: ClusterView): Check {
+  const name = "replication";
+  if (underReplicated.length === 0) return pass(name, "all replicas are voters");
+  const text = underReplicated
+    .map(({ shard, missing }) => `shard ${shard} is missing ${missing.join(", ")}`)
+    .join("; ");
+  return fail(
+    name,
+    text,
+    adviceBeforeReplacing(shards) ??
+      "wait if the replica was just added or deployed; otherwise run `npx halo-cache replica replace <shard> <replica>`",
+  );
+}
+
+function checkReplicas({ shards }: ClusterView): Check[] {
+  const replicas = shards.flatMap((shard) => shard.replicas);
+  const unhealthy = (["dead", "faulty", "suspect"] as const)
+    .map((state) => ({ state, found: replicas.filter(({ health }) => health === state) }))
+    .filter(({ found }) => found.length > 0);
+  const alive = replicas.filter(({ health }) => health === "alive").length;
+  const lists = unhealthy.map(({ state, found }) => `${state}: ${found.map(described).join("; ")}`);
+  const verdict = unhealthy.every(({ state }) => state === "suspect") ? warn : fail;
+  const health =
+    unhealthy.length === 0
+      ? pass("replicas", `all ${replicas.length} healthy`)
+      : verdict(
+          "replicas",
+          `${alive} of ${replicas.length} healthy; ${lists.join("; ")}`,
+          adviceBeforeReplacing(shards) ?? REPLACE_ADVICE,
+        );
+  const leaderless = shards.filter((shard) => shardStatus(shard) === "no leader");
+  const quiescent = shards.filter((shard) => shardStatus(shard) === "quiescent");
+  const leaders =
+    leaderless.length > 0
+      ? fail(
+          "leaders",
+          `no leader in ${shardNames(leaderless)}`,
+          "an election takes under a second: retry, then check `npx halo-cache status --replicas`",
+        )
+      : pass(
+          "leaders",
+          quiescent.length === 0
+            ? "every shard has a leader"
+            : `${quiescent.length} of ${plural(shards.length, "shard")} quiescent until the next request`,
+        );
+  return [health, leaders];
+}
+
+function described(replica: ReplicaView): string {
+  const problem = problemOf(replica);
+  return problem === undefined ? replica.name : `${replica.name} (${problem})`;
+}
+
+function checkLag({ shards }: ClusterView): Check {
+  const behind = shards.flatMap(({ replicas }) => replicas).filter(({ lag }) => lag !== null && lag > LAG_WARN);
+  if (behind.length === 0) return pass("lag", `no follower is more than ${LAG_WARN} entries behind`);
+  const text = behind.map(({ name, lag }) => `${name} is ${lag} entries behind`).join("; ");
+  return warn(
+    "lag",
+    text,
+    "watch `npx halo-cache top`; if the lag does not shrink, the replica is overloaded or too far away",
+  );
+}
+
+function checkOwnership({ ownership }: ClusterView): Check {
+  const name = "slot ownership";
+  if (ownership === undefined) return pass(name, "all reachable shards agree with the topology");
+  const { unowned, conflicting } = ownership;
+  const findings = [
+    ...(unowned.length === 0 ? [] : [`not owned by the listed shard: ${formatSlots(unowned)}`]),
+    ...(conflicting.length === 0 ? [] : [`owned by another shard: ${formatSlots(conflicting)}`]),
+  ];
+  const advice = "retry if slots have just moved; if this persists, export the data and report a bug";
+  return fail(name, findings.join("; "), advice);
+}
+
+function checkMoves({ moves }: ClusterView): Check {
+  const pending = slotsOf(moves.pending);
+  const cancelled = slotsOf(moves.cancelled);
+  if (pending + cancelled === 0) return pass("moves", "no slot moves in progress");
+  const waiting = waitingText(moves);
+  if (waiting !== undefined) {
+    return warn("moves", `a move waits: ${waiting}`, "run `npx halo-cache repair <shard>`: see docs/operate/damage.md");
+  }
+  const text = `${plural(pending, "slot")} to move, ${cancelled} being cancelled`;
+  return warn("moves", text, "`npx halo-cache top` shows the progress");
+}
+
+function checkBackground({ background }: ClusterView): Check {
+  if (!background.paused) return pass("background", "running");
+  return warn("background", "background work is paused", "run `npx halo-cache resume` to continue it");
+}
+
+function checkHealthCheck({ healthCheck, local, view }: ClusterFindings): Check {
+  const name = "last health check";
+  if (healthCheck === null)
+    return warn(name, "the Directory did not respond", "retry; the Directory may be restarting");
+  if (local !== undefined && !local.hasHealthCheck) return skip(name, "not scheduled");
+  if (healthCheck === undefined)
+    return warn(
+      name,
+      "has not run yet",
+      "it runs within ten minutes of a deployment, if a cron trigger is set and `scheduled` in the entry file calls Halo; `wrangler dev` runs no cron triggers",
+    );
+  const ageMs = view.recordedAt - healthCheck.atMs;
+  if (ageMs <= HEALTH_CHECK_AGE_MS_MAX) return pass(name, `${formatDuration(Math.max(0, ageMs))} ago`);
+  return warn(name, `${formatDuration(ageMs)} ago`, "check the deployment's cron triggers and the Worker's logs");
+}
+
+function checkCapacity({ view, local }: ClusterFindings): Check {
+  const name = "capacity";
+  if (local === undefined) return skip(name, "no local configuration with a storage limit");
+  const fullest = Math.max(0, ...view.shards.map(({ bytes }) => bytes));
+  const text = `the fullest shard holds ${formatBytes(fullest)} of ${formatBytes(local.storageBytesMax)}`;
+  if (fullest <= CAPACITY_WARN * local.storageBytesMax) return pass(name, text);
+  return warn(
+    name,
+    `${text}: eviction has started or will soon`,
+    "run `npx halo-cache resize <shards>`, or raise HALO_STORAGE_BYTES_MAX",
+  );
+}
+
+function checkClock({ view, askedMs, answeredMs }: ClusterFindings): Check {
+  // The view has the edge's clock at some time between request and reply. Only a time outside that interval shows a
+  // difference.
+  const skewMs = Math.max(askedMs - view.recordedAt, view.recordedAt - answeredMs, 0);
+  const advice = "synchronize this machine's clock (NTP)";
+  const text = `${formatDuration(skewMs)} of skew from the edge`;
+  if (skewMs > SKEW_FAIL_MS) return fail("clock", text, advice);
+  if (skewMs > SKEW_WARN_MS) return warn("clock", text, advice);
+  return pass("clock", "in sync with the edge");
+}

@@ -1,0 +1,231 @@
+// Checks the files on this machine: the secrets, the entry file, and the configuration with the parsers of Wrangler and
+// of the Worker.
+
+import { readFile, stat } from "node:fs/promises";
+import path from "node:path";
+import { parseEnv } from "node:util";
+import type { ClusterConfig } from "../../routing/topology/cluster-config.ts";
+import { clusterOf } from "../../settings/cluster.ts";
+import { readSetting, readSettings, SETTING_NAMES, type Settings } from "../../settings/read.ts";
+import { CliError } from "../exit.ts";
+import { EXPORT_LINE, kvLines } from "../init/entry-lines.ts";
+import { bindingsIn, KV_ENTRYPOINT } from "../init/replace-kv.ts";
+import {
+  CLASSES,
+  ENTRYPOINT,
+  HEALTH_CHECK_CRON,
+  hasLogs,
+  listAt,
+  missingParts,
+  problemsOf,
+  TOKEN_VARIABLE,
+  undeclaredClasses,
+  variablesOf,
+} from "../init/requirements.ts";
+import { developmentFiles, secretsFileIn } from "../init/secrets.ts";
+import { type Config, fieldAt } from "../project/change.ts";
+import { type Configuration, lineFor } from "../project/configuration.ts";
+import { type Entry, readEntry } from "../project/entry.ts";
+import { hideFromAssets } from "../project/exposure.ts";
+import { named, realPathOf, textOf } from "../project/files.ts";
+import { isRefusal, readWithWrangler } from "../project/wrangler.ts";
+import { plural } from "../terminal/units.ts";
+import { type Check, fail, pass, skip, warn } from "./check.ts";
+
+const GROUP_AND_OTHER_BITS = 0o077;
+
+export interface Configured {
+  /** The parsed configuration. Undefined: there is no valid configuration. */
+  readonly config:
+    | { readonly cluster: ClusterConfig; readonly settings: Settings; readonly hasHealthCheck: boolean }
+    | undefined;
+  readonly checks: readonly Check[];
+}
+
+export async function checkConfiguration(found: Configuration, environment?: string): Promise<Configured> {
+  const directory = path.dirname(found.file);
+  const entry = await readEntry(found, [...CLASSES, ENTRYPOINT], environment);
+  const suffix = environment === undefined ? "" : `.${environment}`;
+  const secrets = [
+    await checkDevelopmentSecrets(path.join(directory, `.dev.vars${suffix}`), entry),
+    ...(await checkDeployedSecrets(secretsFileIn(directory, environment))),
+    ...(await checkExposure(found, environment)),
+  ];
+  try {
+    const config = await readWithWrangler(found.file, environment);
+    const read = readSettings(variablesOf(config, undefined));
+    const checks = [
+      ...(read.ok ? [configured(read.settings)] : [misconfigured(read.problems.join("; "))]),
+      ...unknown(config),
+      ...problemsOf(config, undefined).map(({ text, remedy }) =>
+        fail("platform", text, `change it to ${lineFor(found.file, [remedy])}`),
+      ),
+      declared(config, found.file),
+      exported(config, entry),
+      scheduled(config, entry, found.file),
+      ...invocationLogs(config, found.file, environment),
+      ...secrets,
+    ];
+    const hasHealthCheck = cronsOf(config).length > 0;
+    const usable = read.ok ? { cluster: clusterOf(read.settings), settings: read.settings, hasHealthCheck } : undefined;
+    return { config: usable, checks };
+  } catch (error) {
+    if (!(error instanceof CliError || isRefusal(error))) throw error;
+    const check =
+      error instanceof CliError
+        ? fail("wrangler", error.message, "this command reads the configuration with your project's Wrangler")
+        : misconfigured(error.message);
+    return { config: undefined, checks: [check, ...secrets] };
+  }
+}
+
+function misconfigured(problem: string): Check {
+  return fail("configuration", problem, "correct it; docs/operate/settings.md lists the variables");
+}
+
+function configured(settings: Settings): Check {
+  const { replicas, regions } = clusterOf(settings);
+  const { min, max } = settings.HALO_SHARDS;
+  const shards = min === max ? plural(min, "shard") : `${min} to ${max} shards`;
+  const places = [...new Set(regions)].join(", ");
+  const others = settings.HALO_HOME.slice(1).map(({ home }) => home);
+  const homes = others.length === 0 ? "" : `, and in each of the homes ${others.join(", ")}`;
+  const shape = `${shards} × ${plural(replicas, "replica")} in ${places}${homes}`;
+  return pass("configuration", replicas === 1 ? `${shape}: a shard is unavailable while its object is down` : shape);
+}
+
+/** Finds variables that Halo does not know. A misspelt variable has no effect, and only this check reports it. */
+function unknown(config: Config): Check[] {
+  const names = Object.keys(variablesOf(config, undefined));
+  const unknownNames = names.filter(
+    (name) => name.startsWith("HALO_") && !SETTING_NAMES.some((known) => known === name),
+  );
+  if (unknownNames.length === 0) return [];
+  return [
+    warn("variables", `Halo has no setting ${unknownNames.join(", ")}`, "docs/operate/settings.md lists the names"),
+  ];
+}
+
+function declared(config: Config, file: string): Check {
+  const missing = undeclaredClasses(config, undefined);
+  if (missing.length === 0) return pass("classes", `${CLASSES.join(" and ")} are declared`);
+  const wanted = { environment: undefined, variables: {}, knowsExports: true };
+  const lines = missingParts(config, wanted).filter(
+    ({ path: [field] }) => field === "exports" || field === "migrations",
+  );
+  return fail(
+    "classes",
+    `${path.basename(file)} does not declare ${missing.join(" and ")}`,
+    `\`npx halo-cache init\` adds ${lineFor(file, lines)}`,
+  );
+}
+
+function exported(config: Config, entry: Entry): Check {
+  const { exportsClasses, main, ownClass, obstacle } = entry;
+  const servesKV =
+    variablesOf(config, undefined).HALO_KV !== undefined ||
+    bindingsIn(config, undefined, "services").some(
+      ({ service, entrypoint }) => service === config.name && entrypoint === KV_ENTRYPOINT,
+    );
+  const [kvLine] = servesKV && !entry.isHalo ? kvLines(entry) : [];
+  if (ownClass !== undefined)
+    return fail(
+      "entry",
+      `${main} already defines a class named ${ownClass}`,
+      "rename it, because Halo's class has that name",
+    );
+  if (exportsClasses && kvLine === undefined) return pass("entry", `${main} exports Halo's classes`);
+  if (obstacle !== undefined)
+    return fail("entry", obstacle, "`npx halo-cache init --beside` gives Halo its own Worker");
+  return fail("entry", `${main} does not export all of Halo's classes`, `it needs the line: ${kvLine ?? EXPORT_LINE}`);
+}
+
+function scheduled(config: Config, { scheduled: handler, main }: Entry, file: string): Check {
+  const crons = cronsOf(config);
+  if (crons.length === 0) {
+    const line = lineFor(file, [{ path: ["triggers", "crons"], item: HEALTH_CHECK_CRON }]);
+    return warn("health check", "no cron trigger: idle shards are not checked", `add ${line}`);
+  }
+  if (handler === "halo" || handler === "calls-halo") return pass("health check", `scheduled: ${crons.join("; ")}`);
+  const advice = "call `halo.scheduled(controller, env, ctx)` there; `npx halo-cache init` prints the lines";
+  return warn("health check", `the \`scheduled\` handler in ${main} does not call Halo`, advice);
+}
+
+function invocationLogs(config: Config, file: string, environment: string | undefined): Check[] {
+  const field = ["logs", "invocation_logs"];
+  if (!hasLogs(config, undefined) || fieldAt(config.observability, field) === false) return [];
+  const line = lineFor(file, [{ path: ["observability", ...field], value: false }]);
+  const text = "each call to an object writes an invocation log, which can cost more than the cache";
+  return [warn("invocation logs", text, `set ${line}${environment === undefined ? "" : ` for ${environment}`}`)];
+}
+
+function cronsOf(config: Config): readonly unknown[] {
+  return listAt(config, ["triggers", "crons"]);
+}
+
+async function checkDevelopmentSecrets(file: string, { isHalo }: Entry): Promise<Check> {
+  const name = "development secrets";
+  let mode: number;
+  let text: string;
+  try {
+    ({ mode } = await stat(file));
+    text = await readFile(file, "utf8");
+  } catch {
+    return skip(name, "there is no .dev.vars: it is only needed for HTTP access in `wrangler dev`");
+  }
+  const secrets = parseEnv(text);
+  const wrong = secretProblems(secrets);
+  if (wrong.length > 0) return fail(name, `.dev.vars: ${wrong.join("; ")}`, `correct ${file}`);
+  const token = secrets[TOKEN_VARIABLE]?.trim() ?? "";
+  if (token === "" && !isHalo) return skip(name, ".dev.vars has no HALO_TOKEN: only bindings have access");
+  if (token === "") {
+    const text = ".dev.vars has no HALO_TOKEN: `wrangler dev` refuses every request for data";
+    return warn(name, text, "`npx halo-cache init --http` creates one");
+  }
+  if (process.platform !== "win32" && (mode & GROUP_AND_OTHER_BITS) !== 0)
+    return warn(name, ".dev.vars is readable by other users", `chmod 600 ${file}`);
+  return pass(name, ".dev.vars has a token");
+}
+
+/**
+ * Checks the file that `halo init` writes for `wrangler deploy --secrets-file`. The deployment itself reports which
+ * secrets it has.
+ */
+async function checkDeployedSecrets(file: string): Promise<Check[]> {
+  const name = "deployment secrets";
+  let secrets: unknown;
+  try {
+    secrets = JSON.parse(await readFile(file, "utf8"));
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return [];
+    return [
+      fail(name, `${file} cannot be read as JSON`, "correct it, or delete it and run `npx halo-cache init --http`"),
+    ];
+  }
+  const wrong = secretProblems(Object(secrets));
+  if (wrong.length === 0) return [pass(name, `${path.basename(file)} is valid`)];
+  return [fail(name, `${path.basename(file)}: ${wrong.join("; ")}`, `correct ${file}`)];
+}
+
+/** Finds tokens that a deployment would publish: the user may have added static assets after `init`. */
+async function checkExposure(found: Configuration, environment: string | undefined): Promise<Check[]> {
+  const name = "published secrets";
+  const files = [secretsFileIn(path.dirname(found.file), environment), ...developmentFiles(found, environment)];
+  const texts = await Promise.all(files.map((file) => textOf(file).catch(() => undefined)));
+  const withToken = files.filter((_, at) => texts[at]?.includes(TOKEN_VARIABLE)).map(realPathOf);
+  try {
+    const edits = await hideFromAssets(withToken, [found]);
+    const advice = "run `npx halo-cache init --http`; if it is already deployed, add --force and deploy the new token";
+    return edits.map(({ file }) => fail(name, `${named(file)} does not exclude the files with HALO_TOKEN`, advice));
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error;
+    return [fail(name, error.message, "if it is already deployed, replace the token")];
+  }
+}
+
+function secretProblems(variables: Readonly<Record<string, unknown>>): string[] {
+  return SETTING_NAMES.flatMap((name) => {
+    const read = readSetting(name, variables[name]);
+    return read.ok ? [] : [read.problem];
+  });
+}

@@ -1,0 +1,248 @@
+// `halo doctor`: runs all checks in order, and derives the exit code from them.
+
+import { existsSync } from "node:fs";
+import path from "node:path";
+import { z } from "zod/mini";
+import { HaloError, HaloUnauthorizedError } from "../../client/errors.ts";
+import { storageBudgetOf } from "../../common/keys/budget.ts";
+import type { Plan } from "../../common/plan-limits.ts";
+import { VERSION } from "../../common/version.ts";
+import { type Home, homeOfCluster } from "../../routing/regions/homes.ts";
+import { type CostView, clusterViewSchema, costSchema, regionsSchema } from "../../worker/admin/admin-schemas.ts";
+import { labelOf, projectUse, type Target } from "../connection.ts";
+import { CliError, EXIT, endingOf } from "../exit.ts";
+import { homesIfKnown, REGISTRY_ADVICE, selectorOf } from "../homes.ts";
+import { isLoopback } from "../profiles.ts";
+import { type Configuration, findConfiguration } from "../project/configuration.ts";
+import { checkEnvironment } from "../project/environments.ts";
+import { BESIDE_CONFIGURATION } from "../project/halo-project.ts";
+import type { Session } from "../session.ts";
+import { printable } from "../terminal/escape.ts";
+import { plural } from "../terminal/units.ts";
+import { type Check, fail, inHome, pass, skip, type Verdict } from "./check.ts";
+import { checkCluster, type LocalConfig } from "./cluster.ts";
+import { type Configured, checkConfiguration } from "./configuration.ts";
+import { checkPlan, totalOf } from "./plan.ts";
+import { checkProxy } from "./proxy.ts";
+import { checkReadReplicas } from "./regions.ts";
+
+export interface DoctorOptions {
+  readonly config?: string;
+  readonly env?: string;
+  readonly plan?: Plan;
+  readonly offline?: boolean;
+  readonly strict?: boolean;
+}
+
+export async function doctor(session: Session, options: DoctorOptions): Promise<void> {
+  const { offline, strict } = options;
+  // Halo's own configuration is checked in place of the application's.
+  const beside = existsSync(BESIDE_CONFIGURATION) ? BESIDE_CONFIGURATION : undefined;
+  const found = await findConfiguration(options.config ?? beside);
+  const configured = await checkFiles(found, options);
+  const remote = offline === true ? [] : await checkDeployment(session, found?.file, configured, options);
+  const checks = [...configured.checks, ...remote];
+  const { out } = session;
+  const failed = checks.filter(({ verdict }) => verdict === "fail" || (strict === true && verdict === "warn"));
+  const [first] = failed;
+  if (first !== undefined) session.exitCode = first.exitCode ?? EXIT.failed;
+  if (out.isJson) return out.json({ ok: first === undefined, checks });
+  for (const [at, check] of checks.entries()) {
+    if (check.home !== checks[at - 1]?.home) out.line();
+    if (check.home !== checks[at - 1]?.home && check.home) out.line(out.paint("bold")(`home ${check.home}`));
+    printCheck(session, check);
+  }
+  const warned = checks.filter(({ verdict }) => verdict === "warn").length;
+  out.line();
+  out.line(
+    `${plural(checks.length, "check")}, ${checks.filter(({ verdict }) => verdict === "fail").length} failed, ${plural(warned, "warning")}`,
+  );
+}
+
+async function checkFiles(found: Configuration | undefined, { env }: DoctorOptions): Promise<Configured> {
+  checkEnvironment(found?.config, env);
+  if (found !== undefined) return checkConfiguration(found, env);
+  return { config: undefined, checks: [skip("configuration", "this folder has no Wrangler configuration")] };
+}
+
+const SYMBOLS: Readonly<Record<Verdict, readonly [symbol: string, style: "green" | "yellow" | "red" | "dim"]>> = {
+  pass: ["✓", "green"],
+  warn: ["!", "yellow"],
+  fail: ["✗", "red"],
+  skip: ["-", "dim"],
+};
+const NAME_WIDTH = 20;
+
+function printCheck({ out }: Session, { name, verdict, text, advice }: Check): void {
+  const [symbol, style] = SYMBOLS[verdict];
+  out.line(`${out.paint(style)(symbol)} ${name.padEnd(NAME_WIDTH)} ${printable(text)}`);
+  if (advice !== undefined) out.line(`${" ".repeat(NAME_WIDTH + 3)}→ ${printable(advice)}`);
+}
+
+const healthSchema = z.object({
+  health: z.nullable(z.object({ healthCheck: z.optional(z.object({ atMs: z.number() })) })),
+});
+
+/**
+ * Checks the deployment step by step. Stops at the first failed step, because each step depends on the previous one.
+ */
+async function checkDeployment(
+  session: Session,
+  file: string | undefined,
+  configured: Configured,
+  options: DoctorOptions,
+): Promise<Check[]> {
+  const checks: Check[] = [];
+  let target: Target;
+  try {
+    target = await session.target({ readsProject: true });
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error;
+    // The user has named no cluster. That is no failure, because the project may not be deployed yet.
+    if (projectUse(session.options, session.surroundings.environment) === "preferred")
+      return [skip("cluster", `not checked: ${error.message}`)];
+    const exitCode = error.exitCode === EXIT.unreachable ? EXIT.unreachable : EXIT.usage;
+    return [fail("cluster", error.message, "pass --offline to check only this machine", exitCode)];
+  }
+  // The cluster of a clone says nothing about another project, and would be compared with its configuration.
+  if (target.clone !== undefined && file !== undefined && path.dirname(file) !== target.clone) {
+    const other = `${labelOf(target)} belongs to another project`;
+    return [skip("cluster", `not checked: ${other}; choose a cluster with --url or \`npx halo-cache profile add\``)];
+  }
+  if (target.binding === undefined) checks.push(checkUrl(target));
+  try {
+    return [...checks, ...(await checkHomes(session, target, localOf(configured), options))];
+  } catch (error) {
+    session.signal.throwIfAborted();
+    if (error instanceof CliError) throw error;
+    return [...checks, checkFailure(session, session.errorOf(error))];
+  }
+}
+
+interface Examined {
+  readonly checks: readonly Check[];
+  /** Absent: the home is unused, or has not answered. */
+  readonly cost?: CostView;
+}
+
+/** Checks the home in --home, or all homes. One of several that fails hides no other. */
+async function checkHomes(
+  session: Session,
+  target: Target,
+  local: LocalConfig | undefined,
+  { plan }: DoctorOptions,
+): Promise<Check[]> {
+  const homes = session.home === undefined ? await homesIfKnown(session) : [];
+  const checks: Check[] = [];
+  if (homes === undefined)
+    checks.push(fail("homes", "only the main home is checked", REGISTRY_ADVICE, EXIT.unavailable));
+  const wanted = homes?.length ? homes.map(({ home }) => selectorOf(homes, home)) : [session.home];
+  const examine = async (home: Home | undefined): Promise<Examined> => {
+    const found = await examineHome(session, target, home, local).catch((error): Examined => {
+      session.signal.throwIfAborted();
+      if (error instanceof HaloError && error.slug === "unused-home")
+        return { checks: [skip("cluster", "unused: its first request creates it")] };
+      return { checks: [checkFailure(session, session.errorOf(error))] };
+    });
+    return home === undefined ? found : { ...found, checks: found.checks.map((check) => inHome(check, home)) };
+  };
+  const examined = await Promise.all(wanted.map(examine));
+  checks.push(...examined.flatMap((found) => found.checks));
+  const [cost, ...others] = examined.flatMap((found) => found.cost ?? []);
+  if (cost === undefined) return checks;
+  const limits = checkPlan(totalOf([cost, ...others]), plan);
+  // One home can reach a limit by itself, but cannot show that all homes together stay below it.
+  const isUndecided = session.home !== undefined && limits.verdict === "pass";
+  return [...checks, isUndecided ? skip(limits.name, "its limits apply to all homes together; omit --home") : limits];
+}
+
+/** `home`: undefined for the main home. Its first request is a read, which creates no unused home. */
+async function examineHome(
+  session: Session,
+  target: Target,
+  home: Home | undefined,
+  local: LocalConfig | undefined,
+): Promise<Examined> {
+  const { signal } = session;
+  const admin = await session.admin(home);
+  // Replicas look up their data centre when they are first asked, so only a later view has it.
+  await admin.cluster({ signal });
+  const status = await admin.read("/v1/status", healthSchema, { signal }).catch((error) => {
+    if (!(error instanceof HaloError && error.slug === "unknown-home")) throw error;
+  });
+  const askedMs = Date.now();
+  const view = await admin.cluster({ signal });
+  const answeredMs = Date.now();
+  const cost = await admin.read("/admin/v1/cost", costSchema, { signal });
+  const isMain = homeOfCluster(view.cluster) === undefined;
+  const regions = isMain ? await admin.read("/admin/v1/regions", regionsSchema, { signal }) : undefined;
+  // This comes last, because its calls and commits would count as traffic in the estimate of the cost.
+  const checked = await admin.post("/admin/v1/check", {}, clusterViewSchema, { signal });
+  const isHttp = target.binding === undefined;
+  const checks = [
+    pass("reachable", `${isHttp ? target.url : target.source} answered in ${answeredMs - askedMs} ms`),
+    ...(isHttp ? [pass("token", "accepted, with access to the admin API")] : []),
+    ...checkCluster({
+      // The clocks are compared by the view whose request was timed.
+      view: { ...checked, recordedAt: view.recordedAt },
+      askedMs,
+      answeredMs,
+      healthCheck: status?.health === null ? null : status?.health.healthCheck,
+      isUnlisted: status === undefined,
+      local,
+      localVersion: VERSION,
+    }),
+    ...(regions === undefined ? [] : [checkReadReplicas(regions)]),
+    ...(await checkProxy(await session.halo(undefined, { home }))),
+  ];
+  return { checks, cost };
+}
+
+function checkUrl({ url, source }: Target): Check {
+  if (url.startsWith("https:") || isLoopback(url)) return pass("url", `${url} (${source})`);
+  return fail("url", `${url} (${source}): the token is sent unencrypted`, "use https");
+}
+
+function checkFailure(session: Session, error: unknown): Check {
+  const { exitCode, line } = endingOf(error, session.secrets);
+  const text = line.replace(/^halo: /, "");
+  if (error instanceof HaloUnauthorizedError) {
+    if (error.slug === "no-token-configured") {
+      const advice = "set it, or restart `wrangler dev` if .dev.vars is new";
+      return fail("secrets", text, advice, exitCode);
+    }
+    const advice = "the local HALO_TOKEN must be the root token, or have the observe or admin scope";
+    return fail("token", text, advice, exitCode);
+  }
+  if (error instanceof HaloError && error.slug === "misconfigured") {
+    return fail(
+      "deployed variables",
+      text,
+      "correct the variables in the Wrangler configuration, and deploy",
+      exitCode,
+    );
+  }
+  if (error instanceof HaloError && error.slug === "http-404") {
+    return fail(
+      "reachable",
+      text,
+      "a Worker with its own `fetch` handler must mount Halo on a path: see docs/use/start.md",
+      exitCode,
+    );
+  }
+  if (error instanceof HaloError && error.slug === "unknown-home")
+    return fail("home", text, "`--home` takes a home of the deployed HALO_HOME", exitCode);
+  if (error instanceof HaloError && error.slug === "unavailable")
+    return fail("reachable", text, "check cloudflarestatus.com, and retry", exitCode);
+  return fail("reachable", text, "check the URL, and that it is deployed: `npx wrangler deployments list`", exitCode);
+}
+
+function localOf({ config }: Configured): LocalConfig | undefined {
+  if (config === undefined) return undefined;
+  return {
+    cluster: config.cluster,
+    placement: config.settings,
+    hasHealthCheck: config.hasHealthCheck,
+    storageBytesMax: storageBudgetOf(config.settings.HALO_PLAN, config.settings.HALO_STORAGE_BYTES_MAX),
+  };
+}

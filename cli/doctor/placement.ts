@@ -1,0 +1,91 @@
+// Pure. Checks where the replicas are: whether the variables on this machine say the same, and whether voters of one
+// shard can fail together.
+
+import { homeOf, isSpread } from "../../routing/regions/home.ts";
+import { homeListText, homeOfCluster } from "../../routing/regions/homes.ts";
+import type { Region } from "../../routing/regions/region.ts";
+import type { Settings } from "../../settings/read.ts";
+import type { ClusterView, ShardView } from "../../worker/admin/admin-schemas.ts";
+import { PLACEMENT_ADVICE, shardNames, sharedMajorityText, UNKNOWN_DATA_CENTRES } from "../view.ts";
+import { type Check, fail, pass, skip, warn } from "./check.ts";
+
+export type PlacementSettings = Pick<Settings, "HALO_HOME" | "HALO_PLACEMENT" | "HALO_REGIONS"> &
+  Partial<Pick<Settings, "HALO_JURISDICTION">>;
+
+/** `settings`: those on this machine. Undefined: there are none, or they are invalid. */
+export function checkHome({ cluster, shards, mainHome }: ClusterView, settings: PlacementSettings | undefined): Check {
+  const name = "home";
+  const replicas = shards.flatMap((shard) => shard.replicas);
+  const used = new Set(replicas.map(({ region }) => region));
+  const places = [...used].join(", ");
+  if (settings === undefined) return skip(name, `the voters run in ${places}; no local configuration to compare with`);
+  const { HALO_HOME: homes, HALO_PLACEMENT: placement } = settings;
+  const other = homeOfCluster(cluster);
+  const regions = other === undefined ? settings.HALO_REGIONS : [];
+  const entry = other === undefined ? homes[0] : homes.find(({ home }) => home === other);
+  if (entry === undefined) {
+    const text = `the voters run in ${places}, but the local HALO_HOME does not list ${other}`;
+    return warn(name, text, "an unlisted home keeps its data and refuses requests for it; list it to serve them");
+  }
+  if (other === undefined && mainHome !== undefined && mainHome !== entry.home) {
+    const text = `the main home is ${mainHome} and runs in ${places}, but HALO_HOME begins with ${entry.home}`;
+    return warn(name, text, `list ${mainHome} first; if it has moved, write ${mainHome}:<region>`);
+  }
+  const home = entry.region;
+  // A home that requests may have named keeps its name.
+  const isNamed = mainHome !== undefined || homes.length > 1;
+  const actual = isNamed
+    ? homeListText(homes.map((each) => (each === entry ? { ...each, region: homeOf(replicas) as Region } : each)))
+    : homeOf(replicas);
+  if (regions.length > 0) {
+    const text = `the voters run in ${places}; HALO_REGIONS (${regions.join(",")}) applied when the cluster was created`;
+    if (regions.every((region) => used.has(region))) return pass(name, text);
+    return warn(name, text, `replace HALO_REGIONS with HALO_HOME = ${actual}`);
+  }
+  const isSingle = shards.every((shard) => shard.replicas.length === 1);
+  if (placement === "spread" && !isSingle) {
+    const isThere = shards.every((shard) => shard.replicas.some(({ region }) => region === home));
+    if (isSpread(shards) && isThere) return pass(name, `the voters are spread over ${places}`);
+    const text = `HALO_PLACEMENT is spread around ${home}, but the voters run in ${places}`;
+    return warn(name, text, `\`npx halo-cache home move ${home} --spread\`, or correct HALO_HOME and HALO_PLACEMENT`);
+  }
+  if (isSpread(shards)) {
+    const text = `HALO_PLACEMENT is home, but the voters are spread over ${places}`;
+    return warn(name, text, `\`npx halo-cache home move ${home}\`, or set HALO_PLACEMENT to spread`);
+  }
+  if (homeOf(replicas) === home) return pass(name, `the voters run in ${places}`);
+  return warn(
+    name,
+    `HALO_HOME is ${homeListText(homes)}, but the voters run in ${places}`,
+    `\`npx halo-cache home move ${home}\`, or set HALO_HOME to ${actual}`,
+  );
+}
+
+/** Whether the next deployment from here would keep the cluster's jurisdiction. No check if neither has one. */
+export function checkJurisdiction({ jurisdiction }: ClusterView, settings: PlacementSettings | undefined): Check[] {
+  const name = "jurisdiction";
+  const local = settings === undefined ? jurisdiction : settings.HALO_JURISDICTION;
+  if (local === jurisdiction) return local === undefined ? [] : [pass(name, `all objects are restricted to ${local}`)];
+  const text = `the deployed HALO_JURISDICTION is ${jurisdiction ?? "unset"}, but the local one is ${local ?? "unset"}`;
+  return [fail(name, text, "the next deployment would start an empty cluster: revert the change, or export first")];
+}
+
+export function checkPlacement({ shards }: ClusterView): Check {
+  const name = "placement";
+  const isUnknown = shards.some(({ replicas }) => replicas.length > 1 && replicas.some(({ colo }) => colo === null));
+  const together = shards.filter(sharesIsolate);
+  if (together.length > 0) {
+    const text = `voters of ${shardNames(together)} share an isolate, so they can fail together`;
+    const byHand = "run `npx halo-cache replica replace <shard> <replica> --region <near>`";
+    return warn(name, text, isUnknown ? byHand : `${PLACEMENT_ADVICE}; if this persists, ${byHand}`);
+  }
+  const shared = sharedMajorityText(shards);
+  if (shared !== undefined) return warn(name, shared, PLACEMENT_ADVICE);
+  if (isUnknown) return pass(name, `no voters are known to share an isolate; ${UNKNOWN_DATA_CENTRES}`);
+  return pass(name, "no voters of a shard share an isolate, and no majority shares a data centre");
+}
+
+function sharesIsolate({ replicas }: ShardView): boolean {
+  const isolates = replicas.flatMap(({ isolate }) => isolate ?? []);
+  return new Set(isolates).size < isolates.length;
+}

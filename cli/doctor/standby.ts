@@ -1,0 +1,34 @@
+// Pure. Checks that each shard has a standby outside its home region, and that its lag is within the limit.
+
+import type { ClusterConfig } from "../../routing/topology/cluster-config.ts";
+import { incarnationNumberOf } from "../../routing/topology/incarnation.ts";
+import type { ClusterView } from "../../worker/admin/admin-schemas.ts";
+import { formatDuration } from "../terminal/units.ts";
+import { lateStandbys, standbyRegions } from "../view.ts";
+import { type Check, fail, pass, warn } from "./check.ts";
+
+/** Whether the next deployment from here would keep the cluster's incarnation. Returns a check only if it would not. */
+export function checkIncarnation({ epoch }: Pick<ClusterView, "epoch">, local: ClusterConfig | undefined): Check[] {
+  const deployed = incarnationNumberOf(epoch);
+  if (local === undefined || (local.incarnation ?? 1) === deployed) return [];
+  const text = `the cluster is at incarnation ${deployed}, but the local HALO_INCARNATION is ${local.incarnation ?? 1}`;
+  return [
+    fail("incarnation", text, "use the deployed value, or the next deployment will reactivate a lost home region"),
+  ];
+}
+
+export function checkStandby({ shards }: Pick<ClusterView, "shards">): Check {
+  const name = "standby";
+  const regions = standbyRegions(shards);
+  if (regions.length === 0) return pass(name, "none: HALO_STANDBY is off, or the replicas run in several regions");
+  const late = lateStandbys(shards);
+  if (late.length === 0) return pass(name, `every shard has an up-to-date standby in ${regions.join(", ")}`);
+  const text = late.map(
+    ({ shard, region, behindMs }) => `shard ${shard} is ${formatDuration(behindMs)} behind in ${region}`,
+  );
+  return warn(
+    name,
+    text.join("; "),
+    "it should catch up automatically; if not, choose another region with HALO_STANDBY",
+  );
+}

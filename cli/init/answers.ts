@@ -1,0 +1,205 @@
+// The questions of `halo init`: the plan, the home region and the access over HTTP. Options answer them without
+// a terminal.
+
+import type { Plan } from "../../common/plan-limits.ts";
+import { JURISDICTIONS, regionsIn } from "../../routing/regions/jurisdiction.ts";
+import type { Region } from "../../routing/regions/region.ts";
+import { readSettings, type SettingName } from "../../settings/read.ts";
+import { SETTINGS } from "../../settings/table.ts";
+import { usageError } from "../exit.ts";
+import type { Session } from "../session.ts";
+import { ask } from "../terminal/ask.ts";
+import { printable } from "../terminal/escape.ts";
+import { regionOfTimeZone } from "./nearest-region.ts";
+
+export interface SizeOptions {
+  readonly plan?: string;
+  readonly name?: string;
+  readonly cluster?: string;
+  readonly shards?: string;
+  readonly replicas?: string;
+  readonly jurisdiction?: string;
+  readonly home?: string;
+  readonly placement?: string;
+  readonly consistency?: string;
+  readonly http?: boolean;
+}
+
+export interface InitOptions extends SizeOptions {
+  readonly config?: string;
+  readonly env?: string | undefined;
+  readonly beside?: boolean;
+  readonly replaceKv?: string;
+  readonly dryRun?: boolean;
+  readonly force?: boolean;
+}
+
+type Vars = Readonly<Record<string, string>>;
+/** Returns what is wrong with an answer; undefined if it is valid. */
+type ProblemWith = (answer: string) => string | undefined;
+
+const OPTIONS: readonly (readonly [keyof SizeOptions, SettingName])[] = [
+  ["cluster", "HALO_CLUSTER"],
+  ["shards", "HALO_SHARDS"],
+  ["replicas", "HALO_REPLICAS"],
+  ["home", "HALO_HOME"],
+  ["placement", "HALO_PLACEMENT"],
+  ["consistency", "HALO_DEFAULT_CONSISTENCY"],
+];
+
+const PLANS = `
+Which Workers plan is your account on?
+  free  one replica. Data is durable, but the cache is unavailable while that object is down.
+  paid  three replicas, which tolerate one failure. They exceed the free plan's limits.
+You can switch later, without downtime: set HALO_PLAN to paid and HALO_REPLICAS to 3.
+`;
+
+const homeQuestion = (regions: readonly Region[]) => `
+Which region should host the cluster? Choose the one closest to most writers: ${regions.join(", ")}.
+A comma-separated list gives each region an independent cluster. The first is the main home.
+`;
+
+/** A Worker's name is part of its host name, so it must be a valid DNS label. */
+const WORKER_NAME = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
+
+/**
+ * Asks the user at a terminal. Without a terminal, it uses the given options, and the default answer where an option is
+ * missing.
+ */
+export class Questions {
+  readonly #session: Session;
+  readonly canAsk: boolean;
+
+  constructor(session: Session) {
+    const { stdin, stderr } = session.surroundings;
+    this.#session = session;
+    this.canAsk = session.options.yes !== true && stdin.isTTY && stderr.isTTY;
+  }
+
+  /** Repeats the question until the answer is valid, so that a mistake does not cost the earlier answers. */
+  async answer(
+    given: string | undefined,
+    question: string,
+    fallback: string,
+    problemWith: ProblemWith,
+  ): Promise<string> {
+    const { surroundings } = this.#session;
+    for (;;) {
+      const value =
+        given ?? (this.canAsk ? (await ask(surroundings, `${question} [${fallback}]: `)) || fallback : fallback);
+      const problem = problemWith(value);
+      if (problem === undefined) return value;
+      if (given !== undefined || !this.canAsk) throw usageError(problem);
+      surroundings.stderr.write(`${printable(problem)}\n`);
+    }
+  }
+
+  async isYes(question: string, fallback: boolean): Promise<boolean> {
+    if (!this.canAsk) return fallback;
+    const answer = await ask(this.#session.surroundings, `${question} ${fallback ? "[Y/n]" : "[y/N]"} `);
+    return answer === "" ? fallback : /^y(es)?$/i.test(answer);
+  }
+
+  explain(text: string): void {
+    if (this.canAsk) this.#session.surroundings.stderr.write(text);
+  }
+}
+
+/**
+ * Returns the cluster's variables: the current ones with the user's answers. `isNew`: the cluster's size is not chosen
+ * yet, so this asks for it.
+ */
+export async function chooseSize(
+  questions: Questions,
+  options: SizeOptions,
+  current: Vars,
+  isNew: boolean,
+): Promise<Vars> {
+  let vars = current;
+  const set = (name: SettingName, value: string) => {
+    const problem = newProblem(vars, withAnswer(vars, name, value));
+    if (problem !== undefined) throw usageError(problem);
+    vars = withAnswer(vars, name, value);
+  };
+  const isAsked = isNew && options.replicas === undefined;
+  if (isAsked || options.plan !== undefined) {
+    questions.explain(PLANS);
+    const fallback: Plan = Number(current.HALO_REPLICAS ?? 1) > 1 ? "paid" : "free";
+    const plan = await questions.answer(options.plan, "Plan", fallback, planProblem);
+    if (plan !== fallback || current.HALO_REPLICAS === undefined) set("HALO_REPLICAS", plan === "free" ? "1" : "3");
+    set("HALO_PLAN", plan);
+  }
+  vars = withJurisdiction(vars, options);
+  for (const [option, name] of OPTIONS) {
+    const value = options[option];
+    if (typeof value === "string") set(name, value);
+  }
+  // A later run takes a cluster without HALO_REPLICAS for a new one, and would choose its size again.
+  if (isNew && vars.HALO_REPLICAS === undefined) set("HALO_REPLICAS", String(SETTINGS.HALO_REPLICAS.default));
+  // Without a terminal, the default applies, so that the same command writes the same file on every machine.
+  if (isNew && questions.canAsk && options.home === undefined && !vars.HALO_REGIONS) {
+    const [regions, guessed] = [regionsOf(vars), vars.HALO_HOME ? undefined : guessedRegion()];
+    const [text, guess] = [homeQuestion(regions), regions.find((region) => region === guessed)];
+    questions.explain(guess === undefined ? text : `${text}This machine's time zone suggests ${guess}.\n`);
+    const fallback = vars.HALO_HOME || guess || SETTINGS.HALO_HOME.default;
+    const problemWith = (answer: string) => newProblem(vars, withAnswer(vars, "HALO_HOME", answer));
+    set("HALO_HOME", await questions.answer(undefined, "Home", fallback, problemWith));
+  }
+  return vars;
+}
+
+/**
+ * Sets the jurisdiction and the home together, because either alone may conflict with the other's old value. If the
+ * default home is outside, and the user has chosen none, the home is the jurisdiction's first region.
+ */
+function withJurisdiction(vars: Vars, { jurisdiction, home }: SizeOptions): Vars {
+  if (jurisdiction === undefined) return vars;
+  const next: Record<string, string> = { ...vars, HALO_JURISDICTION: jurisdiction };
+  const [first = "", ...others] = regionsOf(next);
+  const isDefaultInside = [first, ...others].includes(SETTINGS.HALO_HOME.default);
+  if (home !== undefined || !(vars.HALO_HOME || isDefaultInside)) next.HALO_HOME = home ?? first;
+  const problem = newProblem(vars, next);
+  if (problem !== undefined) throw usageError(problem);
+  return next;
+}
+
+function regionsOf(vars: Vars): readonly Region[] {
+  return regionsIn(JURISDICTIONS.find((known) => known === vars.HALO_JURISDICTION));
+}
+
+export function asksForHttp(questions: Questions): Promise<boolean> {
+  return questions.isYes("Enable HTTP access with a token? Only programs outside Cloudflare need it.", false);
+}
+
+function guessedRegion(): string | undefined {
+  const now = new Date();
+  // Summer time is never behind standard time, so the smaller offset of January and July is the standard one.
+  const minutes = [0, 6].map((month) => -new Date(now.getFullYear(), month, 1).getTimezoneOffset());
+  return regionOfTimeZone(Intl.DateTimeFormat().resolvedOptions().timeZone, Math.min(...minutes) / 60);
+}
+
+function planProblem(answer: string): string | undefined {
+  return answer === "free" || answer === "paid" ? undefined : `"${answer}" is not a plan: expected free or paid`;
+}
+
+export function nameProblem(name: string): string | undefined {
+  if (WORKER_NAME.test(name)) return undefined;
+  return `"${name}" is not a valid name for a Worker: expected 1 to 63 of a-z, 0-9 and -`;
+}
+
+/** Sets a variable. A new HALO_REPLICAS resets HALO_REGIONS, which may have one region for each replica. */
+function withAnswer(vars: Vars, name: SettingName, value: string): Vars {
+  if (value === vars[name]) return vars;
+  const next = { ...vars, [name]: value };
+  const [home = "", ...others] = (vars.HALO_REGIONS ?? "").split(",");
+  if (name !== "HALO_REPLICAS" || others.length === 0) return next;
+  // Homes with names keep them, because an unlisted home refuses its requests.
+  return { ...next, HALO_REGIONS: "", ...(/[,:]/.test(vars.HALO_HOME ?? "") ? {} : { HALO_HOME: home.trim() }) };
+}
+
+/** Returns the first problem that the answer has caused. Ignores older problems, which `halo doctor` reports. */
+function newProblem(before: Vars, after: Vars): string | undefined {
+  const [known, found] = [readSettings(before), readSettings(after)];
+  if (found.ok) return undefined;
+  return found.problems.find((problem) => known.ok || !known.problems.includes(problem));
+}

@@ -1,0 +1,132 @@
+// `halo kv get`, `put`, `delete` and `list`: the arguments, flags and output of `wrangler kv key`.
+
+import { readFile, stat } from "node:fs/promises";
+import { setImmediate as yieldToEvents } from "node:timers/promises";
+import { toWire } from "../../client/codec.ts";
+import { VALUE_BYTES_MAX } from "../../client/kv/arguments.ts";
+import type { KVMethods } from "../../client/kv/types.ts";
+import { CliError, EXIT, usageError } from "../exit.ts";
+import type { Session } from "../session.ts";
+import { printable, printableJson, printableLines } from "../terminal/escape.ts";
+import { formatBytes } from "../terminal/units.ts";
+
+export interface KeyOptions {
+  readonly binding?: string;
+  readonly text?: boolean;
+  readonly path?: string;
+  /** In seconds. */
+  readonly ttl?: number;
+  /** In seconds since the Unix epoch. */
+  readonly expiration?: number;
+  readonly metadata?: string;
+  readonly prefix?: string;
+}
+
+export type KeyCommandName = keyof typeof COMMANDS;
+type Open = () => Promise<KVMethods>;
+
+const COMMANDS = {
+  get: { usage: "<key>", counts: [1], run: get },
+  put: { usage: "<key> [value]", counts: [1, 2], run: put },
+  delete: { usage: "<key>", counts: [1], run: remove },
+  list: { usage: "", counts: [0], run: list },
+};
+
+/** `given`: the arguments. The first is the binding's name, unless `--binding` has it. */
+export async function runKeyCommand(
+  session: Session,
+  name: KeyCommandName,
+  given: readonly string[],
+  options: KeyOptions,
+  open: (binding: string) => Promise<KVMethods>,
+): Promise<void> {
+  const { usage, counts, run } = COMMANDS[name];
+  const [binding, ...args] = options.binding === undefined ? given : [options.binding, ...given];
+  if (binding === undefined || !counts.includes(args.length)) {
+    const forms = [`kv ${name} <binding> ${usage}`, `kv ${name} ${usage} --binding <binding>`];
+    throw usageError(`expected ${forms.map((form) => `\`${form.replace("  ", " ").trim()}\``).join(" or ")}`);
+  }
+  await run(session, () => open(binding), args, options);
+}
+
+async function get({ out }: Session, open: Open, [key = ""]: readonly string[], { text }: KeyOptions): Promise<void> {
+  const kv = await open();
+  const { value, metadata } = await called(EXIT.unavailable, () => kv.getWithMetadata(key, "arrayBuffer"));
+  if (value === null) throw new CliError(EXIT.notFound, `not-found: there is no key "${key}"`);
+  const bytes = new Uint8Array(value);
+  if (out.isJson) return out.json({ key, value: toWire(bytes), metadata });
+  if (!out.stdout.isTTY) {
+    out.stdout.write(text === true ? `${new TextDecoder().decode(bytes)}\n` : bytes);
+  } else if (text === true || "text" in toWire(bytes)) {
+    out.line(printableLines(new TextDecoder().decode(bytes)));
+  } else {
+    out.note(`${formatBytes(bytes.byteLength)} of binary data: redirect the output to a file`);
+  }
+}
+
+async function put({ out }: Session, open: Open, [key = "", text]: readonly string[], options: KeyOptions) {
+  const { path, ttl, expiration } = options;
+  if ((text === undefined) === (path === undefined)) throw usageError("expected either a value or --path");
+  const metadata = options.metadata === undefined ? undefined : parseMetadata(options.metadata);
+  const value = text ?? (await contentOf(path ?? ""));
+  const kv = await open();
+  await called(EXIT.unknownOutcome, () => kv.put(key, value, { expirationTtl: ttl, expiration, metadata }));
+  if (out.isJson) out.json({ key });
+  else out.line(`stored ${printable(key)}`);
+}
+
+async function remove({ out }: Session, open: Open, [key = ""]: readonly string[]): Promise<void> {
+  const kv = await open();
+  await called(EXIT.unknownOutcome, () => kv.delete(key));
+  if (out.isJson) out.json({ key });
+  else out.line(`deleted ${printable(key)}`);
+}
+
+/** Prints one JSON array, page by page, so that the memory does not grow with the namespace. */
+async function list({ out, signal }: Session, open: Open, _: readonly string[], { prefix }: KeyOptions): Promise<void> {
+  const kv = await open();
+  let count = 0;
+  for (let cursor: string | undefined, isComplete = false; !isComplete; ) {
+    // Wrangler's proxy blocks during a call, so without this no signal handler would run until the last page.
+    await yieldToEvents();
+    signal.throwIfAborted();
+    const page = await called(EXIT.unavailable, () => kv.list({ prefix, cursor }));
+    const items = page.keys.map(
+      (key) => `${count++ === 0 ? "[" : ","}\n  ${printableJson(key, 2).replaceAll("\n", "\n  ")}`,
+    );
+    out.stdout.write(items.join(""));
+    isComplete = page.list_complete;
+    cursor = page.list_complete ? undefined : page.cursor;
+  }
+  out.line(count === 0 ? "[]" : "\n]");
+}
+
+/** RPC keeps only the name and the message of an error. KV's messages have a status, and one below 500 is a refusal. */
+export async function called<T>(otherwise: CliError["exitCode"], call: () => Promise<T>): Promise<T> {
+  try {
+    return await call();
+  } catch (error) {
+    const { name, message } = error as Error;
+    if (/^Worker ".*" not found/.test(message)) throw new CliError(EXIT.unreachable, message);
+    const status = /^KV \w+ failed: (4\d\d|507)/.exec(message)?.[1];
+    if (status === "429" || status === "507") throw new CliError(EXIT.unavailable, message);
+    throw new CliError(name === "TypeError" || status !== undefined ? EXIT.usage : otherwise, message);
+  }
+}
+
+function parseMetadata(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    throw usageError(`--metadata: expected JSON, such as '{"user": 7}'`);
+  }
+}
+
+async function contentOf(file: string): Promise<ArrayBuffer> {
+  try {
+    if ((await stat(file)).size <= VALUE_BYTES_MAX) return new Uint8Array(await readFile(file)).buffer;
+  } catch (error) {
+    throw new CliError(EXIT.failed, `${file} cannot be read: ${(error as NodeJS.ErrnoException).code}`);
+  }
+  throw usageError(`${file} is too large: expected at most ${formatBytes(VALUE_BYTES_MAX)}`);
+}

@@ -1,0 +1,116 @@
+// `halo kv status`: the phase of each migration, and its next step forwards and back (docs/use/migrate-from-kv.md).
+
+import type { KVMigrationStatus } from "../../client/kv/jobs.ts";
+import { EXIT, usageError } from "../exit.ts";
+import { bindingsIn } from "../init/replace-kv.ts";
+import { findConfiguration } from "../project/configuration.ts";
+import { checkEnvironment } from "../project/environments.ts";
+import { named } from "../project/files.ts";
+import { readWithWrangler } from "../project/wrangler.ts";
+import type { Session } from "../session.ts";
+import { openKV, replacedBindingsIn } from "./binding.ts";
+import { called } from "./keys.ts";
+
+/**
+ * `kv-only`: the binding is still Workers KV. `halo-only`: it is Halo, without a migration. `markers-left`: the same, but
+ * `kv finish` has not run since the migration.
+ */
+export type BindingState = KVMigrationStatus | "kv-only" | "markers-left" | "halo-only";
+
+/** The options that select a project, its environment, and `wrangler dev` or the deployment. */
+type Selection = Pick<Session["options"], "config" | "env" | "local">;
+
+export interface Report {
+  readonly binding: string;
+  /** The number of the phase of the guide that the binding has reached, from 0 to 4. */
+  readonly phase: number;
+  /** The store that answers reads. */
+  readonly reads: "kv" | "halo";
+  readonly hasMissedWrites: boolean;
+  readonly summary: string;
+  readonly forwards: string;
+  /** Null: there is nothing to undo. */
+  readonly back: string | null;
+}
+
+/** Without a name, shows every KV binding of the configuration. */
+export async function showStatus(session: Session, name: string | undefined): Promise<void> {
+  const { out, options } = session;
+  const found = await findConfiguration(options.config);
+  if (found === undefined) throw usageError("this folder has no Wrangler configuration: pass --config");
+  checkEnvironment(found.config, options.env || undefined);
+  const config = await readWithWrangler(found.file, options.env);
+  const replaced = replacedBindingsIn(config);
+  const sources = [...replaced.values()];
+  const plain = bindingsIn(config, undefined, "kv_namespaces")
+    .map(({ binding }) => String(binding))
+    .filter((binding) => !replaced.has(binding) && !sources.includes(binding));
+  const names = name === undefined ? [...replaced.keys(), ...plain] : [name];
+  if (names.length === 0) throw usageError("the configuration has no KV binding");
+  const reports: Report[] = [];
+  for (const binding of names) {
+    const state = plain.includes(binding) ? "kv-only" : await deployedState(session, binding);
+    reports.push(reportOf(binding, state, options));
+  }
+  if (out.isJson) return out.json(reports);
+  for (const [at, { binding, phase, summary, forwards, back }] of reports.entries()) {
+    if (at > 0) out.line();
+    out.pairs([
+      ["binding", binding],
+      ["phase", `${phase} of 4: ${summary}`],
+      ["forwards", forwards],
+      ["back", back ?? "nothing to undo"],
+    ]);
+  }
+}
+
+async function deployedState(session: Session, binding: string): Promise<BindingState> {
+  const service = await openKV(session, binding);
+  return await called(EXIT.unavailable, () => service.migrationStatus());
+}
+
+/** The commands in a report repeat `selection`. Without it, a copied command would act on production. */
+export function reportOf(binding: string, state: BindingState, selection: Selection = {}): Report {
+  const { config, env, local } = selection;
+  const project = `${config ? ` --config ${named(config)}` : ""}${env ? ` --env ${env}` : ""}`;
+  const run = (command: string) => {
+    const target = local === true && command.startsWith("kv ") ? " --local" : "";
+    return `run \`npx halo-cache ${command} ${binding}${project}${target}\``;
+  };
+  const common = { binding, reads: "kv", hasMissedWrites: false } as const;
+  if (state === "kv-only") {
+    const forwards = `${run("init --replace-kv")}, and deploy`;
+    return { ...common, phase: 0, summary: "only KV is used", forwards, back: null };
+  }
+  if (state === "markers-left" || state === "halo-only") {
+    const forwards = state === "halo-only" ? "nothing is left to do" : `${run("kv finish")} to remove the markers`;
+    // A marker says that KV has the key, so a reconciliation would not export that key to the new namespace.
+    const first = state === "halo-only" ? "" : `${run("kv finish")}; then `;
+    const back = `${first}bind a new, empty KV namespace, set "read" to "halo", deploy, and ${run("kv reconcile")}`;
+    return { ...common, reads: "halo", phase: 4, summary: "only Halo is used", forwards, back };
+  }
+  const { read, isBackfilled, hasMissedWrites, hasUnconfirmedWrites } = state;
+  const reconcile = `${run("kv reconcile")} until it succeeds`;
+  const repair = `${run("kv repair")} until it succeeds`;
+  const readKV = 'set "read" to "kv", and deploy';
+  if (read === "halo" && isBackfilled && !hasMissedWrites) {
+    const summary = "Halo answers the reads, and writes are mirrored to KV";
+    const forwards = 'when you no longer want a way back, remove "read" (and "kv" from a service binding), and deploy';
+    return { ...common, reads: "halo", phase: 3, summary, forwards, back: `${reconcile}; then ${readKV}` };
+  }
+  const summary = [
+    read === "halo" ? 'KV answers the reads although "read" is "halo"' : "KV answers the reads",
+    isBackfilled ? "the backfill has succeeded" : "the backfill has not succeeded yet",
+    ...(hasMissedWrites ? ["Halo has missed writes"] : []),
+  ].join("; ");
+  let forwards = 'set "read" to "halo", and deploy';
+  // Overlapping writes of a key leave new records for as long as they go to KV first.
+  if (hasMissedWrites)
+    forwards = read === "halo" ? repair : `${repair}; if it keeps skipping writes, first ${forwards}`;
+  if (!isBackfilled) forwards = `once no deployed code writes only to KV, ${run("kv backfill")}`;
+  let back = `make ${binding} a plain KV binding again, without an entry in HALO_KV, and deploy`;
+  if (isBackfilled || hasUnconfirmedWrites) back = reconcile;
+  if (read === "halo") back = readKV;
+  if (hasMissedWrites) back = repair;
+  return { ...common, hasMissedWrites, phase: isBackfilled ? 2 : 1, summary, forwards, back };
+}

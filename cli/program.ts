@@ -1,0 +1,99 @@
+// Creates the program with all commands and their common options.
+
+import { Command, InvalidArgumentError, Option } from "commander";
+import { VERSION } from "../common/version.ts";
+import { addAudit } from "./commands/audit.ts";
+import { addBackgroundCommands } from "./commands/background.ts";
+import { addBench } from "./commands/bench.ts";
+import { addCompletion } from "./commands/completion.ts";
+import { addConsole } from "./commands/console.ts";
+import { addDoctor } from "./commands/doctor.ts";
+import { addHomeCommands } from "./commands/home.ts";
+import { addInit } from "./commands/init.ts";
+import { addInsightCommands } from "./commands/insight.ts";
+import { addKeyCommands } from "./commands/keys.ts";
+import { addKVCommands } from "./commands/kv.ts";
+import { addProfileCommands } from "./commands/profile.ts";
+import { addRecover } from "./commands/recover.ts";
+import { addRepair } from "./commands/repair.ts";
+import { addSelftest } from "./commands/selftest.ts";
+import { addStatus } from "./commands/status.ts";
+import { addTokenCommands } from "./commands/token.ts";
+import { addTop } from "./commands/top.ts";
+import { addReplicaCommands, addResize } from "./commands/topology.ts";
+import { addTransferCommands } from "./commands/transfer.ts";
+import { addValueCommands } from "./commands/values.ts";
+import { addVerify } from "./commands/verify.ts";
+import { type Start, starter, usageLine } from "./run.ts";
+import type { Surroundings } from "./session.ts";
+
+type Add = (program: Command, start: Start) => void;
+const COMMANDS: readonly Add[] = [
+  addStatus,
+  addTop,
+  addConsole,
+  addValueCommands,
+  addResize,
+  addReplicaCommands,
+  addRepair,
+  addHomeCommands,
+  addRecover,
+  addKeyCommands,
+  addInsightCommands,
+  addBackgroundCommands,
+  addTransferCommands,
+  addKVCommands,
+  addVerify,
+  addAudit,
+  addBench,
+  addDoctor,
+  addSelftest,
+  addInit,
+  addTokenCommands,
+  addProfileCommands,
+  addCompletion,
+];
+
+const MORE = `
+In a project's folder, commands reach its deployment through Wrangler, or \`wrangler dev\` with --local. Select another cluster with HALO_URL and HALO_TOKEN, or a profile.
+Exit codes: 0 ok, 1 failed, 2 usage, 3 not reachable, 4 not authorized, 5 not found, 6 conflict, 7 outcome unknown, 8 unavailable.`;
+
+/** By default the last of several would win, and `init` would make it the main home. */
+function onlyOneHome(home: string, earlier: string | undefined): string {
+  if (earlier === undefined) return home;
+  throw new InvalidArgumentError(`Expected --home once. For init, write a list: --home ${earlier},${home}.`);
+}
+
+export function createProgram(surroundings: Surroundings): Command {
+  const program = new Command("halo")
+    .description("Read, write and operate a Halo cluster")
+    .version(VERSION, "-V, --version")
+    .option("--json", "print JSON")
+    .addOption(
+      new Option("--local", "use the running `wrangler dev` of this project").conflicts(["remote", "url", "profile"]),
+    )
+    .addOption(new Option("--remote", "use the deployment of this project; the default").conflicts(["url", "profile"]))
+    .option("-e, --env <name>", "Wrangler environment")
+    .option("--config <file>", "Wrangler configuration; default: the one in this folder")
+    .option("--url <url>", "use the cluster at this URL; default: HALO_URL")
+    .option("--profile <name>", "use the cluster of this profile")
+    .option(
+      "--home <home>",
+      "use only this home; default: the main home, or all for status, doctor, purge and backups",
+      onlyOneHome,
+    )
+    .option("-n, --namespace <name>", "namespace of keys and tags")
+    .option("-y, --yes", "skip the confirmation of irreversible changes")
+    .addHelpText("after", MORE)
+    .exitOverride()
+    .showSuggestionAfterError()
+    .configureHelp({ sortSubcommands: false, showGlobalOptions: true })
+    .configureOutput({
+      writeOut: (text) => surroundings.stdout.write(text),
+      writeErr: (text) => surroundings.stderr.write(text),
+      outputError: (text, write) => write(usageLine(text)),
+    });
+  const start = starter(surroundings);
+  for (const add of COMMANDS) add(program, start);
+  return program;
+}

@@ -1,0 +1,88 @@
+// Finds the Wrangler project in which a command runs, and the Worker that contains its cluster.
+
+import { existsSync } from "node:fs";
+import path from "node:path";
+import { projectRoot } from "../../tools/local/project.ts";
+import { usageError } from "../exit.ts";
+import { bindingsIn, KV_ENTRYPOINT } from "../init/replace-kv.ts";
+import { CLASSES, ENTRYPOINT, undeclaredClasses } from "../init/requirements.ts";
+import type { Config } from "./change.ts";
+import { type Configuration, findConfiguration } from "./configuration.ts";
+import { checkEnvironment, workerNameOf } from "./environments.ts";
+
+/** The configuration that `halo init --beside` writes. */
+export const BESIDE_CONFIGURATION = path.join("halo", "wrangler.jsonc");
+
+/**
+ * Returns the configuration in the file `given`, or else in the working directory, if it uses Halo. A clone of Halo
+ * counts only if `isRequired`: its commands are meant for `npm start`, and must not fall back to production.
+ */
+export async function findProject(given: string | undefined, isRequired: boolean): Promise<Configuration | undefined> {
+  const own = await findConfiguration(given);
+  const isBeside = given === undefined && !usesHalo(own?.text) && existsSync(BESIDE_CONFIGURATION);
+  const found = isBeside ? await findConfiguration(BESIDE_CONFIGURATION) : own;
+  if (isRequired && found === undefined) throw usageError("this folder has no Wrangler configuration: pass --config");
+  if (isRequired || found === undefined) return found;
+  return usesHalo(found.text) && path.dirname(found.file) !== path.resolve(projectRoot) ? found : undefined;
+}
+
+/** Reads the text, so that a configuration with a syntax error is reported, and no other cluster is used in its place. */
+function usesHalo(text = ""): boolean {
+  return [...CLASSES, ENTRYPOINT, KV_ENTRYPOINT].some((name) => text.includes(name));
+}
+
+/**
+ * Returns the name of the Worker with the cluster: this one if it declares Halo's classes, or else the one that it binds
+ * to. `config`: one environment, as Wrangler has read it.
+ */
+export function haloWorkerOf(config: Config): string {
+  const { name, exports, migrations } = config;
+  const declared = JSON.stringify([exports, migrations]);
+  if (typeof name === "string" && CLASSES.every((each) => declared.includes(`"${each}"`))) return name;
+  const [worker, ...others] = boundWorkers(config, undefined);
+  if (worker === undefined)
+    throw usageError(
+      "this environment of the configuration does not use Halo: pass --env, or run `npx halo-cache init`",
+    );
+  if (others.length === 0) return worker;
+  throw usageError(
+    `this Worker binds to ${[worker, ...others].join(" and ")}: pass --config with the configuration of one`,
+  );
+}
+
+/** Returns the names of the Workers with Halo that the environment binds to. */
+function boundWorkers(config: Config, environment: string | undefined): readonly string[] {
+  const bound = bindingsIn(config, environment, "services")
+    .filter(({ entrypoint }) => entrypoint === ENTRYPOINT || entrypoint === KV_ENTRYPOINT)
+    .map(({ service }) => String(service));
+  return [...new Set(bound)];
+}
+
+/**
+ * Returns the configuration that deploys the cluster of `findProject`, for a command that changes its variables. They
+ * have no effect in a Worker that only binds to Halo, and would harm another cluster. Throws a usage error if there is none.
+ */
+export async function findHaloConfiguration(
+  given: string | undefined,
+  environment: string | undefined,
+): Promise<Configuration> {
+  const advice = "run it where the cluster is deployed from, or pass --config";
+  const own = await findConfiguration(given);
+  const isBeside = given === undefined && !containsHalo(own, environment) && existsSync(BESIDE_CONFIGURATION);
+  const found = isBeside ? await findConfiguration(BESIDE_CONFIGURATION) : own;
+  if (found === undefined) throw usageError(`this folder has no Wrangler configuration: ${advice}`);
+  checkEnvironment(found.config, environment);
+  if (!containsHalo(found, environment)) throw usageError(`this Worker does not contain Halo's classes: ${advice}`);
+  if (!isBeside || found.config === undefined) return found;
+  const name = workerNameOf(found.config, environment);
+  const other = boundWorkers(own?.config ?? {}, environment).find((bound) => bound !== name);
+  if (other === undefined) return found;
+  throw usageError(`this Worker binds to ${other}, but ${BESIDE_CONFIGURATION} deploys ${name}: ${advice}`);
+}
+
+function containsHalo(found: Configuration | undefined, environment: string | undefined): boolean {
+  if (found === undefined) return false;
+  const { config, text } = found;
+  if (config === undefined) return CLASSES.every((name) => text.includes(name));
+  return undeclaredClasses(config, environment).length === 0;
+}

@@ -1,0 +1,230 @@
+// `halo recover`: abandons a lost home region and starts a new incarnation (routing/topology/incarnation.ts) from the
+// standbys in another region. It changes only variables; isolates and objects that start with them do the rest, so the
+// lost region and its Directory are not needed. The command can be repeated, also after it has deployed.
+
+import type { Region } from "../routing/regions/region.ts";
+import { formatSlots } from "../routing/slots.ts";
+import { INCARNATIONS_MAX } from "../routing/topology/incarnation.ts";
+import { STANDBY_REGIONS } from "../routing/topology/standby.ts";
+import { type StandbysView, standbysSchema } from "../worker/admin/admin-schemas.ts";
+import { CliError, EXIT, usageError } from "./exit.ts";
+import { variablesOf } from "./init/requirements.ts";
+import { isLoopback } from "./profiles.ts";
+import type { Change, Config } from "./project/change.ts";
+import { type Configuration, editedText, writeConfiguration } from "./project/configuration.ts";
+import { placeOf } from "./project/environments.ts";
+import { findHaloConfiguration } from "./project/halo-project.ts";
+import { deployWithWrangler } from "./project/wrangler.ts";
+import type { Session } from "./session.ts";
+import { parseNumber } from "./shard-arguments.ts";
+import { formatCount, formatDuration, plural } from "./terminal/units.ts";
+
+export interface RecoverOptions {
+  readonly from: string;
+  /** Comma-separated shard numbers. */
+  readonly abandon?: string;
+  readonly config?: string;
+  readonly env?: string;
+  readonly dryRun?: boolean;
+}
+
+export async function recover(session: Session, options: RecoverOptions): Promise<void> {
+  const { out } = session;
+  if (session.home !== undefined) throw usageError("only the main home has a standby: remove --home");
+  const region = STANDBY_REGIONS.find((known) => known === options.from);
+  if (region === undefined)
+    throw usageError(
+      `"${options.from}" is not a region that hosts Durable Objects: expected one of ${STANDBY_REGIONS.join(", ")}`,
+    );
+  const abandon = options.abandon?.split(",").map((shard) => parseNumber(shard.trim())) ?? [];
+  const target = await session.target({ readsProject: true });
+  const isLocal = isLoopback(target.url);
+  // Without --env, Wrangler reads and deploys the environment in CLOUDFLARE_ENV. The variables must go into the same one.
+  const environment = options.env ?? (session.surroundings.environment.CLOUDFLARE_ENV || undefined);
+  const isEdited = !isLocal && options.dryRun !== true;
+  const configuration = isEdited ? await findHaloConfiguration(options.config, environment) : undefined;
+  const view = await standbysWithout(session, region, abandon);
+  if (!out.isJson) printStandbys(session, view);
+  const all = variablesFor(view.incarnation + 1, region, view.abandoned, view.homeSetting);
+  const variables = view.isDeployed ? { HALO_INCARNATION: all.HALO_INCARNATION } : all;
+  const shown = { from: region, ...view, variables };
+  if (options.dryRun === true) return out.isJson ? out.json(shown) : out.note("nothing was changed");
+  refuseSilentStandbys(view, region);
+  refuseWithoutStandbys(view, region);
+  const question = view.isDeployed
+    ? `Continue the recovery in ${region} that is already deployed? Shards that it has restored keep their data.`
+    : `Permanently abandon the current home region and recover in ${region}?`;
+  await session.confirm(`${question} You may lose ${lossText(view)}.`);
+  if (configuration === undefined) {
+    if (out.isJson) return out.json(shown);
+    const assignments = Object.entries(variables).map(([name, value]) => `${name}=${value}`);
+    const start =
+      target.binding === undefined
+        ? `${assignments.join(" ")} npm start`
+        : `npx wrangler dev ${assignments.map((each) => `--var ${each.replace("=", ":")}`).join(" ")}`;
+    return out.line(`Stop this local cluster, and start it with these variables:\n\n  ${start}`);
+  }
+  await change(configuration, environment, variables);
+  await deployWithWrangler(configuration.file, environment, session.surroundings);
+  await untilAllAnswer(session);
+  if (out.isJson) return out.json(shown);
+  out.line(
+    `recovered in ${region} as incarnation ${view.incarnation + 1}: commit the changed configuration and use it for all deployments`,
+  );
+}
+
+/** Pure. The variables of the new incarnation. Every isolate and every object that starts with them ignores the lost home. */
+export function variablesFor(
+  incarnation: number,
+  region: Region,
+  abandoned: readonly number[] = [],
+  homes: string = region,
+) {
+  if (incarnation > INCARNATIONS_MAX)
+    throw new CliError(EXIT.failed, `a cluster can be recovered at most ${INCARNATIONS_MAX - 1} times`);
+  const HALO_INCARNATION = `${incarnation}:${region}${abandoned.length === 0 ? "" : `:${abandoned.join(",")}`}`;
+  return { HALO_INCARNATION, HALO_HOME: homes, HALO_PLACEMENT: "home", HALO_REGIONS: "" };
+}
+
+/** The standbys with which the recovery begins. Warns if the operator gives up data that could be restored. */
+async function standbysWithout(session: Session, region: Region, abandon: readonly number[]): Promise<StandbysView> {
+  if (abandon.length === 0) return standbysIn(session, region, []);
+  const [all, view] = await Promise.all([standbysIn(session, region, []), standbysIn(session, region, abandon)]);
+  const unknown = abandon.find((shard) => !view.abandoned.includes(shard));
+  if (unknown !== undefined) throw usageError(`--abandon: the cluster has no shard ${unknown}`);
+  for (const { shard, keys } of all.standbys.filter(({ shard }) => abandon.includes(shard))) {
+    session.out.note(
+      `warning: the standby of shard ${shard} answers, and --abandon discards its ${plural(keys, "key")}`,
+    );
+  }
+  return view;
+}
+
+function standbysIn(session: Session, region: Region, abandon: readonly number[]): Promise<StandbysView> {
+  const path = `/admin/v1/standbys?region=${region}${abandon.length === 0 ? "" : `&abandon=${abandon.join(",")}`}`;
+  return session.admin().then((admin) => admin.read(path, standbysSchema, { signal: session.signal }));
+}
+
+const COLUMNS = [
+  { title: "SHARD", align: "right" },
+  { title: "POSITION", align: "right" },
+  { title: "KEYS", align: "right" },
+  { title: "LAST REPLICATED WRITE" },
+  { title: "MAXIMUM DATA LOSS" },
+] as const;
+
+function printStandbys({ out }: Session, { recordedAt, standbys, silent, abandoned, slotsAtRisk }: StandbysView): void {
+  const missing = (shard: number, text: string, loss: string) => [
+    shard,
+    "-",
+    "-",
+    { text, paint: out.paint("red") },
+    loss,
+  ];
+  const rows = standbys.map(({ shard, index, keys, writtenAt }) =>
+    index === 0
+      ? missing(shard, "no data", "everything, if it was ever written")
+      : [shard, index, formatCount(keys), new Date(writtenAt).toISOString(), missingText(recordedAt - writtenAt)],
+  );
+  out.table(COLUMNS, [
+    ...rows,
+    ...silent.map((shard) => missing(shard, "no answer", "unknown")),
+    ...abandoned.map((shard) => missing(shard, "abandoned", "everything")),
+  ]);
+  out.line();
+  if (slotsAtRisk.length > 0) out.line(slotsAtRiskText(slotsAtRisk));
+}
+
+/** Pure. Names the slots on which the standbys disagree, by the shard that will own them. */
+function slotsAtRiskText(slots: StandbysView["slotsAtRisk"]): string {
+  const lines = [...Map.groupBy(slots, ({ owner }) => owner)].map(
+    ([owner, own]) => `  shard ${owner} keeps ${formatSlots(own.map(({ slot }) => slot))}`,
+  );
+  const warning = `warning: ${plural(slots.length, "slot")} moved shortly before the loss and may have lost data`;
+  return [`${warning}. Write their keys again:`, ...lines, ""].join("\n");
+}
+
+function missingText(ms: number): string {
+  return `the writes of the last ${Math.max(0, Math.ceil(ms / 1_000))} s`;
+}
+
+/** Throws if a standby does not answer, because no shard of the new home would start. */
+function refuseSilentStandbys({ silent, abandoned }: StandbysView, region: Region): void {
+  if (silent.length === 0) return;
+  const found = `in ${region}, no standby answers for ${silent.length === 1 ? "shard" : "shards"} ${silent.join(", ")}`;
+  const advice = `try again, try another region, or give up that data with --abandon ${[...abandoned, ...silent].join(",")}`;
+  throw new CliError(EXIT.failed, `${found}: ${advice}`);
+}
+
+/** Pure. Throws if the region has no data at all: a new home without any is a mistake, unless the operator says so. */
+export function refuseWithoutStandbys(
+  { standbys, abandoned }: Pick<StandbysView, "standbys" | "abandoned">,
+  region: Region,
+): void {
+  if (standbys.some(({ index }) => index > 0) || (standbys.length === 0 && abandoned.length > 0)) return;
+  const advice = "`npx halo-cache status` shows where the standby is, and --dry-run what another region has";
+  throw new CliError(EXIT.notFound, `${region} has no standby or read replica of any shard: ${advice}`);
+}
+
+/** Pure. What may be lost at most, for the question. */
+export function lossText({
+  recordedAt,
+  standbys,
+  abandoned,
+}: Pick<StandbysView, "recordedAt" | "standbys" | "abandoned">): string {
+  const empty = standbys.filter(({ index }) => index === 0).length + abandoned.length;
+  const lateMs = Math.max(
+    0,
+    ...standbys.filter(({ index }) => index > 0).map(({ writtenAt }) => recordedAt - writtenAt),
+  );
+  const writes = `the writes of the last ${formatDuration(lateMs)}`;
+  return empty === 0 ? writes : `${writes} and all data of ${plural(empty, "shard")}`;
+}
+
+async function change(
+  configuration: Configuration,
+  environment: string | undefined,
+  variables: Readonly<Record<string, string>>,
+): Promise<void> {
+  const after = editedText(configuration, changesFor(configuration.config ?? {}, environment, variables));
+  if (after !== undefined) return writeConfiguration(configuration, after);
+  const lines = Object.entries(variables).map(([name, value]) => `${name} = "${value}"`);
+  throw new CliError(EXIT.failed, `the configuration is not changed: set ${lines.join(", ")}, and deploy it`);
+}
+
+/** Always set. The others already have the right value if they are absent. */
+const NEEDED: readonly string[] = ["HALO_INCARNATION", "HALO_HOME"];
+
+/** Pure. The changes of the configuration that begin the new incarnation. */
+export function changesFor(
+  config: Config,
+  environment: string | undefined,
+  variables: Readonly<Record<string, string>>,
+): readonly Change[] {
+  const present = variablesOf(config, environment);
+  return Object.entries(variables)
+    .filter(([name]) => present[name] !== undefined || NEEDED.includes(name))
+    .map(([name, value]) => ({ path: [...placeOf(config, environment, "vars"), name], value }));
+}
+
+const ATTEMPTS_MAX = 60;
+const PAUSE_MS = 1_000;
+
+/** Counts all keys, which needs every shard: its first replica then restores from the standby. */
+async function untilAllAnswer(session: Session): Promise<void> {
+  const halo = await session.halo();
+  for (let attempt = 1; ; attempt++) {
+    try {
+      await halo.count({ signal: session.signal });
+      return;
+    } catch (error) {
+      session.signal.throwIfAborted();
+      if (attempt === ATTEMPTS_MAX) {
+        session.out.note("not all shards answer: run this command again to see whether a standby blocks the recovery");
+        throw error;
+      }
+      session.out.note("waiting for the new home region …");
+      await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+    }
+  }
+}

@@ -1,0 +1,161 @@
+// Pure. Sets the result of each probe beside what Halo assumes, and says what follows from it.
+// docs/operate/first-deployment.md, "What to do with each result", has the longer advice.
+
+import { THRESHOLDS } from "../../routing/autopilot/thresholds.ts";
+import { regionOfColo } from "../../routing/regions/colo-regions.ts";
+import { PLATFORM, type Profile } from "../../tools/platform/profiles.ts";
+import { PROBE_CHAIN_MAX, PROBE_OPEN_CALLS, type WorkerPlace } from "../../worker/admin/probe-schemas.ts";
+
+/** A limit of the platform, or a lower bound of it. */
+export interface Bound {
+  readonly value: number;
+  /** What ended the probe before it found the limit. Absent: `value` is the limit. */
+  readonly stoppedBy?: string | undefined;
+}
+
+export const PROBE_TITLES = {
+  callDepth: "call depth",
+  openCalls: "open calls",
+  clock: "clock",
+  bindingCalls: "binding calls in a request",
+  objectDataCentre: "an object's data centre",
+  workerDataCentre: "the Worker's data centre",
+  saturation: "calls a second to one object",
+} as const;
+
+export interface Finding extends Partial<Bound> {
+  readonly name: keyof typeof PROBE_TITLES;
+  readonly verdict: "holds" | "differs" | "inconclusive";
+  readonly assumed: string;
+  readonly measured: string;
+  /** What the result means for a deployment. Absent: nothing needs attention. */
+  readonly consequence?: string | undefined;
+}
+
+/** Cloudflare documents this many Worker invocations for a request. Halo assumes that this limits their depth only. */
+const DOCUMENTED_INVOCATIONS = 32;
+/** What Workers KV allows a request. */
+const KV_OPERATIONS_MAX = 1_000;
+const THROUGH_PROXY = "Wrangler's proxy may have used a part of the limit";
+
+const figure = (value: number) => value.toLocaleString("en-US");
+const textOf = ({ value, stoppedBy }: Bound) => `${stoppedBy === undefined ? "" : "at least "}${figure(value)}`;
+
+/** A lower bound can confirm that a limit is high enough, but never that it is too low. */
+function verdictOf({ value, stoppedBy }: Bound, needed: number): Finding["verdict"] {
+  if (value >= needed) return "holds";
+  return stoppedBy === undefined ? "differs" : "inconclusive";
+}
+
+/** `isProxied`: the request has passed through other Workers, whose invocations count towards the same limits. */
+function seenFromCaller(bound: Bound, isProxied: boolean): Bound {
+  return isProxied ? { stoppedBy: THROUGH_PROXY, ...bound } : bound;
+}
+
+export function limitFindings(
+  { callDepthMax, openCallsMax, isClockHeldBack }: Partial<Profile>,
+  isProxied: boolean,
+): Finding[] {
+  const assumedDepth = PLATFORM.callDepthMax.paid ?? 0;
+  const depth = callDepthMax
+    ? seenFromCaller({ value: callDepthMax }, isProxied)
+    : { value: PROBE_CHAIN_MAX + 1, stoppedBy: "the probe makes no longer chain" };
+  const open = openCallsMax
+    ? { value: openCallsMax }
+    : { value: PROBE_OPEN_CALLS, stoppedBy: "the probe opens no more calls" };
+  const depthVerdict = verdictOf(depth, assumedDepth);
+  const clock = isClockHeldBack ? (["holds", "held back"] as const) : (["differs", "not held back"] as const);
+  const [verdict, measured] = isClockHeldBack === undefined ? (["inconclusive", "unknown"] as const) : clock;
+  return [
+    {
+      name: "callDepth",
+      verdict: depthVerdict,
+      assumed: figure(assumedDepth),
+      measured: textOf(depth),
+      ...depth,
+      consequence: depthVerdict === "differs" ? "Calls between replicas may fail with a depth error." : undefined,
+    },
+    {
+      name: "openCalls",
+      verdict: verdictOf(open, PROBE_OPEN_CALLS),
+      assumed: "no limit",
+      measured: textOf(open),
+      ...open,
+      consequence: openCallsMax ? "Further calls wait, so requests that need many shards take longer." : undefined,
+    },
+    { name: "clock", verdict, assumed: "held back by a late timer", measured },
+  ];
+}
+
+export function bindingCallsFinding(found: Bound, isProxied: boolean): Finding {
+  const bound = seenFromCaller(found, isProxied);
+  const isLow = bound.stoppedBy === undefined && bound.value < KV_OPERATIONS_MAX;
+  return {
+    name: "bindingCalls",
+    verdict: verdictOf(bound, DOCUMENTED_INVOCATIONS + 1),
+    assumed: `more than ${DOCUMENTED_INVOCATIONS}`,
+    measured: textOf(bound),
+    ...bound,
+    consequence: isLow
+      ? `A request fails after ${figure(bound.value)} calls to a service binding, such as HaloEntrypoint or HaloKV. ` +
+        `Workers KV allows ${figure(KV_OPERATIONS_MAX)}. Read or write several keys in one call.`
+      : undefined,
+  };
+}
+
+/** `colos`: what each object has learned. Undefined: nothing. */
+export function objectDataCentreFinding(colos: readonly (string | undefined)[]): Finding {
+  const known = colos.flatMap((colo) => colo ?? []);
+  const names = known.length === 0 ? "" : `: ${[...new Set(known)].sort().join(", ")}`;
+  const holds = known.length === colos.length;
+  return {
+    name: "objectDataCentre",
+    verdict: holds ? "holds" : "differs",
+    assumed: "known",
+    measured: `known to ${known.length} of ${colos.length}${names}`,
+    consequence: holds
+      ? undefined
+      : "Halo cannot keep voters in different data centres unless they know theirs. Check HALO_COLO_URL.",
+  };
+}
+
+export function workerDataCentreFinding({ colo, hasAsked }: WorkerPlace): Finding {
+  const region = colo === undefined ? undefined : regionOfColo(colo);
+  const finding = { name: "workerDataCentre", assumed: "known" } as const;
+  if (region !== undefined) return { ...finding, verdict: "holds", measured: `known: ${colo} in ${region}` };
+  const [measured, cause] =
+    colo !== undefined
+      ? [`${colo}, in no known region`, `Halo's table of data centres lacks ${colo}.`]
+      : hasAsked
+        ? ["unknown", "The trace page gave no answer. Check HALO_COLO_URL."]
+        : ["not looked up", "It found that it runs outside Cloudflare, and HALO_COLO_URL is not set."];
+  return { ...finding, verdict: "differs", measured, consequence: `The Worker uses no read replicas. ${cause}` };
+}
+
+export function saturationFinding(bound: Bound): Finding {
+  const { saturatedCallsPerSecond: saturated } = THRESHOLDS;
+  const verdict = verdictOf(bound, saturated);
+  return {
+    name: "saturation",
+    verdict,
+    assumed: `${figure(saturated)} or more`,
+    measured: bound.stoppedBy === undefined ? `about ${figure(bound.value)}` : textOf(bound),
+    ...bound,
+    consequence: verdict === "inconclusive" ? undefined : consequenceOfCapacity(bound.value),
+  };
+}
+
+function consequenceOfCapacity(callsPerSecond: number): string {
+  const { growCallsPerSecond: grow, saturatedCallsPerSecond: saturated, saturatedStep: step } = THRESHOLDS;
+  const advice = "Raise the minimum of HALO_SHARDS before a peak.";
+  if (callsPerSecond <= grow) {
+    return `A shard saturates before the autopilot's threshold of ${grow}, so only refused requests cause growth. ${advice}`;
+  }
+  if (callsPerSecond < saturated) {
+    return `The autopilot grows at ${grow}, but a shard never reaches the ${saturated} at which it grows ${step} times. ${advice}`;
+  }
+  return (
+    `An object can reach the autopilot's thresholds of ${grow} and ${saturated}. ` +
+    "The probe's calls do no work, so a shard serves fewer."
+  );
+}

@@ -1,0 +1,184 @@
+// The context of one command: its output, the chosen cluster, the client and the signal that ends it.
+
+import { Halo, HaloNetworkError } from "../client/index.ts";
+import { createCore } from "../client/options.ts";
+import { type Fetch, type HaloRequest, type HaloResponse, httpTransport } from "../client/transport.ts";
+import type { Home } from "../routing/regions/homes.ts";
+import { findRunning } from "../tools/local/running.ts";
+import type { Admin } from "./admin.ts";
+import { chooseTarget, labelOf, projectUse, type Target, type TargetOptions } from "./connection.ts";
+import { CliError, EXIT, type ExitCode, usageError } from "./exit.ts";
+import { type Environment, profilesPath, readProfiles } from "./profiles.ts";
+import { Reach } from "./reach.ts";
+import { parseRegion } from "./shard-arguments.ts";
+import { Output, type Stream } from "./terminal/output.ts";
+
+/** The parts of the process that commands use. */
+export interface Surroundings {
+  readonly stdin: NodeJS.ReadStream;
+  readonly stdout: Stream;
+  readonly stderr: Stream;
+  readonly environment: Environment;
+  /** Aborts when the user or the system asks the command to end. */
+  readonly signal: AbortSignal;
+}
+
+export interface GlobalOptions extends TargetOptions {
+  readonly home?: string | undefined;
+  readonly json?: boolean | undefined;
+  readonly yes?: boolean | undefined;
+}
+
+/** Connects to the cluster of the command's Wrangler project. Undefined: there is none, and it is not required. */
+export type ConnectToProject = (session: Session, isRequired: boolean) => Promise<Target | undefined>;
+
+interface HaloChoices {
+  readonly deadlineMs?: number;
+  readonly home?: Home | undefined;
+}
+
+/** The deadline of one call, for a person who waits at a terminal. */
+const DEADLINE_MS = 15_000;
+
+export class Session {
+  readonly surroundings: Surroundings;
+  readonly options: GlobalOptions;
+  readonly out: Output;
+  readonly #reach = new Reach((url, init) => (this.#target?.binding ?? fetch)(url, init));
+  readonly #deferred: (() => Promise<void>)[] = [];
+  readonly #connect: ConnectToProject | undefined;
+  #choice: Promise<Target> | undefined;
+  #target: Target | undefined;
+  /** The exit code of a command that does not throw. Commands change it to report a problem. */
+  exitCode: ExitCode = EXIT.ok;
+
+  constructor(surroundings: Surroundings, options: GlobalOptions, connect?: ConnectToProject) {
+    this.#connect = connect;
+    this.surroundings = surroundings;
+    this.options = options;
+    this.out = new Output({ ...surroundings, isJson: options.json === true });
+  }
+
+  get signal(): AbortSignal {
+    return this.surroundings.signal;
+  }
+
+  /** The home in --home. Throws a usage error if that is not a name that a home can have. */
+  get home(): Home | undefined {
+    return this.options.home === undefined ? undefined : parseRegion(this.options.home);
+  }
+
+  /** For commands with clients of their own. It lets `errorOf` tell whether the cluster was reached. */
+  get fetch(): Fetch {
+    return this.#reach.fetch;
+  }
+
+  /** Like `fetch`, but sends requests that name no home to `home`. */
+  fetchIn(home = this.home): Fetch {
+    if (home === undefined) return this.#reach.fetch;
+    return (url, init) =>
+      this.#reach.fetch(url, {
+        ...init,
+        headers: { "halo-home": home, ...Object.fromEntries(new Headers(init.headers)) },
+      });
+  }
+
+  get profilesFile(): string {
+    return profilesPath(this.surroundings.environment);
+  }
+
+  /** Texts that must never be printed. */
+  get secrets(): readonly string[] {
+    return this.#target === undefined ? [] : [this.#target.token];
+  }
+
+  /**
+   * Returns the command's cluster. The first call chooses it, and connects to that of a project. `readsProject`: the
+   * command has a use of its own for --env and --config, so they may come with any cluster.
+   */
+  async target({ readsProject = false } = {}): Promise<Target> {
+    this.#choice ??= this.#choose(readsProject);
+    this.#target = await this.#choice;
+    return this.#target;
+  }
+
+  /** Runs `release` when the command ends, before those that were deferred earlier. */
+  defer(release: () => Promise<void>): void {
+    this.#deferred.unshift(release);
+  }
+
+  async close(): Promise<void> {
+    // The command has its result by now, which a failed release must not replace.
+    for (const release of this.#deferred.splice(0)) await release().catch(() => undefined);
+  }
+
+  async halo(namespace?: string, { home = this.home, ...options }: HaloChoices = {}): Promise<Halo> {
+    const target = await this.target();
+    return new Halo({ ...this.#clientOptions(target, home), ...options, namespace: target.namespace ?? namespace });
+  }
+
+  async admin(home = this.home): Promise<Admin> {
+    // Imported on demand, because this module loads the schemas of replies, which commands for values do not need.
+    const { Admin } = await import("./admin.ts");
+    const target = await this.target();
+    return new Admin(createCore({ ...this.#clientOptions(target, home), namespace: target.namespace }));
+  }
+
+  /** Sends a request once, with a body that is streamed from a file. Rejects only if there is no reply. */
+  async request(
+    method: HaloRequest["method"],
+    path: string,
+    body: Blob,
+    idempotencyKey: string,
+    home = this.home,
+  ): Promise<HaloResponse> {
+    const { url, token } = await this.target();
+    const send = httpTransport(url, token, (at, init) => this.fetchIn(home)(at, { ...init, body }));
+    try {
+      const headers = { "Content-Type": "application/x-ndjson", "Idempotency-Key": idempotencyKey };
+      return await send({ method, path, headers }, this.signal);
+    } catch (cause) {
+      this.signal.throwIfAborted();
+      const detail = `no reply to ${method}: ${cause instanceof Error ? cause.message : cause}`;
+      throw new HaloNetworkError({ slug: "network", status: 0, detail, cause });
+    }
+  }
+
+  /**
+   * Returns the error to show. If the cluster was never reached, the result says so in place of the client's own error.
+   */
+  errorOf(error: unknown): unknown {
+    const { refusal } = this.#reach;
+    if (refusal === undefined || error instanceof CliError || this.#target === undefined) return error;
+    return new CliError(EXIT.unreachable, `not-reachable: cannot connect to ${labelOf(this.#target)}: ${refusal}`);
+  }
+
+  /** Asks for confirmation of an irreversible change. Without a terminal, the user must pass --yes. */
+  async confirm(text: string): Promise<void> {
+    if (this.options.yes === true) return;
+    const question = this.home === undefined ? text : `Home ${this.home}: ${text}`;
+    const { stdin, stderr } = this.surroundings;
+    if (!stdin.isTTY || !stderr.isTTY)
+      throw usageError(`${question} Cannot ask without a terminal: pass --yes to confirm`);
+    const { ask } = await import("./terminal/ask.ts");
+    const answer = await ask(this.surroundings, `${question} [y/N] `);
+    if (!/^y(es)?$/i.test(answer)) throw new CliError(EXIT.failed, "cancelled; nothing was changed");
+  }
+
+  async #choose(readsProject: boolean): Promise<Target> {
+    const { options } = this;
+    const { environment } = this.surroundings;
+    const use = projectUse(options, environment);
+    const ofProject = use === "unused" ? undefined : await this.#connect?.(this, use === "required");
+    if (ofProject !== undefined) return ofProject;
+    const [profiles, running] = await Promise.all([readProfiles(this.profilesFile), findRunning(environment)]);
+    const target = chooseTarget(options, environment, profiles, running);
+    // With `--env staging`, a command must not change production because HALO_URL names it.
+    if (readsProject || (options.env ?? options.config) === undefined) return target;
+    throw usageError(`--env and --config do not apply to ${labelOf(target)}: remove them, or pass --remote or --local`);
+  }
+
+  #clientOptions({ url, token }: Target, home: Home | undefined) {
+    return { url, token, fetch: this.fetchIn(home), deadlineMs: DEADLINE_MS };
+  }
+}

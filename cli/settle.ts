@@ -1,0 +1,82 @@
+// Waits until a topology change is complete, by following the cluster's events. If the command stops waiting, the
+// change continues.
+
+import type { ClusterView } from "../worker/admin/admin-schemas.ts";
+import { CliError, EXIT } from "./exit.ts";
+import type { Session } from "./session.ts";
+import { printable } from "./terminal/escape.ts";
+import { Progress } from "./terminal/progress.ts";
+import { slotsOf, waitingText } from "./view.ts";
+import type { WatchEvent } from "./watch.ts";
+
+const INTERVAL_MS = 500;
+
+/**
+ * Pure. Returns how many slots have to move and how many replicas are to be added before the change of `epoch` is
+ * complete. Undefined: the view is older than the change. `only`: name of the one replica that counts. Default: all.
+ */
+export function remainingWork(
+  view: ClusterView,
+  epoch: number,
+  only?: string,
+): { slots: number; replicas: number } | undefined {
+  if (view.epoch < epoch) return undefined;
+  const { moves, underReplicated } = view;
+  const missing = underReplicated.flatMap((shard) => shard.missing);
+  const replicas = missing.filter((name) => only === undefined || name === only).length;
+  return { slots: slotsOf(moves.pending) + slotsOf(moves.cancelled), replicas };
+}
+
+export interface Wait {
+  /** The epoch that the change has published. */
+  readonly epoch: number;
+  /** What to wait for. "slots": until all slots have moved. "replicas": until all listed replicas vote. */
+  readonly until: "slots" | "replicas";
+  /** The number of slots or replicas that this change concerns. */
+  readonly total: number;
+  /** Name of the one replica to wait for, without a progress bar. Absent: all of them. */
+  readonly only?: string;
+}
+
+export async function waitUntilSettled(session: Session, { epoch, until, total, only }: Wait): Promise<ClusterView> {
+  const { watchCluster } = await import("./watch.ts");
+  const progress = new Progress(session.out, until);
+  const events = watchCluster(await session.admin(), { intervalMs: INTERVAL_MS, signal: session.signal });
+  // The total of the progress bar. It grows if other changes add slots or replicas, so that the bar never shows less
+  // than 0 %.
+  let most = total;
+  let told: string | undefined;
+  try {
+    for await (const event of events) {
+      if (event.kind !== "view") {
+        note(progress, event);
+        continue;
+      }
+      const left = remainingWork(event.view, epoch, only)?.[until];
+      if (left === undefined) continue;
+      const waiting = waitingText(event.view.moves);
+      if (waiting !== undefined && waiting !== told) progress.note(printable(`waiting: ${waiting}`));
+      told = waiting;
+      most = Math.max(most, left);
+      if (only === undefined) progress.at(most - left, most);
+      if (left === 0) return event.view;
+    }
+  } catch (error) {
+    if (!session.signal.aborted) throw error;
+    throw new CliError(
+      EXIT.interrupted,
+      "stopped waiting, but the change continues: `npx halo-cache status` shows its progress",
+    );
+  } finally {
+    progress.end();
+  }
+  throw new Error("a watch does not end by itself");
+}
+
+function note(progress: Progress, event: Exclude<WatchEvent, { kind: "view" }>): void {
+  if (event.kind === "stale") progress.note(`reconnecting: ${printable(event.reason)}`);
+  else if (event.change.kind !== "move" && event.change.kind !== "epoch") {
+    const where = event.change.shard === undefined ? "" : `shard ${event.change.shard}: `;
+    progress.note(printable(`${where}${event.change.text}`));
+  }
+}

@@ -1,0 +1,25 @@
+// Pure. Describes the faults of replicas, for the command line and the console.
+
+import { formatSlots } from "../../routing/slots.ts";
+import type { ReplicaView } from "../../worker/admin/admin-schemas.ts";
+
+const FAULT_TEXTS: Readonly<Record<NonNullable<ReplicaView["fault"]>, string>> = {
+  full: "refuses writes: its database is full",
+  quota: "refuses writes: the daily quota is used up",
+  write_failed: "its writes fail",
+  lost_entries: "has lost log entries",
+  damaged: "has damaged blocks",
+  outbound: "cannot call its peers",
+  inbound: "its peers cannot call it",
+};
+
+/** Why the replica is not healthy. Undefined: it is healthy. */
+export function problemOf({
+  error,
+  fault,
+  damagedSlots = [],
+}: Pick<ReplicaView, "error" | "fault" | "damagedSlots">): string | undefined {
+  if (fault === "damaged" && damagedSlots.length > 0)
+    return `${FAULT_TEXTS.damaged} in slots ${formatSlots(damagedSlots)}`;
+  return error ?? (fault && FAULT_TEXTS[fault]);
+}

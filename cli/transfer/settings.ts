@@ -1,0 +1,81 @@
+// The settings in an export. They are variables of a deployment, which no request can change. So `halo import --settings`
+// writes them into the file that the cluster is deployed from, and `halo import` compares them with the cluster's.
+
+import { readFile, writeFile } from "node:fs/promises";
+import { parseEnv } from "node:util";
+import { validate } from "../../common/validate.ts";
+import { isPortable, type SettingTexts, settingsToChange } from "../../settings/portable.ts";
+import { readSetting } from "../../settings/read.ts";
+import { settingsSchema } from "../../worker/admin/backup/format.ts";
+import { CliError, EXIT, usageError } from "../exit.ts";
+import { variablesOf } from "../init/requirements.ts";
+import { editedText, findConfiguration, writeConfiguration } from "../project/configuration.ts";
+import { checkEnvironment, placeOf } from "../project/environments.ts";
+import type { Session } from "../session.ts";
+
+/** Returns the names of the settings in which the cluster differs from the export. */
+export async function differingSettings(session: Session, exported: unknown): Promise<readonly string[]> {
+  const wanted = validate(settingsSchema, exported);
+  if (!wanted.success) return [];
+  const admin = await session.admin();
+  const present = await admin.read("/admin/v1/settings", settingsSchema, { signal: session.signal });
+  return Object.keys(settingsToChange(present, wanted.data));
+}
+
+/**
+ * Writes the settings into a Wrangler configuration, or into a file of lines `NAME=value` whose name ends in `.env`.
+ * Returns those that have changed. Throws a `CliError`, and changes nothing, if one of them is not acceptable.
+ */
+export async function writeSettings(exported: unknown, file: string, environment?: string): Promise<SettingTexts> {
+  const wanted = checkedSettings(exported);
+  if (/\.(?:toml|jsonc?)$/.test(file)) return await writeVars(wanted, file, environment);
+  if (file.endsWith(".env")) return await writeEnvFile(wanted, file);
+  throw usageError(`--settings is ${file}: expected a Wrangler configuration, or a name that ends in .env`);
+}
+
+/** An export has no signature. So a forged one must not be able to set a token, or any other variable. */
+function checkedSettings(exported: unknown): SettingTexts {
+  const refusal = (problem: string) => new CliError(EXIT.failed, `${problem}; nothing was changed`);
+  const settings = validate(settingsSchema, exported);
+  if (!settings.success) throw refusal("the export has no settings: export the whole cluster, without --namespace");
+  for (const [name, text] of Object.entries(settings.data)) {
+    if (!isPortable(name)) throw refusal(`malformed-import: this version cannot import the setting ${name}`);
+    const read = readSetting(name, text);
+    if (!read.ok) throw refusal(`malformed-import: ${read.problem}`);
+  }
+  return settings.data;
+}
+
+async function writeVars(wanted: SettingTexts, file: string, environment: string | undefined): Promise<SettingTexts> {
+  const configuration = await findConfiguration(file);
+  if (configuration?.config === undefined)
+    throw new CliError(EXIT.failed, `${file} cannot be parsed: correct it first`);
+  checkEnvironment(configuration.config, environment);
+  const changed = settingsToChange(variablesOf(configuration.config, environment), wanted);
+  const place = placeOf(configuration.config, environment, "vars");
+  const changes = Object.entries(changed).map(([name, value]) => ({ path: [...place, name], value }));
+  const text = editedText(configuration, changes);
+  if (text === undefined) throw new CliError(EXIT.failed, `${file} is not changed: set ${linesOf(changed).join(", ")}`);
+  await writeConfiguration(configuration, text);
+  return changed;
+}
+
+/** Writes values without quotes, because `docker run --env-file` would take those as part of the value. */
+async function writeEnvFile(wanted: SettingTexts, file: string): Promise<SettingTexts> {
+  const text = await readFile(file, "utf8").catch((error: NodeJS.ErrnoException) => {
+    if (error.code === "ENOENT") return "";
+    throw error;
+  });
+  const changed = settingsToChange(parseEnv(text), wanted);
+  // Compose would replace `$HALO_TOKEN` in a value by the token, and cut the value at ` #`. Docker would do neither.
+  const unsafe = linesOf(changed).find((line) => /\$| #/.test(line));
+  if (unsafe !== undefined) throw new CliError(EXIT.failed, `${file} is not changed: quote and add ${unsafe} yourself`);
+  const lines = text === "" ? [] : text.trimEnd().split("\n");
+  const kept = lines.filter((line) => !Object.hasOwn(changed, line.split("=", 1)[0] ?? ""));
+  await writeFile(file, [...kept, ...linesOf(changed), ""].join("\n"), { mode: 0o600 });
+  return changed;
+}
+
+export function linesOf(settings: SettingTexts): readonly string[] {
+  return Object.entries(settings).map(([name, text]) => `${name}=${text}`);
+}

@@ -1,0 +1,76 @@
+// Pure. What several commands derive from a view of the cluster.
+
+import { dataCentreOfMajority } from "../routing/topology/data-centres.ts";
+import type { ClusterView, ReplicaView, ShardView } from "../worker/admin/admin-schemas.ts";
+import { shardStatus } from "./shared/shard-status.ts";
+import type { Cell, Paint } from "./terminal/table.ts";
+
+export function slotsOf(pairs: ClusterView["moves"]["pending"]): number {
+  return pairs.reduce((sum, { slots }) => sum + slots, 0);
+}
+
+/** Returns why the first pending move has to wait. Undefined: no shard has reported a reason. */
+export function waitingText({ waiting = [] }: ClusterView["moves"]): string | undefined {
+  const [first] = waiting;
+  if (first === undefined) return undefined;
+  const others = waiting.length === 1 ? "" : `, and ${waiting.length - 1} more`;
+  return `slot ${first.slot} from shard ${first.from} to ${first.to}: ${first.reason}${others}`;
+}
+
+/** Returns the cells LEADER and FOLLOWERS of a shard's row. */
+export function replicaCells(shard: ShardView, paints: { readonly warning: Paint; readonly bad: Paint }): Cell[] {
+  const leader = shard.replicas.find(({ name }) => name === shard.leader);
+  const others = shard.replicas.filter((replica) => replica !== leader);
+  const followers = others.map(followerText).join("  ");
+  return [
+    leader === undefined ? { text: shardStatus(shard), paint: paints.warning } : placeOf(leader),
+    others.some(isSuspect) ? { text: followers, paint: paints.bad } : followers,
+  ];
+}
+
+function isSuspect({ health, error }: ReplicaView): boolean {
+  return health !== "alive" || error !== null;
+}
+
+function followerText(replica: ReplicaView): string {
+  if (replica.error !== null) return `${replica.region} ${replica.health}`;
+  const role = replica.role === "follower" ? "" : ` ${replica.role}`;
+  const health = replica.health === "alive" ? "" : ` ${replica.health}`;
+  return `${placeOf(replica)}${role}${health} (${replica.lag ?? "?"})`;
+}
+
+export function placeOf({ region, colo }: ReplicaView): string {
+  return colo === null ? region : `${region}/${colo}`;
+}
+
+/** Names shards in a sentence: "shard 0" or "shards 0, 2". */
+export function shardNames(shards: readonly { readonly shard: number }[]): string {
+  return `${shards.length === 1 ? "shard" : "shards"} ${shards.map(({ shard }) => shard).join(", ")}`;
+}
+
+/** The regions with standbys. */
+export function standbyRegions(shards: readonly Pick<ShardView, "standby">[]): readonly string[] {
+  return [...new Set(shards.flatMap(({ standby }) => standby?.region ?? []))];
+}
+
+/** The standbys that are further behind than they may be. */
+export function lateStandbys(shards: readonly Pick<ShardView, "shard" | "standby">[]) {
+  return shards.flatMap(({ shard, standby }) =>
+    standby !== undefined && standby.behindMs > standby.behindMsMax ? [{ shard, ...standby }] : [],
+  );
+}
+
+export const UNKNOWN_DATA_CENTRES = "the replicas do not know their data centres, as outside Cloudflare";
+export const PLACEMENT_ADVICE = "the health check moves them apart, and `npx halo-cache status` shows its decisions";
+
+/** Says which shards have a majority of their voters in one data centre. Undefined: none is known to. */
+export function sharedMajorityText(shards: ClusterView["shards"]): string | undefined {
+  const found = shards.flatMap(({ shard, replicas }) => {
+    const dataCentre = dataCentreOfMajority(replicas.map(({ colo }) => colo));
+    return dataCentre === undefined ? [] : [{ shard, dataCentre }];
+  });
+  const places = [...new Set(found.map(({ dataCentre }) => dataCentre))].map(
+    (name) => `${shardNames(found.filter(({ dataCentre }) => dataCentre === name))} in ${name}`,
+  );
+  return found.length === 0 ? undefined : `a majority of the voters runs in one data centre: ${places.join("; ")}`;
+}

@@ -1,0 +1,65 @@
+// The entry point `halo-cache/vitest`: runs the Worker of `init --beside` in the tests of the application. Cloudflare's
+// Vitest plugin reads only one Wrangler configuration, and does not start if a service binding leads nowhere.
+
+import { existsSync, readdirSync } from "node:fs";
+import path from "node:path";
+import { fileURLToPath } from "node:url";
+import { unstable_getMiniflareWorkerOptions, unstable_readConfig } from "wrangler";
+import { known } from "../client/known.ts";
+
+/** Where {@link haloWorker} finds Halo's configuration. */
+export interface HaloWorkerOptions {
+  /** Halo's Wrangler configuration, relative to the working directory. Default: `halo/wrangler.jsonc`. */
+  readonly configPath?: string | undefined;
+  /** The environment, as in the plugin's option `wrangler.environment`. Default: the top level. */
+  readonly environment?: string | undefined;
+}
+
+/** Miniflare's options for a Worker. */
+export interface HaloWorker {
+  /** The variables, flags and classes. */
+  [option: string]: unknown;
+  /** The name of the Worker, to which the application's service binding refers. */
+  name: string;
+  /** The folder of the package's bundles. */
+  modulesRoot: string;
+  /** The Worker's bundle and its chunks. */
+  modules: { type: "ESModule"; path: string }[];
+}
+
+/**
+ * Returns Halo as an auxiliary Worker for Cloudflare's Vitest plugin, so that the application's service binding works
+ * in tests. The Worker has the name and the variables of its configuration. It runs the package's code, with `HaloKV`
+ * if `main` is `kv-worker.js`.
+ *
+ * @throws {Error} If the configuration is missing or invalid.
+ * @throws {HaloInvalidRequestError} If an option is unknown.
+ * @example
+ * ```ts
+ * import { cloudflareTest } from "@cloudflare/vitest-plugin";
+ * import { haloWorker } from "halo-cache/vitest";
+ *
+ * export default {
+ *   plugins: [cloudflareTest({ wrangler: { configPath: "./wrangler.jsonc" }, miniflare: { workers: [haloWorker()] } })],
+ * };
+ * ```
+ */
+export function haloWorker(given: HaloWorkerOptions = {}): HaloWorker {
+  const { configPath = "halo/wrangler.jsonc", environment } = known(given, { configPath: true, environment: true });
+  if (!existsSync(configPath))
+    throw new Error(`there is no ${configPath}: run \`npx halo-cache init --beside\`, or pass configPath`);
+  const config = unstable_readConfig({ config: configPath, env: environment });
+  if (config.name === undefined) throw new Error(`${configPath} has no name: expected the service of the binding HALO`);
+  const { modulesRules: _, ...options } = unstable_getMiniflareWorkerOptions(config, environment).workerOptions;
+  // The build puts this module beside the Worker's bundle, whose chunks are in a folder of their own.
+  const modulesRoot = path.dirname(fileURLToPath(import.meta.url));
+  const chunks = readdirSync(path.join(modulesRoot, "worker"))
+    .filter((name) => name.endsWith(".js"))
+    .map((name) => path.join("worker", name));
+  const main = config.main?.endsWith("kv-worker.js") ? "kv-worker.js" : "worker.js";
+  const modules = [main, ...chunks].map((name) => ({
+    type: "ESModule" as const,
+    path: path.join(modulesRoot, name),
+  }));
+  return { ...options, name: config.name, modulesRoot, modules };
+}

@@ -1,0 +1,193 @@
+// Keeps the current state of the selected home for the whole page, from one stream of events. The stream is reopened when
+// it ends, and closed while the page is hidden. A view that is older than STALE_MS counts as stale, whatever the reason.
+
+import { computed, effect, signal } from "@preact/signals";
+import { createParser, type EventSourceMessage } from "eventsource-parser";
+import { type Sample, sampleBetween } from "../../cli/shared/rates.ts";
+import type { ClusterChange, ClusterView, SlotsView } from "../../worker/admin/admin-schemas.ts";
+import { ApiError, call, callJson, linkedHome, messageOf, token } from "./api.ts";
+import { isUnused } from "./homes.ts";
+
+const INTERVAL_MS = 1_000;
+/**
+ * A view that is older than this counts as stale. A view waits up to one second for replicas that do not answer. The
+ * rest is for a slow network.
+ */
+const STALE_MS = 5_000;
+/** After this long without data, a connection counts as dead. The server sends a heartbeat more often. */
+const SILENT_MS = 12_000;
+const RETRY_MS_DEFAULT = 1_000;
+const RETRY_MS_MAX = 10_000;
+/** The longest event. Any view of a cluster is shorter. */
+const EVENT_CHARS_MAX = 4_000_000;
+/** The most samples to keep: five minutes at one sample a second. */
+export const SAMPLES_MAX = 300;
+const CHANGES_MAX = 200;
+
+export type Link = "connecting" | "live" | "lost" | "paused";
+
+export const view = signal<ClusterView | undefined>(undefined);
+export const slots = signal<SlotsView | undefined>(undefined);
+export const samples = signal<readonly Sample[]>([]);
+/** The latest changes, newest first. */
+export const changes = signal<readonly ClusterChange[]>([]);
+export const link = signal<Link>("connecting");
+export const linkProblem = signal<string | undefined>(undefined);
+/** When the latest view arrived, on this machine's clock. */
+const seenMs = signal(0);
+const nowMs = signal(Date.now());
+
+export const staleMs = computed(() => {
+  const age = nowMs.value - seenMs.value;
+  return view.value !== undefined && age > STALE_MS ? age : undefined;
+});
+
+/** The number of slots to move when the current moves were first seen. It is the total of the progress bar. */
+export const movesAtStart = signal(0);
+export const slotsToMove = computed(() => {
+  const { pending = [], cancelled = [] } = view.value?.moves ?? {};
+  return [...pending, ...cancelled].reduce((sum, { slots }) => sum + slots, 0);
+});
+
+/** Starts to follow the cluster. Call this once at page load. */
+export function startLive(): void {
+  setInterval(() => {
+    nowMs.value = Date.now();
+  }, 500);
+  const isVisible = signal(!document.hidden);
+  document.addEventListener("visibilitychange", () => {
+    isVisible.value = !document.hidden;
+  });
+  let followed = linkedHome.peek();
+  effect(() => {
+    if (token.value === undefined || linkedHome.value !== followed) forget();
+    followed = linkedHome.value;
+    if (token.value === undefined) return;
+    if (!isVisible.value || isUnused.value) {
+      link.value = "paused";
+      return;
+    }
+    const ended = new AbortController();
+    void watch(ended.signal);
+    return () => ended.abort();
+  });
+}
+
+function forget(): void {
+  view.value = undefined;
+  slots.value = undefined;
+  samples.value = [];
+  changes.value = [];
+  movesAtStart.value = 0;
+  linkProblem.value = undefined;
+}
+
+async function watch(signal: AbortSignal): Promise<void> {
+  let failures = 0;
+  link.value = "connecting";
+  while (!signal.aborted) {
+    let retryMs = RETRY_MS_DEFAULT;
+    try {
+      retryMs = await readStream(signal, () => {
+        failures = 0;
+      });
+    } catch (error) {
+      if (signal.aborted) return;
+      if (error instanceof ApiError && error.status === 401) return;
+      link.value = "lost";
+      linkProblem.value = messageOf(error);
+      failures += 1;
+      retryMs = Math.min(RETRY_MS_MAX, RETRY_MS_DEFAULT * 2 ** Math.min(failures - 1, 5));
+    }
+    await pause(retryMs, signal);
+  }
+}
+
+/** Reads one stream to its end. Resolves with the milliseconds to wait before the next stream is opened. */
+async function readStream(signal: AbortSignal, onEvent: () => void): Promise<number> {
+  const silent = new AbortController();
+  const heard = () => {
+    clearTimeout(timer);
+    timer = setTimeout(() => silent.abort(new Error("The event stream timed out.")), SILENT_MS);
+  };
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  heard();
+  try {
+    const either = AbortSignal.any([signal, silent.signal]);
+    const response = await call(`/admin/v1/events?interval_ms=${INTERVAL_MS}`, { signal: either });
+    if (response.body === null) throw new Error("The event stream has no body.");
+    let retryMs = RETRY_MS_DEFAULT;
+    const parser = createParser({
+      onEvent: (event) => {
+        onEvent();
+        take(event);
+      },
+      onRetry: (asked) => {
+        retryMs = Math.min(RETRY_MS_MAX, asked);
+      },
+      // If an event is longer than this, the parser throws.
+      maxBufferSize: EVENT_CHARS_MAX,
+    });
+    const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+    for (;;) {
+      const { done, value } = await reader.read();
+      // Race: a chunk of the previous home may have arrived just before the user selected another.
+      if (done || signal.aborted) return retryMs;
+      heard();
+      parser.feed(value);
+    }
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+function take({ event, data }: EventSourceMessage): void {
+  if (event === "change") {
+    changes.value = [JSON.parse(data) as ClusterChange, ...changes.value].slice(0, CHANGES_MAX);
+  } else if (event === "cluster") {
+    takeView(JSON.parse(data) as ClusterView);
+  }
+}
+
+function takeView(next: ClusterView): void {
+  const last = view.value;
+  view.value = next;
+  seenMs.value = Date.now();
+  nowMs.value = seenMs.value;
+  link.value = "live";
+  linkProblem.value = undefined;
+  // After a long gap there is no sample, because its rate would be an average over the whole gap.
+  if (last !== undefined && next.recordedAt > last.recordedAt && next.recordedAt - last.recordedAt < 4 * STALE_MS) {
+    samples.value = [...samples.value, sampleBetween(last, next)].slice(-SAMPLES_MAX);
+  }
+  movesAtStart.value = slotsToMove.value === 0 ? 0 : Math.max(movesAtStart.value, slotsToMove.value);
+  if (slots.value?.epoch !== next.epoch) void readSlots();
+}
+
+let isReadingSlots = false;
+
+/** Reads the owners of the slots. They change only with the epoch, so events leave them out. */
+async function readSlots(): Promise<void> {
+  if (isReadingSlots) return;
+  isReadingSlots = true;
+  try {
+    const home = linkedHome.peek();
+    const read = await callJson<SlotsView>("/admin/v1/slots");
+    // Race: the user has selected another home meanwhile, whose epoch may be the same.
+    if (home === linkedHome.peek()) slots.value = read;
+  } catch {
+    // The next view starts another attempt.
+  } finally {
+    isReadingSlots = false;
+  }
+}
+
+function pause(ms: number, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(resolve, ms);
+    signal.addEventListener("abort", () => {
+      clearTimeout(timer);
+      resolve();
+    });
+  });
+}

@@ -1,0 +1,131 @@
+// Changes the topology in two steps: plans the change and shows the plan, then applies it. The request carries the
+// epoch of the plan, so the cluster applies exactly what the user saw.
+
+import type { ComponentChildren } from "preact";
+import { useEffect, useState } from "preact/hooks";
+import type * as z from "zod/mini";
+import type { changeReplySchema } from "../../../worker/admin/topology-schemas.ts";
+import { ApiError, callJson } from "../api.ts";
+import { count, plural } from "../format.ts";
+import { view } from "../live.ts";
+import { ShardBadge } from "./badges.tsx";
+import { Dialog, Problem } from "./dialog.tsx";
+import { useAction } from "./hooks.ts";
+import { say } from "./notice.ts";
+import { Table } from "./panel.tsx";
+
+type ChangeReply = z.infer<typeof changeReplySchema>;
+
+const PATH = "/admin/v1/topology";
+
+interface TopologyChange {
+  readonly kind: string;
+  readonly [field: string]: unknown;
+}
+
+interface ChangeDialogProps {
+  readonly title: string;
+  readonly action: string;
+  readonly isDangerous?: boolean;
+  /** Explains the change. */
+  readonly children: ComponentChildren;
+  /** The change that the form describes. Undefined until the form is complete. */
+  readonly change: TopologyChange | undefined;
+  readonly onClose: () => void;
+}
+
+export function ChangeDialog({ title, action, isDangerous = false, children, change, onClose }: ChangeDialogProps) {
+  const [plan, setPlan] = useState<{ epoch: number; wanted: string; reply: ChangeReply } | undefined>(undefined);
+  const { isBusy, problem, run } = useAction();
+  const wanted = JSON.stringify(change);
+  const preview = () =>
+    run(async () => {
+      setPlan(undefined);
+      const epoch = view.value?.epoch ?? 0;
+      const reply = await callJson<ChangeReply>(`${PATH}?dry_run=true`, { method: "POST", body: { ...change, epoch } });
+      setPlan({ epoch, wanted, reply });
+    });
+  // Shows a plan only as long as the form still describes the same change.
+  const shown = plan?.wanted === wanted ? plan : undefined;
+  const apply = () =>
+    run(async () => {
+      if (shown === undefined) return;
+      try {
+        const body = { ...change, epoch: shown.epoch };
+        const { unreachable = [], epoch } = await callJson<ChangeReply>(PATH, { method: "POST", body });
+        const late =
+          unreachable.length === 0
+            ? ""
+            : ` ${plural(unreachable.length, "replica")} could not be reached and will be updated by other replicas.`;
+        say(`${title}: done, in epoch ${epoch}.${late}`);
+        onClose();
+      } catch (error) {
+        if (error instanceof ApiError && error.slug === "epoch-conflict") setPlan(undefined);
+        throw error;
+      }
+    });
+  return (
+    <Dialog title={title} onClose={onClose}>
+      <form
+        onSubmit={(event) => {
+          event.preventDefault();
+          if (shown === undefined) preview();
+          else apply();
+        }}
+      >
+        <div class="dialog-body">
+          {children}
+          {shown !== undefined && <Plan {...shown.reply.plan} />}
+        </div>
+        <Problem text={problem} />
+        <footer class="dialog-foot">
+          <button type="button" onClick={onClose}>
+            Cancel
+          </button>
+          {shown === undefined ? (
+            <button type="submit" class="primary" disabled={isBusy || change === undefined}>
+              {isBusy ? "Planning" : "Preview"}
+            </button>
+          ) : (
+            <button type="submit" class={isDangerous ? "danger" : "primary"} disabled={isBusy}>
+              {isBusy ? "Working" : action}
+            </button>
+          )}
+        </footer>
+      </form>
+    </Dialog>
+  );
+}
+
+function Plan({ movedSlots, shards }: ChangeReply["plan"]) {
+  const [isSeen, setSeen] = useState(false);
+  useEffect(() => setSeen(true), []);
+  return (
+    <div class="plan" role="status" data-testid="plan">
+      {isSeen && (
+        <p>
+          {movedSlots === 0 ? "No slots will move." : `${plural(movedSlots, "slot")} will move.`} Nothing has been
+          changed yet.
+        </p>
+      )}
+      {shards.length > 0 && (
+        <Table label="Shards before and after" head={["Shard", "Before", "After", "Change"]} numeric={[1, 2, 3]}>
+          {shards.map(({ shard, slotsBefore, slotsAfter }) => (
+            <tr key={shard}>
+              <th scope="row">
+                <ShardBadge shard={shard} />
+              </th>
+              <td class="number">{count(slotsBefore)}</td>
+              <td class="number">{count(slotsAfter)}</td>
+              <td class="number">{signed(slotsAfter - slotsBefore)}</td>
+            </tr>
+          ))}
+        </Table>
+      )}
+    </div>
+  );
+}
+
+function signed(value: number): string {
+  return value > 0 ? `+${count(value)}` : value < 0 ? `−${count(-value)}` : "0";
+}

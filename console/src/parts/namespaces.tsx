@@ -1,0 +1,98 @@
+// The namespaces with their sizes, and how full the cache is.
+
+import { useState } from "preact/hooks";
+import type { NamespacesView } from "../../../worker/admin/admin-schemas.ts";
+import { disabledReason } from "../access.ts";
+import { bytes, count, plural, share } from "../format.ts";
+import { Bar } from "./badges.tsx";
+import { type Polled, usePolled } from "./hooks.ts";
+import { Empty, Table } from "./panel.tsx";
+import { PolledPanel } from "./polled-panel.tsx";
+
+const EVERY_MS = 60_000;
+/** The most rows of the table. The search finds the keys of smaller namespaces. */
+const ROWS_MAX = 200;
+
+export function useNamespaces(): { readonly usage: Polled<NamespacesView>; refresh(): void } {
+  const [revision, setRevision] = useState(0);
+  const usage = usePolled<NamespacesView>("/admin/v1/namespaces?wake=true", EVERY_MS, { revision });
+  return { usage, refresh: () => setRevision((last) => last + 1) };
+}
+
+interface NamespacesProps {
+  readonly usage: Polled<NamespacesView>;
+  readonly chosen: string | undefined;
+  readonly isBusy: boolean;
+  readonly onChoose: (namespace: string) => void;
+}
+
+export function Namespaces({ usage, ...choice }: NamespacesProps) {
+  const total = usage.state === "here" ? usage.data.namespaces.length : 0;
+  const note = total > ROWS_MAX ? `the ${ROWS_MAX} largest of ${count(total)}` : undefined;
+  return (
+    <div class="columns">
+      <PolledPanel title="Namespaces" note={note} polled={usage}>
+        {(data) => (total === 0 ? <Empty>No namespace has data.</Empty> : <NamespaceTable {...data} {...choice} />)}
+      </PolledPanel>
+      <PolledPanel title="Storage" polled={usage}>
+        {(data) => <Storage {...data} />}
+      </PolledPanel>
+    </div>
+  );
+}
+
+function NamespaceTable({ namespaces, chosen, isBusy, onChoose }: NamespacesView & Omit<NamespacesProps, "usage">) {
+  const allBytes = namespaces.reduce((sum, one) => sum + one.bytes, 0);
+  const reason = disabledReason("read");
+  return (
+    <Table
+      label="Sizes of namespaces"
+      head={["Namespace", "Keys", "Size", "Share"]}
+      numeric={[1, 2, 3]}
+      className="namespaces keys"
+    >
+      {namespaces.slice(0, ROWS_MAX).map(({ namespace, keys, bytes: size }) => (
+        <tr key={namespace} class={chosen === namespace ? "chosen" : ""}>
+          <th scope="row">
+            <button
+              type="button"
+              class="name link"
+              title={reason}
+              disabled={reason !== undefined}
+              aria-disabled={isBusy}
+              aria-current={chosen === namespace}
+              onClick={() => isBusy || onChoose(namespace)}
+            >
+              {namespace === "" ? "(default)" : namespace}
+            </button>
+          </th>
+          <td class="number">{count(keys)}</td>
+          <td class="number">{bytes(size)}</td>
+          <td class="number">{share(size, allBytes)}</td>
+        </tr>
+      ))}
+    </Table>
+  );
+}
+
+function Storage({ shards, unanswered }: NamespacesView) {
+  const used = shards.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
+  const budget = shards.reduce((sum, { budgetBytes }) => sum + budgetBytes, 0);
+  // Each shard evicts or refuses writes by its own budget, so the fullest matters more than the sum.
+  const [fullest] = shards.toSorted(
+    (one, other) => other.usedBytes / other.budgetBytes - one.usedBytes / one.budgetBytes,
+  );
+  return (
+    <div class="storage">
+      <p>
+        <strong>{share(used, budget)}</strong> full
+      </p>
+      <Bar value={used} max={budget} label="Share of the budget in use" />
+      <p class="note">
+        {bytes(used)} of {bytes(budget)}
+        {shards.length > 1 && fullest && `; the fullest shard is at ${share(fullest.usedBytes, fullest.budgetBytes)}`}
+      </p>
+      {unanswered.length > 0 && <p class="tag warn">No answer from {plural(unanswered.length, "shard")}</p>}
+    </div>
+  );
+}

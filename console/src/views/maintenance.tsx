@@ -1,0 +1,176 @@
+// Occasional work on a cluster: comparing replicas and pausing background work.
+
+import { useState } from "preact/hooks";
+import type { BackgroundReply, ClusterView, VerifyView } from "../../../worker/admin/admin-schemas.ts";
+import { callJson } from "../api.ts";
+import { count, dateTime, plural, relative } from "../format.ts";
+import { view } from "../live.ts";
+import { ShardBadge } from "../parts/badges.tsx";
+import { ConfirmAction, Problem } from "../parts/dialog.tsx";
+import { useAction } from "../parts/hooks.ts";
+import { Panel, Table } from "../parts/panel.tsx";
+import { ScopedButton } from "../parts/scoped-button.tsx";
+
+export function MaintenanceView() {
+  const cluster = view.value;
+  if (cluster === undefined) return null;
+  return (
+    <>
+      <Comparison />
+      <Background cluster={cluster} />
+    </>
+  );
+}
+
+type Compared = VerifyView["shards"][number]["replicas"][number];
+
+function Comparison() {
+  const [found, setFound] = useState<VerifyView | undefined>(undefined);
+  const { isBusy, problem, run } = useAction();
+  const compare = () =>
+    run(async () => {
+      setFound(await callJson<VerifyView>("/admin/v1/verify", { method: "POST", body: {} }));
+    });
+  return (
+    <Panel
+      title="Compare replicas"
+      note="using checksums of their data"
+      actions={
+        <ScopedButton needs="observe" orElse="admin" class="primary" disabled={isBusy} onClick={compare}>
+          {isBusy ? "Comparing" : "Compare"}
+        </ScopedButton>
+      }
+    >
+      <Problem text={problem} />
+      <p class="note" role="status" data-testid="comparison">
+        {found === undefined
+          ? "No comparison has been run from this page. Replicas also compare automatically after writes."
+          : verdictOf(found)}
+      </p>
+      {found !== undefined && (
+        <Table label="Comparison results" head={["Shard", "Replica", "Log index", "Matches"]} numeric={[2]}>
+          {found.shards.flatMap(({ shard, index, replicas }) =>
+            replicas.map((replica) => (
+              <tr key={replica.name}>
+                <td>
+                  <ShardBadge shard={shard} />
+                </td>
+                <th scope="row">{replica.name}</th>
+                <td class="number">{count(index)}</td>
+                <td>
+                  <Agreement replica={replica} />
+                </td>
+              </tr>
+            )),
+          )}
+        </Table>
+      )}
+    </Panel>
+  );
+}
+
+function verdictOf({ shards }: VerifyView): string {
+  const replicas = shards.flatMap((shard) => shard.replicas);
+  const differing = replicas.filter(({ agrees }) => agrees === false).length;
+  const silent = replicas.filter(({ agrees }) => agrees === null).length;
+  const agreeing = replicas.length - differing - silent;
+  const parts = [`${plural(agreeing, "replica is", "replicas are")} consistent`];
+  if (differing > 0)
+    parts.push(
+      `${plural(differing, "differs", "differ")}; a shard's leader rebuilds replicas that differ from the majority`,
+    );
+  if (silent > 0) parts.push(`${plural(silent, "is", "are")} unreachable or without data`);
+  return `${parts.join("; ")}.`;
+}
+
+function Agreement({ replica: { agrees, ranges, error } }: { readonly replica: Compared }) {
+  if (error !== null) return <span class="health bad">unreachable: {error}</span>;
+  if (agrees === null) return <span class="quiet">no data</span>;
+  const state = agrees ? "ok" : "bad";
+  return (
+    <span class={`health ${state}`}>
+      <i class="dot" aria-hidden="true" />
+      {agrees ? "yes" : `no, in ${plural(ranges?.length ?? 0, "range")} of 64`}
+    </span>
+  );
+}
+
+const HOUR_MS = 60 * 60_000;
+const PAUSES = [
+  ["15 minutes", HOUR_MS / 4],
+  ["1 hour", HOUR_MS],
+  ["4 hours", 4 * HOUR_MS],
+  ["1 day", 24 * HOUR_MS],
+] as const;
+
+function Background({ cluster }: { readonly cluster: ClusterView }) {
+  const [isAsking, setAsking] = useState(false);
+  const { isBusy, problem, run } = useAction();
+  const [unreachable, setUnreachable] = useState<readonly string[]>([]);
+  const { paused, resumesAt } = cluster.background;
+  const tell = async (body: object) => {
+    const reply = await callJson<BackgroundReply>("/admin/v1/background", { method: "POST", body });
+    setUnreachable(reply.unreachable);
+    return reply;
+  };
+  return (
+    <Panel
+      title="Background work"
+      note="autopilot, repair, slot moves and expiry cleanup"
+      actions={
+        paused ? (
+          <ScopedButton
+            needs="admin"
+            disabled={isBusy}
+            onClick={() => run(async () => void (await tell({ paused: false })))}
+          >
+            Resume
+          </ScopedButton>
+        ) : (
+          <ScopedButton needs="admin" onClick={() => setAsking(true)}>
+            Pause
+          </ScopedButton>
+        )
+      }
+    >
+      <p class="note" role="status" data-testid="background">
+        {paused
+          ? `Paused. It resumes automatically ${relative(resumesAt, cluster.recordedAt)}, at ${dateTime(resumesAt)}.`
+          : "Background work is running."}
+      </p>
+      {unreachable.length > 0 && <p class="note">Unreachable and not updated: {unreachable.join(", ")}.</p>}
+      <Problem text={problem} />
+      {isAsking && <PauseDialog pause={(forMs) => tell({ paused: true, forMs })} onClose={() => setAsking(false)} />}
+    </Panel>
+  );
+}
+
+interface PauseDialogProps {
+  readonly pause: (forMs: number) => Promise<BackgroundReply>;
+  readonly onClose: () => void;
+}
+
+function PauseDialog({ pause, onClose }: PauseDialogProps) {
+  const [forMs, setForMs] = useState<number>(HOUR_MS);
+  const work = async () => {
+    const { resumesAt } = await pause(forMs);
+    return `Background work is paused until ${dateTime(resumesAt)}.`;
+  };
+  return (
+    <ConfirmAction title="Pause background work" action="Pause" work={work} onClose={onClose}>
+      <p>
+        No new slot moves start, and expired values keep using storage. Reads, writes, elections and repairs continue.
+      </p>
+      <label class="field">
+        Duration{" "}
+        <select value={forMs} onChange={(event) => setForMs(Number(event.currentTarget.value))}>
+          {PAUSES.map(([words, ms]) => (
+            <option key={ms} value={ms}>
+              {words}
+            </option>
+          ))}
+        </select>
+      </label>
+    </ConfirmAction>
+  );
+}

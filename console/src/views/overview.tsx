@@ -1,0 +1,140 @@
+// The cluster at a glance: health, traffic and changes in progress.
+
+import { lagOf } from "../../../cli/shared/rates.ts";
+import { shardStatus } from "../../../cli/shared/shard-status.ts";
+import type { ClusterView, ShardView } from "../../../worker/admin/admin-schemas.ts";
+import { Ring } from "../charts/ring.tsx";
+import { TrafficChart } from "../charts/traffic-charts.tsx";
+import { bytes, count, plural, rate, share } from "../format.ts";
+import { samples, slots, slotsToMove, view } from "../live.ts";
+import { Bar, Health, ShardBadge, ShardState } from "../parts/badges.tsx";
+import { Changes } from "../parts/changes.tsx";
+import { Decisions } from "../parts/decisions.tsx";
+import { Moves } from "../parts/moves.tsx";
+import { Figure, Panel, Table } from "../parts/panel.tsx";
+import { PolledPlanWarning } from "../parts/plan-warning.tsx";
+
+export function Overview() {
+  const cluster = view.value;
+  if (cluster === undefined) return null;
+  return (
+    <>
+      <PolledPlanWarning />
+      <Figures cluster={cluster} />
+      <div class="columns">
+        <Panel title="Traffic" note="operations per second" className="wide">
+          <TrafficChart />
+        </Panel>
+        <Panel title="Slots" note={slotsToMove.value > 0 ? `${slotsToMove.value} moving` : undefined}>
+          {slots.value !== undefined && <Ring slots={slots.value} />}
+        </Panel>
+      </div>
+      <ShardTable cluster={cluster} />
+      <div class="columns even">
+        <Changes />
+        <Moves />
+      </div>
+      <Decisions />
+    </>
+  );
+}
+
+function Figures({ cluster: { hits, shards, underReplicated } }: { readonly cluster: ClusterView }) {
+  const last = samples.value.at(-1);
+  const replicas = shards.flatMap((shard) => shard.replicas);
+  const answering = replicas.filter(({ error, health }) => error === null && health === "alive").length;
+  const owning = shards.filter(({ slots }) => slots > 0);
+  const blocked = owning.filter(({ cannotCommit }) => cannotCommit !== undefined).length;
+  const down = owning.filter((shard) => shard.cannotCommit !== undefined || shardStatus(shard) === "no leader").length;
+  const lag = lagOf(replicas);
+  return (
+    <dl class="figures">
+      <Figure name="Reads" value={rate(last?.reads)} unit="/s" />
+      <Figure name="Writes" value={rate(last?.writes)} unit="/s" />
+      <Figure name="Hit ratio" value={share(sum(hits.map((one) => one.hits)), sum(hits.map(({ reads }) => reads)))} />
+      <Figure name="Keys" value={count(sum(shards.map(({ keys }) => keys)))} />
+      <Figure name="Data" value={bytes(sum(shards.map((shard) => shard.bytes)))} />
+      <Figure
+        name="Shards available"
+        value={`${owning.length - down}/${owning.length}`}
+        state={down === 0 ? "ok" : "bad"}
+        note={down === 0 ? undefined : blocked > 0 ? `${blocked} cannot commit` : `${down} without a leader`}
+      />
+      <Figure
+        name="Replicas alive"
+        value={`${answering}/${replicas.length}`}
+        state={answering === replicas.length ? "ok" : underReplicated.length > 0 ? "bad" : "warn"}
+        note={underReplicated.length > 0 ? `${plural(underReplicated.length, "shard")} under-replicated` : undefined}
+      />
+      <Figure name="Maximum lag" value={count(lag)} unit="entries" state={(lag ?? 0) > 1_000 ? "warn" : "ok"} />
+      <Figure name="Slots moving" value={count(slotsToMove.value)} />
+    </dl>
+  );
+}
+
+function ShardTable({ cluster: { shards } }: { readonly cluster: ClusterView }) {
+  const rates = new Map(samples.value.at(-1)?.shards.map((shard) => [shard.shard, shard]));
+  const most = Math.max(...shards.map((shard) => shard.slots));
+  return (
+    <Panel title="Shards" note="one Raft group each">
+      <Table
+        label="Shards"
+        head={["Shard", "State", "Leader", "Term", "Slots", "Keys", "Data", "Reads/s", "Writes/s", "Lag", "Replicas"]}
+        numeric={[3, 4, 5, 6, 7, 8, 9]}
+        className="dense"
+      >
+        {shards.map((shard) => (
+          <tr key={shard.shard} data-testid={`shard-${shard.shard}`}>
+            <th scope="row">
+              <ShardBadge shard={shard.shard} />
+            </th>
+            <td>
+              <ShardState state={shard.state} />
+            </td>
+            <td data-testid="leader">
+              <Leader shard={shard} />
+            </td>
+            <td class="number">{count(shard.term)}</td>
+            <td class="number with-bar">
+              {count(shard.slots)}
+              <Bar value={shard.slots} max={most} label={`${shard.slots} of 1,024 slots`} />
+            </td>
+            <td class="number">{count(shard.keys)}</td>
+            <td class="number">{bytes(shard.bytes)}</td>
+            <td class="number">{rate(rates.get(shard.shard)?.reads)}</td>
+            <td class="number">{rate(rates.get(shard.shard)?.writes)}</td>
+            <td class="number">{count(lagOf(shard.replicas))}</td>
+            <td>
+              <ul class="replicas">
+                {shard.replicas.map((replica) => (
+                  <li key={replica.name}>
+                    <span class={`region ${replica.role === "leader" ? "leads" : ""}`}>{replica.region}</span>{" "}
+                    <Health replica={replica} />
+                  </li>
+                ))}
+              </ul>
+            </td>
+          </tr>
+        ))}
+      </Table>
+    </Panel>
+  );
+}
+
+function Leader({ shard }: { readonly shard: ShardView }) {
+  const found = shard.replicas.find(({ name }) => name === shard.leader);
+  if (found !== undefined) {
+    return (
+      <>
+        {found.region} <span class="quiet">#{found.replica}</span>
+      </>
+    );
+  }
+  // A shard without slots gets no requests, so it needs no leader.
+  const status = shard.slots === 0 ? "–" : shardStatus(shard);
+  return <span class={status === "no leader" ? "tag bad" : "quiet"}>{status}</span>;
+}
+
+function sum(numbers: readonly number[]): number {
+  return numbers.reduce((total, number) => total + number, 0);
+}

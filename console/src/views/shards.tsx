@@ -1,0 +1,132 @@
+// All shards with their replicas, and the operations on them.
+
+import { useState } from "preact/hooks";
+import { dataCentreOfMajority } from "../../../routing/topology/data-centres.ts";
+import type { ReplicaView, ShardView } from "../../../worker/admin/admin-schemas.ts";
+import { bytes, count, milliseconds, plural } from "../format.ts";
+import { slotsToMove, view } from "../live.ts";
+import { Health, Role, ShardBadge, ShardState } from "../parts/badges.tsx";
+import { Moves } from "../parts/moves.tsx";
+import { Panel, Table } from "../parts/panel.tsx";
+import { ScopedButton } from "../parts/scoped-button.tsx";
+import { type Action, ActionDialog } from "./shard-actions.tsx";
+
+export function ShardsView() {
+  const [action, setAction] = useState<Action | undefined>(undefined);
+  const { shards = [] } = view.value ?? {};
+  const isMoving = slotsToMove.value > 0;
+  return (
+    <>
+      <div class="toolbar">
+        <p class="note">
+          {plural(shards.length, "shard")},{" "}
+          {plural(
+            shards.reduce((sum, { replicas }) => sum + replicas.length, 0),
+            "replica",
+          )}
+        </p>
+        <ScopedButton needs="admin" class="primary" disabled={isMoving} onClick={() => setAction({ kind: "resize" })}>
+          Resize
+        </ScopedButton>
+      </div>
+      {isMoving && <Moves />}
+      {shards.map((shard) => (
+        <ShardPanel key={shard.shard} shard={shard} onAction={setAction} />
+      ))}
+      {action !== undefined && <ActionDialog chosen={action} onClose={() => setAction(undefined)} />}
+    </>
+  );
+}
+
+interface ShardPanelProps {
+  readonly shard: ShardView;
+  readonly onAction: (action: Action) => void;
+}
+
+const HEAD = [
+  "Replica",
+  "Region",
+  "Colo",
+  "Health",
+  "Role",
+  "Term",
+  "Applied",
+  "Lag",
+  "Log",
+  "Keys",
+  "Data",
+  "Lease",
+  "Actions",
+];
+
+function ShardPanel({ shard, onAction }: ShardPanelProps) {
+  const number = shard.shard;
+  const facts = `${count(shard.slots)} slots · ${count(shard.keys)} keys · ${bytes(shard.bytes)}`;
+  return (
+    <Panel
+      title={`Shard ${number}`}
+      note={
+        <>
+          <ShardState state={shard.state} /> {facts}
+        </>
+      }
+    >
+      <Table label={`Replicas of shard ${number}`} head={HEAD} numeric={[5, 6, 7, 8, 9, 10, 11]} className="dense">
+        {shard.replicas.map((replica) => (
+          <ReplicaRow key={replica.name} shard={shard} replica={replica} onAction={onAction} />
+        ))}
+      </Table>
+      <SharedDataCentre shard={shard} />
+    </Panel>
+  );
+}
+
+function SharedDataCentre({ shard }: Pick<ShardPanelProps, "shard">) {
+  const dataCentre = dataCentreOfMajority(shard.replicas.map(({ colo }) => colo));
+  if (dataCentre === undefined) return null;
+  return <p class="note">A majority of the voters runs in {dataCentre}. The health check tries to move them apart.</p>;
+}
+
+function ReplicaRow({ shard, replica, onAction }: ShardPanelProps & { readonly replica: ReplicaView }) {
+  const { name, role, error } = replica;
+  const canLead = error === null && role === "follower";
+  return (
+    <tr data-testid={`replica-${name}`}>
+      <th scope="row" title={name}>
+        <span class="shard-mark">
+          <ShardBadge shard={shard.shard} />
+        </span>
+        <span class="quiet">
+          .{replica.replica}
+          {replica.generation > 0 && ` gen ${replica.generation}`}
+        </span>
+      </th>
+      <td>{replica.region}</td>
+      <td>{replica.colo ?? "–"}</td>
+      <td>
+        <Health replica={replica} />
+      </td>
+      <td>
+        <Role role={role} />
+        {replica.quiesced === true && <span class="quiet"> quiescent</span>}
+      </td>
+      <td class="number">{count(replica.term)}</td>
+      <td class="number">{count(replica.appliedIndex)}</td>
+      <td class="number">{count(replica.lag)}</td>
+      <td class="number">{bytes(replica.logBytes)}</td>
+      <td class="number">{count(replica.keys)}</td>
+      <td class="number">{bytes(replica.bytes)}</td>
+      <td class="number">{role === "leader" ? milliseconds(replica.leaseRemainingMs) : "–"}</td>
+      <td class="row-actions">
+        {canLead && (
+          <ScopedButton needs="admin" class="plain" onClick={() => onAction({ kind: "transfer", shard, replica })}>
+            Make leader<span class="unseen">: {name}</span>
+          </ScopedButton>
+        )}
+        <ScopedButton needs="admin" class="plain" onClick={() => onAction({ kind: "replace", shard, replica })}>
+          Replace<span class="unseen"> {name}</span>
+        </ScopedButton>
+      </td>
+    </tr>
+  );
+}
