@@ -212,8 +212,9 @@ function wasSkipped(replica: RaftState, { lastIndex, lastTerm }: PreVoteMessage)
 /** Whether this replica is campaigning itself, and is ahead of the rival. */
 function goesFirst(replica: RaftState, rival: PreVoteMessage): boolean {
   const { ballot, config, id, log, membership, nowMs, role, term } = replica;
-  // Race: its votes are on their way, and the rival would depose it as soon as it has won.
-  if (mayStillWin(replica)) return nowMs < ballot.startedMs + answerEstimator(config).timeoutMs(nowMs);
+  // Race: its votes are on their way, and the rival would depose it as soon as it has won. That also holds after the
+  // rival has refused its vote, as it does if both were candidates for this term.
+  if (mayStillWin(replica) || awaitsVotes(replica)) return nowMs < ballot.startedMs + answerEstimator(config).timeoutMs(nowMs);
   // Race: two replicas that grant each other a pre-vote both vote for themselves, and neither wins. So between equal
   // logs, the list of voters decides.
   const isTie = rival.term === term + 1 && rival.lastIndex === log.lastIndex && rival.lastTerm === log.lastTerm;

@@ -45,6 +45,20 @@ describe("winning", () => {
     expect([candidate.view.role, isGranted()]).toEqual(["candidate", true]);
   });
 
+  test("race: a rival for the same term has refused its vote, and asks for pre-votes before the deciding vote arrives", () => {
+    const group = new CoreGroup();
+    const candidate = group.node("a");
+    candidate.act((core, nowMs) => core.wake(nowMs));
+    candidate.tick();
+    group.deliver(({ kind }) => kind === "vote");
+    group.take("vote", "b");
+    candidate.step({ v: 1, kind: "vote_reply", from: "b", to: "a", term: 1, granted: false, grantRemainingMs: 0 });
+    candidate.step({ v: 1, kind: "pre_vote", from: "b", to: "a", term: 2, lastIndex: 0, lastTerm: 0 });
+    expect(only(group.take("pre_vote_reply")).granted).toBe(false);
+    group.deliver();
+    expect(candidate.view).toMatchObject({ role: "leader", term: 1 });
+  });
+
   test("a candidate without replies does not win", () => {
     const group = new CoreGroup();
     group.cut("b", "c");
