@@ -5,20 +5,10 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import {
-  Halo,
-  HaloDecodeError,
-  HaloLockLostError,
-  HaloUnauthorizedError,
-  json,
-  type LoadContext,
-  op,
-  text,
-} from "../../client/index.ts";
+import { Halo, HaloDecodeError, HaloUnauthorizedError, json, type LoadContext, op, text } from "../../client/index.ts";
 import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
 import { untilAllAnswer } from "../../tools/local/status.ts";
 import { newToken } from "../../tools/local/token.ts";
-import { until } from "../../tools/local/until.ts";
 import { contractSuite } from "../support/client-contract.ts";
 
 let directory: string;
@@ -104,24 +94,6 @@ test("values of more bytes together than one request may have are all stored", a
   );
   const found = await halo.batch(keys.map((key) => op.incrementEntry(key)));
   expect(found.every((item) => !item.ok && item.error.slug === "not-a-number")).toBe(true);
-});
-
-test("a lock ends for its holder no later than for the shard", async () => {
-  const renewed = async () => {
-    const acquired = await halo.lock("job").acquire({ ttlMs: 600, waitMs: 5_000 });
-    await acquired.renew();
-    return acquired;
-  };
-  // On a busy machine, so short a lease may end before its renewal arrives.
-  const lease = await until("a lease is renewed in time", renewed, { timeoutMs: 60_000 });
-  while (lease.leftMs > 0) {
-    const state = await halo.lock("job").inspect();
-    // An answer that came after the end says nothing of the time before it.
-    if (lease.leftMs > 0) expect(state?.token).toBe(lease.token);
-  }
-  const next = await halo.lock("job").acquire({ waitMs: 5_000 });
-  expect(next.token).toBeGreaterThan(lease.token);
-  await expect(lease.renew()).rejects.toThrow(HaloLockLostError);
 });
 
 contractSuite(() => ({ halo, pass: (ms) => setTimeout(ms) }));

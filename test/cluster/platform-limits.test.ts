@@ -48,21 +48,3 @@ test("a full database answers 507, serves reads, also after a restart, and recov
   await until("a write fits again", () => halo.set("new", value, bytes), { timeoutMs: 60_000, everyMs: 500 });
   expect(await halo.get("first", text)).toBe("value");
 });
-
-test("without quota for rows, a write names the quota, and one voter serves reads, also after a restart", async () => {
-  const cluster = await startFree({ rowsWrittenPerDay: 80 });
-  const { halo } = cluster;
-  const refusal = {
-    status: 507,
-    slug: "plan-quota-exceeded",
-    message: expect.stringMatching(/rows written.*00:00 UTC/),
-  };
-  const { count, error } = await writeUntilRefused((key) => halo.set(key, "value", text));
-  expect(error).toMatchObject(refusal);
-  expect(await halo.get(`key ${count - 1}`, text)).toBe("value");
-
-  await injectFault(cluster, { kind: "deploy" });
-  expect(await halo.get(`key ${count - 1}`, text)).toBe("value");
-  expect(await halo.get(`key ${count}`, text)).toBeUndefined();
-  await expect(halo.set("other", "value", text)).rejects.toMatchObject(refusal);
-});

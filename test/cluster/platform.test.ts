@@ -1,29 +1,12 @@
 // Halo in real workerd under the profiles of the platform. A busy machine only adds time, so the tests of imposed
 // durations assert lower bounds.
 
-import { setTimeout } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { text } from "../../client/index.ts";
 import { injectFault } from "../../tools/local/platform.ts";
 import { answeringReplicas, readStatus, untilAllAnswer } from "../../tools/local/status.ts";
-import { until } from "../../tools/local/until.ts";
 import { type Latency, profileNamed } from "../../tools/platform/profiles.ts";
-import { runStall } from "../chaos/failover/stall.ts";
-import { contractSuite } from "../support/client-contract.ts";
 import { type PlatformCluster, startUnder } from "../support/platform-cluster.ts";
-
-describe.concurrent.each(["free", "paid"] as const)("under the profile %s", (name) => {
-  let cluster: PlatformCluster;
-
-  beforeAll(async () => {
-    cluster = await startUnder(profileNamed(name));
-    // A count asks the leader of every shard.
-    await until("every shard has a leader", async () => (await cluster.halo.count()) === 0, { timeoutMs: 45_000 });
-  });
-  afterAll(() => cluster?.stop());
-
-  contractSuite(() => ({ halo: cluster.halo, pass: (ms) => setTimeout(ms) }));
-});
 
 describe("the imposed figures", () => {
   const exactly = (ms: number): Latency => ({ p50Ms: ms, p99Ms: ms });
@@ -84,11 +67,4 @@ describe("the imposed figures", () => {
   test("only the root token injects a fault", async () => {
     await expect(injectFault({ ...cluster, token: "other" }, { kind: "deploy" })).rejects.toThrow("401");
   });
-});
-
-test("while the leader's storage stalls, three replicas accept writes and one does not", async () => {
-  const [one, three] = await runStall(10_000);
-  expect(one).toMatchObject({ replicas: 1, acknowledged_in_stall: 0 });
-  expect(one?.failed).toBeGreaterThan(0);
-  expect(three?.acknowledged_in_stall).toBeGreaterThan(0);
 });

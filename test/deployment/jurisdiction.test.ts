@@ -1,4 +1,4 @@
-// HALO_JURISDICTION in the whole Worker. test/cluster/placement.test.ts runs it in real workerd.
+// HALO_JURISDICTION in the whole Worker.
 
 import { expect, onTestFinished, test, vi } from "vitest";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";

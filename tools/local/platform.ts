@@ -3,7 +3,6 @@
 import { readFileSync } from "node:fs";
 import { EDGE_REGION_VARIABLE } from "../../routing/regions/region.ts";
 import {
-  CRON_PATH,
   FAULT_PATH,
   type Fault,
   IMPOSED_VARIABLE,
@@ -54,12 +53,6 @@ export async function injectFault({ url, token }: Endpoint, fault: Fault): Promi
   const headers = { Authorization: `Bearer ${token}` };
   const response = await fetch(`${url}${FAULT_PATH}`, { method: "POST", headers, body: JSON.stringify(fault) });
   if (!response.ok) throw new Error(`POST ${FAULT_PATH}: ${response.status} ${await response.text()}`);
-}
-
-/** Runs the cron trigger of a cluster that runs under a profile. */
-export async function runCron({ url, token }: Endpoint): Promise<void> {
-  const response = await fetch(`${url}${CRON_PATH}`, { method: "POST", headers: { Authorization: `Bearer ${token}` } });
-  if (!response.ok) throw new Error(`POST ${CRON_PATH}: ${response.status} ${await response.text()}`);
 }
 
 /** Lists the objects of a cluster that runs under a profile. */

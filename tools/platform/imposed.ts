@@ -21,9 +21,6 @@ export const FAULT_PATH = "/cdn-cgi/fault";
 /** A GET of this path, with the root token, returns a `ModelledObject` for each object that a stub was made for. */
 export const OBJECTS_PATH = "/cdn-cgi/objects";
 
-/** A POST to this path, with the root token, runs the cron trigger, and returns when that has ended. */
-export const CRON_PATH = "/cdn-cgi/cron";
-
 export type StartKind = keyof Pick<Profile, "create" | "wake" | "coldStart">;
 
 export interface ModelledObject {
@@ -32,8 +29,6 @@ export interface ModelledObject {
   /** The location hint of its first stub. */
   readonly hint?: string | undefined;
   readonly dataCentre: string;
-  /** Whether it has written to its storage since workerd started. Without a write, an object is not billed for storage. */
-  readonly hasWritten: boolean;
   /** How many of its instances have started in each way since workerd started. */
   readonly starts: Readonly<Record<StartKind, number>>;
 }

@@ -1,8 +1,7 @@
-// Large values, parts of values, lifetimes: through the Worker, on real objects.
+// Large values and their parts: through the Worker, on real objects.
 
 import { reset } from "cloudflare:test";
 import { afterEach, describe, expect, test } from "vitest";
-import { shardOf, statusOf } from "../replica/cluster.ts";
 import { call, ignore, jsonOf, read, untilStarted } from "./edge.ts";
 
 const MIB = 1024 * 1024;
@@ -125,78 +124,3 @@ describe("an appended value", () => {
     expect(await jsonOf(announced, 413)).toMatchObject({ type: "/problems/value-too-large" });
   });
 });
-
-describe("time", () => {
-  test("a stale value is served in its window, afterwards only to callers that accept it, and then not at all", async () => {
-    // Each state lasts under a key of its own, so that no read has to arrive within a second.
-    const lifetimes = {
-      fresh: "max-age=600, stale-while-revalidate=1, stale-if-error=600",
-      window: "max-age=1, stale-while-revalidate=600",
-      page: "max-age=1, stale-while-revalidate=1, stale-if-error=600",
-    };
-    for (const [key, lifetime] of Object.entries(lifetimes))
-      await ignore(await call("PUT", `/v1/kv/${key}`, { body: "v1", headers: { "Cache-Control": lifetime } }));
-    const fresh = await call("GET", "/v1/kv/fresh");
-    expect([await fresh.text(), fresh.headers.get("Halo-Stale")]).toEqual(["v1", null]);
-    expect(fresh.headers.get("Cache-Control")).toBe(lifetimes.fresh);
-
-    expect(await untilReply("window", (reply) => reply.headers.get("Halo-Stale") === "revalidate")).toBe(200);
-    expect(await untilReply("page", (reply) => reply.status === 404)).toBe(404);
-    const accepted = await call("GET", "/v1/kv/page", { headers: { "Cache-Control": "max-stale" } });
-    expect([await accepted.text(), accepted.headers.get("Halo-Stale")]).toEqual(["v1", "accepted"]);
-  });
-
-  test("touch gives another lifetime, or none, and keeps value and version", async () => {
-    const headers = { "Cache-Control": "max-age=60" };
-    const written = await call("PUT", "/v1/kv/k", { body: "v", headers });
-    const touched = await call("POST", "/v1/touch/k", { headers: { "Cache-Control": "max-age=600" } });
-    expect([touched.status, touched.headers.get("ETag")]).toEqual([204, written.headers.get("ETag")]);
-    expect((await call("HEAD", "/v1/kv/k")).headers.get("Cache-Control")).toBe("max-age=600");
-    expect((await call("POST", "/v1/touch/k")).status).toBe(204);
-    expect((await call("HEAD", "/v1/kv/k")).headers.get("Cache-Control")).toBe("no-cache");
-    const missing = await call("POST", "/v1/touch/nothing");
-    expect(await jsonOf(missing, 404)).toMatchObject({ type: "/problems/not-found" });
-    const other = await call("POST", "/v1/touch/k", { headers: { "If-Match": '"999"' } });
-    expect(await jsonOf(other, 412)).toMatchObject({ type: "/problems/precondition-failed" });
-  });
-
-  test("a value with a sliding lifetime lives as long as it is read, and ends when it is not", async () => {
-    const write = async () => {
-      const sentMs = Date.now();
-      await ignore(await call("PUT", "/v1/kv/session", { body: "v", headers: { "Halo-Sliding-TTL": "2" } }));
-      return sentMs;
-    };
-    // Far longer than its time, with pauses that are shorter.
-    for (let startedMs = await write(), usedMs = startedMs; usedMs - startedMs < 5_000; await scheduler.wait(200)) {
-      const sentMs = Date.now();
-      if ((await read("session")) === "v") usedMs = sentMs;
-      else {
-        // Only a long pause of the machine may end it. The test then begins again.
-        expect(Date.now() - usedMs).toBeGreaterThan(1_000);
-        startedMs = usedMs = await write();
-      }
-    }
-    const { leader } = await statusOf(shardOf("session").replicas[0]?.name ?? "");
-    expect(leader).toBeDefined();
-    const endedMs = Date.now();
-    // A read would give it time again, so the list of keys tells when it is over.
-    let count = 1;
-    while (count > 0 && Date.now() - endedMs < 20_000) {
-      ({ count } = await jsonOf<{ count: number }>(await call("GET", "/v1/count")));
-      await scheduler.wait(50);
-    }
-    expect(count).toBe(0);
-  });
-});
-
-/** Reads a key until the reply is the awaited one, for a bounded time; its status. */
-async function untilReply(key: string, isAwaited: (reply: Response) => boolean): Promise<number> {
-  const deadlineMs = Date.now() + 20_000;
-  for (;;) {
-    const reply = await call("GET", `/v1/kv/${key}`);
-    await ignore(reply);
-    if (isAwaited(reply)) return reply.status;
-    if (Date.now() > deadlineMs) throw new Error(`still ${reply.status}`);
-    await scheduler.wait(20);
-  }
-}

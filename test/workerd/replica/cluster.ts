@@ -6,7 +6,6 @@ import type { ReplicaObject } from "../../../durable/object/replica-object.ts";
 import { pack, unpack } from "../../../durable/wire/codec.ts";
 import {
   PROTOCOL_VERSION,
-  type Provenance,
   type ReadReply,
   type ReadRequest,
   type ReplicaStatus,
@@ -17,8 +16,6 @@ import { buildTopology } from "../../../routing/topology/topology.ts";
 import { type ShardView, TopologyView } from "../../../routing/topology/topology-view.ts";
 import { clusterOf } from "../../../settings/cluster.ts";
 import { objectSettings } from "../../../settings/read.ts";
-import { SERVED_BY } from "../../../worker/http/served-by.ts";
-import { parseServedBy } from "../../support/served-by.ts";
 
 export const TOKEN = "token-of-the-tests";
 
@@ -50,21 +47,9 @@ export async function leaderOf(shard: ShardView): Promise<ReplicaStatus> {
   return leader as ReplicaStatus;
 }
 
-/** A counter's sum over the replicas of a shard, so that a change of leader does not affect it. */
-export async function countedBy(shard: ShardView, counter: string): Promise<number> {
-  return (await statusesOf(shard)).reduce((sum, { counters }) => sum + (counters[counter] ?? 0), 0);
-}
-
 /** As the edge asks it. */
 export async function readFrom(name: string, read: ReadRequest): Promise<ReadReply> {
   return unpack(await stubOf(name).ask("read", pack(read)));
-}
-
-/** Who answered, and from where in the log. */
-export function servedFrom(response: Response): Provenance {
-  const from = parseServedBy(response.headers.get(SERVED_BY) ?? "");
-  if (from === undefined) throw new Error("a reply says who has made it");
-  return from;
 }
 
 export function request(method: string, key: string, init: { headers?: Record<string, string>; body?: BodyInit } = {}) {

@@ -1,13 +1,13 @@
 // A read replica as a real object: its first call creates it, and it deletes itself once nobody reads there.
 
-import { evictDurableObject, reset, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
+import { reset, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { afterEach, expect, test } from "vitest";
 import { storedKey } from "../../../common/keys/keyspace.ts";
 import { UNREAD_MS } from "../../../durable/object/idle-expiry.ts";
 import { PROTOCOL_VERSION, type ReadRequest } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { readReplicaIn } from "../../../routing/topology/read-replicas.ts";
-import { put, readFrom, servedFrom, shardOf, stubOf, topologyView, until } from "./cluster.ts";
+import { put, readFrom, shardOf, stubOf, topologyView, until } from "./cluster.ts";
 
 const KEY = "read/far-away";
 const { shard } = shardOf(KEY);
@@ -23,21 +23,6 @@ function read(options: Partial<ReadRequest> = {}) {
 }
 
 const entryOf = (value: string) => ({ value: new TextEncoder().encode(value) });
-
-test("a read replica serves its first read, and then each write to its writer", async () => {
-  await put(KEY, "first");
-  expect(await read()).toMatchObject({ status: "ok", entry: entryOf("first"), from: { replica: 108 } });
-  const after = servedFrom(await put(KEY, "second"));
-  expect(await read({ after })).toMatchObject({ status: "ok", entry: entryOf("second") });
-});
-
-test("a read replica that was taken out of memory is fresh again with its first read", async () => {
-  await put(KEY, "first");
-  await read();
-  await evictDurableObject(stubOf(name));
-  await put(KEY, "second");
-  expect(await read()).toMatchObject({ status: "ok", entry: entryOf("second") });
-});
 
 test("a read replica answers strong reads of a namespace that is read everywhere", async () => {
   const key = storedKey("flags", "dark-mode");

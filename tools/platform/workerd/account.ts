@@ -26,7 +26,6 @@ export interface ObjectRecord {
   className?: string;
   /** What its first stub was made with. */
   origin?: Pick<ModelledObject, "name" | "jurisdiction" | "hint">;
-  hasWritten?: true;
 }
 
 export class Account {
@@ -65,8 +64,8 @@ export class Account {
 
   /** Returns the reply to a GET of OBJECTS_PATH. */
   list(): ModelledObject[] {
-    return [...this.#objects.values()].flatMap(({ origin, place: { dataCentre }, hasWritten = false, starts }) =>
-      origin === undefined ? [] : [{ ...origin, dataCentre, hasWritten, starts }],
+    return [...this.#objects.values()].flatMap(({ origin, place: { dataCentre }, starts }) =>
+      origin === undefined ? [] : [{ ...origin, dataCentre, starts }],
     );
   }
 

@@ -4,7 +4,7 @@
 
 import type { HaloRequest, HaloResponse } from "../../../client/transport.ts";
 import worker, * as halo from "../../../worker/index.ts";
-import { CRON_PATH, FAULT_PATH, type Fault, OBJECTS_PATH } from "../imposed.ts";
+import { FAULT_PATH, type Fault, OBJECTS_PATH } from "../imposed.ts";
 import { PLATFORM_ERRORS } from "../profiles.ts";
 import { type Account, accountOf } from "./account.ts";
 import { Context } from "./context.ts";
@@ -35,12 +35,11 @@ export default {
   async fetch(request: Request, env: { readonly HALO_TOKEN: string }, ctx: ExecutionContext): Promise<Response> {
     const account = accountOf(env);
     const { pathname } = new URL(request.url);
-    if ([CRON_PATH, FAULT_PATH, OBJECTS_PATH].includes(pathname)) {
+    if ([FAULT_PATH, OBJECTS_PATH].includes(pathname)) {
       if (request.headers.get("Authorization") !== `Bearer ${env.HALO_TOKEN}`)
         return new Response(null, { status: 401 });
       if (pathname === OBJECTS_PATH) return Response.json(account.list());
-      if (pathname === CRON_PATH) await atEdge(env, ctx, () => worker.scheduled({} as ScheduledController, env, ctx));
-      else await inject(await request.json<Fault>(), account, ctx.exports as Namespaces);
+      await inject(await request.json<Fault>(), account, ctx.exports as Namespaces);
       return new Response(null, { status: 204 });
     }
     if (account.quotas.isUsedUp("workerRequestsPerDay")) {

@@ -73,7 +73,6 @@ class RowMeter {
   write(rows: number): void {
     const { account, event } = this.#context;
     if (!this.mayWrite) throw new Error(PLATFORM_ERRORS.rowsWritten);
-    this.#record.hasWritten = true;
     account.quotas.charge("rowsWrittenPerDay", rows);
     // The writes of one event are confirmed together.
     if (event !== this.#lastWriteEvent) this.#context.closeGateUntil(account.confirmedAtMs(this.#record));

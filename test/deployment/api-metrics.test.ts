@@ -1,14 +1,12 @@
-// GET /metrics on real objects, read by a parser that is not ours.
+// GET /metrics, read by a third-party parser.
 
-import { reset } from "cloudflare:test";
 import parsePrometheus from "parse-prometheus-text-format";
-import { afterEach, describe, expect, test } from "vitest";
-import { METRICS, type MetricName } from "../../../worker/telemetry/catalogue.ts";
-import { call, ignore, jsonOf, untilStarted } from "./edge.ts";
+import { describe, expect, test } from "vitest";
+import { METRICS, type MetricName } from "../../worker/telemetry/catalogue.ts";
+import { ignore, jsonOf } from "../support/http-api.ts";
+import { deployForEachTest } from "../support/platform/http-api.ts";
 
-afterEach(async () => {
-  await reset();
-});
+const { call } = deployForEachTest({ HALO_SHARDS: "2", HALO_REPLICAS: "3" });
 
 interface Sample {
   readonly labels?: Record<string, string>;
@@ -51,7 +49,6 @@ function sum({ samples }: Scrape, name: MetricName, labels: Record<string, strin
 
 describe("GET /metrics", () => {
   test("counts what was asked for, at the edge and at the replicas", async () => {
-    await untilStarted();
     const before = await scrape();
     await ignore(await call("PUT", "/v1/kv/a", { body: "1" }));
     await ignore(await call("PUT", "/v1/kv/a", { body: "2" }));
@@ -68,14 +65,11 @@ describe("GET /metrics", () => {
     const reads = { operation: "getValue", level: "strong", role: "leader", class: "2xx" };
     expect(grown("halo_edge_request_duration_seconds", reads)).toBe(1);
     expect(grown("halo_edge_calls_total", { kind: "first" })).toBeGreaterThanOrEqual(5);
-    // New objects: their counters begin at 0. A replica that answers late is asked again, and may count twice.
-    const repeated =
-      grown("halo_edge_calls_total", { kind: "retry" }) + grown("halo_edge_quorum_reads_total", { result: "fallback" });
-    const times = (least: number) => Array.from({ length: 1 + repeated }, (_, more) => least + more);
-    expect(sum(after, "halo_replica_reads_total", { result: "hit" })).toBeOneOf(times(1));
-    expect(sum(after, "halo_replica_reads_total", { result: "miss" })).toBeOneOf(times(1));
+    // New objects: their counters begin at 0.
+    expect(sum(after, "halo_replica_reads_total", { result: "hit" })).toBe(1);
+    expect(sum(after, "halo_replica_reads_total", { result: "miss" })).toBe(1);
     // A tag may be anywhere: every shard was asked.
-    expect(sum(after, "halo_replica_purges_total")).toBeOneOf(times(4));
+    expect(sum(after, "halo_replica_purges_total")).toBe(2);
     expect(sum(after, "halo_replica_elections_total")).toBeGreaterThanOrEqual(1);
     expect(sum(after, "halo_replica_lease_renewals_total")).toBeGreaterThanOrEqual(1);
     expect(sum(after, "halo_replica_commit_duration_seconds")).toBeGreaterThanOrEqual(2);
@@ -106,9 +100,8 @@ describe("GET /metrics", () => {
 
   test("lists every replica, and with replicas=none asks none", async () => {
     await ignore(await call("PUT", "/v1/kv/a", { body: "1" }));
-    // On a busy machine, twelve objects may not start within the second that a scrape waits.
-    const up = async () => (await scrape()).families.get("halo_replica_up")?.metrics.map(({ value }) => value);
-    await expect.poll(up).toEqual(new Array(12).fill("1"));
+    const up = (await scrape()).families.get("halo_replica_up")?.metrics.map(({ value }) => value);
+    expect(up).toEqual(new Array(6).fill("1"));
     const { families: without } = await scrape("?replicas=none");
     expect([...without.keys()].filter((name) => !name.startsWith("halo_edge_"))).toEqual([]);
     expect(without.size).toBeGreaterThan(5);

@@ -1,13 +1,10 @@
-// Fills, locks and rate limits: through the Worker, on real objects.
+// Fills, locks and rate limits through the HTTP API.
 
-import { reset } from "cloudflare:test";
-import { afterEach, describe, expect, test } from "vitest";
-import { servedFrom } from "../replica/cluster.ts";
-import { call, ignore, jsonOf, read } from "./edge.ts";
+import { describe, expect, test } from "vitest";
+import { ignore, jsonOf } from "../support/http-api.ts";
+import { deployForEachTest } from "../support/platform/http-api.ts";
 
-afterEach(async () => {
-  await reset();
-});
+const { call, read, deployed } = deployForEachTest();
 
 const LEASE = { "Halo-Fill": "lease=10000", "Halo-Fill-Wait": "20000" };
 
@@ -30,28 +27,6 @@ async function load(key: string, token: string, body: string, headers: Record<st
 }
 
 describe("a fill", () => {
-  test("of a key that 200 callers miss at once runs one loader for each leader, and all get its value", async () => {
-    // The group is awake: what is measured is the stampede, not a thousand callers of an election.
-    await ignore(await call("PUT", "/v1/kv/{hot}warm", { body: "up" }));
-    /** The term of each grant. A new leader knows no lease, and the burst may cause an election on a busy machine. */
-    const terms: number[] = [];
-    const getOrLoad = async (): Promise<string> => {
-      const reply = await call("GET", "/v1/kv/{hot}", { headers: { ...LEASE, "Halo-Fill": "lease=60000" } });
-      const text = await reply.text();
-      if (reply.status === 200) return text;
-      // All of it shares one thread here: an election that starves is told, and the caller comes again, as clients do.
-      if (reply.status === 503) return getOrLoad();
-      if (reply.headers.get("Halo-Fill") !== "granted") throw new Error(`neither value nor right: ${text}`);
-      terms.push(servedFrom(reply).term);
-      await load("{hot}", fillToken(reply), "loaded", { "Idempotency-Key": crypto.randomUUID() });
-      return "loaded";
-    };
-    const values = await Promise.all(Array.from({ length: 200 }, getOrLoad));
-    expect(terms).not.toEqual([]);
-    expect(terms).toEqual([...new Set(terms)]);
-    expect(new Set(values)).toEqual(new Set(["loaded"]));
-  });
-
   test("passes on when its holder does not come back in time, and the late value is refused", async () => {
     const late = await granted("k", { "Halo-Fill": "lease=300" });
     const next = await granted("k");
@@ -168,12 +143,8 @@ describe("a lock", () => {
 
   test("ends by itself, and a token from before neither renews nor releases it", async () => {
     const stale = await held(200);
-    let next = await acquire(60_000);
-    for (const endMs = Date.now() + 20_000; next.status === 409 && Date.now() < endMs; next = await acquire(60_000)) {
-      await ignore(next);
-      await scheduler.wait(50);
-    }
-    const { token } = await jsonOf<{ token: number }>(next, 201);
+    await deployed().time.pass(200);
+    const { token } = await held();
     expect(token).toBeGreaterThan(stale.token);
     const renewal = await call("PUT", "/v1/locks/job", { json: { token: stale.token, ttlMs: 1_000 } });
     expect(await jsonOf(renewal, 412)).toMatchObject({ type: "/problems/lock-lost" });
@@ -197,7 +168,6 @@ describe("a rate limit", () => {
   test.each(["fixed_window", "sliding_window", "token_bucket"])(
     "%s lets exactly the budget through, however many come",
     async (algorithm) => {
-      // A day, so that no window ends meanwhile, unless it is midnight: then twice the budget passes.
       const json = { limit: 10, windowMs: 24 * 60 * 60 * 1_000, algorithm };
       const replies = await Promise.all(Array.from({ length: 30 }, () => call("POST", "/v1/limits/api", { json })));
       const answers = await Promise.all(

@@ -1,14 +1,11 @@
-// Batches, counters, transactions, scans and purges: through the Worker, on real objects, over several shards.
+// Batches, counters, transactions, scans and purges through the HTTP API, over several shards.
 
-import { reset } from "cloudflare:test";
-import { afterEach, describe, expect, test } from "vitest";
-import { slotOf } from "../../../routing/slots.ts";
-import { statusesOf, topologyView } from "../replica/cluster.ts";
-import { batch, call, fill, jsonOf, read } from "./edge.ts";
+import { describe, expect, test } from "vitest";
+import { jsonOf } from "../support/http-api.ts";
+import { deployForEachTest } from "../support/platform/http-api.ts";
 
-afterEach(async () => {
-  await reset();
-});
+const SHARDS = [0, 1, 2];
+const { call, batch, fill, read, deployed } = deployForEachTest({ HALO_SHARDS: `${SHARDS.length}` });
 
 interface Page {
   readonly items: readonly { readonly key: string; readonly value?: { readonly text?: string } }[];
@@ -34,35 +31,15 @@ function numbered(prefix: string, count: number): string[] {
   return Array.from({ length: count }, (_, at) => `${prefix}${at}`);
 }
 
-/** What all replicas have been asked so far. */
-async function readsOfAll(): Promise<Map<number, number>> {
-  const reads = new Map<number, number>();
-  for (const shard of topologyView().shards) {
-    const statuses = await statusesOf(shard);
-    reads.set(
-      shard.shard,
-      statuses.reduce((sum, { counters }) => sum + (counters.reads ?? 0), 0),
-    );
-  }
-  return reads;
-}
-
 describe("a batch", () => {
-  test("of 50 gets costs at most one call a shard", async () => {
+  test("of 50 gets costs one call a shard", async () => {
     const keys = numbered("key-", 50);
     await fill(Object.fromEntries(keys.map((key) => [key, `value of ${key}`])));
     const gets = keys.map((key) => ({ op: "get", key }));
-
+    const asked: string[] = [];
+    deployed().deployment.onCall = ({ to, method }) => method === "ask" && asked.push(to);
     expect((await batch(gets)).map(({ value }) => value)).toEqual(keys.map((key) => ({ text: `value of ${key}` })));
-    const shards = new Set(keys.map((key) => topologyView().ownerOf(slotOf(key)).shard));
-    expect(shards.size).toBeGreaterThan(1);
-    const mostCalls = async () => {
-      const before = await readsOfAll();
-      await batch(gets);
-      return Math.max(...[...(await readsOfAll())].map(([shard, reads]) => reads - (before.get(shard) ?? 0)));
-    };
-    // A shard that answers late is asked again. So this measures until none was late.
-    await expect.poll(mostCalls).toBeLessThanOrEqual(1);
+    expect(asked).toHaveLength(SHARDS.length);
   });
 
   test("answers each operation with its own status, in order, reads after the writes", async () => {
@@ -223,11 +200,10 @@ describe("a transaction", () => {
     const bounded = { onSuccess: onSuccess.map((one) => ({ ...one, max: "199" })) };
     expect(await jsonOf(await transact(bounded, { "Idempotency-Key": "none" }), 409)).toMatchObject({ at: 100 });
     expect(await batch(gets)).toMatchObject(values);
-    const left = async () => {
-      const statuses = await Promise.all(topologyView().shards.map(statusesOf));
-      return statuses.flat().flatMap(({ role, transactions }) => (role === "leader" ? [transactions] : []));
-    };
-    await expect.poll(left, { timeout: 20_000 }).toEqual(topologyView().shards.map(() => ({ intents: 0, records: 0 })));
+    const { operator } = deployed();
+    await operator.untilHibernated();
+    for (const { leader } of await operator.shards())
+      expect((await operator.status(leader ?? "")).transactions).toEqual({ intents: 0, records: 0 });
   });
 
   test("repeated with its Idempotency-Key is done once", async () => {
@@ -292,7 +268,7 @@ describe("a purge", () => {
     await fill(Object.fromEntries(keys.map((key) => [key, "v"])), { tags: ["red", "all"] });
     await fill({ other: "v", blue: "v" }, { tags: ["blue"] });
     const { shards } = await purge({ tags: ["red"] });
-    expect(shards.map(({ status }) => status)).toEqual(topologyView().shards.map(() => "done"));
+    expect(shards.map(({ status }) => status)).toEqual(SHARDS.map(() => "done"));
     expect((await batch(keys.map((key) => ({ op: "get", key })))).map(({ status }) => status)).toEqual(
       keys.map(() => 404),
     );

@@ -1,14 +1,11 @@
-// Export and import over HTTP, on real objects: what comes back is what was there.
+// Export and import through the HTTP API: what comes back is what was there.
 
-import { reset } from "cloudflare:test";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { importReplySchema } from "../../../worker/admin/admin-schemas.ts";
-import { until } from "../replica/cluster.ts";
-import { batch, call, ignore, jsonOf, read } from "./edge.ts";
+import { beforeEach, describe, expect, test } from "vitest";
+import { importReplySchema } from "../../worker/admin/admin-schemas.ts";
+import { ignore, jsonOf } from "../support/http-api.ts";
+import { deployForEachTest } from "../support/platform/http-api.ts";
 
-afterAll(async () => {
-  await reset();
-});
+const { call, fill, read } = deployForEachTest({ HALO_SHARDS: "2" });
 
 const KEYS = Object.fromEntries(Array.from({ length: 60 }, (_, at) => [`t/${at}`, `value ${at}`]));
 const LARGE = new Uint8Array(2_500_000).map((_, at) => (at * 31) % 251);
@@ -27,7 +24,7 @@ async function exported(query = "?"): Promise<string> {
   }
 }
 
-async function imported(file: BodyInit, query = "") {
+async function imported(file: string, query = "") {
   return importReplySchema.parse(await jsonOf(await call("POST", `/admin/v1/import${query}`, { body: file })));
 }
 
@@ -44,13 +41,8 @@ async function empty(): Promise<void> {
   }
 }
 
-beforeAll(async () => {
-  const operations = Object.entries(KEYS).map(([key, text]) => ({ op: "set", key, value: { text } }));
-  // On a busy machine the groups' first elections may take longer than a request waits.
-  await until(
-    () => batch(operations),
-    (results) => results.every(({ status }) => status < 300),
-  );
+beforeEach(async () => {
+  await fill(KEYS);
   await ignore(await call("PUT", "/v1/kv/t/large", { body: LARGE, headers: { "Content-Type": "image/x-made-up" } }));
   await ignore(
     await call("PUT", "/v1/kv/cart", {
@@ -118,7 +110,7 @@ describe("an import", () => {
     for (const [key, text] of Object.entries(KEYS)) expect(await read(key)).toBe(text);
     const large = await call("GET", "/v1/kv/t/large");
     expect(large.headers.get("Content-Type")).toBe("image/x-made-up");
-    // `toEqual` would block the objects for seconds.
+    // `toEqual` would take seconds.
     const found = new Uint8Array(await large.arrayBuffer());
     expect([found.length, found.findIndex((byte, at) => byte !== LARGE[at])]).toEqual([LARGE.length, -1]);
     const cart = await call("GET", "/v1/kv/cart", { headers: SHOP });
