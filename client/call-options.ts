@@ -1,7 +1,7 @@
 // The options that many methods share.
 
 /** How fresh a read must be (docs/use/consistency.md). `boundedMs` is the maximum staleness, in milliseconds. */
-export type Consistency = "strong" | "session" | "eventual" | { readonly boundedMs: number };
+export type Consistency = "strong" | "eventual" | { readonly boundedMs: number };
 
 /** Options of every method. */
 export interface CallOptions {

@@ -1,8 +1,7 @@
-// Sends one request and returns its reply: common headers, timeouts, retries under one idempotency key, and bookmarks.
+// Sends one request and returns its reply: common headers, timeouts, and retries under one idempotency key.
 // It does not know what the requests mean.
 
 import { LARGE_VALUE_BYTES_MAX } from "../common/keys/limits.ts";
-import { mergeBookmarks } from "./bookmark.ts";
 import type { CallOptions, Consistency, ReadOptions, WriteOptions } from "./call-options.ts";
 import type { Circuit, HomeCircuits } from "./circuit.ts";
 import type { Defaults } from "./defaults.ts";
@@ -45,16 +44,11 @@ import {
 
 export type { CallOptions, Consistency, ReadOptions, WriteOptions };
 
-export interface SessionState {
-  bookmark: string | undefined;
-}
-
 export interface CoreOptions extends Defaults {
   readonly transport: Transport;
   readonly namespace?: string | undefined;
   /** Absent: requests name no home, so they go to the main home, and purges to all homes. */
   readonly home?: HomeChoice | undefined;
-  readonly session?: SessionState | undefined;
   /** Called with the shard's time in milliseconds since the Unix epoch, if a reply states it. */
   readonly onClock?: ((clockMs: number) => void) | undefined;
   readonly deadlineMs: number;
@@ -132,12 +126,6 @@ export class Core {
 
   with(changed: Partial<CoreOptions>): Core {
     return new Core({ ...this.options, ...changed });
-  }
-
-  /** Throws `HaloInvalidRequestError` in a session, because its bookmark has the positions of one home. */
-  inHome(home: HomeChoice): Core {
-    if (this.options.session === undefined) return this.with({ home });
-    throw invalid("foreign-bookmark", "a session covers one home: choose it first, as in halo.at(home).session()");
   }
 
   /** Returns the name of the home. Asks the edge unless a reply has stated it. */
@@ -264,7 +252,7 @@ export class Core {
   }
 
   #headersOf(call: Call, options: ReadOptions & WriteOptions): Record<string, string> {
-    const { namespace, session } = this.options;
+    const { namespace } = this.options;
     const consistency = call.kind === "read" ? (options.consistency ?? this.options.consistency) : undefined;
     const sent = defined<Record<string, unknown>>({
       ...call.headers,
@@ -274,7 +262,6 @@ export class Core {
         typeof consistency === "object"
           ? `bounded=${Math.floor(known(consistency, { boundedMs: true }).boundedMs)}`
           : consistency,
-      "Halo-Bookmark": session?.bookmark,
       ...(call.kind === "keyed" && { "Idempotency-Key": options.idempotencyKey ?? this.newKey() }),
     }) as Record<string, string>;
     for (const name in sent) {
@@ -351,14 +338,12 @@ export class Core {
   }
 
   async #take(call: Call, response: HaloResponse): Promise<Reply | HaloError> {
-    const { session, home, budgetOf, onClock } = this.options;
+    const { home, budgetOf, onClock } = this.options;
     const { status, headers } = response;
     if (home && !home.name && headers["halo-home"]) {
       home.name = headers["halo-home"];
       this.circuits.set(home.selector, this.circuit);
     }
-    const bookmark = headers["halo-bookmark"];
-    if (session && bookmark) session.bookmark = mergeBookmarks(session.bookmark, bookmark);
     if (headers["halo-clock"]) onClock?.(Number(headers["halo-clock"]));
     if (status >= 200 && status < 300) {
       const budget = budgetOf(this.circuit.home);

@@ -57,7 +57,7 @@ export interface GetOrSetOptions extends ReadOptions, StoreOptions, FallbackOpti
   /**
    * Keeps work running after the call has returned: storing a loaded value, a refresh, or a request that Halo answers
    * late. In Workers: `(promise) => ctx.waitUntil(promise)`. Absent: the call waits for the store and the refresh. A
-   * session, and a call with `onUnavailable: "throw"`, always wait for the store of a missing value.
+   * call with `onUnavailable: "throw"` always waits for the store of a missing value.
    */
   readonly waitUntil?: ((refresh: Promise<void>) => void) | undefined;
   /**

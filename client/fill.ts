@@ -249,8 +249,8 @@ class Fill<T> {
     // Encodes before the call returns, because the caller may then change the value.
     const encode = async () => storeOptions && { body: encodeWith(this.#codec, value), storeOptions };
     const encoded = await settled(encode());
-    // A session's bookmark must include the write. With "throw", only the result can report a failed store.
-    const mustWait = purpose === "refresh" || this.#core.options.session !== undefined || onUnavailable === "throw";
+    // With "throw", only the result can report a failed store.
+    const mustWait = purpose === "refresh" || onUnavailable === "throw";
     if (waitUntil === undefined || mustWait || encoded === undefined || encoded instanceof HaloError)
       return await this.#store(token, value, encoded, purpose);
     await handOver(this.#reported(this.#store(token, value, encoded, "refresh")), waitUntil);

@@ -189,7 +189,7 @@ export class Halo {
    * Returns a client for one of the homes in HALO_HOME. Each home has its own keys, locks and rate limits. If the
    * deployment does not list the home, calls reject with `HaloInvalidRequestError` (`unknown-home`).
    *
-   * @throws {HaloInvalidRequestError} If `home` cannot be the name of a region, or this client is a session.
+   * @throws {HaloInvalidRequestError} If `home` cannot be the name of a region.
    * @example
    * ```ts
    * const europe = halo.at("weur");
@@ -197,14 +197,14 @@ export class Halo {
    * ```
    */
   at(home: string): Halo {
-    return new Halo(this.core.inHome(namedHome(home)));
+    return new Halo(this.core.with({ home: namedHome(home) }));
   }
 
   /**
    * Returns a client for the home that is nearest to the coordinates in `request.cf`, even if that home is down. Without
    * coordinates, as outside Workers, it is the main home.
    *
-   * @throws {HaloInvalidRequestError} If `request` is not a request, or this client is a session.
+   * @throws {HaloInvalidRequestError} If `request` is not a request.
    * @example
    * ```ts
    * const ip = addressKey(request.headers.get("CF-Connecting-IP"));
@@ -212,7 +212,7 @@ export class Halo {
    * ```
    */
   near(request: Visitor): Halo {
-    return new Halo(this.core.inHome(nearestHome(request)));
+    return new Halo(this.core.with({ home: nearestHome(request) }));
   }
 
   /**
@@ -229,28 +229,6 @@ export class Halo {
    */
   async home(options: CallOptions = {}): Promise<string> {
     return await this.core.homeName(known(options, CALL));
-  }
-
-  /**
-   * Returns a client with read-your-writes and monotonic reads. Any replica that has caught up with the session can
-   * answer its reads, so they need not travel to the leader.
-   *
-   * The session records its position in a bookmark. To continue the session in a later request, store
-   * {@link HaloSession.bookmark}, for example in a cookie, and pass it to this method.
-   *
-   * If the bookmark is malformed or of another home or cluster, calls reject with `HaloInvalidRequestError`.
-   *
-   * @example
-   * ```ts
-   * const session = halo.session();
-   * await session.set("theme", "dark");
-   *
-   * const resumed = halo.session(session.bookmark);
-   * console.log(await resumed.get("theme")); // dark
-   * ```
-   */
-  session(bookmark?: string): HaloSession {
-    return new HaloSession(this.core.with({ session: { bookmark }, consistency: "session" }));
   }
 
   /**
@@ -1044,26 +1022,5 @@ export class Halo {
   ): readonly [Codec<T>, Options] {
     const [codec, options] = codecAndOptions(rest, this.core.options.codec);
     return [codec, known(options, names)];
-  }
-}
-
-/**
- * A client with read-your-writes and monotonic reads, from {@link Halo.session}. It stores the bookmark of each reply
- * and sends it with the next request.
- */
-export class HaloSession extends Halo {
-  /**
-   * The session's bookmark. Store it, for instance in a cookie, to continue the session elsewhere. It is `undefined`
-   * until a new session has had a reply.
-   *
-   * @example
-   * ```ts
-   * const session = halo.session(request.headers.get("Bookmark") ?? undefined);
-   * await session.set("theme", "dark");
-   * const response = new Response("Saved", { headers: { Bookmark: session.bookmark ?? "" } });
-   * ```
-   */
-  get bookmark(): string | undefined {
-    return this.core.options.session?.bookmark;
   }
 }

@@ -28,7 +28,7 @@ export {
 } from "./errors.ts";
 export type { FallbackOptions, LimitFallbackOptions } from "./fallback-options.ts";
 export type { Filled, GetOrSetOptions, LoadContext, Loader, StoreOptions } from "./fill-options.ts";
-export { Halo, HaloSession, type RateLimit, type RateLimitOptions, type RateLimitResult } from "./halo.ts";
+export { Halo, type RateLimit, type RateLimitOptions, type RateLimitResult } from "./halo.ts";
 export type { Conditions, Lifetime, SetOptions } from "./headers.ts";
 export type { Visitor } from "./home.ts";
 export type { HaloLock, Held, LockLease, LockOptions, LockState } from "./lock.ts";

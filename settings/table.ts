@@ -50,7 +50,7 @@ export interface Setting<T = unknown> {
 const OFF = Number.POSITIVE_INFINITY;
 
 const consistency: Kind<Consistency> = {
-  expected: `strong, session, bounded=<0 to ${BOUND_MS_MAX}> or eventual`,
+  expected: `strong, bounded=<0 to ${BOUND_MS_MAX}> or eventual`,
   read: (text) => {
     const read = parseConsistency(text);
     return read.ok ? read : { ok: false };

@@ -195,7 +195,6 @@ function depsOf(env: Env, settings: Settings): ServiceDeps & Pick<IsolateService
     now: () => Date.now(),
     random: () => Math.random(),
     region: () => region.known,
-    readTopology: () => keptAlive(directory.read()),
     findTopology: () => keptAlive(findTopology()),
     // The Cache API stores values in the data centre of the request, which may be outside the jurisdiction.
     nearCache: {

@@ -12,7 +12,7 @@ import { type AuditLog, type AuditLogDeps, createAuditLog } from "./audit/audit-
 import { TokenLimits } from "./auth/token-limits.ts";
 import { isolateClients } from "./client-stack/client-stack.ts";
 import { Homes, type HomesDeps } from "./homes/homes.ts";
-import { clusterTag } from "./http/bookmark.ts";
+import { clusterTag } from "./http/cluster-tag.ts";
 import type { NearClientDeps } from "./near-cache/near-client.ts";
 import type { EdgeConfig } from "./router/config.ts";
 import type { AdminDeps, EdgeServices } from "./router/context.ts";
@@ -120,6 +120,6 @@ function servicesOfHome(
     cluster: config.cluster.cluster,
     settings,
     // Each home and each jurisdiction has a cluster of its own, with other log positions.
-    bookmarkTag: clusterTag([config.cluster.cluster, settings.HALO_JURISDICTION ?? []].flat().join(":")),
+    clusterTag: clusterTag([config.cluster.cluster, settings.HALO_JURISDICTION ?? []].flat().join(":")),
   };
 }

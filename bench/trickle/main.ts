@@ -33,10 +33,6 @@ const strongGet: Stream = { everySeconds: 1, ask: (_, user, key) => user.ask("st
 /** `put` is what the PUTs add to the strong GETs. */
 const TRICKLES: Readonly<Record<string, { readonly title: string; readonly streams: readonly Stream[] }>> = {
   strong_get: { title: "a strong GET a second", streams: [strongGet] },
-  session_get: {
-    title: "a session GET a second",
-    streams: [{ everySeconds: 1, ask: (_, user, key) => user.ask("session_get", key) }],
-  },
   eventual_get: {
     title: "an eventual GET a second",
     streams: [{ everySeconds: 1, ask: (_, user, key) => user.ask("eventual_get", key) }],
@@ -52,7 +48,6 @@ const TRICKLES: Readonly<Record<string, { readonly title: string; readonly strea
 
 const TARGETS: readonly Target[] = [
   target("strong_get", "strong GET each second, $/day", { most: 0.07 }, ""),
-  target("session_get", "session GET each second, $/day", { most: 0.05 }, ""),
   target("eventual_get", "eventual GET each second, $/day", { most: 0.05 }, ""),
   target(
     "put",

@@ -156,7 +156,7 @@ function assumptions(voters: Voters): string {
   return [
     `Voters: ${VOTERS}, in ${voters.join(", ")}${leads}. Objects start only in ${OBJECT_REGIONS.join(", ")}.`,
     `Simulated: a durable write takes ${DURABLE_WRITE_MS} ms and a round trip within a region ${PLATFORM.roundTrip.p50Ms} ms (medians). Each message has ${JITTER_MS} ms of jitter.`,
-    `Load: ${USERS_PER_REGION} sessions in each region, together ${load.READS_PER_SECOND} GETs a second, beside ${load.PUTS_BESIDE_READS} PUT a second from all regions; then ${load.PUTS_PER_SECOND} PUTs a second from each.`,
+    `Load: ${USERS_PER_REGION} clients in each region, together ${load.READS_PER_SECOND} GETs a second, beside ${load.PUTS_BESIDE_READS} PUT a second from all regions; then ${load.PUTS_PER_SECOND} PUTs a second from each.`,
   ].join("\n");
 }
 

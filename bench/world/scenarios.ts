@@ -9,7 +9,7 @@ import { ALL_KINDS, type Kind, READS, WRITES } from "./user.ts";
 /** Load from each region. */
 export const READS_PER_SECOND = 20;
 export const PUTS_PER_SECOND = 2;
-/** PUTs of all regions together while reads are measured, so that sessions have something new to see. */
+/** PUTs of all regions together while reads are measured, so that readers have something new to see. */
 export const PUTS_BESIDE_READS = 1;
 /** Long enough for read replicas to come into being, if the cluster has them. */
 const WARM_UP_SECONDS = 60;
@@ -56,7 +56,7 @@ export interface Latencies {
   readonly costs: By<Kind, Cost>;
   /** Regions in which a replica runs. */
   readonly replicaRegions: readonly Region[];
-  /** The first session GET after a silence, from each region with a replica. */
+  /** The first eventual GET after a silence, from each region with a replica. */
   readonly firstReads: By<Region, Latency>;
 }
 
@@ -114,7 +114,7 @@ async function measureAll(planet: Planet, leader: Region): Promise<Measured> {
   for (const from of replicaRegions) {
     for (let read = 0; read < FIRST_READS; read++) {
       await planet.run(SILENT_SECONDS);
-      planet.ask({ kind: "session_get", from });
+      planet.ask({ kind: "eventual_get", from });
     }
   }
   await planet.run(SILENT_SECONDS);

@@ -58,7 +58,7 @@ export function findingsOf(figures: Figures): Findings {
       away.map((region) => p50(region, kind) - roundTripMs(region, home)),
     );
   const nearReads = near.map((region) =>
-    Math.max(...(["session_get", "bounded_get", "eventual_get"] as const).map((kind) => p50(region, kind))),
+    Math.max(...(["bounded_get", "eventual_get"] as const).map((kind) => p50(region, kind))),
   );
   const nearFirst = near.map((region) => (firstReads[region]?.p50_ms ?? Number.NaN) - roundTripMs(region, home));
   return {

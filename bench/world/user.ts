@@ -1,11 +1,10 @@
-// One session of a client at the edge of its region. It sends the bookmark that its earlier replies have given it.
+// One client at the edge of its region.
 
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import { storedKey } from "../../common/keys/keyspace.ts";
 import { DEFAULT_BALANCE_POLICY } from "../../routing/balancing/balance-policy.ts";
 import { slotOf } from "../../routing/slots.ts";
 import type { Edge } from "../../test/simulation/edge.ts";
-import { advanceFrom, type Bookmark, withEpoch } from "../../worker/http/bookmark.ts";
 
 /** Namespace with `reads: everywhere`. */
 export const EVERYWHERE = "flags";
@@ -21,7 +20,6 @@ interface KindOfRequest {
 /** The measured requests, by their name in the JSON. */
 export const KINDS = {
   strong_get: { title: "strong GET", read: { level: "strong" } },
-  session_get: { title: "session GET", read: { level: "session" } },
   bounded_get: { title: "bounded=1000 GET", read: { level: "bounded", boundMs: 1_000 } },
   eventual_get: { title: "eventual GET", read: { level: "eventual" } },
   everywhere_get: { title: "strong GET, everywhere", read: { level: "strong" }, isEverywhere: true },
@@ -36,7 +34,6 @@ export const WRITES = ALL_KINDS.filter((kind) => !READS.includes(kind));
 export class User {
   readonly #edge: Edge;
   readonly #name: string;
-  #bookmark: Bookmark = new Map();
   #writes = 0;
 
   /** `name`: unique among the users of a cluster. */
@@ -50,15 +47,11 @@ export class User {
     const { read, isEverywhere }: KindOfRequest = KINDS[kind];
     const key = isEverywhere === true ? storedKey(EVERYWHERE, name) : name;
     const reply = await (read === undefined ? this.#write(key) : this.#read(read, key));
-    if (reply.status === "ok") {
-      this.#bookmark = advanceFrom(withEpoch(this.#bookmark, this.#edge.topology.view.epoch), reply.from);
-    }
     return reply.status;
   }
 
   #read(read: NonNullable<KindOfRequest["read"]>, key: string) {
-    const after = read.level === "session" || read.level === "strong" ? this.#bookmark : undefined;
-    return this.#edge.client.read({ ...read, key, slot: slotOf(key), after, balance: DEFAULT_BALANCE_POLICY });
+    return this.#edge.client.read({ ...read, key, slot: slotOf(key), balance: DEFAULT_BALANCE_POLICY });
   }
 
   /** Every value is new: the simulator's checkers tell writes apart by it. */

@@ -97,16 +97,14 @@ export function addValueCommands(program: Command, start: Start): void {
 const VERSIONS = { min: 0, max: Number.MAX_SAFE_INTEGER };
 
 function consistencyOption(): Option {
-  return new Option("-c, --consistency <level>", "strong, session, eventual, or bounded=<ms>").argParser(
-    parseConsistency,
-  );
+  return new Option("-c, --consistency <level>", "strong, eventual, or bounded=<ms>").argParser(parseConsistency);
 }
 
 export function parseConsistency(text: string): Consistency {
-  if (text === "strong" || text === "session" || text === "eventual") return text;
+  if (text === "strong" || text === "eventual") return text;
   const bound = /^bounded=(\d{1,9})$/.exec(text);
   if (bound !== null) return { boundedMs: Number(bound[1]) };
-  throw usageError(`"${text}" is not a consistency level: expected strong, session, eventual or bounded=<ms>`);
+  throw usageError(`"${text}" is not a consistency level: expected strong, eventual or bounded=<ms>`);
 }
 
 interface GetOptions {

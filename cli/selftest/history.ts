@@ -10,7 +10,6 @@ import { messageOf, type Outcome, outcomeOf } from "./outcome.ts";
 const BOUND_MS = 1_000;
 export const LEVELS: Readonly<Record<ConsistencyName, Consistency>> = {
   strong: "strong",
-  session: "session",
   bounded: { boundedMs: BOUND_MS },
   eventual: "eventual",
 };
@@ -28,9 +27,9 @@ type Completion = Pick<ClientOperation, "outcome" | "result" | "met" | "version"
 export async function checkHistory(connection: Connection, namespace: string): Promise<Outcome> {
   const history = new History();
   const halo = connection.client(namespace);
-  // Half of the clients send no bookmark, because a bookmark could hide a stale strong read.
+  // Half of the clients make only strong reads, because only those test linearizability.
   const clients = Array.from({ length: CLIENTS }, (_, id) =>
-    id % 2 === 0 ? runClient(history, id, halo, ["strong"]) : runClient(history, id, halo.session(), LEVEL_NAMES),
+    runClient(history, id, halo, id % 2 === 0 ? ["strong"] : LEVEL_NAMES),
   );
   await Promise.all(clients);
   for (const key of KEYS) await history.read(CLIENTS, halo, key, "strong");

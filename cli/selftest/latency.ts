@@ -36,8 +36,6 @@ export function untilSyncedMs({ shards }: ClusterView): number {
 
 export class LatencyMeter {
   readonly #halo: Halo;
-  /** Makes the writes and the session reads, so that these reads have a bookmark. */
-  readonly #session: Halo;
   #sent = 0;
   #workerMs: number | undefined;
 
@@ -50,14 +48,12 @@ export class LatencyMeter {
         return response;
       },
     });
-    this.#session = this.#halo.session();
   }
 
   async once(request: Request): Promise<Timing> {
     const key = `latency-${this.#sent++ % KEYS}`;
     const startedMs = performance.now();
-    if (request === "write") await this.#session.set(key, "v", text);
-    else if (request === "session") await this.#session.get(key, text);
+    if (request === "write") await this.#halo.set(key, "v", text);
     else await this.#halo.get(key, text, { consistency: LEVELS[request] });
     return { workerMs: this.#workerMs, clientMs: Math.round(performance.now() - startedMs) };
   }

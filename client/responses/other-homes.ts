@@ -19,7 +19,7 @@ function hasOtherHomes(core: Core): boolean {
 export async function purgeInAllHomes(core: Core, keys: readonly string[]): Promise<void> {
   if (!hasOtherHomes(core)) return;
   const call = { method: "POST", path: "/v1/purge", ...jsonBody({ keys }), kind: "keyed" } as const;
-  await core.with({ home: undefined, session: undefined }).send(call, {});
+  await core.with({ home: undefined }).send(call, {});
 }
 
 /** Like `purgeInAllHomes`, but waits only as long as a cache may. Every failure is also reported to `onError`. */

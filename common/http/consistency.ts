@@ -16,12 +16,12 @@ export const BOUND_MS_MAX = 86_400_000;
 const BOUNDED = /^bounded=([0-9]{1,8})$/;
 
 export function parseConsistency(header: string): Parsed<Consistency> {
-  if (header === "strong" || header === "session" || header === "eventual") return parsed({ level: header });
+  if (header === "strong" || header === "eventual") return parsed({ level: header });
   const boundMs = Number(BOUNDED.exec(header)?.[1] ?? Number.NaN);
   if (boundMs <= BOUND_MS_MAX) return parsed({ level: "bounded", boundMs });
   return refused(
     "malformed-consistency",
-    `"${header.slice(0, 40)}" is not a consistency level; expected strong, session, bounded=<ms> (0 to ${BOUND_MS_MAX}) or eventual`,
+    `"${header.slice(0, 40)}" is not a consistency level; expected strong, bounded=<ms> (0 to ${BOUND_MS_MAX}) or eventual`,
   );
 }
 

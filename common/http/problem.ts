@@ -25,8 +25,6 @@ export const PROBLEMS = {
   "range-not-satisfiable": { status: 416, title: "Range not satisfiable" },
   "malformed-ttl": { status: 400, title: "Invalid TTL" },
   "malformed-consistency": { status: 400, title: "Invalid consistency level" },
-  "malformed-bookmark": { status: 400, title: "Invalid bookmark" },
-  "foreign-bookmark": { status: 400, title: "Bookmark from another home or cluster" },
   "malformed-condition": { status: 400, title: "Invalid precondition" },
   "malformed-idempotency-key": { status: 400, title: "Invalid idempotency key" },
   "malformed-content-type": { status: 400, title: "Invalid content type" },

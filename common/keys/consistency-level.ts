@@ -1,2 +1,2 @@
 /** Consistency of a read, strongest first. A reply of a stronger level also satisfies every weaker one. */
-export type ConsistencyLevel = "strong" | "session" | "bounded" | "eventual";
+export type ConsistencyLevel = "strong" | "bounded" | "eventual";

@@ -22,8 +22,8 @@ export const CACHE_VALUE_BYTES_MAX = 16 * PART_BYTES_MAX;
 export const UPLOAD_CHARS_MAX = 36;
 
 /**
- * Maximum number of bytes of a header with the writer's metadata (metadata.ts). The limit leaves room for tags and a
- * bookmark, because clients on Node accept only 16 KiB of headers.
+ * Maximum number of bytes of a header with the writer's metadata (metadata.ts). The limit leaves room for tags,
+ * because clients on Node accept only 16 KiB of headers.
  */
 export const METADATA_BYTES_MAX = 4 * 1024;
 

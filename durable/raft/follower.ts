@@ -36,13 +36,12 @@ export function handleAppend(replica: RaftState, message: AppendMessage): void {
 
 function noteContact(replica: RaftState, message: AppendMessage, isAccepted: boolean): void {
   const { commit, sentAtMs } = message;
-  const { drained, freshAsOfMs } = replica.contact;
+  const { freshAsOfMs } = replica.contact;
   const isComplete = replica.commitIndex >= commit;
   const isFresh = isAccepted && message.echoInstance === replica.instance && message.leaseHeld && isComplete;
   replica.contact = {
     freshAsOfMs: isFresh ? Math.max(freshAsOfMs, message.echoMs) : freshAsOfMs,
     leaderClock: { sentAtMs, receivedMs: replica.nowMs },
-    drained: message.isDrained === true && isComplete ? { index: commit, atMs: sentAtMs } : drained,
   };
 }
 
@@ -124,7 +123,7 @@ function quiesce(replica: RaftState, message: AppendMessage): void {
 }
 
 function replyToAppend(replica: RaftState, message: AppendMessage, { success, at, damaged }: Accepted): void {
-  replica.readers.areReported = replica.nowMs - replica.readers.readMs < READERS_STAY_MS;
+  const hasReaders = replica.nowMs - replica.followerReadMs < READERS_STAY_MS;
   // A reply promises that entries are durable here, and grants a lease. Only the live instance may do so.
   replica.outbox.requireFenceCheck();
   replica.outbox.send({
@@ -139,7 +138,7 @@ function replyToAppend(replica: RaftState, message: AppendMessage, { success, at
     grantedMs: Math.max(0, replica.leaseGrantedUntilMs - replica.nowMs),
     clockMs: replica.nowMs,
     instance: replica.instance,
-    ...(replica.readers.areReported ? { hasReaders: true } : {}),
+    ...(hasReaders ? { hasReaders } : {}),
     ...(replica.log.lost === undefined ? {} : { lost: true }),
     ...(damaged === undefined ? {} : { damaged }),
   });

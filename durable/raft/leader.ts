@@ -166,7 +166,6 @@ function sendAppend(replica: RaftState, leader: LeaderState, progress: Progress)
     echoMs: progress.echo.clockMs,
     echoInstance: progress.echo.instance,
     quiesce: replica.quiescent,
-    ...(leaseHeld && replica.commitIndex === log.lastIndex ? { isDrained: true } : {}),
   });
 }
 

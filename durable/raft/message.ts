@@ -88,11 +88,6 @@ export interface AppendMessage extends MessageHeader {
   readonly leaseMs: number;
   /** Whether the leader held its lease when it sent this. If so, `commit` covered every acknowledged write. */
   readonly leaseHeld: boolean;
-  /**
-   * Whether the leader held its lease and had no uncommitted entry. If so, every entry after `commit` is proposed at
-   * `sentAtMs` or later.
-   */
-  readonly isDrained?: true | undefined;
   /** The receiver's own clock, from its latest reply. Bounds the age of this message without comparing two clocks. */
   readonly echoMs: number;
   /**

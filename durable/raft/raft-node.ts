@@ -233,7 +233,7 @@ export class RaftNode {
    */
   noteActivity(kind: "work" | "follower_read", nowMs: number): void {
     if (kind === "work") this.#change().lastActivityMs = nowMs;
-    else this.#change().readers.readMs = nowMs;
+    else this.#change().followerReadMs = nowMs;
   }
 
   /** As leader, changes when heartbeats are sent and when the group may quiesce, for the rest of the term. */
@@ -249,15 +249,6 @@ export class RaftNode {
   suspect(term: number, nowMs: number): void {
     const replica = this.#change(nowMs);
     if (term >= replica.term && replica.role !== "leader") suspect(replica);
-  }
-
-  /**
-   * Called when a client knows that a leader acknowledged the entry at this position. So the entry is committed. Race:
-   * that leader may have died before it told its followers, and reads that must see the entry would wait for the next
-   * leader.
-   */
-  learnCommitted(position: Position): void {
-    this.#change().learnCommitted(position);
   }
 
   /**

@@ -105,8 +105,8 @@ export class RaftState {
   lastActivityMs: number;
   /** Requests that have reached this replica as leader since `sinceMs`. */
   requests = { sinceMs: Number.NEGATIVE_INFINITY, count: 0 };
-  /** When a client last read here below `strong`, and whether the newest reply to the leader reported such readers. */
-  readonly readers = { readMs: Number.NEGATIVE_INFINITY, areReported: false };
+  /** When a client last read here below `strong`. */
+  followerReadMs = Number.NEGATIVE_INFINITY;
   /** Number of received entries that did not match their checksum. */
   damagedEntries = 0;
 
@@ -315,7 +315,6 @@ export class RaftState {
       lastActivityMs: this.lastActivityMs,
       freshAsOfMs: contact.freshAsOfMs,
       leaderClock: contact.leaderClock,
-      drained: contact.drained,
       firstIndex: log.firstIndex,
       logCacheBytes: log.cacheBytes,
       nextDeadlineMs: this.#nextDeadlineMs(),
@@ -331,7 +330,6 @@ export class RaftState {
       membershipIndex: this.#memberships.index,
       isMembershipCommitted: this.isMembershipCommitted,
       isVoter: this.isVoter,
-      mayBeSkipped: quiescent || (isNearGroup(this) && !this.readers.areReported),
       tenure: leaderState?.tenure,
       isReadOnly: this.isReadOnly,
       canPropose: !this.isReadOnly && (leaderState?.canPropose(this) ?? false),

@@ -21,8 +21,6 @@ export interface LeaderContact {
   readonly leaderClock?:
     | { readonly sentAtMs: number; readonly receivedMs: number; readonly asOfMs?: number }
     | undefined;
-  /** From the last message with `isDrained`: no entry after `index` is proposed before `atMs`, by the leader's clock. */
-  readonly drained?: { readonly index: number; readonly atMs: number } | undefined;
 }
 
 /** How this replica's leadership began. It is the same object until the leadership ends. */
@@ -74,8 +72,6 @@ export interface RaftStatus extends LeaderContact {
   readonly membershipIndex: number;
   readonly isMembershipCommitted: boolean;
   readonly isVoter: boolean;
-  /** As follower: whether the leader may leave this replica out of a round, so that it gets entries late. */
-  readonly mayBeSkipped: boolean;
   /** Undefined: this replica does not lead. */
   readonly tenure: Tenure | undefined;
   /** Whether the storage refuses writes. Only a sole member leads then, and its whole log is committed. */

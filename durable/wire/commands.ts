@@ -14,7 +14,6 @@ export type {
   PurgeScope,
   PutMutation,
   ReturnedValue,
-  ShardPosition,
   TransactionMutation,
   TransactionOperation,
 } from "../store/command.ts";

@@ -81,13 +81,6 @@ export interface RequestHeader extends ShardHeader {
 /** How fresh a reply must be. */
 export interface Freshness {
   readonly level: ConsistencyLevel;
-  /** For `session`, and for `strong` at a read replica: the reply must reflect the log at least up to this position. */
-  readonly after?: LogPosition | undefined;
-  /**
-   * Whether a leader has told the sender that `after` is committed. Absent: the sender knows `after` only from its
-   * client.
-   */
-  readonly isAcknowledged?: boolean | undefined;
   /** For `bounded`: how stale the reply may be, in milliseconds. */
   readonly boundMs?: number | undefined;
 }
@@ -133,11 +126,10 @@ export interface Provenance {
   /** The replica had applied its log up to this index. */
   readonly index: number;
   /**
-   * Positions in the logs of shards from which slots came here. A session must remember them. Otherwise a follower of
-   * such a shard, if it lags behind, could still answer for a slot that its shard has given away. Absent: the topology
-   * of the request's epoch already lists these moves. After a transaction, also the positions of its intents.
+   * After a transaction, the positions of its intents in the logs of its other shards. The writer's near cache keeps no
+   * entry from before them. Absent: the answer concerns one shard.
    */
-  readonly past?: readonly ShardPosition[] | undefined;
+  readonly intents?: readonly ShardPosition[] | undefined;
 }
 
 /** An entry as a read returns it. Times are milliseconds since the Unix epoch by the shard's clock. */
@@ -230,10 +222,10 @@ export function laterTerm(term: number | undefined, reply: object | undefined): 
 
 /**
  * Why a request is `invalid`. `damaged`: it needs data that the shard's only voter cannot read, so a retry would not help.
- * `value_too_large`: the value is larger than its namespace allows. `foreign_bookmark`: `after` is a position that this cluster's log
- * never reached. `too_many_shards`: a transaction spans too many shards. Absent: another reason.
+ * `value_too_large`: the value is larger than its namespace allows.
+ * `too_many_shards`: a transaction spans too many shards. Absent: another reason.
  */
-export type InvalidCode = "damaged" | "value_too_large" | "foreign_bookmark" | "too_many_shards";
+export type InvalidCode = "damaged" | "value_too_large" | "too_many_shards";
 
 export interface ReadOk {
   readonly status: "ok";

@@ -47,8 +47,6 @@ export interface Watermark {
   readonly isLeased: boolean;
   /** All entries up to this index are settled (read-leases.ts). */
   readonly settled: number;
-  /** As in Raft's `append`. */
-  readonly isDrained: boolean;
 }
 
 export interface ShipAppend extends MessageHeader {

@@ -38,7 +38,7 @@ const HEADER: Names<ShardHeader> = {
   guess: true,
   hints: true,
 };
-const FRESHNESS: Names<Freshness> = { level: true, after: true, isAcknowledged: true, boundMs: true };
+const FRESHNESS: Names<Freshness> = { level: true, boundMs: true };
 const KEY = { slot: true, key: true } as const;
 const READ_OPTIONS = { omitValue: true, maxStaleMs: true, omitValueOfVersions: true } as const;
 const LISTING = { namespace: true, prefix: true, start: true, end: true, reverse: true, position: true } as const;
@@ -75,7 +75,7 @@ const FIELDS: Readonly<Record<Call, object>> = {
   transact: fieldsOf<StepRequest>({ step: true, deadlineMs: true, mayWait: true, voteBytesMax: true }),
 };
 
-const LEVELS: Readonly<Record<ConsistencyLevel, true>> = { strong: true, session: true, bounded: true, eventual: true };
+const LEVELS: Readonly<Record<ConsistencyLevel, true>> = { strong: true, bounded: true, eventual: true };
 const SCANS: Readonly<Record<ScanRequest["what"], true>> = { keys: true, values: true, count: true };
 
 /** The parts of all kinds of requests that have fields or choices of their own. */

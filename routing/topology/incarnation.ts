@@ -23,7 +23,7 @@ const EPOCHS_PER_INCARNATION = 2 ** 20;
 /** The last epochs of an incarnation are reserved for completing moves and removals that have already begun. */
 const EPOCHS_RESERVED = 2 ** 14;
 
-/** The highest incarnation. Its generations have nine digits, and its log positions fit into a bookmark. */
+/** The highest incarnation. Its generations have nine digits, and its log positions and versions have 15. */
 export const INCARNATIONS_MAX = 200;
 
 /**

@@ -1,4 +1,4 @@
-// One client of a chaos run. It has a connection, a session with a bookmark, and one operation at a time, on a few keys
+// One client of a chaos run. It has a connection and one operation at a time, on a few keys
 // and at every consistency level. It follows the API's rules for clients: it repeats a write only with an idempotency
 // key, and treats a broken connection as an unknown outcome. Sometimes it closes the connection early, as real clients
 // do.
@@ -49,9 +49,8 @@ type Kind = ConsistencyName | Exclude<ClientOperation["op"], "read">;
 /** The kinds of operation and their weights in the random choice. */
 const MIXED: readonly Kind[] = weighted({
   strong: 34,
-  session: 15,
-  bounded: 10,
-  eventual: 6,
+  bounded: 18,
+  eventual: 13,
   write: 16,
   cas: 14,
   delete: 5,
@@ -60,7 +59,7 @@ const MIXED: readonly Kind[] = weighted({
  * Operations of clients that continue while others wait for a leader. Few of them are bounded reads, because these may
  * need a leader too.
  */
-const LOWER_READS: readonly Kind[] = weighted({ session: 5, bounded: 1, eventual: 3 });
+const LOWER_READS: readonly Kind[] = weighted({ bounded: 1, eventual: 8 });
 
 function weighted(weights: Partial<Record<Kind, number>>): readonly Kind[] {
   return Object.entries(weights).flatMap(([kind, weight]) => Array<Kind>(weight).fill(kind as Kind));
@@ -97,7 +96,6 @@ export class ChaosClient {
   readonly #connection: HttpConnection;
   readonly #shortTimeout: HttpConnection;
   readonly #lastSeen = new Map<string, Seen>();
-  #bookmark: string | undefined;
   #writes = 0;
   #isStopped = false;
   /** The next operation of `run` waits for this. */
@@ -195,7 +193,6 @@ export class ChaosClient {
     const { op, key, value, expected, level, bound_ms } = intent;
     const headers: Record<string, string> = { "Content-Type": "text/plain" };
     if (key.startsWith(EVERYWHERE)) headers["Halo-Namespace"] = EVERYWHERE;
-    if (this.#bookmark !== undefined) headers["Halo-Bookmark"] = this.#bookmark;
     if (idempotencyKey !== undefined) headers["Idempotency-Key"] = idempotencyKey;
     if (op === "cas" && expected === null) headers["If-None-Match"] = "*";
     if (op === "cas" && expected !== null) headers["If-Match"] = `"${this.#lastSeen.get(key)?.version}"`;
@@ -205,13 +202,11 @@ export class ChaosClient {
   }
 
   async #send({ op }: Intent, request: LoadRequest): Promise<Answer> {
-    const bookmark = this.#bookmark;
     const hasShortTimeout = this.#dice.chance(SHORT_TIMEOUT_SHARE);
     const outcome = await (hasShortTimeout ? this.#shortTimeout : this.#connection).request(request);
-    const { answer, isUnexpected } = readAnswer(op, outcome, bookmark);
+    const { answer, isUnexpected } = readAnswer(op, outcome);
     if (hasShortTimeout && outcome.kind === "failure") return { outcome: "unknown", result: "hung up" };
     if (isUnexpected) this.#recorder.recordUnexpected(`${op}: ${answer.result}`);
-    if (outcome.kind === "reply") this.#bookmark = outcome.header("halo-bookmark") ?? this.#bookmark;
     return answer;
   }
 

@@ -4,22 +4,11 @@
 import type { ClientOperation } from "../../tools/checkers/client-operation.ts";
 import type { HttpReply } from "../../tools/load/http-reply.ts";
 import type { HttpFailure } from "../../tools/load/workload.ts";
-import { type Bookmark, decodeBookmark, epochOf } from "../../worker/http/bookmark.ts";
 import { parseServedBy } from "../support/served-by.ts";
 
 export type Answer = Pick<
   ClientOperation,
-  | "outcome"
-  | "result"
-  | "met"
-  | "shard"
-  | "replica"
-  | "term"
-  | "index"
-  | "version"
-  | "after_index"
-  | "bookmark_index"
-  | "is_epoch_new"
+  "outcome" | "result" | "met" | "shard" | "replica" | "term" | "index" | "version"
 >;
 
 export interface ReadAnswer {
@@ -37,12 +26,7 @@ const REFUSALS = new Map([
   ["/problems/overloaded", "overloaded"],
 ]);
 
-/** Reads the reply. `bookmark`: the bookmark in the request, if it has one. */
-export function readAnswer(
-  op: ClientOperation["op"],
-  outcome: HttpReply | HttpFailure,
-  bookmark: string | undefined,
-): ReadAnswer {
+export function readAnswer(op: ClientOperation["op"], outcome: HttpReply | HttpFailure): ReadAnswer {
   if (outcome.kind === "failure") {
     // "refused" means that no connection was opened, so nothing was sent. After any other failure, the edge may have
     // carried out the operation.
@@ -50,7 +34,7 @@ export function readAnswer(
     return expected({ outcome: isRefused ? "fail" : "unknown", result: outcome.reason });
   }
   const type = outcome.status >= 400 ? problemType(outcome) : "";
-  const from = provenanceOf(outcome, bookmark);
+  const from = provenanceOf(outcome);
   if (outcome.status === 200 && op === "read") return expected({ outcome: "ok", result: outcome.text(), ...from });
   if (type === NOT_FOUND && op === "read") return expected({ outcome: "ok", result: null, ...from });
   if ((outcome.status === 201 || outcome.status === 204) && op !== "read") {
@@ -78,10 +62,9 @@ function resultOf(op: ClientOperation["op"], reply: HttpReply): string {
   return reply.status === 201 ? "created" : "replaced";
 }
 
-function provenanceOf(reply: HttpReply, bookmark: string | undefined): Partial<Answer> {
+function provenanceOf(reply: HttpReply): Partial<Answer> {
   const from = parseServedBy(reply.header("halo-served-by") ?? "");
   const met = reply.header("halo-consistency");
-  const returned = reply.header("halo-bookmark");
   return {
     ...(isLevel(met) ? { met } : {}),
     ...withNumber("shard", from?.shard),
@@ -89,27 +72,11 @@ function provenanceOf(reply: HttpReply, bookmark: string | undefined): Partial<A
     ...withNumber("term", from?.term),
     ...withNumber("index", from?.index),
     ...withNumber("version", numberOf(reply.header("etag")?.replaceAll('"', ""))),
-    ...withNumber("after_index", indexIn(bookmark, from?.shard)),
-    ...withNumber("bookmark_index", indexIn(returned, from?.shard)),
-    // Every edge knows the first topology.
-    ...(bookmark !== undefined && epochOf(decoded(bookmark)) > 0 ? { is_epoch_new: true } : {}),
   };
 }
 
-/** Returns the log index that the bookmark has for the shard, or undefined if it has none. */
-function indexIn(bookmark: string | undefined, shard: number | undefined): number | undefined {
-  return bookmark === undefined || shard === undefined ? undefined : decoded(bookmark).get(shard)?.index;
-}
-
-/** Throws if the bookmark is malformed. */
-function decoded(bookmark: string): Bookmark {
-  const result = decodeBookmark(bookmark.split(".")[1] ?? "", bookmark);
-  if (!result.ok) throw new Error(`${result.problem.detail}: ${bookmark}`);
-  return result.value;
-}
-
 function isLevel(text: string | undefined): text is NonNullable<Answer["met"]> {
-  return text === "strong" || text === "session" || text === "bounded" || text === "eventual";
+  return text === "strong" || text === "bounded" || text === "eventual";
 }
 
 function withNumber<Name extends string>(name: Name, value: number | undefined): Partial<Record<Name, number>> {

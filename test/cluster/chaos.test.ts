@@ -106,7 +106,7 @@ describe("a chaos run", () => {
   });
 
   test("has a history of all operations at all levels", () => {
-    for (const level of ["strong", "session", "bounded", "eventual"]) {
+    for (const level of ["strong", "bounded", "eventual"]) {
       expect(figures.outcomes[`${level} read ok`]).toBeGreaterThan(0);
     }
     expect(figures.outcomes["strong read ok at a read replica"]).toBeGreaterThan(0);

@@ -57,12 +57,12 @@ describe("a cluster of three machines under load, killed, frozen and reduced to 
     expect(figures.stale_strong_reads, run.history.told.join("\n")).toBe(0);
   });
 
-  test("session reads see their own writes and bounded reads keep their bound", () => {
+  test("bounded reads keep their bound", () => {
     expect(figures.stale_lower_reads, run.history.told.join("\n")).toBe(0);
     expect(figures.invented_reads, run.history.told.join("\n")).toBe(0);
   });
 
-  test("session, bounded and eventual reads answer throughout", () => {
+  test("bounded and eventual reads answer throughout", () => {
     expect(figures.lower_read_errors, run.history.told.join("\n")).toBe(0);
     expect(figures.lower_read_gap_ms.max).toBeLessThanOrEqual(LIMITS.lowerGapMs);
     expect(figures.freeze_lower_read_gap_ms.max).toBeLessThanOrEqual(LIMITS.lowerGapMs);

@@ -190,12 +190,11 @@ describe("a transaction", () => {
     await fill(Object.fromEntries(keys.map((key) => [key, "0"])));
     const onSuccess = keys.map((key, at) => ({ op: "increment", key, by: `${at}` }));
     const first = await transact({ onSuccess }, { "Idempotency-Key": "all" });
-    const session = { "Halo-Consistency": "session", "Halo-Bookmark": first.headers.get("Halo-Bookmark") ?? "" };
     const told = await jsonOf(first);
     expect(told).toMatchObject({ succeeded: true, results: keys.map((_, at) => ({ value: `${at}` })) });
     const gets = keys.map((key) => ({ op: "get", key }));
     const values = keys.map((_, at) => ({ value: { text: `${at}` } }));
-    expect(await batch(gets, session)).toMatchObject(values);
+    expect(await batch(gets)).toMatchObject(values);
     expect(await jsonOf(await transact({ onSuccess }, { "Idempotency-Key": "all" }))).toEqual(told);
     const bounded = { onSuccess: onSuccess.map((one) => ({ ...one, max: "199" })) };
     expect(await jsonOf(await transact(bounded, { "Idempotency-Key": "none" }), 409)).toMatchObject({ at: 100 });

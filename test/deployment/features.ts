@@ -135,15 +135,6 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
     };
   },
 
-  async sessions(before) {
-    const session = before.session();
-    for (const key of KEYS) await session.set(key, key, text);
-    return async (halo, { isImported }) => {
-      const continued = halo.session(isImported ? undefined : session.bookmark);
-      for (const key of KEYS) expect(await continued.get(key, text)).toBe(key);
-    };
-  },
-
   async "filled values"(before) {
     await before.getOrSet("k", () => "first", text, { tags: ["t"] });
     return async (halo) => {

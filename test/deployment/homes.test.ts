@@ -59,15 +59,11 @@ describe("a request", () => {
       expect([...cluster.deployment.objects.keys()]).toEqual([]);
     }));
 
-  test("is refused with the bookmark or the cursor of another home", () =>
+  test("is refused with the cursor of another home", () =>
     withNames(async (cluster) => {
       await clientOf(cluster, "oc").set("other", 1);
-      const read = await send(cluster, "/v1/kv/name", {
-        headers: { "Halo-Home": "oc", "Halo-Consistency": "session" },
-      });
+      const read = await send(cluster, "/v1/kv/name", { headers: { "Halo-Home": "oc" } });
       expect(read.headers.get("Halo-Home")).toBe("oc");
-      const headers = { "Halo-Home": "enam", "Halo-Bookmark": String(read.headers.get("Halo-Bookmark")) };
-      expect((await send(cluster, "/v1/kv/name", { headers })).json.type).toBe("/problems/foreign-bookmark");
       const { cursor } = await clientOf(cluster, "oc").scanPage({ pageSize: 1 });
       await expect(clientOf(cluster, "enam").scanPage({ pageSize: 1, cursor })).rejects.toThrow("the same home");
     }));

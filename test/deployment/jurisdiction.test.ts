@@ -58,14 +58,14 @@ test.each([
   ["", "eu"],
 ])("race: after a change from %j to %j, the alarms of old objects send nothing to the new cluster", (before, after) =>
   withCluster({ HALO_JURISDICTION: before, HALO_SHARDS: "1" }, async ({ deployment, halo, time }) => {
-    const session = halo.session();
-    await session.set("k", "old");
+    for (const key of ["k", "other"]) await halo.set(key, "old");
+    const { cursor } = await halo.scanPage({ pageSize: 1 });
     deployment.deploy({ HALO_JURISDICTION: after });
     const known = [...deployment.objects.keys()];
     await time.pass(STANDBY_MS);
     expect([...deployment.objects.keys()]).toEqual(known);
     expect(await halo.get("k")).toBeUndefined();
-    await expect(session.get("k")).rejects.toMatchObject({ slug: expect.stringContaining("bookmark") });
+    await expect(halo.scanPage({ cursor })).rejects.toMatchObject({ slug: expect.stringContaining("cursor") });
     deployment.deploy({ HALO_JURISDICTION: before });
     expect(await halo.get("k")).toBe("old");
   }),

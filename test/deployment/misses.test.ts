@@ -239,13 +239,10 @@ describe("the store in the background", () => {
       expect(await waiting).toMatchObject({ value: "next", source: "loaded" });
     }));
 
-  test("is not used by a session, whose bookmark includes the value, or for a value that cannot be encoded", () =>
+  test("is not used by a call that must throw in an outage, or for a value that cannot be encoded", () =>
     withCluster(ONE_SHARD, async (cluster) => {
       const { halo, settle } = farApplication(cluster);
       await halo.set("other", 1);
-      const session = halo.session();
-      expect(await session.getOrSetEntry("k", () => "v", text)).toMatchObject({ version: expect.any(Number) });
-      expect(await cluster.halo.session(session.bookmark).get("k", text)).toBe("v");
       await expect(halo.getOrSet("map", () => new Map())).rejects.toMatchObject({ slug: "unencodable" });
       const strict = await halo.getOrSetEntry("strict", () => "v", text, { onUnavailable: "throw" });
       expect(strict.version).toEqual(expect.any(Number));

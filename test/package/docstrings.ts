@@ -9,7 +9,7 @@ const CALLED_BY_OTHERS =
 
 /** These throw nothing. Every other function must say what it throws. */
 const NEVER_FAIL = [
-  ...["addressKey", "Halo.namespace", "Halo.session", "HaloError.constructor", "LoadContext.skip"],
+  ...["addressKey", "Halo.namespace", "HaloError.constructor", "LoadContext.skip"],
   ...["op.get", "op.getEntry", "TransactionContext.abort", "TestClock.now", "TestFaults.clear", "TestHalo.clear"],
 ];
 

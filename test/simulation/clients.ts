@@ -1,12 +1,11 @@
-// The workload: clients that read and write a few keys at all levels, each with a session of its own, one operation at a
-// time. Every value is written once, so that a read says which write it saw.
+// The workload: clients that read and write a few keys at all levels, one operation at a time.
+// Every value is written once, so that a read says which write it saw.
 
 import { BOUND_MS_MAX } from "../../common/http/consistency.ts";
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import type { KeyMutation } from "../../durable/store/command.ts";
 import type { Provenance } from "../../durable/wire/protocol.ts";
 import { slotOf } from "../../routing/slots.ts";
-import { advanceFrom, type Bookmark, epochOf, withEpoch } from "../../worker/http/bookmark.ts";
 import type { ReadResult, WriteResult } from "../../worker/shards/operations.ts";
 import { type Answer, isSafeToRepeat, orGone } from "./client-timeout.ts";
 import type { Edge } from "./edge.ts";
@@ -16,15 +15,12 @@ import { bytesOf, textOf } from "./values.ts";
 import type { World } from "./world.ts";
 
 const BOUNDS_MS = [50, 200, 1_000];
-const LEVELS: readonly ConsistencyLevel[] = ["strong", "strong", "session", "bounded", "eventual"];
-const LEVELS_OF_SHORT_SESSIONS: readonly ConsistencyLevel[] = ["session", "session", "session", "strong", "eventual"];
+const LEVELS: readonly ConsistencyLevel[] = ["strong", "strong", "bounded", "bounded", "eventual"];
+const ROAM_SHARE = 0.05;
 const TTLS_MS = [100, 600, 3_000];
 /** Share of the writes that carry an idempotency key, and how often a client sends such a write again. */
 const IDEMPOTENT_SHARE = 0.4;
 const IDEMPOTENT_TRIES = 3;
-
-/** Between the numbers of two sessions of a client: no client has such a number. */
-const SESSIONS_APART = 1_000;
 
 const SILENCE_STEP_MS = 50;
 
@@ -36,10 +32,9 @@ export class Client {
   readonly #random: SeededRandom;
   readonly #history: Operation[];
   #edge: Edge;
-  /** By shard: what the session has written or seen. */
-  #bookmark: Bookmark = new Map();
+  /** By shard: the highest log index in a reply to this client. */
+  readonly #floors = new Map<number, number>();
   readonly #lastSeen = new Map<string, Seen | undefined>();
-  #session = 0;
   #writes = 0;
   isStopped = false;
 
@@ -73,10 +68,7 @@ export class Client {
   }
 
   async operate(): Promise<void> {
-    // Clients roam: a session must hold from one edge to the next.
-    const { sessionOperations } = this.#world.config;
-    if (this.#random.chance(sessionOperations === undefined ? 0.05 : 0.5)) this.#edge = this.#random.pick(this.#edges);
-    if (sessionOperations !== undefined && this.#random.chance(1 / sessionOperations)) this.#beginSession();
+    if (this.#random.chance(this.#world.config.roamShare ?? ROAM_SHARE)) this.#edge = this.#random.pick(this.#edges);
     const key = this.#random.pick(this.#keys);
     if (!this.#random.chance(this.#world.config.writeShare)) await this.read(key, this.#drawLevel());
     else if (!isExpiringKey(key)) await this.#write(key);
@@ -84,33 +76,23 @@ export class Client {
     else await this.read(key, this.#drawLevel());
   }
 
-  /** As another client, who has seen nothing yet. */
-  #beginSession(): void {
-    this.#session += 1;
-    this.#bookmark = new Map();
-  }
-
   #drawLevel(): ConsistencyLevel {
-    const { levels, sessionOperations } = this.#world.config;
-    return this.#random.pick(levels ?? (sessionOperations === undefined ? LEVELS : LEVELS_OF_SHORT_SESSIONS));
+    return this.#random.pick(this.#world.config.levels ?? LEVELS);
   }
 
   async read(key: string, level: ConsistencyLevel): Promise<ReadOperation> {
     const shard = this.#shardOf(key);
     const boundMs =
       level === "bounded" ? this.#random.orBoundary(this.#random.pick(BOUNDS_MS), [0, 1, BOUND_MS_MAX]) : undefined;
-    const afterIndex = this.#bookmark.get(shard)?.index ?? 0;
+    const floorIndex = this.#floors.get(shard) ?? 0;
     const operation: ReadOperation = {
       ...this.#begun(key),
       kind: "read",
       level,
       boundMs,
-      afterIndex,
-      isEpochNew: epochOf(this.#bookmark) > this.#edge.topology.view.epoch,
       outcome: "fail",
     };
     this.#history.push(operation);
-    const after = this.#bookmark;
     const reply = await orGone<ReadResult>(
       this.#world,
       this.#edge,
@@ -119,7 +101,6 @@ export class Client {
         slot: slotOf(key),
         level,
         boundMs,
-        after: level === "session" || level === "strong" ? after : undefined,
         ...this.#world.drawPreferences(this.#random),
       }),
     );
@@ -130,7 +111,7 @@ export class Client {
     const seen = entry === undefined ? undefined : { ...entry, value: textOf(entry.value ?? new Uint8Array()) };
     Object.assign(operation, { outcome: "ok", met: reply.level, seen, from, clockMs });
     this.#lastSeen.set(key, seen);
-    this.#world.checks.readDone(operation, afterIndex);
+    this.#world.checks.readDone(operation, floorIndex);
     this.#advance(from);
     return operation;
   }
@@ -197,7 +178,7 @@ export class Client {
   #begun(key: string) {
     return {
       id: this.#history.length,
-      client: this.number + this.#session * SESSIONS_APART,
+      client: this.number,
       key,
       shard: this.#shardOf(key),
       invokedMs: this.#world.loop.nowMs,
@@ -219,9 +200,8 @@ export class Client {
     return this.#world.view.ownerOf(slotOf(key)).shard;
   }
 
-  /** As the edge's reply to it says (worker/v1/kv/session.ts). */
-  #advance(from: Provenance): void {
-    this.#bookmark = advanceFrom(withEpoch(this.#bookmark, this.#edge.topology.view.epoch), from);
+  #advance({ shard, index }: Provenance): void {
+    this.#floors.set(shard, Math.max(index, this.#floors.get(shard) ?? 0));
   }
 }
 

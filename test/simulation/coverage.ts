@@ -123,8 +123,6 @@ export const COUNTED = [
   "quorum answer with an uncommitted change",
   "quorum answer under a lease",
   "leader elected in its sleep",
-  "session read of a follower",
-  "session read that waited",
   "bounded read of a follower",
   "eventual read of a follower",
   "read of a read replica",

@@ -8,7 +8,6 @@ import type { Region } from "../../routing/regions/region.ts";
 import { isReadReplica } from "../../routing/topology/read-replicas.ts";
 import { memberId } from "../../routing/topology/replica-name.ts";
 import { NEAR_CACHE_AGE_MS_MAX } from "../../settings/near-cache-age.ts";
-import { withSessionEpochs } from "../../worker/client-stack/session-epochs.ts";
 import { createNearClient } from "../../worker/near-cache/near-client.ts";
 import type { HealthPorts } from "../../worker/shards/call/health-pings.ts";
 import { createShardClient } from "../../worker/shards/client/shard-client.ts";
@@ -185,7 +184,6 @@ export class Edge {
     };
     const background = (work: Promise<unknown>): void => caller.keepAlive(work);
     const balancers = new Balancers({ from: () => this.#region, weights: REGION_WEIGHTS });
-    const readTopology = () => this.#readDirectory(caller);
     const plain = createShardClient({
       port: this.#port(caller, timers, now),
       topology,
@@ -200,10 +198,10 @@ export class Edge {
       now,
       random: () => this.#random.next(),
       region: () => this.#region,
-      readTopology,
+      findTopology: () => this.#readDirectory(caller),
       counts: this.#world.calls,
     });
-    const client = this.#watched(withSessionEpochs(plain, { topology, timers, now, readTopology }));
+    const client = this.#watched(plain);
     const near = this.#world.config.hotKeyPerSecond === undefined ? client : this.#near(client, timers, now);
     if (this.#world.config.memory === undefined) return near;
     caller.memory = new EdgeMemory(this.#world, timers, now, this.#random.fork("memory"));
@@ -342,14 +340,14 @@ export class Edge {
                 checks.asked(address.shard, request);
                 checks.distance.asked(address.shard, request.suspectedTerm, caller.name);
                 const committed = checks.truthOf(address.shard).lastIndex;
-                return this.#noteRead(request, instance, committed, instance.read(this.#decorated(request)));
+                return this.#noteRead(instance, committed, instance.read(this.#decorated(request)));
               },
               ifRetired: ({ refusing }) => refusing.read(request),
               onReplyLeaves: (reply, by) => checks.replyLeft(by, request, reply),
             }),
           );
         const batcher = gatherers?.of(host);
-        if (batcher === undefined || request.after !== undefined) return alone();
+        if (batcher === undefined) return alone();
         return batcher.call(request, alone, (requests) => this.#readTogether(caller, host, requests));
       },
       quorumRead: (address, request) => this.#quorumRead(caller, hostOf(address), request),
@@ -456,7 +454,6 @@ export class Edge {
 
   /** By which way it was answered: at once or after a wait, by a leader or a follower. `committed`: at its arrival. */
   #noteRead(
-    { level }: ReadRequest,
     { core, host, isZombie }: Instance,
     committed: number,
     answer: ReadReply | Promise<ReadReply>,
@@ -473,7 +470,6 @@ export class Edge {
       if (isReader && reply.level === "strong") coverage.count("strong read of a read replica");
       if (reply.level === "strong") coverage.count(hasWaited ? "read after a round with a majority" : "lease read");
       else if (core.status.role !== "leader") coverage.count(`${reply.level} read of a follower`);
-      if (level === "session" && reply.level === "session" && hasWaited) coverage.count("session read that waited");
       return reply;
     };
     return answer instanceof Promise ? answer.then((reply) => count(reply, true)) : count(answer, false);

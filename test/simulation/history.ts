@@ -27,10 +27,6 @@ export interface ReadOperation extends OperationHeader {
   readonly kind: "read";
   readonly level: ConsistencyLevel;
   readonly boundMs?: number | undefined;
-  /** Index of the bookmark that was sent along. */
-  readonly afterIndex: number;
-  /** Whether that bookmark had a newer topology epoch than the edge. */
-  readonly isEpochNew?: boolean | undefined;
   outcome: "ok" | "fail";
   met?: ConsistencyLevel | undefined;
   seen?: Seen | undefined;

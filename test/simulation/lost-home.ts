@@ -141,7 +141,7 @@ async function interrupted(): Promise<never> {
   throw new Error("the copy does not answer");
 }
 
-/** Whatever the lost home has given is below what the new one gives, and its bookmarks are accepted. */
+/** Whatever the lost home has given is below what the new one gives. */
 async function checkSuccession(
   group: ShardGroup,
   leader: Host,
@@ -149,9 +149,9 @@ async function checkSuccession(
   truth: GroundTruth,
   report: (message: string) => void,
 ): Promise<void> {
-  const after = { index: truth.lastIndex, term: truth.at(truth.lastIndex)?.entry.term ?? 0 };
-  const read = await group.clock.until(Promise.resolve(leader.read(key, "session", { after })));
-  if (read.status !== "ok") report(`a bookmark of the lost home is refused: ${JSON.stringify(read)}`);
+  const read = await group.clock.until(Promise.resolve(leader.read(key)));
+  if (read.status !== "ok" || read.from.index < truth.lastIndex)
+    report(`the new home does not answer from beyond the lost log: ${JSON.stringify(read)}`);
   const reply = await group.clock.until(leader.put(key, "of the new home"));
   const version = reply.status === "ok" && reply.outcome.kind === "stored" ? reply.outcome.version : 0;
   const last = Math.max(0, ...truth.statesOf(key).map((state) => state.version ?? 0));

@@ -37,7 +37,7 @@ export function observed(world: SwarmConfig, random: SeededRandom): SwarmConfig 
     thinkMs: sleeps ? random.logarithmic(300, 3_000) : random.logarithmic(20, 200),
     writeShare: random.between(0.05, 0.4),
     levels: undefined,
-    sessionOperations: undefined,
+    roamShare: undefined,
     stormMs: 25_000,
     timing: { ...DEFAULT_TIMING, quiesceAfterMs: sleeps ? 700 : DEFAULT_TIMING.quiesceAfterMs },
     hibernatesAfterMs: sleeps ? random.logarithmic(100, 3_000) : undefined,

@@ -140,8 +140,8 @@ export interface SwarmConfig {
   readonly reshards: boolean;
   /** Mean time between two changes of whose slots they are; absent: the usual. */
   readonly moveEveryMs?: number | undefined;
-  /** Clients of registers begin a new session after so many operations, on average, and roam more; absent: each has one. */
-  readonly sessionOperations?: number | undefined;
+  /** Share of the operations before which a client of registers picks another edge. Absent: it rarely does. */
+  readonly roamShare?: number | undefined;
   /** Beside the registers there are tagged values and purges, and nothing else. */
   readonly purgesOften?: boolean | undefined;
   /** The same, with one purge at a time. */
@@ -502,8 +502,8 @@ function movingFast(world: SwarmConfig, random: SeededRandom): SwarmConfig {
 }
 
 /**
- * Followers lose their group, and some the Directory, but no client. Edges are many and forget what they know; sessions are short
- * and roam, so that many have seen one shard of late and not the other.
+ * Followers lose their group, and some the Directory, but no client. Edges are many and forget what they know.
+ * Clients roam, so that they meet both the former and the new owner of a slot.
  */
 function handingOver(world: SwarmConfig, random: SeededRandom): SwarmConfig {
   const often = (fromMs: number, toMs: number) => random.logarithmic(fromMs, toMs);
@@ -515,7 +515,7 @@ function handingOver(world: SwarmConfig, random: SeededRandom): SwarmConfig {
     keysPerShard: 1 + random.below(3),
     thinkMs: often(10, 40),
     writeShare: random.between(0.2, 0.5),
-    sessionOperations: 2 + random.below(3),
+    roamShare: 0.5,
     network: { ...world.network, delayMs: [0.2, random.between(1, 10)], lossProbability: 0, slowKind: undefined },
     faults: { estrange: often(300, 1_500), edge_restart: often(30, 200) },
     faultMsMax: often(3_000, 8_000),

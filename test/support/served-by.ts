@@ -1,10 +1,8 @@
 // Parses the Halo-Served-By header (worker/http/served-by.ts).
 
-import type { ShardPosition } from "../../durable/wire/commands.ts";
 import type { Provenance, ReplicaRole } from "../../durable/wire/protocol.ts";
 
 const MEMBER = /(?:^|, )([a-z]+)=([a-z0-9_-]+)/g;
-const POSITION = /^s([0-9]+)-([0-9]+)$/;
 const ROLES: ReadonlySet<string> = new Set<ReplicaRole>(["leader", "follower", "candidate", "learner"]);
 
 /** Parses the header. Undefined: it is malformed. */
@@ -17,13 +15,5 @@ export function parseServedBy(header: string): Provenance | undefined {
   );
   if (shard === undefined || replica === undefined || term === undefined || index === undefined) return undefined;
   if (!ROLES.has(role) || !Number.isSafeInteger(shard + replica + term + index)) return undefined;
-  const from = { shard, replica, role: role as ReplicaRole, term, index };
-  const past = members.get("past");
-  return past === undefined ? from : { ...from, past: past.split("_").flatMap(positionIn) };
-}
-
-/** Returns one position, or none if the text is malformed. */
-function positionIn(text: string): readonly ShardPosition[] {
-  const found = POSITION.exec(text);
-  return found === null ? [] : [{ shard: Number(found[1]), index: Number(found[2]) }];
+  return { shard, replica, role: role as ReplicaRole, term, index };
 }

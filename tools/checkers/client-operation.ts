@@ -5,11 +5,11 @@ import { z } from "zod";
 
 const nanoseconds = z.number().int().nonnegative();
 const position = z.number().int().nonnegative();
-const consistency = z.enum(["strong", "session", "bounded", "eventual"]);
+const consistency = z.enum(["strong", "bounded", "eventual"]);
 
 const operationSchema = z
   .object({
-    /** Id of the client. Its operations form a session. */
+    /** Id of the client. */
     client: z.union([z.string(), z.number()]),
     op: z.enum(["read", "write", "cas", "delete"]),
     key: z.string(),
@@ -45,14 +45,6 @@ const operationSchema = z
     term: position.optional(),
     index: position.optional(),
     version: position.optional(),
-    /**
-     * The shard's log index in the client's bookmark: `after_index` in the one that it sent, `bookmark_index` in the
-     * one that it received.
-     */
-    after_index: position.optional(),
-    bookmark_index: position.optional(),
-    /** Whether the edge may not have known the topology epoch in the bookmark that the client sent. */
-    is_epoch_new: z.boolean().optional(),
   })
   .superRefine((operation, context) => {
     const problem = problemOf(operation);

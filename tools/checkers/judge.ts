@@ -2,11 +2,11 @@
 // undecided keys. An empty one is not good, because it proves nothing.
 
 import { checkAcknowledgedWrites, isReadBack } from "./acknowledged-writes.ts";
-import { checkBookmarks } from "./bookmarks.ts";
 import type { ClientOperation } from "./client-operation.ts";
 import { KeyTimeline } from "./key-timeline.ts";
 import { checkKeyLinearizability, type OrderHint } from "./linearizability.ts";
-import { checkSessions } from "./sessions.ts";
+import { checkPositionsAndLevels } from "./log-positions.ts";
+import { checkMonotonicReads } from "./monotonic-reads.ts";
 import { checkStaleness } from "./staleness.ts";
 import type { Violation } from "./violation.ts";
 import { checkWrittenValues } from "./written-values.ts";
@@ -35,13 +35,13 @@ export interface Judgement {
  */
 export function judge(operations: readonly ClientOperation[], stepsMax = STEPS_MAX, likelyAt?: OrderHint): Judgement {
   const timelines = [...Map.groupBy(operations, ({ key }) => key)].map(([key, ofKey]) => new KeyTimeline(key, ofKey));
-  const violations: Violation[] = [...checkBookmarks(operations)];
+  const violations: Violation[] = [...checkPositionsAndLevels(operations)];
   const undecided: string[] = [];
   for (const timeline of timelines) {
     violations.push(
       ...checkWrittenValues(timeline),
       ...checkAcknowledgedWrites(timeline),
-      ...checkSessions(timeline),
+      ...checkMonotonicReads(timeline),
       ...checkStaleness(timeline),
     );
     const order = checkKeyLinearizability(timeline, stepsMax, likelyAt);

@@ -98,14 +98,6 @@ function describeValues({ test, expect, connect }: Suite): void {
     await other.purge({ all: true });
     expect(await one.get("k", text)).toBe("one");
   });
-
-  test("a session sees its own writes, and another client continues it", async () => {
-    const { halo } = connect();
-    const session = halo.session();
-    await session.set("k", "v", text);
-    expect(await session.get("k", text)).toBe("v");
-    expect(await halo.session(session.bookmark).get("k", text)).toBe("v");
-  });
 }
 
 function describeLifetimes({ test, expect, connect }: Suite): void {

@@ -213,19 +213,11 @@ const REQUEST = {
   },
   "malformed-consistency": {
     meaning: "The request names an unknown [consistency level](../use/consistency.md).",
-    action: "Send `strong`, `session`, `bounded=<ms>` or `eventual` in `Halo-Consistency`.",
+    action: "Send `strong`, `bounded=<ms>` or `eventual` in `Halo-Consistency`.",
   },
   "malformed-balance": {
     meaning: "`Halo-Balance` names an unknown load-balancing policy.",
     action: "Send `nearest`, `round-robin`, `weighted-round-robin` or `p2c`, or omit the header.",
-  },
-  "malformed-bookmark": {
-    meaning: "The session's bookmark cannot be read. It may have been cut off or encoded on its way through a cookie.",
-    action: "Send the bookmark exactly as Halo returned it. If it is lost, start a new session without one.",
-  },
-  "foreign-bookmark": {
-    meaning: "The bookmark comes from another home or cluster, or the code selects a home on an existing session.",
-    action: "Keep one bookmark for each home, and select the home first: `halo.at(home).session()`.",
   },
   "malformed-idempotency-key": {
     meaning: "The idempotency key is empty or too long, or has characters other than visible ASCII.",

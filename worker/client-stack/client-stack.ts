@@ -4,7 +4,6 @@
 //                      2. permissions      auth/guarded-client.ts
 //   for the isolate    3. limit refusals   limit-refusals.ts
 //                      4. near cache       near-cache/near-client.ts
-//                      5. session epochs   session-epochs.ts
 //                         shard client     shards/client/shard-client.ts
 
 import { type Principal, ROOT, type RouteScope } from "../../settings/principal.ts";
@@ -15,7 +14,6 @@ import { createNearClient, type NearClientDeps } from "../near-cache/near-client
 import { createShardClient, type ShardClientDeps } from "../shards/client/shard-client.ts";
 import type { ShardClient } from "../shards/operations.ts";
 import { withLimitRefusals } from "./limit-refusals.ts";
-import { withSessionEpochs } from "./session-epochs.ts";
 
 interface IsolateClientDeps extends ShardClientDeps, Pick<NearClientDeps, "memoryShare"> {
   /** Absent: the isolate has no near cache. */
@@ -23,18 +21,16 @@ interface IsolateClientDeps extends ShardClientDeps, Pick<NearClientDeps, "memor
 }
 
 interface IsolateClients {
-  /** Has wrappers 3 to 5. `requestClient` adds the others. */
+  /** Has wrappers 3 and 4. `requestClient` adds the others. */
   readonly unguarded: ShardClient;
-  /** Has only wrapper 5, so every answer comes from a shard. For Halo's own records: the audit log and the quotas. */
+  /** Has no wrapper, so every answer comes from a shard. For Halo's own records: the audit log and the quotas. */
   readonly uncached: ShardClient;
 }
 
 /** Creates the clients that all requests of an isolate share. */
 export function isolateClients(deps: IsolateClientDeps): IsolateClients {
   const { nearCache } = deps;
-  // 5. Session epochs are lowest, so that no read reaches a shard by a topology that is older than its bookmark's. That
-  // includes the reads that the near cache makes.
-  const uncached = withSessionEpochs(createShardClient(deps), deps);
+  const uncached = createShardClient(deps);
   // 4. The near cache is below the wrappers of a request, so that it sees every write that this isolate sends for a
   // caller, and invalidates its keys.
   const cached = nearCache === undefined ? uncached : createNearClient(uncached, { ...deps, ...nearCache });

@@ -3,17 +3,12 @@
 //
 //   Halo-Served-By: shard=0, replica=1, role=leader, term=3, index=42
 //
-// After a slot has moved, an answer may also reflect positions in the logs of other shards (`Provenance.past`):
-//
-//   …, past=s3-70_s5-11
-//
 // New members may be added, so readers must ignore names that they do not know.
 
 import type { Provenance } from "../../durable/wire/protocol.ts";
 
 export const SERVED_BY = "Halo-Served-By";
 
-export function servedBy({ shard, replica, role, term, index, past }: Provenance): string {
-  const own = `shard=${shard}, replica=${replica}, role=${role}, term=${term}, index=${index}`;
-  return past === undefined ? own : `${own}, past=${past.map((other) => `s${other.shard}-${other.index}`).join("_")}`;
+export function servedBy({ shard, replica, role, term, index }: Provenance): string {
+  return `shard=${shard}, replica=${replica}, role=${role}, term=${term}, index=${index}`;
 }

@@ -197,8 +197,7 @@ class NearReads {
    */
   noteWritten(from: Provenance, began: number): void {
     if ((this.#written.get(from.shard)?.event ?? 0) < began) this.#written.delete(from.shard);
-    // A transaction has its intents at the positions `past` of the other shards.
-    for (const { shard, index } of [from, ...(from.past ?? [])]) {
+    for (const { shard, index } of [from, ...(from.intents ?? [])]) {
       if (index > (this.#written.get(shard)?.index ?? 0)) this.#written.set(shard, { index, event: this.nextEvent() });
     }
   }
@@ -225,9 +224,9 @@ class NearReads {
     if (cached === undefined) return undefined;
     const nowMs = this.#deps.now();
     const { eventualMs, topology } = this.#deps;
-    const { level, boundMs, after, slot } = read;
+    const { level, boundMs, slot } = read;
     const owner = topology.view.ownerOf(slot).shard;
-    const lookup = { level, boundMs, after, owner, epoch: topology.view.epoch, beganMs };
+    const lookup = { level, boundMs, owner, beganMs };
     if (!mayServe(cached, lookup, nowMs, eventualMs)) return undefined;
     hotKey.served += 1;
     if (this.#deps.counts !== undefined) this.#deps.counts.nearCacheHits++;
@@ -274,10 +273,10 @@ class NearReads {
     const state = this.#hotKey(read.key);
     // The answer to a read with options may lack the value, or be staler than other reads allow. So it is not cached.
     if (!isPlain(asked) || asked.omitValueOfVersions !== undefined) return answer;
-    const { shard, term, index } = answer.from;
+    const { shard, index } = answer.from;
     if (!isCacheable(answer)) state.isUncacheable = true;
     else if (!state.isUncacheable)
-      this.#store(read.key, state, { answer: kept, shard, term, index, ...timesOf(hot, startedMs) });
+      this.#store(read.key, state, { answer: kept, shard, index, ...timesOf(hot, startedMs) });
     return answer;
   }
 

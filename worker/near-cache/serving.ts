@@ -2,12 +2,12 @@
 // with and without the near cache. All times are milliseconds on the clock of the isolate.
 
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
-import type { LogPosition } from "../../durable/wire/protocol.ts";
 import { NEAR_CACHE_AGE_MS_MAX } from "../../settings/near-cache-age.ts";
-import { type Bookmark, epochOf } from "../http/bookmark.ts";
 
-export interface NearCacheOrigin extends LogPosition {
+export interface NearCacheOrigin {
   readonly shard: number;
+  /** The entry reflects the log of `shard` up to this index. */
+  readonly index: number;
   /** The start of the read that fetched the entry. */
   readonly startedMs: number;
   /** The entry includes every write that was acknowledged before this time. Minus infinity: the time is unknown. */
@@ -22,10 +22,8 @@ export interface NearCacheOrigin extends LogPosition {
 export interface NearCacheRead {
   readonly level: ConsistencyLevel;
   readonly boundMs?: number | undefined;
-  readonly after?: Bookmark | undefined;
   /** The shard that owns the key's slot. */
   readonly owner: number;
-  readonly epoch: number;
   /** The start of the read that is to be answered. */
   readonly beganMs: number;
 }
@@ -38,6 +36,8 @@ export const SHARED_SKEW_MS = 250;
 
 /** Whether the entry may answer the read. `eventualMs`: the greatest age of an entry for `eventual` reads. */
 export function mayServe(entry: NearCacheOrigin, read: NearCacheRead, nowMs: number, eventualMs: number): boolean {
+  // Race: another isolate may still read from the slot's former owner, which lacks this isolate's writes at the new one.
+  if (entry.shard !== read.owner) return false;
   const ageMs = nowMs - entry.startedMs;
   // A negative age means that the clock was set back, so the real age is unknown.
   if (ageMs < (entry.isShared ? -SHARED_SKEW_MS : 0) || ageMs > NEAR_CACHE_AGE_MS_MAX || nowMs >= entry.changesAtMs)
@@ -45,8 +45,6 @@ export function mayServe(entry: NearCacheOrigin, read: NearCacheRead, nowMs: num
   switch (read.level) {
     case "strong":
       return false;
-    case "session":
-      return isSeenBy(entry, read);
     case "bounded": {
       const staleMs = read.beganMs - entry.asOfMs + (entry.isShared ? SHARED_SKEW_MS : 0);
       return staleMs <= (read.boundMs ?? 0);
@@ -54,14 +52,4 @@ export function mayServe(entry: NearCacheOrigin, read: NearCacheRead, nowMs: num
     case "eventual":
       return ageMs <= eventualMs;
   }
-}
-
-/**
- * Whether the entry includes everything that the session has seen. If the session has seen a newer topology than this
- * isolate, it does not, because the slot may have another owner.
- */
-function isSeenBy(entry: NearCacheOrigin, { after, owner, epoch }: NearCacheRead): boolean {
-  if (entry.shard !== owner) return false;
-  if (after === undefined) return true;
-  return epochOf(after) <= epoch && entry.index >= (after.get(owner)?.index ?? 0);
 }

@@ -18,7 +18,7 @@ import { errorLog } from "../../common/telemetry/error-log.ts";
 import type { Geolocation } from "../../routing/regions/region-distance.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
 import { SCOPED_TOKEN } from "../auth/scoped-tokens.ts";
-import { clusterTag } from "../http/bookmark.ts";
+import { clusterTag } from "../http/cluster-tag.ts";
 import { RequestMemory } from "../memory/request-memory.ts";
 import { releasing } from "../memory/streams.ts";
 import type { EdgeServices, WaitUntil } from "../router/context.ts";

@@ -178,7 +178,7 @@ export class ShardStore implements Store {
 
   /** All homes share the table, and their versions are unrelated. */
   #seenKey(key: string): string {
-    return `${this.#deps.bookmarkTag} ${key}`;
+    return `${this.#deps.clusterTag} ${key}`;
   }
 
   async #write(key: string, mutation: KeyMutation): Promise<Outcome["kind"]> {

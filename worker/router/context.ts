@@ -66,7 +66,7 @@ export interface KvDeps {
   readonly settings: Settings;
   readonly topology: Pick<TopologyHolder, "view">;
   /** The tag of this cluster, from `clusterTag()`. */
-  readonly bookmarkTag: string;
+  readonly clusterTag: string;
   readonly timers: Timers;
   /** Returns a random number in [0, 1). */
   random(): number;

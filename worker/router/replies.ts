@@ -30,7 +30,6 @@ const INVALID_PROBLEMS = {
   damaged: "unavailable",
   value_too_large: "value-too-large",
   too_many_shards: "too-many-shards",
-  foreign_bookmark: "foreign-bookmark",
 } as const satisfies Record<InvalidCode, ProblemSlug>;
 
 /** Builds the reply for a problem. `members`: extra members of its JSON (RFC 9457, section 3.2). */

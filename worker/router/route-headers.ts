@@ -6,10 +6,9 @@ export const HEADERS = {
     "Selects a home by name, or as nearest or nearest=<latitude>,<longitude>. A response then names the home. Omit it for the main home, or send main to limit a purge to it.",
   "Halo-Homes": "States the number of homes, if the deployment lists or has created several.",
   "Halo-Namespace": "Selects the namespace of keys, tags, locks and rate limits. Omit it for the default one.",
-  "Halo-Consistency": "Requests strong, session, bounded=<ms> or eventual. A response states the level that was met.",
+  "Halo-Consistency": "Requests strong, bounded=<ms> or eventual. A response states the level that was met.",
   "Halo-Balance": "Chooses among eligible replicas: nearest, round-robin, weighted-round-robin or p2c.",
   Priority: "Sets the urgency from u=0 to u=7 (default 3). An overloaded shard sheds u=7 first (RFC 9218).",
-  "Halo-Bookmark": "Carries the session's position. Send back the latest one.",
   "If-Match": "Requires one of these versions, or any value with *.",
   "If-None-Match": "Requires a version other than these, or a missing key with *.",
   "If-Unmodified-Since": "Requires that the value has not changed since this date. If-Match overrides it.",
@@ -72,7 +71,7 @@ export const NUMERIC_HEADERS: ReadonlySet<HeaderName> = new Set([
 /** Headers of every reply. */
 export const EVERY_REPLY: readonly HeaderName[] = ["Cache-Control", "Server-Timing"];
 export const NAMESPACE = ["Halo-Namespace"] as const;
-export const MANY = [...NAMESPACE, "Halo-Consistency", "Halo-Balance", "Priority", "Halo-Bookmark"] as const;
+export const MANY = [...NAMESPACE, "Halo-Consistency", "Halo-Balance", "Priority"] as const;
 export const READ = [
   ...MANY,
   "If-Match",
@@ -84,7 +83,7 @@ export const READ = [
   "If-Range",
 ] as const;
 export const FILL = ["Halo-Fill", "Halo-Fill-Wait", "Halo-Fill-Early", "Idempotency-Key"] as const;
-export const WRITE = [...NAMESPACE, "Halo-Bookmark", "Idempotency-Key"] as const;
+export const WRITE = [...NAMESPACE, "Idempotency-Key"] as const;
 export const CONDITIONS = [
   "If-Match",
   "If-None-Match",
@@ -93,7 +92,7 @@ export const CONDITIONS = [
   "Halo-Source-Version",
 ] as const;
 export const LIFETIME = ["Cache-Control", "Expires", "Halo-Sliding-TTL", "Halo-Lifetime"] as const;
-export const PROVENANCE = ["ETag", "Halo-Consistency", "Halo-Served-By", "Halo-Bookmark"] as const;
+export const PROVENANCE = ["ETag", "Halo-Consistency", "Halo-Served-By"] as const;
 export const VALUE = [
   "Last-Modified",
   "Vary",

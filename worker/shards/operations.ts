@@ -9,7 +9,6 @@ import type {
   BatchMutation,
   FillOk,
   Freshness,
-  LogPosition,
   Provenance,
   PurgeReply,
   ReadOk,
@@ -39,9 +38,7 @@ export type WriteResult = Exclude<WriteReply, Redirect> | Forbidden;
 export type BatchOperation = GetOperation | BatchMutation;
 
 /** The options of an operation: how fresh the answer must be, how replicas are chosen, and how urgent it is. */
-export interface ShardCallOptions extends Omit<Freshness, "after"> {
-  /** For `session`: the log position that the answer must include, by shard. */
-  readonly after?: ReadonlyMap<number, LogPosition> | undefined;
+export interface ShardCallOptions extends Freshness {
   /** The balance policy that the request names; absent: that of its namespace or of the deployment. */
   readonly balance?: BalancePolicy | undefined;
   /** How urgent the operation is. Absent: `DEFAULT_URGENCY`. */
@@ -122,10 +119,10 @@ export interface Operations {
   part(slot: number, key: string, upload: string, part: number): Promise<Uint8Array | undefined | FinalRefusal>;
 }
 
-/** A read as a route describes it. The client adds the replica, the epoch and the shard's log position. */
+/** A read as a route describes it. The client adds the replica and the epoch. */
 export interface ClientRead
   extends Pick<ReadRequest, "key" | "slot" | "level" | "boundMs" | "maxStaleMs" | "omitValue" | "omitValueOfVersions">,
-    Pick<ShardCallOptions, "after" | "balance" | "urgency"> {
+    Pick<ShardCallOptions, "balance" | "urgency"> {
   /**
    * The number of reads of this key that the near cache has answered since the last call. Absent: the edge has no near
    * cache.

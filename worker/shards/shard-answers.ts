@@ -10,7 +10,7 @@ export const TOPOLOGY_UNSTABLE: FinalRefusal = {
   term: 0,
 };
 
-const STRONGEST_FIRST: readonly ConsistencyLevel[] = ["strong", "session", "bounded", "eventual"];
+const STRONGEST_FIRST: readonly ConsistencyLevel[] = ["strong", "bounded", "eventual"];
 
 export function weakest(levels: readonly ConsistencyLevel[]): ConsistencyLevel | undefined {
   return STRONGEST_FIRST.findLast((level) => levels.includes(level));

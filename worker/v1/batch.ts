@@ -5,7 +5,7 @@ import * as z from "zod/mini";
 import type { Problem } from "../../common/http/problem.ts";
 import { BATCH_OPERATIONS_MAX, type BatchItem } from "../../durable/wire/protocol.ts";
 import type { KvDeps, WaitUntil } from "../router/context.ts";
-import { jsonListReply, refusalReply } from "../router/replies.ts";
+import { jsonListReply } from "../router/replies.ts";
 import { route } from "../router/route.ts";
 import { MANY } from "../router/route-headers.ts";
 import { SHARD_PROBLEMS } from "../router/route-problems.ts";
@@ -49,19 +49,13 @@ export const batchRoutes = [
     problems: SHARD_PROBLEMS,
     async handler(c) {
       const { deps, waitUntil } = c.var;
-      const many = readMany(deps, c.req.raw.headers);
+      const { namespace, options } = readMany(deps, c.req.raw.headers);
       const body = c.req.valid("json");
-      const { namespace, options } = many;
       const read = await Promise.all(body.operations.map((operation) => batchOperationOf(namespace, operation)));
       const operations = read.flatMap((one) => (one.ok ? [one.value] : []));
       const batch = deps.client.batch(operations, options);
       waitUntil(batch);
-      const { items, from, level } = await batch;
-      const foreign = items.find(isForeign);
-      if (foreign !== undefined && from.length === 0) {
-        await endingFillsIn(deps.client, namespace, body, waitUntil);
-        return refusalReply(foreign);
-      }
+      const { items, level } = await batch;
       extendAccessed(deps, operations, items, waitUntil);
       let at = 0;
       const list = read.map((one) => {
@@ -75,19 +69,13 @@ export const batchRoutes = [
       );
       const leases = { operations: body.operations.filter((_, index) => refused[index]) };
       await endingFillsIn(deps.client, namespace, leases, waitUntil);
-      const hasWritten = operations.some(({ kind }) => kind !== "get");
-      const headers = manyHeaders(deps, many, from, level, hasWritten);
-      return jsonListReply(deps.memory, { name: "results", list, jsonOf: resultOf }, {}, headers);
+      return jsonListReply(deps.memory, { name: "results", list, jsonOf: resultOf }, {}, manyHeaders(level));
     },
   }),
 ];
 
 function resultOf(item: BatchItem | FinalRefusal | Problem): ApiResult {
   return "slug" in item ? resultOfProblem(item) : resultOfItem(item);
-}
-
-function isForeign(item: BatchItem | FinalRefusal): item is FinalRefusal {
-  return "code" in item && item.code === "foreign_bookmark";
 }
 
 /** Renews the sliding lifetimes of the values that were read. The reply does not wait for that. */

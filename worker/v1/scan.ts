@@ -63,7 +63,7 @@ export const scanRoutes = [
       const many = readMany(deps, c.req.raw.headers);
       const { prefix = "", start, end, reverse, limit, cursor, values } = c.req.valid("query");
       const listing = { namespace: many.namespace, prefix, start, end, reverse: reverse === "true" };
-      const scope: CursorScope = { cluster: deps.bookmarkTag, ...listing };
+      const scope: CursorScope = { cluster: deps.clusterTag, ...listing };
       const page = await deps.client.scan({
         ...many.options,
         ...listing,
@@ -72,12 +72,12 @@ export const scanRoutes = [
         withValues: values === "true",
       });
       if (page.status !== "ok") return refusalReply(page);
-      const { items, next, from, level } = page;
+      const { items, next, level } = page;
       return jsonListReply(
         deps.memory,
         { name: "items", list: [...items], jsonOf: itemOf },
         { cursor: next === undefined ? undefined : encodeCursor(scope, next) },
-        manyHeaders(deps, many, from, level),
+        manyHeaders(level),
       );
     },
   }),

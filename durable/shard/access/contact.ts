@@ -1,5 +1,5 @@
 // Tracks the last contact with the leader, for reads that do not ask it. A quiescent group sends no messages, so a
-// replica could miss the newest write forever, and its clock could fall behind. Platform-free.
+// replica could miss the newest write forever. Platform-free.
 
 import { inTime } from "../../../common/time/in-time.ts";
 import { voterOrder } from "../../raft/rounds.ts";
@@ -8,12 +8,6 @@ import type { Services } from "../mechanisms/services.ts";
 
 /** How long after the last contact a replica answers `eventual` reads without asking another replica. */
 export const EVENTUAL_AGE_MS_MAX = 60_000;
-
-/**
- * How long after the leader's last message a follower knows the shard's time. Its clock may lag by CLOCK_DRIFT_MAX of
- * this, so that a value may appear again for half a second after its expiry.
- */
-export const TIME_KNOWN_MS = 10_000;
 
 /** How long an `eventual` read waits for the other replica. Without an answer, it reads the local state. */
 const ANSWER_MS_MAX = 250;
@@ -27,12 +21,6 @@ export class Contact {
 
   constructor(deps: ContactDeps) {
     this.#deps = deps;
-  }
-
-  /** Whether this replica knows what has expired by now. */
-  knowsTime(nowMs: number): boolean {
-    const { leaderClock, role } = this.#deps.core.status;
-    return role === "leader" || (leaderClock !== undefined && nowMs - leaderClock.receivedMs < TIME_KNOWN_MS);
   }
 
   /** Whether this replica may have missed writes for longer than an `eventual` read allows. */

@@ -5,21 +5,21 @@ import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts
 import { INTENT_TIMEOUT_MS } from "../../../common/keys/limits.ts";
 import type { Outcome } from "../../store/command.ts";
 import type { Entry, RowPosition } from "../../store/model/entry.ts";
-import type { Provenance, Refusal, ShardHeader, WriteReply } from "../../wire/protocol.ts";
+import type { Freshness, Provenance, Refusal, ShardHeader, WriteReply } from "../../wire/protocol.ts";
 import { replicaOf } from "../host/ownership.ts";
 import type { Ports } from "../host/replica-options.ts";
 import type { Concerned } from "../mechanisms/held-replies.ts";
 import { type Claim, readClaim } from "../mechanisms/lock-queue.ts";
 import type { Known, WriteResult } from "../mechanisms/pending-write.ts";
 import type { Services } from "../mechanisms/services.ts";
-import type { Answer, RoutedFreshness } from "./answer.ts";
+import type { Answer } from "./answer.ts";
 import type { ReadBarrier } from "./read-barrier.ts";
 
-export const STRONG: RoutedFreshness = { level: "strong" };
+export const STRONG: Freshness = { level: "strong" };
 
 /** What a read needs before it may look at the store. */
 export interface KeyRead {
-  readonly freshness: RoutedFreshness;
+  readonly freshness: Freshness;
   /** Keys whose slots this shard must still own after all waits. Empty: the caller checks each slot as it reads. */
   readonly keys: readonly RowPosition[];
   /** The locks to wait for. If it lists keys, the read also waits until their expiry is decided. Absent: it waits for neither. */
@@ -30,8 +30,6 @@ export interface KeyRead {
   readonly allowsReadReplica?: boolean | undefined;
   /** The key of an `eventual` read, which ignores an intent that is recent or cannot be resolved. */
   readonly mayPassIntentOf?: string | undefined;
-  /** Whether the answer is the same at any time. Absent: it may depend on what has expired. */
-  readonly isTimeless?: (() => boolean) | undefined;
 }
 
 /** The store as one read may see it. Valid only until the function that receives it returns. */
@@ -88,14 +86,13 @@ export class KeyAccess {
       // Race: a slot may have moved while the read waited.
       keys.map(({ slot }) => guard.ownerRefusal(slot)).find(Boolean) ??
       answer(this.#view(level, atMs, hasPassedIntent)) ??
-      barrier.afterOpenEntries(level, atMs, whenFree);
+      barrier.afterOpenEntries(atMs, whenFree);
     const whenFree: Answer<T | Refusal> = claim === undefined ? look : barrier.unlocked(claim, look, read.maxStaleMs);
     const pass: Answer<T | Refusal> = (level, atMs) => look(level, atMs, true);
     return barrier.serve(
       read.freshness,
       read.mayPassIntentOf === undefined ? whenFree : this.#orPast(read.mayPassIntentOf, whenFree, pass),
       read.allowsReadReplica === true ? () => keys.every(({ key }) => held.isServedEverywhere(key)) : undefined,
-      read.isTimeless,
     );
   }
 
@@ -107,14 +104,14 @@ export class KeyAccess {
   }
 
   /** Turns the result of a write into its reply. One that was not applied sends the caller to the leader or the new owner. */
-  writeReply(result: WriteResult | Known, epoch: number): WriteReply {
+  writeReply(result: WriteResult | Known): WriteReply {
     const { core, guard, leadership, store } = this.#deps;
     switch (result.status) {
       case "known":
-        return { status: "ok", outcome: result.outcome, clockMs: result.clockMs, from: guard.provenance(epoch) };
+        return { status: "ok", outcome: result.outcome, clockMs: result.clockMs, from: guard.provenance() };
       case "applied": {
         const { outcome, term, index } = result;
-        const from = { ...guard.provenance(epoch), term, index };
+        const from = { ...guard.provenance(), term, index };
         return { status: "ok", outcome, from: withIntentPositions(from, outcome), clockMs: store.clockMs };
       }
       case "unknown":
@@ -143,9 +140,9 @@ export class KeyAccess {
     return this.#deps.leadership.notLeader();
   }
 
-  /** Describes which replica answers, for an edge that routes by `epoch`. */
-  provenance(epoch: number): Provenance {
-    return this.#deps.guard.provenance(epoch);
+  /** Describes which replica answers. */
+  provenance(): Provenance {
+    return this.#deps.guard.provenance();
   }
 
   /** The shard's time (shard-clock.ts). */
@@ -189,8 +186,8 @@ export class KeyAccess {
   }
 }
 
-/** Adds the positions of a transaction's intents, so that its session finds either these or the new values. */
+/** Adds the positions of a transaction's intents in the logs of its other shards. */
 export function withIntentPositions(from: Provenance, outcome: Outcome): Provenance {
   if (outcome.kind !== "transaction" || outcome.places === undefined) return from;
-  return { ...from, past: [...(from.past ?? []), ...outcome.places] };
+  return { ...from, intents: outcome.places };
 }

@@ -2,25 +2,17 @@
 // that is fresh enough, and otherwise after a round with a majority. Request paths use it through KeyAccess. Platform-free.
 
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
-import type { RaftNode } from "../../raft/raft-node.ts";
 import { encodeBatch } from "../../store/batch-codec.ts";
 import type { Freshness, Refusal } from "../../wire/protocol.ts";
 import { LEADER_WAIT_MS } from "../host/ports.ts";
 import type { Options, Ports } from "../host/replica-options.ts";
 import { type Claim, LOCKED_REASON } from "../mechanisms/lock-queue.ts";
 import type { Services } from "../mechanisms/services.ts";
-import { type Answer, hasImplausibleTerm, type RoutedFreshness } from "./answer.ts";
+import type { Answer } from "./answer.ts";
 import { Contact } from "./contact.ts";
 import { ReadQueue } from "./read-queue.ts";
 import { ReplicaReads } from "./replica-reads.ts";
 
-/** How long a session read waits for its bookmark. After that, the client is sent to the leader. */
-const SESSION_WAIT_MS = 60;
-/**
- * If a follower lacks more entries than this, a session read does not wait: they would not arrive within
- * SESSION_WAIT_MS.
- */
-const SESSION_ENTRIES_MAX = 1_000;
 /**
  * How long a linearizable read without a lease waits for a majority: as long as an edge tries a request. A leader without
  * a majority steps down sooner, and refuses its reads then. A leader on slow links keeps its office, so it must serve them.
@@ -53,14 +45,8 @@ export class ReadBarrier {
   /**
    * Calls `answer` as soon as the store is as fresh as the request asks. `answer` runs in the same turn in which that
    * becomes known. `isEverywhere`: whether read replicas may answer the request at level `strong`. Absent: they may not.
-   * `isTimeless`: whether the answer is the same at any time. Absent: it may depend on what has expired.
    */
-  serve<T>(
-    request: RoutedFreshness,
-    answer: Answer<T>,
-    isEverywhere?: () => boolean,
-    isTimeless: () => boolean = () => false,
-  ): T | Refusal | Promise<T | Refusal> {
+  serve<T>(request: Freshness, answer: Answer<T>, isEverywhere?: () => boolean): T | Refusal | Promise<T | Refusal> {
     const { core, driver, ports, telemetry } = this.#deps;
     const nowMs = ports.timers.now();
     telemetry.count("reads");
@@ -72,36 +58,16 @@ export class ReadBarrier {
         return isEverywhere() ? answer(level, atMs) : this.#deps.leadership.notLeader();
       });
     }
-    if (driver.serveFromLease(nowMs)) {
-      if (isBeyond(request, core.status)) return futureBookmark(request, core.status);
-      return answer("strong", nowMs);
-    }
+    if (driver.serveFromLease(nowMs)) return answer("strong", nowMs);
     if (request.level !== "strong") core.noteActivity("follower_read", nowMs);
     switch (request.level) {
       case "eventual":
-        return this.#contact.isLost(nowMs) ? this.#afterContact(request, answer) : answer("eventual", nowMs);
+        return this.#contact.isLost(nowMs) ? this.#afterContact(answer) : answer("eventual", nowMs);
       case "bounded":
         if (nowMs - core.status.freshAsOfMs <= (request.boundMs ?? 0)) return answer("bounded", nowMs);
-        return this.#fromLeader(request, answer);
-      case "session": {
-        const { after: seen, isAcknowledged } = request;
-        const after = seen?.index ?? 0;
-        const isUnapplied = isAcknowledged === true && core.status.appliedIndex < after;
-        if (isUnapplied && seen !== undefined) driver.turn(() => core.learnCommitted(seen));
-        // The client has seen a newer topology than this replica could get. In that topology, another shard may own the
-        // slot, although the log applied here does not show it yet. The leader knows.
-        if ((request.epoch ?? 0) > ports.ownership.epoch) return this.#fromLeader(request, answer);
-        if (hasImplausibleTerm(seen, core.status)) return this.#fromLeader(request, answer);
-        // Race: the session may have seen a value expire elsewhere. A follower that has restarted while its group is
-        // quiescent does not know the time, and would show the value again.
-        if (!this.#contact.knowsTime(nowMs) && !isTimeless()) return this.#fromLeader(request, answer);
-        if (core.status.appliedIndex >= after) return answer("session", nowMs);
-        return core.status.role === "leader"
-          ? this.#fromLeader(request, answer)
-          : this.#afterIndex(request, after, nowMs, answer);
-      }
+        return this.#fromLeader(answer);
       case "strong":
-        return this.#fromLeader(request, answer);
+        return this.#fromLeader(answer);
     }
   }
 
@@ -114,12 +80,10 @@ export class ReadBarrier {
     const { core, driver, locks, ports } = this.#deps;
     const keys = typeof claim.keys === "function" ? [] : claim.keys;
     const whenDecided: Answer<T | Refusal> = (level, nowMs) =>
-      this.#isUndecided(keys, level, nowMs, maxStaleMs)
-        ? this.afterOpenEntries(level, nowMs, whenFree)
-        : answer(level, nowMs);
+      this.#isUndecided(keys, level, nowMs, maxStaleMs) ? this.afterOpenEntries(nowMs, whenFree) : answer(level, nowMs);
     const whenFree: Answer<T | Refusal> = (level, nowMs) => {
       if (locks.isIdle || locks.isFree(claim)) return whenDecided(level, nowMs);
-      if (core.status.role !== "leader") return this.#fromLeader({ level: "strong" }, whenFree);
+      if (core.status.role !== "leader") return this.#fromLeader(whenFree);
       return new Promise((resolve) => {
         const settle = (isFree: boolean) =>
           resolve(isFree ? whenDecided(level, nowMs) : this.#deps.leadership.notApplied(LOCKED_REASON));
@@ -136,16 +100,15 @@ export class ReadBarrier {
   }
 
   /**
-   * Calls `answer` when the leader has applied all entries that were stamped before `nowMs`. The read keeps that time, so
-   * later writes cannot delay it again. Other replicas refer the read to the leader. A weaker read becomes a strong one,
-   * because the leadership is not confirmed for its time.
+   * Answers a strong read when the leader has applied all entries that were stamped before `nowMs`. The read keeps that
+   * time, so later writes cannot delay it again. A replica that no longer leads refers the read to the leader.
    */
-  async afterOpenEntries<T>(level: ConsistencyLevel, nowMs: number, answer: Answer<T>): Promise<T | Refusal> {
+  async afterOpenEntries<T>(nowMs: number, answer: Answer<T>): Promise<T | Refusal> {
     const { core, driver, ports } = this.#deps;
     const { tenure } = core.status;
     // The caller may be inside a turn, and turns do not nest.
     await Promise.resolve();
-    if (tenure === undefined || level !== "strong") return this.#fromLeader({ level: "strong" }, answer);
+    if (tenure === undefined) return this.#fromLeader(answer);
     if (this.#queue.isFull) return { status: "overloaded", retryAfterMs: LEADER_WAIT_MS };
     let applied: Promise<boolean> | undefined;
     driver.turn((turnMs) => {
@@ -158,7 +121,7 @@ export class ReadBarrier {
     });
     const isDecided = (await applied) === true && core.status.tenure === tenure;
     return isDecided
-      ? answer(level, nowMs)
+      ? answer("strong", nowMs)
       : this.#deps.leadership.notApplied("no majority has stored the last write in time");
   }
 
@@ -183,13 +146,13 @@ export class ReadBarrier {
   }
 
   /** Answers an `eventual` read of a replica that has not heard of its leader for long. */
-  async #afterContact<T>(request: Freshness, answer: Answer<T>): Promise<T | Refusal> {
+  async #afterContact<T>(answer: Answer<T>): Promise<T | Refusal> {
     const { core, ports } = this.#deps;
-    if (core.status.role === "leader" || (await this.#contact.isBehind())) return this.#fromLeader(request, answer);
+    if (core.status.role === "leader" || (await this.#contact.isBehind())) return this.#fromLeader(answer);
     return answer("eventual", ports.timers.now());
   }
 
-  async #fromLeader<T>(request: Freshness, answer: Answer<T>): Promise<T | Refusal> {
+  async #fromLeader<T>(answer: Answer<T>): Promise<T | Refusal> {
     const { core, driver, ports } = this.#deps;
     if (core.status.role !== "leader") {
       const elsewhere = await this.#deps.leadership.require(ports.timers.now() + LEADER_WAIT_MS);
@@ -206,36 +169,6 @@ export class ReadBarrier {
       if (core.status.role !== "leader") return this.#deps.leadership.notLeader();
       return this.#deps.leadership.unavailable("no majority confirmed the leadership in time");
     }
-    if (isBeyond(request, core.status)) return futureBookmark(request, core.status);
     return answer("strong", askedMs);
   }
-
-  async #afterIndex<T>(request: Freshness, index: number, nowMs: number, answer: Answer<T>): Promise<T | Refusal> {
-    const { core, driver, ports } = this.#deps;
-    // A leader that skips this follower sends the entry only with the next one.
-    if (core.status.mayBeSkipped || this.#queue.isFull || index - core.status.appliedIndex > SESSION_ENTRIES_MAX)
-      return core.status.leader === undefined ? this.#fromLeader(request, answer) : this.#deps.leadership.notLeader();
-    const waited = this.#queue.waitFor(index, nowMs + SESSION_WAIT_MS);
-    driver.turn();
-    if (await waited) return answer("session", ports.timers.now());
-    return this.#deps.leadership.unavailable(`this replica has applied ${core.status.appliedIndex}, not yet ${index}`);
-  }
-}
-
-type LogState = Pick<RaftNode["status"], "appliedIndex" | "term">;
-
-function isBeyond({ level, after }: Freshness, log: LogState): boolean {
-  return level === "session" && ((after?.index ?? 0) > log.appliedIndex || hasImplausibleTerm(after, log));
-}
-
-/**
- * Refuses a bookmark that is ahead of the leader. The leader has applied everything that was ever acknowledged, so such
- * a bookmark belongs to another shard's log.
- */
-function futureBookmark({ after }: Freshness, { appliedIndex, term }: LogState): Refusal {
-  return {
-    status: "invalid",
-    code: "foreign_bookmark",
-    reason: `the bookmark is at term ${after?.term}, index ${after?.index}, but this shard is at ${term}, ${appliedIndex}`,
-  };
 }

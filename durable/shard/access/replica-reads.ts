@@ -3,11 +3,11 @@
 
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
 import { RecentMinimum } from "../../raft/recent-minimum.ts";
-import type { Refusal } from "../../wire/protocol.ts";
+import type { Freshness, Refusal } from "../../wire/protocol.ts";
 import { SUBSCRIPTION_MS } from "../../wire/shipping-protocol.ts";
 import type { Options, Ports } from "../host/replica-options.ts";
 import type { Services } from "../mechanisms/services.ts";
-import { type Answer, hasImplausibleTerm, type RoutedFreshness } from "./answer.ts";
+import type { Answer } from "./answer.ts";
 import { WAITING_READS_MAX } from "./read-queue.ts";
 
 /**
@@ -28,12 +28,6 @@ const ASK_AT_AGE = 0.5;
  */
 const ASK_AHEAD_TRIPS = 1.5;
 
-/**
- * How long a read waits for an entry that the leader has probably just sent. The leader sends it at the moment at which
- * it answers the writer. After this time the replica asks.
- */
-const ENTRY_DUE_MS = 20;
-
 /** How long a read waits beyond a round trip: enough for the leader to start and to confirm its leadership. */
 const LEADER_START_MS = 300;
 
@@ -43,7 +37,6 @@ interface WaitingRead {
   readonly isStrong: boolean;
   /** Greatest age of the data, in milliseconds. Strong reads need data that is newer than the read, or leased. */
   readonly ageMsMax: number;
-  readonly index: number;
   readonly settle: (isFresh: boolean) => void;
 }
 
@@ -71,10 +64,9 @@ export class ReplicaReads {
   }
 
   /** Like `ReadBarrier.serve`. Refuses what only the leader can answer, and names the leader. */
-  serve<T>(request: RoutedFreshness, answer: Answer<T>): T | Refusal | Promise<T | Refusal> {
+  serve<T>(request: Freshness, answer: Answer<T>): T | Refusal | Promise<T | Refusal> {
     const { core, driver, ports } = this.#deps;
-    const { level, after, epoch = 0, boundMs = 0 } = request;
-    if (epoch > ports.ownership.epoch) return this.#deps.leadership.notLeader();
+    const { level, boundMs = 0 } = request;
     const nowMs = ports.timers.now();
     const isStrong = level === "strong";
     driver.replication.receiver.noteRead(nowMs, isStrong);
@@ -84,22 +76,18 @@ export class ReplicaReads {
         ? Math.min(boundMs, READ_REPLICA_AGE_MS_MAX)
         : READ_REPLICA_AGE_MS_MAX;
     const ageMs = this.#ageAt(nowMs, isStrong);
-    const index = level === "session" || isStrong ? (after?.index ?? 0) : 0;
     if (this.#isRenewalDue(level, ageMsMax, ageMs, nowMs) && this.#mayAsk(nowMs)) driver.turn(() => this.#ask(nowMs));
-    // The replica knows the shard's term only while it is fresh. The leader has to judge a bookmark of an unlikely term.
-    const fresh = (): T | Refusal | Promise<T> =>
-      hasImplausibleTerm(after, core.status) ? this.#deps.leadership.notLeader() : answer(level, ports.timers.now());
-    if (ageMs <= ageMsMax && core.status.appliedIndex >= index) return fresh();
+    if (ageMs <= ageMsMax) return answer(level, nowMs);
     // Data never arrives fresh enough for a bound below the round trip.
     const isTooStrict = !isStrong && Number.isFinite(this.#arrivalAgeMs.value) && ageMsMax < this.#arrivalAgeMs.value;
     if (isTooStrict || this.#waiting.length >= WAITING_READS_MAX) return this.#deps.leadership.notLeader();
     const waited = new Promise<boolean>((settle) => {
       const deadlineMs = nowMs + core.status.config.roundTripMsMax + LEADER_START_MS;
-      this.#waiting.push({ sinceMs: nowMs, deadlineMs, isStrong, ageMsMax, index, settle });
+      this.#waiting.push({ sinceMs: nowMs, deadlineMs, isStrong, ageMsMax, settle });
     });
-    // The timer also makes the driver check the deadlines of waiting reads.
-    ports.timers.after(ENTRY_DUE_MS, () => driver.backgroundTurn());
-    return waited.then((isFresh) => (isFresh ? fresh() : this.#deps.leadership.notLeader()));
+    // The turn makes the driver check the deadlines of waiting reads.
+    driver.backgroundTurn();
+    return waited.then((isFresh) => (isFresh ? answer(level, ports.timers.now()) : this.#deps.leadership.notLeader()));
   }
 
   /**
@@ -133,22 +121,16 @@ export class ReplicaReads {
     if (this.#waiting.length === 0) return;
     const waiting = this.#waiting;
     this.#waiting = waiting.filter((read) => !this.#maybeSettle(read, nowMs));
-    const isDue = this.#waiting.some(
-      ({ sinceMs, isStrong, ageMsMax }) => this.#ageAt(nowMs, isStrong) > ageMsMax || nowMs - sinceMs >= ENTRY_DUE_MS,
-    );
-    if (isDue && this.#mayAsk(nowMs)) this.#ask(nowMs);
+    if (this.#waiting.length > 0 && this.#mayAsk(nowMs)) this.#ask(nowMs);
   }
 
   #maybeSettle(read: WaitingRead, nowMs: number): boolean {
-    const { sinceMs, deadlineMs, isStrong, ageMsMax, index, settle } = read;
-    const { appliedIndex, freshAsOfMs } = this.#deps.core.status;
+    const { sinceMs, deadlineMs, isStrong, ageMsMax, settle } = read;
+    const { freshAsOfMs } = this.#deps.core.status;
     // An append that left the leader after the read came has everything that the read must see.
     const isNew = isStrong && freshAsOfMs >= sinceMs;
-    const isFresh = appliedIndex >= index && (isNew || this.#ageAt(nowMs, isStrong) <= ageMsMax);
-    // Everything that was acknowledged when the read came is here, but not the entry that it asks for. The leader has
-    // to judge such a bookmark.
-    const isUnknown = appliedIndex < index && freshAsOfMs >= sinceMs;
-    if (!isFresh && !isUnknown && nowMs < deadlineMs) return false;
+    const isFresh = isNew || this.#ageAt(nowMs, isStrong) <= ageMsMax;
+    if (!isFresh && nowMs < deadlineMs) return false;
     settle(isFresh);
     return true;
   }

@@ -79,8 +79,8 @@ export class LogReceiver {
     const source = { term, leader: watermark === undefined ? undefined : from };
     // The clocks of two leaders cannot be compared.
     const isNewLeader = watermark !== undefined && (term > status.term || from !== status.leader);
-    const { drained, freshAsOfMs } = status;
-    const known = { drained, freshAsOfMs, leaderClock: isNewLeader ? undefined : status.leaderClock };
+    const { freshAsOfMs } = status;
+    const known = { freshAsOfMs, leaderClock: isNewLeader ? undefined : status.leaderClock };
     const added = entries.filter(({ index }) => index > status.lastIndex);
     // Damaged entries are sent again for a later read or sync. Asking at once could repeat for ever, because the damage
     // may be in the sender's log.
@@ -108,7 +108,6 @@ export class LogReceiver {
     return {
       freshAsOfMs: isComplete ? Math.max(known.freshAsOfMs, asOfMs) : known.freshAsOfMs,
       leaderClock: isNewest ? { sentAtMs, receivedMs: nowMs, asOfMs } : known.leaderClock,
-      drained: isNewest && isComplete && watermark.isDrained ? { index: commit, atMs: sentAtMs } : known.drained,
     };
   }
 

@@ -252,7 +252,7 @@ export class LogShipper {
   }
 
   #flushTo(subscription: Subscription, leader: LeaderStatus, leases: ReadLeases, nowMs: number): void {
-    const { commitIndex, isMembershipCommitted, lastIndex, membership } = this.#core.status;
+    const { commitIndex, isMembershipCommitted, membership } = this.#core.status;
     const { id, instance, request, wantsLease } = subscription;
     const freshAsOfMs = freshnessOf(subscription, leader, this.#coreTimeMs(nowMs));
     const isAnswerable = request !== undefined && freshAsOfMs >= request.clockMs;
@@ -282,8 +282,7 @@ export class LogShipper {
       // A reply that brings everything needs no acknowledgement. The next `subscribe` shows whether it has arrived.
       const wantsAck = !subscription.isCalling || subscription.inFlight > 0 || !isComplete || leases.isAwaited(holder);
       if (wantsAck) subscription.inFlight++;
-      const isDrained = leader.leaseHeld && commitIndex === lastIndex;
-      const watermark = { commit: commitIndex, sentAtMs: nowMs, freshAsOfMs, instance, isLeased, settled, isDrained };
+      const watermark = { commit: commitIndex, sentAtMs: nowMs, freshAsOfMs, instance, isLeased, settled };
       this.#send({ ...append, ack: wantsAck ? "received" : "gap", watermark });
     }
     if (subscription.request === undefined) subscription.isCalling = false;

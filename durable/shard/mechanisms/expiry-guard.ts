@@ -5,9 +5,7 @@
 //
 //   ── stamp of the touch ── expiry ── read ── the touch is applied ──▶
 //
-// So a value counts as expired or stale only once no entry with an earlier stamp can change it any more.
-// Followers and read replicas know that up to the last message that the leader sent while its log was drained. This is
-// the "closed timestamp" of Taft et al., "CockroachDB: The Resilient Geo-Distributed SQL Database", 2020.
+// So for a strong read, a value counts as expired or stale only once no entry with an earlier stamp can change it.
 
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
 import { slotOf } from "../../../routing/slots.ts";
@@ -74,26 +72,19 @@ export class ExpiryGuard {
   }
 
   /** The earliest time at which an entry that is not applied here may change the key. Infinite: the read need not care. */
-  #finalUntilMs(key: string, { level, clockMs }: ReadTime): number {
+  #finalUntilMs(key: string, { level }: ReadTime): number {
     const { core, store } = this.#deps;
     // The weaker levels promise no order between reads.
-    if (store.usage.expiring === 0 || level === "bounded" || level === "eventual") return Number.POSITIVE_INFINITY;
+    if (store.usage.expiring === 0 || level !== "strong") return Number.POSITIVE_INFINITY;
     if (core.status.isReadOnly && core.status.role === "leader") return Number.POSITIVE_INFINITY;
     // Only a leader knows all open entries, and only after it has committed one of its own term. Until then, an entry
     // that it lacks may still be committed by a later leader (Raft paper, figure 8).
-    if (core.status.appliedIndex < (core.status.tenure?.startIndex ?? Number.POSITIVE_INFINITY)) {
-      const { drained } = core.status;
-      const isApplied = drained !== undefined && drained.index <= core.status.appliedIndex;
-      return isApplied ? Math.max(drained.atMs, store.clockMs) : store.clockMs;
-    }
-    // Race: a leader without a lease answers session reads, but may be deposed. Its successor's entries are stamped after
-    // the last confirmation of its leadership.
-    const ledUntilMs = level === "session" ? (core.leaderStatus(clockMs)?.quorumAckMs ?? 0) : Number.POSITIVE_INFINITY;
+    if (core.status.appliedIndex < (core.status.tenure?.startIndex ?? Number.POSITIVE_INFINITY)) return store.clockMs;
     const open = this.#proposed.find((proposed) => {
       proposed.keys ??= keysIn(proposed.batch);
       return proposed.keys.has(key);
     });
-    return Math.max(Math.min(open?.batch.stampMs ?? ledUntilMs, ledUntilMs), store.clockMs);
+    return Math.max(open?.batch.stampMs ?? Number.POSITIVE_INFINITY, store.clockMs);
   }
 }
 

@@ -5,8 +5,7 @@ import { slotOf } from "../../../routing/slots.ts";
 import { slotsOfShard } from "../../../routing/topology/topology.ts";
 import { isMembershipOf } from "../../raft/membership-plan.ts";
 import type { RaftNode } from "../../raft/raft-node.ts";
-import type { Mutation, ShardPosition } from "../../store/command.ts";
-import type { SlotTable } from "../../store/state/slots.ts";
+import type { Mutation } from "../../store/command.ts";
 import { slotBitmap } from "../../store/state/slots.ts";
 import type { Store } from "../../store/store.ts";
 import type { MovedSlot, Provenance, Refusal, RequestHeader, ShardHeader } from "../../wire/protocol.ts";
@@ -22,9 +21,6 @@ import { roleOf } from "./leadership.ts";
  */
 export const WAKE_EVERY_MS = 1_000;
 
-/** An epoch that no topology has reached: it is greater than all of them. */
-const NOT_YET = Number.POSITIVE_INFINITY;
-
 interface RequestGuardDeps {
   readonly options: Pick<ShardReplicaOptions, "name" | "replica" | "shard">;
   readonly ports: Pick<ShardReplicaPorts, "ownership" | "timers" | "wakeUp">;
@@ -37,14 +33,6 @@ interface RequestGuardDeps {
 export class RequestGuard {
   readonly #deps: RequestGuardDeps;
   #wokenMs = Number.NEGATIVE_INFINITY;
-  /**
-   * The last result of `#allRecordedIn`, which is `epoch`. It was computed from `past` and the topology of `seenEpoch`.
-   */
-  #recorded: { past: readonly ShardPosition[]; seenEpoch: number; epoch: number } = {
-    past: [],
-    seenEpoch: 0,
-    epoch: 0,
-  };
 
   constructor(deps: RequestGuardDeps) {
     this.#deps = deps;
@@ -73,8 +61,7 @@ export class RequestGuard {
    * not the topology.
    *
    * Race: a slot may leave this shard and come back. A follower that has applied neither move still returns old values.
-   * That is safe. A client that has seen newer values either routes by a topology that knows the last move, or has a
-   * bookmark from after the first move.
+   * That is safe: its data is as old as its log, and each consistency level checks the age of the log.
    */
   ownerRefusal(slot: number): Refusal | undefined {
     const { core, options, ports, store } = this.#deps;
@@ -162,38 +149,17 @@ export class RequestGuard {
     return isVoter && lost === undefined ? undefined : this.#deps.leadership.notLeader();
   }
 
-  /**
-   * Describes which replica answers, and how much of the log it has applied. `epoch`: epoch of the topology by which
-   * the edge routed the request.
-   */
-  provenance(epoch: number): Provenance {
-    const { core, options, store } = this.#deps;
+  /** Describes which replica answers, and how much of the log it has applied. */
+  provenance(): Provenance {
+    const { core, options } = this.#deps;
     const { term, appliedIndex } = core.status;
-    const from = {
+    return {
       shard: options.shard,
       replica: options.replica,
       role: roleOf(core.status),
       term,
       index: appliedIndex,
     };
-    const { slots } = store.shardMetadata;
-    return slots.past.length === 0 || epoch >= this.#allRecordedIn(slots) ? from : { ...from, past: slots.past };
-  }
-
-  /**
-   * Epoch of a topology that records every move by which a slot came here. NOT_YET: the newest topology does not record
-   * all of them. A client that has seen this epoch needs no `past`, because replicas of a former owner return no old
-   * values to it. If they know that topology too, they refuse the request. If not, they ask their leader
-   * (`ReadBarrier.serve`).
-   */
-  #allRecordedIn(slots: SlotTable): number {
-    const { view, epoch } = this.#deps.ports.ownership;
-    const known = this.#recorded;
-    if (known.past === slots.past && (known.epoch < NOT_YET || known.seenEpoch === epoch)) return known.epoch;
-    let isRecorded = true;
-    for (const { slot, since } of slots.records()) isRecorded &&= view.movedAt(slot) >= since;
-    this.#recorded = { past: slots.past, seenEpoch: epoch, epoch: isRecorded ? epoch : NOT_YET };
-    return this.#recorded.epoch;
   }
 
   /** Until a shard takes part in a move, its log lists no slots. This puts the topology's list before the first step. */

@@ -369,26 +369,21 @@ export class SlotMover {
   }
 
   async #finish(steps: Steps, move: SlotMove): Promise<void> {
-    const { core, options, store } = this.#deps;
-    const { slots } = store.shardMetadata;
-    const record = slots.record(move.slot);
+    const { store } = this.#deps;
+    const record = store.shardMetadata.slots.record(move.slot);
     if (record?.state !== "moved" || record.move !== move.epoch) throw new MoveInterrupted();
     const { slot, attempt, revision } = record;
     invariant(
       attempt <= revision && revision <= store.revision,
       "a slot leaves at a revision between its attempt and now",
     );
-    // `past`: log positions of all earlier owners. A client that has seen the target's `own` entry has also seen this
-    // log up to `appliedIndex`, and the older logs up to the positions that this shard knows.
-    const before = slots.past.flatMap(({ shard, index }) => (shard === move.to ? [] : [{ shard, index }]));
     // A read replica of this shard may still answer for the slot. The new owner must not change it before that ends.
     await this.#deps.held.settled([slot]);
-    const past = [...before, { shard: options.shard, index: core.status.appliedIndex }];
     const records = [...store.shardMetadata.transactions.records.values()].filter((one) => one.slot === slot);
     steps.isUrgent = true;
     // Until the target owns the slot, no shard serves it.
     await steps.targetDone({
-      mutation: { kind: "move", step: "own", slot, move: move.epoch, attempt, revision, past, records },
+      mutation: { kind: "move", step: "own", slot, move: move.epoch, attempt, revision, records },
     });
     this.#reports.add("completeMoves", move);
   }

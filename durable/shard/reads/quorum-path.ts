@@ -184,7 +184,7 @@ export class QuorumPath {
       if (bytesLeft < 0) return undefined;
       items.push({ kind: "entry", entry });
     }
-    return { items, isPending, voters: core.status.membership.voters, clockMs, from: access.provenance(request.epoch) };
+    return { items, isPending, voters: core.status.membership.voters, clockMs, from: access.provenance() };
   }
 
   #count({ counts, keys }: QuorumReadRequest, { items }: QuorumResult, nowMs: number): void {

@@ -1,7 +1,6 @@
 // Reads of one key, and of one part of a large value. Platform-free.
 
 import { partKey } from "../../../common/keys/keyspace.ts";
-import type { Entry } from "../../store/model/entry.ts";
 import type { HotHint, PartReply, PartRequest, ReadOk, ReadReply, ReadRequest } from "../../wire/protocol.ts";
 import { type KeyAccess, type KeyRead, type KeyView, STRONG } from "../access/key-access.ts";
 import type { Ports } from "../host/replica-options.ts";
@@ -28,8 +27,8 @@ export class ReadPath {
 
   /** Answers a read. The method is not async, so that a read without a wait needs no promise. */
   read(request: ReadRequest): ReadReply | Promise<ReadReply> {
-    const { access, store } = this.#deps;
-    const { slot, key, level, maxStaleMs } = request;
+    const { access } = this.#deps;
+    const { key, level, maxStaleMs } = request;
     const keys = [request];
     const read: KeyRead = {
       freshness: request,
@@ -38,7 +37,6 @@ export class ReadPath {
       maxStaleMs,
       allowsReadReplica: true,
       mayPassIntentOf: level === "eventual" ? key : undefined,
-      isTimeless: () => isWithoutLifetime(store.find(slot, key)),
     };
     return access.refusal(request, keys) ?? access.read(read, (view) => this.#answer(request, view));
   }
@@ -46,12 +44,12 @@ export class ReadPath {
   /** Returns one part of a large value. */
   part(request: PartRequest): PartReply | Promise<PartReply> {
     const { access, store } = this.#deps;
-    const { slot, key, upload, part, epoch } = request;
+    const { slot, key, upload, part } = request;
     const refusal = access.refusal(request, [request]);
     if (refusal !== undefined) return refusal;
     const reply = (): Extract<PartReply, { status: "ok" }> => {
       const bytes = store.find(slot, partKey(key, upload, part))?.value;
-      return { status: "ok", bytes, from: access.provenance(epoch) };
+      return { status: "ok", bytes, from: access.provenance() };
     };
     const found = reply();
     // Race: the reader found the value at a replica that is ahead of this one, so the part may not have arrived here
@@ -73,7 +71,7 @@ export class ReadPath {
     const nearCacheHits = view.hasPassedIntent ? undefined : request.nearCacheHits;
     meter.noteLookup(key, entry !== undefined, nowMs, nearCacheHits);
     meter.noteReply(key, found !== undefined, nowMs, nearCacheHits);
-    let reply: ReadOk = { status: "ok", entry: found, level, clockMs, from: access.provenance(request.epoch) };
+    let reply: ReadOk = { status: "ok", entry: found, level, clockMs, from: access.provenance() };
     if (region !== undefined && regions.note(region, 1 + (nearCacheHits ?? 0), nowMs)) {
       reply = { ...reply, hasReadReplica: true };
     }
@@ -89,8 +87,4 @@ export class ReadPath {
       sameForMs: Number.isFinite(changesAtMs) ? Math.max(0, changesAtMs - clockMs) : undefined,
     };
   }
-}
-
-function isWithoutLifetime(entry: Entry | undefined): boolean {
-  return entry?.expiresMs === undefined && entry?.extras?.staleMs === undefined;
 }

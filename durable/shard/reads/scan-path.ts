@@ -102,13 +102,13 @@ export class ScanPath {
   /** Undefined: an entry that is not applied yet may bring back a row of the page (expiry-guard.ts). */
   #read(request: ScanRequest, bytesMax: number, view: KeyView): ScanOk | undefined {
     const { access, options, store } = this.#deps;
-    const { epoch, slots, reverse = false, limit, what } = request;
+    const { slots, reverse = false, limit, what } = request;
     const time = { level: view.level, clockMs: view.clockMs };
     const items: ScanItem[] = [];
     let [count, work, bytesLeft] = [0, 0, bytesMax];
     const page = (nextKey?: string, nextBytes?: number): ScanOk => {
       const next = nextKey && positionBefore(nextKey, reverse);
-      return { status: "ok", items, count, next, nextBytes, ...time, from: access.provenance(epoch) };
+      return { status: "ok", items, count, next, nextBytes, ...time, from: access.provenance() };
     };
     for (const { indexKey, head } of store.index(rangeOf(request), reverse)) {
       if (work >= (options.scanTurnRows ?? TURN_ROWS_MAX)) return page(indexKey);

@@ -81,17 +81,17 @@ export class Coordinator {
       ({ slot }) => slot === whole.slot || this.#deps.guard.ownerRefusal(slot) === undefined,
     );
     if (isLocal && !needsNoEntry(whole)) return this.#deps.writes.write(request);
-    if (isLocal) return this.#deps.guard.headerRefusal(request, whole.key) ?? this.#readLocally(request, whole);
+    if (isLocal) return this.#deps.guard.headerRefusal(request, whole.key) ?? this.#readLocally(whole);
     const reply = this.#deps.guard.headerRefusal(request, whole.key) ?? (await this.#admit(request, whole));
     return reply.status === "ok" ? reply : (this.#deps.writes.firstAnswer(request) ?? reply);
   }
 
-  async #readLocally({ epoch }: WriteRequest, transaction: TransactionMutation): Promise<WriteReply> {
+  async #readLocally(transaction: TransactionMutation): Promise<WriteReply> {
     const reply = await this.#reader.read({ kind: "read", transaction, omitsResults: false });
     if (reply.status !== "ok" || reply.outcome.kind !== "vote") return reply;
-    const from = this.#deps.guard.provenance(epoch);
+    const { from } = reply;
     const ballot = { part: { shard: from.shard, transaction }, vote: reply.outcome, from };
-    return replyOf(this.#deps.store, transaction, [ballot], { ...reply, from });
+    return replyOf(this.#deps.store, transaction, [ballot], reply);
   }
 
   async #admit(request: WriteRequest, whole: TransactionMutation): Promise<WriteReply> {

@@ -41,10 +41,6 @@ export function votesOf(whole: TransactionMutation, ballots: readonly Ballot[]):
   const holds = ballots.every(({ vote }) => vote.holds);
   const resultsOf = (branch: "onSuccess" | "onFailure") =>
     ballots.flatMap(({ part, vote }) => placed(whole[branch], part.transaction[branch], vote[branch]));
-  const places = new Map<number, number>();
-  for (const { shard, index } of ballots.flatMap(({ from }) => [from, ...(from.past ?? [])])) {
-    places.set(shard, Math.max(index, places.get(shard) ?? 0));
-  }
   return {
     holds,
     onSuccess: holds ? resultsOf("onSuccess") : [],
@@ -52,7 +48,7 @@ export function votesOf(whole: TransactionMutation, ballots: readonly Ballot[]):
     participants: ballots.flatMap(({ part, vote: { stamp } }) =>
       stamp === undefined ? [] : [{ slot: part.transaction.slot, stamp }],
     ),
-    places: Array.from(places, ([shard, index]) => ({ shard, index })),
+    places: ballots.map(({ from: { shard, index } }) => ({ shard, index })),
   };
 }
 

@@ -11,7 +11,6 @@ import { commitBranch } from "../../store/commands/transaction.ts";
 import { bytesReturned } from "../../store/model/sizes.ts";
 import type { Store } from "../../store/store.ts";
 import type { Refusal, WriteReply } from "../../wire/protocol.ts";
-import { withIntentPositions } from "../access/key-access.ts";
 import { BATCH_BYTES_MAX } from "../host/queue-limits.ts";
 import type { Ports } from "../host/replica-options.ts";
 import type { Services } from "../mechanisms/services.ts";
@@ -100,10 +99,8 @@ export function replyOf(
   ballots: readonly Ballot[],
   { from, clockMs }: Answered,
 ): WriteReply {
-  const { holds, onSuccess, onFailure, places } = votesOf(whole, ballots);
+  const { holds, onSuccess, onFailure } = votesOf(whole, ballots);
   // Without operations of its own, the branch only puts the results in order and checks their size.
-  const branch = commitBranch(store, { ...whole, onSuccess: [], onFailure: [] }, holds, holds ? onSuccess : onFailure);
-  const others = places.filter(({ shard }) => shard !== from.shard);
-  const outcome = branch.kind === "transaction" && ballots.length > 1 ? { ...branch, places: others } : branch;
-  return { status: "ok", outcome, from: withIntentPositions(from, outcome), clockMs };
+  const outcome = commitBranch(store, { ...whole, onSuccess: [], onFailure: [] }, holds, holds ? onSuccess : onFailure);
+  return { status: "ok", outcome, from, clockMs };
 }

@@ -81,7 +81,7 @@ export class BatchPath {
    * the edge sends the batch again.
    */
   withFirstAnswers(request: BatchRequest, reply: BatchReply): BatchReply {
-    const { epoch, operations } = request;
+    const { operations } = request;
     const isDone = (item: BatchItem | undefined) => item !== undefined && !NOT_DONE_KINDS.has(item.kind);
     if (reply.status === "ok" && reply.items.every(isDone)) return reply;
     if (this.#refusalOf(request) !== undefined) return reply;
@@ -102,7 +102,7 @@ export class BatchPath {
     if (reply.status === "ok") return found === 0 ? reply : { ...reply, items: answered };
     const isEnough = reply.status === "overloaded" ? found > 0 : found === operations.length;
     if (!isEnough) return reply;
-    const from = this.#deps.access.provenance(epoch);
+    const from = this.#deps.access.provenance();
     return { status: "ok", items: answered, level: "strong", clockMs: store.clockMs, from };
   }
 
@@ -135,7 +135,7 @@ export class BatchPath {
       items: items.map((item) => item ?? NOT_READ),
       level: "strong",
       clockMs: access.clockAt(ports.timers.now()),
-      from: access.provenance(request.epoch),
+      from: access.provenance(),
     });
     if (read.length === 0) return withoutReads();
     // This replica leads, so its reads see what it has just applied.
@@ -266,11 +266,7 @@ export class BatchPath {
     return admitted;
   }
 
-  #finish(
-    { epoch, operations, replyBytesMax, omitValues }: BatchRequest,
-    done: Readonly<Items>,
-    view: KeyView,
-  ): BatchOk {
+  #finish({ operations, replyBytesMax, omitValues }: BatchRequest, done: Readonly<Items>, view: KeyView): BatchOk {
     const { meter, ports } = this.#deps;
     const { level, clockMs } = view;
     const nowMs = ports.timers.now();
@@ -291,7 +287,7 @@ export class BatchPath {
       bytes += size;
       return { kind: "entry", entry };
     });
-    return { status: "ok", items, level, clockMs, from: this.#deps.access.provenance(epoch) };
+    return { status: "ok", items, level, clockMs, from: this.#deps.access.provenance() };
   }
 }
 

@@ -94,13 +94,13 @@ export class FillPath {
    */
   #lookUp(request: FillRequest, clockMs: number): FillLookup | Refusal {
     const { access, commits, fills, meter, ports, store } = this.#deps;
-    const { epoch, slot, key, isEarly, holder, leaseMs, owner } = request;
+    const { slot, key, isEarly, holder, leaseMs, owner } = request;
     const nowMs = ports.timers.now();
     const entry = store.read(slot, key, clockMs);
     meter.noteLookup(key, entry !== undefined, nowMs);
     // The entry may be stale for any time: callers fall back on it if loading fails or takes too long.
     const found = entry === undefined ? undefined : shown(entry, false, Number.POSITIVE_INFINITY, clockMs);
-    const from = access.provenance(epoch);
+    const from = access.provenance();
     const reply: ReadOk = { status: "ok", entry: found, level: "strong", clockMs, from };
     const watched = commits.watch.seen;
     const done = (fill?: FillOk["fill"], mustWait = false): FillLookup => {

@@ -56,7 +56,7 @@ export class WritePath {
     const filled = fills.admit(mutation, clockMs);
     // One of the callers that wait for the value may get the fill lease now.
     if (mutation.kind === "release_fill") commits.watch.wake(mutation.key);
-    if ("outcome" in filled) return access.writeReply({ status: "known", clockMs, ...filled }, request.epoch);
+    if ("outcome" in filled) return access.writeReply({ status: "known", clockMs, ...filled });
     hotKeys.noteWrite(mutation.key, ports.timers.now());
     const admitted = admission.admit(filled.mutation);
     const mayWait = admitted.status === "overloaded" && !hasWaited;
@@ -70,15 +70,14 @@ export class WritePath {
       ? limits.take(accepted, deadlineMs)
       : commits.submitOne(accepted, deadlineMs));
     if (result.status === "overloaded") return result;
-    const reply = access.writeReply(result, request.epoch);
+    const reply = access.writeReply(result);
     return reply.status === "ok" ? reply : (this.firstAnswer(request) ?? reply);
   }
 
   /** Writes a step of a transaction into the log. */
   async logStep(step: TransactionStep, deadlineMs: number): Promise<WriteReply> {
     const result = this.#deps.commits.submitOne(step, deadlineMs, { step: isUrgent(step) ? "urgent" : "bulk" });
-    // A repetition may come through an edge with any topology, so the reply names all former owners.
-    return this.#deps.access.writeReply(await result, 0);
+    return this.#deps.access.writeReply(await result);
   }
 
   /**
@@ -88,13 +87,13 @@ export class WritePath {
    */
   firstAnswer(request: WriteRequest): Extract<WriteReply, { status: "ok" }> | undefined {
     const { access, store } = this.#deps;
-    const { epoch, slot, mutation } = request;
+    const { slot, mutation } = request;
     // Only the slot's owner remembers outcomes.
     if (mutation.idempotency === undefined || access.refusal(request, [{ slot, key: mutation.key }]) !== undefined)
       return;
     const outcome = store.answerBefore(mutation);
     if (outcome === undefined) return undefined;
-    const from = withIntentPositions(access.provenance(epoch), outcome);
+    const from = withIntentPositions(access.provenance(), outcome);
     return { status: "ok", outcome, from, clockMs: store.clockMs };
   }
 }

@@ -125,7 +125,6 @@ const RECORDS = {
     digest: count(),
     revision: count(),
   }),
-  5: record("past", { name: string, shard: count(), index: count(), move: count() }),
   6: record("intent", {
     name: requestId,
     attempt: ATTEMPT,

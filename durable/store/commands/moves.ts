@@ -165,7 +165,7 @@ export function importRows(
   return outcomeOf(work, slot, true);
 }
 
-function own(work: MoveWorkspace, { revision, past, records = [], ...id }: OwnStep): Transition {
+function own(work: MoveWorkspace, { revision, records = [], ...id }: OwnStep): Transition {
   const known = work.shardMetadata.slots.record(id.slot);
   // The step was applied before. The slot may have moved on since.
   if (known !== undefined && (known.since >= id.move || known.move > id.move)) return "done";
@@ -173,7 +173,6 @@ function own(work: MoveWorkspace, { revision, past, records = [], ...id }: OwnSt
   if (typeof owned === "string") return owned;
   for (const record of records) work.shardMetadata.transactions.set(record);
   work.raiseTo(revision);
-  work.shardMetadata.slots.notePast(past, id.move);
   // Values that are being loaded under fill leases of the source are refused, because its purges are not known here.
   // This revision is above all those of the source.
   return { ...owned, since: id.move, revision: work.nextVersion() };

@@ -2,7 +2,7 @@
 
 import { COMMIT_RECORDS_MAX } from "../../../common/keys/limits.ts";
 import { COMMIT_RECORD, ENTRY, IDEMPOTENCY_RECORD, slotBitmapField } from "../codec/entry-codec.ts";
-import { PAIR_BYTES, POSITIONS } from "../model/header.ts";
+import { PAIR_BYTES } from "../model/header.ts";
 import { entryBytes, idempotencyRecordBytes, removalBytes } from "../model/sizes.ts";
 import { count, listOf, optional, type Shape, sized, string, union, type ValueOf, variant } from "../schema/fields.ts";
 import type { InternalMutation } from "./command.ts";
@@ -35,8 +35,6 @@ const STEP = union("step", {
     ...MOVE_ID,
     /** The source's revision. New versions continue after it. */
     revision: count(),
-    /** Positions in the logs of all earlier owners. */
-    past: POSITIONS,
     /** The slot's commit records. Absent: it has none. */
     records: optional(listOf(COMMIT_RECORD, COMMIT_RECORDS_MAX, PAIR_BYTES)),
   }),

@@ -147,16 +147,6 @@ export type MetadataRecord =
     }
   /** The slots that the shard owned before its first move, as a bitmap. */
   | { readonly kind: "bootstrap"; readonly name: string; readonly slots: Uint8Array }
-  /** A position in the log of another shard from which a slot came here: see slots.ts. */
-  | {
-      readonly kind: "past";
-      /** Name of the record: a number below PAST_SHARDS_MAX, in decimal. */
-      readonly name: string;
-      readonly shard: number;
-      readonly index: number;
-      /** Epoch of the move with which the slot came. */
-      readonly move: number;
-    }
   /** State of a slot that has taken part in a move: see slots.ts. */
   | {
       readonly kind: "slot";

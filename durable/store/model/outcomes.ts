@@ -94,7 +94,7 @@ type Declared = (typeof OUTCOMES)[keyof typeof OUTCOMES];
 
 export type Success =
   | Tagged<"kind", Extract<Declared, { category: "success" }>>
-  /** `places`: positions in the logs of other participants, for the session's bookmark. Absent: there were none. */
+  /** `places`: positions of the intents in the logs of other participants. Absent: there were none. */
   | {
       readonly kind: "transaction";
       readonly succeeded: boolean;

@@ -17,18 +17,11 @@
 import { invariant } from "../../../common/invariant.ts";
 import { SLOT_COUNT } from "../../../routing/slots.ts";
 import type { Entry, MetadataRecord } from "../model/entry.ts";
-import type { ShardPosition, SlotState } from "../model/mutation.ts";
+import type { SlotState } from "../model/mutation.ts";
 
 /** State of a slot that has taken part in a move. */
 export type SlotRecord = Extract<MetadataRecord, { kind: "slot" }>;
 export type BootstrapRecord = Extract<MetadataRecord, { kind: "bootstrap" }>;
-export type SlotHistoryRecord = Extract<MetadataRecord, { kind: "past" }>;
-
-/**
- * Maximum number of shards for which a log position is remembered. If more shards gave slots to this one, the positions
- * of the oldest moves are forgotten.
- */
-export const PAST_SHARDS_MAX = 64;
 
 const BITMAP_BYTES = SLOT_COUNT / 8;
 
@@ -54,10 +47,7 @@ export class SlotTable {
    */
   #bootstrap: Uint8Array | undefined;
   readonly #records = new Map<number, SlotRecord>();
-  /** Positions in other shards' logs, by name of the record. */
-  readonly #past = new Map<string, SlotHistoryRecord>();
-  #pastPositions: readonly ShardPosition[];
-  readonly #dirty = new Map<string, BootstrapRecord | SlotRecord | SlotHistoryRecord>();
+  readonly #dirty = new Map<string, BootstrapRecord | SlotRecord>();
   /** Number of changed records since this table was created. */
   changes = 0;
 
@@ -65,9 +55,7 @@ export class SlotTable {
     for (const record of shardMetadata) {
       if (record.kind === "bootstrap") this.#bootstrap = record.slots;
       if (record.kind === "slot") this.#records.set(record.slot, record);
-      if (record.kind === "past") this.#past.set(record.name, record);
     }
-    this.#pastPositions = [...this.#past.values()];
   }
 
   /**
@@ -176,38 +164,6 @@ export class SlotTable {
     return since;
   }
 
-  /**
-   * Positions in the logs of shards that owned any of these slots before. There is one position for each shard, the
-   * latest. A client that has seen this log has also seen those logs up to these positions. Returns the same array
-   * until another slot arrives.
-   */
-  get past(): readonly ShardPosition[] {
-    return this.#pastPositions;
-  }
-
-  /** Notes the positions that came with a slot. `move`: epoch of its move. */
-  notePast(past: readonly ShardPosition[], move: number): void {
-    for (const { shard, index } of past) {
-      const positions = [...this.#past.values()];
-      const known = positions.find((record) => record.shard === shard);
-      if (known !== undefined && known.index >= index) continue;
-      const name = known?.name ?? this.#pastName(positions);
-      const record: SlotHistoryRecord = { kind: "past", name, shard, index, move };
-      this.#past.set(name, record);
-      this.#dirty.set(`past ${name}`, record);
-    }
-    this.#pastPositions = [...this.#past.values()];
-  }
-
-  #pastName(positions: readonly SlotHistoryRecord[]): string {
-    if (positions.length < PAST_SHARDS_MAX) return String(positions.length);
-    // Replaces the position of the oldest move. The choice depends only on data that is equal on all replicas, so that
-    // all of them forget the same position.
-    return positions.reduce((oldest, record) =>
-      record.move < oldest.move || (record.move === oldest.move && record.shard < oldest.shard) ? record : oldest,
-    ).name;
-  }
-
   set(record: SlotRecord): void {
     const { slot, state, since, move, base, rows } = record;
     invariant(this.isBootstrapped, "the log lists the shard's slots before one of them moves");
@@ -230,7 +186,7 @@ export class SlotTable {
   all(): readonly MetadataRecord[] {
     const bootstrap: readonly MetadataRecord[] =
       this.#bootstrap === undefined ? [] : [{ kind: "bootstrap", name: "", slots: this.#bootstrap }];
-    return [...bootstrap, ...this.#records.values(), ...this.#past.values()];
+    return [...bootstrap, ...this.#records.values()];
   }
 
   delta(): readonly MetadataRecord[] {
@@ -247,8 +203,8 @@ export class SlotTable {
 }
 
 /** Whether the slot table holds this record. */
-export function isSlotMetadata(record: MetadataRecord): record is BootstrapRecord | SlotRecord | SlotHistoryRecord {
-  return record.kind === "bootstrap" || record.kind === "slot" || record.kind === "past";
+export function isSlotMetadata(record: MetadataRecord): record is BootstrapRecord | SlotRecord {
+  return record.kind === "bootstrap" || record.kind === "slot";
 }
 
 /**

@@ -4,10 +4,10 @@
 import type { ClientOperation } from "../../../tools/checkers/client-operation.ts";
 import { judge } from "../../../tools/checkers/judge.ts";
 
-export type Level = "strong" | "session" | "bounded" | "eventual";
+export type Level = "strong" | "bounded" | "eventual";
 export type Series = "write" | Level;
 
-export const LOWER_LEVELS = ["session", "bounded", "eventual"] as const satisfies readonly Level[];
+export const LOWER_LEVELS = ["bounded", "eventual"] as const satisfies readonly Level[];
 const SERIES = ["write", "strong", ...LOWER_LEVELS] as const satisfies readonly Series[];
 
 /** The most broken promises that are described. Further ones are only counted. */
@@ -16,7 +16,7 @@ const TOLD_MAX = 20;
 /** The counter for the violations of each checker. Any other checker counts as `unexpected`. */
 const COUNTER_OF: Readonly<Record<string, keyof BrokenPromises>> = {
   linearizability: "staleStrongReads",
-  "session guarantees": "staleLowerReads",
+  "monotonic reads": "staleStrongReads",
   "staleness bound": "staleLowerReads",
   "values come from writes": "inventedReads",
   "no acknowledged write lost": "acknowledgedLost",
@@ -35,11 +35,11 @@ export interface WriteWait {
 export interface BrokenPromises {
   /** Keys whose writes and strong reads are not linearizable. */
   staleStrongReads: number;
-  /** Session and bounded reads that returned an older value than their level allows. */
+  /** Bounded reads that returned an older value than their level allows. */
   staleLowerReads: number;
   /** Reads that returned a value that was never written. */
   inventedReads: number;
-  /** Session, bounded and eventual reads that failed while a majority was running. */
+  /** Bounded and eventual reads that failed while a majority was running. */
   lowerReadErrors: number;
   /** Acknowledged writes that the final check did not find. */
   acknowledgedLost: number;

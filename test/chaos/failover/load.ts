@@ -62,20 +62,12 @@ export function pathOf(key: string): string {
  */
 export type Majority = "present" | "absent" | "returning";
 
-/** A client of the history, with the bookmark that it sends. */
-interface Session {
-  readonly client: string;
-  bookmark?: string | undefined;
-}
-
 /** A key with one writer, which writes 1, 2, 3, …, and waits for each acknowledgement before it writes the next. */
 export interface TrackedKey {
   readonly name: string;
   readonly shard: number;
   /** The highest acknowledged value, or 0. */
   acked: number;
-  /** The session that began with the last acknowledged write. */
-  session: Session;
 }
 
 export class Load {
@@ -164,7 +156,6 @@ export class Load {
         const now = performance.now();
         this.#history.record({ ...write, outcome: "ok", return_ns: nowNs() });
         key.acked = value;
-        key.session = { client, bookmark: outcome.header("halo-bookmark") };
         this.#history.succeed(key.shard, "write", now);
         this.#history.noteWait(sentMs, now);
         if (majorityBefore === "absent" && this.majority === "absent") {
@@ -181,36 +172,29 @@ export class Load {
     this.#history.record({ ...write, outcome: "unknown" });
   }
 
-  /** `session` reads alternate between a session that has just written the key, and one that only reads. */
   async #readAll(level: Level, keys: readonly TrackedKey[]): Promise<void> {
     const connection = this.#connect(level === "strong" ? STRONG_TIMEOUT_MS : LOWER_TIMEOUT_MS);
-    const reader: Session = { client: `${level} reader` };
     for (let turn = 0; !this.#stopping; turn += 1) {
       const key = keys[turn % keys.length];
       if (key === undefined) return;
-      await this.#read(connection, level, key, level === "session" && turn % 2 === 0 ? key.session : reader);
+      await this.#read(connection, level, key);
       await pause(READ_PAUSE_MS);
     }
   }
 
-  async #read(connection: HttpConnection, level: Level, key: TrackedKey, session: Session): Promise<void> {
+  async #read(connection: HttpConnection, level: Level, key: TrackedKey): Promise<void> {
     const majorityBefore = this.majority;
-    const { client, bookmark } = session;
     const bound_ms = level === "bounded" ? BOUND_MS : undefined;
-    const read = { client, op: "read", level, bound_ms, key: key.name, call_ns: nowNs() } as const;
+    const read = { client: `${level} reader`, op: "read", level, bound_ms, key: key.name, call_ns: nowNs() } as const;
     const outcome = await connection.request({
       method: "GET",
       path: pathOf(key.name),
-      headers: {
-        "Halo-Consistency": bound_ms === undefined ? level : `bounded=${bound_ms}`,
-        ...(bookmark === undefined ? {} : { "Halo-Bookmark": bookmark }),
-      },
+      headers: { "Halo-Consistency": bound_ms === undefined ? level : `bounded=${bound_ms}` },
     });
     if (outcome.kind === "reply" && (outcome.status === 200 || problemType(outcome) === "/problems/not-found")) {
       const result = outcome.status === 200 ? outcome.text() : null;
       this.#history.record({ ...read, outcome: "ok", result, return_ns: nowNs() });
       this.#history.succeed(key.shard, level, performance.now());
-      if (level === "session") session.bookmark = outcome.header("halo-bookmark") ?? bookmark;
       return;
     }
     this.#history.refuse(level, refusalOf(outcome));
@@ -242,9 +226,7 @@ async function chooseKeys(endpoint: Endpoint, shards: number, runId: string): Pr
   }
   connection.close();
   return {
-    tracked: found.flatMap((names, shard) =>
-      names.slice(0, perShard).map((name) => ({ name, shard, acked: 0, session: { client: name } })),
-    ),
+    tracked: found.flatMap((names, shard) => names.slice(0, perShard).map((name) => ({ name, shard, acked: 0 }))),
     spare: found.map((names) => names[perShard] ?? ""),
   };
 }

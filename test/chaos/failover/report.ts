@@ -43,13 +43,13 @@ export interface FailoverFigures {
   readonly write_gap_ms: { readonly median: number; readonly max: number };
   /** Like `write_gap_ms`, for strong reads. */
   readonly strong_read_gap_ms: { readonly median: number; readonly max: number };
-  /** Like `write_gap_ms`, for session, bounded and eventual reads. The level with the longest gap counts. */
+  /** Like `write_gap_ms`, for bounded and eventual reads. The level with the longest gap counts. */
   readonly lower_read_gap_ms: { readonly median: number; readonly max: number };
   /** Like `lower_read_gap_ms`, but measured before each kill, while nothing failed. */
   readonly steady_lower_read_gap_ms: { readonly median: number; readonly max: number };
-  /** Session and bounded reads that failed while a majority was running, and eventual reads that failed at any time. */
+  /** Bounded reads that failed while a majority was running, and eventual reads that failed at any time. */
   readonly lower_read_errors: number;
-  /** Session and bounded reads that returned an older value than their level allows. */
+  /** Bounded reads that returned an older value than their level allows. */
   readonly stale_lower_reads: number;
   /** Reads that returned a value that was never written. */
   readonly invented_reads: number;
@@ -123,9 +123,9 @@ export function faultsOf(figures: FailoverFigures, isClearRefusal: (refusal: str
   };
   none(figures.acknowledged_lost, "acknowledged writes lost");
   none(figures.stale_strong_reads, "stale strong reads");
-  none(figures.stale_lower_reads, "session or bounded reads older than promised");
+  none(figures.stale_lower_reads, "bounded reads older than promised");
   none(figures.invented_reads, "reads of values that were never written");
-  none(figures.lower_read_errors, "failed session, bounded or eventual reads");
+  none(figures.lower_read_errors, "failed bounded or eventual reads");
   none(figures.acknowledged_by_minority, "writes acknowledged without a majority");
   none(figures.unexpected_answers, "answers that no failure explains");
   none(

@@ -127,9 +127,8 @@ function read(index: number, value: string | undefined, rest: Partial<ReadOperat
   return {
     ...header,
     kind: "read",
-    level: "session",
-    met: "session",
-    afterIndex: 0,
+    level: "strong",
+    met: "strong",
     outcome: "ok",
     clockMs: 0,
     from: from(index),
@@ -299,29 +298,29 @@ describe("log positions", () => {
   const broken = (...operations: readonly Operation[]) =>
     reportsOf((report) => {
       checkLogPositions(inTurn(operations), [truth], {
-        bookmarks: () => report("bookmarks"),
-        sessions: () => report("sessions"),
+        positions: () => report("positions"),
+        monotonic: () => report("monotonic"),
         staleness: () => report("staleness"),
         acknowledged: () => report("acknowledged"),
       });
     });
 
-  it("accepts what the log holds at each index, and older states for other sessions and weaker levels", () => {
+  it("accepts what the log holds at each index, and older states for other clients and weaker levels", () => {
     expect(broken(read(1, "v1"), write("v2", 2), read(2, "v2"))).toEqual([]);
     expect(broken(read(2, "v2"), read(1, "v1", { level: "eventual" }), read(1, "v1", { client: 1 }))).toEqual([]);
   });
 
-  it("refuses another index's value, a bookmark before its write, and a write that is not in the log", () => {
-    expect(broken(read(2, "v1"))).toEqual(["bookmarks"]);
-    expect(broken(read(1, undefined))).toEqual(["bookmarks"]);
-    expect(broken(write("v2", 1))).toEqual(["bookmarks"]);
+  it("refuses another index's value, a position before its write, and a write that is not in the log", () => {
+    expect(broken(read(2, "v1"))).toEqual(["positions"]);
+    expect(broken(read(1, undefined))).toEqual(["positions"]);
+    expect(broken(write("v2", 1))).toEqual(["positions"]);
     expect(broken(write("v9", 1))).toEqual(["acknowledged"]);
   });
 
-  it("refuses a read or write that is ordered before what its session saw of another key", () => {
+  it("refuses a read or write that is ordered before what its client saw of another key", () => {
     const other = read(3, "v3", { key: "other" });
-    expect(broken(other, read(1, "v1"))).toEqual(["sessions"]);
-    expect(broken(other, write("v2", 2))).toEqual(["sessions"]);
+    expect(broken(other, read(1, "v1"))).toEqual(["monotonic"]);
+    expect(broken(other, write("v2", 2))).toEqual(["monotonic"]);
   });
 });
 
@@ -340,13 +339,9 @@ describe("the shared history checkers", () => {
     expect(stale({ level: "eventual", met: "eventual" })).toEqual([]);
     expect(stale({ level: "bounded", met: "bounded", boundMs: 30 })).toEqual([]);
     expect(stale({ level: "bounded", met: "bounded", boundMs: 10 })).toEqual(["staleness bound"]);
-    expect(stale({ client: 0 })).toEqual(["session guarantees"]);
+    expect(stale({ client: 0 })).toContain("monotonic reads");
     expect(stale({ level: "strong", met: "strong" })).toContain("linearizability");
     expect(stale({ level: "strong", met: "eventual" })).toContain("the level that was asked for");
-  });
-
-  it("refuse an answer from before the bookmark, even where the value is the same", () => {
-    expect(broken(read(1, "v1", { afterIndex: 2 }))).toEqual(["monotonic bookmarks"]);
   });
 
   it("accept the value of a write with an unknown outcome only if it was committed", () => {
@@ -429,9 +424,9 @@ describe("purge never undone", () => {
     expect(afterPurge(read(1, "v1", { level: "eventual" }))).toEqual([]);
   });
 
-  it("refuses what was purged: in an answer that knows the purge, to a session that has seen it, to a strong read", () => {
+  it("refuses what was purged: in an answer that knows the purge, to a client that has seen it, to a strong read", () => {
     expect(afterPurge(read(2, "v1", { level: "eventual" }))).toHaveLength(1);
-    expect(afterPurge(read(1, "v1"), 2)).toHaveLength(1);
+    expect(afterPurge(read(1, "v1", { invokedMs: 0 }), 2)).toHaveLength(1);
     expect(afterPurge(read(1, "v1", { level: "strong" }))).toHaveLength(1);
   });
 });

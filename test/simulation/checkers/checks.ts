@@ -381,7 +381,7 @@ export class Checks {
     return undefined;
   }
 
-  /** A client has got its answer. `floorIndex`: what its session had written or seen before. */
+  /** A client has got its answer. `floorIndex`: what it had written or seen before. */
   readDone(operation: ReadOperation, floorIndex: number): void {
     if (operation.outcome !== "ok") return;
     if (operation.from !== undefined) this.#expiry.read(operation, this.#committed(operation.from));
@@ -434,7 +434,7 @@ export class Checks {
   #committed({ shard, index }: Provenance): GroundTruth {
     const truth = this.truthOf(shard);
     if (index > truth.lastIndex) {
-      this.report("monotonic bookmarks", `an answer says ${index} of shard ${shard}, committed are ${truth.lastIndex}`);
+      this.report("log positions", `an answer says ${index} of shard ${shard}, committed are ${truth.lastIndex}`);
     }
     return truth;
   }
@@ -477,8 +477,8 @@ export class Checks {
   /** `truths`: the logs that hold the keys of `operations`. */
   #checkHistory(operations: readonly Operation[], truths: readonly GroundTruth[]): void {
     checkLogPositions(operations, truths, {
-      bookmarks: this.reportOf("monotonic bookmarks"),
-      sessions: this.reportOf("session guarantees"),
+      positions: this.reportOf("log positions"),
+      monotonic: this.reportOf("monotonic reads"),
       staleness: this.reportOf("staleness bound"),
       acknowledged: this.reportOf("no acknowledged write lost"),
     });

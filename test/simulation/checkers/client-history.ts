@@ -1,5 +1,5 @@
 // Hands the history of the simulated clients to the checkers in tools/checkers/, which also judge chaos runs:
-// linearizability, session guarantees, staleness bounds and lost writes.
+// linearizability, monotonic reads, staleness bounds and lost writes.
 
 import type { ClientOperation } from "../../../tools/checkers/client-operation.ts";
 import { judge } from "../../../tools/checkers/judge.ts";
@@ -13,7 +13,7 @@ const NS_PER_MS = 1e6;
 export interface CommittedLogs {
   /** The log index at which a value was stored. Undefined: it was never committed. */
   indexOf(value: string): number | undefined;
-  /** Whether slots moved. The indexes of an operation and of its bookmark may then belong to different logs. */
+  /** Whether slots moved. */
   readonly hasMoves: boolean;
 }
 
@@ -41,7 +41,7 @@ function headerOf({ client, key, invokedMs, returnedMs, from }: Operation) {
 }
 
 function readOf(operation: ReadOperation, { hasMoves }: CommittedLogs): ClientOperation {
-  const { level, met, outcome, seen, afterIndex, isEpochNew } = operation;
+  const { level, met, outcome, seen } = operation;
   return {
     ...headerOf(operation),
     op: "read",
@@ -51,8 +51,6 @@ function readOf(operation: ReadOperation, { hasMoves }: CommittedLogs): ClientOp
     result: seen?.value ?? null,
     version: seen?.version,
     bound_ms: boundOf(operation, hasMoves),
-    after_index: hasMoves ? undefined : afterIndex,
-    is_epoch_new: isEpochNew,
   };
 }
 

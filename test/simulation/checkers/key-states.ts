@@ -42,7 +42,7 @@ export class KeyStates {
     return isOwner ? { span, index } : undefined;
   }
 
-  /** The latest place that a session has certainly seen if it has seen the shard's log up to `index`. */
+  /** The latest place that a client has certainly seen if it has seen the shard's log up to `index`. */
   seenBy(shard: number, index: number): Place | undefined {
     const span = this.#spans.findLastIndex((one) => one.truth.shard === shard && one.fromIndex <= index);
     return span === -1 ? undefined : { span, index };

@@ -20,7 +20,6 @@ function read(invokedMs: number, returnedMs: number, value: string | undefined):
     kind: "read",
     level: "strong",
     met: "strong",
-    afterIndex: 0,
     outcome,
     seen,
     invokedMs,

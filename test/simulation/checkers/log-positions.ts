@@ -1,6 +1,6 @@
 // Checks the log positions in replies against the committed logs, which only the simulator can see. A reply comes from a
 // shard that owned the slot at that index, and shows the key's state there (R2). An acknowledged write is in the log at or
-// before that index. A session never returns to an earlier position, whichever keys and shards it has used.
+// before that index. A strong read or a write never falls before a position that its client has seen, in any key or shard.
 //
 // Staleness is checked here more strictly than a client can check it: for keys with a TTL too, and from the moment at which
 // an acknowledgement leaves its replica, even if the network then loses it.
@@ -13,12 +13,12 @@ import type { GroundTruth } from "./ground-truth.ts";
 import { isBefore, KeyStates, type Place, type TimelineState } from "./key-states.ts";
 import type { Report } from "./report.ts";
 
-/** By shard: how far a session has seen. */
+/** By shard: how far a client has seen. */
 type Floors = ReadonlyMap<number, number>;
 
 export interface PositionReports {
-  readonly bookmarks: Report;
-  readonly sessions: Report;
+  readonly positions: Report;
+  readonly monotonic: Report;
   readonly staleness: Report;
   readonly acknowledged: Report;
 }
@@ -42,7 +42,7 @@ export function checkLogPositions(
   }
 }
 
-/** Each with what the session knew when it began. */
+/** Each with what the client knew when it began. */
 function* withFloors(operations: readonly Operation[]): Generator<[Operation, Floors]> {
   const floors = new Map<number, number>();
   let open: Operation[] = [];
@@ -68,21 +68,21 @@ function checkRead(
   if (from === undefined) return;
   const place = timeline.placeOf(from.shard, from.index);
   if (place === undefined) {
-    reports.bookmarks(`shard ${from.shard} does not own the slot at the index of its answer: ${describe(operation)}`);
+    reports.positions(`shard ${from.shard} does not own the slot at the index of its answer: ${describe(operation)}`);
     return;
   }
   const state = timeline.at(place);
   const isNothingFine = state !== undefined && timeline.mayHaveExpiredBefore(state, place);
   if (state === undefined || !(shows(operation, state) || (isNothingFine && operation.seen === undefined))) {
-    reports.bookmarks(`the logs say ${state?.value ?? "nothing"}: ${describe(operation)}`);
+    reports.positions(`the logs say ${state?.value ?? "nothing"}: ${describe(operation)}`);
   }
   const possible = timeline.states.filter(
     (one) => shows(operation, one) || (operation.seen === undefined && timeline.mayHaveExpiredBefore(one, place)),
   );
-  if (level === "session" || level === "strong") {
+  if (level === "strong") {
     for (const [shard, seen] of seenPlaces(floors, timeline)) {
       if (possible.some(({ to }) => to === undefined || isBefore(seen, to))) continue;
-      reports.sessions(`the session had seen shard ${shard} up to ${seen.index}: ${describe(operation)}`);
+      reports.monotonic(`the client had seen shard ${shard} up to ${seen.index}: ${describe(operation)}`);
     }
   }
   const boundMs = boundOf(operation, hasMoves);
@@ -107,11 +107,11 @@ function checkWrite(operation: WriteOperation, floors: Floors, timeline: KeyStat
   }
   const place = timeline.seenBy(from.shard, from.index);
   if (place === undefined || isBefore(place, state.from)) {
-    reports.bookmarks(`the bookmark is from before the write: ${describe(operation)}`);
+    reports.positions(`the position is from before the write: ${describe(operation)}`);
   }
   for (const [shard, seen] of seenPlaces(floors, timeline)) {
     if (isBefore(seen, state.from)) continue;
-    reports.sessions(`the session had seen shard ${shard} up to ${seen.index} before: ${describe(operation)}`);
+    reports.monotonic(`the client had seen shard ${shard} up to ${seen.index} before: ${describe(operation)}`);
   }
 }
 

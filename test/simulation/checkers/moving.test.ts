@@ -49,7 +49,7 @@ function logs({ ttlMs, outMs = 0 }: { readonly ttlMs?: number; readonly outMs?: 
   append(target, 0, found([]), { kind: "move", step: "import", from: 0, ...id });
   append(target, 0, { kind: "import", ...id, chunk: 1, rows: [], removals: [], records: [] });
   append(target, 0, { kind: "move", step: "seal", ...id, chunks: 1, rows: 0, digest: 0 });
-  append(target, 0, { kind: "move", step: "own", ...id, revision: 100, past: [] });
+  append(target, 0, { kind: "move", step: "own", ...id, revision: 100 });
   append(target, 0, put("v3"));
   source.acknowledgedMs.set(2, 50);
   target.acknowledgedMs.set(5, 80);
@@ -67,13 +67,12 @@ function read(
   rest: Partial<ReadOperation> = {},
 ): ReadOperation {
   const seen = value === undefined ? undefined : { value, version: VERSIONS[value] ?? 0 };
-  const level = "session" as const;
+  const level = "strong" as const;
   return {
     ...header,
     kind: "read",
     level,
     met: level,
-    afterIndex: 0,
     clockMs: 0,
     seen,
     from: from(shard, index),
@@ -92,8 +91,8 @@ function broken(operations: readonly Operation[], truths = logs()): readonly str
   const note = (what: string) => () => void reports.push(what);
   const inTurn = operations.map((operation, at) => ({ ...operation, invokedMs: 100 + at, returnedMs: 100.5 + at }));
   checkLogPositions(inTurn, truths, {
-    bookmarks: note("bookmarks"),
-    sessions: note("sessions"),
+    positions: note("positions"),
+    monotonic: note("monotonic"),
     staleness: note("staleness"),
     acknowledged: note("acknowledged"),
   });
@@ -109,19 +108,19 @@ describe("histories across moves", () => {
   });
 
   it("are refused where a shard answers that has given the slot away, or has not got it yet", () => {
-    expect(broken([read(0, 5, "v2")])).toEqual(["bookmarks"]);
-    expect(broken([read(1, 3, undefined)])).toEqual(["bookmarks"]);
+    expect(broken([read(0, 5, "v2")])).toEqual(["positions"]);
+    expect(broken([read(1, 3, undefined)])).toEqual(["positions"]);
   });
 
   it("are refused where the new owner lacks what the old one had", () => {
-    expect(broken([read(1, 4, undefined)])).toEqual(["bookmarks"]);
-    expect(broken([read(1, 4, "v1")])).toEqual(["bookmarks"]);
+    expect(broken([read(1, 4, undefined)])).toEqual(["positions"]);
+    expect(broken([read(1, 4, "v1")])).toEqual(["positions"]);
   });
 
-  it("are refused where a session sees less at one shard than it had seen at the other", () => {
-    expect(broken([read(1, 5, "v3"), read(0, 2, "v2")])).toEqual(["sessions"]);
-    expect(broken([write("v2", 0, 2), read(0, 1, "v1")])).toEqual(["sessions"]);
-    expect(broken([read(1, 5, "v3"), write("v2", 0, 2)])).toEqual(["sessions"]);
+  it("are refused where a client sees less at one shard than it had seen at the other", () => {
+    expect(broken([read(1, 5, "v3"), read(0, 2, "v2")])).toEqual(["monotonic"]);
+    expect(broken([write("v2", 0, 2), read(0, 1, "v1")])).toEqual(["monotonic"]);
+    expect(broken([read(1, 5, "v3"), write("v2", 0, 2)])).toEqual(["monotonic"]);
     expect(broken([read(1, 5, "v3"), read(0, 2, "v2", { client: 1 })])).toEqual([]);
     expect(broken([read(1, 5, "v3"), read(0, 2, "v2", { level: "eventual" })])).toEqual([]);
   });
@@ -136,14 +135,14 @@ describe("histories across moves", () => {
 
   it("are refused where a write was acknowledged that no owner's log has, or from before itself", () => {
     expect(broken([write("v9", 0, 2)])).toEqual(["acknowledged"]);
-    expect(broken([write("v2", 0, 1)])).toEqual(["bookmarks"]);
+    expect(broken([write("v2", 0, 1)])).toEqual(["positions"]);
     // The new owner tells the outcome of the old one again.
     expect(broken([write("v2", 1, 4)])).toEqual([]);
   });
 
   it("are accepted where the old owner has found an entry expired, by its own clock", () => {
     expect(broken([read(1, 4, undefined)], logs({ ttlMs: 10, outMs: 20 }))).toEqual([]);
-    expect(broken([read(1, 4, undefined)], logs({ ttlMs: 30, outMs: 20 }))).toEqual(["bookmarks"]);
+    expect(broken([read(1, 4, undefined)], logs({ ttlMs: 30, outMs: 20 }))).toEqual(["positions"]);
   });
 });
 

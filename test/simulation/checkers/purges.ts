@@ -29,13 +29,13 @@ export class PurgeChecker {
     this.#purges.push(purge);
   }
 
-  /** `floorIndex`: what the session had written or seen before. */
+  /** `floorIndex`: what the client had written or seen before. */
   read({ shard, key, level, seen, from, invokedMs }: ReadOperation, floorIndex: number, truth: GroundTruth): void {
     if (seen === undefined || from === undefined) return;
     const writtenAt = truth.indexOf(seen.value);
     if (writtenAt === undefined) return;
-    // What the answer says that it has seen; a session has seen what it saw before as well.
-    const knownIndex = level === "session" || level === "strong" ? Math.max(from.index, floorIndex) : from.index;
+    // What the answer says that it has seen; a strong read also includes what its client saw before.
+    const knownIndex = level === "strong" ? Math.max(from.index, floorIndex) : from.index;
     const undone = this.#purges.findLast((purge) => {
       if (purge.shard !== shard || purge.index <= writtenAt || !purge.covers(key)) return false;
       return purge.index <= knownIndex || (level === "strong" && purge.acknowledgedMs < invokedMs);

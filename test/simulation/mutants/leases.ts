@@ -50,18 +50,11 @@ export const LEASES: readonly Mutant[] = [
     workload: "quiet",
   },
   {
-    name: "bookmark-of-uncommitted-index",
-    mistake: "a bookmark holds the last index of the log instead of the applied index",
+    name: "reply-names-uncommitted-index",
+    mistake: "a reply names the last index of the log instead of the applied index",
     file: "durable/shard/mechanisms/request-guard.ts",
     find: "index: appliedIndex,",
     replace: "index: core.status.lastIndex,",
-  },
-  {
-    name: "session-ignores-bookmark",
-    mistake: "a session read does not wait for its bookmark",
-    file: "durable/shard/access/read-barrier.ts",
-    find: 'if (core.status.appliedIndex >= after) return answer("session", nowMs);',
-    replace: 'if (after >= 0) return answer("session", nowMs);',
   },
   {
     name: "near-cache-ignores-bound",
@@ -69,13 +62,6 @@ export const LEASES: readonly Mutant[] = [
     file: "worker/near-cache/serving.ts",
     find: "return staleMs <= (read.boundMs ?? 0);",
     replace: "return staleMs <= Number.POSITIVE_INFINITY && ageMs <= eventualMs;",
-  },
-  {
-    name: "near-cache-ignores-bookmark",
-    mistake: "the near cache serves a session that has seen a later version",
-    file: "worker/near-cache/serving.ts",
-    find: "return epochOf(after) <= epoch && entry.index >= (after.get(owner)?.index ?? 0);",
-    replace: "return epochOf(after) <= epoch && owner === entry.shard;",
   },
   {
     name: "expiry-by-own-clock",

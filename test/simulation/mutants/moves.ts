@@ -109,12 +109,4 @@ export const MOVES: readonly Mutant[] = [
     replace: "if (isOwned) return undefined;",
     workload: "handover",
   },
-  {
-    name: "session-forgets-handover",
-    mistake: "a bookmark omits the positions at which slots moved to a shard",
-    file: "worker/http/bookmark.ts",
-    find: "for (const { shard, index } of from.past) seen =",
-    replace: "for (const { shard, index } of from.past.slice(0, 0)) seen =",
-    workload: "handover",
-  },
 ];

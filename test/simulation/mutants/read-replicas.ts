@@ -4,14 +4,6 @@ import type { Mutant } from "./mutate.ts";
 
 export const READ_REPLICAS: readonly Mutant[] = [
   {
-    name: "read-replica-ignores-bookmark",
-    mistake: "a read replica serves a session read without waiting for its bookmark",
-    file: "durable/shard/access/replica-reads.ts",
-    find: 'const index = level === "session" || isStrong ? (after?.index ?? 0) : 0;',
-    replace: "const index = 0;",
-    workload: "readers",
-  },
-  {
     name: "ships-uncommitted-entries",
     mistake: "a read replica receives uncommitted entries as committed",
     file: "durable/shard/log-shipping/shipper.ts",

@@ -80,12 +80,4 @@ export const TRANSACTIONS: readonly Mutant[] = [
     replace: 'if (claim.mode === "fresh" || locks.isFree(claim))',
     workload: "transactions",
   },
-  {
-    name: "bookmark-without-participants",
-    mistake: "the bookmark of a transaction names only the coordinator's shard",
-    file: "durable/shard/access/key-access.ts",
-    find: ", ...outcome.places]",
-    replace: "]",
-    workload: "transactions",
-  },
 ];

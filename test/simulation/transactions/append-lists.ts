@@ -7,7 +7,6 @@ import {
   checkStrictSerializability,
   type ListTransaction,
 } from "../../../tools/checkers/transactions/strict-serializability.ts";
-import { advanceFrom, withEpoch } from "../../../worker/http/bookmark.ts";
 import type { Report } from "../checkers/report.ts";
 import { bytesOf, textOf } from "../values.ts";
 import type { Actor, WorkloadObject } from "../workload/actor.ts";
@@ -120,13 +119,12 @@ export class AppendLists implements WorkloadObject {
 
   /** Race: the transaction has answered, but its intents may still be there. Reads above `eventual` must show it. */
   async #readBack(actor: Actor, { from }: Sent, key: string, element: string): Promise<void> {
-    const level = actor.random.pick(["strong", "session", "session", "bounded"] as const);
+    const level = actor.random.pick(["strong", "bounded"] as const);
     if (from === undefined) return;
-    const after = level === "session" ? advanceFrom(withEpoch(new Map(), actor.epoch), from) : undefined;
     const boundMs = level === "bounded" ? BOUND_MS : undefined;
     if (level === "bounded") await actor.sleep(STALE_MS_MAX);
     actor.changeEdge();
-    const reply = await actor.orGone(actor.client.read({ ...target(key), level, after, boundMs }));
+    const reply = await actor.orGone(actor.client.read({ ...target(key), level, boundMs }));
     if (reply.status !== "ok" || listOf(reply.entry?.value).includes(element)) return;
     const message = `a ${level} read of ${key} from ${JSON.stringify(reply.from)} lacks ${element} from ${JSON.stringify(from)}`;
     actor.world.checks.report("read your writes", message);
@@ -136,7 +134,7 @@ export class AppendLists implements WorkloadObject {
   async #readOneShard(actor: Actor, key: string): Promise<void> {
     const { slots } = actor.world.directory;
     const keys = this.keys.filter((other) => slots[slotOf(other)] === slots[slotOf(key)]);
-    const level = actor.random.pick(["strong", "session", "bounded", "eventual", "eventual"] as const);
+    const level = actor.random.pick(["strong", "bounded", "eventual", "eventual"] as const);
     const callMs = actor.nowMs;
     const boundMs = level === "bounded" ? BOUND_MS : undefined;
     const answer = await actor.orGone(actor.client.batch(keys.map(getOf), { level, boundMs }));

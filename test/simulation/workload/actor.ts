@@ -73,11 +73,6 @@ export class Actor {
     return this.#edge.client;
   }
 
-  /** The epoch by which its edge routes. */
-  get epoch(): number {
-    return this.#edge.topology.view.epoch;
-  }
-
   /** Continues at another edge. The world must have at least two. */
   changeEdge(): void {
     this.#edge = this.random.pick(this.#edges.filter((edge) => edge !== this.#edge));
@@ -97,7 +92,7 @@ export class Actor {
   }
 
   drawLevel(): ConsistencyLevel {
-    return this.random.pick(["strong", "strong", "session", "bounded", "eventual"]);
+    return this.random.pick(["strong", "strong", "bounded", "bounded", "eventual"]);
   }
 
   /** With an idempotency key now and then; then it is sent again where its fate is open, and has one effect all the same. */

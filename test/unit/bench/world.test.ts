@@ -174,7 +174,7 @@ describe("a planet", () => {
     await planet.serve([{ kind: "put", from: "enam", perSecond: 5 }], 4);
     const { samples, calls, callsWith, rows } = await planet.serve(
       [
-        { kind: "session_get", from: "sam", perSecond: 20 },
+        { kind: "eventual_get", from: "sam", perSecond: 20 },
         { kind: "put", from: "enam", perSecond: 5 },
       ],
       5,

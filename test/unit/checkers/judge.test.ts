@@ -8,7 +8,7 @@ import { read, remove, swap, write } from "./histories.ts";
 type Named = readonly [string, readonly ClientOperation[]];
 
 const other = { client: 2 };
-const lower = (level: "session" | "bounded" | "eventual", bound_ms?: number) => ({ level, bound_ms });
+const lower = (level: "bounded" | "eventual", bound_ms?: number) => ({ level, bound_ms });
 
 function checkersThatObject(history: readonly ClientOperation[]): readonly string[] {
   return [...new Set(judge(history).violations.map(({ checker }) => checker))];
@@ -40,10 +40,6 @@ describe("a good history", () => {
     [
       "a bounded read within its bound",
       [write(0, 1, "a"), write(50, 60, "b"), read(150, 151, "a", { ...other, ...lower("bounded", 100) })],
-    ],
-    [
-      "a session that has seen nothing of a later write",
-      [write(0, 1, "a"), write(2, 3, "b", other), read(4, 5, "a", lower("session"))],
     ],
   ])("has no violation: %s", (_, history) => {
     expect(judge(history)).toMatchObject({ isGood: true, violations: [], undecided: [] });
@@ -126,34 +122,25 @@ describe("a bad history", () => {
       "a value with two versions",
       [write(0, 1, "a", { version: 1 }), read(2, 3, "a", { ...lower("eventual"), version: 2 })],
     ],
+    ["monotonic reads", "a client misses its own write", [write(0, 1, "a"), write(2, 3, "b"), read(4, 5, "a")]],
     [
-      "session guarantees",
-      "a session misses its own write",
-      [write(0, 1, "a"), write(2, 3, "b"), read(4, 5, "a", lower("session"))],
+      "monotonic reads",
+      "a client sees what its own deletion removed",
+      [write(0, 1, "a"), remove(2, 3), read(4, 5, "a")],
     ],
     [
-      "session guarantees",
-      "a session sees what its own deletion removed",
-      [write(0, 1, "a"), remove(2, 3), read(4, 5, "a", lower("session"))],
+      "monotonic reads",
+      "a client goes back behind what it saw",
+      [write(0, 1, "a", other), write(2, 3, "b", other), read(4, 5, "b", lower("eventual")), read(6, 7, "a")],
     ],
     [
-      "session guarantees",
-      "a session goes back behind what it saw",
-      [
-        write(0, 1, "a", other),
-        write(2, 3, "b", other),
-        read(4, 5, "b", lower("eventual")),
-        read(6, 7, "a", lower("session")),
-      ],
-    ],
-    [
-      "session guarantees",
-      "a session goes back between two writes that overlapped",
+      "monotonic reads",
+      "a client goes back between two writes that overlapped",
       [
         write(0, 9, "a", { ...other, version: 1 }),
         write(0, 9, "b", { client: 3, version: 2 }),
-        read(10, 11, "b", { ...lower("session"), version: 2 }),
-        read(12, 13, "a", { ...lower("session"), version: 1 }),
+        read(10, 11, "b", { version: 2 }),
+        read(12, 13, "a", { version: 1 }),
       ],
     ],
     [
@@ -162,33 +149,18 @@ describe("a bad history", () => {
       [write(0, 1, "a"), write(2, 3, "b"), read(150, 151, "a", { ...other, ...lower("bounded", 100) })],
     ],
     [
-      "monotonic bookmarks",
+      "log positions",
       "a write from before a strong read",
       [read(0, 1, null, { shard: 0, index: 7 }), write(2, 3, "a", { shard: 0, index: 6 })],
     ],
     [
-      "monotonic bookmarks",
-      "a session read from before its bookmark",
-      [read(0, 1, null, { ...lower("session"), shard: 0, index: 4, after_index: 5 })],
-    ],
-    [
-      "monotonic bookmarks",
-      "a session read from before its bookmark at a leader with a lease",
-      [read(0, 1, null, { ...lower("session"), met: "strong", shard: 0, index: 4, after_index: 5 })],
-    ],
-    [
-      "monotonic bookmarks",
+      "log positions",
       "a strong read from before the write that it shows",
       [
         write(0, 1, "a", { key: "other", shard: 0, index: 6 }),
         write(2, 3, "b", { shard: 0, index: 7 }),
         read(4, 5, "b", { shard: 0, index: 6 }),
       ],
-    ],
-    [
-      "monotonic bookmarks",
-      "a bookmark that comes back smaller",
-      [read(0, 1, null, { ...lower("session"), shard: 0, index: 9, after_index: 5, bookmark_index: 4 })],
     ],
     ["the level that was asked for", "a strong read answered by a follower", [read(0, 1, null, { met: "eventual" })]],
   ])("breaks %s: %s", (checker, _, history) => {
@@ -212,9 +184,7 @@ describe("a bad history", () => {
       write(2, 3, "a", at(7)),
       swap(4, 5, "z", "b", { outcome: "fail", result: "mismatch", ...at(8) }),
     ];
-    const asSession = { ...lower("session"), met: "strong", after_index: 8, is_epoch_new: true } as const;
     expect(checkersThatObject([...earlier, read(6, 7, "a", at(6))])).toEqual([]);
-    expect(checkersThatObject([...earlier, read(6, 7, "a", { ...asSession, ...at(6) })])).toEqual([]);
   });
 
   test("is reported with the operations that prove it", () => {
@@ -233,12 +203,8 @@ describe("a bad history", () => {
   });
 });
 
-test("a session owes nothing to its own write that has not returned yet", () => {
-  const during = [
-    write(0, 1, "a"),
-    write(2, 9, "b", { version: 2 }),
-    read(3, 4, "a", { ...lower("session"), version: 1 }),
-  ];
+test("a client owes nothing to its own write that has not returned yet", () => {
+  const during = [write(0, 1, "a"), write(2, 9, "b", { version: 2 }), read(3, 4, "a", { version: 1 })];
   expect(checkersThatObject(during)).toEqual([]);
 });
 

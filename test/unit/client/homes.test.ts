@@ -82,14 +82,6 @@ describe("choosing a home", () => {
 });
 
 describe("across homes", () => {
-  test("a session and its bookmark are refused", async () => {
-    const session = halo.at("oc").session();
-    await session.set("k", 1);
-    expect(() => session.at("weur")).toThrow(invalid("foreign-bookmark"));
-    await expect(halo.at("enam").session(session.bookmark).get("k")).rejects.toEqual(invalid("foreign-bookmark"));
-    expect(await halo.near(PERTH).session(session.bookmark).get("k")).toBe(1);
-  });
-
   test("a version is refused", async () => {
     const [main, oc] = [await halo.set("k", 1), await halo.at("oc").set("k", 1)];
     await expect(halo.at("oc").set("k", 2, { ifVersion: main.version })).rejects.toThrow("precondition-failed");

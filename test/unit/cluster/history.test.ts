@@ -24,8 +24,7 @@ test("a strong read below what was acknowledged counts as stale, and the last on
   expect(brokenBy({ result: "1" })).toEqual({ staleStrongReads: 1, acknowledgedLost: 1 });
 });
 
-test("a stale session or bounded read counts apart from the strong ones", () => {
-  expect(brokenBy({ result: "1", level: "session", client: "writer" })).toEqual({ staleLowerReads: 1 });
+test("a stale bounded read counts apart from the strong ones", () => {
   expect(brokenBy({ result: "1", level: "bounded", bound_ms: 100 })).toEqual({ staleLowerReads: 1 });
 });
 

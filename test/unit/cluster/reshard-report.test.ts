@@ -52,7 +52,7 @@ describe("the verdict", () => {
       const history = new History(1);
       history.report(promise, "seen");
       // The history also counts these as refused requests, and the report lists them there.
-      if (promise === "lowerReadErrors" || promise === "unexpected") history.refuse("session", "503");
+      if (promise === "lowerReadErrors" || promise === "unexpected") history.refuse("bounded", "503");
       expect(faults(run({ history }))).toHaveLength(1);
     },
   );

@@ -115,20 +115,6 @@ describe("a value that expires", () => {
     await resume();
     expect(await shards.clock.until(found)).toBe(true);
   });
-
-  test("after the leader's last confirmation is not missing in a session read there", async () => {
-    const { group, leader } = await withoutLease();
-    group.network.fault(leader.member, "silent");
-    await group.clock.pass(51);
-    expect(await group.clock.until(leader.read(KEY, "session"))).not.toMatchObject({ status: "ok" });
-  });
-
-  test("costs session reads at a leader without a lease one round", async () => {
-    const { group, leader } = await withoutLease();
-    await group.clock.pass(51);
-    expect(textIn(await group.clock.until(leader.read(KEY, "session")))).toBeUndefined();
-    expect(leader.read(KEY, "session")).toMatchObject({ status: "ok", entry: undefined });
-  });
 });
 
 test("a read that waits for a write in flight is refused when the leader steps down", async () => {
@@ -148,62 +134,12 @@ test("a write of another key neither delays a read nor keeps its value alive", a
   expect(leader.read(KEY)).toMatchObject({ status: "ok", entry: undefined });
 });
 
-test("a follower refers a session read to the leader, and answers an eventual one", async () => {
+test("a follower answers an eventual read without waiting for a write in flight", async () => {
   const { group } = await inFlight(TOUCH);
   // The follower's estimate of the leader's clock lags a little.
   await group.clock.pass(19);
   const follower = group.host(1);
   expect(await group.clock.until(follower.read(KEY, "eventual"))).toMatchObject({ status: "ok", entry: undefined });
-  expect(await group.clock.until(follower.read(KEY, "session"))).toMatchObject({ status: "not_leader", leader: 0 });
-});
-
-describe.each([
-  ["expired", {}, undefined],
-  ["become stale", { staleWhileRevalidateMs: 60_000 }, expect.objectContaining({ stale: "revalidate" })],
-])("a session read of a value that has %s, with no write since,", (_, lifetime, entry) => {
-  /** Returns when the value's time has passed. Strong reads keep the leader sending heartbeats. */
-  async function outlived() {
-    const group = new ShardGroup();
-    const leader = await group.lead(0);
-    await group.clock.until(leader.put(KEY, "value", { ttlMs: 300, ...lifetime }));
-    for (let reads = 0; reads < 10; reads++) {
-      await group.clock.pass(T.heartbeatMs);
-      await group.clock.until(leader.read(KEY));
-    }
-    return { group, leader };
-  }
-
-  test("does not wait at a follower whose leader has died", async () => {
-    const { group, leader } = await outlived();
-    leader.crash();
-    for (const follower of [group.host(1), group.host(2)]) {
-      expect(follower.read(KEY, "session")).toMatchObject({ status: "ok", level: "session", entry });
-    }
-  });
-
-  test("is answered by a read replica", async () => {
-    const { group } = await outlived();
-    const reply = await group.clock.until(group.startReadReplica("oc").read(KEY, "session"));
-    expect(reply).toMatchObject({ status: "ok", level: "session", entry });
-  });
-});
-
-test("heartbeats after the expiry decide nothing while a touch is uncommitted", async () => {
-  const group = new ShardGroup();
-  const leader = await group.lead(0);
-  await group.clock.until(leader.put(KEY, "value", { ttlMs: 300 }));
-  await group.clock.pass(280);
-  await group.clock.until(leader.read(KEY));
-  group.network.oneWayMs = 100;
-  const written = write(leader, TOUCH);
-  const seen = new Set<string | undefined>();
-  for (let ms = 0; ms < 500; ms += 10) {
-    await group.clock.pass(10);
-    const reply = group.host(1).read(KEY, "session");
-    seen.add(reply instanceof Promise ? "referred" : textIn(reply));
-  }
-  expect(await written).toMatchObject({ outcome: { kind: "touched" } });
-  expect([...seen]).toEqual(["value", "referred"]);
 });
 
 test("a leader that was elected in its sleep logs the time once before it reports an expiry", async () => {

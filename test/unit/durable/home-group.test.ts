@@ -64,16 +64,17 @@ describe("a group that is awake", () => {
     expect(appends()).toBe(20);
   });
 
-  test("sends a session from a spared follower to the leader, until the leader knows of the readers", async () => {
+  test("sends each write to a follower once the leader knows of its readers", async () => {
     const { group, clock, put } = await home();
-    const readOwn = async (text: string) => {
-      const reply = await put("key", text);
-      if (reply.status !== "ok") throw new Error(reply.status);
-      return clock.until(group.host(1).read("key", "session", { after: reply.from }));
-    };
-    expect(await readOwn("first")).toMatchObject({ status: "not_leader", leader: 0 });
+    const read = () => clock.until(group.host(1).read("key", "eventual"));
+    await put("key", "first");
+    expect(textIn(await read())).toBeUndefined();
     for (const key of ["one", "two"]) await put(key);
-    for (const text of ["second", "third"]) expect(textIn(await readOwn(text))).toBe(text);
+    for (const text of ["second", "third"]) {
+      await put("key", text);
+      await clock.pass(10 * group.network.oneWayMs);
+      expect(textIn(await read())).toBe(text);
+    }
   });
 
   test("learns of readers at one follower while the other one renews the lease", async () => {

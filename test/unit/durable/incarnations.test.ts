@@ -6,7 +6,6 @@ import { fillRevision, fillToken } from "../../../durable/store/model/fill-token
 import { PROTOCOL_VERSION, type WriteReply } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { continuedIn, INCARNATIONS_MAX } from "../../../routing/topology/incarnation.ts";
-import { advanceFrom, decodeBookmark, encodeBookmark } from "../../../worker/http/bookmark.ts";
 import { parseFillToken } from "../../../worker/v1/kv/kv-fill.ts";
 import { type Host, restarted, ShardGroup, textIn } from "./shard-group.ts";
 
@@ -48,7 +47,7 @@ async function put(host: Host, key: string, token?: number) {
   return { ...reply, version: reply.outcome.kind === "stored" ? reply.outcome.version : 0 };
 }
 
-test("after recoveries up to the last, fills are stored, and versions and bookmarks grow and stay exact", async () => {
+test("after recoveries up to the last, fills are stored, and versions and log positions grow and stay exact", async () => {
   let leader = await groupIn(1).lead(0);
   let last = await put(leader, "first");
   for (const incarnation of INCARNATIONS) {
@@ -58,8 +57,6 @@ test("after recoveries up to the last, fills are stored, and versions and bookma
     const stored = await put(leader, `key-${incarnation}`, token);
     expect(stored.version).toBeGreaterThan(last.version);
     expect(stored.from.index).toBeGreaterThan(last.from.index);
-    const bookmark = advanceFrom(new Map(), stored.from);
-    expect(decodeBookmark("tag", encodeBookmark("tag", bookmark))).toEqual({ ok: true, value: bookmark });
     last = stored;
   }
   // The command line and the audit log's cursor read numbers of up to 15 digits.

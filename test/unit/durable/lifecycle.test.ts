@@ -72,7 +72,7 @@ describe("sleep", () => {
     for (const host of group.hosts) expect(host.replica.status().quiesced).toBe(false);
   });
 
-  test("eventual and session reads do not wake a sleeping group", async () => {
+  test("eventual reads do not wake a sleeping group", async () => {
     const group = new ShardGroup();
     const leader = await group.lead(0);
     await putMany(group, leader, 0, 1);

@@ -162,7 +162,7 @@ test("a weaker read does not wait for holders, even at a replica that has just s
   const follower = group.host(1);
   follower.replica.storeAll();
   follower.restart();
-  const reply = follower.read("key", "session");
+  const reply = follower.read("key", "eventual");
   expect(follower.replica.pendingWork["replies that wait for read replicas"]).toBe(0);
   expect(reply).not.toBeInstanceOf(Promise);
 });

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { READ_REPLICA_AGE_MS_MAX } from "../../../durable/shard/access/replica-reads.ts";
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/host/checkpoint-limits.ts";
 import { EARNING_MS, READS_MIN } from "../../../durable/shard/reads/region-reads.ts";
-import type { LogPosition, ReadReply, WriteReply } from "../../../durable/wire/protocol.ts";
+import type { ReadReply } from "../../../durable/wire/protocol.ts";
 import type { ReadReplicaRegions } from "../../../settings/cluster.ts";
 import { range } from "./collected-shard.ts";
 import { type Host, restarted, ShardGroup, T, textIn } from "./shard-group.ts";
@@ -23,13 +23,8 @@ async function scene(checkpoints = DEFAULT_CHECKPOINT_LIMITS): Promise<Scene> {
   return { group, leader, reader: group.startReadReplica("oc") };
 }
 
-async function read({ group, reader }: Scene, level: "eventual" | "session" | "bounded" | "strong", options = {}) {
+async function read({ group, reader }: Scene, level: "eventual" | "bounded" | "strong", options = {}) {
   return group.clock.until(Promise.resolve(reader.read("key", level, options) as ReadReply | Promise<ReadReply>));
-}
-
-function bookmark(reply: WriteReply): LogPosition {
-  if (reply.status !== "ok") throw new Error(`not written: ${JSON.stringify(reply)}`);
-  return reply.from;
 }
 
 /** Number of calls between the read replica and the group while `run` runs. */
@@ -59,24 +54,15 @@ test("further reads cost no call and no wait", async () => {
   expect(calls).toBe(0);
 });
 
-test("a client reads its own write, and the write costs the read replica one call", async () => {
+test("a write reaches the read replica with one call", async () => {
   const all = await scene();
-  await read(all, "session");
+  await read(all, "eventual");
   const calls = await callsDuring(all, async () => {
-    const after = bookmark(await all.group.clock.until(all.leader.put("key", "second")));
-    expect(textIn(await read(all, "session", { after }))).toBe("second");
+    await all.group.clock.until(all.leader.put("key", "second"));
+    await all.group.clock.pass(10 * all.group.network.oneWayMs);
+    expect(textIn(await read(all, "eventual"))).toBe("second");
   });
   expect(calls).toBe(1);
-});
-
-test("a client reads its own write even if the leader's message was lost", async () => {
-  const all = await scene();
-  await read(all, "session");
-  all.group.network.fault(all.reader.member, "refused");
-  const after = bookmark(await all.group.clock.until(all.leader.put("key", "second")));
-  await all.group.clock.pass(5);
-  all.group.network.fault(all.reader.member, undefined);
-  expect(textIn(await read(all, "session", { after }))).toBe("second");
 });
 
 test("a bounded read is as fresh as asked", async () => {
@@ -105,16 +91,6 @@ test("a strong read and a write are refused with the leader's name", async () =>
   await read(all, "eventual");
   expect(await read(all, "strong")).toMatchObject({ status: "not_leader", leader: 0 });
   expect(await all.group.clock.until(all.reader.put("key", "x"))).toMatchObject({ status: "not_leader", leader: 0 });
-});
-
-test("it serves a session of a term that it learns only from the leader", async () => {
-  const all = await scene();
-  all.leader.storage.saveHardState({ term: 5_000, quiesced: true });
-  restarted(all.leader);
-  await all.group.lead(0);
-  const after = bookmark(await all.group.clock.until(all.leader.put("key", "second")));
-  expect(after.term).toBeGreaterThan(5_000);
-  expect(textIn(await read(all, "session", { after }))).toBe("second");
 });
 
 test("a bound below the round trip is left to the leader", async () => {

@@ -11,7 +11,6 @@ import { CHUNKS_AT_ONCE } from "../../../durable/shard/moves/chunk-budget.ts";
 import { TIMEOUT_MS } from "../../../durable/shard/moves/move-calls.ts";
 import { FREEZE_MS_FIRST, FREEZE_MS_MAX, MOVES_AT_ONCE, RETRY_MS } from "../../../durable/shard/moves/slot-mover.ts";
 import { OWNER_WAIT_MS } from "../../../durable/shard/writes/write-path.ts";
-import type { MoveStep } from "../../../durable/store/commands/slot-mutation.ts";
 import { slotBitmap } from "../../../durable/store/state/slots.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
 import {
@@ -354,7 +353,7 @@ describe("a leader that is to give a slot away", () => {
     if (next === undefined) throw new Error("a group of three");
     // The part was written at the new owner, and an edge that does not know of the move asks for it here.
     const request = { ...next.readRequest(key, "strong", { epoch: 1 }), upload: "u", part: 0 };
-    expect(await next.read(key, "session", { epoch: 1 })).toMatchObject({ status: "ok" });
+    expect(await next.read(key, "eventual", { epoch: 1 })).toMatchObject({ status: "ok" });
     const replies = [next.replica.part(request), next.replica.read(request)].map((reply) => Promise.resolve(reply));
     for (const reply of replies) {
       expect(await clock.until<unknown>(reply)).toMatchObject({
@@ -362,38 +361,6 @@ describe("a leader that is to give a slot away", () => {
         moved: [{ slot, shard: 1, epoch: 1 }],
       });
     }
-  });
-
-  test("tells the new owner how far its log has come, and which logs the slots came from", async () => {
-    const { elsewhere, leader, key, clock } = await begun();
-    const theirs = elsewhere.topology.slots.indexOf(1);
-    const id = { slot: theirs, move: 1, attempt: 1 };
-    const send = (step: MoveStep) =>
-      clock.until(
-        leader.replica.move({
-          v: PROTOCOL_VERSION,
-          to: leader.name,
-          epoch: 0,
-          deadlineMs: 2_000,
-          mutation: { kind: "move", ...step },
-          size: NOTHING,
-        }),
-      );
-    await send({ step: "import", ...id, from: 1 });
-    await send({ step: "seal", ...id, chunks: 0, rows: 0, digest: 0 });
-    const past = [
-      { shard: 1, index: 90 },
-      { shard: 7, index: 33 },
-    ];
-    await send({ step: "own", ...id, revision: 1, past });
-    elsewhere.plan(key);
-    await clock.when(() => elsewhere.steps.includes("own"));
-    const decidedAt = leader.replica.status().appliedIndex;
-    // Without the target's own log: a client that has seen the target's log up to here has seen that.
-    expect(elsewhere.store.shardMetadata.slots.past).toMatchObject([
-      { shard: 7, index: 33 },
-      { shard: 0, index: decidedAt },
-    ]);
   });
 
   test("sends what is written while it copies", async () => {
@@ -656,7 +623,7 @@ describe("a leader that gets a slot from another shard", () => {
     expect(clock.nowMs).toBeGreaterThanOrEqual(sinceMs + OWNER_WAIT_MS);
     expect(clock.nowMs).toBeLessThan(sinceMs + SHARD_CLIENT_DEFAULTS.silenceMsMin);
     const writing = put();
-    await send({ kind: "move", step: "own", ...id, revision: 1, past: [] });
+    await send({ kind: "move", step: "own", ...id, revision: 1 });
     expect(await clock.until(writing)).toMatchObject({ status: "ok", outcome: { kind: "stored" } });
   });
 
@@ -725,7 +692,7 @@ describe("a leader that gets a slot from another shard", () => {
     const id = { slot, move: 1, attempt: 1 };
     await send({ kind: "move", step: "import", ...id, from: 1 });
     await send({ kind: "move", step: "seal", ...id, chunks: 0, rows: 0, digest: 0 });
-    await send({ kind: "move", step: "own", ...id, revision: 1, past: [] });
+    await send({ kind: "move", step: "own", ...id, revision: 1 });
     // The group falls asleep. The test then removes the stored commit index, so that no replica knows that the last
     // entry is committed.
     await clock.pass(20_000);
@@ -744,38 +711,6 @@ describe("a leader that gets a slot from another shard", () => {
     expect(await ask()).not.toContain("ok");
     await clock.pass(2_000);
     expect(await ask()).toContain("ok");
-  });
-
-  test("says where the slot came from to clients whose topology does not record the move", async () => {
-    const { elsewhere, leader, clock, send, theirs } = await target(true);
-    const [slot = -1] = theirs;
-    const id = { slot, move: 1, attempt: 1 };
-    const past = [{ shard: 1, index: 70 }];
-    await send({ kind: "move", step: "import", ...id, from: 1 });
-    await send({ kind: "move", step: "seal", ...id, chunks: 0, rows: 0, digest: 0 });
-    const key = keyWhere((name) => elsewhere.topology.slots[slotOf(name)] === 0);
-    const pastAt = async (epoch: number) => {
-      const read = await clock.until(Promise.resolve(leader.read(key, "session", { epoch })));
-      const write = await clock.until(leader.put(key, "x", { epoch }));
-      const pasts = [read, write].map((reply) => (reply.status === "ok" ? reply.from.past : reply));
-      expect(pasts[0]).toEqual(pasts[1]);
-      return pasts[0];
-    };
-    expect(await pastAt(0)).toBeUndefined();
-    await send({ kind: "move", step: "own", ...id, revision: 1, past });
-    // For any key: a client that has seen this log has seen the slot's earlier logs.
-    expect(await pastAt(0)).toMatchObject(past);
-    const planned = { ...elsewhere.topology, epoch: 3, moves: [{ slot, from: 1, to: 0, epoch: 1 }] };
-    elsewhere.publish(planned);
-    expect(await pastAt(3)).toMatchObject(past);
-    const slots = planned.slots.with(slot, 0);
-    elsewhere.publish({ ...planned, moves: [], epoch: 4, slots, movedAt: [{ epoch: 1, slots: [slot] }] });
-    expect(await pastAt(3)).toMatchObject(past);
-    expect(await pastAt(4)).toBeUndefined();
-    // A later topology does not change this.
-    elsewhere.publish({ ...elsewhere.topology, epoch: 5 });
-    expect(await pastAt(4)).toBeUndefined();
-    expect(await pastAt(3)).toMatchObject(past);
   });
 
   test("refuses a copy whose size the source does not say", async () => {

@@ -55,24 +55,19 @@ describe("log matching", () => {
     expect(follower.disk.appended).toHaveLength(2);
   });
 
-  test("an entry that a leader has acknowledged to a client is committed, and so are all before it", () => {
-    const group = new CoreGroup();
-    const follower = group.node("b");
+  test.each([
+    [{ term: 3, index: 2 }, ["x", "y"]],
+    // At these positions, other leaders have written other entries, or there is none yet.
+    [{ term: 2, index: 1 }, []],
+    [{ term: 2, index: 2 }, []],
+    [{ term: 3, index: 4 }, []],
+  ])("a leader that names %j as committed in its reply to a pre-vote commits %j", (committed, applied) => {
+    const follower = new CoreGroup().node("b");
     const entries = [entry(1, 1, "x"), entry(2, 3, "y"), entry(3, 3, "z")];
     follower.step(append({ from: "a", to: "b", term: 3, entries }));
-    // At these positions, other leaders have written other entries, or there is none yet.
-    for (const position of [
-      { term: 2, index: 1 },
-      { term: 4, index: 2 },
-      { term: 3, index: 4 },
-    ]) {
-      follower.act((core) => core.learnCommitted(position));
-    }
-    expect(follower.appliedTexts).toEqual([]);
-    follower.act((core) => core.learnCommitted({ term: 3, index: 2 }));
-    expect(follower.appliedTexts).toEqual(["x", "y"]);
-    follower.act((core) => core.learnCommitted({ term: 1, index: 1 }));
-    expect(follower.core.status.commitIndex).toBe(2);
+    const refusal = { kind: "pre_vote_reply", granted: false, grantRemainingMs: 0, leads: true } as const;
+    follower.step({ ...refusal, v: 1, stranger: false, from: "c", to: "b", term: 4, committed });
+    expect(follower.appliedTexts).toEqual(applied);
   });
 
   test("entries are durable before they are acknowledged", () => {

@@ -9,7 +9,6 @@ import { buildTopology } from "../../../routing/topology/topology.ts";
 import { changedTopology, successorProblem } from "../../../routing/topology/topology-change.ts";
 import { parseTopology } from "../../../routing/topology/topology-parser.ts";
 import { TopologyView } from "../../../routing/topology/topology-view.ts";
-import { BOOKMARK_NUMBER_MAX } from "../../../worker/http/bookmark.ts";
 
 const config = { cluster: "test", replicas: 3, regions: ["weur"], shards: 2 } as const;
 const first = buildTopology(config);
@@ -40,10 +39,10 @@ test("shards that were added to the lost home keep their slots in the new one", 
   );
 });
 
-test("the last incarnation still has valid epochs, and positions that fit into a bookmark", () => {
+test("the last incarnation still has valid epochs, and positions of at most 15 digits", () => {
   expect(parseTopology(buildTopology({ ...config, incarnation: INCARNATIONS_MAX }))).toMatchObject({ ok: true });
   expect(firstEpochOf(INCARNATIONS_MAX)).toBeLessThan(999_999_999);
-  expect(INCARNATIONS_MAX * INCARNATION_STRIDE).toBeLessThan(BOOKMARK_NUMBER_MAX);
+  expect(INCARNATIONS_MAX * INCARNATION_STRIDE).toBeLessThan(10 ** 15);
 });
 
 test("topology changes never reach the epochs of the next incarnation, and a recovery makes all epochs available again", () => {

@@ -81,7 +81,7 @@ describe("no log entry breaks an invariant", () => {
         { step: "begin", ...id, to: 1 },
         { step: "import", ...id, from: 1 },
         { step: "seal", ...id, chunks: 0, rows: 0, digest: 0 },
-        { step: "own", ...id, revision: 0, past: [] },
+        { step: "own", ...id, revision: 0 },
         ...(["freeze", "thaw", "out", "cancel", "drop"] as const).map((step) => ({ step, ...id })),
       ];
     });
@@ -113,7 +113,7 @@ describe("no log entry breaks an invariant", () => {
       0,
       { ...back, step: "import", from: 1 },
       { ...back, step: "seal", chunks: 0, rows: 0, digest: 0 },
-      { ...back, step: "own", revision: 0, past: [] },
+      { ...back, step: "own", revision: 0 },
     );
     expect(shard.apply(0, stage("a", "upload", 0, "part"))).toEqual([{ kind: "staged" }]);
     expect(store.usage.bytes).toBe(bytes);

@@ -27,11 +27,6 @@ function step(fields: MoveStep): MoveMutation {
   return { kind: "move", ...fields };
 }
 
-const PAST = [
-  { shard: 0, index: 70 },
-  { shard: 4, index: 11 },
-];
-
 /** The arrays in the log. A replica must read what earlier releases wrote, so these forms never change. */
 const GOLDEN: readonly (readonly [string, SlotMutation, readonly unknown[]])[] = [
   ["a founding", { kind: "bootstrap_slots", slots: BITMAP }, [14, BITMAP]],
@@ -42,23 +37,7 @@ const GOLDEN: readonly (readonly [string, SlotMutation, readonly unknown[]])[] =
   ["a calling off", step({ step: "cancel", slot: 5, move: 2 }), [15, 4, 5, 2]],
   ["an import", step({ step: "import", ...ID, from: 0 }), [15, 5, 5, 2, 3, 0]],
   ["a seal", step({ step: "seal", ...ID, chunks: 8, rows: 6, digest: 7 }), [15, 6, 5, 2, 3, 8, 6, 7]],
-  [
-    "an owning",
-    step({ step: "own", ...ID, revision: 6, past: PAST, records: [] }),
-    [
-      15,
-      7,
-      5,
-      2,
-      3,
-      6,
-      [
-        [0, 70],
-        [4, 11],
-      ],
-      [],
-    ],
-  ],
+  ["an owning", step({ step: "own", ...ID, revision: 6, records: [] }), [15, 7, 5, 2, 3, 6, []]],
   ["a drop", step({ step: "drop", slot: 5, move: 2 }), [15, 8, 5, 2]],
   [
     "rows",
@@ -131,7 +110,6 @@ describe("metadata records of slots", () => {
 
   it.each<[MetadataRecord, readonly unknown[]]>([
     [{ kind: "bootstrap", name: "", slots: BITMAP }, [3, "", BITMAP]],
-    [{ kind: "past", name: "0", shard: 3, index: 70, move: 2 }, [5, "0", 3, 70, 2]],
     [record, [4, "5", 5, 3, 1, 2, 3, 4, 5, 6, 7, 8, 9]],
   ])("have a fixed encoding", (mark, wire) => {
     expect(METADATA_RECORD.toWire(mark)).toEqual(wire);

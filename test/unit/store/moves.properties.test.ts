@@ -363,7 +363,7 @@ class World {
     const record = this.#from.store.shardMetadata.slots.record(SLOT);
     if (record?.state !== "moved" || record.move !== this.#move) return;
     const { revision } = record;
-    expect(this.#send({ kind: "move", step: "own", ...id, revision, past: [] })).toMatchObject({ isDone: true });
+    expect(this.#send({ kind: "move", step: "own", ...id, revision })).toMatchObject({ isDone: true });
     this.#from.copy = undefined;
     this.#source = this.#to;
     this.#move += 1;

@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
 import { decodeMetadataRecord, encodeMetadataRecord } from "../../../durable/store/codec/entry-codec.ts";
-import type { Outcome, ShardPosition } from "../../../durable/store/command.ts";
+import type { Outcome } from "../../../durable/store/command.ts";
 import type { MoveStep } from "../../../durable/store/commands/slot-mutation.ts";
 import type { Entry } from "../../../durable/store/model/entry.ts";
 import { REPEATS_MAX } from "../../../durable/store/state/shard-metadata.ts";
-import { PAST_SHARDS_MAX, slotBitmap } from "../../../durable/store/state/slots.ts";
+import { slotBitmap } from "../../../durable/store/state/slots.ts";
 import { bytesOf } from "./arbitraries.ts";
 import { increment, OneShard, purge, put, remove, SLOT, START_MS, tag, transaction } from "./one-shard.ts";
 
@@ -62,7 +62,7 @@ function owning(shard: OneShard, attempt = 1): OneShard {
   const id = { slot: SLOT, move: MOVE, attempt };
   const { chunks = 0, rows = 0, digest = 0 } = shard.store.shardMetadata.slots.record(SLOT) ?? {};
   expect(take(shard, { step: "seal", ...id, chunks, rows, digest }).isDone).toBe(true);
-  expect(take(shard, { step: "own", ...id, revision: 500, past: [] }).isDone).toBe(true);
+  expect(take(shard, { step: "own", ...id, revision: 500 }).isDone).toBe(true);
   return shard;
 }
 
@@ -99,7 +99,7 @@ describe("a purge that is repeated with a newer topology", () => {
     const id = { slot, move: MOVE, attempt: 1 };
     take(shard, { step: "import", ...id, from: S });
     take(shard, { step: "seal", ...id, chunks: 0, rows: 0, digest: 0 });
-    take(shard, { step: "own", ...id, revision: 0, past: [] });
+    take(shard, { step: "own", ...id, revision: 0 });
     write(shard, slot);
   }
   const write = (shard: OneShard, slot: number) => shard.do({ ...put(`in ${slot}`, "v", { tags: ["t"] }), slot });
@@ -265,7 +265,7 @@ describe("the target of a move", () => {
     const { chunks = 0, rows = 0, digest = 0 } = shard.store.shardMetadata.slots.record(SLOT) ?? {};
     take(shard, { step: "seal", ...id, chunks, rows, digest });
     expect(shard.read("k")).toBeUndefined();
-    take(shard, { step: "own", ...id, revision: 500, past: [] });
+    take(shard, { step: "own", ...id, revision: 500 });
     expect(shard.read("k")).toMatchObject({ version: 400, value: bytesOf("moved") });
     // Versions continue after those of the source.
     expect(shard.do(put("k", "x"))).toMatchObject({ kind: "stored", version: 502, created: false });
@@ -328,7 +328,7 @@ describe("the target of a move", () => {
     const moved = owner();
     expect(take(moved, { step: "drop", slot: SLOT, move: MOVE }).isDone).toBe(false);
     expect(take(moved, { step: "import", ...id, attempt: 2, from: S }).isDone).toBe(false);
-    expect(take(moved, { step: "own", ...id, revision: 900, past: [] }).isDone).toBe(true);
+    expect(take(moved, { step: "own", ...id, revision: 900 }).isDone).toBe(true);
     expect(moved.store.revision).toBe(501);
     expect(moved.text("k")).toBe("moved");
   });
@@ -337,8 +337,8 @@ describe("the target of a move", () => {
     const shard = target();
     const id = { slot: SLOT, move: MOVE, attempt: 1 };
     take(shard, { step: "import", ...id, from: S });
-    expect(take(shard, { step: "own", ...id, revision: 1, past: [] }).isDone).toBe(false);
-    expect(take(shard, { step: "own", ...id, attempt: 2, revision: 1, past: [] }).isDone).toBe(false);
+    expect(take(shard, { step: "own", ...id, revision: 1 }).isDone).toBe(false);
+    expect(take(shard, { step: "own", ...id, attempt: 2, revision: 1 }).isDone).toBe(false);
   });
 
   it("knows the idempotency keys that the source remembered", () => {
@@ -359,7 +359,7 @@ describe("the target of a move", () => {
     };
     shard.do({ kind: "import", ...id, chunk: 1, rows: [], removals: [], records: [record] });
     take(shard, { step: "seal", ...id, chunks: 1, rows: 0, digest: 0 });
-    take(shard, { step: "own", ...id, revision: 500, past: [] });
+    take(shard, { step: "own", ...id, revision: 500 });
     expect(shard.do(known)).toEqual(outcome);
     expect(shard.read("n")).toBeUndefined();
   });
@@ -401,72 +401,6 @@ describe("purges at the target", () => {
     expect(shard.read("k")?.extras?.staleMs).toBeDefined();
     shard.do(put("k", "new", { tags: ["t"] }));
     expect(shard.read("k")?.extras?.staleMs).toBeUndefined();
-  });
-});
-
-describe("the remembered positions of other logs", () => {
-  /** A target that has taken the slot by `move`. */
-  function taken(shard: OneShard, move: number, past: readonly ShardPosition[]): void {
-    const id = { slot: SLOT, move, attempt: 1 };
-    take(shard, { step: "import", ...id, from: S });
-    take(shard, { step: "seal", ...id, chunks: 0, rows: 0, digest: 0 });
-    expect(take(shard, { step: "own", ...id, revision: 500, past }).isDone).toBe(true);
-  }
-
-  /** Gives it away, so that it can come again. */
-  function given(shard: OneShard, move: number): void {
-    const id = begin(shard, move);
-    take(shard, { step: "freeze", ...id });
-    expect(take(shard, { step: "out", ...id }).isDone).toBe(true);
-  }
-
-  const places = (shard: OneShard) =>
-    [...shard.store.shardMetadata.slots.past].sort((one, other) => one.shard - other.shard);
-
-  it("are the latest in each log, and survive checkpoints and snapshots", () => {
-    const shard = target();
-    taken(shard, 5, [{ shard: S, index: 70 }]);
-    given(shard, 6);
-    taken(shard, 7, [
-      { shard: S, index: 60 },
-      { shard: 3, index: 9 },
-    ]);
-    const both = [
-      { shard: S, index: 70 },
-      { shard: 3, index: 9 },
-    ];
-    expect(places(shard)).toMatchObject(both);
-    shard.restart();
-    expect(places(shard)).toMatchObject(both);
-    shard.table = shard.table.throughSnapshot(1);
-    shard.restart();
-    expect(places(shard)).toMatchObject(both);
-    given(shard, 8);
-    taken(shard, 9, [{ shard: S, index: 80 }]);
-    shard.restart();
-    expect(places(shard)).toMatchObject([{ shard: S, index: 80 }, both[1]]);
-  });
-
-  it("are limited in number: those of the oldest moves are forgotten", () => {
-    const shard = target();
-    for (let number = 0; number < PAST_SHARDS_MAX + 2; number++) {
-      taken(shard, 5 + 2 * number, [{ shard: 1_000 - number, index: 1 }]);
-      given(shard, 6 + 2 * number);
-      if (number % 10 === 0) shard.restart();
-    }
-    shard.restart();
-    expect(places(shard).map(({ shard: other }) => other)).toEqual(
-      Array.from({ length: PAST_SHARDS_MAX }, (_, at) => 1_000 - PAST_SHARDS_MAX - 1 + at),
-    );
-  });
-
-  it("do not change with a repeated step", () => {
-    const shard = target();
-    taken(shard, 5, [{ shard: S, index: 70 }]);
-    const { past } = shard.store.shardMetadata.slots;
-    const id = { slot: SLOT, move: 5, attempt: 1 };
-    expect(take(shard, { step: "own", ...id, revision: 500, past: [{ shard: S, index: 90 }] }).isDone).toBe(true);
-    expect(shard.store.shardMetadata.slots.past).toBe(past);
   });
 });
 

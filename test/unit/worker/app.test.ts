@@ -1,14 +1,13 @@
 import { describe, expect, it } from "vitest";
 import { CACHE_VALUE_BYTES_MAX, PART_BYTES_MAX, VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
 import type { HealthView } from "../../../durable/wire/health-protocol.ts";
-import type { BatchItem, ReadEntry, ReadReply, ReplicaStatus, WriteReply } from "../../../durable/wire/protocol.ts";
-import { clusterTag, encodeBookmark } from "../../../worker/http/bookmark.ts";
+import type { ReadEntry, ReadReply, ReplicaStatus, WriteReply } from "../../../durable/wire/protocol.ts";
 import { SHED_RETRIES_MAX } from "../../../worker/shards/retrying-write.ts";
 import { LARGE_BYTES_MIN } from "../../../worker/v1/kv/kv-write.ts";
 import { resultOfSuccess } from "../../../worker/v1/schemas/operations.ts";
 import { STATUS_DEADLINE_MS } from "../../../worker/v1/status.ts";
 import { settle } from "../../support/manual-clock.ts";
-import { type Body, endlessBody, problemOf, setUp, TAG, TOKEN } from "./fake-edge.ts";
+import { type Body, endlessBody, problemOf, setUp, TOKEN } from "./fake-edge.ts";
 import { from, readOk, stored } from "./fake-world.ts";
 
 const text = new TextEncoder();
@@ -200,83 +199,6 @@ describe("GET", () => {
   });
 });
 
-describe("the bookmark", () => {
-  const session = { "Halo-Consistency": "session" };
-
-  it("comes with every write and is merged with the one that was sent", async () => {
-    const { call, port } = setUp();
-    port.onWrite = () => stored(from(0, "leader", 3, 42));
-    expect((await call("PUT", "/v1/kv/a", {}, "x")).headers.get("Halo-Bookmark")).toBe(`1.${TAG}.0-3-16`);
-    const merged = await call("PUT", "/v1/kv/a", { "Halo-Bookmark": `1.${TAG}.2-1-1` }, "x");
-    expect(merged.headers.get("Halo-Bookmark")).toBe(`1.${TAG}.0-3-16.2-1-1`);
-  });
-
-  it("makes a session read wait for its position, and never goes backwards", async () => {
-    const { call, port } = setUp();
-    port.onRead = () => readOk(from(1, "follower", 3, 10), { level: "session" });
-    const sent = encodeBookmark(TAG, new Map([[0, { term: 3, index: 42 }]]));
-    const response = await call("GET", "/v1/kv/a", { ...session, "Halo-Bookmark": sent });
-    expect(port.calls[0]?.request).toMatchObject({ level: "session", after: { term: 3, index: 42 } });
-    expect(response.headers.get("Halo-Bookmark")).toBe(sent);
-  });
-
-  it("contains the newest topology epoch that the session has seen, with or without an earlier bookmark", async () => {
-    let epoch = 12;
-    const known = () => ({ ...topology.view.topology, epoch });
-    const { call, port, topology } = setUp({}, { readTopology: async () => known() });
-    topology.maybeInstall(known());
-    port.onWrite = () => stored(from(0, "leader", 3, 42));
-    port.onRead = () => readOk(from(1, "follower", 3, 42), { level: "session" });
-    const first = (await call("PUT", "/v1/kv/a", {}, "x")).headers.get("Halo-Bookmark");
-    expect(first).toBe(`1.${TAG}.0-3-16.1ekf-0-c`);
-    epoch = 35;
-    const newer = `1.${TAG}.0-3-16.1ekf-0-z`;
-    const read = await call("GET", "/v1/kv/a", { ...session, "Halo-Bookmark": newer });
-    expect(port.calls.at(-1)?.request).toMatchObject({ epoch: 35, after: { term: 3, index: 42 } });
-    expect(read.headers.get("Halo-Bookmark")).toBe(newer);
-    port.onScan = () => ({
-      status: "ok",
-      items: [],
-      count: 0,
-      level: "session",
-      clockMs: 1,
-      from: from(0, "leader", 3, 42),
-    });
-    expect((await call("GET", "/v1/scan", session)).headers.get("Halo-Bookmark")).toBe(newer);
-  });
-
-  // Race: a follower of the slot's former owner lags behind, and the client's next request goes through an isolate that
-  // does not know of the move. The positions in its bookmark keep that follower from answering.
-  it("contains the positions in other logs that an answer reflects, for any request", async () => {
-    const { call, port } = setUp();
-    const past = [{ shard: 5, index: 70 }];
-    port.onWrite = () => stored({ ...from(0, "leader", 3, 42), past });
-    expect((await call("PUT", "/v1/kv/a", {}, "x")).headers.get("Halo-Bookmark")).toBe(`1.${TAG}.0-3-16.5-0-1y`);
-    port.onRead = () => readOk({ ...from(0, "follower", 3, 42), past }, { level: "session" });
-    const before = `1.${TAG}.5-3-1z`;
-    const read = await call("GET", "/v1/kv/a", { ...session, "Halo-Bookmark": before });
-    expect(read.headers.get("Halo-Bookmark")).toBe(`1.${TAG}.0-3-16.5-3-1z`);
-    port.onBatch = () => ({
-      status: "ok",
-      items: [{ kind: "entry" }],
-      level: "session",
-      clockMs: 1,
-      from: { ...from(0, "leader", 3, 42), past },
-    });
-    const batch = JSON.stringify({ operations: [{ op: "get", key: "a" }] });
-    const headers = { ...session, "Content-Type": "application/json" };
-    const many = await call("POST", "/v1/batch", headers, batch);
-    expect(many.headers.get("Halo-Bookmark")).toBe(`1.${TAG}.0-3-16.5-0-1y`);
-  });
-
-  it("starts with the first session read, and is left out of reads that do not ask for it", async () => {
-    const { call, port } = setUp();
-    port.onRead = () => readOk(from(1, "follower", 3, 10), { level: "session" });
-    expect((await call("GET", "/v1/kv/a", session)).headers.get("Halo-Bookmark")).toBe(`1.${TAG}.0-3-a`);
-    expect((await call("GET", "/v1/kv/a")).headers.get("Halo-Bookmark")).toBeNull();
-  });
-});
-
 describe("PUT", () => {
   it("answers 201 for a new key and 204 for a replaced one, with the version", async () => {
     const { call, port } = setUp();
@@ -438,7 +360,6 @@ describe("what goes wrong at the shard", () => {
 });
 
 describe("bad input is refused with what was expected, and changes nothing", () => {
-  const foreign = encodeBookmark(clusterTag("other"), new Map([[0, { term: 1, index: 1 }]]));
   const table: [string, string, string, Record<string, string>, number, string, Body?][] = [
     ["an empty key", "PUT", "/v1/kv/", {}, 400, "malformed-key"],
     ["no key at all", "GET", "/v1/kv", {}, 400, "malformed-key"],
@@ -452,9 +373,7 @@ describe("bad input is refused with what was expected, and changes nothing", () 
     ["an unknown policy on a write", "PUT", "/v1/kv/a", { "Halo-Balance": "" }, 400, "malformed-balance"],
     ["an unknown policy of a scan", "GET", "/v1/scan", { "Halo-Balance": "P2C" }, 400, "malformed-balance"],
     ["a malformed level on a write", "PUT", "/v1/kv/a", { "Halo-Consistency": "" }, 400, "malformed-consistency"],
-    ["a malformed bookmark", "GET", "/v1/kv/a", { "Halo-Bookmark": "zzz" }, 400, "malformed-bookmark"],
-    ["a malformed bookmark on a write", "PUT", "/v1/kv/a", { "Halo-Bookmark": "zzz" }, 400, "malformed-bookmark"],
-    ["a bookmark of another cluster", "GET", "/v1/kv/a", { "Halo-Bookmark": foreign }, 400, "foreign-bookmark"],
+    ["an unknown level of a scan", "GET", "/v1/scan", { "Halo-Consistency": "session" }, 400, "malformed-consistency"],
     ["a malformed If-Match", "PUT", "/v1/kv/a", { "If-Match": "5" }, 400, "malformed-condition"],
     ["a malformed If-None-Match", "GET", "/v1/kv/a", { "If-None-Match": '"5' }, 400, "malformed-condition"],
     [
@@ -688,24 +607,5 @@ describe("the previous value", () => {
     expect(resultOfSuccess({ ...replaced, previous })).toEqual({ ...returned, version: 5, created: false });
     expect(resultOfSuccess(deleted)).toEqual({ status: 204, existed: true });
     expect(resultOfSuccess(replaced)).toEqual({ status: 204, version: 5, created: false });
-  });
-});
-
-describe("the reply to a batch", () => {
-  it.each([
-    ["get", {}, false],
-    ["get", { "Halo-Consistency": "eventual" }, false],
-    ["get", { "Halo-Consistency": "session" }, true],
-    ["get", { "Halo-Bookmark": encodeBookmark(TAG, new Map([[0, { term: 1, index: 1 }]])) }, true],
-    ["delete", {}, true],
-  ])("with a %s and the headers %j has a bookmark: %s", async (op, headers, hasBookmark) => {
-    const { call, port } = setUp();
-    const item: BatchItem =
-      op === "get"
-        ? { kind: "entry", entry: entry() }
-        : { kind: "outcome", outcome: { kind: "deleted", existed: true } };
-    port.onBatch = () => ({ status: "ok", items: [item], level: "strong", clockMs: 0, from: from(0, "leader", 1, 42) });
-    const response = await call("POST", "/v1/batch", headers, JSON.stringify({ operations: [{ op, key: "a" }] }));
-    expect([response.status, response.headers.has("Halo-Bookmark")]).toEqual([200, hasBookmark]);
   });
 });

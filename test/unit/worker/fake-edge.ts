@@ -7,7 +7,6 @@ import { detailsOf } from "../../../common/telemetry/error-details.ts";
 import { readSettings } from "../../../settings/read.ts";
 import type { AuditDetail } from "../../../worker/audit/audit.ts";
 import type { AuditLog } from "../../../worker/audit/audit-log.ts";
-import { clusterTag } from "../../../worker/http/bookmark.ts";
 import { createHttpApp } from "../../../worker/http-app.ts";
 import { edgeConfigOf } from "../../../worker/router/config.ts";
 import { createServices, type ServiceDeps } from "../../../worker/services.ts";
@@ -21,7 +20,6 @@ const VARIABLES = {
   HALO_REGIONS: "weur,enam,apac",
   HALO_TOKEN: TOKEN,
 };
-export const TAG = clusterTag("test");
 
 const APP = createHttpApp(undefined);
 const CONTEXT: ExecutionContext = { waitUntil() {}, passThroughOnException() {}, props: {} };
@@ -32,7 +30,7 @@ export type Body = string | Uint8Array | ReadableStream<Uint8Array>;
 
 export function setUp(
   variables: Record<string, string> = {},
-  deps: Pick<Partial<ServiceDeps>, "readHealth" | "telemetry" | "nearCache" | "readTopology"> & {
+  deps: Pick<Partial<ServiceDeps>, "readHealth" | "telemetry" | "nearCache"> & {
     consoleFiles?: string;
   } = {},
 ) {

@@ -31,7 +31,6 @@ describe("a PUT that fills", () => {
   test.each<readonly [string, number, Record<string, string>, Body, string]>([
     ["its lifetime", 400, { "Cache-Control": "max-age=-1" }, "v", "/v1/kv/k"],
     ["its condition", 400, { "If-Match": "5" }, "v", "/v1/kv/k"],
-    ["its bookmark", 400, { "Halo-Bookmark": "?" }, "v", "/v1/kv/k"],
     ["its consistency", 400, { "Halo-Consistency": "?" }, "v", "/v1/kv/k"],
     ["its idempotency key", 400, { "Idempotency-Key": "" }, "v", "/v1/kv/k"],
     ["its query", 400, {}, "v", "/v1/kv/k?ttl=5"],

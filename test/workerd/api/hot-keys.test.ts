@@ -23,11 +23,10 @@ async function get(key: string, level: string, headers: Record<string, string> =
   return { status: reply.status, text: await reply.text(), level: reply.headers.get("Halo-Consistency"), servedBy };
 }
 
-async function put(key: string, body: string, headers: Record<string, string> = {}): Promise<string> {
+async function put(key: string, body: string, headers: Record<string, string> = {}): Promise<void> {
   const reply = await call("PUT", `/v1/kv/${key}`, { body, headers });
   await ignore(reply);
   expect([201, 204]).toContain(reply.status);
-  return reply.headers.get("Halo-Bookmark") ?? "";
 }
 
 const isFromNearCache = ({ servedBy }: Seen) => /, nearCache=[0-9]+$/.test(servedBy);
@@ -56,12 +55,11 @@ describe("a hot key", () => {
 
   test("keeps its namespace: the same name elsewhere is another key", async () => {
     await put("k", "default's");
-    const bookmark = await put("k", "other's", { "Halo-Namespace": "other" });
+    await put("k", "other's", { "Halo-Namespace": "other" });
     await heat("k");
-    const reply = await call("GET", "/v1/kv/k", {
-      headers: { "Halo-Consistency": "session", "Halo-Bookmark": bookmark, "Halo-Namespace": "other" },
-    });
-    expect(await reply.text()).toBe("other's");
+    const other = () => get("k", "eventual", { "Halo-Namespace": "other" });
+    expect((await other()).text).not.toBe("default's");
+    await expect.poll(other).toMatchObject({ text: "other's" });
     const denied = await call("GET", "/v1/kv/k", { headers: { Authorization: "Bearer wrong" } });
     await ignore(denied);
     expect(denied.status).toBe(401);

@@ -4,7 +4,7 @@ import { reset, runDurableObjectAlarm, runInDurableObject } from "cloudflare:tes
 import { afterEach, expect, test } from "vitest";
 import { storedKey } from "../../../common/keys/keyspace.ts";
 import { UNREAD_MS } from "../../../durable/object/idle-expiry.ts";
-import { PROTOCOL_VERSION, type ReadRequest } from "../../../durable/wire/protocol.ts";
+import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { readReplicaIn } from "../../../routing/topology/read-replicas.ts";
 import { put, readFrom, shardOf, stubOf, topologyView, until } from "./cluster.ts";
@@ -17,9 +17,9 @@ afterEach(async () => {
   await reset();
 });
 
-function read(options: Partial<ReadRequest> = {}) {
-  const request = { v: PROTOCOL_VERSION, to: name, epoch: 0, slot: slotOf(KEY), key: KEY, level: "session" } as const;
-  return readFrom(name, { ...request, ...options });
+function read() {
+  const request = { v: PROTOCOL_VERSION, to: name, epoch: 0, slot: slotOf(KEY), key: KEY, level: "eventual" } as const;
+  return readFrom(name, request);
 }
 
 const entryOf = (value: string) => ({ value: new TextEncoder().encode(value) });

@@ -42,7 +42,6 @@ const HEADER_PROBLEMS: Readonly<Partial<Record<HeaderName, readonly ProblemSlug[
   "Halo-Namespace": ["malformed-namespace"],
   "Halo-Consistency": ["malformed-consistency"],
   "Halo-Balance": ["malformed-balance"],
-  "Halo-Bookmark": ["malformed-bookmark", "foreign-bookmark"],
   "If-Match": ["malformed-condition", "precondition-failed"],
   "Idempotency-Key": ["malformed-idempotency-key"],
   "Cache-Control": ["malformed-ttl"],

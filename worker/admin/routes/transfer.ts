@@ -45,7 +45,7 @@ export const backupRoutes = [
       const { deps } = c.var;
       const { cursor, namespace: requested } = c.req.valid("query");
       const namespace = orThrow(namespaceOf(requested));
-      const scope: CursorScope = { cluster: deps.bookmarkTag, namespace, prefix: "" };
+      const scope: CursorScope = { cluster: deps.clusterTag, namespace, prefix: "" };
       const start = orThrow(decodeExportCursor(scope, cursor));
       if (!(await deps.memory.reserve("reply", EXPORT_MEMORY_BYTES))) return problemReply(NO_MEMORY);
       const { cluster } = deps;

@@ -87,9 +87,7 @@ export interface ShardClientDeps {
    * until its answers have been measured.
    */
   readonly region?: (() => Region | undefined) | undefined;
-  /** Asks the Directory for the newest topology, in the background; absent: there is no Directory to ask. */
-  readonly readTopology?: (() => Promise<unknown>) | undefined;
-  /** Like `readTopology`, but may return an outdated topology if the Directory is down. Default: `readTopology`. */
+  /** Asks the Directory for the topology, or replicas while it is down. Absent: there is no Directory to ask. */
   readonly findTopology?: (() => Promise<unknown>) | undefined;
   /** Counts the calls, for the metrics; absent: they are not exported. */
   readonly counts?: CallCounts | undefined;
@@ -111,13 +109,7 @@ const EMPTY_COUNT = {
   what: "count",
 } as const;
 
-/** The shard client without its wrappers (worker/client-stack/). */
-export interface RoutingClient extends ShardClient {
-  /** Routes by this topology document from now on, if it is valid and newer. Returns whether it is. */
-  maybeInstall(document: unknown): boolean;
-}
-
-export function createShardClient(deps: ShardClientDeps): RoutingClient {
+export function createShardClient(deps: ShardClientDeps): ShardClient {
   const { port, topology } = deps;
   const options = { ...SHARD_CLIENT_DEFAULTS, ...deps.options };
   const order = new ReplicaOrder(deps);
@@ -128,7 +120,6 @@ export function createShardClient(deps: ShardClientDeps): RoutingClient {
   const newId = () => `${deps.random()} ${++purges}`;
 
   return {
-    maybeInstall: context.maybeInstall,
     read: (read) => requests.read(read),
     write: (mutation, options) => requests.write(mutation, options),
     batch: (operations, options) => batchByShard(requests, topology, operations, options),
@@ -216,7 +207,7 @@ function createCallContext(
       lastTopologyReadMs = nowMs;
       // The call does not wait for the Directory. Most often an election is in progress, and the known replicas will
       // answer soon.
-      (deps.findTopology ?? deps.readTopology)?.().then(maybeInstall, ignore);
+      deps.findTopology?.().then(maybeInstall, ignore);
     },
   };
 }

@@ -14,7 +14,6 @@ import type {
   BatchItem,
   BatchReply,
   FillOk,
-  Freshness,
   PartReply,
   PurgeRequest,
   ScanOk,
@@ -130,14 +129,8 @@ export class ShardRequests {
       isPointRead: true,
       send(address, route) {
         const group = context.groupOfShard(address.shard);
-        const after = read.after?.get(address.shard);
-        const isAcknowledged = (after && group?.isAcknowledged(after)) || undefined;
         const region = isForLeader ? undefined : group?.near?.requestedRegion;
-        return port.read(
-          address,
-          defined({ ...header(address, route, read), ...fields, after, isAcknowledged, region }),
-          read.isUnbatched,
-        );
+        return port.read(address, defined({ ...header(address, route, read), ...fields, region }), read.isUnbatched);
       },
     });
   }
@@ -189,7 +182,8 @@ export class ShardRequests {
       send: (address, route, remainingMs) =>
         port.batch(address, {
           ...header(address, route, options),
-          ...freshnessFor(options, address.shard),
+          level: options.level,
+          boundMs: options.boundMs,
           operations,
           replyBytesMax,
           omitValues: options.omitValues,
@@ -218,7 +212,8 @@ export class ShardRequests {
         port.scan(address, {
           ...header(address, route, query),
           slots: slotSet(slots),
-          ...freshnessFor(query, address.shard),
+          level: query.level,
+          boundMs: query.boundMs,
           namespace,
           prefix,
           start,
@@ -324,11 +319,6 @@ function writePlan(isRepeatable: boolean) {
 
 function leaderOnly(): undefined {
   return undefined;
-}
-
-function freshnessFor({ level, boundMs, after }: ShardCallOptions, shard: number): Freshness {
-  const isOfSession = level === "session" || level === "strong";
-  return { level, boundMs, after: isOfSession ? after?.get(shard) : undefined };
 }
 
 /** Returns the slots as one bit each. */

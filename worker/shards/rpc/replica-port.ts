@@ -77,8 +77,7 @@ export function createReplicaPort(
   return {
     read(address, request, isUnbatched) {
       const readAlone = () => ask<ReadReply>(address, "read", request);
-      // A read with a bookmark may have to wait at the replica, and would delay the other reads of its batch.
-      if (platform === undefined || isUnbatched || request.after !== undefined) return readAlone();
+      if (platform === undefined || isUnbatched) return readAlone();
       const batcher = batchers.get(address.name) ?? new RequestBatcher(platform);
       batchers.set(address.name, batcher);
       return batcher.call(request, readAlone, (requests) => readBatch(address, requests));

@@ -15,7 +15,6 @@ import { parseIdempotencyKey } from "./idempotency.ts";
 import { readReadConditions, readTarget } from "./key-request.ts";
 import { valueResponse } from "./large-value.ts";
 import { preconditionFailed } from "./outcomes.ts";
-import { bookmarkAfter, readBookmark } from "./session.ts";
 import { change } from "./write-reply.ts";
 
 const LEASE_MS_DEFAULT = 10_000;
@@ -45,7 +44,6 @@ export async function handleFill(
   waitUntil: WaitUntil,
 ): Promise<Response> {
   const target = orThrow(readTarget(request));
-  const bookmark = readBookmark(deps, request.headers);
   const conditions = readReadConditions(request.headers);
   const options = orThrow(parseFillHeaders(fill, request.headers));
   const { beta, ...asked } = options;
@@ -58,7 +56,6 @@ export async function handleFill(
   }
   if (answer.status !== "ok") return refusalReply(answer);
   const headers: ReplyHeaders = { ...entryHeaders(answer), ...fillHeaders(answer.fill) };
-  headers["Halo-Bookmark"] = bookmarkAfter(deps, bookmark, answer.from);
   const { entry } = answer;
   if (entry === undefined) return problemReply(problem("not-found", missed(answer.fill)), headers);
   if (entry.isAccessDue === true) {

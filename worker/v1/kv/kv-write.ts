@@ -24,7 +24,6 @@ import { readConditions, readHeader, readLifetime, readTarget } from "./key-requ
 import { parseFillToken } from "./kv-fill.ts";
 import { receiveValue } from "./large-value.ts";
 import { releaseRefusedFill } from "./refused-fill.ts";
-import { readBookmark } from "./session.ts";
 import { type WriteOk, writeReply } from "./write-reply.ts";
 
 type ValueMutation = PutMutation | DeleteMutation;
@@ -91,13 +90,12 @@ async function handleWrite(c: EdgeContext): Promise<Response> {
   // client meant to say something else.
   readHeader(request.headers, "Halo-Consistency", parseConsistency);
   const balance = orThrow(parseBalance(request.headers.get("Halo-Balance")));
-  const bookmark = readBookmark(deps, request.headers);
   const mutation = orThrow(await mutationOf(deps, target, request));
   const options = { balance, urgency: parseUrgency(request.headers.get("Priority")) };
   const written = isLarge(mutation) ? writeWithRetries(deps, mutation, options) : deps.client.write(mutation, options);
   // The write must finish even if the client disconnects.
   waitUntil(written);
-  return writeReply(deps, bookmark, mutation, await written, outcomeReply);
+  return writeReply(mutation, await written, outcomeReply);
 }
 
 function isLarge(mutation: ValueMutation): boolean {

@@ -1,8 +1,5 @@
 // Reads of /v1/kv/{key}, with the semantics of RFC 9110 and 9111. Writes are in kv-write.ts, fills in kv-fill.ts,
 // values in parts in large-value.ts.
-//
-// The reply has a Halo-Bookmark if the request asks for the level `session` or has a bookmark. For session guarantees,
-// a client sends back the last bookmark that it has seen.
 
 import { parseMaxStaleMs } from "../../../common/http/cache-control.ts";
 import { evaluateRead, type ReadConditions } from "../../../common/http/conditional.ts";
@@ -12,7 +9,6 @@ import { type ByteRange, contentRange, isRangeWanted, parseRange } from "../../.
 import type { ReadEntry } from "../../../durable/wire/protocol.ts";
 import type { BalancePolicy } from "../../../routing/balancing/balance-policy.ts";
 import { parseBalance } from "../../http/balance.ts";
-import type { Bookmark } from "../../http/bookmark.ts";
 import { entryHeaders, type FoundAnswer } from "../../http/entry-headers.ts";
 import type { KeyTarget } from "../../http/key-target.ts";
 import { parseUrgency } from "../../http/priority.ts";
@@ -26,7 +22,6 @@ import { readHeader, readReadConditions, readTarget } from "./key-request.ts";
 import { handleFill } from "./kv-fill.ts";
 import { valueResponse } from "./large-value.ts";
 import { preconditionFailed } from "./outcomes.ts";
-import { bookmarkAfter, readBookmark } from "./session.ts";
 
 /** Headers that describe the value. Replies without the value leave them out. */
 const HEADERS_OF_THE_VALUE = ["Content-Type", "Content-Length", "X-Content-Type-Options"];
@@ -36,8 +31,6 @@ const HEADERS_OF_ITS_AGE = ["Age", "Cache-Control"];
 interface KvRead extends KeyTarget {
   readonly consistency: Consistency;
   readonly conditions: ReadConditions;
-  /** The session's bookmark. Undefined: the request has none. */
-  readonly bookmark: Bookmark | undefined;
   readonly maxStaleMs: number | undefined;
   readonly range: string | null;
   readonly ifRange: string | null;
@@ -94,7 +87,6 @@ function readRequest(deps: KvDeps, request: Request): KvRead {
   return {
     ...orThrow(readTarget(request)),
     consistency: readHeader(headers, "Halo-Consistency", parseConsistency) ?? deps.settings.HALO_DEFAULT_CONSISTENCY,
-    bookmark: readBookmark(deps, headers),
     conditions: readReadConditions(headers),
     maxStaleMs: readHeader(headers, "Cache-Control", parseMaxStaleMs),
     balance: orThrow(parseBalance(headers.get("Halo-Balance"))),
@@ -105,7 +97,7 @@ function readRequest(deps: KvDeps, request: Request): KvRead {
 }
 
 function clientRead(read: KvRead, isHead: boolean): ClientRead {
-  const { key, slot, consistency, conditions, bookmark, maxStaleMs, balance, urgency } = read;
+  const { key, slot, consistency, conditions, maxStaleMs, balance, urgency } = read;
   const { level, boundMs } = consistency;
   const { ifNoneMatch } = conditions;
   return {
@@ -116,8 +108,6 @@ function clientRead(read: KvRead, isHead: boolean): ClientRead {
     maxStaleMs,
     balance,
     urgency,
-    // A read replica may answer a strong read, and must not be behind what the session has seen at other levels.
-    after: level === "session" || level === "strong" ? bookmark : undefined,
     // `If-None-Match: *` answers 304 for every existing entry, so its value is not needed.
     omitValue: isHead || ifNoneMatch === "any" ? true : undefined,
     omitValueOfVersions: ifNoneMatch === "any" ? undefined : ifNoneMatch,
@@ -128,9 +118,7 @@ async function readReply(deps: KvDeps, read: KvRead, answer: FoundAnswer, isHead
   const { entry } = answer;
   const { slot, key } = read;
   if (entry?.isAccessDue === true) waitUntil(deps.client.write({ kind: "touch", slot, key, isAccess: true }));
-  const wantsBookmark = read.bookmark !== undefined || read.consistency.level === "session";
   const headers: ReplyHeaders = entryHeaders(answer);
-  if (wantsBookmark) headers["Halo-Bookmark"] = bookmarkAfter(deps, read.bookmark, answer.from);
   if (entry === undefined) return problemReply(problem("not-found", "the key does not exist or has expired"), headers);
   const decision = evaluateRead(read.conditions, entry);
   if (decision === "send") {

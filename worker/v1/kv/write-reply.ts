@@ -8,8 +8,6 @@ import {
   type KeyMutation,
   type SuccessOf,
 } from "../../../durable/wire/commands.ts";
-import type { Bookmark } from "../../http/bookmark.ts";
-import type { KvDeps } from "../../router/context.ts";
 import {
   orThrow,
   problemReply,
@@ -22,7 +20,6 @@ import type { EdgeContext } from "../../router/route.ts";
 import type { WriteResult } from "../../shards/operations.ts";
 import { withIdempotency } from "./idempotency.ts";
 import { problemOfFailure } from "./outcomes.ts";
-import { bookmarkAfter, readBookmark } from "./session.ts";
 
 /** The result of the mutation `M` if it succeeded. */
 export interface WriteOk<M extends KeyMutation> {
@@ -40,17 +37,14 @@ export async function change<M extends KeyMutation>(
   onFailure = failureReply,
 ): Promise<Response> {
   const { deps, waitUntil } = c.var;
-  const bookmark = readBookmark(deps, c.req.raw.headers);
   const recognisable = orThrow(await withIdempotency(mutation, c.req.raw.headers));
   const write = deps.client.write(recognisable);
   // The write must finish even if the client disconnects.
   waitUntil(write);
-  return writeReply(deps, bookmark, mutation, await write, onSuccess, onFailure);
+  return writeReply(mutation, await write, onSuccess, onFailure);
 }
 
 export function writeReply<M extends KeyMutation>(
-  deps: KvDeps,
-  bookmark: Bookmark | undefined,
   mutation: M,
   result: WriteResult,
   onSuccess: OnSuccess<M>,
@@ -60,7 +54,6 @@ export function writeReply<M extends KeyMutation>(
   if (result.status !== "ok") return refusalReply(result);
   // The level of the reply is `strong`, because an acknowledged write is on a majority.
   const headers = provenanceHeaders(result.from, "strong");
-  headers["Halo-Bookmark"] = bookmarkAfter(deps, bookmark, result.from);
   const { outcome, clockMs } = result;
   if (isFailure(outcome)) return onFailure(outcome, headers);
   if (isSuccessOf(mutation, outcome)) return onSuccess({ outcome, clockMs }, headers);

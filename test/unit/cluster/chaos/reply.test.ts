@@ -20,9 +20,9 @@ function problem(status: number, slug: string, headers = ""): HttpReply {
 }
 
 describe("an answer", () => {
-  test("to a read is its value, with where it came from and both bookmarks", () => {
-    const answered = reply(200, "v1", `${FROM}ETag: "17"\r\nHalo-Bookmark: 1.tag.2-3-14\r\n`);
-    expect(readAnswer("read", answered, "1.tag.0-1-1.2-3-12")).toEqual({
+  test("to a read is its value, with where it came from", () => {
+    const answered = reply(200, "v1", `${FROM}ETag: "17"\r\n`);
+    expect(readAnswer("read", answered)).toEqual({
       answer: {
         outcome: "ok",
         result: "v1",
@@ -32,8 +32,6 @@ describe("an answer", () => {
         term: 3,
         index: 40,
         version: 17,
-        after_index: 38,
-        bookmark_index: 40,
       },
       isUnexpected: false,
     });
@@ -52,7 +50,7 @@ describe("an answer", () => {
     ["read", problem(503, "overloaded"), "fail", "overloaded"],
     ["write", problem(503, "unknown-outcome"), "unknown", "unknown-outcome"],
   ] as const)("to a %s is taken for what it says (%#)", (op, answered, outcome, result) => {
-    expect(readAnswer(op, answered, undefined)).toMatchObject({ answer: { outcome, result }, isUnexpected: false });
+    expect(readAnswer(op, answered)).toMatchObject({ answer: { outcome, result }, isUnexpected: false });
   });
 
   test.each([
@@ -60,7 +58,7 @@ describe("an answer", () => {
     ["timeout", "unknown"],
     ["broken", "unknown"],
   ] as const)("that does not come because the connection is %s leaves a write %s", (reason, outcome) => {
-    const { answer } = readAnswer("write", { kind: "failure", reason, detail: "" }, undefined);
+    const { answer } = readAnswer("write", { kind: "failure", reason, detail: "" });
     expect(answer).toEqual({ outcome, result: reason });
   });
 
@@ -68,9 +66,9 @@ describe("an answer", () => {
     ["write", problem(500, "internal"), "unknown"],
     ["write", problem(412, "precondition-failed"), "unknown"],
     ["write", problem(404, "not-found"), "unknown"],
-    ["read", problem(400, "malformed-bookmark"), "fail"],
+    ["read", problem(400, "malformed-key"), "fail"],
     ["read", problem(503, "unknown-outcome"), "fail"],
   ] as const)("that no fault explains is said to be unexpected (%#)", (op, answered, outcome) => {
-    expect(readAnswer(op, answered, undefined)).toMatchObject({ answer: { outcome }, isUnexpected: true });
+    expect(readAnswer(op, answered)).toMatchObject({ answer: { outcome }, isUnexpected: true });
   });
 });

@@ -138,7 +138,7 @@ describe("after a failure", () => {
     expect(shards.open(a)?.records).toBe(1);
     shards.lost = [];
     const again = await shards.run({ onSuccess: [add(a), add(b)], idempotency });
-    expect(again).toMatchObject({ ...DONE, from: { past: [{ shard: 1 }] } });
+    expect(again).toMatchObject({ ...DONE, from: { intents: [{ shard: 1 }] } });
     await shards.settled();
     expect(await shards.values(a, b)).toEqual(["1", "1"]);
   });
@@ -155,7 +155,7 @@ describe("after a failure", () => {
     void deposed.replica.purge({ ...headerFor(deposed), scopes, isSoft: false });
     await clock.pass(20);
     expect([deposed.replica.status().role, shards.sent.at(-1)?.step.kind]).toEqual(["leader", "abort"]);
-    expect((await clock.until(deposed.read(b, "session"))).status).not.toBe("ok");
+    expect((await clock.until(deposed.read(b, "bounded", { boundMs: 86_400_000 }))).status).not.toBe("ok");
   });
 
   test("the record stays for as long as a participant does not answer", async () => {
@@ -226,7 +226,7 @@ describe("an intent", () => {
     expect(await clock.until(host.read(b, "eventual"))).toMatchObject({ level: "eventual", entry: undefined });
     const header = { ...headerFor(host), level: "eventual" } as const;
     const waiting = Promise.all([
-      host.read(b, "session"),
+      host.read(b, "bounded", { boundMs: 86_400_000 }),
       host.replica.fill({ ...header, ...target(b), leaseMs: 100, waitMs: 0, isEarly: false, holder: "h" }),
       host.replica.scan({
         ...header,

@@ -119,7 +119,7 @@ describe("a loaded value", () => {
     shard.do({ kind: "move", step: "import", ...move, from: 1 });
     shard.do(purge(tag("t")));
     shard.do({ kind: "move", step: "seal", ...move, chunks: 0, rows: 0, digest: 0 });
-    expect(shard.do({ kind: "move", step: "own", ...move, revision: 500, past: [] })).toMatchObject({ isDone: true });
+    expect(shard.do({ kind: "move", step: "own", ...move, revision: 500 })).toMatchObject({ isDone: true });
     expect(shard.do(fill(token, { tags: ["t"] }))).toEqual({ kind: "fill_refused" });
     expect(shard.do(fill(tokenNow(shard)))).toMatchObject({ kind: "stored" });
   });

@@ -51,7 +51,6 @@ test("steps and metadata records survive their encoding", () => {
     move: 1,
     attempt: 1,
     revision: 1,
-    past: [],
     records: [record],
   } as const;
   const steps: Mutation[] = [
@@ -154,7 +153,7 @@ test("a slot arrives with its records, and attempts from before that cannot comm
   shard.do({ kind: "bootstrap_slots", slots: slotBitmap([]) });
   shard.do({ ...move, step: "import", from: 1 });
   shard.do({ ...move, step: "seal", chunks: 0, rows: 0, digest: 0 });
-  shard.do({ ...move, step: "own", revision: 5, past: [], records: [record] });
+  shard.do({ ...move, step: "own", revision: 5, records: [record] });
   expect(shard.do({ kind: "abort", attempt })).toEqual({ kind: "decision", record });
   expect(shard.do({ ...decide, attempt: { ...attempt, id: "other", since: 5 } })).toEqual(CONFLICT);
 });

@@ -201,16 +201,6 @@ const REFUSED: [string, string, string, number, string, RegExp, Body?, Record<st
   ["a limit that is no number", "GET", "/v1/scan?limit=1e2", 400, "malformed-query", /^limit: /],
   ["a made-up cursor", "GET", "/v1/scan?cursor=abc", 400, "malformed-cursor", /cursor/],
   ["an endless cursor", "GET", `/v1/scan?cursor=${"a".repeat(5_000)}`, 400, "malformed-cursor", /cursor/],
-  [
-    "a garbled bookmark",
-    "GET",
-    "/v1/scan",
-    400,
-    "malformed-bookmark",
-    /bookmark/i,
-    undefined,
-    { "Halo-Bookmark": "x" },
-  ],
   ["a limit", "GET", "/v1/count?limit=1", 400, "malformed-query", /limit/],
 
   ["no scope", "POST", "/v1/purge", 400, "malformed-body", /expected keys, tags/, "{}"],

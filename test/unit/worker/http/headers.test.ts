@@ -114,9 +114,8 @@ describe("Age and Cache-Control of a reply", () => {
 });
 
 describe("Halo-Consistency", () => {
-  it("reads the four levels", () => {
+  it("reads the three levels", () => {
     expect(parseConsistency("strong")).toEqual({ ok: true, value: { level: "strong" } });
-    expect(parseConsistency("session")).toEqual({ ok: true, value: { level: "session" } });
     expect(parseConsistency("eventual")).toEqual({ ok: true, value: { level: "eventual" } });
     expect(parseConsistency("bounded=250")).toEqual({ ok: true, value: { level: "bounded", boundMs: 250 } });
     expect(parseConsistency(`bounded=${BOUND_MS_MAX}`).ok).toBe(true);

@@ -122,11 +122,7 @@ async function rage(
   forMs: number,
   each: (answer: ReadResult, beganMs: number, wish: Partial<ClientRead>) => void,
 ): Promise<void> {
-  const wishes: readonly Partial<ClientRead>[] = [
-    { level: "eventual" },
-    { level: "bounded", boundMs: 600 },
-    { level: "session" },
-  ];
+  const wishes: readonly Partial<ClientRead>[] = [{ level: "eventual" }, { level: "bounded", boundMs: 600 }];
   const asked: Promise<void>[] = [];
   for (let at = 0; at < forMs; at++) {
     const wish = wishes[at % wishes.length] ?? {};
@@ -164,7 +160,7 @@ describe("one key at 20 times what an object may serve", () => {
     expect(hot?.key).toBe(KEY);
   });
 
-  test("shows every strong read the latest write, and keeps the promises of bounded and session reads", async () => {
+  test("shows every strong read the latest write, and keeps the promise of bounded reads", async () => {
     const world = await storm();
     const { clock } = world.group;
     /** When the write of each value was acknowledged. */

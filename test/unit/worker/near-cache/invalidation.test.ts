@@ -91,7 +91,7 @@ class Model {
 
   async #changed<Reply>(replyOf: (position: Provenance) => Reply): Promise<Reply> {
     const [{ end }, index] = [this.#step, this.#lastIndex];
-    const position = end === "acknowledged" ? { index } : { shard: 1, past: [{ shard: 0, index }] };
+    const position = end === "acknowledged" ? { index } : { shard: 1, intents: [{ shard: 0, index }] };
     const reply = await this.#reply(replyOf({ ...from(0), ...position }));
     if (end === "unknown") throw new Error("the connection was lost");
     return reply;

@@ -1,7 +1,6 @@
 // NearCache on the scripted world of the shard client. A map stands in for the data centre's cache.
 
 import type { BalancePolicy } from "../../../../routing/balancing/balance-policy.ts";
-import { withSessionEpochs } from "../../../../worker/client-stack/session-epochs.ts";
 import {
   createNearClient,
   type NearCacheEntry,
@@ -55,7 +54,7 @@ export class NearWorld {
 
   /** One more isolate with the same cluster, clock and cache. */
   isolate(): ShardClient {
-    const client = withSessionEpochs(createShardClient(this.#world), this.#world);
+    const client = createShardClient(this.#world);
     const noted: ShardClient = {
       ...client,
       read: (read) => {

@@ -110,7 +110,7 @@ const headers = fc
       "If-Unmodified-Since": date,
       Range: fc.constantFrom("bytes=0-1", "bytes=-1", "bytes=3-", "bytes=900000-"),
       "If-Range": fc.oneof(tag, date),
-      "Halo-Consistency": fc.constantFrom("eventual", "session", "bounded=300", "strong"),
+      "Halo-Consistency": fc.constantFrom("eventual", "bounded=300", "strong"),
       "Cache-Control": fc.constant("max-stale=5"),
       "Halo-Fill": fc.constant("lease"),
     },

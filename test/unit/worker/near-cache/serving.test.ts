@@ -1,7 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { NEAR_CACHE_AGE_MS_MAX } from "../../../../settings/near-cache-age.ts";
-import { withEpoch } from "../../../../worker/http/bookmark.ts";
 import {
   mayServe,
   type NearCacheOrigin,
@@ -12,14 +11,13 @@ import {
 const NOW = 10_000;
 const COPY: NearCacheOrigin = {
   shard: 2,
-  term: 3,
   index: 40,
   startedMs: NOW - 100,
   asOfMs: NOW - 130,
   changesAtMs: Number.POSITIVE_INFINITY,
   isShared: false,
 };
-const WISH: NearCacheRead = { level: "eventual", owner: 2, epoch: 5, beganMs: NOW };
+const WISH: NearCacheRead = { level: "eventual", owner: 2, beganMs: NOW };
 const EVENTUAL_MS = 500;
 
 const serves = (copy: Partial<NearCacheOrigin>, wish: Partial<NearCacheRead>, nowMs = NOW) =>
@@ -51,26 +49,15 @@ describe("a copy", () => {
     expect(serves({ startedMs: NOW - EVENTUAL_MS - 1 }, {})).toBe(false);
   });
 
-  test("answers a session that has seen no later position in the log of the key's shard", () => {
-    const session = (index: number | undefined, rest: Partial<NearCacheRead> = {}, shard = 2) =>
-      serves(
-        {},
-        { level: "session", after: index === undefined ? undefined : new Map([[shard, { term: 3, index }]]), ...rest },
-      );
-    expect([session(undefined), session(39), session(40), session(41)]).toEqual([true, true, true, false]);
-    // A position in another shard's log does not matter for this key.
-    expect(session(99, {}, 1)).toBe(true);
-    // The slot has moved since the copy was made.
-    expect(session(1, { owner: 1 })).toBe(false);
-    // The session has met a newer topology, in which the key may have another owner.
-    const met = (epoch: number) => serves({}, { level: "session", after: withEpoch(new Map(), epoch) });
-    expect([met(5), met(6)]).toEqual([true, false]);
+  test("race: is not served from a slot's former owner, which lacks this isolate's writes at the new one", () => {
+    for (const read of [{ level: "eventual" }, { level: "bounded", boundMs: 1_000 }] as const) {
+      expect([2, 1].map((owner) => serves({ isShared: true }, { ...read, owner }))).toEqual([true, false]);
+    }
   });
 
   test("is never served when it is too old, when its entry has expired, or when the clock was set back", () => {
     const levels = fc.constantFrom<Partial<NearCacheRead>>(
       { level: "eventual" },
-      { level: "session" },
       { level: "bounded", boundMs: 86_400_000 },
     );
     fc.assert(

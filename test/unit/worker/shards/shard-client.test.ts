@@ -14,6 +14,7 @@ import {
   TOPOLOGY_READ_INTERVAL_MS,
 } from "../../../../worker/shards/client/shard-client.ts";
 import type { ClientRead } from "../../../../worker/shards/operations.ts";
+import type { ReplicaPort } from "../../../../worker/shards/ports.ts";
 import { settle } from "../../../support/manual-clock.ts";
 import { CLUSTER, connectionLost, createWorld, from, readOk, shedByPlatform, stored } from "../fake-world.ts";
 
@@ -279,7 +280,7 @@ describe("a leader that freezes", () => {
     port.onRead = ({ replica }) => (replica === 0 ? "silence" : notLeader(0, 1));
     void client.read(EVENTUAL);
     await settle();
-    void client.read({ ...EVENTUAL, level: "session" });
+    void client.read({ ...EVENTUAL, level: "bounded", boundMs: 1_000 });
     await clock.pass(1);
     void client.write(DELETE);
     expect(port.checks).toHaveLength(1);
@@ -606,17 +607,6 @@ describe("reads that any replica may serve", () => {
     expect(await client.read(EVENTUAL)).toMatchObject({ status: "ok", from: { replica: 1 } });
   });
 
-  it("tell the replica the position that the session has seen in its shard", async () => {
-    const { client, port } = setUp();
-    port.onRead = ({ replica }) => readOk(from(replica, "follower"), { level: "session" });
-    const after = new Map([
-      [7, { term: 1, index: 1 }],
-      [0, { term: 2, index: 9 }],
-    ]);
-    await client.read({ ...EVENTUAL, level: "session", after });
-    expect(port.calls[0]?.request).toMatchObject({ level: "session", after: { term: 2, index: 9 } });
-  });
-
   it("stop paying for a frozen replica after a few hedges", async () => {
     const { client, port, clock } = setUp();
     port.onRead = ({ replica }) => (replica === 1 ? "silence" : readOk(from(replica, "follower")));
@@ -797,12 +787,12 @@ describe("a topology that has moved on", () => {
 
   it("is fetched from the Directory if no known replica can serve, at a limited rate, and followed at once", async () => {
     let asked = 0;
-    const readTopology = (): Promise<unknown> => {
+    const findTopology = (): Promise<unknown> => {
       asked++;
       return asked < 3 ? Promise.reject(new Error("out of reach")) : Promise.resolve(newer);
     };
     const world = createWorld(older);
-    const client = createShardClient({ ...world, readTopology });
+    const client = createShardClient({ ...world, findTopology });
     const { port, clock } = world;
     port.onWrite = ({ shard }) => (shard === 0 ? new Error("gone") : stored(from(0, "leader", 1, 1, 1)));
     const call = track(client.write(REPEATABLE));
@@ -918,57 +908,26 @@ describe("a slot that its owner has given away, before a document says so", () =
   });
 });
 
-describe("a bookmark of a write that was acknowledged here", () => {
-  const read = { ...EVENTUAL, level: "session" } as const;
-
-  /** For each position, whether the client has confirmed that it is committed. */
-  async function vouched(
-    positions: readonly (readonly [term: number, index: number])[],
-    acknowledged = [3, 8] as const,
-  ) {
-    const { client, port } = setUp();
-    port.onWrite = () => stored(from(0, "leader", acknowledged[0], acknowledged[1]));
-    port.onRead = ({ replica }) => readOk(from(replica, "follower"), { level: "session" });
+describe("a quorum read of a write whose commit the voters do not know", () => {
+  // A follower that answers a retry states its own term, which may not be that of the entry.
+  it.each([
+    ["leader", 0],
+    ["follower", 1],
+  ] as const)("after a %s has acknowledged it here, makes %i further calls", async (role, calls) => {
+    const { client, port, clock } = setUp();
+    const result = { items: [{ kind: "entry" }], isPending: true, voters: ["0", "1", "2"], clockMs: 0 } as const;
+    const state = { status: "ok", role: "follower", term: 3, last: { term: 3, index: 8 }, askLeaderMs: 0 } as const;
+    const quorumRead: ReplicaPort["quorumRead"] = async ({ replica }) => ({
+      ...state,
+      member: String(replica),
+      result: { ...result, from: from(replica, "follower") },
+    });
+    Object.assign(port, { quorumRead });
+    port.onWrite = () => stored(from(0, role, 3, 8));
+    port.onRead = () => readOk(from(0));
     await client.write(DELETE);
-    port.calls.length = 0;
-    for (const [term, index] of positions) await client.read({ ...read, after: new Map([[0, { term, index }]]) });
-    return port.calls.map(({ request }) => "isAcknowledged" in request && request.isAcknowledged === true);
-  }
-
-  it("is confirmed as committed, and so are earlier positions of its leader", async () => {
-    expect(
-      await vouched([
-        [3, 8],
-        [3, 5],
-      ]),
-    ).toEqual([true, true]);
-  });
-
-  it("is not confirmed for later positions or other terms, which may be forged or of a deposed leader", async () => {
-    expect(
-      await vouched([
-        [3, 9],
-        [2, 8],
-        [4, 1],
-      ]),
-    ).toEqual([false, false, false]);
-  });
-
-  it("is not confirmed by a follower's answer to a retry, whose term may not be that of the entry", async () => {
-    const { client, port } = setUp();
-    port.onWrite = () => stored(from(0, "follower", 3, 8));
-    port.onRead = ({ replica }) => readOk(from(replica, "follower"), { level: "session" });
-    await client.write(DELETE);
-    await client.read({ ...read, after: new Map([[0, { term: 3, index: 8 }]]) });
-    expect(port.calls.map(({ request }) => "isAcknowledged" in request)).toEqual([false, false]);
-  });
-
-  it("is not confirmed because a client says so", async () => {
-    const { client, port } = setUp();
-    port.onRead = ({ replica }) => readOk(from(replica, "follower", 3, 8), { level: "session" });
-    await client.read({ ...read, after: new Map([[0, { term: 3, index: 8 }]]) });
-    await client.read({ ...read, after: new Map([[0, { term: 3, index: 8 }]]) });
-    expect(port.calls.map(({ request }) => "isAcknowledged" in request)).toEqual([false, false]);
+    expect(await clock.until(client.read(STRONG))).toMatchObject({ status: "ok" });
+    expect(port.asked("read")).toHaveLength(calls);
   });
 });
 

@@ -1,6 +1,5 @@
-// Pure. Checks the session guarantees (Terry et al. 1994) of clients that send their bookmark with each request. A
-// session read or strong read must return the client's own writes. It must never return a state older than one that the
-// client has seen, at any level.
+// Pure. Checks that a strong read never returns a state older than one that its client has written, or has read at any
+// level. Linearizability does not cover this, because it ignores the weaker reads.
 //
 // There are two tests. One compares the times at which the writes were called, which clients measured themselves. The
 // other compares versions, which grow with every change of a shard and so also order writes that overlapped.
@@ -9,7 +8,7 @@ import type { ClientOperation } from "./client-operation.ts";
 import { type KeyTimeline, seenValue } from "./key-timeline.ts";
 import { type Violation, violation } from "./violation.ts";
 
-const NAME = "session guarantees";
+const NAME = "monotonic reads";
 
 /** The newest state of a key that a client has seen, and the operation that returned it. */
 interface Floor {
@@ -18,14 +17,14 @@ interface Floor {
   by: ClientOperation;
 }
 
-export function checkSessions(timeline: KeyTimeline): readonly Violation[] {
+export function checkMonotonicReads(timeline: KeyTimeline): readonly Violation[] {
   const succeeded = timeline.operations.filter(({ outcome }) => outcome === "ok");
-  const sessions = Map.groupBy(succeeded, ({ client }) => String(client));
-  return [...sessions.values()].flatMap((operations) => checkSession(operations, timeline));
+  const byClient = Map.groupBy(succeeded, ({ client }) => String(client));
+  return [...byClient.values()].flatMap((operations) => checkClient(operations, timeline));
 }
 
 /** An operation must reflect those that had returned when it was called. Concurrent ones promise nothing. */
-function checkSession(operations: readonly ClientOperation[], timeline: KeyTimeline): readonly Violation[] {
+function checkClient(operations: readonly ClientOperation[], timeline: KeyTimeline): readonly Violation[] {
   let floor: Floor | undefined;
   let running: readonly ClientOperation[] = [];
   const inOrder = operations.toSorted((one, other) => one.call_ns - other.call_ns);
@@ -41,7 +40,7 @@ function checkSession(operations: readonly ClientOperation[], timeline: KeyTimel
 
 function problemOf(operation: ClientOperation, floor: Floor, timeline: KeyTimeline): string | undefined {
   const { op, level, result, version } = operation;
-  if (op !== "read" || (level !== "session" && level !== "strong")) return undefined;
+  if (op !== "read" || level !== "strong") return undefined;
   if (!timeline.isPossibleAfter(operation, floor.callNs)) {
     return `read ${result ?? "nothing"}, which is older than what it had seen before`;
   }

@@ -1,46 +1,32 @@
-// Pure. Checks that log positions never go back. Across clients: if an acknowledged write or strong read returned
+// Pure. Checks that log positions never go back. If an acknowledged write or strong read returned
 // before a write was called, that write has at least the same log index, and later strong reads of its key a higher one.
-// Within a session: the reply to a read is at least as new as the bookmark that the client sent, and bookmarks only
-// grow. Also checks that no read is answered at a weaker level than requested.
+// Also checks that no read is answered at a weaker level than requested.
 
 import type { ClientOperation, ConsistencyName } from "./client-operation.ts";
 import { type Violation, violation } from "./violation.ts";
 
-const NAME = "monotonic bookmarks";
+const NAME = "log positions";
 const LEVEL_NAME = "the level that was asked for";
 
 /** For each requested level, the levels that satisfy it. */
 const SUFFICIENT: Readonly<Record<ConsistencyName, readonly ConsistencyName[]>> = {
   strong: ["strong"],
-  session: ["strong", "session"],
   bounded: ["strong", "bounded"],
-  eventual: ["strong", "session", "bounded", "eventual"],
+  eventual: ["strong", "bounded", "eventual"],
 };
 
-export function checkBookmarks(operations: readonly ClientOperation[]): readonly Violation[] {
+export function checkPositionsAndLevels(operations: readonly ClientOperation[]): readonly Violation[] {
   const byShard = Map.groupBy(
     operations.filter(({ shard }) => shard !== undefined),
     ({ shard }) => shard,
   );
-  return [...operations.flatMap(checkOne), ...[...byShard.values()].flatMap(checkRealTime)];
+  return [...operations.flatMap(checkLevel), ...[...byShard.values()].flatMap(checkRealTime)];
 }
 
-function checkOne(operation: ClientOperation): readonly Violation[] {
-  const { op, level, met, outcome, index, after_index = 0, bookmark_index } = operation;
-  const found: Violation[] = [];
-  if (op === "read" && outcome === "ok" && met !== undefined && !SUFFICIENT[level].includes(met)) {
-    found.push(violation(LEVEL_NAME, `a ${level} read was answered as ${met}`, [operation]));
-  }
-  // An edge that cannot verify the bookmark's epoch makes a strong read instead. That may be a quorum read, whose position
-  // says nothing about other keys.
-  const mayBeQuorumRead = met === "strong" && operation.is_epoch_new === true;
-  if (op === "read" && level === "session" && !mayBeQuorumRead && index !== undefined && index < after_index) {
-    found.push(violation(NAME, `a session read after ${after_index} was answered from ${index}`, [operation]));
-  }
-  if (bookmark_index !== undefined && bookmark_index < after_index) {
-    found.push(violation(NAME, `the bookmark went back from ${after_index} to ${bookmark_index}`, [operation]));
-  }
-  return found;
+function checkLevel(operation: ClientOperation): readonly Violation[] {
+  const { op, level, met, outcome } = operation;
+  if (op !== "read" || outcome !== "ok" || met === undefined || SUFFICIENT[level].includes(met)) return [];
+  return [violation(LEVEL_NAME, `a ${level} read was answered as ${met}`, [operation])];
 }
 
 /** Checks the log positions across clients. `operations`: all operations on one shard. */
