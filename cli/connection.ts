@@ -1,10 +1,13 @@
-// Chooses the cluster and the token for a command. It sends a token only to the cluster that the token belongs to. So
-// the token of a profile never goes to a URL from an option or a variable.
+// Chooses the cluster and the token for a command. It sends a token only to the cluster that the token belongs to.
 
 import type { Fetch } from "../client/transport.ts";
 import type { Running } from "../tools/local/running.ts";
 import { CliError, EXIT, usageError } from "./exit.ts";
-import { checkedToken, checkedUrl, type Environment, type Profile, type Profiles } from "./profiles.ts";
+
+/** Matches tokens that fit into an Authorization header. */
+const TOKEN_PATTERN = /^[\x21-\x7e]{1,4096}$/;
+
+export type Environment = Readonly<Record<string, string | undefined>>;
 
 export interface Target {
   readonly url: string;
@@ -20,7 +23,6 @@ export interface Target {
 
 export interface TargetOptions {
   readonly url?: string | undefined;
-  readonly profile?: string | undefined;
   readonly namespace?: string | undefined;
   readonly local?: boolean | undefined;
   readonly remote?: boolean | undefined;
@@ -30,11 +32,11 @@ export interface TargetOptions {
 
 /**
  * Whether the command uses the Wrangler project of its folder. `required`: the user has asked for it. `preferred`: if
- * there is one, it goes before the default profile. `unused`: the user has named another cluster.
+ * there is one, it goes before a running local cluster. `unused`: the user has named another cluster.
  */
 export function projectUse(options: TargetOptions, environment: Environment): "required" | "preferred" | "unused" {
   if (options.local === true || options.remote === true) return "required";
-  return (options.url ?? options.profile ?? variable(environment.HALO_URL)) === undefined ? "preferred" : "unused";
+  return (options.url ?? variable(environment.HALO_URL)) === undefined ? "preferred" : "unused";
 }
 
 /** Names the cluster in a message. */
@@ -42,55 +44,50 @@ export function labelOf({ url, source, binding }: Target): string {
   return binding === undefined ? `${url} (${source})` : source;
 }
 
-/**
- * Chooses a cluster that is reached over HTTP. Order of precedence: `--profile`; then `--url`, HALO_URL and HALO_TOKEN; then the profile in
- * use; then `running`, a cluster on this machine.
- */
-export function chooseTarget(
-  options: TargetOptions,
-  environment: Environment,
-  profiles: Profiles,
-  running?: Running,
-): Target {
-  const variables = { url: variable(environment.HALO_URL), token: variable(environment.HALO_TOKEN) };
-  if (options.profile !== undefined) {
-    if (options.url !== undefined) throw usageError("expected either --profile or --url");
-    return targetOf(named(profiles, options.profile), `profile ${options.profile}`, options);
-  }
-  const url = options.url ?? variables.url;
-  if (url !== undefined) {
+/** Chooses a cluster that is reached over HTTP: `--url`, then HALO_URL, then `running`, a cluster on this machine. */
+export function chooseTarget(options: TargetOptions, environment: Environment, running?: Running): Target {
+  const { namespace } = options;
+  const given = options.url ?? variable(environment.HALO_URL);
+  if (given !== undefined) {
     const source = options.url === undefined ? "HALO_URL" : "--url";
-    const known = [...Object.values(profiles.profiles), ...(running === undefined ? [] : [running])];
-    const found = { url: checkedUrl(url), token: variables.token ?? tokenFor(checkedUrl(url), known, source) };
-    return targetOf(found, source, options);
+    const url = checkedUrl(given);
+    const token = variable(environment.HALO_TOKEN) ?? (running?.url === url ? running.token : undefined);
+    if (token === undefined)
+      throw new CliError(EXIT.unauthorized, `no token for the cluster given by ${source}: set HALO_TOKEN`);
+    return { url, token: checkedToken(token), namespace, source };
   }
-  if (profiles.current === undefined) {
-    // Uses the running cluster's own token. HALO_TOKEN belongs to the cluster in HALO_URL.
-    if (running !== undefined)
-      return { ...targetOf(running, `running in ${running.clone}`, options), clone: running.clone };
+  if (running === undefined)
     throw usageError(
-      "no cluster selected: run this in the folder of a Worker that uses Halo, set HALO_URL and HALO_TOKEN, run `npx halo-cache profile add <name> --url <url>`, or start a cluster with `npm start` in a clone of Halo",
+      "no cluster selected: run this in the folder of a Worker that uses Halo, set HALO_URL and HALO_TOKEN, or start a cluster with `npm start` in a clone of Halo",
     );
+  // The running cluster has its own token. HALO_TOKEN belongs to the cluster in HALO_URL.
+  const { url, token, clone } = running;
+  return { url: checkedUrl(url), token: checkedToken(token), namespace, source: `running in ${clone}`, clone };
+}
+
+/**
+ * Returns the token. Throws a usage error if a header cannot carry it. The message of that error leaves the token out.
+ */
+export function checkedToken(token: string): string {
+  const trimmed = token.trim();
+  if (TOKEN_PATTERN.test(trimmed)) return trimmed;
+  throw usageError("invalid token: expected 1 to 4,096 visible ASCII characters");
+}
+
+export function checkedUrl(text: string): string {
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  if (url === undefined || !/^https?:$/.test(url.protocol)) {
+    throw usageError(`"${text}" is not the URL of a cluster: expected, for example, https://halo.example.workers.dev`);
   }
-  const profile = named(profiles, profiles.current);
-  const source = `profile ${profiles.current}`;
-  return targetOf({ ...profile, token: variables.token ?? profile.token }, source, options);
+  if (url.username !== "" || url.password !== "" || url.search !== "" || url.hash !== "") {
+    throw usageError("the URL of a cluster must not have a user name, a query or a fragment");
+  }
+  return `${url.origin}${url.pathname.replace(/\/+$/, "")}`;
 }
 
-function targetOf({ url, token, namespace }: Profile, source: string, options: TargetOptions): Target {
-  return { url: checkedUrl(url), token: checkedToken(token), namespace: options.namespace ?? namespace, source };
-}
-
-function tokenFor(url: string, known: readonly Profile[], source: string): string {
-  const same = known.find((profile) => profile.url === url);
-  if (same !== undefined) return same.token;
-  throw new CliError(EXIT.unauthorized, `no token for the cluster given by ${source}: set HALO_TOKEN`);
-}
-
-function named({ profiles }: Profiles, name: string): Profile {
-  const profile = Object.hasOwn(profiles, name) ? profiles[name] : undefined;
-  if (profile !== undefined) return profile;
-  throw usageError(`there is no profile "${name}": \`npx halo-cache profile list\` lists the profiles`);
+/** Whether the connection stays on this machine, where no other machine can read it. */
+export function isLoopback(url: string): boolean {
+  return /^(localhost|127(\.\d+){3}|\[::1\])$/.test(new URL(url).hostname);
 }
 
 function variable(value: string | undefined): string | undefined {

@@ -1,4 +1,4 @@
-// `halo console`: serves the console on loopback. The page comes from this package, and its data from the cluster.
+// `halo-cache console`: serves the console on loopback. The page comes from this package, and its data from the cluster.
 
 import { once } from "node:events";
 import { readFile } from "node:fs/promises";

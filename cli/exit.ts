@@ -75,7 +75,7 @@ export function endingOf(error: unknown, secrets: readonly string[] = []): { exi
   const redacted = secrets.reduce((text, secret) => text.replaceAll(secret, "[token]"), message);
   const isOther = error instanceof HaloError && error.slug === "http-404";
   const advice = isOther ? ": Halo was not found at this URL: check the host and path" : "";
-  return { exitCode: exitCodeOf(error), line: `halo: ${printable(redacted)}${advice}` };
+  return { exitCode: exitCodeOf(error), line: `halo-cache: ${printable(redacted)}${advice}` };
 }
 
 const BY_CLASS: readonly (readonly [new (details: never) => HaloError, ExitCode])[] = [

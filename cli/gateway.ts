@@ -1,4 +1,4 @@
-// Serves a cluster's API on loopback, for the console and for `halo bench`, with the permissions of the command.
+// Serves a cluster's API on loopback, for the console, with the permissions of the command.
 //
 // Invariant: a request reaches the cluster only if it has this run's random token in its Authorization header. Other
 // users of this machine do not know the token. A browser never adds that header by itself, so other web pages cannot
@@ -25,8 +25,8 @@ export interface Upstream {
 export interface GatewayOptions {
   /** Default: a free port. */
   readonly port?: number | undefined;
-  /** Answers requests for paths outside the API, which need no token. Absent: they are refused. */
-  readonly page?: (request: Request) => Response | Promise<Response>;
+  /** Answers requests for paths outside the API, which need no token. */
+  readonly page: (request: Request) => Response | Promise<Response>;
 }
 
 export interface Gateway {
@@ -42,7 +42,7 @@ const UNFORWARDED =
   /^(?:host|connection|keep-alive|upgrade|expect|te|trailer|transfer-encoding|accept-encoding|content-encoding|(?:set-)?cookie|origin|referer|(?:proxy|sec|access-control|mf|cf)-.*)$/;
 
 /** Throws a `CliError` if the port is in use. */
-export async function openGateway(upstream: Upstream, { port = 0, page }: GatewayOptions = {}): Promise<Gateway> {
+export async function openGateway(upstream: Upstream, { port = 0, page }: GatewayOptions): Promise<Gateway> {
   const token = randomBytes(32).toString("base64url");
   const server = createServer((request, response) => {
     const gone = new AbortController();
@@ -60,7 +60,6 @@ export async function openGateway(upstream: Upstream, { port = 0, page }: Gatewa
     // The parser resolves dot segments, so the path that is checked is the path that is forwarded.
     const url = new URL(request.url ?? "/", `http://${host}`);
     if (!API_PATH.test(url.pathname)) {
-      if (page === undefined) return refusal("unknown-path", "expected /metrics, or a path under /v1/ or /admin/v1/");
       return await page(new Request(url, { method: request.method ?? "GET", headers: forwarded(request) }));
     }
     if (!equalsInConstantTime(authorization, `Bearer ${token}`))

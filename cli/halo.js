@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// The `halo` command. The npm package has it compiled, for every Node from 20 on. In a clone the commands are TypeScript,
+// The `halo-cache` command. The npm package has it compiled, for every Node from 20 on. In a clone the commands are TypeScript,
 // which Node runs directly from version 22.18 on. An older Node starts the newer one that `npm ci` installs as a
 // development dependency.
 
@@ -24,7 +24,7 @@ if (!isClone || runsTypeScript) {
 /** @param {string} node */
 function runWith(node) {
   if (!existsSync(node)) {
-    console.error(`halo: Node ${process.version} is too old: run \`npm ci\` in the clone to install a newer one`);
+    console.error(`halo-cache: Node ${process.version} is too old: run \`npm ci\` in the clone to install a newer one`);
     process.exitCode = 1;
     return;
   }

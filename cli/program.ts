@@ -4,7 +4,6 @@ import { Command, InvalidArgumentError, Option } from "commander";
 import { VERSION } from "../common/version.ts";
 import { addAudit } from "./commands/audit.ts";
 import { addBackgroundCommands } from "./commands/background.ts";
-import { addBench } from "./commands/bench.ts";
 import { addCompletion } from "./commands/completion.ts";
 import { addConsole } from "./commands/console.ts";
 import { addDoctor } from "./commands/doctor.ts";
@@ -13,13 +12,11 @@ import { addInit } from "./commands/init.ts";
 import { addInsightCommands } from "./commands/insight.ts";
 import { addKeyCommands } from "./commands/keys.ts";
 import { addKVCommands } from "./commands/kv.ts";
-import { addProfileCommands } from "./commands/profile.ts";
 import { addRecover } from "./commands/recover.ts";
 import { addRepair } from "./commands/repair.ts";
 import { addSelftest } from "./commands/selftest.ts";
 import { addStatus } from "./commands/status.ts";
 import { addTokenCommands } from "./commands/token.ts";
-import { addTop } from "./commands/top.ts";
 import { addReplicaCommands, addResize } from "./commands/topology.ts";
 import { addTransferCommands } from "./commands/transfer.ts";
 import { addValueCommands } from "./commands/values.ts";
@@ -30,7 +27,6 @@ import type { Surroundings } from "./session.ts";
 type Add = (program: Command, start: Start) => void;
 const COMMANDS: readonly Add[] = [
   addStatus,
-  addTop,
   addConsole,
   addValueCommands,
   addResize,
@@ -45,17 +41,15 @@ const COMMANDS: readonly Add[] = [
   addKVCommands,
   addVerify,
   addAudit,
-  addBench,
   addDoctor,
   addSelftest,
   addInit,
   addTokenCommands,
-  addProfileCommands,
   addCompletion,
 ];
 
 const MORE = `
-In a project's folder, commands reach its deployment through Wrangler, or \`wrangler dev\` with --local. Select another cluster with HALO_URL and HALO_TOKEN, or a profile.
+In a project's folder, commands reach its deployment through Wrangler, or \`wrangler dev\` with --local. Select another cluster with HALO_URL and HALO_TOKEN.
 Exit codes: 0 ok, 1 failed, 2 usage, 3 not reachable, 4 not authorized, 5 not found, 6 conflict, 7 outcome unknown, 8 unavailable.`;
 
 /** By default the last of several would win, and `init` would make it the main home. */
@@ -65,18 +59,15 @@ function onlyOneHome(home: string, earlier: string | undefined): string {
 }
 
 export function createProgram(surroundings: Surroundings): Command {
-  const program = new Command("halo")
+  const program = new Command("halo-cache")
     .description("Read, write and operate a Halo cluster")
     .version(VERSION, "-V, --version")
     .option("--json", "print JSON")
-    .addOption(
-      new Option("--local", "use the running `wrangler dev` of this project").conflicts(["remote", "url", "profile"]),
-    )
-    .addOption(new Option("--remote", "use the deployment of this project; the default").conflicts(["url", "profile"]))
+    .addOption(new Option("--local", "use the running `wrangler dev` of this project").conflicts(["remote", "url"]))
+    .addOption(new Option("--remote", "use the deployment of this project; the default").conflicts(["url"]))
     .option("-e, --env <name>", "Wrangler environment")
     .option("--config <file>", "Wrangler configuration; default: the one in this folder")
     .option("--url <url>", "use the cluster at this URL; default: HALO_URL")
-    .option("--profile <name>", "use the cluster of this profile")
     .option(
       "--home <home>",
       "use only this home; default: the main home, or all for status, doctor, purge and backups",

@@ -1,4 +1,4 @@
-// `halo recover`: abandons a lost home region and starts a new incarnation (routing/topology/incarnation.ts) from the
+// `halo-cache recover`: abandons a lost home region and starts a new incarnation (routing/topology/incarnation.ts) from the
 // standbys in another region. It changes only variables; isolates and objects that start with them do the rest, so the
 // lost region and its Directory are not needed. The command can be repeated, also after it has deployed.
 
@@ -7,9 +7,9 @@ import { formatSlots } from "../routing/slots.ts";
 import { INCARNATIONS_MAX } from "../routing/topology/incarnation.ts";
 import { STANDBY_REGIONS } from "../routing/topology/standby.ts";
 import { type StandbysView, standbysSchema } from "../worker/admin/admin-schemas.ts";
+import { isLoopback } from "./connection.ts";
 import { CliError, EXIT, usageError } from "./exit.ts";
 import { variablesOf } from "./init/requirements.ts";
-import { isLoopback } from "./profiles.ts";
 import type { Change, Config } from "./project/change.ts";
 import { type Configuration, editedText, writeConfiguration } from "./project/configuration.ts";
 import { placeOf } from "./project/environments.ts";

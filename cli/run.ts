@@ -69,7 +69,7 @@ export async function run(
 
 /** Converts Commander's error message to the one-line format of all other errors. */
 export function usageLine(message: string): string {
-  return `halo: ${printable(
+  return `halo-cache: ${printable(
     message
       .trim()
       .replace(/^error: /, "")

@@ -6,9 +6,8 @@ import { type Fetch, type HaloRequest, type HaloResponse, httpTransport } from "
 import type { Home } from "../routing/regions/homes.ts";
 import { findRunning } from "../tools/local/running.ts";
 import type { Admin } from "./admin.ts";
-import { chooseTarget, labelOf, projectUse, type Target, type TargetOptions } from "./connection.ts";
+import { chooseTarget, type Environment, labelOf, projectUse, type Target, type TargetOptions } from "./connection.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "./exit.ts";
-import { type Environment, profilesPath, readProfiles } from "./profiles.ts";
 import { Reach } from "./reach.ts";
 import { parseRegion } from "./shard-arguments.ts";
 import { Output, type Stream } from "./terminal/output.ts";
@@ -81,10 +80,6 @@ export class Session {
         ...init,
         headers: { "halo-home": home, ...Object.fromEntries(new Headers(init.headers)) },
       });
-  }
-
-  get profilesFile(): string {
-    return profilesPath(this.surroundings.environment);
   }
 
   /** Texts that must never be printed. */
@@ -171,8 +166,7 @@ export class Session {
     const use = projectUse(options, environment);
     const ofProject = use === "unused" ? undefined : await this.#connect?.(this, use === "required");
     if (ofProject !== undefined) return ofProject;
-    const [profiles, running] = await Promise.all([readProfiles(this.profilesFile), findRunning(environment)]);
-    const target = chooseTarget(options, environment, profiles, running);
+    const target = chooseTarget(options, environment, await findRunning(environment));
     // With `--env staging`, a command must not change production because HALO_URL names it.
     if (readsProject || (options.env ?? options.config) === undefined) return target;
     throw usageError(`--env and --config do not apply to ${labelOf(target)}: remove them, or pass --remote or --local`);

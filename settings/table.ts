@@ -1,4 +1,4 @@
-// Pure. All settings of a deployment, one row each. The edge, the objects, `halo doctor`, `halo init` and local
+// Pure. All settings of a deployment, one row each. The edge, the objects, `halo-cache doctor`, `halo-cache init` and local
 // clusters read this table. `npm run generate` writes docs/operate/settings.md and the descriptions in package.json
 // from it.
 //

@@ -1,4 +1,4 @@
-// `halo audit`: shows who did what to the cluster.
+// `halo-cache audit`: shows who did what to the cluster.
 
 import { type Command, Option } from "commander";
 import { AUDIT_LOGS, AUDIT_PAGE_MAX } from "../../worker/audit/audit.ts";

@@ -1,4 +1,4 @@
-// `halo pause` and `halo resume`: stop the cluster's background work for a while, and let it continue.
+// `halo-cache pause` and `halo-cache resume`: stop the cluster's background work for a while, and let it continue.
 
 import type { Command } from "commander";
 import type { Start } from "../run.ts";

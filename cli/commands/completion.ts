@@ -1,4 +1,4 @@
-// `halo completion <shell>`: prints a script with which a shell completes commands and options. The library, which
+// `halo-cache completion <shell>`: prints a script with which a shell completes commands and options. The library, which
 // Wrangler uses too, reads the names from the program. So this command must be added after all others.
 
 import tab from "@bomb.sh/tab/commander";

@@ -1,4 +1,4 @@
-// `halo console`: serves the console on this machine (docs/operate/console.md).
+// `halo-cache console`: serves the console on this machine (docs/operate/console.md).
 
 import type { Command } from "commander";
 import type { ConsoleOptions } from "../console.ts";

@@ -1,4 +1,4 @@
-// `halo doctor`: checks everything, and says how to repair what is wrong. It changes no data.
+// `halo-cache doctor`: checks everything, and says how to repair what is wrong. It changes no data.
 
 import { type Command, Option } from "commander";
 import { PLANS } from "../../common/plan-limits.ts";

@@ -1,4 +1,4 @@
-// `halo home move` moves the replicas of a running cluster to another region, one at a time. A new object in that
+// `halo-cache home move` moves the replicas of a running cluster to another region, one at a time. A new object in that
 // region learns the shard's log, and votes before the old one leaves. So each shard keeps its majority, and requests
 // continue. If the command is stopped, running it again moves the rest.
 

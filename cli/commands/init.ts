@@ -1,4 +1,4 @@
-// `halo init`: prepares the user's Worker for Halo, or writes a separate Worker that is only Halo.
+// `halo-cache init`: prepares the user's Worker for Halo, or writes a separate Worker that is only Halo.
 
 import type { Command } from "commander";
 import type { InitOptions } from "../init/answers.ts";

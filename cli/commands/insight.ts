@@ -1,4 +1,4 @@
-// `halo slow-log` and `halo cost`: show slow requests, and what the cluster costs.
+// `halo-cache slow-log` and `halo-cache cost`: show slow requests, and what the cluster costs.
 
 import type { Command } from "commander";
 import type { Start } from "../run.ts";

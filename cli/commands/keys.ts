@@ -1,4 +1,4 @@
-// `halo inspect` and `halo hot-keys`: show operators the state of single keys.
+// `halo-cache inspect` and `halo-cache hot-keys`: show operators the state of single keys.
 
 import type { Command } from "commander";
 import { pathOf } from "../../client/headers.ts";

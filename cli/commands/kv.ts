@@ -1,4 +1,4 @@
-// `halo kv`: the keys of a binding that has replaced Workers KV, and the steps of its migration (docs/use/kv.md).
+// `halo-cache kv`: the keys of a binding that has replaced Workers KV, and the steps of its migration (docs/use/kv.md).
 
 import { type Command, Option } from "commander";
 import type { KVJob } from "../../client/kv/jobs.ts";

@@ -1,10 +1,10 @@
-// `halo selftest`: checks Halo's guarantees on a live deployment, and measures the platform.
+// `halo-cache selftest`: checks Halo's guarantees on a live deployment, and measures the platform.
 
 import { type Command, Option } from "commander";
 import type { Home } from "../../routing/regions/homes.ts";
+import { isLoopback } from "../connection.ts";
 import { CliError, EXIT } from "../exit.ts";
 import { readHomes, selectorOf } from "../homes.ts";
-import { isLoopback } from "../profiles.ts";
 import type { Start } from "../run.ts";
 import type { SelftestOptions } from "../selftest/selftest.ts";
 import type { Session } from "../session.ts";

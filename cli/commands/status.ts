@@ -1,4 +1,4 @@
-// `halo status`: shows the current state of the cluster, or of each home.
+// `halo-cache status`: shows the current state of the cluster, or of each home.
 
 import type { Command } from "commander";
 import type { Home } from "../../routing/regions/homes.ts";
@@ -58,7 +58,7 @@ async function statusOfHomes(session: Session, homes: readonly HomeRow[], withRe
     signal.throwIfAborted();
     const { exitCode, line } = endingOf(error, session.secrets);
     if (session.exitCode === EXIT.ok) session.exitCode = exitCode;
-    return line.replace(/^halo: /, "");
+    return line.replace(/^halo-cache: /, "");
   };
   const read = async (row: HomeRow): Promise<HomeRow & { view?: ClusterView; error?: string }> => {
     if (!row.isCreated) return row;

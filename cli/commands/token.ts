@@ -1,4 +1,4 @@
-// `halo token`: creates tokens on this machine, and sends nothing. The deployment stores only the hash of a limited
+// `halo-cache token`: creates tokens on this machine, and sends nothing. The deployment stores only the hash of a limited
 // token. So this command prints the token once, and nothing can recover it later.
 
 import { createHash, randomBytes } from "node:crypto";
@@ -7,7 +7,7 @@ import path from "node:path";
 import { type Command, Option } from "commander";
 import { SCOPES } from "../../settings/principal.ts";
 import { CliError, EXIT, usageError } from "../exit.ts";
-import { writePrivately } from "../profiles.ts";
+import { writePrivately } from "../private-file.ts";
 import type { Start } from "../run.ts";
 import type { Session } from "../session.ts";
 import { printable } from "../terminal/escape.ts";

@@ -1,4 +1,4 @@
-// `halo resize` and `halo replica`: change the cluster's shards and replicas. With --dry-run, they only show the plan of
+// `halo-cache resize` and `halo-cache replica`: change the cluster's shards and replicas. With --dry-run, they only show the plan of
 // a change. With --wait, they wait until the change is complete. The cluster decides whether a change is valid, and
 // what follows from it.
 

@@ -1,4 +1,4 @@
-// `halo export` and `halo import`: write all data of a cluster to a file, and import such a file into any cluster
+// `halo-cache export` and `halo-cache import`: write all data of a cluster to a file, and import such a file into any cluster
 // (docs/operate/backup.md).
 
 import { type Command, Option } from "commander";

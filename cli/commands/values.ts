@@ -1,4 +1,4 @@
-// `halo get`, `set`, `del`, `scan`, `count` and `purge`: read and change values through the typed client.
+// `halo-cache get`, `set`, `del`, `scan`, `count` and `purge`: read and change values through the typed client.
 
 import { createWriteStream, openAsBlob } from "node:fs";
 import { stat } from "node:fs/promises";
@@ -100,7 +100,7 @@ function consistencyOption(): Option {
   return new Option("-c, --consistency <level>", "strong, eventual, or bounded=<ms>").argParser(parseConsistency);
 }
 
-export function parseConsistency(text: string): Consistency {
+function parseConsistency(text: string): Consistency {
   if (text === "strong" || text === "eventual") return text;
   const bound = /^bounded=(\d{1,9})$/.exec(text);
   if (bound !== null) return { boundedMs: Number(bound[1]) };

@@ -1,4 +1,4 @@
-// `halo verify`: compares the data of the replicas of each shard.
+// `halo-cache verify`: compares the data of the replicas of each shard.
 
 import type { Command } from "commander";
 import type { VerifyView } from "../../worker/admin/admin-schemas.ts";

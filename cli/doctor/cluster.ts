@@ -190,7 +190,7 @@ function checkLag({ shards }: ClusterView): Check {
   return warn(
     "lag",
     text,
-    "watch `npx halo-cache top`; if the lag does not shrink, the replica is overloaded or too far away",
+    "repeat `npx halo-cache status`; if the lag does not shrink, the replica is overloaded or too far away",
   );
 }
 
@@ -215,7 +215,7 @@ function checkMoves({ moves }: ClusterView): Check {
     return warn("moves", `a move waits: ${waiting}`, "run `npx halo-cache repair <shard>`: see docs/operate/damage.md");
   }
   const text = `${plural(pending, "slot")} to move, ${cancelled} being cancelled`;
-  return warn("moves", text, "`npx halo-cache top` shows the progress");
+  return warn("moves", text, "`npx halo-cache status` shows the progress");
 }
 
 function checkBackground({ background }: ClusterView): Check {

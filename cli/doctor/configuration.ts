@@ -188,7 +188,7 @@ async function checkDevelopmentSecrets(file: string, { isHalo }: Entry): Promise
 }
 
 /**
- * Checks the file that `halo init` writes for `wrangler deploy --secrets-file`. The deployment itself reports which
+ * Checks the file that `halo-cache init` writes for `wrangler deploy --secrets-file`. The deployment itself reports which
  * secrets it has.
  */
 async function checkDeployedSecrets(file: string): Promise<Check[]> {

@@ -1,4 +1,4 @@
-// `halo doctor`: runs all checks in order, and derives the exit code from them.
+// `halo-cache doctor`: runs all checks in order, and derives the exit code from them.
 
 import { existsSync } from "node:fs";
 import path from "node:path";
@@ -9,10 +9,9 @@ import type { Plan } from "../../common/plan-limits.ts";
 import { VERSION } from "../../common/version.ts";
 import { type Home, homeOfCluster } from "../../routing/regions/homes.ts";
 import { type CostView, clusterViewSchema, costSchema, regionsSchema } from "../../worker/admin/admin-schemas.ts";
-import { labelOf, projectUse, type Target } from "../connection.ts";
+import { isLoopback, labelOf, projectUse, type Target } from "../connection.ts";
 import { CliError, EXIT, endingOf } from "../exit.ts";
 import { homesIfKnown, REGISTRY_ADVICE, selectorOf } from "../homes.ts";
-import { isLoopback } from "../profiles.ts";
 import { type Configuration, findConfiguration } from "../project/configuration.ts";
 import { checkEnvironment } from "../project/environments.ts";
 import { BESIDE_CONFIGURATION } from "../project/halo-project.ts";
@@ -107,7 +106,7 @@ async function checkDeployment(
   // The cluster of a clone says nothing about another project, and would be compared with its configuration.
   if (target.clone !== undefined && file !== undefined && path.dirname(file) !== target.clone) {
     const other = `${labelOf(target)} belongs to another project`;
-    return [skip("cluster", `not checked: ${other}; choose a cluster with --url or \`npx halo-cache profile add\``)];
+    return [skip("cluster", `not checked: ${other}; choose a cluster with --url or --remote`)];
   }
   if (target.binding === undefined) checks.push(checkUrl(target));
   try {
@@ -205,7 +204,7 @@ function checkUrl({ url, source }: Target): Check {
 
 function checkFailure(session: Session, error: unknown): Check {
   const { exitCode, line } = endingOf(error, session.secrets);
-  const text = line.replace(/^halo: /, "");
+  const text = line.replace(/^halo-cache: /, "");
   if (error instanceof HaloUnauthorizedError) {
     if (error.slug === "no-token-configured") {
       const advice = "set it, or restart `wrangler dev` if .dev.vars is new";

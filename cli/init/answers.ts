@@ -1,4 +1,4 @@
-// The questions of `halo init`: the plan, the home region and the access over HTTP. Options answer them without
+// The questions of `halo-cache init`: the plan, the home region and the access over HTTP. Options answer them without
 // a terminal.
 
 import type { Plan } from "../../common/plan-limits.ts";
@@ -197,7 +197,7 @@ function withAnswer(vars: Vars, name: SettingName, value: string): Vars {
   return { ...next, HALO_REGIONS: "", ...(/[,:]/.test(vars.HALO_HOME ?? "") ? {} : { HALO_HOME: home.trim() }) };
 }
 
-/** Returns the first problem that the answer has caused. Ignores older problems, which `halo doctor` reports. */
+/** Returns the first problem that the answer has caused. Ignores older problems, which `halo-cache doctor` reports. */
 function newProblem(before: Vars, after: Vars): string | undefined {
   const [known, found] = [readSettings(before), readSettings(after)];
   if (found.ok) return undefined;

@@ -1,4 +1,4 @@
-// `halo init --beside`: writes a folder with a Worker that is only Halo, and binds the user's Worker to it. It is for
+// `halo-cache init --beside`: writes a folder with a Worker that is only Halo, and binds the user's Worker to it. It is for
 // frameworks that write the entry file themselves, and for projects without a Worker.
 
 import { existsSync } from "node:fs";

@@ -1,4 +1,4 @@
-// `halo init`: adds to the user's Wrangler configuration what Halo needs, and prints the lines that only the user can
+// `halo-cache init`: adds to the user's Wrangler configuration what Halo needs, and prints the lines that only the user can
 // add.
 
 import path from "node:path";
@@ -87,9 +87,10 @@ async function planInside(
       ...(hasOtherTriggers ? [TRIGGERS_NOTE] : []),
       ...(isRenamed ? [RENAME_NOTE] : []),
       ...(secrets?.notes ?? []),
+      ...(secrets ? [httpNote(workerNameOf(after, environment), entry.basePath ?? BASE_PATH, secrets.deployed)] : []),
       ...kv.notes,
     ],
-    next: nextCommands({ ...found, config: after }, options, entry.basePath ?? BASE_PATH, secrets?.deployed),
+    next: nextCommands(found.file, options, secrets?.deployed),
   };
 }
 
@@ -147,20 +148,14 @@ async function chosenName(
   return name === current ? [] : [{ path: ownPlaceOf(options.env, "name"), value: name }];
 }
 
-function nextCommands(
-  { file, config }: Configuration,
-  { config: given, env }: InitOptions,
-  basePath: string,
-  secrets?: string,
-): readonly string[] {
+function httpNote(worker: string, basePath: string, secrets: string): string {
+  const url = `https://${worker}.<your subdomain>.workers.dev${basePath}`;
+  return `After the deployment, the HTTP API is at ${url} and takes the token in ${named(secrets)}.`;
+}
+
+function nextCommands(file: string, { config: given, env }: InitOptions, secrets?: string): readonly string[] {
   const options = `${given === undefined ? "" : ` --config ${named(file)}`}${env === undefined ? "" : ` --env ${env}`}`;
   if (secrets === undefined)
     return [...["types", "dev", "deploy"].map((name) => `npx wrangler ${name}${options}`), consoleCommand(options)];
-  const name = workerNameOf(config, env);
-  const url = `https://${name}.<your subdomain>.workers.dev${basePath}`;
-  return [
-    `npx wrangler deploy${options} --secrets-file ${named(secrets)}`,
-    `npx halo-cache profile add ${name} --url ${url} --token-from ${named(secrets)}`,
-    `npx halo-cache doctor${options}`,
-  ];
+  return [`npx wrangler deploy${options} --secrets-file ${named(secrets)}`, `npx halo-cache doctor${options}`];
 }

@@ -4,7 +4,7 @@
 import { mkdir, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { CliError, EXIT } from "../exit.ts";
-import { writePrivately } from "../profiles.ts";
+import { writePrivately } from "../private-file.ts";
 import type { Change } from "../project/change.ts";
 import { type Configuration, editedText, linesFor } from "../project/configuration.ts";
 import { difference, type Edit, named, textOf } from "../project/files.ts";

@@ -1,4 +1,4 @@
-// `halo init --replace-kv BINDING` starts the first phase of a migration (docs/use/migrate-from-kv.md). If Halo is part of the Worker,
+// `halo-cache init --replace-kv BINDING` starts the first phase of a migration (docs/use/migrate-from-kv.md). If Halo is part of the Worker,
 // it lists the binding in HALO_KV. Otherwise it renames the binding, and gives its name to a service binding to HaloKV.
 
 import { existsSync, readdirSync } from "node:fs";

@@ -1,5 +1,5 @@
-// Pure. What a Wrangler configuration needs so that Halo's classes run, and which of its values prevent that. `halo
-// init` adds what is missing, and `halo doctor` reports it.
+// Pure. What a Wrangler configuration needs so that Halo's classes run, and which of its values prevent that. `halo-cache
+// init` adds what is missing, and `halo-cache doctor` reports it.
 
 import { textOf } from "../../settings/read.ts";
 import { type Change, type Config, fieldAt, isObject } from "../project/change.ts";

@@ -1,4 +1,4 @@
-// `halo kv get`, `put`, `delete` and `list`: the arguments, flags and output of `wrangler kv key`.
+// `halo-cache kv get`, `put`, `delete` and `list`: the arguments, flags and output of `wrangler kv key`.
 
 import { readFile, stat } from "node:fs/promises";
 import { setImmediate as yieldToEvents } from "node:timers/promises";

@@ -1,4 +1,4 @@
-// `halo kv status`: the phase of each migration, and its next step forwards and back (docs/use/migrate-from-kv.md).
+// `halo-cache kv status`: the phase of each migration, and its next step forwards and back (docs/use/migrate-from-kv.md).
 
 import type { KVMigrationStatus } from "../../client/kv/jobs.ts";
 import { EXIT, usageError } from "../exit.ts";

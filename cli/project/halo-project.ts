@@ -10,7 +10,7 @@ import type { Config } from "./change.ts";
 import { type Configuration, findConfiguration } from "./configuration.ts";
 import { checkEnvironment, workerNameOf } from "./environments.ts";
 
-/** The configuration that `halo init --beside` writes. */
+/** The configuration that `halo-cache init --beside` writes. */
 export const BESIDE_CONFIGURATION = path.join("halo", "wrangler.jsonc");
 
 /**

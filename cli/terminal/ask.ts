@@ -1,7 +1,6 @@
 // Asks questions at a terminal. Questions go to standard error, because standard output may be a file.
 
 import { createInterface } from "node:readline/promises";
-import { Writable } from "node:stream";
 import { CliError, EXIT } from "../exit.ts";
 import type { Stream } from "./output.ts";
 
@@ -17,19 +16,6 @@ export async function ask({ stdin, stderr, signal }: Asked, question: string): P
     return (await answered(lines.question(question, { signal }), lines)).trim();
   } finally {
     lines.close();
-  }
-}
-
-/** Asks without showing what the user types. */
-export async function askSecret({ stdin, stderr, signal }: Asked, question: string): Promise<string> {
-  stderr.write(question);
-  const nowhere = new Writable({ write: (_chunk, _encoding, done) => done() });
-  const lines = createInterface({ input: stdin, output: nowhere, terminal: true });
-  try {
-    return (await answered(lines.question("", { signal }), lines)).trim();
-  } finally {
-    lines.close();
-    stderr.write("\n");
   }
 }
 

@@ -1,4 +1,4 @@
-// `halo export`: writes one segment after another to a file. It checks each segment on the disk before it requests the
+// `halo-cache export`: writes one segment after another to a file. It checks each segment on the disk before it requests the
 // next one. If the network or Ctrl-C cuts a segment short, the next attempt truncates the file to its last valid
 // segment, and requests the missing one again. The file covers the homes that existed when the export began.
 

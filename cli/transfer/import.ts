@@ -1,4 +1,4 @@
-// `halo import`: checks the whole file, then sends one segment after another. So a file that is truncated, altered or of a
+// `halo-cache import`: checks the whole file, then sends one segment after another. So a file that is truncated, altered or of a
 // newer format changes nothing. After an interruption, the import can be repeated from the start.
 
 import { openAsBlob } from "node:fs";

@@ -1,5 +1,5 @@
-// The settings in an export. They are variables of a deployment, which no request can change. So `halo import --settings`
-// writes them into the file that the cluster is deployed from, and `halo import` compares them with the cluster's.
+// The settings in an export. They are variables of a deployment, which no request can change. So `halo-cache import --settings`
+// writes them into the file that the cluster is deployed from, and `halo-cache import` compares them with the cluster's.
 
 import { readFile, writeFile } from "node:fs/promises";
 import { parseEnv } from "node:util";

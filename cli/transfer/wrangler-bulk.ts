@@ -1,4 +1,4 @@
-// `halo import` and `halo export` for the JSON of `wrangler kv bulk put`: an array of
+// `halo-cache import` and `halo-cache export` for the JSON of `wrangler kv bulk put`: an array of
 // `{ key, value, base64?, expiration?, expiration_ttl?, metadata? }`. They work on a namespace of `halo-cache/kv`.
 
 import { isUtf8 } from "node:buffer";

@@ -3,10 +3,10 @@
 
 import { computed, effect, signal } from "@preact/signals";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
-import { type Sample, sampleBetween } from "../../cli/shared/rates.ts";
 import type { ClusterChange, ClusterView, SlotsView } from "../../worker/admin/admin-schemas.ts";
 import { ApiError, call, callJson, linkedHome, messageOf, token } from "./api.ts";
 import { isUnused } from "./homes.ts";
+import { type Sample, sampleBetween } from "./rates.ts";
 
 const INTERVAL_MS = 1_000;
 /**

@@ -1,4 +1,4 @@
-// `halo export` and `halo import` between real clusters of different shapes: what arrives, and what a file that is not whole does.
+// `halo-cache export` and `halo-cache import` between real clusters of different shapes: what arrives, and what a file that is not whole does.
 
 import { execFile } from "node:child_process";
 import { copyFile, mkdir, mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from "node:fs/promises";

@@ -1,4 +1,4 @@
-// The real `halo` against a real cluster: what it prints, what it changes, and how it ends.
+// The real `halo-cache` against a real cluster: what it prints, what it changes, and how it ends.
 
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -18,7 +18,7 @@ import { type HaloOptions, type Ran, runHalo } from "./support/halo-command.ts";
 
 const START_TIMEOUT_MS = 60_000;
 
-describe("halo", () => {
+describe("halo-cache", () => {
   let directory: string;
   let cluster: LocalCluster;
 
@@ -105,7 +105,10 @@ describe("halo", () => {
     test("are only stored where the condition holds", async () => {
       expect((await halo(["set", "cli/once", "1", "--if-absent"])).status).toBe(EXIT.ok);
       const { status, stderr } = await halo(["set", "cli/once", "2", "--if-absent"]);
-      expect([status, stderr]).toEqual([EXIT.conflict, expect.stringMatching(/^halo: precondition-failed: .*\n$/)]);
+      expect([status, stderr]).toEqual([
+        EXIT.conflict,
+        expect.stringMatching(/^halo-cache: precondition-failed: .*\n$/),
+      ]);
       expect((await halo(["get", "cli/once"])).stdout).toBe("1");
     });
 
@@ -117,7 +120,11 @@ describe("halo", () => {
 
     test("that are not there end a get with 5 and one line", async () => {
       const { status, stdout, stderr } = await halo(["get", "cli/nothing"]);
-      expect([status, stdout, stderr]).toEqual([EXIT.notFound, "", 'halo: not-found: there is no key "cli/nothing"\n']);
+      expect([status, stdout, stderr]).toEqual([
+        EXIT.notFound,
+        "",
+        'halo-cache: not-found: there is no key "cli/nothing"\n',
+      ]);
     });
 
     test("are listed page by page, to people without what a terminal would act on", async () => {
@@ -170,14 +177,14 @@ describe("halo", () => {
         ["set", "", "x"],
       ]) {
         const { status, stderr } = await halo(args);
-        expect([status, stderr], args.join(" ")).toEqual([EXIT.usage, expect.stringMatching(/^halo: [^\n]+\n$/)]);
+        expect([status, stderr], args.join(" ")).toEqual([EXIT.usage, expect.stringMatching(/^halo-cache: [^\n]+\n$/)]);
       }
     });
 
     test("of the token end with 4, and nobody sees it", async () => {
       const { status, stdout, stderr } = await halo(["status"], { environment: { HALO_TOKEN: "not-the-token" } });
       expect([status, stdout]).toEqual([EXIT.unauthorized, ""]);
-      expect(stderr).toMatch(/^halo: unauthorized: [^\n]+\n$/);
+      expect(stderr).toMatch(/^halo-cache: unauthorized: [^\n]+\n$/);
       expect(stderr).not.toContain("not-the-token");
     });
 
@@ -187,7 +194,7 @@ describe("halo", () => {
         const { status, stderr } = await halo(args, { environment });
         expect([status, stderr]).toEqual([
           EXIT.unreachable,
-          expect.stringMatching(/^halo: not-reachable: .*ECONNREFUSED\n$/),
+          expect.stringMatching(/^halo-cache: not-reachable: .*ECONNREFUSED\n$/),
         ]);
       }
     });
@@ -248,22 +255,6 @@ describe("halo", () => {
       const { shards, underReplicated } = await haloJson<ClusterView>(["status"]);
       expect(shards[0]?.replicas.find(({ replica }) => replica === 1)?.generation).toBeGreaterThan(1);
       expect(underReplicated).toEqual([]);
-    });
-  });
-
-  describe("top", () => {
-    test("writes lines where there is no terminal, and views as JSON", async () => {
-      const lines = await halo(["top", "--count", "2", "--interval", "500"]);
-      expect(lines.status).toBe(EXIT.ok);
-      expect(lines.stdout.match(/^\d\d:\d\d:\d\d {2}epoch \d+ .* reads\/s/gm)?.length).toBeGreaterThanOrEqual(2);
-      expect(lines.stdout).not.toContain("\u001b");
-      const json = await halo(["top", "--count", "1", "--json"]);
-      expect(JSON.parse(json.stdout)).toMatchObject({ kind: "view", view: { cluster: "halo" } });
-    });
-
-    test("ends by Ctrl-C as a command that has done its work", async () => {
-      const { status, stderr } = await halo(["top"], { interruptAt: (output) => output.includes("reads/s") });
-      expect([status, stderr]).toEqual([EXIT.ok, ""]);
     });
   });
 
@@ -379,7 +370,8 @@ describe("halo", () => {
     });
 
     test("has commands and options completed by their shell", async () => {
-      for (const shell of ["bash", "zsh", "fish"]) expect((await halo(["completion", shell])).stdout).toContain("halo");
+      for (const shell of ["bash", "zsh", "fish"])
+        expect((await halo(["completion", shell])).stdout).toContain("halo-cache");
       expect((await halo(["complete", "--", "replica", ""])).stdout).toMatch(/^replace\t/m);
       expect((await halo(["complete", "--", "scan", "--"])).stdout).toMatch(/^--limit\t/m);
     });
@@ -391,22 +383,5 @@ describe("halo", () => {
     const line = `"${process.execPath}" cli/halo.js scan pipe/ --json --limit 3 | true; echo "$PIPESTATUS"`;
     const { stdout, stderr } = spawnSync("bash", ["-c", line], { env, encoding: "utf8" });
     expect([stdout, stderr]).toEqual(["0\n", ""]);
-  });
-
-  test("a profile is added with its token on standard input, used, and listed without it", async () => {
-    const environment = { HALO_URL: "", HALO_TOKEN: "" };
-    const add = await halo(["profile", "add", "local", "--url", cluster.url], { environment, stdin: cluster.token });
-    expect([add.status, add.stderr]).toEqual([EXIT.ok, ""]);
-    expect((await halo(["status"], { environment })).status).toBe(EXIT.ok);
-    expect(
-      (await halo(["profile", "add", "other", "--url", "https://other.example"], { environment, stdin: "t" })).status,
-    ).toBe(EXIT.ok);
-    const listed = await halo(["profile", "list"], { environment });
-    expect(listed.stdout).toMatch(/^\* {2}local /m);
-    expect(listed.stdout).not.toContain(cluster.token);
-    expect((await halo(["profile", "use", "other"], { environment })).status).toBe(EXIT.ok);
-    expect((await halo(["status", "--profile", "local"], { environment })).status).toBe(EXIT.ok);
-    expect((await halo(["profile", "remove", "other"], { environment })).status).toBe(EXIT.ok);
-    expect((await halo(["status"], { environment })).status).toBe(EXIT.usage);
   });
 });

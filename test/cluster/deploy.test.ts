@@ -1,4 +1,4 @@
-// The steps of docs/use/start.md and docs/operate/deploy.md that need no account: `halo init` in projects of users, and
+// The steps of docs/use/start.md and docs/operate/deploy.md that need no account: `halo-cache init` in projects of users, and
 // what Wrangler makes of its result. The projects get the package's source instead of its build.
 
 import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
@@ -125,9 +125,7 @@ test(
 
     expect(await halo("init")).toContain(/```text\n(Next:.*?)```/s.exec(page)?.[1]);
     expect(await deploy(...argsOf("deploy --secrets-file").slice(1))).toContain('env.HALO_PLAN ("paid")');
-    expect(await halo("profile add")).toContain("saved profile halo-trial");
     expect(await wrangler(...argsOf("delete"), "--dry-run")).toContain("--dry-run: exiting now");
-    expect(await halo("profile remove")).toContain("removed profile halo-trial");
 
     await write(".halo/delete.json", /```json\n(.*?)```/s.exec(page)?.[1] ?? "");
     await write(".halo/empty.js", /^echo '(.*)' > \.halo\/empty\.js$/m.exec(page)?.[1] ?? "");

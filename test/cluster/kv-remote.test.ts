@@ -39,7 +39,7 @@ async function backfill(files: Readonly<Record<string, string>>) {
   const child = spawn(process.execPath, args, { cwd: directory, env, stdio: ["ignore", "pipe", "pipe"] });
   onTestFinished(() => void child.kill());
   const [stdout, stderr, [status]] = await Promise.all([text(child.stdout), text(child.stderr), once(child, "close")]);
-  return { status, stdout, line: /^halo: .*/m.exec(stderr)?.[0], uploads };
+  return { status, stdout, line: /^halo-cache: .*/m.exec(stderr)?.[0], uploads };
 }
 
 test("without a login, the command says so in one line", { timeout: TEST_TIMEOUT_MS }, async () => {

@@ -1,4 +1,4 @@
-// `halo selftest` as a process, against real workerd. test/deployment/selftest.test.ts has the runs with idle time.
+// `halo-cache selftest` as a process, against real workerd. test/deployment/selftest.test.ts has the runs with idle time.
 
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";

@@ -82,7 +82,7 @@ try {
     containers.push(plain);
     await untilReady(place, plain);
     await new Halo({ url: place.url, token: plain.run("cat", "/data/token").trim() }).set("a", "b", text);
-    plain.run("halo", "status");
+    plain.run("halo-cache", "status");
     assert.match(await (await fetch(`${place.url}/console`)).text(), /<!doctype html>/i);
     await plain.remove();
   });
@@ -95,7 +95,7 @@ try {
       const one = new Container({ ...common, data: edited, environment: variables });
       containers.push(one);
       await untilReady(place, one);
-      const status = () => JSON.parse(one.run("halo", "status", "--json"));
+      const status = () => JSON.parse(one.run("halo-cache", "status", "--json"));
       await until("it has the shards", () => status().shards.length === shards, { timeoutMs: 30_000 });
       assert.equal((await fetch(place.url, { headers: { "Halo-Cron": "a guess" } })).status, 404);
       one.signal("TERM");
@@ -237,15 +237,15 @@ try {
   });
 
   await step("moves its settings and values to another cluster, and back to a new container", async () => {
-    assert.match(container.run("halo", "get", "new"), /by the next version/);
+    assert.match(container.run("halo-cache", "get", "new"), /by the next version/);
     await moveOutAndBack(cluster, directory, async (variables) => {
       await container.remove();
       const fresh = { ...variables, PORT: String(port), HALO_TOKEN: cluster.token };
       ({ container } = await start({ data: await ownedDirectory("returned"), environment: fresh }));
     });
-    assert.match(container.run("halo", "get", "slow"), new RegExp(UPLOADED));
+    assert.match(container.run("halo-cache", "get", "slow"), new RegExp(UPLOADED));
     assert.equal(container.run("sh", "-c", 'grep -rlF -e "$HALO_TOKEN" /data || true'), "");
-    assert.match(container.run("halo", "export", "--force", "/data/tmp/backup.ndjson"), /complete and verified/);
+    assert.match(container.run("halo-cache", "export", "--force", "/data/tmp/backup.ndjson"), /complete and verified/);
   });
   console.log("the container works");
 } catch (error) {

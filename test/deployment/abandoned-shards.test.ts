@@ -1,4 +1,4 @@
-// `halo recover --abandon`: a standby that does not answer blocks a recovery only until the operator gives up its data.
+// `halo-cache recover --abandon`: a standby that does not answer blocks a recovery only until the operator gives up its data.
 
 import { PassThrough } from "node:stream";
 import { expect, test } from "vitest";

@@ -68,7 +68,7 @@ test.for(["weur", "oc"])("the export of %s returns to that home, or goes to the 
 });
 
 test("an unused home is not exported", async () => {
-  expect((await exportTo("--home", "apac")).stderr).toMatch(/^halo: unused-home/);
+  expect((await exportTo("--home", "apac")).stderr).toMatch(/^halo-cache: unused-home/);
   expect(objectsOf(source, "apac")).toEqual([]);
 });
 
@@ -105,7 +105,7 @@ test("a file whose homes are missing, repeated or out of order is refused", asyn
 
 test("a lost home fails the export by its name, and --resume completes it later", async () => {
   const heal = lose(source, "enam");
-  expect(await exportTo()).toMatchObject(refused(EXIT.unavailable, "halo: home enam: "));
+  expect(await exportTo()).toMatchObject(refused(EXIT.unavailable, "halo-cache: home enam: "));
   heal();
   expect(await exportTo("--resume", "--home", "oc")).toMatchObject(refused(EXIT.usage, "remove --home"));
   expect((await exportTo("--resume")).stdout).toContain("3 entries of weur, enam, oc in");

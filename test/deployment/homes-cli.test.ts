@@ -56,7 +56,6 @@ test.for([
   [["recover", "--from", "eeur", "--home", "oc"], "only the main home"],
   [["kv", "list", "CACHE", "--home", "oc"], "the binding selects the home"],
   [["token", "new", "app", "--scope", "read", "--home", "oc"], "--for-home oc"],
-  [["profile", "add", "oc", "--home", "oc"], "a profile has no home"],
 ] as const)("%j is refused", ([args, message]) =>
   withCluster(FOUR_HOMES, async (cluster) => {
     expect(await runCli(cluster, args)).toMatchObject({ status: EXIT.usage, stderr: expect.stringContaining(message) });

@@ -1,4 +1,4 @@
-// `halo home move` moves one of several homes, and says how to keep its name. Slots move within a home.
+// `halo-cache home move` moves one of several homes, and says how to keep its name. Slots move within a home.
 
 import { expect, onTestFinished, test, vi } from "vitest";
 import { Admin } from "../../cli/admin.ts";

@@ -1,4 +1,4 @@
-// The sizes of namespaces, as the console and `halo status` read them.
+// The sizes of namespaces, as the console and `halo-cache status` read them.
 
 import { expect, test } from "vitest";
 import { text } from "../../client/index.ts";

@@ -1,4 +1,4 @@
-// The probes of `halo selftest`, on platforms with known limits. Each probe meets at least two, so it cannot pass by
+// The probes of `halo-cache selftest`, on platforms with known limits. Each probe meets at least two, so it cannot pass by
 // repeating its assumption.
 
 import { readFile } from "node:fs/promises";

@@ -1,4 +1,4 @@
-// `halo selftest` in simulated time, where a whole run takes seconds and the load of the machine changes no figure.
+// `halo-cache selftest` in simulated time, where a whole run takes seconds and the load of the machine changes no figure.
 
 import { expect, test } from "vitest";
 import { failuresOf, type Report } from "../../cli/selftest/report.ts";

@@ -1,4 +1,4 @@
-// A move of the home in simulated time, with the distances of real regions, under load: as `halo home move` does it.
+// A move of the home in simulated time, with the distances of real regions, under load: as `halo-cache home move` does it.
 
 import { expect, test } from "vitest";
 import { stepsOf } from "../../cli/commands/home.ts";

@@ -1,5 +1,5 @@
 // `npm run build:container -- DIRECTORY`: writes everything that the image needs into a directory: Node, the Workers
-// runtime, the bundles of tools/container/main.ts and of the command `halo`, and the Worker with its console.
+// runtime, the bundles of tools/container/main.ts and of the command `halo-cache`, and the Worker with its console.
 
 import { chmodSync, copyFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -55,7 +55,7 @@ writeFileSync(path.join(directory, "package.json"), '{ "type": "module" }\n');
 // The runtime does not start without certificate authorities, which small base images lack.
 writeFileSync(path.join(directory, "certificates.pem"), `${rootCertificates.join("\n")}\n`);
 copyFileSync(path.join(modules, "node/bin/node"), path.join(directory, "bin/node"));
-writeFileSync(path.join(directory, "bin/halo"), '#!/bin/sh\nexec node "$(dirname "$0")/../cli/main.js" "$@"\n');
+writeFileSync(path.join(directory, "bin/halo-cache"), '#!/bin/sh\nexec node "$(dirname "$0")/../cli/main.js" "$@"\n');
 // The package `workerd` exports the path of its program. This is the version that `npm start` runs.
 copyFileSync(createRequire(import.meta.resolve("miniflare"))("workerd").default, path.join(directory, "bin/workerd"));
-for (const program of ["node", "workerd", "halo"]) chmodSync(path.join(directory, "bin", program), 0o755);
+for (const program of ["node", "workerd", "halo-cache"]) chmodSync(path.join(directory, "bin", program), 0o755);

@@ -11,7 +11,7 @@ set -eu
 settings=$1
 shift
 # --no: only an installed version runs with both tokens; npx downloads none.
-halo=$(command -v halo || echo "npx --no -- halo-cache")
+halo=$(command -v halo-cache || echo "npx --no -- halo-cache")
 directory=$(mktemp -d)
 trap 'rm -rf "$directory"' EXIT
 

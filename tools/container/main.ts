@@ -37,7 +37,7 @@ async function main(environment: NodeJS.ProcessEnv): Promise<void> {
   const data = await openDataDirectory(directory, read.settings);
   const token = given.HALO_TOKEN ?? (await tokenIn(directory));
   const tokenFile = given.HALO_TOKEN === undefined ? `${directory}/token` : undefined;
-  // The command `halo` in this container finds the cluster by this file.
+  // The command `halo-cache` in this container finds the cluster by this file.
   await announce({ url: `http://${LOOPBACK}:${port}`, token }, environment);
   const stopWatching = await watchDisk(data.databases);
   const options = { port, data, environment: { ...environment, ...given, HALO_TOKEN: token } };

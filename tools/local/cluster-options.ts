@@ -54,7 +54,7 @@ export function clusterConfig(options: ClusterOptions): CheckedConfig {
 
 /**
  * Variables that are not taken from the environment. A local cluster creates its own root token. The tokens in the
- * environment are for `halo`, and belong to another cluster.
+ * environment are for `halo-cache`, and belong to another cluster.
  */
 const NOT_FROM_ENVIRONMENT: ReadonlySet<string> = new Set(["HALO_TOKEN", "HALO_TOKEN_PREVIOUS"]);
 

@@ -9,7 +9,7 @@ export const projectRoot = fileURLToPath(new URL("../..", import.meta.url));
 export const stateDir = path.join(projectRoot, ".halo");
 
 /**
- * Returns the user's directory for all clones. It has the profiles and the running clusters (XDG Base Directory
+ * Returns the user's directory for all clones. It has the running clusters (XDG Base Directory
  * Specification).
  */
 export function userDirectory(environment: Readonly<Record<string, string | undefined>>): string {

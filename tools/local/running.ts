@@ -1,4 +1,4 @@
-// Lets `halo` find the clusters that run on this machine. Each cluster has a file in the user's directory, named after
+// Lets `halo-cache` find the clusters that run on this machine. Each cluster has a file in the user's directory, named after
 // its process id. The file contains the token, so only its owner can read it.
 
 import { mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises";
@@ -20,7 +20,7 @@ function directoryOf(environment: Environment): string {
 
 /**
  * Writes the file of this process's cluster. Resolves with a function that removes the file. If writing fails, the
- * cluster still runs, but users must give its URL to `halo`.
+ * cluster still runs, but users must give its URL to `halo-cache`.
  */
 export async function announce({ url, token }: Endpoint, environment: Environment): Promise<() => Promise<void>> {
   const directory = directoryOf(environment);

@@ -79,7 +79,7 @@ const CAPACITY = {
   },
   "too-many-streams": {
     meaning:
-      "The isolate already serves as many event streams as it allows, for this token or in total. The console, `top` and `--wait` each use one.",
+      "The isolate already serves as many event streams as it allows, for this token or in total. The console and `--wait` each use one.",
     action: "Close some console tabs, or retry in five seconds. A script can poll `/admin/v1/cluster` instead.",
   },
 } as const satisfies Explanations;

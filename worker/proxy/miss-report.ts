@@ -1,4 +1,4 @@
-// Pure. Notices a request header that keeps preventing hits, for `halo doctor`.
+// Pure. Notices a request header that keeps preventing hits, for `halo-cache doctor`.
 
 import { differingIn } from "../../client/responses/rules/miss-cause.ts";
 

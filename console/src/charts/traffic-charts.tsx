@@ -1,8 +1,8 @@
 // Charts of the cluster's traffic since the page was opened.
 
-import type { ShardRates } from "../../../cli/shared/rates.ts";
 import { count, rate } from "../format.ts";
 import { samples } from "../live.ts";
+import type { ShardRates } from "../rates.ts";
 import { shardColour } from "../theme.ts";
 import { Chart } from "./chart.tsx";
 

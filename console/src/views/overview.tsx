@@ -1,6 +1,5 @@
 // The cluster at a glance: health, traffic and changes in progress.
 
-import { lagOf } from "../../../cli/shared/rates.ts";
 import { shardStatus } from "../../../cli/shared/shard-status.ts";
 import type { ClusterView, ShardView } from "../../../worker/admin/admin-schemas.ts";
 import { Ring } from "../charts/ring.tsx";
@@ -13,6 +12,7 @@ import { Decisions } from "../parts/decisions.tsx";
 import { Moves } from "../parts/moves.tsx";
 import { Figure, Panel, Table } from "../parts/panel.tsx";
 import { PolledPlanWarning } from "../parts/plan-warning.tsx";
+import { lagOf } from "../rates.ts";
 
 export function Overview() {
   const cluster = view.value;

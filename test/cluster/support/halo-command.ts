@@ -1,4 +1,4 @@
-// Runs `halo` as a user would: the real program in a process of its own, with a configuration directory and a cluster of its own.
+// Runs `halo-cache` as a user would: the real program in a process of its own, with a configuration directory and a cluster of its own.
 
 import { spawn } from "node:child_process";
 import path from "node:path";

@@ -180,7 +180,7 @@ export class Operator {
     return JSON.parse(await this.send("POST", "/admin/v1/import", file));
   }
 
-  /** Makes every object outside `region` unreachable, and deploys the variables that `halo recover` would set. */
+  /** Makes every object outside `region` unreachable, and deploys the variables that `halo-cache recover` would set. */
   async loseHomeAndRecover(region: Region): Promise<void> {
     for (const object of this.#deployment.objects.values()) {
       if (object.region !== region && homeOfObject(object.name) === undefined) object.stop();

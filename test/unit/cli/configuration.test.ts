@@ -1,4 +1,4 @@
-// How `halo init` changes a user's configuration: it adds what was asked for, and every other character stays.
+// How `halo-cache init` changes a user's configuration: it adds what was asked for, and every other character stays.
 
 import { describe, expect, test } from "vitest";
 import type { Change } from "../../../cli/project/change.ts";

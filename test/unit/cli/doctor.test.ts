@@ -1,4 +1,4 @@
-// `halo doctor`: every check passes for a healthy cluster, and explains what is wrong with another.
+// `halo-cache doctor`: every check passes for a healthy cluster, and explains what is wrong with another.
 
 import { chmod, mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";

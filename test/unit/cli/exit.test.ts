@@ -23,7 +23,10 @@ describe("an error", () => {
   ] as const;
   for (const [slug, status, exitCode] of CODES) {
     test(`of the type ${slug} ends with ${exitCode} and one line that names it`, () => {
-      expect(endingOf(errorOf(slug, status, { detail: "why" }))).toEqual({ exitCode, line: `halo: ${slug}: why` });
+      expect(endingOf(errorOf(slug, status, { detail: "why" }))).toEqual({
+        exitCode,
+        line: `halo-cache: ${slug}: why`,
+      });
     });
   }
 
@@ -34,13 +37,13 @@ describe("an error", () => {
   test("of an unexpected kind is one line without a stack", () => {
     expect(endingOf(new TypeError("x is\nnot a function"))).toEqual({
       exitCode: EXIT.failed,
-      line: "halo: x is\\nnot a function",
+      line: "halo-cache: x is\\nnot a function",
     });
   });
 
   test("never shows the token, nor control characters", () => {
     const error = new CliError(EXIT.failed, "Bearer s3cret and s3cret\u001b[2J");
-    expect(endingOf(error, ["s3cret"]).line).toBe("halo: Bearer [token] and [token]\\x1b[2J");
+    expect(endingOf(error, ["s3cret"]).line).toBe("halo-cache: Bearer [token] and [token]\\x1b[2J");
   });
 
   test("after Ctrl-C has the exit code that shells expect", () => {
@@ -50,7 +53,7 @@ describe("an error", () => {
 
 test("a usage error is one line, whatever the command line contains", () => {
   expect(usageLine("error: unknown option '\u001b[2J'\n(Did you mean --json?)")).toBe(
-    "halo: unknown option '\\x1b[2J' (Did you mean --json?)\n",
+    "halo-cache: unknown option '\\x1b[2J' (Did you mean --json?)\n",
   );
 });
 

@@ -1,4 +1,4 @@
-// The loopback server of `halo console`: who gets through to the cluster, and what.
+// The loopback server of `halo-cache console`: who gets through to the cluster, and what.
 
 import { once } from "node:events";
 import { type IncomingMessage, request } from "node:http";

@@ -123,7 +123,7 @@ test.each([
 ])("nothing is written if Wrangler would refuse the result: %s", async (_, config, args, message) => {
   const refusal = await refusalOf(await createProject(config), "--http", ...args);
   expect(refusal).toMatch(message);
-  expect(refusal).toMatch(/^halo: nothing was changed, because Wrangler would refuse [^\n\\]+\n$/);
+  expect(refusal).toMatch(/^halo-cache: nothing was changed, because Wrangler would refuse [^\n\\]+\n$/);
 });
 
 describe("a mistyped --env", () => {

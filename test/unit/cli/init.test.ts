@@ -1,4 +1,4 @@
-// `halo init` in projects of users: it adds what is missing, once, and explains what only the user can change.
+// `halo-cache init` in projects of users: it adds what is missing, once, and explains what only the user can change.
 
 import { existsSync, writeFileSync } from "node:fs";
 import { mkdir, mkdtemp, readFile, rm, stat, writeFile } from "node:fs/promises";
@@ -171,7 +171,7 @@ describe("the tokens", () => {
     await write("wrangler.jsonc", JSONC);
     const { stdout } = await init("wrangler.jsonc", ["--http"]);
     expect(stdout).toContain('const http = createHandler({ basePath: "/cache" });');
-    expect(stdout).toContain(".workers.dev/cache --token-from");
+    expect(stdout).toContain(".workers.dev/cache and takes the token");
     const classes = 'export { HaloReplica, HaloDirectory, HaloEntrypoint, HaloAdmin } from "halo-cache/worker";';
     const healthCheck = 'import halo from "halo-cache/worker";\nexport default { scheduled: halo.scheduled };';
     await write("src/index.ts", `${classes}\n${healthCheck}`);
@@ -179,7 +179,7 @@ describe("the tokens", () => {
     await write("src/index.ts", 'const http = createHandler({ basePath: "/halo" });');
     const again = (await init("wrangler.jsonc", ["--http"])).stdout;
     expect(again).not.toContain("createHandler");
-    expect(again).toContain(".workers.dev/halo --token-from");
+    expect(again).toContain(".workers.dev/halo and takes the token");
   });
 
   test("are required by the deployment if the user lists the required secrets", async () => {
@@ -251,7 +251,7 @@ describe("bad input", () => {
     await write(name, text);
     const { status, stderr } = await init(name);
     expect([status, stderr]).toEqual([EXIT.usage, expect.stringMatching(message)]);
-    expect(stderr).toMatch(/^halo: [^\n]+\n$/);
+    expect(stderr).toMatch(/^halo-cache: [^\n]+\n$/);
     expect(await read(name)).toBe(text);
   });
 

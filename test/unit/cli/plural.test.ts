@@ -4,7 +4,6 @@ import { expect, test } from "vitest";
 import { summaryOf } from "../../../cli/commands/status.ts";
 import { checkCluster } from "../../../cli/doctor/cluster.ts";
 import { plural } from "../../../cli/shared/plural.ts";
-import { screenLines, viewLine } from "../../../cli/top/frame.ts";
 import type { ClusterView } from "../../../worker/admin/admin-schemas.ts";
 import { clusterView, replicaView, shardView } from "./view.ts";
 
@@ -26,14 +25,7 @@ function textsOf(replica: Parameters<typeof replicaView>[0]): readonly string[] 
   } as const;
   const local = { cluster, placement, hasHealthCheck: true, storageBytesMax: 1_000 };
   const findings = { view, askedMs: 0, answeredMs: 0, healthCheck: { atMs: 0 }, local, localVersion: "0.1.0" };
-  const moment = { view, rates: undefined, changes: [], stale: undefined };
-  const paints = { title: String, bad: String, warning: String };
-  return [
-    viewLine(moment),
-    ...screenLines(moment, paints, 24),
-    ...summaryOf(view).flat(),
-    ...checkCluster(findings).map(({ text }) => text),
-  ];
+  return [...summaryOf(view).flat(), ...checkCluster(findings).map(({ text }) => text)];
 }
 
 test("the commands say 1 shard, not 1 shards", () => {

@@ -5,7 +5,6 @@ import path from "node:path";
 import { beforeEach, describe, expect, test, vi } from "vitest";
 import { unstable_readConfig } from "wrangler";
 import { EXIT } from "../../../cli/exit.ts";
-import { profilesPath, writeProfiles } from "../../../cli/profiles.ts";
 import { findProject } from "../../../cli/project/halo-project.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { createProject } from "./init-project.ts";
@@ -43,8 +42,6 @@ beforeEach(() => {
 async function run(config: object, args: readonly string[], environment = {}) {
   const { file, directory } = await createProject(config, WRANGLER);
   const variables = { XDG_CONFIG_HOME: directory, ...environment };
-  const profiles = { other: { url: "http://127.0.0.1:1", token: "token-of-other" } };
-  await writeProfiles(profilesPath(variables), { version: 1, current: "other", profiles });
   return await halo([...args, "--config", file], undefined, variables);
 }
 
@@ -52,7 +49,7 @@ describe("in a project, a command", () => {
   const HALO_URL = "http://127.0.0.1:1";
 
   test.each([
-    ["its deployment before the default profile", INSIDE, [], {}, { service: "app", remote: true }],
+    ["its deployment", INSIDE, [], {}, { service: "app", remote: true }],
     ["the Worker of the environment", INSIDE, ["--env", "staging"], {}, { service: "app-staging", remote: true }],
     ["`wrangler dev` before HALO_URL", INSIDE, ["--local"], { HALO_URL }, { service: "app", remote: false }],
     ["the Worker beside it", { services: [KV] }, [], {}, { service: "app-halo", remote: true }],
@@ -65,7 +62,7 @@ describe("in a project, a command", () => {
 
   test.each([
     ["--env with HALO_URL", INSIDE, ["--env", "staging"], { HALO_URL, HALO_TOKEN: "t" }, "do not apply"],
-    ["--local with --profile", INSIDE, ["--local", "--profile", "other"], {}, "cannot be used with"],
+    ["--local with --url", INSIDE, ["--local", "--url", "http://127.0.0.1:1"], {}, "cannot be used with"],
     ["a mistyped environment", INSIDE, ["--env", "stage"], {}, "expected staging"],
     ["a Worker without Halo", {}, ["--remote"], {}, "does not use Halo"],
     ["two clusters", { services: [KV, { ...KV, binding: "B", service: "b" }] }, [], {}, "app-halo and b"],
@@ -78,7 +75,7 @@ describe("in a project, a command", () => {
     proxy.service = { fetch: async () => new Response("no such entrypoint\n  at stack", { status: 500 }) };
     expect(await run(INSIDE, ["count", "--json"])).toMatchObject({
       status: EXIT.unreachable,
-      stderr: expect.stringMatching(/^halo: .*export \{ HaloAdmin \}.*: no such entrypoint\n$/),
+      stderr: expect.stringMatching(/^halo-cache: .*export \{ HaloAdmin \}.*: no such entrypoint\n$/),
     });
   });
 });
@@ -123,7 +120,7 @@ describe("the commands for KV's keys", () => {
     [["delete", "a", "b", "--binding", "SESSIONS"], "kv delete <binding> <key>"],
     [["put", "SESSIONS", "a"], "either a value or --path"],
     [["put", "SESSIONS", "a", "1", "--metadata", "{"], "expected JSON"],
-    [["list", "SESSIONS", "--profile", "other"], "the binding selects the cluster"],
+    [["list", "SESSIONS", "--url", "http://127.0.0.1:1"], "the binding selects the cluster"],
   ])("refuse %j before they connect", async (args, message) => {
     const { status, stderr } = await kv(...args);
     expect([status, stderr, proxy.opened]).toEqual([EXIT.usage, expect.stringContaining(message), []]);

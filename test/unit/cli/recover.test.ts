@@ -1,4 +1,4 @@
-// `halo recover`: what it says before it acts, and what it changes.
+// `halo-cache recover`: what it says before it acts, and what it changes.
 
 import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";

@@ -1,4 +1,4 @@
-// What `halo doctor` says about regions.
+// What `halo-cache doctor` says about regions.
 
 import { expect, test } from "vitest";
 import { checkReadReplicas } from "../../../cli/doctor/regions.ts";

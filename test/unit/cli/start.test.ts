@@ -25,7 +25,7 @@ async function loadedBy(...args: string[]): Promise<readonly string[]> {
 }
 
 test.each(["--version", "help status", "token root", "completion bash"])(
-  "halo %s loads neither the schemas nor the Worker",
+  "halo-cache %s loads neither the schemas nor the Worker",
   async (line) => {
     const urls = await loadedBy(...line.split(" "));
     expect(urls.some((url) => url.endsWith("/cli/program.ts"))).toBe(true);

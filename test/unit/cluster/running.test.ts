@@ -1,4 +1,4 @@
-// How `halo` finds the clusters that run on this machine.
+// How `halo-cache` finds the clusters that run on this machine.
 
 import { mkdir, mkdtemp, rm, stat, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";

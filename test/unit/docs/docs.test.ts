@@ -75,13 +75,12 @@ function isCommand([name = "", ...words]: readonly string[], parent: Command = p
 
 /**
  * On npm, `halo` is an unrelated package. Where Halo is not installed, a package runner downloads that one and runs it
- * with HALO_TOKEN in its environment. A bare `halo status` in a text invites the same mistake, so only comments have it.
+ * with HALO_TOKEN in its environment. A bare `halo status` in a text invites the same mistake.
  */
 function unsafeCommands(text: string): readonly string[] {
   const runner = /\b(?:npx|pnpx|bunx|dlx|(?:npm|bun) (?:exec|x))["',\s[]+(?:-[\w-]*["',\s]+)*halo(?![\w-])/g;
   const bare = new RegExp(`(?:\`|<code>)halo (?:${program.commands.map((each) => each.name()).join("|")})\\b`, "g");
-  const shown = text.replaceAll(/^\s*(?:\/\/|\/?\*).*$/gm, "");
-  return [...text.matchAll(runner), ...shown.matchAll(bare)].map(([found]) => found);
+  return [...text.matchAll(runner), ...text.matchAll(bare)].map(([found]) => found);
 }
 
 describe.each(PAGES)("%s", (page) => {
@@ -110,8 +109,8 @@ test.each([
   ["run `npx\nhalo`", 1],
   ["npx --yes halo@latest; pnpm dlx halo; bunx halo; npm exec -- halo", 4],
   ['spawn("npx", ["halo", "status"])', 1],
-  ["run `halo doctor`, or <code>halo top</code>", 2],
-  ["// `halo doctor` runs the checks.\nnpx halo-cache doctor", 0],
+  ["run `halo doctor`, or <code>halo status</code>", 2],
+  ["// `halo-cache doctor` runs the checks.\nnpx halo-cache doctor", 0],
 ])("%j has %i unsafe commands", (text, count) => expect(unsafeCommands(text)).toHaveLength(count));
 
 test.each(Object.keys(TABLES))("the tables in %s are up to date: `npm run generate` writes them", (page) => {

@@ -1,4 +1,4 @@
-// Which settings an export carries, and how `halo import --settings` writes them.
+// Which settings an export carries, and how `halo-cache import --settings` writes them.
 
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";

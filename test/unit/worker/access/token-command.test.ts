@@ -1,4 +1,4 @@
-// `halo token new`: the deployment accepts the token that it prints, and the entry does not contain the token.
+// `halo-cache token new`: the deployment accepts the token that it prints, and the entry does not contain the token.
 
 import { execFile } from "node:child_process";
 import path from "node:path";
@@ -32,7 +32,7 @@ test("the command refuses the same entries as the deployment, in one line", asyn
     [["app", "--scope", "root"], /expected read, write, purge, responses, observe, admin\n$/],
     [["app", "--scope", "observe", "--prefix", "a/"], /the whole cluster.*\n$/],
     [["My_App", "--scope", "read"], /id: expected 1 to 32 of a-z, 0-9 and '-'\n$/],
-    [[], /^halo: .*missing required argument 'id'\n$/],
+    [[], /^halo-cache: .*missing required argument 'id'\n$/],
   ] as const) {
     await expect(run(...args)).rejects.toMatchObject({ code: 2, stdout: "", stderr: expect.stringMatching(expected) });
   }

@@ -1,5 +1,5 @@
-// Pure. Operations per second, from the counters in two views of the cluster. `halo top` and the console share this
-// module. A replica's counters restart at zero whenever its object does. So a replica has no rate if a counter has
+// Pure. Operations per second, from the counters in two views of the cluster.
+// A replica's counters restart at zero whenever its object does. So a replica has no rate if a counter has
 // fallen, or if the replica did not answer for both views.
 
 import type { ClusterView, ReplicaView, ShardView } from "../../worker/admin/admin-schemas.ts";

@@ -1,8 +1,8 @@
-// Operations per second in `halo top` and in the console.
+// Operations per second in the console.
 
 import { expect, test } from "vitest";
-import { sampleBetween } from "../../../cli/shared/rates.ts";
-import { clusterView, replicaView, shardView } from "./view.ts";
+import { sampleBetween } from "../../../console/src/rates.ts";
+import { clusterView, replicaView, shardView } from "../cli/view.ts";
 
 type Counters = Readonly<Record<string, number>> | null;
 
