@@ -86,7 +86,6 @@ export default defineConfig({
               bindings: {
                 HALO_TOKEN: "token-of-the-tests",
                 HALO_SHARDS: "4",
-                HALO_NAMESPACES: '{"flags": {"reads": "everywhere"}}',
                 HALO_TOKENS: JSON.stringify(scopedTokens),
                 HALO_SIGNING_KEY: "signing-key-of-the-tests-0123456789",
                 HALO_CORS_ORIGINS: "https://app.example.com",

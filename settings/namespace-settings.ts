@@ -28,21 +28,11 @@ export interface NamespaceSettings {
   readonly evict?: boolean | undefined;
   /** How the edge chooses a replica if several may answer. */
   readonly balance?: BalancePolicy | undefined;
-  /**
-   * `everywhere`: read replicas answer strong reads too. Each write then waits until all of them have it. Absent: only
-   * the leader answers strong reads.
-   */
-  readonly reads?: "everywhere" | undefined;
 }
 
 export type Namespaces = ReadonlyMap<string, NamespaceSettings>;
 
 export const NO_NAMESPACES: Namespaces = new Map();
-
-/** The namespaces whose strong reads every region answers, in a fixed order. */
-export function namespacesReadEverywhere(namespaces: Namespaces): readonly string[] {
-  return [...namespaces].flatMap(([name, { reads }]) => (reads === "everywhere" ? [name] : [])).sort();
-}
 
 /** Whether a full shard may evict the namespace's entries. */
 export function isEvictableNamespace(namespaces: Namespaces, namespace: string): boolean {

@@ -19,7 +19,6 @@ const namespaceSchema = z.lazy(() =>
     quotaBytes: z.optional(z.int().check(z.minimum(1))),
     evict: z.optional(z.boolean()),
     balance: z.optional(z.enum(BALANCE_POLICIES, EXPECTED_BALANCE_POLICY)),
-    reads: z.optional(z.literal("everywhere", 'reads: expected "everywhere", or no such field')),
   }),
 );
 

@@ -18,7 +18,7 @@ import { type BalancePolicy, Balancers } from "../routing/balancing/balance-poli
 import type { Region } from "../routing/regions/region.ts";
 import { bootstrapTopologyOf, guessedView } from "../routing/topology/bootstrap-topology.ts";
 import { settingsOfHome } from "../settings/homes.ts";
-import { type Namespaces, NO_NAMESPACES, namespacesReadEverywhere } from "../settings/namespace-settings.ts";
+import { type Namespaces, NO_NAMESPACES } from "../settings/namespace-settings.ts";
 import { readSettings, SETTING_NAMES, type Settings, type Variables } from "../settings/read.ts";
 import { IsolateRegion } from "./isolate-region.ts";
 import { dataCentreCache } from "./near-cache/data-centre.ts";
@@ -190,7 +190,6 @@ function depsOf(env: Env, settings: Settings): ServiceDeps & Pick<IsolateService
     policies: {
       balancers,
       ofNamespace: balanceOfNamespaces(settings.HALO_NAMESPACES),
-      readEverywhere: namespacesReadEverywhere(settings.HALO_NAMESPACES ?? NO_NAMESPACES),
     },
     now: () => Date.now(),
     random: () => Math.random(),

@@ -16,7 +16,7 @@ export class Cluster {
   readonly #edge: Edge;
 
   private constructor(shards: number) {
-    const config = { ...healthy(["weur"], JITTER_MS, shards), keysPerShard: 0, standby: undefined, readEverywhere: [] };
+    const config = { ...healthy(["weur"], JITTER_MS, shards), keysPerShard: 0, standby: undefined };
     this.world = new World(config, new Trace({ keepsText: false }));
     const { network, random } = this.world;
     this.world.isStormy = false;

@@ -235,7 +235,6 @@ function configOf({ platform, startUpMs }: Setting, seed: number, shards = 1): S
     seed: `comparison ${seed}`,
     platform: { ...platform, coldStart: slower(platform.coldStart), create: slower(platform.create) },
     keysPerShard: KEYS,
-    readEverywhere: [],
     storesInSqlite: false,
   };
 }

@@ -16,7 +16,7 @@ import { Trace } from "../../test/simulation/trace.ts";
 import { DIRECTORY, World } from "../../test/simulation/world.ts";
 import { Bill } from "../trickle/bill.ts";
 import { nearest, OBJECT_REGIONS, PLATFORM, REGIONS } from "./map.ts";
-import { EVERYWHERE, type Kind, User } from "./user.ts";
+import { type Kind, User } from "./user.ts";
 
 export const VOTERS = 3;
 /** How far the standby may be behind: the default of HALO_STANDBY_SECONDS. */
@@ -235,7 +235,6 @@ export function healthy(voters: readonly Region[], jitterMs: number, shards = 1)
     faults: {},
     readReplicas: "auto",
     standby: { region: standbyFor(voters), seconds: STANDBY_SECONDS },
-    readEverywhere: [EVERYWHERE],
     edges: REGIONS.length,
     clients: 0,
     keysPerShard: KEYS,

@@ -4,7 +4,7 @@ import type { Region } from "../../routing/regions/region.ts";
 import { percentile, round, sum } from "../harness/statistics.ts";
 import { farthest, OBJECT_REGIONS, REGIONS } from "./map.ts";
 import { Planet, type Sample, type Served, type Stream, type Voters } from "./planet.ts";
-import { ALL_KINDS, type Kind, READS, WRITES } from "./user.ts";
+import { ALL_KINDS, type Kind, READS } from "./user.ts";
 
 /** Load from each region. */
 export const READS_PER_SECOND = 20;
@@ -15,7 +15,6 @@ export const PUTS_BESIDE_READS = 1;
 const WARM_UP_SECONDS = 60;
 const READ_SECONDS = 30;
 const PUT_SECONDS = 150;
-const EVERYWHERE_PUT_SECONDS = 60;
 
 /** After this time without a request, a group quiesces. */
 const SILENT_SECONDS = 60;
@@ -99,16 +98,11 @@ async function measureAll(planet: Planet, leader: Region): Promise<Measured> {
   await planet.leadFrom(leader);
   const phases = [];
   for (const kind of READS) {
-    const puts = fromAll([kind === "everywhere_get" ? "everywhere_put" : "put"], PUTS_BESIDE_READS / REGIONS.length);
+    const puts = fromAll(["put"], PUTS_BESIDE_READS / REGIONS.length);
     const served = await planet.serve([...fromAll([kind], READS_PER_SECOND), ...puts], READ_SECONDS);
     phases.push({ kind, ...served });
   }
-  for (const kind of WRITES) {
-    // A few reads, so that read replicas have the leases for which such a write waits.
-    const reads = kind === "everywhere_put" ? fromAll(["everywhere_get"], 1) : [];
-    const seconds = kind === "everywhere_put" ? EVERYWHERE_PUT_SECONDS : PUT_SECONDS;
-    phases.push({ kind, ...(await planet.serve([...fromAll([kind], PUTS_PER_SECOND), ...reads], seconds)) });
-  }
+  phases.push({ kind: "put" as const, ...(await planet.serve(fromAll(["put"], PUTS_PER_SECOND), PUT_SECONDS)) });
   const replicaRegions = [...planet.replicaRegions];
   const before = planet.samples.length;
   for (const from of replicaRegions) {
@@ -140,7 +134,7 @@ export async function countCalls(voters: Voters): Promise<Traffic> {
   const [home] = voters;
   const from = farthest(home, OBJECT_REGIONS);
   const puts: Stream = { kind: "put", from, perSecond: 1 };
-  const near = READS.filter((kind) => kind !== "strong_get" && kind !== "everywhere_get");
+  const near = READS.filter((kind) => kind !== "strong_get");
   const reads = near.map((kind): Stream => ({ kind, from, perSecond: DISTANT_READS_PER_SECOND / near.length }));
   const serve = (streams: readonly Stream[]) =>
     onPlanet(new Planet(voters), async (planet) => {

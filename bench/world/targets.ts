@@ -34,7 +34,6 @@ export const TARGETS: readonly Target[] = [
   ),
   target("far_strong_get", "remote: strong GET, overhead", { most: MARGIN_MS }, "ms"),
   target("far_put", "remote: PUT, overhead", { most: COMMIT_MS + MARGIN_MS }, "ms"),
-  target("everywhere_get", "strong GET, `reads: everywhere`", { most: CALL_MS + MARGIN_MS }, "ms"),
   target(
     "write_gap",
     "write gap after a kill",
@@ -68,10 +67,6 @@ export function findingsOf(figures: Figures): Findings {
     near_first_get: worst(near, nearFirst),
     far_strong_get: beyond("strong_get"),
     far_put: beyond("put"),
-    everywhere_get: worst(
-      near,
-      near.map((region) => p50(region, "everywhere_get")),
-    ),
     write_gap: { value: spread(figures.writeGapsMs), note: `${figures.writeGapsMs.length} kills` },
     elections: { value: spread([figures.elections]) },
     calls_per_read: {

@@ -1,18 +1,12 @@
 // One client at the edge of its region.
 
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
-import { storedKey } from "../../common/keys/keyspace.ts";
 import { DEFAULT_BALANCE_POLICY } from "../../routing/balancing/balance-policy.ts";
 import { slotOf } from "../../routing/slots.ts";
 import type { Edge } from "../../test/simulation/edge.ts";
 
-/** Namespace with `reads: everywhere`. */
-export const EVERYWHERE = "flags";
-
 interface KindOfRequest {
   readonly title: string;
-  /** The keys are in the namespace EVERYWHERE. */
-  readonly isEverywhere?: true;
   /** Absent: it writes. */
   readonly read?: { readonly level: ConsistencyLevel; readonly boundMs?: number };
 }
@@ -22,14 +16,11 @@ export const KINDS = {
   strong_get: { title: "strong GET", read: { level: "strong" } },
   bounded_get: { title: "bounded=1000 GET", read: { level: "bounded", boundMs: 1_000 } },
   eventual_get: { title: "eventual GET", read: { level: "eventual" } },
-  everywhere_get: { title: "strong GET, everywhere", read: { level: "strong" }, isEverywhere: true },
   put: { title: "PUT" },
-  everywhere_put: { title: "PUT, everywhere", isEverywhere: true },
 } as const satisfies Record<string, KindOfRequest>;
 export type Kind = keyof typeof KINDS;
 export const ALL_KINDS = Object.keys(KINDS) as Kind[];
 export const READS = ALL_KINDS.filter((kind) => "read" in KINDS[kind]);
-export const WRITES = ALL_KINDS.filter((kind) => !READS.includes(kind));
 
 export class User {
   readonly #edge: Edge;
@@ -43,9 +34,8 @@ export class User {
   }
 
   /** Resolves with the status of the reply. "ok": the request has succeeded. */
-  async ask(kind: Kind, name: string): Promise<string> {
-    const { read, isEverywhere }: KindOfRequest = KINDS[kind];
-    const key = isEverywhere === true ? storedKey(EVERYWHERE, name) : name;
+  async ask(kind: Kind, key: string): Promise<string> {
+    const { read }: KindOfRequest = KINDS[kind];
     const reply = await (read === undefined ? this.#write(key) : this.#read(read, key));
     return reply.status;
   }

@@ -214,7 +214,8 @@ function goesFirst(replica: RaftState, rival: PreVoteMessage): boolean {
   const { ballot, config, id, log, membership, nowMs, role, term } = replica;
   // Race: its votes are on their way, and the rival would depose it as soon as it has won. That also holds after the
   // rival has refused its vote, as it does if both were candidates for this term.
-  if (mayStillWin(replica) || awaitsVotes(replica)) return nowMs < ballot.startedMs + answerEstimator(config).timeoutMs(nowMs);
+  if (mayStillWin(replica) || awaitsVotes(replica))
+    return nowMs < ballot.startedMs + answerEstimator(config).timeoutMs(nowMs);
   // Race: two replicas that grant each other a pre-vote both vote for themselves, and neither wins. So between equal
   // logs, the list of voters decides.
   const isTie = rival.term === term + 1 && rival.lastIndex === log.lastIndex && rival.lastTerm === log.lastTerm;
@@ -301,7 +302,6 @@ export function handleVoteReply(replica: RaftState, message: VoteReplyMessage): 
   if (lastIndex !== undefined && replica.log.term(lastIndex) === lastTerm) {
     replica.ballot.prefixes.set(message.from, { lastIndex, hasEndOfItsTerm: message.hasEndOfItsTerm === true });
   }
-  if (message.granted) replica.ballot.leasesReleased &&= message.leasesReleased === true;
   recordVote(replica, message.from, message.granted, message.grantRemainingMs);
 }
 
@@ -322,7 +322,6 @@ function sendVote(replica: RaftState, message: VoteMessage, granted: boolean, re
     grantRemainingMs: remainingMs,
     ...(granted ? { lastIndex, lastTerm } : {}),
     ...(granted && replica.hasEndOfItsTerm ? { hasEndOfItsTerm: true } : {}),
-    ...(granted && replica.leasesReleased ? { leasesReleased: true } : {}),
   });
 }
 

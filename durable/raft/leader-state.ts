@@ -28,8 +28,6 @@ export interface LeaderTiming {
   nextProposalMs: number;
   /** Whether heartbeats must show which members are alive, because the members are about to change. */
   watchesMembers: boolean;
-  /** The group does not quiesce before this time. */
-  awakeUntilMs: number;
 }
 
 export interface PendingRead {
@@ -49,7 +47,6 @@ export class LeaderState {
   readonly timing: LeaderTiming = {
     nextProposalMs: Number.NEGATIVE_INFINITY,
     watchesMembers: false,
-    awakeUntilMs: Number.NEGATIVE_INFINITY,
   };
   /** Sequence number of the newest append of this term, to any member. */
   sequence = 0;

@@ -191,7 +191,7 @@ function maybeQuiesce(replica: RaftState, leader: LeaderState): boolean {
   const idleMs = replica.nowMs - replica.lastActivityMs;
   const { log, config } = replica;
   if (idleMs < config.quiesceAfterMs || leader.pendingReads.length > 0 || leader.transfer !== undefined) return false;
-  if (replica.commitIndex < log.lastIndex || replica.nowMs < leader.timing.awakeUntilMs) return false;
+  if (replica.commitIndex < log.lastIndex) return false;
   const allThere = [...leader.progress.values()].every(
     (progress) => progress.match === log.lastIndex && progress.state === "replicate",
   );

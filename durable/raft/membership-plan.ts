@@ -10,7 +10,7 @@
 // is dead. A leader that is not listed transfers leadership first, so that it never removes itself.
 
 import { quorumSize } from "../../routing/topology/quorum.ts";
-import type { MemberChange, Membership } from "./log/membership.ts";
+import type { Membership, MembershipChange } from "./log/membership.ts";
 import type { MemberStatus } from "./status.ts";
 
 /** What the leader knows of a member. The leader itself always counts as live, caught up and confirmed. */
@@ -35,7 +35,7 @@ export function memberHealth(member: MemberStatus | undefined, lastIndex: number
 }
 
 export type MembershipStep =
-  | { readonly kind: "change"; readonly change: MemberChange }
+  | { readonly kind: "change"; readonly change: MembershipChange }
   | { readonly kind: "transfer"; readonly to: string }
   /** The plan has to wait until a member has caught up or answers again. */
   | { readonly kind: "wait" };
@@ -92,6 +92,6 @@ function isMajorityConfirmed(voters: readonly string[], healthOf: (id: string) =
   return confirmed.length >= quorumSize(voters.length);
 }
 
-function change(kind: MemberChange["kind"], id: string): MembershipStep {
+function change(kind: MembershipChange["kind"], id: string): MembershipStep {
   return { kind: "change", change: { kind, id } };
 }

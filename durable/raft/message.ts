@@ -66,8 +66,6 @@ export interface VoteReplyMessage extends MessageHeader {
   readonly lastTerm?: number | undefined;
   /** See `RaftState.hasEndOfItsTerm`. */
   readonly hasEndOfItsTerm?: true | undefined;
-  /** Whether all leases are over that the voter has granted. */
-  readonly leasesReleased?: true | undefined;
 }
 
 /** AppendEntries. Without entries, it is the heartbeat. */

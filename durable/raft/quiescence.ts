@@ -32,10 +32,10 @@ function countRequest(replica: RaftState, weight = 1): number {
   return replica.requests.count;
 }
 
-/** Wakes a leader's group for the length of one lease. Without `needsLease`, a quiescent leader may stay quiescent. */
-export function wakeBriefly(replica: RaftState, needsLease: boolean): void {
+/** Keeps a leader's group awake for the length of one lease. A quiescent group wakes only if requests are frequent. */
+export function wakeBriefly(replica: RaftState): void {
   const { config, lastActivityMs, nowMs, quiescent } = replica;
-  if (!quiescent || needsLease || countRequest(replica) > config.quiescentRequestsMax) wakeLeader(replica);
+  if (!quiescent || countRequest(replica) > config.quiescentRequestsMax) wakeLeader(replica);
   replica.lastActivityMs = Math.max(lastActivityMs, nowMs - config.quiesceAfterMs + config.leaseMs);
 }
 

@@ -217,14 +217,14 @@ export class RaftNode {
   }
 
   /**
-   * Called when a caller needs a leader. Wakes the group, or keeps it awake. For `lease` or `read`, a leader stays awake
-   * no longer than it takes to hold a lease once, or to confirm one read.
+   * Called when a caller needs a leader. Wakes the group, or keeps it awake. For `read`, a leader stays awake
+   * no longer than it takes to confirm one read.
    */
-  wake(nowMs: number, purpose?: "lease" | "read"): void {
+  wake(nowMs: number, purpose?: "read"): void {
     const replica = this.#change(nowMs);
     if (replica.role !== "leader") seekLeader(replica);
     else if (purpose === undefined) keepAwake(replica);
-    else wakeBriefly(replica, purpose === "lease");
+    else wakeBriefly(replica);
   }
 
   /**

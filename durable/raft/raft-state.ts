@@ -24,8 +24,6 @@ export class Ballot {
   votersLeft: readonly string[] = [];
   /** Voters that are unreachable, or have not answered in time in this round or in the one that it repeats. */
   lateVoters: readonly string[] = [];
-  /** Whether `leasesReleased` holds for this replica and for all that have voted for it. */
-  leasesReleased: boolean;
   /** When the lease grants end of this replica and of all that have granted its pre-vote. */
   electableMs: number;
   /** Until then, a voter that has not answered the pre-vote may be a live leader. */
@@ -35,7 +33,6 @@ export class Ballot {
     this.kind = kind;
     this.startedMs = startedMs;
     this.votes = new Map([[replica.id, true]]);
-    this.leasesReleased = replica.leasesReleased;
     this.electableMs = replica.leaseGrantedUntilMs;
     this.leaderDueMs = startedMs + leaderAnswerMs(replica.config);
   }

@@ -14,24 +14,16 @@ export interface LeaderContact {
    * applied, the replica has all writes that were acknowledged before this time.
    */
   readonly freshAsOfMs: number;
-  /**
-   * The leader's clock in its newest message, and this replica's clock when that message arrived. `asOfMs`: a lower
-   * bound of this replica's clock when the message left. Absent: not known.
-   */
-  readonly leaderClock?:
-    | { readonly sentAtMs: number; readonly receivedMs: number; readonly asOfMs?: number }
-    | undefined;
+  /** The leader's clock in its newest message, and this replica's clock when that message arrived. */
+  readonly leaderClock?: { readonly sentAtMs: number; readonly receivedMs: number } | undefined;
 }
 
 /** How this replica's leadership began. It is the same object until the leadership ends. */
 export interface Tenure {
   /** Index of the term's first entry. Only an entry from here on is committed by counting (Raft, section 5.4.2). */
   readonly startIndex: number;
-  readonly electedMs: number;
   /** Whether the previous leader asked for the election. */
   readonly isTransfer: boolean;
-  /** Whether the whole electing majority had granted no lease since the group last quiesced. */
-  readonly wereLeasesReleased: boolean;
 }
 
 /** `RaftState` documents the fields that have no comment here. */

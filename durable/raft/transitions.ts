@@ -43,12 +43,7 @@ export function becomeLeader(replica: RaftState): void {
   // An awake leader grants itself a lease.
   if (!replica.quiescent) replica.leasesReleased = false;
   replica.lastActivityMs = nowMs;
-  const tenure = {
-    startIndex: log.lastIndex + 1,
-    electedMs: nowMs,
-    isTransfer: ballot.kind === "transfer",
-    wereLeasesReleased: ballot.leasesReleased,
-  };
+  const tenure = { startIndex: log.lastIndex + 1, isTransfer: ballot.kind === "transfer" };
   const leader = new LeaderState(replica, tenure);
   replica.leaderState = leader;
   learnFromVotes(replica, leader);

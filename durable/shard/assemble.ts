@@ -90,8 +90,8 @@ export function assembleReplica(
     },
     turnEnded,
     isBusy: () => {
-      const { barrier, commits, held, leadership, limits } = parts;
-      return barrier.waiting + held.waiting + leadership.waiting > 0 || commits.isBusy || limits.isBusy;
+      const { barrier, commits, leadership, limits } = parts;
+      return barrier.waiting + leadership.waiting > 0 || commits.isBusy || limits.isBusy;
     },
     dueMs: () => parts.locks.nextDeadlineMs,
     limitReached: (limit) => {
@@ -154,7 +154,6 @@ function createParts(services: AllServices) {
   const checkpoints = new Checkpoints(services, standby, (index) => {
     states.replaced();
     commits.replacedBySnapshot(index);
-    services.held.replaced();
   });
   const transactions = new Transactions({ ...paths, waker });
   const { eviction, options, ports } = services;

@@ -2,9 +2,7 @@
 // runs this class, and object/replica-supervisor.ts runs it in a Durable Object.
 
 import type { SlowEntry } from "../../common/telemetry/slow-log.ts";
-import type { KeyMutation } from "../store/command.ts";
 import { commandOf, isKeyMutation } from "../store/commands/table.ts";
-import { targetsOf } from "../store/commands/transaction.ts";
 import type { MoveReply, MoveRequest } from "../wire/move-protocol.ts";
 import type { PeerMessage, Pong, SnapshotPart, SnapshotPartReply } from "../wire/peer-message.ts";
 import {
@@ -70,15 +68,12 @@ export class ShardReplica {
   }
 
   #read(request: ReadRequest): ReadReply | Promise<ReadReply> {
-    const { access, damage, quorum, reads, requestTimer, waker } = this.#parts;
+    const { damage, quorum, reads, requestTimer, waker } = this.#parts;
     waker.checkLeader(request.slot);
     if (request.level === "strong") quorum.noteStrongRead();
     const shed = this.#admit(request);
     if (shed !== undefined) return shed;
-    const reply = access.hold(
-      damage.reading(() => reads.read(request)),
-      (ready) => (isStrong(ready) ? { keys: [request] } : undefined),
-    );
+    const reply = damage.reading(() => reads.read(request));
     // The platform's clock stands still within a turn, so a reply without a wait takes 0 ms.
     if (!(reply instanceof Promise)) return reply;
     return requestTimer.timed({ operation: "read", level: request.level, key: request.key }, reply);
@@ -113,8 +108,7 @@ export class ShardReplica {
     this.#parts.demand?.noteCall(request, sharedSlot(request.keys));
     const [first] = request.keys;
     // An interrupted change of members or slots continues at the next request, even if all requests are reads.
-    if (first !== undefined && !(members.isSettled && members.hasList && mover.isSettled))
-      waker.checkLeader(first.slot);
+    if (first !== undefined && !(members.isSettled && mover.isSettled)) waker.checkLeader(first.slot);
     const answer = () => {
       const reply = quorum.answer(request);
       if (reply.status !== "ok") return reply;
@@ -126,25 +120,22 @@ export class ShardReplica {
 
   /** If the fill does not complete, the answer still counts towards the edge's majority. */
   async #withFill(answer: QuorumAnswer, request: FillRequest): Promise<QuorumAnswer> {
-    const { access, fillPath } = this.#parts;
-    const filled = await fillPath.tryFill(request);
-    if (filled === undefined) return answer;
-    return await access.hold({ ...answer, result: undefined, filled }, () => ({ keys: [request] }));
+    const filled = await this.#parts.fillPath.tryFill(request);
+    return filled === undefined ? answer : { ...answer, result: undefined, filled };
   }
 
   write(request: WriteRequest): Promise<WriteReply> {
-    const { access, requestTimer, transactions, waker, writes } = this.#parts;
+    const { requestTimer, transactions, waker, writes } = this.#parts;
     waker.checkLeader(request.slot);
     this.#parts.demand?.noteCall(request, request.slot);
     const ranked = this.#isHotWrite(request) ? withHotKeyUrgency(request) : request;
     const shed = this.#admit(ranked);
-    const shown = (ready: WriteReply) => (ready.status === "ok" ? { slots: slotsOf(request.mutation) } : undefined);
-    if (shed !== undefined) return Promise.resolve(access.hold(writes.firstAnswer(request) ?? shed, shown));
+    if (shed !== undefined) return Promise.resolve(writes.firstAnswer(request) ?? shed);
     const { kind: operation, key } = request.mutation;
     const { mutation } = ranked;
     const reply =
       mutation.kind === "transaction" ? transactions.coordinator.run(ranked, mutation) : writes.write(ranked);
-    return requestTimer.timed({ operation, level: null, key }, access.hold(this.#orLimit(reply), shown));
+    return requestTimer.timed({ operation, level: null, key }, this.#orLimit(reply));
   }
 
   #orLimit<Reply extends { readonly status: string }>(reply: Promise<Reply>): Promise<Reply | Refusal> {
@@ -158,55 +149,43 @@ export class ShardReplica {
   }
 
   batch(request: BatchRequest): Promise<BatchReply> {
-    const { access, batches, requestTimer, waker } = this.#parts;
+    const { batches, requestTimer, waker } = this.#parts;
     this.#parts.demand?.noteCall(request, sharedSlot(request.operations));
     const [first] = request.operations;
     if (first !== undefined) waker.checkLeader(first.slot);
     const shed = this.#admit(request);
-    const shown = (ready: BatchReply) => (isStrong(ready) ? { keys: request.operations } : undefined);
-    if (shed !== undefined) return Promise.resolve(access.hold(batches.withFirstAnswers(request, shed), shown));
+    if (shed !== undefined) return Promise.resolve(batches.withFirstAnswers(request, shed));
     const hasWrites = request.operations.some(({ kind }) => kind !== "get");
     if (!hasWrites && request.level === "strong") this.#parts.quorum.noteStrongRead();
     return requestTimer.timed(
       { operation: "batch", level: request.level, key: null },
-      access.hold(
-        hasWrites ? this.#orLimit(batches.run(request)) : this.#parts.damage.reading(() => batches.run(request)),
-        shown,
-      ),
+      hasWrites ? this.#orLimit(batches.run(request)) : this.#parts.damage.reading(() => batches.run(request)),
     );
   }
 
   fill(request: FillRequest): Promise<FillReply> {
-    const { access, fillPath, quorum, telemetry, waker } = this.#parts;
+    const { fillPath, quorum, telemetry, waker } = this.#parts;
     this.#parts.demand?.noteCall(request, request.slot);
     waker.suspect(request.suspectedTerm);
     telemetry.count("client_requests");
     quorum.noteStrongRead();
-    return access.hold(
-      this.#parts.damage.reading(() => fillPath.fill(request)),
-      () => ({ keys: [request] }),
-    );
+    return this.#parts.damage.reading(() => fillPath.fill(request));
   }
 
   scan(request: ScanRequest): ScanReply | Promise<ScanReply> {
-    const { access, scans } = this.#parts;
+    const { scans } = this.#parts;
     this.#parts.demand?.noteCall(request, undefined);
     const shed = this.#admit(request);
     if (shed !== undefined) return shed;
-    return access.hold(
-      this.#parts.damage.reading(() => scans.scan(request)),
-      (ready) => (isStrong(ready) ? { namespaces: [request.namespace] } : undefined),
-    );
+    return this.#parts.damage.reading(() => scans.scan(request));
   }
 
   purge(request: PurgeRequest): Promise<PurgeReply> {
-    const { access, purges, telemetry, requestTimer, waker } = this.#parts;
+    const { purges, telemetry, requestTimer, waker } = this.#parts;
     this.#parts.demand?.noteCall(request, undefined);
     waker.suspect(request.suspectedTerm);
     telemetry.count("client_requests");
-    const reply = access.hold(this.#orLimit(purges.purge(request)), () => ({
-      namespaces: request.scopes.map(({ namespace }) => namespace),
-    }));
+    const reply = this.#orLimit(purges.purge(request));
     return requestTimer.timed({ operation: "purge", level: null, key: null }, reply);
   }
 
@@ -233,14 +212,13 @@ export class ShardReplica {
 
   /** Counts of unfinished work, by kind. All are 0 while the group is quiescent. */
   get pendingWork(): PendingWork {
-    const { barrier, commits, core, driver, held, leadership, store } = this.#parts;
+    const { barrier, commits, core, driver, leadership, store } = this.#parts;
     const { checkpoints, evictionWait, limits, mover, target, transactions } = this.#parts;
     const leader = core.leaderStatus(this.#nowMs);
     return {
       "requests that wait for a leader": leadership.waiting,
       "calls to other replicas": driver.openCalls,
       "bytes of uncommitted entries": leader?.uncommittedBytes ?? 0,
-      "replies that wait for read replicas": held.waiting,
       "reads that wait for a majority": leader?.pendingReads ?? 0,
       "bytes of unwritten rows, without the rows": store.dirtyKeys === 0 ? store.dirtyBytes : 0,
       ...commits.pendingWork,
@@ -383,19 +361,10 @@ export class ShardReplica {
   }
 }
 
-/** Whether the reply claims to be linearizable. Only such a reply has to wait for read replicas with a lease. */
-function isStrong(reply: ReadReply | BatchReply | ScanReply): boolean {
-  return reply.status === "ok" && reply.level === "strong";
-}
-
 /** The slot of all keys. Undefined: they are in several. */
 function sharedSlot(keys: readonly { readonly slot: number }[]): number | undefined {
   const slot = keys[0]?.slot;
   return keys.every((key) => key.slot === slot) ? slot : undefined;
-}
-
-function slotsOf(mutation: KeyMutation): readonly number[] {
-  return targetsOf(mutation).map(({ slot }) => slot);
 }
 
 /** Lowers the urgency of a write to a hot key. So it is shed while there is still capacity for writes of other keys. */

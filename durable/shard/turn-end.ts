@@ -26,7 +26,7 @@ export class TurnEnd {
     // Before the background work, so that clients' writes come first in the log and in its limit of uncommitted bytes.
     this.#parts.commits.proposeBatches(nowMs);
     // Before the deadlines, so that a request that is ready in its last turn is answered, and not refused.
-    this.#releaseReplies(nowMs);
+    this.#parts.barrier.turnEnded(nowMs);
     this.#expireRequests(nowMs);
     // After all work for clients, because it uses what they have left of the log and of the turn.
     this.#maintain(nowMs);
@@ -73,12 +73,6 @@ export class TurnEnd {
     commits.settleMoved();
     limits.turnEnded(nowMs);
     transactions.turnEnded(nowMs);
-  }
-
-  /** Answers the reads whose entries are applied, and sends the replies that no longer wait for read replicas. */
-  #releaseReplies(nowMs: number): void {
-    this.#parts.barrier.turnEnded(nowMs);
-    this.#parts.held.turnEnded(nowMs);
   }
 
   /** Ends the waits whose deadline has passed. That visits every waiting request, so not every turn does it. */

@@ -19,8 +19,6 @@ interface ReceiverReport extends MessageHeader {
   /** Its clock when it sent the message, and its instance. */
   readonly clockMs: number;
   readonly instance: string;
-  /** Whether clients have recently made strong reads there that a lease would answer (read-leases.ts). */
-  readonly wantsLease: boolean;
 }
 
 /** Starts or renews a subscription. The leader answers with an append that is at least as fresh as this message. */
@@ -43,10 +41,6 @@ export interface Watermark {
   readonly freshAsOfMs: number;
   /** The instance of the subscriber whose clock that is. */
   readonly instance: string;
-  /** Whether the instance gets a lease from `freshAsOfMs` on, once it has everything up to `commit`. */
-  readonly isLeased: boolean;
-  /** All entries up to this index are settled (read-leases.ts). */
-  readonly settled: number;
 }
 
 export interface ShipAppend extends MessageHeader {

@@ -41,9 +41,6 @@ const IDEMPOTENT_SHARE = 0.5;
 const TRIES_MAX = 4;
 const BOUNDS_MS = [50, 300, 2_000] as const;
 
-/** Keys that begin with this name are in the namespace of this name, which has `reads: "everywhere"`. */
-export const EVERYWHERE = "everywhere";
-
 type Kind = ConsistencyName | Exclude<ClientOperation["op"], "read">;
 
 /** The kinds of operation and their weights in the random choice. */
@@ -192,7 +189,6 @@ export class ChaosClient {
   #requestOf(intent: Intent, idempotencyKey: string | undefined): LoadRequest {
     const { op, key, value, expected, level, bound_ms } = intent;
     const headers: Record<string, string> = { "Content-Type": "text/plain" };
-    if (key.startsWith(EVERYWHERE)) headers["Halo-Namespace"] = EVERYWHERE;
     if (idempotencyKey !== undefined) headers["Idempotency-Key"] = idempotencyKey;
     if (op === "cas" && expected === null) headers["If-None-Match"] = "*";
     if (op === "cas" && expected !== null) headers["If-Match"] = `"${this.#lastSeen.get(key)?.version}"`;

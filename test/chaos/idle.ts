@@ -18,7 +18,7 @@ export interface IdlePeriod {
   readonly leaderlessShards: number;
 }
 
-/** Pauses the clients for one idle period. `keys` must not be read everywhere. Throws if a voter does not hibernate. */
+/** Pauses the clients for one idle period. Throws if a voter does not hibernate. */
 export async function beIdle(
   cluster: RegionCluster,
   clients: readonly ChaosClient[],

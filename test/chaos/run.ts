@@ -7,7 +7,7 @@ import { type Judgement, judge } from "../../tools/checkers/judge.ts";
 import { type Endpoint, readStatus, untilAllAnswer } from "../../tools/local/status.ts";
 import type { RegionCluster } from "../../tools/local/supervisor.ts";
 import { until } from "../../tools/local/until.ts";
-import { ChaosClient, EVERYWHERE, ROLES } from "./client.ts";
+import { ChaosClient, ROLES } from "./client.ts";
 import { Dice } from "./dice.ts";
 import { type Episode, type Fault, planEpisodes } from "./episodes.ts";
 import { commitIndexes, untilCaughtUp } from "./failover/rounds.ts";
@@ -21,9 +21,6 @@ import { Striker } from "./strike.ts";
  * processes is not included.
  */
 export const RESUME_LIMIT_MS = 10_000;
-
-/** Variables of the cluster for `runChaos`. With them, read replicas answer the strong reads of every other key. */
-export const CHAOS_VARS = { HALO_NAMESPACES: JSON.stringify({ [EVERYWHERE]: { reads: "everywhere" } }) };
 
 export const CLIENTS_DEFAULT = 12;
 export const KEYS_DEFAULT = 60;
@@ -78,10 +75,7 @@ export async function runChaos(
 ): Promise<ChaosRun> {
   const { seed, recorder, signal } = options;
   const startMs = performance.now();
-  const keys = Array.from(
-    { length: options.keys },
-    (_, number) => `${number % 2 === 0 ? "chaos" : EVERYWHERE}/${number}`,
-  );
+  const keys = Array.from({ length: options.keys }, (_, number) => `chaos/${number}`);
   const episodes = planEpisodes(seed, options.durationMs, cluster.machines);
   const clients = Array.from(
     { length: options.clients },
@@ -90,7 +84,6 @@ export async function runChaos(
   );
   const shards = (await readStatus(cluster)).shards.length;
   const running = clients.map((client) => client.run());
-  const ordinaryKeys = keys.filter((key) => !key.startsWith(EVERYWHERE));
   const idlePeriods: IdlePeriod[] = [];
   let resumedMs: number | undefined;
   try {
@@ -102,7 +95,7 @@ export async function runChaos(
       resumedMs = await untilWritesResume(recorder, shards);
       if (resumedMs === undefined) break;
       await untilAllCaughtUp(cluster);
-      if (options.idlePeriods > 0) idlePeriods.push(await beIdle(cluster, clients, ordinaryKeys, signal));
+      if (options.idlePeriods > 0) idlePeriods.push(await beIdle(cluster, clients, keys, signal));
       await untilSteady(recorder, signal);
     }
   } finally {

@@ -21,7 +21,7 @@ import { Recorder } from "./recorder.ts";
 import { figuresOf, outcomeTable, tellViolations } from "./report.ts";
 import { reshardFaults, reshardFigures, reshardSummary } from "./reshard/report.ts";
 import { runReshard } from "./reshard/run.ts";
-import { CHAOS_VARS, type ChaosOptions, KEYS_DEFAULT, runChaos } from "./run.ts";
+import { type ChaosOptions, KEYS_DEFAULT, runChaos } from "./run.ts";
 
 /** The command line, which main.ts documents. */
 export interface Options {
@@ -67,8 +67,7 @@ const random: Schedule = {
     const again = `npm run chaos -- --minutes ${minutes} --seed ${seed} --placement ${placement} --workload ${workload}`;
     console.log(`seed ${seed}; again with the same faults: ${again}`);
     const signal = interruption(seed);
-    const vars = workload === "registers" ? CHAOS_VARS : {};
-    const { cluster, network } = await startDistantCluster(placement, shards, { namespaces, vars });
+    const { cluster, network } = await startDistantCluster(placement, shards, { namespaces });
     return { cluster, run: () => runRandom(cluster, network, options, signal) };
   },
 };

@@ -13,7 +13,7 @@ import { startDistantCluster } from "../chaos/distant-cluster.ts";
 import type { FaultKind } from "../chaos/episodes.ts";
 import { Recorder } from "../chaos/recorder.ts";
 import { type ChaosFigures, faultsOf, figuresOf, tellViolations } from "../chaos/report.ts";
-import { CHAOS_VARS, type ChaosRun, CLIENTS_DEFAULT, KEYS_DEFAULT, runChaos } from "../chaos/run.ts";
+import { type ChaosRun, CLIENTS_DEFAULT, KEYS_DEFAULT, runChaos } from "../chaos/run.ts";
 import { Command } from "./support/command.ts";
 
 /** Its first seconds have eight kinds of fault, among them a machine that is cut from its peers and goes on answering. */
@@ -61,7 +61,7 @@ describe("a chaos run", () => {
   beforeAll(async () => {
     recorder = await Recorder.open(historyFile());
     // Race: an alarm for the standby elects a leader, and could do so in every shard just after the idle period.
-    const started = await startDistantCluster("home", 3, { vars: { ...CHAOS_VARS, HALO_STANDBY_SECONDS: "3600" } });
+    const started = await startDistantCluster("home", 3, { vars: { HALO_STANDBY_SECONDS: "3600" } });
     ({ cluster } = started);
     try {
       run = await runChaos(cluster, started.network, {
@@ -109,7 +109,7 @@ describe("a chaos run", () => {
     for (const level of ["strong", "bounded", "eventual"]) {
       expect(figures.outcomes[`${level} read ok`]).toBeGreaterThan(0);
     }
-    expect(figures.outcomes["strong read ok at a read replica"]).toBeGreaterThan(0);
+    expect(figures.outcomes["eventual read ok at a read replica"]).toBeGreaterThan(0);
     for (const change of ["write", "cas", "delete"]) expect(figures.outcomes[`${change} ok`]).toBeGreaterThan(0);
   });
 

@@ -2,12 +2,11 @@
 // it has happened. Then it checks that state, and runs the client's whole contract.
 
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { type Halo, text } from "../../client/index.ts";
+import { Halo, text } from "../../client/index.ts";
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../durable/shard/host/checkpoint-limits.ts";
-import type { Region } from "../../routing/regions/region.ts";
 import { readReplicaIn } from "../../routing/topology/read-replicas.ts";
-import { CONTRACT_NAMESPACES, contractSuite } from "../support/client-contract.ts";
-import type { Variables } from "../support/platform/deployment.ts";
+import { contractSuite } from "../support/client-contract.ts";
+import { ORIGIN, TOKEN, type Variables } from "../support/platform/deployment.ts";
 import { type Cluster, Platform } from "../support/platform/fixture.ts";
 import { FEATURES, type Feature, lifetimes } from "./features.ts";
 
@@ -17,8 +16,8 @@ const STATES = Object.entries({ ...FEATURES, lifetimes }).map(([name, write]) =>
 
 interface ClusterEvent {
   readonly variables?: Variables;
-  /** Where the client is after the event. Default: in the home region. */
-  readonly region?: Region;
+  /** Creates the client that checks the state. The contract needs the default client, so it does not run then. */
+  client?(cluster: Cluster): Halo;
   readonly hasLeaderChanged?: true;
   /** Runs before the state is written. */
   prepare?(cluster: Cluster): Promise<void>;
@@ -51,8 +50,7 @@ function describeEvent(title: string, event: ClusterEvent): void {
       const importer = await event.once?.(cluster, platform);
       isImported = importer !== undefined;
       cluster = importer ?? cluster;
-      // After a read replica has restarted, each write waits for the end of its old lease: a transaction needs longer.
-      halo = cluster.deployment.client(event.region === undefined ? {} : { deadlineMs: 60_000 }, event.region);
+      halo = event.client?.(cluster) ?? cluster.deployment.client();
     });
     beforeEach(() => event.each?.(cluster));
     afterAll(async () => {
@@ -68,7 +66,7 @@ function describeEvent(title: string, event: ClusterEvent): void {
       await checks.get(name)?.(halo.namespace(namespace), survival);
       expect.hasAssertions();
     });
-    contractSuite(() => ({ halo, pass }), { concurrent: false });
+    if (event.client === undefined) contractSuite(() => ({ halo, pass }), { concurrent: false });
   });
 }
 
@@ -153,27 +151,32 @@ describeEvent("after an export and an import into a cluster of another shape", {
 });
 
 const READ_REPLICAS = [0, 1].map((shard) => readReplicaIn("apac", { cluster: "halo", shard }).name);
-const EVERYWHERE = [...CONTRACT_NAMESPACES, ...STATES.map(({ namespace }) => namespace)];
+
+/** A distant client whose bounded reads must show all of its writes, because it lets the bound pass before each request. */
+function boundedClient({ deployment, time }: Cluster): Halo {
+  const boundedMs = 1_000;
+  const fetch = async (url: string, init: RequestInit) => {
+    await time.pass(boundedMs);
+    return await deployment.fetch(url, init, "apac");
+  };
+  return new Halo({ url: ORIGIN, token: TOKEN, consistency: { boundedMs }, fetch });
+}
 
 /** `restart`: ends the read replica's object. */
 function onReadReplica(restart: (cluster: Cluster, name: string) => void): ClusterEvent {
   let [starts, answered] = [0, 0];
   return {
-    region: "apac",
-    variables: {
-      HALO_READ_REPLICAS: "apac",
-      HALO_NAMESPACES: JSON.stringify(Object.fromEntries(EVERYWHERE.map((name) => [name, { reads: "everywhere" }]))),
-    },
+    client: boundedClient,
+    variables: { HALO_READ_REPLICAS: "apac" },
     async once({ deployment, operator }) {
       // The edge learns from replies that its region has read replicas.
-      const reader = deployment.client({}, "apac").namespace("sessions");
+      const reader = deployment.client({ consistency: "eventual" }, "apac").namespace("sessions");
       await operator.until("the edge reads from both read replicas", async () => {
         for (const key of "abcdefgh") await reader.get(key, text);
         return READ_REPLICAS.every((name) => deployment.objects.has(name));
       });
       deployment.onResponse = ({ headers }) => {
-        const isStrong = headers.get("Halo-Consistency") === "strong";
-        if (isStrong && /replica=1\d\d/.test(headers.get("Halo-Served-By") ?? "")) answered++;
+        if (/replica=1\d\d/.test(headers.get("Halo-Served-By") ?? "")) answered++;
       };
     },
     async each(cluster) {
@@ -185,8 +188,8 @@ function onReadReplica(restart: (cluster: Cluster, name: string) => void): Clust
       }
     },
     async verify() {
-      expect(starts, "starts of read replicas").toBeGreaterThan(30);
-      expect(answered, "strong reads that read replicas have answered").toBeGreaterThan(30);
+      expect(starts, "starts of read replicas").toBeGreaterThan(STATES.length);
+      expect(answered, "reads that read replicas have answered").toBeGreaterThan(STATES.length);
     },
   };
 }

@@ -78,17 +78,6 @@ describe("a miss far from the home", () => {
     }),
   );
 
-  test("takes one round trip in a namespace that is read everywhere", () =>
-    withCluster({ ...ONE_SHARD, HALO_NAMESPACES: '{"flags":{"reads":"everywhere"}}' }, async (cluster) => {
-      const { halo, settle } = farApplication(cluster, { namespace: "flags" });
-      await halo.set("other", 1);
-      const isNear = async () => (await roundTripsOf(() => halo.get("other"))) < 0.25;
-      await cluster.operator.until("a read replica answers", isNear);
-      expect(await roundTripsOf(() => halo.getOrSet("k", () => "v", text))).toBeLessThan(1.25);
-      await settle();
-      expect(await halo.get("k", text)).toBe("v");
-    }));
-
   test("of the response cache takes one round trip", () =>
     withCluster(ONE_SHARD, async (cluster) => {
       const { halo, settle, waitUntil } = farApplication(cluster);

@@ -13,22 +13,22 @@ const ONE = { ...THREE, HALO_REPLICAS: "1" };
 const UNAVAILABLE = { status: 503 };
 
 type Edit = readonly [string, string];
-const SUPPORTS_2: Edit = ["FORMATS = { min: 1, max: 1 }", "FORMATS = { min: 1, max: 2 }"];
+const SUPPORTS_3: Edit = ["FORMATS = { min: 2, max: 2 }", "FORMATS = { min: 2, max: 3 }"];
 const KNOWS_FIELD: Edit = ["replacedTags: optional(TAGS)", "replacedTags: optional(TAGS), hint: optional(TAGS)"];
 const ENCODES = "function encodeBatch(batch) {";
 const PACKS = "function pack(message) {";
 
 /** Follows the rules: it knows a new format and a new field, writes neither, and adds hints to its messages. */
 const NEXT = releaseWith(
-  SUPPORTS_2,
+  SUPPORTS_3,
   KNOWS_FIELD,
   ["v: MESSAGE_VERSION, from: this.#from", "v: MESSAGE_VERSION, hint: true, from: this.#from"],
   [PACKS, `${PACKS} if (message.v !== undefined) message = { ...(message), hints: { hint: true } };`],
 );
 
-/** Has finalized its upgrade: its objects have format 2, another checksum and another table. */
+/** Has finalized its upgrade: its objects have format 3, another checksum and another table. */
 const FINALIZED = releaseWith(
-  ["FORMATS = { min: 1, max: 1 }", "FORMATS = { min: 2, max: 2 }"],
+  ["FORMATS = { min: 2, max: 2 }", "FORMATS = { min: 3, max: 3 }"],
   ["return hashBytes(data, place +", "return hashBytes(data, 1 + place +"],
   ["CREATE TABLE IF NOT EXISTS meta", "CREATE TABLE IF NOT EXISTS later (id INTEGER); CREATE TABLE IF NOT EXISTS meta"],
 );
@@ -144,22 +144,24 @@ test("status and doctor show the formats that the replicas support", () =>
       await cluster.operator.shards();
       return checkFormat(await cluster.operator.admin.cluster());
     };
-    expect(await check()).toMatchObject({ verdict: "pass", text: "1 (code supports format 1) on 3 replicas" });
+    expect(await check()).toMatchObject({ verdict: "pass", text: "2 (code supports format 2) on 3 replicas" });
     deploy(cluster, NEXT, /:r0:/);
     expect(await check()).toMatchObject({
       verdict: "warn",
-      text: expect.stringMatching(/formats 1 to 2\) on 1 replica; .* on 2 replicas/),
+      text: expect.stringMatching(/formats 2 to 3\) on 1 replica; .* on 2 replicas/),
     });
   }));
 
 describe("data of a format that this release does not support", () => {
+  const EARLIER = releaseWith(["FORMATS = { min: 2, max: 2 }", "FORMATS = { min: 1, max: 1 }"]);
   const UNVERSIONED = releaseWith(
     ["kv.put(FORMAT_KEY, FORMATS.min)", ";"],
-    ["const format = kv.get(FORMAT_KEY);", "const format = 1;"],
+    ["const format = kv.get(FORMAT_KEY);", "const format = 2;"],
   );
 
   test.each([
-    ["a later format", FINALIZED, "the stored data has format 2"],
+    ["an earlier format", EARLIER, "the stored data has format 1"],
+    ["a later format", FINALIZED, "the stored data has format 3"],
     ["no format", UNVERSIONED, "the stored data has no format number"],
   ])("is refused and left unchanged: %s", (_, release, reason) =>
     withCluster(THREE, async (cluster) => {
@@ -193,7 +195,7 @@ describe("data of a format that this release does not support", () => {
       }
       await time.pass(3_600_000);
       expect(databases(cluster).slice(0, before.length)).toEqual(before);
-      expect(logged(cluster, "unsupported_format")[0]).toMatch(/supports format 1.*deploy the release/);
+      expect(logged(cluster, "unsupported_format")[0]).toMatch(/supports format 2.*deploy the release/);
 
       deploy(cluster, release);
       expect(await halo.get("k")).toBe("value");

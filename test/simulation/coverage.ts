@@ -127,7 +127,6 @@ export const COUNTED = [
   "eventual read of a follower",
   "read of a read replica",
   "read of a read replica that waited",
-  "strong read of a read replica",
   "read refused by a read replica",
   "expired entry hidden from a read",
   // Writes.

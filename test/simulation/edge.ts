@@ -105,7 +105,6 @@ export class Edge {
   readonly #random: SeededRandom;
   /** Whether it tries a quorum read even if the leader has a lease. */
   readonly #ignoresLeases: boolean;
-  readonly #lacksReadEverywhere: boolean;
   #instance: EdgeInstance;
   /** Operations in flight, told when the isolate goes. */
   readonly #onGone = new Set<() => void>();
@@ -116,9 +115,7 @@ export class Edge {
     this.name = edgeName(number);
     this.#random = random;
     this.#ignoresLeases = world.config.ignoresLeases === true && number % 2 === 0;
-    this.#lacksReadEverywhere = this.#ignoresLeases && world.config.edgesLackReadEverywhere === true;
-    const regions = this.#lacksReadEverywhere ? undefined : world.config.edgeRegions;
-    this.#region = region ?? random.pick(regions ?? world.config.cluster.regions);
+    this.#region = region ?? random.pick(world.config.edgeRegions ?? world.config.cluster.regions);
     world.settle(this.name, this.#region);
     this.#clock = world.drawClock(random);
     this.#instance = new EdgeInstance(this.name);
@@ -189,11 +186,7 @@ export class Edge {
       topology,
       timers,
       balancer: balancers.of(this.#random.pick(POLICIES)),
-      policies: {
-        balancers,
-        ofNamespace: new Map(),
-        readEverywhere: this.#lacksReadEverywhere ? [] : this.#world.config.readEverywhere,
-      },
+      policies: { balancers, ofNamespace: new Map() },
       health: this.#world.config.watchesHealth ? { ping: this.#ping(caller), background } : undefined,
       now,
       random: () => this.#random.next(),
@@ -464,10 +457,9 @@ export class Edge {
       if (isReader && reply.status !== "ok") coverage.count("read refused by a read replica");
       else if (isReader) coverage.count(hasWaited ? "read of a read replica that waited" : "read of a read replica");
       if (reply.status !== "ok") return reply;
-      if (reply.level === "strong" && !isReader) checks.quorumReads.leaderAnswered(reply.from, committed);
+      if (reply.level === "strong") checks.quorumReads.leaderAnswered(reply.from, committed);
       if (isZombie) coverage.count("zombie answered a read from memory");
       if (reply.level === "strong" && core.status.quiescent) coverage.count("strong read of a sleeping group");
-      if (isReader && reply.level === "strong") coverage.count("strong read of a read replica");
       if (reply.level === "strong") coverage.count(hasWaited ? "read after a round with a majority" : "lease read");
       else if (core.status.role !== "leader") coverage.count(`${reply.level} read of a follower`);
       return reply;

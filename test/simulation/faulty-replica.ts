@@ -13,6 +13,12 @@ import { beginFault, injectFault, possibleFaults } from "./replica-faults.ts";
 import type { ReplicaHost } from "./replica-host.ts";
 import type { World } from "./world.ts";
 
+/**
+ * Within so long after a majority is whole, every edge gets a write through to every shard: a client's deadline (5 s) for
+ * the request that still met the storm, another for a breaker that waits its longest, and an election. The same bound holds
+ * for each write and strong read while one replica is faulty.
+ */
+export const PROGRESS_MS_MAX = 12_000;
 export const PHASE_FAULT_KINDS = [...REPLICA_FAULT_KINDS, "busy"] as const;
 export type PhaseFaultKind = (typeof PHASE_FAULT_KINDS)[number];
 
@@ -35,8 +41,6 @@ interface Surroundings {
   /** One client for each edge. */
   readonly probers: readonly Client[];
   readonly history: Operation[];
-  /** The time within which each write and each strong read must succeed, retries included. */
-  readonly progressMs: number;
 }
 
 export class FaultyReplicaPhase {
@@ -120,10 +124,10 @@ export class FaultyReplicaPhase {
   /** Returns whether every edge has had its writes and strong reads in time, and no checker has failed. */
   async #demandProgress(rounds: number, situation: string): Promise<boolean> {
     const { checks, loop } = this.#world;
-    const { probers, progressMs } = this.#surroundings;
+    const { probers } = this.#surroundings;
     const succeed = async (what: string, request: () => Promise<Operation>): Promise<void> => {
-      const cancel = loop.after(progressMs, () =>
-        checks.report("progress", `no ${what} succeeded within ${progressMs} ms ${situation}`),
+      const cancel = loop.after(PROGRESS_MS_MAX, () =>
+        checks.report("progress", `no ${what} succeeded within ${PROGRESS_MS_MAX} ms ${situation}`),
       );
       while ((await request()).outcome !== "ok") await this.#pause(RETRY_MS);
       cancel();
@@ -138,20 +142,20 @@ export class FaultyReplicaPhase {
         }
       }
     });
-    return this.#runUntil(Promise.all(probes), rounds * (2 * progressMs + ROUND_PAUSE_MS_MAX));
+    return this.#runUntil(Promise.all(probes), rounds * (2 * PROGRESS_MS_MAX + ROUND_PAUSE_MS_MAX));
   }
 
   /** One more edge keeps the leader committing. The platform rejects or queues the calls of all other edges and replicas. */
   async #demandNoElection(leader: ReplicaHost): Promise<void> {
     const [world, random, key] = [this.#world, this.#random, this.#key];
     const { checks, loop } = world;
-    const { history, probers, progressMs } = this.#surroundings;
+    const { history, probers } = this.#surroundings;
     const edge = new Edge(world, probers.length, random.fork("edge"), leader.options.region);
     const writer = new Client(world, BUSY_CLIENT, [edge], [key], random.fork("client"), history);
     // Even isolated requests wake the group from here on, as the requests of an overloaded shard would.
     world.endQuiet();
     const startMs = loop.nowMs;
-    if (!(await this.#runUntil(writer.probe(key), progressMs)) || this.#leader !== leader) return;
+    if (!(await this.#runUntil(writer.probe(key), PROGRESS_MS_MAX)) || this.#leader !== leader) return;
     // A distant writer leaves the leader idle between its writes. An idle leader that rejects calls is faulty, not busy.
     if (loop.nowMs - startMs + RETRY_MS > LEADER_ANSWER_MS_MIN) return;
     const [term, endMs] = [this.#term, loop.nowMs + BUSY_MS];
@@ -174,7 +178,7 @@ export class FaultyReplicaPhase {
       const what = `${leader.name} was only busy ${JSON.stringify(overload)}`;
       checks.report("overload causes no election", `${what}, and the term rose from ${term} to ${this.#term}`);
     }
-    await this.#runUntil(Promise.all(work), 2 * progressMs);
+    await this.#runUntil(Promise.all(work), 2 * PROGRESS_MS_MAX);
   }
 
   /** Runs events until `work` has ended, for at most `ms`. Returns false if a checker has failed. */

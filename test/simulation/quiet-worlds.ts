@@ -4,7 +4,6 @@
 import { DEFAULT_TIMING } from "../../common/time/replica-timing.ts";
 import { smallWorld } from "./dense-worlds.ts";
 import type { SeededRandom } from "./random.ts";
-import { observed } from "./reader-worlds.ts";
 import type { SwarmConfig } from "./swarm.ts";
 
 export function quieting(world: SwarmConfig, random: SeededRandom): SwarmConfig {
@@ -61,7 +60,6 @@ const QUORUM_FOCUSES = [
   "purges",
   "zombies",
   "damage",
-  "read_leases",
   "figure_8",
   "unheard_commit",
   "lease_holder",
@@ -69,7 +67,7 @@ const QUORUM_FOCUSES = [
 
 /**
  * Worlds of quorum reads (`--workload quorum`): every read is strong and asks the followers too. Writes often wait for
- * their commit, so the logs that answer differ. Some worlds have little else but purges, zombies, damaged rows, read leases
+ * their commit, so the logs that answer differ. Some worlds have little else but purges, zombies, damaged rows
  * or the faults of quiescent-strikes.ts.
  */
 export function readingQuorums(world: SwarmConfig, random: SeededRandom): SwarmConfig {
@@ -89,7 +87,6 @@ export function readingQuorums(world: SwarmConfig, random: SeededRandom): SwarmC
     },
   };
   const focus = random.pick(QUORUM_FOCUSES);
-  if (focus === "read_leases") return withReadLeases(observed(world, random.fork("readers")), random);
   if (focus === "all") return { ...reading, leaderCrashProbability: random.between(0, 0.4) };
   if (focus === "purges") return { ...reading, purgesOften: true, stormMs: 8_000 };
   const calm: SwarmConfig = {
@@ -113,24 +110,5 @@ export function readingQuorums(world: SwarmConfig, random: SeededRandom): SwarmC
     network: { ...calm.network, delayMs: [0.2, 3], jitterMs: 1, slowKind: undefined, stragglerProbability: 0 },
     faults: {},
     quiescentStrike: focus,
-  };
-}
-
-/** Edges near the voters try quorum reads of keys that distant read replicas serve under a lease. */
-function withReadLeases(readers: SwarmConfig, random: SeededRandom): SwarmConfig {
-  return {
-    ...readers,
-    levels: ["strong"],
-    ignoresLeases: true,
-    readEverywhere: [""],
-    edgesLackReadEverywhere: true,
-    edgeRegions: ["apac"],
-    isPlain: true,
-    purgesOften: false,
-    thinkMs: 30,
-    writeShare: 0.05,
-    stormMs: 10_000,
-    // After each election, writes wait for the leases to end.
-    ...(random.chance(0.7) ? { faults: {}, leaderCutProbability: 0, disk: smallWorld(readers, 3).disk } : {}),
   };
 }

@@ -27,7 +27,6 @@ export function observed(world: SwarmConfig, random: SeededRandom): SwarmConfig 
     theme: undefined,
     cluster: { ...world.cluster, replicas: 3, regions: [home], shards: 1 },
     readReplicas: FAR_REGIONS,
-    readEverywhere: random.fork("everywhere").chance(0.6) ? [""] : [],
     edgeRegions: FAR_REGIONS,
     edges: 4,
     clients: 6,

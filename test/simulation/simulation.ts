@@ -5,7 +5,6 @@ import { setImmediate } from "node:timers/promises";
 import { isMembershipOf } from "../../durable/raft/membership-plan.ts";
 import { slotOf } from "../../routing/slots.ts";
 import { quorumSize } from "../../routing/topology/quorum.ts";
-import { SETTLED_AFTER_MS } from "../../settings/read-lease.ts";
 import type { Profile } from "../../tools/platform/profiles.ts";
 import { checkQuiescent } from "./checkers/quiescence.ts";
 import type { Violation } from "./checkers/report.ts";
@@ -13,7 +12,7 @@ import { Client } from "./clients.ts";
 import type { Counts } from "./coverage.ts";
 import { Edge } from "./edge.ts";
 import { Storm } from "./faults.ts";
-import { FaultyReplicaPhase, type PhaseFaultKind } from "./faulty-replica.ts";
+import { FaultyReplicaPhase, type PhaseFaultKind, PROGRESS_MS_MAX } from "./faulty-replica.ts";
 import { isExpiringKey, type Operation } from "./history.ts";
 import { demandIdleness } from "./idle.ts";
 import { loseHome } from "./lost-home.ts";
@@ -32,12 +31,6 @@ import { demandNoIntents } from "./transactions/workload.ts";
 import { Workload } from "./workload/workload.ts";
 import { World } from "./world.ts";
 
-/**
- * Within so long after a majority is whole, every edge gets a write through to every shard: a client's deadline (5 s) for
- * the request that still met the storm, another for a breaker that waits its longest, and an election. The same bound holds
- * for each write and strong read while one replica is faulty.
- */
-export const PROGRESS_MS_MAX = 12_000;
 /** Within so long after everything is whole, all replicas have applied the same. */
 export const CONVERGENCE_MS_MAX = 15_000;
 /**
@@ -217,18 +210,9 @@ class SimulationRun {
   }
 
   #demandProgressWithFaultyReplica(): Promise<void> {
-    const [world, progressMs] = [this.#world, this.#progressMs];
+    const world = this.#world;
     const [shard, key] = world.random.fork("faulty shard").pick([...this.#firstKeys()]);
-    return new FaultyReplicaPhase(
-      { world, probers: this.#probers, history: this.#history, progressMs },
-      shard,
-      key,
-    ).run();
-  }
-
-  /** After an election, the first writes may wait for the leases of read replicas. */
-  get #progressMs(): number {
-    return PROGRESS_MS_MAX + ((this.#config.readEverywhere?.length ?? 0) > 0 ? SETTLED_AFTER_MS : 0);
+    return new FaultyReplicaPhase({ world, probers: this.#probers, history: this.#history }, shard, key).run();
   }
 
   #strikeQuiescentLeaders(): void {
@@ -330,8 +314,8 @@ class SimulationRun {
 
   async #demandProgress(): Promise<void> {
     const { loop, checks } = this.#world;
-    const [firstKeys, progressMs] = [this.#firstKeys(), this.#progressMs];
-    const deadlineMs = loop.nowMs + progressMs;
+    const firstKeys = this.#firstKeys();
+    const deadlineMs = loop.nowMs + PROGRESS_MS_MAX;
     const waiting = new Set<string>();
     const probe = async (prober: Client, name: string, key: string): Promise<void> => {
       while ((await prober.probe(key)).outcome !== "ok") {
@@ -350,7 +334,7 @@ class SimulationRun {
     }
     await loop.run(deadlineMs);
     if (waiting.size === 0 || this.#hasFailed) return;
-    checks.report("progress", `no write got through within ${progressMs} ms: ${[...waiting].join("; ")}`);
+    checks.report("progress", `no write got through within ${PROGRESS_MS_MAX} ms: ${[...waiting].join("; ")}`);
   }
 
   #healAll(): void {

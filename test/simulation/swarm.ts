@@ -182,8 +182,6 @@ export interface SwarmConfig {
   readonly gathersCalls: boolean;
   /** Every other edge tries quorum reads even while the leader has a lease, as one does that seldom asks the shard. */
   readonly ignoresLeases?: boolean | undefined;
-  /** Those edges are near the voters and lack `readEverywhere`, as during the deployment that sets it. */
-  readonly edgesLackReadEverywhere?: boolean | undefined;
   /** The fault that follows writes of quiescent leaders. Absent: none. */
   readonly quiescentStrike?: QuiescentStrike | undefined;
   /** Edges start with an older epoch, in which the keys had other owners. */
@@ -198,8 +196,6 @@ export interface SwarmConfig {
   readonly standby?: { readonly region: StandbyRegion; readonly seconds: number } | undefined;
   /** Whether the home is lost for good at the end of the storm. */
   readonly losesHome?: boolean | undefined;
-  /** Namespaces whose strong reads the read replicas answer. Absent: none. */
-  readonly readEverywhere?: readonly string[] | undefined;
   /** Mean time after which replicas that sleep lose their memory; absent: they keep it. */
   readonly hibernatesAfterMs?: number | undefined;
   /** At which clients read registers; absent: at all of them. */
@@ -444,7 +440,6 @@ function resharding(world: SwarmConfig, random: SeededRandom): SwarmConfig {
   const reshapes = random.fork("shape").chance(RESHAPE_SHARE);
   const [tight, wipe] = [random.fork("capacity"), random.fork("wipe")];
   const isRead = random.fork("readers").chance(READ_SHARE);
-  const everywhere = random.fork("everywhere");
   const healthCheck: HealthCheckConfig = { everyMs: 600, replaceAfterMs: 2_000, destroyMs: 60_000 };
   return {
     ...world,
@@ -452,9 +447,7 @@ function resharding(world: SwarmConfig, random: SeededRandom): SwarmConfig {
     storageBytesMax: tight.chance(TIGHT_SHARE) ? Math.round(tight.logarithmic(150, 1_200)) : undefined,
     healthCheck: world.healthCheck ?? (reshapes && wipe.chance(WIPE_SHARE) ? healthCheck : undefined),
     cluster: { ...world.cluster, shards, ...(isRead ? { regions: ["weur"] } : {}) },
-    ...(isRead
-      ? { readReplicas: FAR_REGIONS, edgeRegions: FAR_REGIONS, readEverywhere: everywhere.chance(0.5) ? [""] : [] }
-      : {}),
+    ...(isRead ? { readReplicas: FAR_REGIONS, edgeRegions: FAR_REGIONS } : {}),
     keysPerShard,
     moveLimits: copying(random.fork("copy")),
     edgesStartStale: false,

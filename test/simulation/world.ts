@@ -18,7 +18,6 @@ import { memberId } from "../../routing/topology/replica-name.ts";
 import { withCancelled, withCompleted, withSettled } from "../../routing/topology/slot-moves.ts";
 import { buildTopology, type SlotMove, type Topology } from "../../routing/topology/topology.ts";
 import { type ReplicaView, TopologyView } from "../../routing/topology/topology-view.ts";
-import type { NamespaceSettings } from "../../settings/namespace-settings.ts";
 import { CallCounts } from "../../worker/shards/call-counts.ts";
 import type { WriteOptions } from "../../worker/shards/operations.ts";
 import { BitRot } from "./bit-rot.ts";
@@ -283,20 +282,11 @@ export class World {
 
   /** Until the storm is over, too little for all slots in some worlds. Nothing is evicted there: clients are refused instead. */
   get storage(): StorageOptions {
-    const { hasQuota, outcomeBytesMax, readEverywhere = [], storageBytesMax } = this.config;
+    const { hasQuota, outcomeBytesMax, storageBytesMax } = this.config;
     const quota = hasQuota === true ? { quotaBytes: storageBytesMax } : {};
     const isTight = storageBytesMax !== undefined && this.isStormy;
-    const options = isTight
-      ? { storageBytesMax, namespaces: new Map([["", { evict: false, ...quota }]]) }
-      : { ...STORAGE, namespaces: STORAGE.namespaces };
-    const everywhere = readEverywhere.map((name) => {
-      return [name, { ...options.namespaces.get(name), reads: "everywhere" }] as const;
-    });
-    return {
-      ...options,
-      outcomeBytesMax,
-      namespaces: new Map<string, NamespaceSettings>([...options.namespaces, ...everywhere]),
-    };
+    const options = isTight ? { storageBytesMax, namespaces: new Map([["", { evict: false, ...quota }]]) } : STORAGE;
+    return { ...options, outcomeBytesMax };
   }
 
   /** Of the replicas that start now. */

@@ -4,20 +4,16 @@ import { describe, expect, test } from "vitest";
 import { describeContract } from "../../tools/contract/client-contract.ts";
 import type { ContractWorld } from "../../tools/contract/suite.ts";
 
-/** The namespaces of the contract's tests. They must be empty when the suite begins. */
-export const CONTRACT_NAMESPACES = Array.from({ length: 40 }, (_, at) => `contract-${at}`);
-
 /**
  * `open`: called by each test. By default the tests run concurrently, so that they wait for real time to pass together.
- * `prefix`: precedes the namespaces, so that several suites can run against one cluster.
+ * `prefix`: precedes the namespaces, which must be empty, so that several suites can run against one cluster.
  */
 export function contractSuite(open: () => ContractWorld, { concurrent = true, prefix = "" } = {}): void {
-  const unused = CONTRACT_NAMESPACES.map((name) => prefix + name);
+  let used = 0;
   /** A client with a namespace of its own. */
   const connect = (): ContractWorld => {
     const { halo, pass } = open();
-    const namespace = unused.shift();
-    if (namespace === undefined) throw new Error("the contract needs more CONTRACT_NAMESPACES");
+    const namespace = `${prefix}contract-${used++}`;
     return { halo: halo.namespace(namespace), pass };
   };
 

@@ -50,10 +50,7 @@ export function checkKeyLinearizability(
   };
 }
 
-/**
- * When a strong operation first returned each value. Race: in a namespace that is read everywhere, a follower shows a
- * committed write to weaker reads while a read replica still answers strong reads without it. So weaker reads do not count.
- */
+/** When a strong operation first returned each value. Weaker reads do not count, because they are not linearizable. */
 function firstSeenStrongly(operations: readonly ClientOperation[]): ReadonlyMap<string, number> {
   const firstNs = new Map<string, number>();
   for (const operation of operations) {

@@ -50,7 +50,7 @@ function checkRealTime(operations: readonly ClientOperation[]): readonly Violati
       highest = higher(highest, next);
       if (hasChanged(next)) beforeChange.set(next.key, higher(beforeChange.get(next.key), before.get(next)));
     }
-    // A quorum read, or a read replica with a lease, is current for the key that it reads. Its position may be before
+    // A quorum read is current for the key that it reads. Its position may be before
     // entries about other keys, but not before the key's last change.
     const isRead = operation.op === "read";
     const earlier = isRead ? beforeChange.get(operation.key) : highest;

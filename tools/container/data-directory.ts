@@ -11,7 +11,7 @@ import { DatabaseSync } from "node:sqlite";
 import type { Settings } from "../../settings/read.ts";
 import { ConfigError } from "../local/config-error.ts";
 
-/** Increase this when an older Halo can no longer read what this one writes. */
+/** The layout of the directory. Each database in it has its own format (common/format.ts). */
 export const DATA_FORMAT = 1;
 
 /** A start needs this much free space. With less, the first writes would fail. */

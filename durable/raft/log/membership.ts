@@ -8,41 +8,30 @@ import { invariant } from "../../../common/invariant.ts";
 export interface Membership {
   readonly voters: readonly string[];
   readonly learners: readonly string[];
-  /**
-   * Namespaces whose strong reads the read replicas answer, while they hold a lease (the core only stores
-   * the list). Absent: none. The
-   * list changes only while no lease is out.
-   */
-  readonly everywhere?: readonly string[] | undefined;
 }
 
-export interface MemberChange {
+export interface MembershipChange {
   readonly kind: "add_learner" | "promote" | "remove";
   readonly id: string;
 }
-
-export type MembershipChange =
-  | MemberChange
-  | { readonly kind: "read_everywhere"; readonly namespaces: readonly string[] };
 
 export function isMember(membership: Membership, id: string): boolean {
   return membership.voters.includes(id) || membership.learners.includes(id);
 }
 
-export function encodeMembership(membership: Membership): Uint8Array {
-  const { voters, learners, everywhere = [] } = membership;
-  return encode(everywhere.length === 0 ? [voters, learners] : [voters, learners, everywhere]);
+export function encodeMembership({ voters, learners }: Membership): Uint8Array {
+  return encode([voters, learners]);
 }
 
 export function decodeMembership(data: Uint8Array): Membership {
   const decoded = decodedOrNothing(data);
   invariant(
-    Array.isArray(decoded) && isStringList(decoded[0]) && isStringList(decoded[1]) && isStringList(decoded[2] ?? []),
+    Array.isArray(decoded) && isStringList(decoded[0]) && isStringList(decoded[1]),
     "unreadable membership entry",
   );
-  const [voters, learners, everywhere, ...unknown] = decoded;
+  const [voters, learners, ...unknown] = decoded;
   if (unknown.length > 0) throw new UnsupportedFormatError("a membership entry has an unknown field");
-  return { voters, learners, ...(everywhere === undefined ? {} : { everywhere }) };
+  return { voters, learners };
 }
 
 /** Decodes MessagePack. Undefined if `data` is not valid. */
@@ -64,19 +53,16 @@ export function changedMembership(
   change: MembershipChange,
 ): { readonly ok: true; readonly membership: Membership } | { readonly ok: false; readonly reason: string } {
   const { voters, learners } = membership;
-  if (change.kind === "read_everywhere") {
-    return { ok: true, membership: { ...membership, everywhere: change.namespaces } };
-  }
   const { id } = change;
   switch (change.kind) {
     case "add_learner":
       if (isMember(membership, id)) return { ok: false, reason: `${id} is a member already` };
-      return { ok: true, membership: { ...membership, learners: [...learners, id] } };
+      return { ok: true, membership: { voters, learners: [...learners, id] } };
     case "promote":
       if (!learners.includes(id)) return { ok: false, reason: `${id} is not a learner` };
       return {
         ok: true,
-        membership: { ...membership, voters: [...voters, id], learners: learners.filter((other) => other !== id) },
+        membership: { voters: [...voters, id], learners: learners.filter((other) => other !== id) },
       };
     case "remove": {
       if (!isMember(membership, id)) return { ok: false, reason: `${id} is not a member` };
@@ -84,7 +70,7 @@ export function changedMembership(
       if (remaining.length === 0) return { ok: false, reason: `${id} is the last voter` };
       return {
         ok: true,
-        membership: { ...membership, voters: remaining, learners: learners.filter((other) => other !== id) },
+        membership: { voters: remaining, learners: learners.filter((other) => other !== id) },
       };
     }
   }

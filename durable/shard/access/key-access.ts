@@ -1,5 +1,5 @@
-// What all request paths share: whether this replica may serve a key, when it may read it, and when a reply may leave.
-// Behind it are ownership, leadership, locks, undecided expiries and the leases of read replicas. Platform-free.
+// What all request paths share: whether this replica may serve a key, and when it may read it.
+// Behind it are ownership, leadership, locks and undecided expiries. Platform-free.
 
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
 import { INTENT_TIMEOUT_MS } from "../../../common/keys/limits.ts";
@@ -8,7 +8,6 @@ import type { Entry, RowPosition } from "../../store/model/entry.ts";
 import type { Freshness, Provenance, Refusal, ShardHeader, WriteReply } from "../../wire/protocol.ts";
 import { replicaOf } from "../host/ownership.ts";
 import type { Ports } from "../host/replica-options.ts";
-import type { Concerned } from "../mechanisms/held-replies.ts";
 import { type Claim, readClaim } from "../mechanisms/lock-queue.ts";
 import type { Known, WriteResult } from "../mechanisms/pending-write.ts";
 import type { Services } from "../mechanisms/services.ts";
@@ -26,8 +25,6 @@ export interface KeyRead {
   readonly claim?: Claim | undefined;
   /** As in `ReadRequest`. */
   readonly maxStaleMs?: number | undefined;
-  /** Whether a read replica may answer at level `strong`, if it serves the namespaces of all `keys`. */
-  readonly allowsReadReplica?: boolean | undefined;
   /** The key of an `eventual` read, which ignores an intent that is recent or cannot be resolved. */
   readonly mayPassIntentOf?: string | undefined;
 }
@@ -42,22 +39,13 @@ export interface KeyView {
   readonly hasPassedIntent: boolean;
   /** The living entry, with the changes of transactions that are known to be committed. */
   entry(slot: number, key: string): Entry | undefined;
-  /** Whether only the leader's clock can tell how this read must show the entry. */
-  needsLeader(entry: Entry | undefined): boolean;
   /** Whether a log entry that is not applied yet may change when the row expires. */
   isUndecided(row: Omit<Entry, "value">): boolean;
 }
 
-/** What a reply shows: values of keys, any key of namespaces, or changes of slots. Undefined: nothing that must wait. */
-export type Shown =
-  | { readonly keys: readonly RowPosition[] }
-  | { readonly namespaces: readonly string[] }
-  | { readonly slots: readonly number[] }
-  | undefined;
-
 interface KeyAccessDeps
   extends Ports<"timers">,
-    Services<"core" | "store" | "guard" | "leadership" | "clock" | "locks" | "expiry" | "held"> {
+    Services<"core" | "store" | "guard" | "leadership" | "clock" | "locks" | "expiry"> {
   readonly barrier: Pick<ReadBarrier, "afterOpenEntries" | "serve" | "unlocked">;
 }
 
@@ -80,7 +68,7 @@ export class KeyAccess {
    * is called again when the open entries are applied.
    */
   read<T extends object>(read: KeyRead, answer: (view: KeyView) => T | undefined): T | Refusal | Promise<T | Refusal> {
-    const { barrier, guard, held } = this.#deps;
+    const { barrier, guard } = this.#deps;
     const { claim, keys } = read;
     const look = (level: ConsistencyLevel, atMs: number, hasPassedIntent = false): T | Refusal | Promise<T | Refusal> =>
       // Race: a slot may have moved while the read waited.
@@ -92,7 +80,6 @@ export class KeyAccess {
     return barrier.serve(
       read.freshness,
       read.mayPassIntentOf === undefined ? whenFree : this.#orPast(read.mayPassIntentOf, whenFree, pass),
-      read.allowsReadReplica === true ? () => keys.every(({ key }) => held.isServedEverywhere(key)) : undefined,
     );
   }
 
@@ -123,18 +110,6 @@ export class KeyAccess {
     }
   }
 
-  /** Returns the reply once every read replica with a lease has what it shows (held-replies.ts). */
-  hold<T>(reply: Promise<T>, shownBy: (reply: T) => Shown): Promise<T>;
-  hold<T>(reply: T | Promise<T>, shownBy: (reply: T) => Shown): T | Promise<T>;
-  hold<T>(reply: T | Promise<T>, shownBy: (reply: T) => Shown): T | Promise<T> {
-    return this.#deps.held.hold(reply, (ready) => this.#concerned(shownBy(ready)));
-  }
-
-  /** Whether read replicas may answer strong reads of the key. Only the leader knows what they still show. */
-  isServedEverywhere(key: string): boolean {
-    return this.#deps.held.isServedEverywhere(key);
-  }
-
   /** The refusal that sends the caller to the leader. */
   redirect(): Refusal {
     return this.#deps.leadership.notLeader();
@@ -158,7 +133,6 @@ export class KeyAccess {
       clockMs,
       hasPassedIntent,
       entry: (slot, key) => locks.read(slot, key, clockMs),
-      needsLeader: (entry) => level === "strong" && clock.mayHaveChanged(entry, atMs),
       isUndecided: (row) => expiry.isRowUndecided(row, { level, clockMs }),
     };
   }
@@ -175,14 +149,6 @@ export class KeyAccess {
         "status" in reply && reply.status === "unavailable" ? passNow() : reply,
       );
     };
-  }
-
-  #concerned(shown: Shown): Concerned {
-    const { held } = this.#deps;
-    if (shown === undefined) return [];
-    if ("slots" in shown) return shown.slots;
-    if ("keys" in shown) return held.slotsServed(shown.keys);
-    return shown.namespaces.some((namespace) => held.isNamespaceServed(namespace)) ? "all" : [];
   }
 }
 

@@ -44,19 +44,14 @@ export class ReadBarrier {
 
   /**
    * Calls `answer` as soon as the store is as fresh as the request asks. `answer` runs in the same turn in which that
-   * becomes known. `isEverywhere`: whether read replicas may answer the request at level `strong`. Absent: they may not.
+   * becomes known.
    */
-  serve<T>(request: Freshness, answer: Answer<T>, isEverywhere?: () => boolean): T | Refusal | Promise<T | Refusal> {
+  serve<T>(request: Freshness, answer: Answer<T>): T | Refusal | Promise<T | Refusal> {
     const { core, driver, ports, telemetry } = this.#deps;
     const nowMs = ports.timers.now();
     telemetry.count("reads");
     if (this.#replicaReads !== undefined) {
-      if (request.level !== "strong") return this.#replicaReads.serve(request, answer);
-      if (isEverywhere === undefined) return this.#deps.leadership.notLeader();
-      // A new read replica learns only with its first append which namespaces it may serve.
-      return this.#replicaReads.serve<T | Refusal>(request, (level, atMs) => {
-        return isEverywhere() ? answer(level, atMs) : this.#deps.leadership.notLeader();
-      });
+      return request.level === "strong" ? this.#deps.leadership.notLeader() : this.#replicaReads.serve(request, answer);
     }
     if (driver.serveFromLease(nowMs)) return answer("strong", nowMs);
     if (request.level !== "strong") core.noteActivity("follower_read", nowMs);

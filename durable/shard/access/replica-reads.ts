@@ -1,5 +1,5 @@
 // Reads at a read replica. It answers from memory while its data is fresh enough, and renews its subscription before it
-// is not. With a lease, its data is fresh enough for strong reads. Platform-free.
+// is not. Platform-free.
 
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
 import { RecentMinimum } from "../../raft/recent-minimum.ts";
@@ -32,10 +32,8 @@ const ASK_AHEAD_TRIPS = 1.5;
 const LEADER_START_MS = 300;
 
 interface WaitingRead {
-  readonly sinceMs: number;
   readonly deadlineMs: number;
-  readonly isStrong: boolean;
-  /** Greatest age of the data, in milliseconds. Strong reads need data that is newer than the read, or leased. */
+  /** Greatest age of the data, in milliseconds. */
   readonly ageMsMax: number;
   readonly settle: (isFresh: boolean) => void;
 }
@@ -63,49 +61,36 @@ export class ReplicaReads {
     return this.#waiting.length;
   }
 
-  /** Like `ReadBarrier.serve`. Refuses what only the leader can answer, and names the leader. */
+  /** Like `ReadBarrier.serve`, below `strong`. Refuses what only the leader can answer, and names the leader. */
   serve<T>(request: Freshness, answer: Answer<T>): T | Refusal | Promise<T | Refusal> {
     const { core, driver, ports } = this.#deps;
     const { level, boundMs = 0 } = request;
     const nowMs = ports.timers.now();
-    const isStrong = level === "strong";
-    driver.replication.receiver.noteRead(nowMs, isStrong);
-    const ageMsMax = isStrong
-      ? 0
-      : level === "bounded"
-        ? Math.min(boundMs, READ_REPLICA_AGE_MS_MAX)
-        : READ_REPLICA_AGE_MS_MAX;
-    const ageMs = this.#ageAt(nowMs, isStrong);
-    if (this.#isRenewalDue(level, ageMsMax, ageMs, nowMs) && this.#mayAsk(nowMs)) driver.turn(() => this.#ask(nowMs));
+    driver.replication.receiver.noteRead(nowMs);
+    const ageMsMax = level === "bounded" ? Math.min(boundMs, READ_REPLICA_AGE_MS_MAX) : READ_REPLICA_AGE_MS_MAX;
+    const ageMs = this.#ageAt(nowMs);
+    if (this.#isRenewalDue(level, ageMsMax, ageMs) && this.#mayAsk(nowMs)) driver.turn(() => this.#ask(nowMs));
     if (ageMs <= ageMsMax) return answer(level, nowMs);
     // Data never arrives fresh enough for a bound below the round trip.
-    const isTooStrict = !isStrong && Number.isFinite(this.#arrivalAgeMs.value) && ageMsMax < this.#arrivalAgeMs.value;
+    const isTooStrict = Number.isFinite(this.#arrivalAgeMs.value) && ageMsMax < this.#arrivalAgeMs.value;
     if (isTooStrict || this.#waiting.length >= WAITING_READS_MAX) return this.#deps.leadership.notLeader();
     const waited = new Promise<boolean>((settle) => {
       const deadlineMs = nowMs + core.status.config.roundTripMsMax + LEADER_START_MS;
-      this.#waiting.push({ sinceMs: nowMs, deadlineMs, isStrong, ageMsMax, settle });
+      this.#waiting.push({ deadlineMs, ageMsMax, settle });
     });
     // The turn makes the driver check the deadlines of waiting reads.
     driver.backgroundTurn();
     return waited.then((isFresh) => (isFresh ? answer(level, ports.timers.now()) : this.#deps.leadership.notLeader()));
   }
 
-  /**
-   * Age of the data in milliseconds. 0: a lease promises that the data is as new as what any other replica may show.
-   */
-  #ageAt(nowMs: number, isLeasable: boolean): number {
-    return isLeasable && nowMs < this.#leasedUntilMs ? 0 : nowMs - this.#deps.core.status.freshAsOfMs;
-  }
-
-  get #leasedUntilMs(): number {
-    return this.#deps.driver.replication.receiver.status.leasedUntilMs;
+  /** Age of the data in milliseconds. */
+  #ageAt(nowMs: number): number {
+    return nowMs - this.#deps.core.status.freshAsOfMs;
   }
 
   /** Whether to renew the subscription now, so that later reads do not have to wait. */
-  #isRenewalDue(level: ConsistencyLevel, ageMsMax: number, ageMs: number, nowMs: number): boolean {
-    const askAheadMs = ASK_AHEAD_TRIPS * this.#arrivalAgeMs.value;
-    if (level === "strong") return nowMs >= this.#leasedUntilMs - askAheadMs;
-    const aheadMs = level === "bounded" ? askAheadMs : ageMsMax;
+  #isRenewalDue(level: ConsistencyLevel, ageMsMax: number, ageMs: number): boolean {
+    const aheadMs = level === "bounded" ? ASK_AHEAD_TRIPS * this.#arrivalAgeMs.value : ageMsMax;
     return ageMs > Math.max(ageMsMax * ASK_AT_AGE, ageMsMax - aheadMs);
   }
 
@@ -124,12 +109,8 @@ export class ReplicaReads {
     if (this.#waiting.length > 0 && this.#mayAsk(nowMs)) this.#ask(nowMs);
   }
 
-  #maybeSettle(read: WaitingRead, nowMs: number): boolean {
-    const { sinceMs, deadlineMs, isStrong, ageMsMax, settle } = read;
-    const { freshAsOfMs } = this.#deps.core.status;
-    // An append that left the leader after the read came has everything that the read must see.
-    const isNew = isStrong && freshAsOfMs >= sinceMs;
-    const isFresh = isNew || this.#ageAt(nowMs, isStrong) <= ageMsMax;
+  #maybeSettle({ deadlineMs, ageMsMax, settle }: WaitingRead, nowMs: number): boolean {
+    const isFresh = this.#ageAt(nowMs) <= ageMsMax;
     if (!isFresh && nowMs < deadlineMs) return false;
     settle(isFresh);
     return true;

@@ -49,9 +49,7 @@ export interface SubmitOptions {
 
 type CommitPipelineDeps = Options<"gathersWrites" | "queue"> &
   Ports<"restart" | "timers"> &
-  Services<
-    "core" | "driver" | "store" | "leadership" | "damage" | "telemetry" | "admission" | "held" | "locks" | "expiry"
-  >;
+  Services<"core" | "driver" | "store" | "leadership" | "damage" | "telemetry" | "admission" | "locks" | "expiry">;
 
 export class CommitPipeline {
   readonly #deps: CommitPipelineDeps;
@@ -150,7 +148,6 @@ export class CommitPipeline {
     const batch = isOwn ? own.batch : takeBatch(entry);
     const outcomes = store.apply(batch);
     telemetry.count("mutations", outcomes.length);
-    this.#deps.held.applied(entry, batch.mutations);
     this.#queue.settleApplied(entry.index, entry.term, outcomes);
     this.watch.applied(batch.mutations, outcomes);
     this.onApplied(batch.mutations);

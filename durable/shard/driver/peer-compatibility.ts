@@ -28,7 +28,6 @@ const MESSAGE_KINDS: Readonly<Record<PeerMessage["kind"], true>> = {
 const MEMBERSHIP_FIELDS: Readonly<Record<keyof SnapshotPart["meta"]["membership"], true>> = {
   voters: true,
   learners: true,
-  everywhere: true,
 };
 
 /** A larger batch is decoded again when it is applied, because no budget counts the memory of the decoded one. */

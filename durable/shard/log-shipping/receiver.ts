@@ -1,7 +1,6 @@
 // Pure. The receiving side of log shipping (protocol.ts), at a read replica or the standby. It promises nothing to the
 // group and runs no timer. Its Raft core stays quiescent, and only holds the log.
 
-import { READ_LEASE_MS } from "../../../settings/read-lease.ts";
 import { isIntact } from "../../raft/log/entry.ts";
 import type { RaftNode } from "../../raft/raft-node.ts";
 import type { LeaderContact } from "../../raft/status.ts";
@@ -12,7 +11,6 @@ import {
   SUBSCRIPTION_MS,
   type Watermark,
 } from "../../wire/shipping-protocol.ts";
-import { HELD_LEASE_MS } from "./read-leases.ts";
 
 type Core = Pick<RaftNode, "status" | "metaAt" | "appendCommitted">;
 
@@ -20,12 +18,7 @@ export class LogReceiver {
   readonly #core: Core;
   readonly #send: Send;
   #readMs: number;
-  #strongReadMs = Number.NEGATIVE_INFINITY;
   readonly #status = {
-    /** End of this instance's lease, by its own clock (read-leases.ts). */
-    leasedUntilMs: Number.NEGATIVE_INFINITY,
-    /** All entries up to this index are settled. */
-    settledIndex: 0,
     /** Index of the first entry in the sender's log. A restart from an earlier checkpoint would need a snapshot. */
     senderFirstIndex: 0,
     damagedEntries: 0,
@@ -43,10 +36,9 @@ export class LogReceiver {
     return { ...this.#status };
   }
 
-  /** Called when a client reads here. Reads keep the subscription alive, and strong ones ask for a lease. */
-  noteRead(nowMs: number, isStrong: boolean): void {
+  /** Called when a client reads here. Reads keep the subscription alive. */
+  noteRead(nowMs: number): void {
     this.#readMs = nowMs;
-    if (isStrong) this.#strongReadMs = nowMs;
   }
 
   /** Asks a member for fresh data. It answers if it leads, and names the leader if not. */
@@ -102,17 +94,14 @@ export class LogReceiver {
     // Without the entries up to `commit`, the log does not cover what the leader promises.
     const isComplete = lastIndex >= commit;
     const isNewest = known.leaderClock === undefined || sentAtMs >= known.leaderClock.sentAtMs;
-    const status = this.#status;
-    if (isComplete && watermark.isLeased) status.leasedUntilMs = Math.max(status.leasedUntilMs, asOfMs + HELD_LEASE_MS);
-    status.settledIndex = Math.max(status.settledIndex, watermark.settled);
     return {
       freshAsOfMs: isComplete ? Math.max(known.freshAsOfMs, asOfMs) : known.freshAsOfMs,
-      leaderClock: isNewest ? { sentAtMs, receivedMs: nowMs, asOfMs } : known.leaderClock,
+      leaderClock: isNewest ? { sentAtMs, receivedMs: nowMs } : known.leaderClock,
     };
   }
 
   #report(clockMs: number) {
     const { instance, lastIndex } = this.#core.status;
-    return { index: lastIndex, clockMs, instance, wantsLease: clockMs - this.#strongReadMs < READ_LEASE_MS };
+    return { index: lastIndex, clockMs, instance };
   }
 }

@@ -6,7 +6,7 @@
 
 import { CLOCK_DRIFT_MAX } from "../../../common/time/replica-timing.ts";
 import type { RaftNode } from "../../raft/raft-node.ts";
-import type { LeaderStatus, Tenure } from "../../raft/status.ts";
+import type { LeaderStatus } from "../../raft/status.ts";
 import {
   type Acknowledge,
   type Send,
@@ -14,7 +14,6 @@ import {
   SUBSCRIPTION_MS,
   type Subscribe,
 } from "../../wire/shipping-protocol.ts";
-import { holderOf, ReadLeases } from "./read-leases.ts";
 
 /** Maximum number of subscriptions at one leader: more than there are regions. */
 const SUBSCRIPTIONS_MAX = 16;
@@ -25,7 +24,7 @@ const SUBSCRIPTIONS_MAX = 16;
  */
 const IN_FLIGHT_MAX = 4;
 
-type Core = Pick<RaftNode, "status" | "leaderStatus" | "metaAt" | "entries" | "readIndex" | "wake" | "adjustTiming">;
+type Core = Pick<RaftNode, "status" | "leaderStatus" | "metaAt" | "entries" | "readIndex" | "wake">;
 
 interface Subscription {
   readonly id: string;
@@ -42,9 +41,6 @@ interface Subscription {
   confirmedMs: number;
   /** Whether the next append is the reply to the subscriber's own call. */
   isCalling: boolean;
-  wantsLease: boolean;
-  /** The subscriber knows that the entries up to this index are settled. */
-  settledSent: number;
   /** The subscriber's clock in its latest message, and this replica's clock when that message arrived. */
   clockMs: number;
   heardMs: number;
@@ -70,7 +66,6 @@ export class LogShipper {
   readonly #subscriptions = new Map<string, Subscription>();
   /** By receiver: the term in which a snapshot to it began. A second one would replace the first, again and again. */
   readonly #snapshots = new Map<string, number>();
-  #leases: { readonly tenure: Tenure; readonly leases: ReadLeases } | undefined;
   /** Negative, so that it is none of the ids of clients' reads. */
   #lastReadId = 0;
   #sync: Sync | undefined;
@@ -80,21 +75,6 @@ export class LogShipper {
     this.#core = core;
     this.#send = send;
     this.#sendSnapshot = sendSnapshot;
-  }
-
-  /** The leases that read replicas hold in this term. Undefined if this replica does not lead. */
-  get leases(): ReadLeases | undefined {
-    const { membership, tenure } = this.#core.status;
-    if (tenure === undefined) return undefined;
-    if (this.#leases?.tenure !== tenure) {
-      const mayBeOut = (membership.everywhere?.length ?? 0) > 0 && !tenure.wereLeasesReleased;
-      // A group quiesces only after all leases are over. The next leader relies on that (`wereLeasesReleased`).
-      const leases = new ReadLeases(mayBeOut, tenure.electedMs, (awakeUntilMs) =>
-        this.#core.adjustTiming({ awakeUntilMs }),
-      );
-      this.#leases = { tenure, leases };
-    }
-    return this.#leases.leases;
   }
 
   get isSyncing(): boolean {
@@ -118,8 +98,6 @@ export class LogShipper {
   }
 
   step(message: Subscribe | Acknowledge, nowMs: number): void {
-    // A replaced instance that lives on may still use its lease, so its messages count too.
-    this.leases?.noteReceived(holderOf(message.from, message.instance), message.index);
     if (message.kind === "ship_subscribe") this.#subscribe(message, nowMs);
     else if (message.ack === "durable") this.#noteStored(message, nowMs);
     else this.#noteReceived(message, nowMs);
@@ -127,15 +105,14 @@ export class LogShipper {
 
   /** Sends what is due. Called when the core has nothing left to do. Returns whether the core may have work again. */
   flush(nowMs: number): boolean {
-    const { leases } = this;
     if (this.#subscriptions.size === 0 && this.#sync === undefined) return false;
     // A subscription may have come while this replica was a candidate.
     if (this.#core.status.quiescent) this.#confirmLeadership(nowMs);
     const leader = this.#core.leaderStatus(nowMs);
     for (const subscription of this.#subscriptions.values()) {
-      if (leader === undefined || leases === undefined || this.#getsSnapshot(subscription.id)) continue;
+      if (leader === undefined || this.#getsSnapshot(subscription.id)) continue;
       if (nowMs >= subscription.expiresMs) this.#subscriptions.delete(subscription.id);
-      else this.#flushTo(subscription, leader, leases, nowMs);
+      else this.#flushTo(subscription, leader, nowMs);
     }
     this.#resumeSync(nowMs);
     return true;
@@ -198,14 +175,14 @@ export class LogShipper {
 
   // --- subscriptions ---
 
-  #subscribe({ from, index, clockMs, instance, wantsLease }: Subscribe, nowMs: number): void {
+  #subscribe({ from, index, clockMs, instance }: Subscribe, nowMs: number): void {
     const { id, leader, role } = this.#core.status;
     if (leader !== undefined && leader !== id) {
       this.#send({ kind: "ship_redirect", to: from, leader });
       return;
     }
-    // A replica without a leader campaigns, and answers once it leads. Only a leader with a lease may grant one.
-    this.#core.wake(nowMs, wantsLease ? "lease" : "read");
+    // A replica without a leader campaigns, and answers once it leads.
+    this.#core.wake(nowMs, "read");
     const all = this.#subscriptions;
     if (!all.has(from) && all.size >= SUBSCRIPTIONS_MAX) {
       all.delete([...all.values()].reduce((oldest, one) => (one.expiresMs < oldest.expiresMs ? one : oldest)).id);
@@ -218,8 +195,6 @@ export class LogShipper {
       request: { clockMs },
       confirmedMs: Number.NEGATIVE_INFINITY,
       isCalling: role === "leader",
-      wantsLease,
-      settledSent: 0,
       clockMs,
       heardMs: this.#coreTimeMs(nowMs),
       expiresMs: nowMs + SUBSCRIPTION_MS,
@@ -247,27 +222,20 @@ export class LogShipper {
       subscription.heardMs = this.#coreTimeMs(nowMs);
     }
     subscription.expiresMs = nowMs + SUBSCRIPTION_MS;
-    subscription.wantsLease = message.wantsLease;
     if (message.ack === "gap") subscription.next = message.index + 1;
   }
 
-  #flushTo(subscription: Subscription, leader: LeaderStatus, leases: ReadLeases, nowMs: number): void {
-    const { commitIndex, isMembershipCommitted, membership } = this.#core.status;
-    const { id, instance, request, wantsLease } = subscription;
+  #flushTo(subscription: Subscription, leader: LeaderStatus, nowMs: number): void {
+    const { commitIndex } = this.#core.status;
+    const { id, instance, request } = subscription;
     const freshAsOfMs = freshnessOf(subscription, leader, this.#coreTimeMs(nowMs));
     const isAnswerable = request !== undefined && freshAsOfMs >= request.clockMs;
     // A majority is about to confirm the leadership. Then one message brings the entries and the answer.
     if (subscription.isCalling && request !== undefined && !isAnswerable) return;
-    // The leader must hold a lease itself. Then the next leader learns from its voters that read leases may be out.
-    const isOffered = isMembershipCommitted && (membership.everywhere?.length ?? 0) > 0 && !leases.isPaused;
-    const mayLease = wantsLease && isOffered && leader.leaseHeld;
-    const holder = holderOf(id, instance);
     const isDue = () => {
       if (subscription.next <= commitIndex) return subscription.inFlight < IN_FLIGHT_MAX;
-      // The last entries may have left before the leadership was confirmed, or before they were settled.
-      const awaited = wantsLease ? leases.awaitedIndex : 0;
-      const isSettled = subscription.settledSent < awaited && leases.settledIndex(nowMs) >= awaited;
-      return isSettled || (isAnswerable && subscription.request !== undefined);
+      // The last entries may have left before the leadership was confirmed.
+      return isAnswerable && subscription.request !== undefined;
     };
     for (let isComplete = false; !isComplete && isDue(); ) {
       const append = this.#appendFrom(id, subscription.next);
@@ -275,14 +243,10 @@ export class LogShipper {
       subscription.next += append.entries.length;
       isComplete = subscription.next > commitIndex;
       if (isAnswerable && isComplete) subscription.request = undefined;
-      const isLeased = isComplete && mayLease;
-      if (isLeased) leases.grant(holder, commitIndex, nowMs);
-      const settled = wantsLease ? Math.min(leases.settledIndex(nowMs), commitIndex) : 0;
-      subscription.settledSent = settled;
       // A reply that brings everything needs no acknowledgement. The next `subscribe` shows whether it has arrived.
-      const wantsAck = !subscription.isCalling || subscription.inFlight > 0 || !isComplete || leases.isAwaited(holder);
+      const wantsAck = !subscription.isCalling || subscription.inFlight > 0 || !isComplete;
       if (wantsAck) subscription.inFlight++;
-      const watermark = { commit: commitIndex, sentAtMs: nowMs, freshAsOfMs, instance, isLeased, settled };
+      const watermark = { commit: commitIndex, sentAtMs: nowMs, freshAsOfMs, instance };
       this.#send({ ...append, ack: wantsAck ? "received" : "gap", watermark });
     }
     if (subscription.request === undefined) subscription.isCalling = false;

@@ -15,7 +15,6 @@ import { BackgroundPause } from "./background-pause.ts";
 import { DamageGuard } from "./damage-guard.ts";
 import { ExpiryGuard } from "./expiry-guard.ts";
 import { FillLeases } from "./fill-leases.ts";
-import { HeldReplies } from "./held-replies.ts";
 import { Leadership } from "./leadership.ts";
 import { LockQueue } from "./lock-queue.ts";
 import { RequestGuard } from "./request-guard.ts";
@@ -45,7 +44,6 @@ export function createServices(options: ShardReplicaOptions, ports: ShardReplica
     damage: new DamageGuard(base),
     clock: new ShardClock(base),
     admission: new Admission({ options, ports, store, eviction, onShortage }),
-    held: new HeldReplies(base),
     locks: new LockQueue(base),
     expiry: new ExpiryGuard(base),
     fills: new FillLeases(base),

@@ -21,7 +21,7 @@ interface GroupWakerDeps
   extends Options<"shard">,
     Ports<"ownership" | "tellTopology" | "timers" | "topologySuspected">,
     Services<"isReadReplica" | "core" | "driver" | "store" | "guard"> {
-  readonly members: Pick<MembershipReconciler, "hasList" | "isSettled">;
+  readonly members: Pick<MembershipReconciler, "isSettled">;
   readonly mover: Pick<SlotMover, "isSettled">;
 }
 
@@ -83,7 +83,7 @@ export class GroupWaker {
   checkLeader(slot: number): void {
     const { core, isReadReplica, options, ports } = this.#deps;
     // A leader changes members and moves slots only while it is awake. Isolated requests do not wake it.
-    const isIdle = this.#deps.members.isSettled && this.#deps.members.hasList && this.#deps.mover.isSettled;
+    const isIdle = this.#deps.members.isSettled && this.#deps.mover.isSettled;
     if (core.status.role === "leader" && core.status.quiescent && !isIdle) this.#wake();
     // A read replica learns of newer topologies from its leader.
     if (core.status.role === "leader" || isReadReplica) return;

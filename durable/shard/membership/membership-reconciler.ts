@@ -1,7 +1,6 @@
 // On the leader, reconciles the group's membership with the topology, one step at a time. membership-plan.ts decides
 // the steps; this class takes them at the end of turns. The next leader needs none of its state. Platform-free.
 
-import { NO_NAMESPACES, namespacesReadEverywhere } from "../../../settings/namespace-settings.ts";
 import type { Membership } from "../../raft/log/membership.ts";
 import { isMembershipOf, type MemberHealth, memberHealth, nextMembershipStep } from "../../raft/membership-plan.ts";
 import type { Options, Ports } from "../host/replica-options.ts";
@@ -18,16 +17,12 @@ const CHECK_INTERVAL_MS = 20;
  */
 const TRANSFER_INTERVAL_MS = 3_000;
 
-type MembershipReconcilerDeps = Options<"shard" | "storage" | "timing"> &
-  Ports<"ownership"> &
-  Services<"core" | "driver">;
+type MembershipReconcilerDeps = Options<"shard" | "timing"> & Ports<"ownership"> & Services<"core">;
 
 export class MembershipReconciler {
   readonly #deps: MembershipReconcilerDeps;
   readonly #limits: Pick<LimitPath, "closeAll">;
   readonly #catchUp: CatchUp;
-  /** Namespaces whose strong reads every region answers, by the deployment's settings. */
-  readonly #everywhere: readonly string[];
   #lastCheckMs = Number.NEGATIVE_INFINITY;
   #lastTransferMs = Number.NEGATIVE_INFINITY;
   /**
@@ -46,7 +41,6 @@ export class MembershipReconciler {
     this.#limits = limits;
     this.#deps = deps;
     this.#catchUp = new CatchUp(deps.options.timing.electionMinMs);
-    this.#everywhere = namespacesReadEverywhere(deps.options.storage?.namespaces ?? NO_NAMESPACES);
   }
 
   /** Whether the members are those that the topology lists, and the last change is committed. */
@@ -54,14 +48,6 @@ export class MembershipReconciler {
     const { core, options, ports } = this.#deps;
     const { members } = ports.ownership.listed(options.shard);
     return core.status.isMembershipCommitted && isMembershipOf(members, core.status.membership);
-  }
-
-  /** Whether the log lists the namespaces that the deployment's settings serve in every region. */
-  get hasList(): boolean {
-    const { everywhere = [] } = this.#deps.core.status.membership;
-    return (
-      everywhere.length === this.#everywhere.length && everywhere.every((name, at) => name === this.#everywhere[at])
-    );
   }
 
   /**
@@ -105,8 +91,7 @@ export class MembershipReconciler {
       this.#healthOf(id, sinceMs, nowMs),
     );
     if (step === undefined) {
-      const hasList = this.#reconcileNamespaces(nowMs);
-      if (core.status.isMembershipCommitted && hasList) this.#settled = { epoch, index: core.status.membershipIndex };
+      if (core.status.isMembershipCommitted) this.#settled = { epoch, index: core.status.membershipIndex };
       return;
     }
     // Race: a leader that the topology no longer lists must stay awake until it has transferred its leadership. Clients
@@ -119,21 +104,6 @@ export class MembershipReconciler {
       this.#lastTransferMs = nowMs;
       this.transferLeadership(step.to, nowMs);
     }
-  }
-
-  /**
-   * Whether the log lists the namespaces that the deployment's settings serve in every region. If not, changes the list
-   * once all read leases have expired, because a read replica uses the list that came with its lease.
-   */
-  #reconcileNamespaces(nowMs: number): boolean {
-    const { core, driver } = this.#deps;
-    const { leases } = driver.replication.shipper;
-    const isSame = this.hasList;
-    if (leases !== undefined) leases.isPaused = !isSame;
-    if (!isSame && leases?.areOver(nowMs) === true) {
-      core.changeMembership({ kind: "read_everywhere", namespaces: this.#everywhere }, nowMs);
-    }
-    return isSame;
   }
 
   #healthOf(id: string, sinceMs: number, nowMs: number): MemberHealth {

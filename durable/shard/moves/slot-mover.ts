@@ -87,7 +87,7 @@ const CHECK_INTERVAL_MS = 20;
 interface SlotMoverDeps
   extends Options<"moveLimits" | "shard">,
     Ports<"moves" | "ownership" | "restart" | "storage" | "timers">,
-    Services<"core" | "driver" | "store" | "guard" | "telemetry" | "admission" | "held" | "background"> {
+    Services<"core" | "driver" | "store" | "guard" | "telemetry" | "admission" | "background"> {
   readonly commits: Pick<CommitPipeline, "hasWaitingPurge" | "mayChange" | "onApplied" | "submit">;
   readonly limits: Pick<LimitPath, "isSettled">;
 }
@@ -377,8 +377,6 @@ export class SlotMover {
       attempt <= revision && revision <= store.revision,
       "a slot leaves at a revision between its attempt and now",
     );
-    // A read replica of this shard may still answer for the slot. The new owner must not change it before that ends.
-    await this.#deps.held.settled([slot]);
     const records = [...store.shardMetadata.transactions.records.values()].filter((one) => one.slot === slot);
     steps.isUrgent = true;
     // Until the target owns the slot, no shard serves it.

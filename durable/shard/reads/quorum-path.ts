@@ -175,8 +175,6 @@ export class QuorumPath {
     for (const { slot, key } of request.keys) {
       // Race: the intent's transaction may be committed, and visible in another shard.
       if (state.shardMetadata.transactions.locks.has(key)) return undefined;
-      // Race: a read replica with a lease may still show the old value, and only the leader knows.
-      if (access.isServedEverywhere(key)) return undefined;
       const stored = state.read(slot, key, sinceMs);
       if (changesAfter(sinceMs, stored, { clockMs: untilMs, maxStaleMs })) return undefined;
       const entry = stored && shown(stored, isOmitted(stored, request), maxStaleMs, clockMs);

@@ -35,7 +35,6 @@ export class ReadPath {
       keys,
       claim: readClaim([key], level),
       maxStaleMs,
-      allowsReadReplica: true,
       mayPassIntentOf: level === "eventual" ? key : undefined,
     };
     return access.refusal(request, keys) ?? access.read(read, (view) => this.#answer(request, view));
@@ -58,12 +57,11 @@ export class ReadPath {
     return found.bytes === undefined ? access.read({ freshness: STRONG, keys: [request] }, reply) : found;
   }
 
-  #answer(request: ReadRequest, view: KeyView): ReadReply {
+  #answer(request: ReadRequest, view: KeyView): ReadOk {
     const { access, meter, ports, regions } = this.#deps;
     const { slot, key, region } = request;
     const { level, clockMs } = view;
     const entry = view.entry(slot, key);
-    if (view.needsLeader(entry)) return access.redirect();
     const nowMs = ports.timers.now();
     const found =
       entry === undefined ? undefined : shown(entry, isOmitted(entry, request), request.maxStaleMs, clockMs);

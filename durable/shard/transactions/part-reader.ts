@@ -25,13 +25,12 @@ export class PartReader {
     this.#deps = deps;
   }
 
-  /** Waits for intents of the keys, and for read replicas that may still show older values. */
+  /** Waits for intents of the keys. */
   async read(step: ReadStep): Promise<PartReply> {
     const { access } = this.#deps;
     const keys = [...new Map(targetsOf(step.transaction).map((one) => [one.key, one])).values()];
     const read: KeyRead = { freshness: STRONG, keys, claim: { keys: keysOf(step.transaction), mode: "read" } };
-    const reply = await access.read(read, ({ clockMs }) => this.#answer(step, keys, clockMs));
-    return access.hold(reply, () => ({ keys }));
+    return await access.read(read, ({ clockMs }) => this.#answer(step, keys, clockMs));
   }
 
   #answer({ transaction, omitsResults }: ReadStep, targets: readonly RowPosition[], clockMs: number): PartReply {

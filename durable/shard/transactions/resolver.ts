@@ -22,9 +22,7 @@ const TIMEOUT_ROUND_TRIPS = 6;
 
 type Open = Intent | CommitRecord;
 
-export interface ResolverDeps
-  extends Ports<"restart" | "timers">,
-    Services<"core" | "driver" | "store" | "held" | "locks"> {
+export interface ResolverDeps extends Ports<"restart" | "timers">, Services<"core" | "driver" | "store" | "locks"> {
   readonly writes: Pick<WritePath, "logStep">;
 }
 
@@ -91,9 +89,7 @@ export class Resolver {
       .catch(restart);
   }
 
-  async #announce({ name: id, slot: own, succeeded, participants }: CommitRecord): Promise<void> {
-    // A participant must not show its part while a read replica of this shard may still show the state before.
-    await this.#deps.held.hold(undefined, () => [own]);
+  async #announce({ name: id, succeeded, participants }: CommitRecord): Promise<void> {
     const outcomes = await Promise.all(
       participants.map(({ slot, stamp }) =>
         this.#calls.tell({ kind: "finish", id, slot, commit: { stamp, succeeded } }),

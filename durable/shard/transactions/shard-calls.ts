@@ -7,7 +7,7 @@ import { type StepRequest, slotOfStep } from "../../wire/transaction-step.ts";
 import type { Options, Ports } from "../host/replica-options.ts";
 import type { Services } from "../mechanisms/services.ts";
 
-/** Longest time for one step. It may have to wait for an abandoned intent, or for the lease of a read replica. */
+/** Longest time for one step. It may have to wait for an abandoned intent. */
 export const STEP_MS_MAX = 2_500;
 /** The shortest wait for an answer. It is longer than a pause for garbage collection, and than the start of an object. */
 const ANSWER_MS_MIN = 250;

@@ -1,6 +1,5 @@
 // The parts of a replica that run transactions over several shards. Platform-free.
 
-import { targetsOf } from "../../store/commands/transaction.ts";
 import type { WriteReply } from "../../wire/protocol.ts";
 import { type StepRequest, slotOfStep } from "../../wire/transaction-step.ts";
 import type { PendingWork } from "../host/pending-work.ts";
@@ -45,18 +44,13 @@ export class Transactions {
     };
   }
 
-  /** Takes a step from another shard. A vote or a decision leaves only when all read replicas with a lease have it. */
+  /** Takes a step from another shard. */
   async take(request: StepRequest): Promise<WriteReply> {
     const { step, suspectedTerm } = request;
     const slot = slotOfStep(step);
     this.#deps.waker.checkLeader(slot);
     this.#deps.waker.suspect(suspectedTerm);
-    // A read holds its own reply back.
-    if (step.kind === "read") return this.#participant.take(request);
-    const shown = () => ({
-      slots: step.kind === "prepare" ? targetsOf(step.transaction).map((one) => one.slot) : [slot],
-    });
-    return this.#deps.access.hold(this.#participant.take(request), shown);
+    return await this.#participant.take(request);
   }
 
   turnEnded(nowMs: number): void {

@@ -113,15 +113,11 @@ export class BatchPath {
     const { operations } = request;
     const items = new Array<BatchItem | undefined>(operations.length).fill(undefined);
     const mutations = this.#valid(operations, items);
-    const { access, ports, store } = this.#deps;
+    const { access, ports } = this.#deps;
     const read = operations.filter(({ kind }) => kind === "get").map(({ key }) => key);
     const claim = readClaim(read, request.level);
     if (mutations.length === 0) {
-      return access.read({ freshness: request, keys: operations, claim, allowsReadReplica: true }, (view) => {
-        const needsLeader = ({ slot, key }: Operation) => view.needsLeader(store.find(slot, key));
-        if (view.level === "strong" && operations.some(needsLeader)) return access.redirect();
-        return this.#finish(request, items, view);
-      });
+      return access.read({ freshness: request, keys: operations, claim }, (view) => this.#finish(request, items, view));
     }
     const unreadable = this.#deps.damage.writeRefusal(
       mutations.map(({ mutation }) => mutation),

@@ -252,7 +252,7 @@ export const CONFIGURATION_FAILURES: Readonly<Record<string, Scenario>> = {
   format: {
     variables: ONE_SHARD,
     async run(cluster, recorder) {
-      const later = releaseWith(["FORMATS = { min: 1, max: 1 }", "FORMATS = { min: 2, max: 2 }"]);
+      const later = releaseWith(["FORMATS = { min: 2, max: 2 }", "FORMATS = { min: 3, max: 3 }"]);
       cluster.deployment.releaseOf = () => later;
       await start(cluster);
       cluster.deployment.releaseOf = () => THIS_RELEASE;

@@ -79,14 +79,6 @@ export const QUORUM_READS: readonly Mutant[] = [
     workload: "quorum",
   },
   {
-    name: "quorum-read-passes-read-lease",
-    mistake: "a quorum read shows a change while a read replica with a lease still shows the old value",
-    file: ANSWER,
-    find: "if (access.isServedEverywhere(key)) return undefined;",
-    replace: "",
-    workload: "quorum",
-  },
-  {
     name: "pending-purge-ignored",
     mistake: "a replica's answer ignores a purge after its commit index",
     file: ANSWER,

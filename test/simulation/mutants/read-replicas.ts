@@ -19,20 +19,4 @@ export const READ_REPLICAS: readonly Mutant[] = [
     replace: "const isComplete = true;",
     workload: "readers",
   },
-  {
-    name: "visible-before-lease-holders",
-    mistake: "a write is visible before a read replica with a lease has it",
-    file: "durable/shard/mechanisms/held-replies.ts",
-    find: "return this.settled(shownBy(reply))?.then(() => reply) ?? reply;",
-    replace: "return reply;",
-    workload: "readers",
-  },
-  {
-    name: "new-leader-ignores-read-leases",
-    mistake: "a new leader exposes writes before its predecessor's read leases have expired",
-    file: "durable/shard/log-shipping/read-leases.ts",
-    find: "mayBeOut ? nowMs + SETTLED_AFTER_MS : Number.NEGATIVE_INFINITY",
-    replace: "Number.NEGATIVE_INFINITY",
-    workload: "readers",
-  },
 ];

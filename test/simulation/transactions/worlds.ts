@@ -32,7 +32,7 @@ export function transacting(world: SwarmConfig, random: SeededRandom): SwarmConf
     storesInSqlite: random.chance(0.02),
     checkpoints: needsSnapshots ? { ...world.checkpoints, dirtyKeys: 2, entriesKept: 0 } : world.checkpoints,
     snapshotPartRows: 50,
-    ...(random.chance(0.15) ? withReadReplicas(random) : {}),
+    ...(random.chance(0.15) ? { readReplicas: ["enam"], edgeRegions: ["weur", "enam"] } : {}),
     network: {
       ...small.network,
       delayMs: [0.2, random.logarithmic(1, 10)],
@@ -52,8 +52,4 @@ export function transacting(world: SwarmConfig, random: SeededRandom): SwarmConf
     },
     faultMsMax: random.logarithmic(100, 2_000),
   };
-}
-
-function withReadReplicas(random: SeededRandom): Partial<SwarmConfig> {
-  return { readReplicas: ["enam"], edgeRegions: ["weur", "enam"], readEverywhere: random.chance(0.6) ? [""] : [] };
 }

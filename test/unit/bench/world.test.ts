@@ -71,8 +71,8 @@ describe("the targets", () => {
     Object.fromEntries(judge(TARGETS, findingsOf(given)).map(({ id, state }) => [id, state]));
 
   it("are met exactly at their limits, and those of missing features are not measured", () => {
-    const { near_get, near_first_get, everywhere_get, ...others } = statesOf(figures(2, [HOME]));
-    expect([near_get, near_first_get, everywhere_get]).toEqual(Array(3).fill("not measured"));
+    const { near_get, near_first_get, ...others } = statesOf(figures(2, [HOME]));
+    expect([near_get, near_first_get]).toEqual(Array(2).fill("not measured"));
     expect(new Set(Object.values(others))).toEqual(new Set(["met"]));
   });
 

@@ -5,7 +5,6 @@ import { describe, expect, test } from "vitest";
 import { withTimeout } from "../../../common/time/in-time.ts";
 import { ObjectTimers } from "../../../common/time/object-timers.ts";
 import type { ReplicaTimers } from "../../../common/time/port.ts";
-import { SETTLED_AFTER_MS } from "../../../settings/read-lease.ts";
 import { HeldClock } from "../../../tools/platform/held-clock.ts";
 import { ManualClock, settle } from "../../support/manual-clock.ts";
 import { type Host, restarted, ShardGroup, textIn } from "./shard-group.ts";
@@ -153,7 +152,8 @@ describe("a replica that is called after a pause, before its overdue timers fire
     };
   }
 
-  async function scene(paused: number, group = new ShardGroup()) {
+  async function scene(paused: number) {
+    const group = new ShardGroup();
     const pause = onCloudflare(group.host(paused));
     const leader = await group.lead(0);
     await group.clock.until(leader.put("key", "first"));
@@ -210,18 +210,17 @@ describe("a replica that is called after a pause, before its overdue timers fire
     expect(reply).toMatchObject({ status: "ok", outcome: { expiresMs } });
   });
 
-  test("does not trust its lease as read replica", async () => {
-    const namespaces = new Map([["", { reads: "everywhere" as const }]]);
-    const storage = { storageBytesMax: Number.POSITIVE_INFINITY, namespaces };
-    const { group, clock, leader } = await scene(0, new ShardGroup({ storage }));
+  test("does not take its data for fresh as read replica", async () => {
+    const { group, clock, leader } = await scene(0);
     const reader = group.startReadReplica("oc");
     const pause = onCloudflare(reader);
-    expect(textIn(await clock.until(reader.read("key")))).toBe("first");
-    expect(reader.read("key")).toMatchObject({ status: "ok" });
+    const read = () => reader.read("key", "bounded", { boundMs: PAUSE_MS / 2 });
+    expect(textIn(await clock.until(read()))).toBe("first");
+    expect(read()).toMatchObject({ status: "ok" });
     const object = pause();
-    const written = leader.put("key", "second", { deadlineMs: 2 * SETTLED_AFTER_MS });
-    expect(await clock.until(written)).toMatchObject({ status: "ok" });
-    expect(textIn(await callFirst(reader, object, () => reader.read("key")))).toBe("second");
+    expect(await clock.until(leader.put("key", "second"))).toMatchObject({ status: "ok" });
+    await clock.pass(PAUSE_MS);
+    expect(textIn(await callFirst(reader, object, read))).toBe("second");
   });
 
   test("keeps the promise that it gives as follower for its whole length", async () => {

@@ -4,7 +4,8 @@ import { expect, test } from "vitest";
 import { READ_REPLICA_AGE_MS_MAX } from "../../../durable/shard/access/replica-reads.ts";
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/host/checkpoint-limits.ts";
 import { EARNING_MS, READS_MIN } from "../../../durable/shard/reads/region-reads.ts";
-import type { ReadReply } from "../../../durable/wire/protocol.ts";
+import { PROTOCOL_VERSION, type ReadReply } from "../../../durable/wire/protocol.ts";
+import { slotOf } from "../../../routing/slots.ts";
 import type { ReadReplicaRegions } from "../../../settings/cluster.ts";
 import { range } from "./collected-shard.ts";
 import { type Host, restarted, ShardGroup, T, textIn } from "./shard-group.ts";
@@ -91,6 +92,14 @@ test("a strong read and a write are refused with the leader's name", async () =>
   await read(all, "eventual");
   expect(await read(all, "strong")).toMatchObject({ status: "not_leader", leader: 0 });
   expect(await all.group.clock.until(all.reader.put("key", "x"))).toMatchObject({ status: "not_leader", leader: 0 });
+});
+
+test("it grants no fill lease", async () => {
+  const all = await scene();
+  await read(all, "eventual");
+  const fill = { slot: slotOf("missing"), key: "missing", leaseMs: 1_000, waitMs: 0, isEarly: false, holder: "h" };
+  const reply = all.reader.replica.fill({ v: PROTOCOL_VERSION, to: all.reader.name, epoch: 0, ...fill });
+  expect(await all.group.clock.until(reply)).toMatchObject({ status: "not_leader", leader: 0 });
 });
 
 test("a bound below the round trip is left to the leader", async () => {

@@ -3,7 +3,6 @@
 import { describe, expect, test } from "vitest";
 import { CLOCK_DRIFT_MAX } from "../../../common/time/replica-timing.ts";
 import { SUBSCRIPTION_MS } from "../../../durable/wire/shipping-protocol.ts";
-import { READ_LEASE_MS } from "../../../settings/read-lease.ts";
 import { CoreGroup, T } from "./core-group.ts";
 
 /** A group led by `a`. `o` has subscribed, and got the answer. */
@@ -217,23 +216,6 @@ describe("a read replica", () => {
     group.node("a").tick();
     expect(group.node("a").replication.indexesNeeded(group.nowMs)).toEqual([]);
   });
-});
-
-// A leader that is elected from quiescence assumes that no read lease is out.
-test("a group stays awake until the read leases that its leader has granted are over", () => {
-  const group = new CoreGroup(["a", "b", "c"], [], {}, ["o"]);
-  const leader = group.elect("a");
-  leader.act((core, nowMs) => core.changeMembership({ kind: "read_everywhere", namespaces: ["n"] }, nowMs));
-  group.deliver();
-  group.pass(2 * T.quiesceAfterMs);
-  const { receiver } = group.node("o").replication;
-  receiver.noteRead(group.nowMs, true);
-  ask(group);
-  expect(receiver.status.leasedUntilMs).toBeGreaterThan(group.nowMs);
-  group.pass(READ_LEASE_MS - 1);
-  expect(leader.view.quiescent).toBe(false);
-  group.pass(2 * T.heartbeatMs);
-  expect(leader.view.quiescent).toBe(true);
 });
 
 describe("the standby", () => {

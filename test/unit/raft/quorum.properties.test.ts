@@ -2,7 +2,7 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { changedMembership, type MemberChange, type Membership } from "../../../durable/raft/log/membership.ts";
+import { changedMembership, type Membership, type MembershipChange } from "../../../durable/raft/log/membership.ts";
 import { quorumSize, quorumValue, voteResult } from "../../../routing/topology/quorum.ts";
 
 const IDS: readonly string[] = ["a", "b", "c", "d", "e", "f", "g"];
@@ -71,7 +71,7 @@ describe("a change of one member", () => {
   const someMembership: fc.Arbitrary<Membership> = fc
     .tuple(someVoters, fc.uniqueArray(fc.constantFrom(...IDS)))
     .map(([voters, others]) => ({ voters, learners: others.filter((id) => !voters.includes(id)) }));
-  const someChange: fc.Arbitrary<MemberChange> = fc.record({
+  const someChange: fc.Arbitrary<MembershipChange> = fc.record({
     kind: fc.constantFrom("add_learner", "promote", "remove"),
     id: fc.constantFrom(...IDS),
   });

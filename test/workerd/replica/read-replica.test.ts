@@ -2,7 +2,6 @@
 
 import { reset, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { afterEach, expect, test } from "vitest";
-import { storedKey } from "../../../common/keys/keyspace.ts";
 import { UNREAD_MS } from "../../../durable/object/idle-expiry.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
@@ -23,20 +22,6 @@ function read() {
 }
 
 const entryOf = (value: string) => ({ value: new TextEncoder().encode(value) });
-
-test("a read replica answers strong reads of a namespace that is read everywhere", async () => {
-  const key = storedKey("flags", "dark-mode");
-  const slot = slotOf(key);
-  const owner = readReplicaIn("oc", { cluster: topologyView().topology.cluster, shard: shardOf(key).shard }).name;
-  const readStrong = () => readFrom(owner, { v: PROTOCOL_VERSION, to: owner, epoch: 0, slot, key, level: "strong" });
-  await put("dark-mode", "unknown", { "Halo-Namespace": "flags" });
-  // The first question wakes the group, whose log then names the namespace.
-  await until(readStrong, ({ status }) => status === "ok");
-  for (const value of ["on", "off", "on again"]) {
-    await put("dark-mode", value, { "Halo-Namespace": "flags" });
-    expect(await readStrong()).toMatchObject({ level: "strong", entry: entryOf(value), from: { replica: 108 } });
-  }
-});
 
 test("a read replica that no client has read for a day deletes its data, and begins anew with the next read", async () => {
   await put(KEY, "value");

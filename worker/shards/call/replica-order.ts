@@ -1,7 +1,6 @@
 // Decides in which order a call asks the replicas of a shard. The order follows the balance policy of the request, of
 // its namespace or of the deployment.
 
-import { isSystemKey, namespaceOf } from "../../../common/keys/keyspace.ts";
 import type { BalancePolicy, Balancers } from "../../../routing/balancing/balance-policy.ts";
 import type { LoadBalancer } from "../../../routing/balancing/load-balancer.ts";
 import type { GroupMember } from "./group-member.ts";
@@ -10,8 +9,6 @@ import type { ShardGroup } from "./shard-group.ts";
 export interface BalancePolicies {
   readonly balancers: Balancers;
   readonly ofNamespace: ReadonlyMap<string, BalancePolicy>;
-  /** Namespaces whose strong reads the read replica of each region answers. Absent: none. */
-  readonly readEverywhere?: readonly string[] | undefined;
 }
 
 export interface ReplicaOrderDeps {
@@ -36,23 +33,6 @@ export class ReplicaOrder {
    */
   policyFor(own: BalancePolicy | undefined, namespace: string): BalancePolicy | undefined {
     return own ?? this.#deps.policies?.ofNamespace.get(namespace);
-  }
-
-  /** Whether the read replica of this region may answer a strong read of all these keys. */
-  isReadEverywhere(keys: readonly { readonly key: string }[]): boolean {
-    const namespaces = this.#deps.policies?.readEverywhere ?? [];
-    if (namespaces.length === 0) return false;
-    return keys.every(({ key }) => !isSystemKey(key) && namespaces.includes(namespaceOf(key)));
-  }
-
-  /**
-   * Returns the read replica of this region, then the leader and the others. Undefined: only the leader can answer a
-   * strong read.
-   */
-  nearOrLeader(group: ShardGroup, nowMs: number): readonly GroupMember[] | undefined {
-    const { leader, members, near } = group;
-    if (near?.isUsable(nowMs) !== true || leader === undefined) return undefined;
-    return [near.member, leader, ...members.filter((member) => member !== leader)];
   }
 
   /** Returns the given replicas in the order of the policy. */

@@ -3,7 +3,6 @@
 import type { QuorumReadRequest } from "../../../durable/wire/quorum-read.ts";
 import type { CallContext } from "../call/call-plan.ts";
 import { type QuorumOk, QuorumRead, type ReleaseLease } from "../call/quorum-read.ts";
-import type { ReplicaOrder } from "../call/replica-order.ts";
 import type { ShardGroup } from "../call/shard-group.ts";
 import { REPLY_VALUE_BYTES_MAX, type ShardCallOptions } from "../operations.ts";
 import type { ReplicaPort } from "../ports.ts";
@@ -25,7 +24,6 @@ export interface StrongRead {
 interface QuorumFirstDeps {
   readonly context: CallContext;
   readonly port: ReplicaPort;
-  readonly order: ReplicaOrder;
 }
 
 export class QuorumFirst {
@@ -37,19 +35,18 @@ export class QuorumFirst {
 
   /**
    * `accept` converts the result of a quorum read. `fallBack` makes the ordinary call, in a
-   * context with the rest of the deadline. Weaker reads, and keys that are read everywhere, go there at once.
+   * context with the rest of the deadline. Weaker reads go there at once.
    */
   read<Result>(
     read: StrongRead,
     accept: (reply: QuorumOk) => Result,
     fallBack: (context: CallContext) => Promise<Result>,
   ): Promise<Result> {
-    const { context, order, port } = this.#deps;
+    const { context, port } = this.#deps;
     if (read.options.level !== "strong" || port.quorumRead === undefined) return fallBack(context);
     const group = this.#groupOf(read);
     const startedMs = context.now();
     if (group === undefined || startedMs < group.askLeaderUntilMs) return fallBack(context);
-    if (read.query.keys.some((key) => order.isReadEverywhere([key]))) return fallBack(context);
     return this.#fromOwner(read, group).then((reply) => {
       const deadlineMs = context.times.deadlineMs - Math.max(0, context.now() - startedMs);
       return reply !== undefined ? accept(reply) : fallBack({ ...context, times: { ...context.times, deadlineMs } });

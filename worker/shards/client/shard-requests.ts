@@ -22,7 +22,6 @@ import type {
 import { SLOT_COUNT } from "../../../routing/slots.ts";
 import { movingShardsOf } from "../../../routing/topology/edge-topology.ts";
 import type { TopologyView } from "../../../routing/topology/topology-view.ts";
-import { READ_LEASE_MS } from "../../../settings/read-lease.ts";
 import type { CallContext, CallPlan } from "../call/call-plan.ts";
 import type { ReplicaOrder } from "../call/replica-order.ts";
 import { ShardCall } from "../call/shard-call.ts";
@@ -82,12 +81,6 @@ const NO_SLOT = -1;
  */
 const SCAN_TIMEOUT_MS = 1_000;
 /**
- * How much longer a replica may take for a key that is read everywhere. A write waits until the read replicas of all
- * regions have it, which takes two messages around the world. If one of them has died, the write waits for the end of
- * its lease.
- */
-const SETTLING = { waitsMs: 600, rarelyWaitsMs: READ_LEASE_MS } as const;
-/**
  * How much longer a transaction over several shards may take: it may wait for locks, or for another shard's election.
  */
 const COORDINATING = { rarelyWaitsMs: 3_000, waitsForOthers: true } as const;
@@ -119,17 +112,16 @@ export class ShardRequests {
   }
 
   #readFromOne(context: CallContext, read: ClientRead): Promise<ReadResult> {
-    const { port, order } = this.#deps;
+    const { port } = this.#deps;
     const { slot, key, level, boundMs, maxStaleMs, omitValue, omitValueOfVersions, nearCacheHits } = read;
     const fields = { slot, key, level, boundMs, maxStaleMs, omitValue, omitValueOfVersions, nearCacheHits };
-    const isForLeader = level === "strong" && !order.isReadEverywhere([read]);
     return ShardCall.run<ReadResult>(context, {
-      ...this.#readPlan(read, namespaceOf(key), [read]),
+      ...this.#readPlan(read, namespaceOf(key)),
       slot,
       isPointRead: true,
       send(address, route) {
         const group = context.groupOfShard(address.shard);
-        const region = isForLeader ? undefined : group?.near?.requestedRegion;
+        const region = level === "strong" ? undefined : group?.near?.requestedRegion;
         return port.read(address, defined({ ...header(address, route, read), ...fields, region }), read.isUnbatched);
       },
     });
@@ -142,7 +134,6 @@ export class ShardRequests {
     return ShardCall.run<WriteResult>(context, {
       // The write may be repeated if the store recognises the repetition, or if that changes nothing.
       ...writePlan(idempotency !== undefined || commandOf(mutation).isIdempotent?.(mutation) === true),
-      ...(order.isReadEverywhere([mutation]) && SETTLING),
       ...(maySpan && COORDINATING),
       slot,
       balance: order.policyFor(options.balance, namespaceOf(key)),
@@ -172,7 +163,7 @@ export class ShardRequests {
     const mutations = operations.filter((operation) => operation.kind !== "get");
     const plan =
       mutations.length === 0
-        ? this.#readPlan(options, namespaceOf(operations[0]?.key ?? ""), operations)
+        ? this.#readPlan(options, namespaceOf(operations[0]?.key ?? ""))
         : writePlan(mutations.every(hasIdempotency));
     const call: CallPlan<ShardBatchResult> = {
       ...plan,
@@ -291,8 +282,7 @@ export class ShardRequests {
     return { slot: NO_SLOT, shard, isOutdated: () => this.#deps.topology.view !== view };
   }
 
-  /** `keys`: what the request reads. Absent for a scan, whose strong form only the leader answers. */
-  #readPlan(options: ShardCallOptions, namespace: string, keys?: readonly { readonly key: string }[]): ReadPlan {
+  #readPlan(options: ShardCallOptions, namespace: string): ReadPlan {
     const { order, hedgeAfterMs } = this.#deps;
     const balance = order.policyFor(options.balance, namespace);
     const plan = { balance, urgency: options.urgency, isRepeatable: true };
@@ -300,8 +290,7 @@ export class ShardRequests {
       const boundMs = options.level === "bounded" ? (options.boundMs ?? 0) : undefined;
       return { ...plan, order: (group, nowMs) => order.anyReplica(group, nowMs, balance), boundMs, hedgeAfterMs };
     }
-    if (keys === undefined || !order.isReadEverywhere(keys)) return { ...plan, order: leaderOnly };
-    return { ...plan, ...SETTLING, order: (group, nowMs) => order.nearOrLeader(group, nowMs) };
+    return { ...plan, order: leaderOnly };
   }
 
   #deadlineMs(remainingMs: number): number {

@@ -290,20 +290,6 @@ describe("an intent", () => {
     const other = shards.start({ onSuccess: [add(c), add(shards.keyIn(1, "free"))] });
     expect(await clock.until(Promise.race([scan, other]))).toMatchObject(DONE);
   });
-
-  test.each([0, 1])(
-    "or the decision reaches a read replica of shard %i with a lease before the reply leaves",
-    async (shard) => {
-      const { shards, clock, a, b } = await scene({ reads: "everywhere" });
-      const key = shards.keyIn(shard);
-      const reader = shards.groupOf(key).startReadReplica("oc");
-      await clock.pass(3_000);
-      expect(textIn(await clock.until(reader.read(key)))).toBeUndefined();
-      reader.group.network.fault(reader.member, "silent");
-      expect(await shards.run({ onSuccess: [add(a), add(b)] })).toMatchObject(DONE);
-      expect((await clock.until(reader.read(key))).status).not.toBe("ok");
-    },
-  );
 });
 
 describe("a slot that moves", () => {

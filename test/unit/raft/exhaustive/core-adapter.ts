@@ -5,7 +5,7 @@ import { DEFAULT_TIMING } from "../../../../common/time/replica-timing.ts";
 import { DEFAULT_LIMITS } from "../../../../durable/raft/config.ts";
 import type { LogEntry } from "../../../../durable/raft/log/entry.ts";
 import type { HardState, LogReader } from "../../../../durable/raft/log/log-reader.ts";
-import type { MemberChange, Membership } from "../../../../durable/raft/log/membership.ts";
+import type { Membership, MembershipChange } from "../../../../durable/raft/log/membership.ts";
 import type { Message } from "../../../../durable/raft/message.ts";
 import { RaftNode } from "../../../../durable/raft/raft-node.ts";
 import { SeededRandom } from "../../../simulation/random.ts";
@@ -26,7 +26,7 @@ export type Input =
   /** A call to this member has failed. */
   | { readonly kind: "unreachable"; readonly member: string }
   | { readonly kind: "propose"; readonly value: number }
-  | { readonly kind: "change"; readonly change: MemberChange }
+  | { readonly kind: "change"; readonly change: MembershipChange }
   /** Frequent requests wake the group, so that its leader takes a lease. */
   | { readonly kind: "wake" }
   /** A client asks a replica that does not lead. `hasTriedLeader`: it has followed this replica's redirect in vain. */

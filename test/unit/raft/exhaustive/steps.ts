@@ -1,6 +1,6 @@
 // The steps that are possible in a state. A message may be delivered at any later step, or never.
 
-import type { MemberChange } from "../../../../durable/raft/log/membership.ts";
+import type { MembershipChange } from "../../../../durable/raft/log/membership.ts";
 import type { Message } from "../../../../durable/raft/message.ts";
 import type { Input, View } from "./core-adapter.ts";
 import type { Group } from "./group.ts";
@@ -27,7 +27,7 @@ export interface Rules {
    */
   readonly delivery: "message" | "exchange";
   /** The changes that a leader may begin, in any order. */
-  readonly changes?: readonly MemberChange[];
+  readonly changes?: readonly MembershipChange[];
 }
 
 export interface Step {
@@ -57,7 +57,7 @@ export function stepsOf(group: Group, { delivery, changes = [] }: Rules): readon
   ];
 }
 
-function turnsOf({ id, deadlineMs, isLeader, redirect }: View, changes: readonly MemberChange[]): readonly Turn[] {
+function turnsOf({ id, deadlineMs, isLeader, redirect }: View, changes: readonly MembershipChange[]): readonly Turn[] {
   const turns: Turn[] = [];
   const add = (what: string, uses: Limited, inputOf: Turn["inputOf"]) =>
     turns.push({ id, name: `${id} ${what}`, uses: [uses], inputOf });
