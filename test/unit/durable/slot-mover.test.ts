@@ -353,7 +353,8 @@ describe("a leader that is to give a slot away", () => {
     if (next === undefined) throw new Error("a group of three");
     // The part was written at the new owner, and an edge that does not know of the move asks for it here.
     const request = { ...next.readRequest(key, "strong", { epoch: 1 }), upload: "u", part: 0 };
-    expect(await next.read(key, "eventual", { epoch: 1 })).toMatchObject({ status: "ok" });
+    const query = { v: PROTOCOL_VERSION, to: next.name, epoch: 1, keys: [{ slot, key }], valueBytesMax: 0 };
+    expect(await next.replica.quorumRead(query), "it still owns the slot").toMatchObject({ status: "ok" });
     const replies = [next.replica.part(request), next.replica.read(request)].map((reply) => Promise.resolve(reply));
     for (const reply of replies) {
       expect(await clock.until<unknown>(reply)).toMatchObject({
