@@ -21,9 +21,9 @@ export interface HaloWorker {
   [option: string]: unknown;
   /** The name of the Worker, to which the application's service binding refers. */
   name: string;
-  /** The folder of the package's bundles. */
+  /** The folder of the package's modules. */
   modulesRoot: string;
-  /** The Worker's bundle and its chunks. */
+  /** The Worker's entry point, and then the other modules. */
   modules: { type: "ESModule"; path: string }[];
 }
 
@@ -51,13 +51,12 @@ export function haloWorker(given: HaloWorkerOptions = {}): HaloWorker {
   const config = unstable_readConfig({ config: configPath, env: environment });
   if (config.name === undefined) throw new Error(`${configPath} has no name: expected the service of the binding HALO`);
   const { modulesRules: _, ...options } = unstable_getMiniflareWorkerOptions(config, environment).workerOptions;
-  // The build puts this module beside the Worker's bundle, whose chunks are in a folder of their own.
+  // The build puts this module beside the Worker's entry point. The runtime evaluates only what that imports.
   const modulesRoot = path.dirname(fileURLToPath(import.meta.url));
-  const chunks = readdirSync(path.join(modulesRoot, "worker"))
-    .filter((name) => name.endsWith(".js"))
-    .map((name) => path.join("worker", name));
   const main = config.main?.endsWith("kv-worker.js") ? "kv-worker.js" : "worker.js";
-  const modules = [main, ...chunks].map((name) => ({
+  const files = readdirSync(modulesRoot, { recursive: true, encoding: "utf8" });
+  const others = files.filter((name) => name.endsWith(".js") && name !== main);
+  const modules = [main, ...others].map((name) => ({
     type: "ESModule" as const,
     path: path.join(modulesRoot, name),
   }));

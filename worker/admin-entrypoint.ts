@@ -2,7 +2,7 @@
 // from HaloEntrypoint, so that a binding for data has no access to administration.
 
 import { WorkerEntrypoint } from "cloudflare:workers";
-import { loadRoutes } from "./admin/routes/all-routes.ts";
+import { ROUTES } from "./admin/routes/all-routes.ts";
 import { createApp, type EdgeApp } from "./app.ts";
 import { fromBinding } from "./auth/binding-callers.ts";
 import { serve } from "./edge.ts";
@@ -22,7 +22,7 @@ let app: EdgeApp | undefined;
 export class HaloAdmin extends WorkerEntrypoint<object> {
   /** Answers a request of the command line. A failure is a response with a problem document. */
   override async fetch({ url, method, headers, body, signal }: Request): Promise<Response> {
-    app ??= createApp(loadRoutes());
+    app ??= createApp(ROUTES);
     // The copy has no `cf`, which describes the operator's machine and not a visitor.
     const request = new Request(url, { method, headers, body, signal, duplex: "half" } as RequestInit);
     return await serve(app, fromBinding(request), this.env, this.ctx);

@@ -1,5 +1,5 @@
 // What every Worker with Halo exports: the classes and the cron handler. Their types show users only what they may call.
-// Nothing here may import handler.ts, or every bundle would contain the admin routes and the console.
+// Nothing here may import handler.ts, or every bundle would contain the admin routes and the JWT library.
 
 import { type DurableObject, WorkerEntrypoint, waitUntil, env as workerEnv } from "cloudflare:workers";
 import type { HaloBinding, HaloRequest, HaloResponse } from "../client/transport.ts";

@@ -1,10 +1,11 @@
 // The handler of Halo's HTTP interface, for a Worker of its own or mounted below a path of another Worker.
 
 import { known } from "../client/known.ts";
-import consoleFiles from "./admin/console/dist/console.txt";
+import type { HaloConsole } from "./console.ts";
 import { serve } from "./edge.ts";
 import { runHealthCheck } from "./health-check/run.ts";
 import { createHttpApp } from "./http-app.ts";
+import type { HaloProxy } from "./proxy.ts";
 import { mountedAt } from "./router/base-path.ts";
 
 /** The options of {@link createHandler}. */
@@ -12,10 +13,15 @@ export interface HandlerOptions {
   /** Path of the host Worker below which Halo answers, such as `/cache`. Default: the root. */
   readonly basePath?: string | undefined;
   /**
-   * Whether to serve the console at `/console`. Default: false, because the console then shares its origin with the
-   * application, whose scripts can open it and read the token that is typed into it.
+   * Pass `haloConsole` of `halo-cache/console` to serve the console at `/console`. It then shares its origin with the
+   * application, whose scripts can open it and read the token that is typed into it. Default: no console.
    */
-  readonly console?: boolean | undefined;
+  readonly console?: HaloConsole | undefined;
+  /**
+   * Pass `haloProxy` of `halo-cache/proxy` to serve the reverse proxy. Without it, the handler refuses all requests
+   * while `HALO_ORIGIN` is set.
+   */
+  readonly proxy?: HaloProxy | undefined;
 }
 
 /** What the handler needs of a request's context. The `ctx` of a Worker has it, and so has Hono's `c.executionCtx`. */
@@ -29,7 +35,7 @@ export interface HandlerContext {
  * level of a module, so that its routes are built at start-up. Its `fetch` answers requests that have a token. Its
  * `scheduled` runs the health check, and needs a cron trigger.
  *
- * @throws {TypeError} If `basePath` does not begin with a slash.
+ * @throws {TypeError} If `basePath` does not begin with a slash, or `console` or `proxy` is not the imported value.
  * @throws {HaloInvalidRequestError} If an option is unknown.
  * @example
  * ```ts
@@ -47,10 +53,14 @@ export interface HandlerContext {
  * ```
  */
 export function createHandler(options: HandlerOptions = {}) {
-  known(options, { basePath: true, console: true });
+  known(options, { basePath: true, console: true, proxy: true });
   const base = (options.basePath ?? "").replace(/\/+$/, "");
   if (base !== "" && !base.startsWith("/")) throw new TypeError(`basePath: expected a path like "/cache"`);
-  const app = createHttpApp(options.console === true ? consoleFiles : undefined);
+  if (options.console !== undefined && options.console?.option !== "console")
+    throw new TypeError('console: expected haloConsole, which "halo-cache/console" exports');
+  if (options.proxy !== undefined && options.proxy?.option !== "proxy")
+    throw new TypeError('proxy: expected haloProxy, which "halo-cache/proxy" exports');
+  const app = createHttpApp({ console: options.console?.createRoutes(), proxy: options.proxy?.middleware });
   const atRoot = (request: Request, env: object, context: ExecutionContext) => serve(app, request, env, context);
   const respond = base === "" ? atRoot : mountedAt(base, atRoot).fetch;
   return {

@@ -1,19 +1,33 @@
-// The complete application: the routes for clients and for operators, the OpenAPI document, the console and the proxy.
-// A Worker that serves no HTTP is bundled without this module.
+// The application that serves HTTP: the routes for clients and for operators, and the OpenAPI document. The console and
+// the proxy are arguments, so that only a Worker that imports them contains them.
 
-import { createConsole } from "./admin/console/serve-console.ts";
-import { loadRoutes } from "./admin/routes/all-routes.ts";
+import type { Hono, MiddlewareHandler } from "hono";
+import { problem } from "../common/http/problem.ts";
+import { ROUTES } from "./admin/routes/all-routes.ts";
 import { openApiDocument } from "./admin/routes/openapi.ts";
 import { createApp, type EdgeApp } from "./app.ts";
 import { byCredentials } from "./middleware/credentials.ts";
-import { cachingProxy } from "./proxy/middleware.ts";
+import type { EdgeEnv } from "./router/context.ts";
+import { problemReply } from "./router/replies.ts";
 
-const CONSOLE_OFF = "the console is off; turn it on with createHandler({ console: true })\n";
+export interface HttpParts {
+  readonly console?: Hono<EdgeEnv> | undefined;
+  readonly proxy?: MiddlewareHandler<EdgeEnv> | undefined;
+}
 
-/** `consoleFiles`: the text that console/build.ts writes. Undefined: the console is off. */
-export function createHttpApp(consoleFiles: string | undefined): EdgeApp {
-  const app = createApp(loadRoutes(), byCredentials, cachingProxy);
+const NO_CONSOLE =
+  'the console is off: import { haloConsole } from "halo-cache/console", and call createHandler({ console: haloConsole })\n';
+const NO_PROXY =
+  'HALO_ORIGIN is set, but this handler has no proxy: import { haloProxy } from "halo-cache/proxy", and call ' +
+  "createHandler({ proxy: haloProxy })";
+
+/** Refuses Halo's own paths too, because only the proxy keeps them off the hosts that serve the origin's pages. */
+const withoutProxy: MiddlewareHandler<EdgeEnv> = async (c, next) =>
+  c.env.settings.HALO_ORIGIN === undefined ? next() : problemReply(problem("misconfigured", NO_PROXY));
+
+export function createHttpApp(parts: HttpParts): EdgeApp {
+  const app = createApp(ROUTES, byCredentials, parts.proxy ?? withoutProxy);
   app.get("/openapi.json", (c) => c.json(openApiDocument(), 200, { "X-Content-Type-Options": "nosniff" }));
-  if (consoleFiles === undefined) return app.all("/console/*", (c) => c.text(CONSOLE_OFF, 404));
-  return app.route("/", createConsole(consoleFiles));
+  if (parts.console === undefined) return app.all("/console/*", (c) => c.text(NO_CONSOLE, 404));
+  return app.route("/", parts.console);
 }

@@ -11,6 +11,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { projectRoot } from "../../tools/local/project.ts";
 import { newToken } from "../../tools/local/token.ts";
 import { REPORT_FILE, readPublicApi, reportOf } from "../../tools/scripts/public-api.ts";
+import { bundlesOnlyUsedParts } from "./bundles.ts";
 import { documentedOf, gapsOf } from "./docstrings.ts";
 import { migrateBeside, migrateInside } from "./kv-guide.ts";
 import { DEPENDENCIES, packInto, UserProject } from "./project.ts";
@@ -21,14 +22,6 @@ import { operateWithoutHttp } from "./without-http.ts";
 
 const WORKER = ["wrangler", "typescript"];
 const GENERATED_TYPES = ["./worker-configuration.d.ts"];
-/** Texts from the console, the admin routes, the OpenAPI document and the JWT library. */
-const HTTP_ONLY = [
-  "console/app.js",
-  '"/admin/v1/topology"',
-  '"/admin/v1/export"',
-  "securitySchemes",
-  "ERR_JWT_EXPIRED",
-];
 
 let directory: string;
 let tarball: string;
@@ -96,11 +89,12 @@ test("every dependency and every bundled package supports each Node version that
 // A namespace that is used as a value, as in `instanceof z.core.$ZodObject`, keeps all of zod. That is 390 kB, which each
 // cold start would parse.
 test("the code for Workers has only the parts of zod that it uses", async () => {
-  const folder = path.join(projectRoot, "dist/worker");
-  const files = (await readdir(folder)).filter((name) => name.endsWith(".js"));
-  const code = await Promise.all(files.map((name) => readFile(path.join(folder, name), "utf8")));
-  expect([...new Set(code.join("").match(/(?<=zod\/v4\/locales\/)[\w-]+/g))]).toEqual(["en"]);
+  const locales = await readdir(path.join(projectRoot, "dist/vendor/zod/v4/locales"));
+  expect(locales.filter((name) => name.endsWith(".js"))).toEqual(["en.js"]);
 });
+
+test("an application's bundle has one copy of each part that it uses, and no other part", async () =>
+  await bundlesOnlyUsedParts(await create("start", [])));
 
 test("no file of the package has a path of this machine", async () => {
   const files = await readdir(path.join(projectRoot, "dist"), { recursive: true, withFileTypes: true });
@@ -174,28 +168,6 @@ describe("docs/use/start.md", () => {
   const textAt = async (url: string) => await (await fetch(url)).text();
 
   test("has no block that these tests leave out", () => expect(LANGUAGES).toEqual(TESTED));
-
-  test("step 1: the Worker has no part of the HTTP interface, and HaloAdmin adds only the admin routes", async () => {
-    const project = await create("start", WORKER);
-    await project.write("src/index.ts", blocksOf(1)[1] ?? "");
-    await project.run("npx", "halo-cache", "init", "--yes");
-    const bundle = async () => {
-      await project.run("npx", "wrangler", "deploy", "--dry-run", "--outdir", "out");
-      return await readFile(path.join(project.directory, "out/index.js"), "utf8");
-    };
-    const httpParts = (code: string) => HTTP_ONLY.filter((text) => code.includes(text));
-    const withAdmin = await bundle();
-    expect(httpParts(withAdmin)).toEqual(['"/admin/v1/topology"', '"/admin/v1/export"']);
-    await project.write("src/index.ts", (blocksOf(1)[1] ?? "").replace("HaloAdmin, ", ""));
-    const code = await bundle();
-    expect(httpParts(code)).toEqual([]);
-    // Shows that the search finds these parts where they exist.
-    await project.write(
-      "src/index.ts",
-      'export * from "halo-cache/worker"; export { default } from "halo-cache/worker";',
-    );
-    expect(httpParts(await bundle())).toEqual(HTTP_ONLY);
-  });
 
   test("steps 1, 3 and 4: Halo in a Worker, over HTTP, and from another Worker", async () => {
     const [install = "", entry = "", twice = "", pages = ""] = blocksOf(1);

@@ -1,102 +1,60 @@
-// Builds what `npm pack` publishes, in `dist/`: a bundle for each entry point of package.json, the declarations, and the
-// licences of the bundled packages. `npm pack` and `npm publish` run it first. Only the command line imports other
-// packages: CONTRIBUTING.md, "Add or update a dependency", says why.
+// Builds what `npm pack` publishes, in `dist/`: the modules, their declarations, and the licences of the bundled
+// packages. `npm pack` and `npm publish` run it first. Only the command line imports other packages: CONTRIBUTING.md,
+// "Add or update a dependency", says why.
 
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { type BuildOptions, build, type Metafile } from "esbuild";
+import { build } from "rolldown";
 import { buildConsole } from "../../console/build.ts";
 import { projectRoot } from "../local/project.ts";
-import { deferChunk } from "./defer-chunk.ts";
-import { LIBRARY, VITEST, WORKER } from "./entry-points.ts";
+import { ENTRY_FILES } from "./entry-points.ts";
 
 const dist = path.join(projectRoot, "dist");
 
-const COMMAND = { cli: "cli/main.ts" };
-
-/**
- * Nothing is minified, so that stack frames have real names. The users' own build minifies, and follows the source maps
- * of the code that runs in their Worker.
- */
-const COMMON = {
-  absWorkingDir: projectRoot,
-  bundle: true,
-  metafile: true,
-  splitting: true,
-  format: "esm",
-  target: "es2022",
-  outdir: dist,
-  chunkNames: "chunks/[name]-[hash]",
-  loader: { ".txt": "text" },
-  define: { "process.env.NODE_ENV": '"production"' },
-  legalComments: "none",
-  logLevel: "warning",
-} as const satisfies BuildOptions;
-
-const { dependencies } = JSON.parse(readFileSync(path.join(projectRoot, "package.json"), "utf8"));
-
 rmSync(dist, { recursive: true, force: true });
-const consoleSources = await buildConsole();
-const builds = await Promise.all([
-  // The bundles of the library share chunks, so that each error of the client is the same class in all of them.
-  build({
-    ...COMMON,
-    entryPoints: LIBRARY,
-    sourcemap: true,
-    platform: "neutral",
-    mainFields: ["module", "main"],
-  }),
-  build({
-    ...COMMON,
-    // The parts are entry points too, so that each gets its own chunk. Users' bundlers drop unused code by file, and
-    // would otherwise keep the routes and schemas of the HTTP handler.
-    entryPoints: {
-      ...WORKER,
-      "worker/core": "worker/core.ts",
-      "worker/handler": "worker/handler.ts",
-      "worker/admin": "worker/admin-entrypoint.ts",
-    },
-    // cli/vitest.ts loads all modules of this folder.
-    chunkNames: "worker/[name]-[hash]",
-    platform: "browser",
-    conditions: ["workerd", "worker", "browser"],
-    external: ["cloudflare:*", "node:*"],
-    sourcemap: true,
-  }),
-  build({ ...COMMON, entryPoints: COMMAND, platform: "node", external: Object.keys(dependencies) }),
-  build({ ...COMMON, entryPoints: VITEST, platform: "node", external: ["wrangler"] }),
-]);
-deferAdministration(builds[1].metafile);
-withoutBareImports(builds[1].metafile);
-for (const { metafile } of builds) assertOwnSources(metafile);
-writeLicences([...consoleSources, ...builds.flatMap(({ metafile }) => Object.keys(metafile.inputs))]);
-writeDeclarations({ ...LIBRARY, ...WORKER, ...VITEST });
+const sources = [...(await buildConsole()), ...(await writeModules({ ...ENTRY_FILES, cli: "cli/main.ts" }))];
+assertOwnSources(sources);
+writeLicences(sources);
+writeDeclarations(ENTRY_FILES);
 
 /**
- * Removes the imports that import no name. esbuild writes them for their side effects. These modules have none, as
- * package.json says, so Wrangler would warn of each. Their lines stay, because the source maps count them.
+ * Writes one module for each source file, because users' bundlers drop unused code by module. Nothing is minified, so
+ * that stack frames have real names. Returns the source files, relative to the project.
  */
-function withoutBareImports({ outputs }: Metafile): void {
-  for (const output of Object.keys(outputs).filter((name) => name.endsWith(".js"))) {
-    const file = path.join(projectRoot, output);
-    writeFileSync(file, readFileSync(file, "utf8").replaceAll(/^import "\.[^"]+";$/gm, ""));
-  }
-}
-
-/** Keeps the chunk with the admin routes out of the start-up of a Worker that does not serve HTTP. */
-function deferAdministration({ outputs }: Metafile): void {
-  const [output] =
-    Object.entries(outputs).find(([, { inputs }]) => "worker/admin/routes/all-routes.ts" in inputs) ?? [];
-  if (output === undefined) throw new Error("no chunk contains worker/admin/routes/all-routes.ts");
-  const file = path.join(projectRoot, output);
-  writeFileSync(file, deferChunk(readFileSync(file, "utf8")));
+async function writeModules(input: Record<string, string>): Promise<readonly string[]> {
+  const { dependencies, peerDependencies } = JSON.parse(readFileSync(path.join(projectRoot, "package.json"), "utf8"));
+  const installed = Object.keys({ ...dependencies, ...peerDependencies });
+  const { output } = await build({
+    cwd: projectRoot,
+    input,
+    platform: "neutral",
+    resolve: { mainFields: ["module", "main"] },
+    external: (id) => /^(?:node|cloudflare):/.test(id) || installed.some((name) => `${id}/`.startsWith(`${name}/`)),
+    // No import may remain only for its side effects: package.json says that there are none, so Wrangler would warn.
+    treeshake: { moduleSideEffects: false },
+    optimization: { inlineConst: false },
+    transform: { target: "es2022" },
+    // An import that does not resolve is only a warning by default.
+    onLog: (level, log, handle) => handle(level === "warn" ? "error" : level, log),
+    output: {
+      dir: dist,
+      preserveModules: true,
+      preserveModulesRoot: projectRoot,
+      // In a folder named node_modules, Node would not apply the `type` of Halo's package.json.
+      entryFileNames: ({ name }) => `${name.replaceAll("node_modules", "vendor")}.js`,
+      sourcemap: true,
+      comments: { legal: false, jsdoc: false },
+    },
+  });
+  const files = output.flatMap((file) => (file.type === "chunk" ? file.moduleIds : [])).filter(path.isAbsolute);
+  return files.map((file) => path.relative(projectRoot, file).replaceAll(path.sep, "/"));
 }
 
 /** A source outside the project, such as a linked package, would put a path of this machine into the package. */
-function assertOwnSources({ inputs }: Metafile): void {
-  const outside = Object.keys(inputs).find((file) => file.startsWith("..") || path.isAbsolute(file));
+function assertOwnSources(sources: readonly string[]): void {
+  const outside = sources.find((file) => file.startsWith("..") || path.isAbsolute(file));
   if (outside !== undefined) throw new Error(`${outside} is outside the project: run \`npm ci\` first`);
 }
 
@@ -115,8 +73,8 @@ function writeLicences(sources: readonly string[]): void {
 }
 
 /**
- * Writes the declarations that the entry points need to `dist/types/`, and one beside each bundle: `wrangler types`
- * refers to the bundle itself.
+ * Writes the declarations that the entry points need to `dist/types/`, and one beside each entry point:
+ * `wrangler types` refers to the module itself.
  */
 function writeDeclarations(entryPoints: Readonly<Record<string, string>>): void {
   const all = mkdtempSync(path.join(tmpdir(), "halo-types-"));
@@ -131,8 +89,6 @@ function writeDeclarations(entryPoints: Readonly<Record<string, string>>): void 
     cpSync(path.join(all, file), target);
     const text = readFileSync(target, "utf8");
     for (const [, at = ""] of text.matchAll(/"(\.[^"]+)\.ts"/g)) files.add(path.join(path.dirname(file), `${at}.d.ts`));
-    // Users' compilers look for `x.d.ts` where a declaration imports `x.js`.
-    writeFileSync(target, text.replaceAll(/"(\.[^"]+)\.ts"/g, '"$1.js"'));
   }
   rmSync(all, { recursive: true });
   for (const [name, source] of Object.entries(entryPoints)) {

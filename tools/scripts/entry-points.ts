@@ -1,7 +1,7 @@
-// The entry points of the package. package.json lists their bundles in `exports`.
+// The entry points of the package. package.json lists their files in `exports`.
 
 /** Source of each entry point, by the name of its file in `dist/`. */
-export const LIBRARY = {
+export const ENTRY_FILES = {
   index: "client/index.ts",
   http: "client/adapters/http.ts",
   signing: "client/signing.ts",
@@ -18,13 +18,16 @@ export const LIBRARY = {
   opennext: "client/adapters/opennext.ts",
   astro: "client/adapters/astro.ts",
   "react-router": "client/adapters/react-router.ts",
+  worker: "worker/index.ts",
+  console: "worker/console.ts",
+  proxy: "worker/proxy.ts",
+  "kv-worker": "worker/kv.ts",
+  vitest: "cli/vitest.ts",
 };
-export const WORKER = { worker: "worker/index.ts", "kv-worker": "worker/kv.ts" };
-export const VITEST = { vitest: "cli/vitest.ts" };
 
 /** Source of each entry point, by the name under which users import it. */
 export const ENTRY_POINTS: Readonly<Record<string, string>> = Object.fromEntries(
-  Object.entries({ ...LIBRARY, ...WORKER, ...VITEST }).map(([name, source]) => [
+  Object.entries(ENTRY_FILES).map(([name, source]) => [
     name === "index" ? "halo-cache" : `halo-cache/${name.replace("kv-worker", "kv/worker")}`,
     source,
   ]),

@@ -103,7 +103,7 @@ const ACCESS = {
   },
   misconfigured: {
     meaning:
-      "A [setting](settings.md) is invalid, or the Worker lacks one of Halo's Durable Object classes. Every request fails. Only a caller with full access sees the cause in `detail`.",
+      "A [setting](settings.md) is invalid, or the Worker lacks one of Halo's Durable Object classes. Every request fails. Only a caller with full access sees the cause in `detail`. A handler without the proxy also answers this, with the cause, while `HALO_ORIGIN` is set.",
     action:
       "Correct what `detail` or the event `invalid_configuration` names, and deploy. See [A setting is invalid](runbooks.md#a-setting-is-invalid).",
   },

@@ -80,16 +80,18 @@ export const replicaViewSchema = named("ReplicaView", () =>
 );
 export type ReplicaView = z.infer<typeof replicaViewSchema>;
 
-const standbySchema = z
-  .object({
-    name: z.string(),
-    region: z.string(),
-    behindMs: z
-      .number()
-      .check(z.describe("The age of the oldest write that the standby may lack, or 0 if it is up to date.")),
-    behindMsMax: z.number().check(z.describe("The upper bound of `behindMs`, derived from HALO_STANDBY_SECONDS.")),
-  })
-  .check(z.describe("The standby that survives the loss of the home region. Omitted if the shard has none."));
+const standbySchema = z.lazy(() =>
+  z
+    .object({
+      name: z.string(),
+      region: z.string(),
+      behindMs: z
+        .number()
+        .check(z.describe("The age of the oldest write that the standby may lack, or 0 if it is up to date.")),
+      behindMsMax: z.number().check(z.describe("The upper bound of `behindMs`, derived from HALO_STANDBY_SECONDS.")),
+    })
+    .check(z.describe("The standby that survives the loss of the home region. Omitted if the shard has none.")),
+);
 
 export const shardViewSchema = named("ShardView", () =>
   z.object({
@@ -111,12 +113,14 @@ export const shardViewSchema = named("ShardView", () =>
 );
 export type ShardView = z.infer<typeof shardViewSchema>;
 
-const movePairSchema = z.object({
-  from: shardNumber,
-  to: shardNumber,
-  epoch: z.int(),
-  slots: z.int().check(z.describe("The number of slots that remain to be moved.")),
-});
+const movePairSchema = z.lazy(() =>
+  z.object({
+    from: shardNumber,
+    to: shardNumber,
+    epoch: z.int(),
+    slots: z.int().check(z.describe("The number of slots that remain to be moved.")),
+  }),
+);
 export type MovePair = z.infer<typeof movePairSchema>;
 
 export const clusterViewSchema = named("ClusterView", () =>
@@ -496,9 +500,11 @@ export type RegionsView = z.infer<typeof regionsSchema>;
 
 // --- verify ---
 
-export const verifyRequestSchema = z.strictObject({
-  shard: z.optional(shardNumber).check(z.describe("The shard to verify. Defaults to all shards.")),
-});
+export const verifyRequestSchema = z.lazy(() =>
+  z.strictObject({
+    shard: z.optional(shardNumber).check(z.describe("The shard to verify. Defaults to all shards.")),
+  }),
+);
 
 export const verifyViewSchema = named("VerifyView", () =>
   z.object({

@@ -24,12 +24,17 @@ export const PROBE_LOAD_CALLS_MAX = 900;
 /** The longest time for which `load` begins calls. */
 export const PROBE_LOAD_MS_MAX = 2_000;
 
-const scratch = z
-  .string()
-  .check(z.regex(/^[a-z0-9-]{1,32}$/), z.describe("The ID of a scratch object, which is no replica and has no data."));
-const anyObject = z
-  .string()
-  .check(z.regex(/^[a-z0-9.:-]{1,80}$/), z.describe("The name of a replica, or the ID of a scratch object."));
+const scratch = z.lazy(() =>
+  z
+    .string()
+    .check(
+      z.regex(/^[a-z0-9-]{1,32}$/),
+      z.describe("The ID of a scratch object, which is no replica and has no data."),
+    ),
+);
+const anyObject = z.lazy(() =>
+  z.string().check(z.regex(/^[a-z0-9.:-]{1,80}$/), z.describe("The name of a replica, or the ID of a scratch object.")),
+);
 const samples = count(1, PROBE_SAMPLES_MAX);
 
 export const experimentSchema = named("Experiment", () =>
@@ -71,32 +76,40 @@ export const experimentSchema = named("Experiment", () =>
 );
 export type Experiment = z.infer<typeof experimentSchema>;
 
-const timedCallSchema = z.object({
-  tookMs: z.number().check(z.describe("The duration of the call, on the edge's clock.")),
-  startedAt: z.number().check(z.describe("When the object began its work, on its own clock.")),
-  endedAt: z.number().check(z.describe("When the object ended its work, on its own clock.")),
-  colo: z.optional(z.string()).check(z.describe("The code of the object's data centre, if it is known.")),
-});
+const timedCallSchema = z.lazy(() =>
+  z.object({
+    tookMs: z.number().check(z.describe("The duration of the call, on the edge's clock.")),
+    startedAt: z.number().check(z.describe("When the object began its work, on its own clock.")),
+    endedAt: z.number().check(z.describe("When the object ended its work, on its own clock.")),
+    colo: z.optional(z.string()).check(z.describe("The code of the object's data centre, if it is known.")),
+  }),
+);
 export type TimedCall = z.infer<typeof timedCallSchema>;
 
-const workerPlaceSchema = z.object({
-  hasAsked: z.boolean().check(z.describe("False outside Cloudflare, unless `HALO_COLO_URL` is set.")),
-  colo: z.optional(z.string()).check(z.describe("The code of the Worker's data centre, if it was found.")),
-});
+const workerPlaceSchema = z.lazy(() =>
+  z.object({
+    hasAsked: z.boolean().check(z.describe("False outside Cloudflare, unless `HALO_COLO_URL` is set.")),
+    colo: z.optional(z.string()).check(z.describe("The code of the Worker's data centre, if it was found.")),
+  }),
+);
 export type WorkerPlace = z.infer<typeof workerPlaceSchema>;
 
-const bindingCallsSchema = z.object({
-  succeeded: z.int(),
-  hasFailed: z.boolean().check(z.describe("Whether the next call failed.")),
-});
+const bindingCallsSchema = z.lazy(() =>
+  z.object({
+    succeeded: z.int(),
+    hasFailed: z.boolean().check(z.describe("Whether the next call failed.")),
+  }),
+);
 export type BindingCalls = z.infer<typeof bindingCallsSchema>;
 
-const loadResultSchema = z.object({
-  servedAt: z
-    .array(z.array(z.number()))
-    .check(z.describe("For each object, when it served each call, on its own clock.")),
-  hasFailed: z.boolean().check(z.describe("Whether a call failed for another reason than overload.")),
-});
+const loadResultSchema = z.lazy(() =>
+  z.object({
+    servedAt: z
+      .array(z.array(z.number()))
+      .check(z.describe("For each object, when it served each call, on its own clock.")),
+    hasFailed: z.boolean().check(z.describe("Whether a call failed for another reason than overload.")),
+  }),
+);
 export type LoadResult = z.infer<typeof loadResultSchema>;
 
 export const experimentReplySchema = named("ExperimentReply", () =>

@@ -27,13 +27,15 @@ function change<Kind extends string, Shape extends z.core.$ZodShape>(kind: Kind,
 
 export const changeQuerySchema = z.strictObject({ dry_run: z.optional(queryFlag) });
 
-const slotMoves = z.array(
-  z.strictObject({
-    from: shardNumber,
-    to: shardNumber,
-    epoch: z.int(),
-    slots: z.int().check(z.describe("The number of slots.")),
-  }),
+const slotMoves = z.lazy(() =>
+  z.array(
+    z.strictObject({
+      from: shardNumber,
+      to: shardNumber,
+      epoch: z.int(),
+      slots: z.int().check(z.describe("The number of slots.")),
+    }),
+  ),
 );
 export const topologyReplySchema = named("TopologyReply", () =>
   z.strictObject({

@@ -1,7 +1,8 @@
 import { encode } from "@msgpack/msgpack";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { MalformedBytesError, UnsupportedFormatError } from "../../../durable/store/batch-codec.ts";
+import { UnsupportedFormatError } from "../../../common/format.ts";
+import { MalformedBytesError } from "../../../durable/store/batch-codec.ts";
 import {
   decodeMetadataRecord,
   EXTRAS,

@@ -1,6 +1,7 @@
 import { encode } from "@msgpack/msgpack";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { UnsupportedFormatError } from "../../../common/format.ts";
 import { NAMESPACE_CHARS_MAX } from "../../../common/keys/keyspace.ts";
 import {
   CONTENT_TYPE_BYTES_MAX,
@@ -15,7 +16,7 @@ import {
   TRANSACTION_OPERATIONS_MAX,
   VALUE_BYTES_MAX,
 } from "../../../common/keys/limits.ts";
-import { MalformedBytesError, UnsupportedFormatError } from "../../../durable/store/batch-codec.ts";
+import { MalformedBytesError } from "../../../durable/store/batch-codec.ts";
 import {
   decodeSnapshotChunk,
   encodeSnapshotChunk,

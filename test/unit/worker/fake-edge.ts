@@ -5,9 +5,11 @@ import { expect } from "vitest";
 import { MemoryBudget } from "../../../common/memory-budget.ts";
 import { detailsOf } from "../../../common/telemetry/error-details.ts";
 import { readSettings } from "../../../settings/read.ts";
+import { createConsole } from "../../../worker/admin/console/serve-console.ts";
 import type { AuditDetail } from "../../../worker/audit/audit.ts";
 import type { AuditLog } from "../../../worker/audit/audit-log.ts";
 import { createHttpApp } from "../../../worker/http-app.ts";
+import { cachingProxy } from "../../../worker/proxy/middleware.ts";
 import { edgeConfigOf } from "../../../worker/router/config.ts";
 import { createServices, type ServiceDeps } from "../../../worker/services.ts";
 import { createWorld } from "./fake-world.ts";
@@ -21,7 +23,7 @@ const VARIABLES = {
   HALO_TOKEN: TOKEN,
 };
 
-const APP = createHttpApp(undefined);
+const APP = createHttpApp({ proxy: cachingProxy });
 const CONTEXT: ExecutionContext = { waitUntil() {}, passThroughOnException() {}, props: {} };
 
 const PIECE = new Uint8Array(65_536);
@@ -55,7 +57,7 @@ export function setUp(
     auditLog,
     onInternalError: (error) => String(internalErrors.push(detailsOf(error).error)),
   });
-  const hono = deps.consoleFiles === undefined ? APP : createHttpApp(deps.consoleFiles);
+  const hono = deps.consoleFiles === undefined ? APP : createHttpApp({ console: createConsole(deps.consoleFiles) });
   const app = {
     routes: hono.routes,
     fetch: (request: Request, _env?: unknown, context = CONTEXT) => hono.fetch(request, services, context),

@@ -32,72 +32,80 @@ export const settingsSchema = z.record(z.string(), z.string());
  * The first line of a segment. Importers ignore unknown fields. So a field that they must understand needs a new format
  * version.
  */
-export const headerSchema = z.object({
-  halo: z.literal("export"),
-  version: z.int().check(z.minimum(1)),
-  cluster: z.string(),
-  /** The home that was exported. Absent: the request named none, so it is the main home. */
-  home: z.optional(z.string()),
-  /** The namespace that was exported. Null: all namespaces. */
-  namespace: z.nullable(z.string()),
-  startedMs: time,
-  /** The cursor at which the segment begins. Null: it begins with the first key. */
-  cursor: z.nullable(z.string()),
-  /** Only in the first segment. Absent in the export of one namespace, whose reader must not learn of the others. */
-  settings: z.optional(settingsSchema),
-});
+export const headerSchema = z.lazy(() =>
+  z.object({
+    halo: z.literal("export"),
+    version: z.int().check(z.minimum(1)),
+    cluster: z.string(),
+    /** The home that was exported. Absent: the request named none, so it is the main home. */
+    home: z.optional(z.string()),
+    /** The namespace that was exported. Null: all namespaces. */
+    namespace: z.nullable(z.string()),
+    startedMs: time,
+    /** The cursor at which the segment begins. Null: it begins with the first key. */
+    cursor: z.nullable(z.string()),
+    /** Only in the first segment. Absent in the export of one namespace, whose reader must not learn of the others. */
+    settings: z.optional(settingsSchema),
+  }),
+);
 export type ExportHeader = z.infer<typeof headerSchema>;
 
 const name = { key: keySchema, namespace: z.string() };
 
-export const partSchema = z.strictObject({
-  type: z.literal("part"),
-  ...name,
-  /** The version and size of the entry that this part belongs to. */
-  version: z.int().check(z.minimum(0)),
-  size: z.int().check(z.minimum(0)),
-  part: z.int().check(z.minimum(0), z.lt(PARTS_MAX)),
-  value: bytes,
-});
+export const partSchema = z.lazy(() =>
+  z.strictObject({
+    type: z.literal("part"),
+    ...name,
+    /** The version and size of the entry that this part belongs to. */
+    version: z.int().check(z.minimum(0)),
+    size: z.int().check(z.minimum(0)),
+    part: z.int().check(z.minimum(0), z.lt(PARTS_MAX)),
+    value: bytes,
+  }),
+);
 export type ExportPart = z.infer<typeof partSchema>;
 
-export const entrySchema = z.strictObject({
-  type: z.literal("entry"),
-  ...name,
-  /** The value. Absent: it is in the `part` lines before this line. */
-  value: z.optional(bytes),
-  parts: z.optional(z.int().check(z.minimum(1))),
-  size: z.int().check(z.minimum(0)),
-  contentType: z.string(),
-  /** The version in the exporting cluster. The importing cluster assigns a new one. */
-  version: z.int().check(z.minimum(0)),
-  modifiedMs: time,
-  expiresMs: z.optional(time),
-  staleMs: z.optional(time),
-  staleWhileRevalidateMs: z.optional(duration),
-  staleIfErrorMs: z.optional(duration),
-  slidingMs: z.optional(duration),
-  tags: z.optional(z.readonly(z.array(z.string().check(z.maxLength(TAG_CHARS_MAX))).check(z.maxLength(TAGS_MAX)))),
-  metadata: z.optional(z.string()),
-  sourceVersion: z.optional(z.int().check(z.minimum(0))),
-});
+export const entrySchema = z.lazy(() =>
+  z.strictObject({
+    type: z.literal("entry"),
+    ...name,
+    /** The value. Absent: it is in the `part` lines before this line. */
+    value: z.optional(bytes),
+    parts: z.optional(z.int().check(z.minimum(1))),
+    size: z.int().check(z.minimum(0)),
+    contentType: z.string(),
+    /** The version in the exporting cluster. The importing cluster assigns a new one. */
+    version: z.int().check(z.minimum(0)),
+    modifiedMs: time,
+    expiresMs: z.optional(time),
+    staleMs: z.optional(time),
+    staleWhileRevalidateMs: z.optional(duration),
+    staleIfErrorMs: z.optional(duration),
+    slidingMs: z.optional(duration),
+    tags: z.optional(z.readonly(z.array(z.string().check(z.maxLength(TAG_CHARS_MAX))).check(z.maxLength(TAGS_MAX)))),
+    metadata: z.optional(z.string()),
+    sourceVersion: z.optional(z.int().check(z.minimum(0))),
+  }),
+);
 export type ExportEntry = z.infer<typeof entrySchema>;
 
 const digest = z.string().check(z.regex(/^[0-9a-f]{64}$/));
-export const endSchema = z.strictObject({
-  type: z.literal("end"),
-  entries: z.int().check(z.minimum(0)),
-  endedMs: time,
-  /** Whether the export is complete. If not, the next segment begins at `cursor`. */
-  complete: z.boolean(),
-  /**
-   * The cursor of the next segment. Null if the export is complete, or if nothing could be read from the first key on.
-   */
-  cursor: z.nullable(z.string()),
-  /** Why the next segment has to read a key again. Absent: the export has advanced. */
-  stopped: z.optional(z.string()),
-  sha256: digest,
-});
+export const endSchema = z.lazy(() =>
+  z.strictObject({
+    type: z.literal("end"),
+    entries: z.int().check(z.minimum(0)),
+    endedMs: time,
+    /** Whether the export is complete. If not, the next segment begins at `cursor`. */
+    complete: z.boolean(),
+    /**
+     * The cursor of the next segment. Null if the export is complete, or if nothing could be read from the first key on.
+     */
+    cursor: z.nullable(z.string()),
+    /** Why the next segment has to read a key again. Absent: the export has advanced. */
+    stopped: z.optional(z.string()),
+    sha256: digest,
+  }),
+);
 export type ExportEnd = z.infer<typeof endSchema>;
 
 /** Why a file is refused. */
@@ -106,4 +114,4 @@ export interface FileFault {
   readonly detail: string;
 }
 
-export const lineSchema = z.discriminatedUnion("type", [partSchema, entrySchema]);
+export const lineSchema = z.lazy(() => z.discriminatedUnion("type", [partSchema, entrySchema]));

@@ -42,11 +42,3 @@ export const ROUTES: readonly Route[] = [
   probeRoutes,
   auditRoutes,
 ].flat();
-
-/**
- * The Worker's only way into the administrative code. In the package, that code is evaluated at the first call, so a
- * Worker that serves no HTTP does not build these routes and their schemas at start-up (tools/scripts/defer-chunk.ts).
- */
-export function loadRoutes(): readonly Route[] {
-  return ROUTES;
-}

@@ -13,7 +13,7 @@ import {
 } from "../../router/route.ts";
 import { EVERY_REPLY, HEADERS, type HeaderName, NUMERIC_HEADERS } from "../../router/route-headers.ts";
 import { components } from "../../v1/schemas/schema-parts.ts";
-import { loadRoutes } from "./all-routes.ts";
+import { ROUTES } from "./all-routes.ts";
 
 /** Problems that every request can have. */
 const COMMON_PROBLEMS: readonly ProblemSlug[] = [
@@ -90,7 +90,7 @@ export function openApiDocument(): object {
     servers: [{ url: "/" }],
     security: [{ token: [] }],
     paths: Object.fromEntries(
-      [...Map.groupBy(loadRoutes(), ({ path }) => path)].map(([path, routes]) => [path, pathItem(path, routes)]),
+      [...Map.groupBy(ROUTES, ({ path }) => path)].map(([path, routes]) => [path, pathItem(path, routes)]),
     ),
     components: {
       securitySchemes: {

@@ -1,4 +1,5 @@
 import { Halo } from "halo-cache";
+import { haloConsole } from "halo-cache/console";
 import { cache as cacheResponses } from "halo-cache/hono";
 import { httpCache } from "halo-cache/http";
 import { createHandler } from "halo-cache/worker";
@@ -6,7 +7,7 @@ import { type Context, Hono } from "hono";
 
 export { HaloDirectory, HaloEntrypoint, HaloReplica } from "halo-cache/worker";
 
-const cache = createHandler({ basePath: "/cache", console: true });
+const cache = createHandler({ basePath: "/cache", console: haloConsole });
 const app = new Hono<{ Bindings: Env }>();
 
 app.put("/prices/:name", async (c) => {
