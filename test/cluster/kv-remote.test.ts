@@ -11,7 +11,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { EXIT } from "../../cli/exit.ts";
 import { LOOPBACK } from "../../tools/local/ports.ts";
 import { projectRoot } from "../../tools/local/project.ts";
-import { createProject } from "../unit/cli/init-project.ts";
+import { createProject } from "../system/cli/init-project.ts";
 
 const props = { namespace: "kv.sessions", kv: "SESSIONS_KV", read: "kv" };
 const SERVICE = { service: "app", entrypoint: "HaloKV", props };

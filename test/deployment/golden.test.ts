@@ -40,7 +40,7 @@ beforeAll(async () => {
   const golden = await withCluster(VARIABLES, recordCluster, 1);
   writeGolden(FORMATS.max, golden);
   writeFileSync(fileOf(FORMATS.max, "measured.json"), `${JSON.stringify(measure(golden), null, 2)}\n`);
-}, 120_000);
+});
 
 const formats = Array.from({ length: FORMATS.max - FORMATS.min + 1 }, (_, at) => FORMATS.min + at);
 

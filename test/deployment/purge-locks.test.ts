@@ -3,9 +3,9 @@
 import { afterEach, expect, test, vi } from "vitest";
 import { EXIT } from "../../cli/exit.ts";
 import { text } from "../../client/index.ts";
+import { halo as command } from "../support/cli.ts";
 import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
-import { halo as command } from "../unit/cli/support.ts";
 
 const HOUR_MS = 3_600_000;
 const LIMIT = { limit: 1, windowMs: HOUR_MS, algorithm: "sliding_window" } as const;

@@ -46,6 +46,7 @@ process.on("disconnect", () => process.kill(-process.pid, "SIGKILL"));
 
 const [name = ""] = process.argv.slice(2);
 const vitest = await createVitest({
+  config: name === "workerd" ? "vitest.integration.config.ts" : "vitest.config.ts",
   project: [name],
   watch: false,
   maxWorkers: 1,

@@ -6,6 +6,7 @@ import { DEFAULT_TIMING } from "../../common/time/replica-timing.ts";
 import { regionsOfShard } from "../../routing/regions/home.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import { TopologyView } from "../../routing/topology/topology-view.ts";
+import { sweep } from "../support/effort.ts";
 import { Client } from "./clients.ts";
 import { Edge } from "./edge.ts";
 import type { Operation } from "./history.ts";
@@ -92,20 +93,25 @@ function isForAnyReplica(operation: Operation): boolean {
   return operation.level !== "bounded" || (operation.boundMs ?? 0) > ROUND_TRIP_MS;
 }
 
-test.each([1, 2, 3])("with seed %i, nothing is lost, and no request waits longer than for a failover", async (seed) => {
-  const run = new Run(seed);
-  const { loop, checks } = run.world;
-  await loop.run(1_000);
-  let isMoved = false;
-  run.moveHome("enam").then(() => {
-    isMoved = true;
-  }, checks.failed);
-  await loop.run(8_000);
-  checks.finished(run.history);
-  run.world.dispose();
-  expect([checks.violations, isMoved]).toEqual([[], true]);
-  expect(run.history.filter(({ outcome, returnedMs }) => Number.isFinite(returnedMs) && outcome !== "ok")).toEqual([]);
-  expect(run.longestMs("write") - ROUND_TRIP_MS).toBeLessThan(FAILOVER_MS);
-  // An edge that has not heard of the move asks a replica that has left, and then a new one on the other side.
-  expect(run.longestMs("read") - ROUND_TRIP_MS).toBeLessThan(ROUND_TRIP_MS + NEAR_MS);
-});
+test.each(sweep([1, 2, 3]))(
+  "with seed %i, nothing is lost, and no request waits longer than for a failover",
+  async (seed) => {
+    const run = new Run(seed);
+    const { loop, checks } = run.world;
+    await loop.run(1_000);
+    let isMoved = false;
+    run.moveHome("enam").then(() => {
+      isMoved = true;
+    }, checks.failed);
+    await loop.run(8_000);
+    checks.finished(run.history);
+    run.world.dispose();
+    expect([checks.violations, isMoved]).toEqual([[], true]);
+    expect(run.history.filter(({ outcome, returnedMs }) => Number.isFinite(returnedMs) && outcome !== "ok")).toEqual(
+      [],
+    );
+    expect(run.longestMs("write") - ROUND_TRIP_MS).toBeLessThan(FAILOVER_MS);
+    // An edge that has not heard of the move asks a replica that has left, and then a new one on the other side.
+    expect(run.longestMs("read") - ROUND_TRIP_MS).toBeLessThan(ROUND_TRIP_MS + NEAR_MS);
+  },
+);

@@ -2,6 +2,7 @@
 
 import { availableParallelism } from "node:os";
 import { describe, expect, it } from "vitest";
+import { sweep } from "../support/effort.ts";
 import { GAVE_UP } from "./checkers/report.ts";
 import { MUTANTS } from "./mutants/list.ts";
 import { mutatedSource, mutatedSources, worldsOf } from "./mutants/mutate.ts";
@@ -43,7 +44,7 @@ describe("mutants", () => {
     expect(() => mutatedSource(mutant, "x and x")).toThrow("occurs 2 times");
   });
 
-  it.each(QUICK)(`%s is caught within ${QUICK_RUNS} runs`, async (name) => {
+  it.each(sweep(QUICK))(`%s is caught within ${QUICK_RUNS} runs`, async (name) => {
     const mutant = MUTANTS.find((candidate) => candidate.name === name);
     if (mutant === undefined) throw new Error(`no mutant ${name}`);
     const caughtBy: string[] = [];

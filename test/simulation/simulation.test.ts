@@ -4,6 +4,7 @@
 import { availableParallelism } from "node:os";
 import { describe, expect, it } from "vitest";
 import type { Profile } from "../../tools/platform/profiles.ts";
+import { IS_FULL_EFFORT, scaled, sweep } from "../support/effort.ts";
 import { COUNTED, type Counted, coverageGaps, coverageTable, FULL_SEARCH_RUNS } from "./coverage.ts";
 import { PHASE_FAULT_KINDS, type PhaseFaultKind } from "./faulty-replica.ts";
 import { IDEAL_PLATFORM, platformOf } from "./platform-worlds.ts";
@@ -13,10 +14,10 @@ import seeds from "./seeds.json" with { type: "json" };
 import { simulate } from "./simulation.ts";
 import { drawSwarm, THEMES, WORKLOADS, type WorkloadName, workloadOf } from "./swarm.ts";
 
-/** The same ones in every test run: about half a minute of two cores. */
-const BATCH = Array.from({ length: 250 }, (_, at) => at + 1);
+/** The same ones in every test run. */
+const BATCH = seedsFrom(1, scaled(250));
 /** Runs without a storm, for each kind of faulty replica. Each takes about a tenth of a second. */
-const FAULT_RUNS = 20;
+const FAULT_RUNS = scaled(20);
 /** What is so rare that the batch may lack it is looked for in further seeds, a few at a time. */
 const FURTHER = { atOnce: 8, most: 400 };
 /** The workloads in which the rarest rows occur most often. Other rows are looked for in all worlds. */
@@ -43,7 +44,7 @@ const WORKLOAD_OF: Partial<Record<Counted, WorkloadName>> = {
   "wiped object sent a router on": "reshard",
 };
 /** A seed stands for the same run only on the platform on which it was found. Absent: the ideal one. */
-const KEPT: readonly { seed: number; workload?: string; platform?: string }[] = seeds;
+const KEPT: readonly { seed: number; workload?: string; platform?: string }[] = sweep(seeds);
 
 async function reportsOf(
   chosen: readonly number[],
@@ -138,7 +139,7 @@ describe("simulation", () => {
     expect(coverageGaps(runs.slice(1))).toEqual([]);
   });
 
-  it.each(WORKLOADS)(
+  it.each(sweep(WORKLOADS))(
     "keeps every promise in worlds of the workload %s that once broke one, or else in its first",
     async (name) => {
       const kept = await reportsOfKept(name);
@@ -150,11 +151,11 @@ describe("simulation", () => {
     },
   );
 
-  it.each(PHASE_FAULT_KINDS)("keeps every promise while one replica has the fault %s", async (fault) => {
+  it.each(sweep(PHASE_FAULT_KINDS))("keeps every promise while one replica has the fault %s", async (fault) => {
     const reports = await reportsOf(seedsFrom(1, FAULT_RUNS), availableParallelism(), undefined, undefined, fault);
     expect(reports.flatMap(({ seed, violations }) => violations.map((violation) => ({ seed, violation })))).toEqual([]);
     const row: Counted = fault === "busy" ? "busy leader stayed the leader" : `progress with a faulty leader: ${fault}`;
-    expect(reports.some(({ counts }) => counts[row] !== undefined)).toBe(true);
+    if (IS_FULL_EFFORT) expect(reports.some(({ counts }) => counts[row] !== undefined)).toBe(true);
   });
 
   it("keeps every promise in a batch of worlds in which every fault and every rare path occurs", async () => {
@@ -163,17 +164,23 @@ describe("simulation", () => {
     expect(broken.map(({ seed, violations }) => ({ seed, violations }))).toEqual([]);
     expect(reports.length).toBe(BATCH.length + KEPT.filter(({ workload }) => workload === undefined).length);
     expect(reports.filter(({ operations }) => operations === 0)).toEqual([]);
+    if (!IS_FULL_EFFORT) return;
     const seen = reports.map(({ counts }) => counts);
     const missing = () => coverageTable(seen).filter(({ runs }) => runs === 0);
     for (let done = 0; done < FURTHER.most; done += FURTHER.atOnce) {
       const [row] = missing();
       if (row === undefined) break;
       const further = seedsFrom(BATCH.length + 1 + done, FURTHER.atOnce);
-      seen.push(
-        ...(await reportsOf(further, availableParallelism(), WORKLOAD_OF[row.what])).map(({ counts }) => counts),
-      );
+      for (const { seed, violations, counts } of await reportsOf(
+        further,
+        availableParallelism(),
+        WORKLOAD_OF[row.what],
+      )) {
+        expect(violations, `seed ${seed} of the workload ${WORKLOAD_OF[row.what]}`).toEqual([]);
+        seen.push(counts);
+      }
     }
     expect(missing()).toEqual([]);
     expect(COUNTED.length).toBeGreaterThan(40);
-  }, 900_000);
+  });
 });

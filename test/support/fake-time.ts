@@ -34,3 +34,14 @@ export async function timed<T>(call: Promise<T>): Promise<{ result: T | Error; m
   for (await idle(); outcome === undefined; await idle()) await vi.advanceTimersToNextTimerAsync();
   return outcome;
 }
+
+/** A condition that does not hold after this much virtual time never will. */
+const CONDITION_MS_MAX = 10_000;
+
+/** Lets virtual or fake time pass until the condition holds. `vi.waitUntil` would wait in real time. */
+export async function passUntil(condition: () => boolean): Promise<void> {
+  for (let ms = 0; !condition(); ms++) {
+    if (ms >= CONDITION_MS_MAX) throw new Error(`the condition never held: ${condition}`);
+    await (vi.isFakeTimers() ? pass(1) : later(1, undefined));
+  }
+}

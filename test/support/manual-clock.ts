@@ -2,6 +2,9 @@
 
 import { TimerQueue } from "./timer-queue.ts";
 
+/** Vitest's fake timers replace the global. */
+const { setImmediate } = globalThis;
+
 /** Lets every promise that can settle do so. */
 export function settle(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));

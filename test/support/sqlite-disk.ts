@@ -25,7 +25,7 @@ export class SqliteDisk {
   /** Called before the first write of each turn. */
   onTurn: () => void = () => {};
   readonly #db: DatabaseSync;
-  readonly #statements = new Map<string, StatementSync>();
+  readonly #statements = new Map<string, { readonly statement: StatementSync; readonly hasRows: boolean }>();
   /** The instance that may use the disk, counted from 1. */
   #instance = 0;
   /** Turns that have written and are not known to be durable: each is a savepoint, numbered like this. */
@@ -62,7 +62,7 @@ export class SqliteDisk {
         },
         get databaseSize() {
           check();
-          return Number(disk.#db.prepare(SIZE_QUERY).get()?.size);
+          return Number(disk.#prepared(SIZE_QUERY).statement.get()?.size);
         },
       },
       transactionSync: (run) => {
@@ -128,12 +128,8 @@ export class SqliteDisk {
     if (REFUSED.test(query)) throw new Error(`not authorized: ${query}`);
     if (bindings.length > BINDINGS_MAX) throw new Error("too many SQL variables");
     const values = bindings.map(boundValue);
-    let statement = this.#statements.get(query);
-    if (statement === undefined) {
-      statement = this.#db.prepare(query);
-      this.#statements.set(query, statement);
-    }
-    if (statement.columns().length > 0) {
+    const { statement, hasRows } = this.#prepared(query);
+    if (hasRows) {
       return { rows: statement.all(...values).map(plainRow), rowsWritten: 0 };
     }
     this.#beginTurn();
@@ -141,6 +137,16 @@ export class SqliteDisk {
     if (/^\s*create table (?!if)/i.test(query)) return { rows: [], rowsWritten: 2 };
     // SQLite leaves the count of the last change as it was where a statement changes no rows.
     return { rows: [], rowsWritten: /^\s*(insert|update|delete|replace)\b/i.test(query) ? Number(changes) : 0 };
+  }
+
+  #prepared(query: string) {
+    let prepared = this.#statements.get(query);
+    if (prepared === undefined) {
+      const statement = this.#db.prepare(query);
+      prepared = { statement, hasRows: statement.columns().length > 0 };
+      this.#statements.set(query, prepared);
+    }
+    return prepared;
   }
 
   #beginTurn(): void {

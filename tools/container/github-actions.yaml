@@ -17,4 +17,4 @@ jobs:
       HALO_TOKEN: token-for-tests-only
     steps:
       - uses: actions/checkout@v7
-      - run: npm ci && npm test && npm run test:slow
+      - run: npm ci && npm test

@@ -1,4 +1,4 @@
-// Pure. What docs/operate/errors.md says about the slugs that only the client raises. test/unit/docs/errors.test.ts
+// Pure. What docs/operate/errors.md says about the slugs that only the client raises. test/system/docs/errors.test.ts
 // compares them with the client's code. Links are relative to that page.
 
 import type * as errors from "../../client/errors.ts";

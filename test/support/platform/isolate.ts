@@ -17,19 +17,32 @@ export type WorkerModule = Record<ClassName | "HaloEntrypoint", new (context: ob
   };
 };
 
-const { outputFiles } = await build({
-  entryPoints: ["worker/index.ts"],
-  absWorkingDir: projectRoot,
-  bundle: true,
-  write: false,
-  format: "cjs",
-  target: "es2024",
-  platform: "browser",
-  conditions: ["workerd", "worker", "browser"],
-  external: ["cloudflare:*", "node:*", "*.txt"],
-  define: { "process.env.NODE_ENV": '"production"' },
-  logLevel: "silent",
-});
+type ScopeKind = "edge" | "object";
+
+async function bundle(contents: string): Promise<string> {
+  const { outputFiles } = await build({
+    stdin: { contents, resolveDir: projectRoot },
+    absWorkingDir: projectRoot,
+    bundle: true,
+    write: false,
+    format: "cjs",
+    target: "es2024",
+    platform: "browser",
+    conditions: ["workerd", "worker", "browser"],
+    external: ["cloudflare:*", "node:*", "*.txt"],
+    define: { "process.env.NODE_ENV": '"production"' },
+    logLevel: "silent",
+  });
+  return outputFiles[0]?.text ?? "";
+}
+
+/** Objects get only their part of the Worker, because building the edge's routes and schemas takes most of a start. */
+const BUNDLES: Readonly<Record<ScopeKind, string>> = {
+  edge: await bundle('export * from "./worker/index.ts"; export { default } from "./worker/index.ts";'),
+  object: await bundle(
+    'export { ReplicaObject as HaloReplica, Directory as HaloDirectory } from "./durable/index.ts";',
+  ),
+};
 
 const GLOBALS = [
   "module",
@@ -43,22 +56,28 @@ const GLOBALS = [
 ] as const;
 
 /** The code of a Worker. */
-export type Release = (...globals: unknown[]) => void;
+export type Release = Readonly<Record<ScopeKind, (...globals: unknown[]) => void>>;
 
 /** This release, with each text of its bundle replaced. Throws unless the text occurs exactly once. */
 export function releaseWith(...edits: readonly (readonly [text: string, replacement: string])[]): Release {
-  let code = outputFiles[0]?.text ?? "";
-  for (const [text, replacement] of edits) code = edited(code, text, replacement);
-  return compileFunction(`"use strict";${code}`, [...GLOBALS], { filename: "worker.js" }) as Release;
+  let { edge, object } = BUNDLES;
+  for (const [text, replacement] of edits) {
+    const whole = edited(edge, text, replacement);
+    if (whole === undefined) throw new Error(`expected "${text}" in the bundle`);
+    [edge, object] = [whole, edited(object, text, replacement) ?? object];
+  }
+  const compile = (code: string) => compileFunction(`"use strict";${code}`, [...GLOBALS], { filename: "worker.js" });
+  return { edge: compile(edge), object: compile(object) } as Release;
 }
 
 /** The bundler adds digits to names that occur twice. The names in `replacement` get the same digits. */
-function edited(code: string, text: string, replacement: string): string {
+function edited(code: string, text: string, replacement: string): string | undefined {
   const variable = /(?<![.\w])[a-z_]\w*(?![\w:])/gi;
   const names: readonly string[] = text.match(variable) ?? [];
   const pattern = text.replace(/[^\w\s.:]/g, "\\$&").replace(variable, "($&\\d*)");
   const [match, ...others] = code.matchAll(new RegExp(pattern, "g"));
-  if (match === undefined || others.length > 0) throw new Error(`expected "${text}" exactly once in the bundle`);
+  if (match === undefined) return undefined;
+  if (others.length > 0) throw new Error(`expected "${text}" exactly once in the bundle`);
   const renamed = new Map(names.map((name, at) => [name, match[at + 1]]));
   return code.replace(match[0], () => replacement.replace(variable, (name) => renamed.get(name) ?? name));
 }
@@ -129,7 +148,7 @@ class Isolate {
       caches: scope.ports.caches ?? CACHES,
       Cloudflare: { compatibilityFlags: { handle_cross_request_promise_resolution: true } },
     };
-    scope.ports.release(...GLOBALS.map((name) => globals[name]));
+    scope.ports.release[scope.kind](...GLOBALS.map((name) => globals[name]));
     this.worker = module.exports as WorkerModule;
   }
 }
@@ -142,6 +161,7 @@ const idleIsolates = new WeakMap<VirtualTime, Isolate[]>();
 
 /** The life of an edge, or of one instance of an object, in an isolate of its own. */
 export class Scope {
+  readonly kind: ScopeKind;
   readonly ports: ScopePorts;
   /** Undefined for an edge, which always has a new isolate. */
   readonly #idleIsolates: Isolate[] | undefined;
@@ -150,7 +170,8 @@ export class Scope {
   #lastTimer = 0;
   #isEnded = false;
 
-  constructor(kind: "edge" | "object", ports: ScopePorts) {
+  constructor(kind: ScopeKind, ports: ScopePorts) {
+    this.kind = kind;
     this.ports = ports;
     if (!idleIsolates.has(ports.time)) idleIsolates.set(ports.time, []);
     this.#idleIsolates = kind === "object" ? idleIsolates.get(ports.time) : undefined;

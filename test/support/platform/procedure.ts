@@ -1,5 +1,5 @@
 // Follows a page of the documentation in a project folder, with the real CLI and a simulated deployment. The output that
-// the page shows is a snapshot: after a change of the CLI, `vitest run --project deployment procedures -u` rewrites it.
+// the page shows is a snapshot: after a change of the CLI, `npm run test:integration -- procedures -u` rewrites it.
 
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";

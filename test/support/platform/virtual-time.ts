@@ -1,6 +1,7 @@
 // One simulated clock for the platform, the client and the test. It only advances while the test waits for something.
 
 import { ManualClock, settle } from "../manual-clock.ts";
+import { hasRealWork } from "../real-work.ts";
 import { seedRandomness } from "./randomness.ts";
 
 /** A wait that has lasted this many timers never ends. */
@@ -37,22 +38,44 @@ export class VirtualTime {
 
   /** Puts the process's clocks, timers and randomness under this object's control. Returns the undo function. */
   install(seed: number): () => void {
-    const real = { setTimeout, clearTimeout, now: Date.now };
+    const real = { setTimeout, clearTimeout, setInterval, clearInterval, Date };
+    const realMethods = [Date.now, performance.now, AbortSignal.timeout] as const;
+    const clear = (timer?: { cancel?: () => void }) =>
+      timer?.cancel === undefined ? real.clearTimeout(timer as never) : timer.cancel();
     const restoreRandomness = seedRandomness(seed);
     Object.assign(globalThis, {
-      setTimeout: (run: () => void, ms = 0) => this.#clientTimer(ms, run),
-      clearTimeout: (timer?: { cancel?: () => void }) =>
-        timer?.cancel === undefined ? real.clearTimeout(timer as never) : timer.cancel(),
+      setTimeout: (run: (...args: unknown[]) => void, ms = 0, ...args: unknown[]) =>
+        this.#clientTimer(ms, () => run(...args)),
+      Date: new Proxy(Date, {
+        construct: (target, args, type) => Reflect.construct(target, args.length > 0 ? args : [Date.now()], type),
+      }),
+      setInterval: (run: () => void, ms: number) => this.#interval(ms, run),
+      clearTimeout: clear,
+      clearInterval: clear,
     });
     Date.now = () => Math.floor(this.nowMs);
     performance.now = () => this.nowMs;
+    AbortSignal.timeout = (ms) => {
+      const controller = new AbortController();
+      this.after(ms, () => controller.abort(new DOMException("The operation timed out.", "TimeoutError")));
+      return controller.signal;
+    };
     return () => {
       this.#waits.clear();
-      Object.assign(globalThis, { setTimeout: real.setTimeout, clearTimeout: real.clearTimeout });
-      Date.now = real.now;
-      Reflect.deleteProperty(performance, "now");
+      Object.assign(globalThis, real);
+      [Date.now, performance.now, AbortSignal.timeout] = realMethods;
       restoreRandomness();
     };
+  }
+
+  /** An interval never ends by itself, so it does not make time advance. */
+  #interval(ms: number, run: () => void) {
+    const tick = () => {
+      timer.cancel = this.after(ms, tick);
+      run();
+    };
+    const timer = { cancel: this.after(ms, tick) };
+    return timer;
   }
 
   #clientTimer(ms: number, run: () => void) {
@@ -80,8 +103,12 @@ export class VirtualTime {
     this.#isRunning = true;
     try {
       await settle();
-      for (; this.#waits.size > 0; this.#steps++) {
-        const [oldest = 0] = this.#steps % 1_024 === 0 ? this.#waits.values() : [this.#steps];
+      while (this.#waits.size > 0) {
+        if (hasRealWork()) {
+          await settle();
+          continue;
+        }
+        const [oldest = 0] = ++this.#steps % 1_024 === 0 ? this.#waits.values() : [this.#steps];
         if (this.#steps - oldest >= STEPS_MAX || !(await this.#clock.step()))
           throw new Error("the test waits for ever");
       }

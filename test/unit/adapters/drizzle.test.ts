@@ -14,6 +14,7 @@ import { tablesIn } from "../../../client/adapters/sql-tables.ts";
 import { Halo, HaloUnavailableError } from "../../../client/index.ts";
 import { createTestHalo, type TestHalo } from "../../../testing/index.ts";
 import { SeededRandom } from "../../simulation/random.ts";
+import { scaled } from "../../support/effort.ts";
 
 const MUTATION_MS = 5_000;
 /** Ages of markers have whole seconds. */
@@ -264,7 +265,7 @@ describe("old rows are not stored", () => {
   }
 
   test("in any order of the requests of queries and a mutation", async () => {
-    for (let seed = 0; seed < 100; seed++)
+    for (let seed = 0; seed < scaled(100); seed++)
       expect(await cachedAfterRace(new SeededRandom(seed)), `seed ${seed}`).toEqual([1]);
   });
 

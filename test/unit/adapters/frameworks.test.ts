@@ -9,6 +9,7 @@ import { haloIncrementalCache, haloTagCache } from "../../../client/adapters/ope
 import { haloSessionStorage, type SessionStrategy } from "../../../client/adapters/react-router.ts";
 import { Halo, HaloUnavailableError, text } from "../../../client/index.ts";
 import { createTestHalo } from "../../../testing/index.ts";
+import { passUntil } from "../../support/fake-time.ts";
 
 let halo: ReturnType<typeof createTestHalo>;
 const requests = new AsyncLocalStorage<object>();
@@ -106,7 +107,7 @@ describe("OpenNext", () => {
       const reply = Promise.withResolvers<undefined[]>();
       const getEntries = vi.spyOn(Halo.prototype, "getEntries").mockReturnValueOnce(reply.promise);
       const slow = tags.isStale(["a"], 1);
-      await vi.waitUntil(() => getEntries.mock.calls.length > 0, { timeout: 60_000 });
+      await passUntil(() => getEntries.mock.calls.length > 0);
       await tags.writeTags(["a"]);
       reply.resolve([undefined, undefined]);
       await slow;

@@ -13,6 +13,7 @@ import { KeyvHalo } from "../../../client/adapters/keyv.ts";
 import unstorageDriver from "../../../client/adapters/unstorage.ts";
 import { createTestHalo } from "../../../testing/index.ts";
 import { checkKey } from "../../../worker/http/key.ts";
+import { scaled } from "../../support/effort.ts";
 
 const halo = createTestHalo();
 beforeEach(() => halo.clear());
@@ -30,7 +31,7 @@ test("every name gets a key that Halo accepts, and that begins with the head of 
       expect(checkKey(key).ok).toBe(true);
       expect(key.startsWith(headOf(prefix))).toBe(true);
     }),
-    { numRuns: 1_000 },
+    { numRuns: scaled(1_000) },
   );
 });
 
@@ -114,7 +115,7 @@ test.for(Object.entries(LIBRARIES))(
         if (instance.keys !== undefined) expect((await instance.keys()).sort()).toEqual([...model.keys()].sort());
       }
     });
-    await fc.assert(property, { numRuns: 20 });
+    await fc.assert(property, { numRuns: scaled(20) });
   },
 );
 

@@ -1,6 +1,6 @@
 // Sessions that are large, that Halo refuses to store, or that several requests write at once.
 
-import { beforeEach, describe, expect, test, vi } from "vitest";
+import { beforeEach, describe, expect, test } from "vitest";
 import { haloSessionDriver } from "../../../client/adapters/astro.ts";
 import { haloStorage } from "../../../client/adapters/better-auth.ts";
 import { KeyvHalo } from "../../../client/adapters/keyv.ts";
@@ -10,6 +10,7 @@ import { Halo, HaloFullError } from "../../../client/index.ts";
 import type { HaloRequest } from "../../../client/transport.ts";
 import { createTestHalo } from "../../../testing/index.ts";
 import { authOn } from "../../support/better-auth.ts";
+import { passUntil } from "../../support/fake-time.ts";
 
 const LARGE = "x".repeat(1_200_000);
 
@@ -88,7 +89,7 @@ describe("Better Auth", () => {
     const auth = authOn({ ...storage, set }, { refreshes: true });
     const { cook, demote } = await withTwoAdmins(auth);
     const signedUpAt = Date.now();
-    await vi.waitUntil(() => Date.now() > signedUpAt, { interval: 1 });
+    await passUntil(() => Date.now() > signedUpAt);
     beforeNextWrite = demote;
     await auth.userOf(cook);
     expect((await auth.userOf(cook))?.role).toBe("user");

@@ -5,6 +5,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import type { ClientOperation } from "../../../tools/checkers/client-operation.ts";
 import { judge } from "../../../tools/checkers/judge.ts";
+import { scaled } from "../../support/effort.ts";
 
 const CLIENTS = 4;
 
@@ -50,7 +51,7 @@ test("a register's own history is never refused", () => {
     fc.property(steps, (plan) => {
       expect(judge(execute(plan)).violations).toEqual([]);
     }),
-    { numRuns: 300 },
+    { numRuns: scaled(300) },
   );
 });
 
@@ -68,6 +69,6 @@ test("a strong read that shows an older value than an acknowledged write before 
       );
       expect(judge(history).isGood).toBe(false);
     }),
-    { numRuns: 200 },
+    { numRuns: scaled(200) },
   );
 });

@@ -6,6 +6,7 @@ import {
   checkStrictSerializability,
   type ListTransaction,
 } from "../../../tools/checkers/transactions/strict-serializability.ts";
+import { scaled } from "../../support/effort.ts";
 
 /** `x=ab` reads the list a, b from x. `x+c` appends c. Without times, all transactions are concurrent. */
 function tx(steps: string, more: Partial<ListTransaction> = {}): ListTransaction {
@@ -86,6 +87,6 @@ test("finds an anomaly exactly if no serial order explains the history", () => {
     verdicts.add(isGood);
     return isGood === (namesIn(history).length === 0);
   });
-  fc.assert(agrees, { numRuns: 2_000 });
+  fc.assert(agrees, { numRuns: scaled(2_000) });
   expect(verdicts.size).toBe(2);
 });

@@ -4,6 +4,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { Halo, HaloInvalidRequestError, type Lifetime, op, type SetOptions, text } from "../../../client/index.ts";
+import { coverageBound, scaled } from "../../support/effort.ts";
 import { setUp, TOKEN } from "../worker/fake-edge.ts";
 import { from, stored } from "../worker/fake-world.ts";
 
@@ -98,7 +99,7 @@ test("the API accepts every request of the client, and a PUT and a batch operati
       expect(second).toEqual(first);
       accepted += Number(single);
     }),
-    { numRuns: 1_000 },
+    { numRuns: scaled(1_000) },
   );
-  expect(accepted).toBeGreaterThan(200);
+  expect(accepted).toBeGreaterThan(coverageBound(200));
 });

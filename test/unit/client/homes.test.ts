@@ -15,6 +15,7 @@ import { type ClientOptions, Halo, type HaloRequest, op } from "../../../client/
 import { finishKVMigration, haloKV } from "../../../client/kv/index.ts";
 import { RETRIES_MAX } from "../../../client/retry.ts";
 import { createTestHalo } from "../../../testing/index.ts";
+import { passUntil } from "../../support/fake-time.ts";
 
 const SYDNEY = { cf: { latitude: "-33.87", longitude: "151.21" } };
 const PERTH = { cf: { latitude: "-31.95", longitude: "115.86" } };
@@ -172,7 +173,7 @@ describe("while a home is down", () => {
     const gate = Promise.withResolvers<void>();
     const load = vi.fn((value: string) => gate.promise.then(() => value));
     const calls = ["oc", "enam", "oc"].map((home) => halo.at(home).getOrSet("k", () => load(home)));
-    await vi.waitFor(() => expect(load).toHaveBeenCalledTimes(2));
+    await passUntil(() => load.mock.calls.length === 2);
     gate.resolve();
     expect(await Promise.all(calls)).toEqual(["oc", "enam", "oc"]);
     expect(load).toHaveBeenCalledTimes(2);

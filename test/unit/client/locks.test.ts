@@ -8,6 +8,7 @@ import {
   HaloUnknownOutcomeError,
   type LockLease,
 } from "../../../client/index.ts";
+import { scaled } from "../../support/effort.ts";
 import { later } from "../../support/fake-time.ts";
 import { clientOf, connect } from "./connect.ts";
 import { TestEdge } from "./test-edge.ts";
@@ -210,7 +211,7 @@ describe("the holder of a lock", () => {
           }
         },
       ),
-      { numRuns: 200 },
+      { numRuns: scaled(200) },
     );
   });
 

@@ -4,6 +4,7 @@ import fc from "fast-check";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { type Halo, op, text } from "../../../client/index.ts";
 import type { Fetch } from "../../../client/transport.ts";
+import { coverageBound, scaled } from "../../support/effort.ts";
 import { later, pass, timed } from "../../support/fake-time.ts";
 import { clientOf } from "./connect.ts";
 import { TestEdge } from "./test-edge.ts";
@@ -89,6 +90,6 @@ test("a caller gets a load of its key that overlaps its call and began after the
     await timed(Promise.all(started));
     expect(problems).toEqual([]);
   });
-  await fc.assert(property, { numRuns: 100 });
-  expect(shared).toBeGreaterThan(30);
+  await fc.assert(property, { numRuns: scaled(100) });
+  expect(shared).toBeGreaterThan(coverageBound(30));
 });

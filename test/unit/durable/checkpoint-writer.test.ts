@@ -9,6 +9,7 @@ import type { KeyMutation } from "../../../durable/store/command.ts";
 import { Store } from "../../../durable/store/store.ts";
 import { DiskContent } from "../../simulation/disk.ts";
 import { SimStorage } from "../../simulation/sim-storage.ts";
+import { coverageBound, scaled } from "../../support/effort.ts";
 import { saveCheckpoint } from "../../support/save-checkpoint.ts";
 import { aimed, anyMutations, KEYS, logOf, slotOfTestKey } from "../store/arbitraries.ts";
 import { CheckpointLife, happenings } from "./checkpoint-life.ts";
@@ -115,9 +116,9 @@ describe("a checkpoint in slices", () => {
         life.restart();
         isAsReference();
       }),
-      { numRuns: 300 },
+      { numRuns: scaled(300) },
     );
-    expect(interrupted).toBeGreaterThan(300);
+    expect(interrupted).toBeGreaterThan(coverageBound(300));
   });
 
   it("of one slice is written in one turn", () => {

@@ -15,6 +15,7 @@ import { Store } from "../../../durable/store/store.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import type { Topology } from "../../../routing/topology/topology.ts";
 import { PLATFORM_ERRORS } from "../../../tools/platform/profiles.ts";
+import { scaled } from "../../support/effort.ts";
 import { compactAll, saveCheckpoint } from "../../support/save-checkpoint.ts";
 import { SMALL_STORAGE } from "../../support/small-storage.ts";
 import { SqliteDisk } from "../../support/sqlite-disk.ts";
@@ -110,7 +111,7 @@ test("the only voter reads the newest value or fails, and a repair keeps every r
     expect(listed.sort()).toEqual(kept.map((key) => `${key} ${storage.peek(slotOf(key), key)?.version}`).sort());
     disk.close();
   });
-  await fc.assert(property, { numRuns: 20, endOnFailure: true });
+  await fc.assert(property, { numRuns: scaled(20), endOnFailure: true });
   expect(Math.min(failedReads, frozen)).toBeGreaterThan(0);
 });
 

@@ -7,6 +7,7 @@ import {
   HOT_KEYS_MAX,
   HotKeys,
 } from "../../../durable/shard/admission/hot-keys.ts";
+import { scaled } from "../../support/effort.ts";
 
 const LIMIT = 100;
 const SECOND = 1_000;
@@ -62,7 +63,7 @@ describe("a hot key", () => {
         const nowMs = readFor(hot, START, 2 * SECOND, perSecond, (at) => `k${(at * 7_919) % keys}`);
         expect(hot.list(nowMs)).toEqual([]);
       }),
-      { numRuns: 30 },
+      { numRuns: scaled(30) },
     );
   });
 

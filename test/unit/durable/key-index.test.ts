@@ -8,6 +8,7 @@ import { type Listing, rangeOf } from "../../../common/keys/listing.ts";
 import { DEFAULT_STORAGE_LIMITS } from "../../../durable/persistence/sql-storage.ts";
 import type { KeyMutation } from "../../../durable/store/command.ts";
 import { slotOf } from "../../../routing/slots.ts";
+import { scaled } from "../../support/effort.ts";
 import { SqliteDisk } from "../../support/sqlite-disk.ts";
 import { MEMBERS, put, SqlReplica } from "./sql-replica.ts";
 
@@ -79,7 +80,7 @@ test("a range of the index has the model's keys in order, each with the head of 
       }
     }
   });
-  fc.assert(property, { numRuns: 40 });
+  fc.assert(property, { numRuns: scaled(40) });
 });
 
 test("a range costs a block of each run, however many other keys there are", () => {

@@ -7,6 +7,7 @@ import { ALLOWANCES_MAX } from "../../../durable/shard/writes/limit-path.ts";
 import type { LimitMutation } from "../../../durable/store/command.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
+import { scaled } from "../../support/effort.ts";
 import { batches, type Host, restarted, ShardGroup, T } from "./shard-group.ts";
 import { Shards } from "./transactions/shards.ts";
 
@@ -203,6 +204,6 @@ describe("a rate limit is exact", () => {
       const sum = [...taken.values()].reduce((total, cost) => total + cost, 0);
       expect(await remainingAt(leader, hour)).toBe(hour.limit - sum);
     });
-    await fc.assert(property, { numRuns: 60 });
+    await fc.assert(property, { numRuns: scaled(60) });
   });
 });

@@ -5,6 +5,7 @@ import { expect, test } from "vitest";
 import { SqlReplicaStorage } from "../../../durable/persistence/sql-storage.ts";
 import { type LogEntry, withChecksum } from "../../../durable/raft/log/entry.ts";
 import { EMPTY_STORE_STATE } from "../../../durable/store/store.ts";
+import { scaled, sweepBelow } from "../../support/effort.ts";
 import { SMALL_STORAGE } from "../../support/small-storage.ts";
 import { SqliteDisk } from "../../support/sqlite-disk.ts";
 import { ALL, MEMBERS } from "./sql-replica.ts";
@@ -54,14 +55,14 @@ test("the log is a list, also if it is cut or compacted inside a row", () => {
       }
       disk.close();
     }),
-    { numRuns: 40 },
+    { numRuns: scaled(40) },
   );
 });
 
 test("any flipped bit of a row cuts the log at its entry, and the replica remembers the row's last index", () => {
   const entries = [entry(1, 1), entry(2, 1), entry(3, 2)];
   const recordBits = 8 * 19;
-  for (let bit = 0; bit < 3 * recordBits; bit++) {
+  for (const bit of sweepBelow(3 * recordBits)) {
     const disk = new SqliteDisk();
     open(disk).appendLog(entries, 0);
     const { sql } = disk.open();

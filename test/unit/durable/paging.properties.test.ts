@@ -5,11 +5,12 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { SlotTransfer } from "../../../durable/shard/moves/slot-transfer.ts";
 import type { KeyMutation } from "../../../durable/store/command.ts";
+import { scaled } from "../../support/effort.ts";
 import { put, SqlReplica } from "./sql-replica.ts";
 
 /** The slot of `put`. */
 const SLOT = 3;
-const RUNS = { numRuns: 60 };
+const RUNS = { numRuns: scaled(60) };
 
 /** Names are prefixes of each other, so that different pairs have the same concatenation. */
 const names = fc.constantFrom("a", "aa", "ab", "b", "1:a", "é", "\uffff", "😀");

@@ -6,6 +6,7 @@ import { describe, expect, test } from "vitest";
 import type { StorageOptions } from "../../../durable/shard/host/replica-options.ts";
 import { PROTOCOL_VERSION, type WriteReply } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
+import { coverageBound, scaled } from "../../support/effort.ts";
 import { append, prefix, put, remove } from "../store/one-shard.ts";
 import { type Host, restarted, ShardGroup, T, textIn } from "./shard-group.ts";
 
@@ -152,8 +153,8 @@ test("any overlapping writes act as if each had waited for the one before, for r
     const next = await group.newLeader(group.hosts.slice(1));
     for (const key of KEYS) expect(textIn(await clock.until(next.read(key)))).toBe(states.at(-1)?.get(key));
   });
-  await fc.assert(property, { numRuns: 60 });
-  expect(overlaps).toBeGreaterThan(60);
+  await fc.assert(property, { numRuns: scaled(60) });
+  expect(overlaps).toBeGreaterThan(coverageBound(60));
 });
 
 test("any overlapping writes together stay within a quota, and leave its space to later ones", async () => {
@@ -180,7 +181,7 @@ test("any overlapping writes together stay within a quota, and leave its space t
     for (const key of KEYS) await clock.until(leader.put(key, ""));
     expect(kindOf(await clock.until(leader.put("a", "x".repeat(0.9 * QUOTA_BYTES))))).toBe("stored");
   });
-  await fc.assert(property, { numRuns: 60 });
+  await fc.assert(property, { numRuns: scaled(60) });
 });
 
 test("a voter sends its waiting writes to the candidate before that has won", async () => {

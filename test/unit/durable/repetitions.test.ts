@@ -12,6 +12,7 @@ import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
 import { type BatchMutation, PROTOCOL_VERSION, type WriteReply } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { withLists } from "../../../routing/topology/slot-moves.ts";
+import { sweep } from "../../support/effort.ts";
 import { CheckpointTable } from "../store/checkpoint-table.ts";
 import { type Host, restarted, ShardGroup } from "./shard-group.ts";
 
@@ -204,7 +205,7 @@ function isOfBatches(mutation: KeyMutation): mutation is BatchMutation {
 }
 
 describe("a repeated command gets its first answer", () => {
-  test.each(cases)("$kind, when $gate", async ({ close, command }) => {
+  test.each(sweep(cases))("$kind, when $gate", async ({ close, command }) => {
     const world = new World();
     const key = command === COMMANDS.limit ? world.limitKey : world.key;
     const leader = await world.group.lead(0, key);

@@ -10,6 +10,7 @@ import { SnapshotReceiver } from "../../../durable/shard/maintenance/snapshot-st
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
 import { hashBytes } from "../../../routing/hash.ts";
 import { StorageGoneError } from "../../simulation/sim-storage.ts";
+import { coverageBound, scaled, sweepBelow } from "../../support/effort.ts";
 import { SqliteDisk } from "../../support/sqlite-disk.ts";
 import { aimed, anyMutations, logOf } from "../store/arbitraries.ts";
 import { CheckpointTable } from "../store/checkpoint-table.ts";
@@ -108,7 +109,7 @@ describe("an instance that ends at any statement", () => {
     expect(states.at(-1)?.hardState.lost).toEqual({ index: 41, term: 9 });
     let ended = 0;
     for (const [at, { does, run }] of steps.entries()) {
-      for (let statement = 0; statement < (statements[at] ?? 0); statement++) {
+      for (const statement of sweepBelow(statements[at] ?? 0)) {
         const replica = new SqlReplica();
         for (const before of steps.slice(0, at)) {
           before.run(replica);
@@ -125,7 +126,7 @@ describe("an instance that ends at any statement", () => {
         ended += 1;
       }
     }
-    expect(ended).toBeGreaterThan(60);
+    expect(ended).toBeGreaterThan(coverageBound(60));
   });
 });
 
@@ -176,9 +177,9 @@ describe("a replica whose instance ends at any statement of any log", () => {
         expect(new SqlReplica(disk).store.stateHash()).toBe(reference.stateHash());
         disk.close();
       }),
-      { numRuns: 150 },
+      { numRuns: scaled(150) },
     );
-    expect(ended).toBeGreaterThan(50);
+    expect(ended).toBeGreaterThan(coverageBound(50));
   });
 });
 
@@ -255,7 +256,7 @@ describe("a snapshot that breaks off", () => {
         expect(new SqlReplica(disk).store.stateHash()).toBe(hash);
         disk.close();
       }),
-      { numRuns: 100 },
+      { numRuns: scaled(100) },
     );
   });
 });

@@ -4,6 +4,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import type { StorageLimits } from "../../../durable/persistence/sql-storage.ts";
+import { scaled } from "../../support/effort.ts";
 import { SMALL_STORAGE } from "../../support/small-storage.ts";
 import { SqliteDisk } from "../../support/sqlite-disk.ts";
 import { MEMBERS, put, SqlReplica, senderWith } from "./sql-replica.ts";
@@ -155,7 +156,7 @@ test.for(Object.entries({ "one row": SMALL_STORAGE, "several rows": SEVERAL_OF_E
         expect(life.read()).toEqual(life.values);
         expect(life.rowsWhenEmptied()).toBe(rowsOfNew);
       }),
-      { numRuns: 40 },
+      { numRuns: scaled(40) },
     );
   },
 );

@@ -3,6 +3,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { DEFAULT_NAMESPACE, storedKey } from "../../../common/keys/keyspace.ts";
+import { scaled } from "../../support/effort.ts";
 import { anyText } from "../../support/unicode.ts";
 import { type Host, restarted, ShardGroup, T } from "./shard-group.ts";
 
@@ -33,5 +34,5 @@ test("all replicas have the same keys and metadata, whatever their characters", 
     await group.clock.pass(T.heartbeatMs);
     expect(await metadataAt(restarted(leader))).toEqual(expected);
   });
-  await fc.assert(property, { numRuns: 15 });
+  await fc.assert(property, { numRuns: scaled(15) });
 });

@@ -8,7 +8,7 @@ import { haloKV } from "../../../client/kv/index.ts";
 import type { HaloRequest } from "../../../client/transport.ts";
 import { createTestHalo } from "../../../testing/test-halo.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
-import { halo as command } from "../cli/support.ts";
+import { halo as command } from "../../support/cli.ts";
 
 const ORIGIN = "https://halo.example";
 const now = () => Math.floor(Date.now() / 1_000);

@@ -10,6 +10,7 @@ import { GATE_CHECK_MS, KV_CHECK_MS } from "../../../client/kv/read-gate.ts";
 import type { KVMethods } from "../../../client/kv/types.ts";
 import type { HaloRequest } from "../../../client/transport.ts";
 import { SeededRandom } from "../../../tools/load/seeded-random.ts";
+import { scaled, sweepBelow } from "../../support/effort.ts";
 import { createWorld, pass } from "./world.ts";
 
 const SEEDS = 45;
@@ -142,35 +143,31 @@ const inKV = ({ kv }: World) => new Set([kv.text("a") ?? null]);
 test.each([
   ["a put", "new"],
   ["a delete", null],
-])(
-  "%s survives the isolate's death at every await, after an outage of Halo from every await",
-  async (_, value) => {
-    // An outage lasts for three seconds, so the work in the background sees Halo return.
-    const run = async (outageStep: number, deathStep: number) => {
-      const world = await backfilledWorld();
-      const schedule = new Schedule(world);
-      const write = schedule.write("kv", value);
-      let downUntil = 0;
-      const steps = await schedule.run(([first], step) => {
-        const stop = first as Stop;
-        if (step === outageStep) downUntil = Date.now() + 3_000;
-        return [stop, step === deathStep ? "die" : stop.at === "Halo" && Date.now() < downUntil ? "fail" : "continue"];
-      });
-      const label = `outage at step ${outageStep}, death at step ${deathStep}`;
-      if (deathStep === -1) expect([write.isAcknowledged, world.kv.text("a") ?? null], label).toEqual([true, value]);
-      await expectGuarantee(world, inKV(world), label);
-      return steps;
-    };
-    const steps = await run(-1, -1);
-    for (let outageStep = 1; outageStep < steps; outageStep++) await run(outageStep, -1);
-    // An outage after the first step only ends the write early, as a death does.
-    for (const outageStep of [-1, 0]) {
-      const count = await run(outageStep, -1);
-      for (let deathStep = 0; deathStep < count; deathStep++) await run(outageStep, deathStep);
-    }
-  },
-  120_000,
-);
+])("%s survives the isolate's death at every await, after an outage of Halo from every await", async (_, value) => {
+  // An outage lasts for three seconds, so the work in the background sees Halo return.
+  const run = async (outageStep: number, deathStep: number) => {
+    const world = await backfilledWorld();
+    const schedule = new Schedule(world);
+    const write = schedule.write("kv", value);
+    let downUntil = 0;
+    const steps = await schedule.run(([first], step) => {
+      const stop = first as Stop;
+      if (step === outageStep) downUntil = Date.now() + 3_000;
+      return [stop, step === deathStep ? "die" : stop.at === "Halo" && Date.now() < downUntil ? "fail" : "continue"];
+    });
+    const label = `outage at step ${outageStep}, death at step ${deathStep}`;
+    if (deathStep === -1) expect([write.isAcknowledged, world.kv.text("a") ?? null], label).toEqual([true, value]);
+    await expectGuarantee(world, inKV(world), label);
+    return steps;
+  };
+  const steps = await run(-1, -1);
+  for (const step of sweepBelow(steps - 1)) await run(step + 1, -1);
+  // An outage after the first step only ends the write early, as a death does.
+  for (const outageStep of [-1, 0]) {
+    const count = await run(outageStep, -1);
+    for (const deathStep of sweepBelow(count)) await run(outageStep, deathStep);
+  }
+});
 
 test("a write that a delete overtakes at any await never stays in Halo unnoticed", async () => {
   for (let overtakenAt = 0, isOvertaken = true; isOvertaken; overtakenAt++) {
@@ -191,7 +188,7 @@ test("a write that a delete overtakes at any await never stays in Halo unnoticed
     });
     await expectGuarantee(world, inKV(world), `overtaken at step ${overtakenAt}`);
   }
-}, 120_000);
+});
 
 /** Runs up to three concurrent writes, perhaps beside a step of a repair. Returns the writes. */
 async function runRound(world: World, random: SeededRandom, phases: readonly Phase[], round: number) {
@@ -223,7 +220,7 @@ async function runRound(world: World, random: SeededRandom, phases: readonly Pha
 }
 
 async function forEachSeed(run: (world: World, random: SeededRandom, label: string) => Promise<void>): Promise<void> {
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (let seed = 1; seed <= scaled(SEEDS); seed++) {
     const [world, random] = [await backfilledWorld(), new SeededRandom(seed)];
     world.kv.staleMs = () => random.below(2) * random.below(KV_STALE_MS);
     await run(world, random, `seed ${seed}`);
@@ -237,7 +234,7 @@ test("while KV answers the reads, only KV fails a write, and Halo never answers 
         expect(error, label).toMatch(/^$|^KV has failed|429/);
     await expectGuarantee(world, inKV(world), label);
   });
-}, 120_000);
+});
 
 test("beside isolates of the other phase, an acknowledged write gives way only to a concurrent or later one", async () => {
   await forEachSeed(async (world, random, label) => {
@@ -252,4 +249,4 @@ test("beside isolates of the other phase, an acknowledged write gives way only t
     }
     await expectGuarantee(world, allowed, label);
   });
-}, 120_000);
+});

@@ -3,6 +3,7 @@
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { finishKVMigration, haloKV } from "../../../client/kv/index.ts";
 import { GATE_CHECK_MS, KV_CHECK_MS } from "../../../client/kv/read-gate.ts";
+import { passUntil } from "../../support/fake-time.ts";
 import { createWorld, pass } from "./world.ts";
 
 const BACKFILL = { name: "backfill" } as const;
@@ -101,7 +102,7 @@ describe("concurrent requests of an isolate", () => {
     const { list, get, burst } = await isolateOf();
     list.mockReturnValueOnce(new Promise(() => undefined));
     void get();
-    await vi.waitUntil(() => list.mock.calls.length === 1, { timeout: 20_000 });
+    await passUntil(() => list.mock.calls.length === 1);
     const reads = burst();
     pass(GATE_CHECK_MS / 1_000);
     expect([new Set(await Promise.all(reads)), list.mock.calls.length]).toEqual([new Set(["1"]), 2]);

@@ -2,13 +2,14 @@
 // docs/understand/correctness.md, "Exhaustive search".
 
 import { expect, test } from "vitest";
+import { sweep } from "../../support/effort.ts";
 import { CONFIGURATIONS } from "./exhaustive/configurations.ts";
 import { search } from "./exhaustive/search.ts";
 
 /** A search that ends with fewer states has lost its steps. */
 const STATES_MIN = 200;
 
-test.each(Object.entries(CONFIGURATIONS))("every state is safe and can commit while %s", (_, configuration) => {
+test.each(sweep(Object.entries(CONFIGURATIONS)))("every state is safe and can commit while %s", (_, configuration) => {
   const { counterexample, states } = search(configuration);
   if (counterexample !== undefined) expect.fail(counterexample);
   expect(states).toBeGreaterThan(STATES_MIN);

@@ -5,6 +5,7 @@ import { describe, expect, test } from "vitest";
 import { changedMembership, type Membership } from "../../../durable/raft/log/membership.ts";
 import { isMembershipOf, type MembershipStep, nextMembershipStep } from "../../../durable/raft/membership-plan.ts";
 import { quorumSize } from "../../../routing/topology/quorum.ts";
+import { scaled } from "../../support/effort.ts";
 
 interface Situation {
   readonly self?: string;
@@ -216,7 +217,7 @@ describe("the plan as a whole", () => {
         expect(isSettled).toBe(true);
         expect(isMembershipOf(situation.listed, path.at(-1) as Membership)).toBe(true);
       }),
-      { numRuns: 300 },
+      { numRuns: scaled(300) },
     );
   });
 
@@ -232,7 +233,7 @@ describe("the plan as a whole", () => {
           }
         }
       }),
-      { numRuns: 300 },
+      { numRuns: scaled(300) },
     );
   });
 
@@ -251,7 +252,7 @@ describe("the plan as a whole", () => {
         const { voters } = changed.membership;
         expect(livingVoters(changed.membership, gone)).toBeGreaterThanOrEqual(quorumSize(voters.length));
       }),
-      { numRuns: 100 },
+      { numRuns: scaled(100) },
     );
   });
 

@@ -5,6 +5,7 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { InvariantError } from "../../../common/invariant.ts";
 import { decodeMembership, encodeMembership, type Membership } from "../../../durable/raft/log/membership.ts";
+import { scaled } from "../../support/effort.ts";
 
 const someIds = fc.array(fc.string({ maxLength: 12 }), { maxLength: 6 });
 const someMembership: fc.Arbitrary<Membership> = fc.record({ voters: someIds, learners: someIds });
@@ -40,7 +41,7 @@ describe("a membership entry", () => {
         return bytes;
       });
     fc.assert(fc.property(fc.oneof(fc.uint8Array({ maxLength: 40 }), cut, damaged), isReadOrBroken), {
-      numRuns: 1_000,
+      numRuns: scaled(1_000),
     });
   });
 });

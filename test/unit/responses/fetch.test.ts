@@ -9,6 +9,7 @@ import { INLINE_BYTES_MAX } from "../../../client/responses/record.ts";
 import { RESERVATION_MS, Recording } from "../../../client/responses/recording.ts";
 import { BODY_BYTES_MAX, STALE_SECONDS } from "../../../client/responses/rules/storing.ts";
 import { SHARE_BYTES_MAX } from "../../../common/memory-budget.ts";
+import { scaled } from "../../support/effort.ts";
 import { FRESH, PAGE, Site, stopDate } from "./site.ts";
 
 stopDate();
@@ -160,7 +161,7 @@ describe("attacks", () => {
       const alone = async (own: typeof headers) => (await site.visit({ headers: own }, `${PAGE}/${runs++}`)).body;
       expect([await alone(headers), await alone(shared)]).toContain((await site.visit({ headers })).body);
     });
-    await fc.assert(property, { numRuns: 60 });
+    await fc.assert(property, { numRuns: scaled(60) });
   });
 
   test("a trusted header selects as soon as one response varies by it", async () => {

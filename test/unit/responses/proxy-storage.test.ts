@@ -4,6 +4,7 @@ import { afterEach, expect, test, vi } from "vitest";
 import { storedKey } from "../../../common/keys/keyspace.ts";
 import { replicaSettings } from "../../../durable/object/replica-settings.ts";
 import { objectSettings } from "../../../settings/read.ts";
+import { passUntil } from "../../support/fake-time.ts";
 import { CollectedShard, put, range } from "../durable/collected-shard.ts";
 import { setUp } from "../worker/fake-edge.ts";
 import { from, readOk, stored } from "../worker/fake-world.ts";
@@ -41,8 +42,8 @@ test.for([true, false])("a large body is stored only at its second request; leng
   };
   const visit = async () => (await (await app.request("/film")).arrayBuffer()).byteLength;
   expect(await visit()).toBe(2 * MIB);
-  await vi.waitUntil(() => written.includes("release_fill"), { timeout: 10_000 });
+  await passUntil(() => written.includes("release_fill"));
   expect(written).not.toContain("stage");
   expect(await visit()).toBe(2 * MIB);
-  await vi.waitUntil(() => written.includes("stage"), { timeout: 10_000 });
+  await passUntil(() => written.includes("stage"));
 });

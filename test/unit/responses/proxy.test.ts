@@ -5,6 +5,7 @@ import { encodeRecord, keyOf, type StoredResponse, variantName } from "../../../
 import { judge } from "../../../client/responses/rules/storing.ts";
 import { PROXY_BOUND_MS, PROXY_PURGE_WAIT_MS } from "../../../common/http/response-keys.ts";
 import { askOrigin, UPLOAD_BYTES_PER_MS_MIN } from "../../../worker/proxy/origin.ts";
+import { passUntil } from "../../support/fake-time.ts";
 import { setUp } from "../worker/fake-edge.ts";
 import { from, readOk, stored } from "../worker/fake-world.ts";
 
@@ -63,7 +64,7 @@ test("race: a purge of the proxy's responses is acknowledged after the bound of 
   expect((await purge("values")).status).toBe(200);
   const acknowledged = vi.fn();
   const purged = purge("proxy").then(acknowledged);
-  await vi.waitUntil(() => audited.length === 2, { timeout: 30_000 });
+  await passUntil(() => audited.length === 2);
   await clock.pass(PROXY_BOUND_MS);
   expect(acknowledged).not.toHaveBeenCalled();
   await clock.pass(PROXY_PURGE_WAIT_MS - PROXY_BOUND_MS);
@@ -97,7 +98,7 @@ test.for([
     const body = new ReadableStream<Uint8Array>({
       async start(controller) {
         controller.enqueue(new TextEncoder().encode("early"));
-        // A real timer, because fake ones do not drive `AbortSignal.timeout`. It fires after that of the timeout.
+        // This timer fires after that of the timeout.
         await new Promise((resolve) => setTimeout(resolve, 150));
         request.signal.throwIfAborted();
         controller.enqueue(new TextEncoder().encode(" and late"));
@@ -135,7 +136,7 @@ test.for([304, 503])("race: a refresh that gets %i after the reply has ended hol
   const reply = await app.request("/page");
   expect((await reply.arrayBuffer()).byteLength).toBe(value.length);
   origin.resolve(new Response(null, { status, headers: { ETag: '"a"', "Cache-Control": "max-age=60" } }));
-  await vi.waitUntil(() => port.asked("write").length > 0, { timeout: 10_000 });
+  await passUntil(() => port.asked("write").length > 0);
   expect([budget.bytes, port.asked("read").length]).toEqual([0, 1]);
 });
 

@@ -11,6 +11,7 @@ import { withCompleted } from "../../../routing/topology/slot-moves.ts";
 import { buildTopology, slotsOfShard, type Topology } from "../../../routing/topology/topology.ts";
 import { changedTopology, successorProblem } from "../../../routing/topology/topology-change.ts";
 import { parseTopology, SHARD_NUMBER_MAX } from "../../../routing/topology/topology-parser.ts";
+import { scaled } from "../../support/effort.ts";
 
 function seed(shards: number): Topology {
   return buildTopology({ cluster: "test", replicas: 3, regions: ["weur"], shards });
@@ -70,7 +71,7 @@ describe("the plan of a resize", () => {
           expect(Math.min(...loads)).toBeGreaterThanOrEqual(SLOT_COUNT / Math.max(first, count) / 2);
         }
       }),
-      { numRuns: 15 },
+      { numRuns: scaled(15) },
     );
   });
 });

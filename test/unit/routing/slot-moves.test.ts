@@ -9,6 +9,7 @@ import { buildTopology, type SlotMove, type Topology } from "../../../routing/to
 import { changedTopology, successorProblem, type TopologyChange } from "../../../routing/topology/topology-change.ts";
 import { parseTopology } from "../../../routing/topology/topology-parser.ts";
 import { TopologyView } from "../../../routing/topology/topology-view.ts";
+import { scaled } from "../../support/effort.ts";
 
 const REGIONS: readonly Region[] = ["weur", "enam", "apac"];
 const SEED = buildTopology({ cluster: "test", replicas: 3, regions: REGIONS, shards: 4 });
@@ -203,7 +204,7 @@ describe("over any series of changes and reports", () => {
           topology = next;
         }
       }),
-      { numRuns: 40 },
+      { numRuns: scaled(40) },
     );
   });
 });

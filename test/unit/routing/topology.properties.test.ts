@@ -12,8 +12,9 @@ import { buildTopology, type Topology } from "../../../routing/topology/topology
 import { parseTopology, REPLICAS_PER_SHARD_MAX, SHARD_NUMBER_MAX } from "../../../routing/topology/topology-parser.ts";
 import { TopologyView } from "../../../routing/topology/topology-view.ts";
 import { TopologyHolder } from "../../../worker/shards/topology-holder.ts";
+import { scaled } from "../../support/effort.ts";
 
-const RUNS = { numRuns: 60 };
+const RUNS = { numRuns: scaled(60) };
 
 const someClusterName = fc.stringMatching(/^[a-z0-9-]{1,32}$/);
 const someGeneration = fc.integer({ min: 1, max: 999_999_999 });
@@ -91,7 +92,7 @@ describe("a topology document", () => {
         const parsed = parseTopology(document);
         expect(parsed).toEqual({ ok: false, problem: expect.stringContaining(": ") });
       }),
-      { numRuns: 300 },
+      { numRuns: scaled(300) },
     );
   });
 
@@ -135,7 +136,7 @@ describe("every slot has exactly one owner", () => {
         const view = new TopologyView(topology);
         for (let slot = 0; slot < SLOT_COUNT; slot++) expect(view.ownerOf(slot).shard).toBeLessThan(config.shards);
       }),
-      { numRuns: 20 },
+      { numRuns: scaled(20) },
     );
   });
 
@@ -175,7 +176,7 @@ describe("epochs only rise", () => {
           expect(holder.view.topology.cluster).toBe(topology.cluster);
         }
       }),
-      { numRuns: 30 },
+      { numRuns: scaled(30) },
     );
   });
 
@@ -189,7 +190,7 @@ describe("epochs only rise", () => {
         }
         expect(ownership.epoch).toBe(Math.max(3, ...epochs));
       }),
-      { numRuns: 30 },
+      { numRuns: scaled(30) },
     );
   });
 });
@@ -225,7 +226,7 @@ describe("a replica's name", () => {
         const identity = parseReplicaName(name);
         if (identity !== undefined) expect(replicaName(identity)).toBe(name);
       }),
-      { numRuns: 300 },
+      { numRuns: scaled(300) },
     );
   });
 });

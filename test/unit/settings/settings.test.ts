@@ -19,6 +19,7 @@ import {
 } from "../../../settings/read.ts";
 import { SETTINGS, type Setting } from "../../../settings/table.ts";
 import { edgeConfigOf } from "../../../worker/router/config.ts";
+import { scaled } from "../../support/effort.ts";
 
 function settingsOf(variables: Variables): Settings {
   const read = readSettings(variables);
@@ -170,7 +171,7 @@ describe("settings", () => {
         const { timing } = replicaSettings(objectSettings(variables));
         checkConfig({ ...timing, ...DEFAULT_LIMITS, roundTripMsMax: 0, id: "a", random: () => 0 });
       }),
-      { numRuns: 2_000 },
+      { numRuns: scaled(2_000) },
     );
   });
 

@@ -16,6 +16,7 @@ import {
 import { compareBytes } from "../../../durable/persistence/lsm/row.ts";
 import type { Entry, IdempotencyRecord } from "../../../durable/store/model/entry.ts";
 import { compareRows } from "../../../durable/store/model/rows.ts";
+import { scaled } from "../../support/effort.ts";
 
 const NO_ROWS = {
   metadataUpserts: [],
@@ -81,7 +82,7 @@ describe("rows of a checkpoint", () => {
         const byRecord = byRow || compareKeys(idA, idB);
         expect(sign(compareBytes(recordKey(slotA, a, idA), recordKey(slotB, b, idB)))).toBe(sign(byRecord));
       }),
-      { numRuns: 1_000 },
+      { numRuns: scaled(1_000) },
     );
   });
 });

@@ -6,6 +6,7 @@ import { CODEC_VERSION, decodeBatch, encodeBatch, MalformedBytesError } from "..
 import type { Batch, Outcome } from "../../../durable/store/command.ts";
 import { OUTCOME } from "../../../durable/store/model/outcomes.ts";
 import { decodeFrame, encodeFrame } from "../../../durable/store/schema/framing.ts";
+import { scaled } from "../../support/effort.ts";
 import { anyMutations, logOf, strangeMutations } from "./arbitraries.ts";
 
 const encodeOutcome = (outcome: Outcome) => encodeFrame(CODEC_VERSION, OUTCOME.toWire(outcome));
@@ -129,7 +130,7 @@ describe("bytes that cannot be read", () => {
         const isExpected = error instanceof MalformedBytesError || error instanceof UnsupportedFormatError;
         expect(error === undefined || isExpected).toBe(true);
       }),
-      { numRuns: 2_000 },
+      { numRuns: scaled(2_000) },
     );
   });
 
@@ -170,7 +171,7 @@ describe("bytes that cannot be read", () => {
           expect(decodeBatch(encodeBatch(read))).toEqual(read);
         } else if (!(error instanceof MalformedBytesError)) expect(error).toBeInstanceOf(UnsupportedFormatError);
       }),
-      { numRuns: 1_000 },
+      { numRuns: scaled(1_000) },
     );
   });
 

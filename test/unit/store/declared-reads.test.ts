@@ -7,6 +7,7 @@ import { ReadEstimates } from "../../../durable/shard/commit/read-estimates.ts";
 import type { Mutation, TransactionOperation } from "../../../durable/store/command.ts";
 import { COMMANDS } from "../../../durable/store/commands/table.ts";
 import { mutationBytes } from "../../../durable/store/mutations.ts";
+import { IS_FULL_EFFORT, scaled } from "../../support/effort.ts";
 import { aimed, anyMutations, logOf } from "./arbitraries.ts";
 import { append, increment, OneShard, put, remove, SLOT, START_MS, touch, transaction } from "./one-shard.ts";
 
@@ -52,9 +53,9 @@ it("every command reads and copies no more stored bytes than it declares", () =>
         }
       }
     }),
-    { numRuns: 60 },
+    { numRuns: scaled(60) },
   );
-  expect([...seen]).toEqual(expect.arrayContaining(COMMANDS.map(({ kind }) => kind)));
+  if (IS_FULL_EFFORT) expect([...seen]).toEqual(expect.arrayContaining(COMMANDS.map(({ kind }) => kind)));
 });
 
 it("replacing, deleting, evicting and comparing large values reads none of them", () => {

@@ -11,6 +11,7 @@ import {
   UnsupportedFormatError,
   WIRE_ARRAY_LENGTH_MAX,
 } from "../../../durable/store/schema/framing.ts";
+import { scaled } from "../../support/effort.ts";
 import { anyString } from "../../support/unicode.ts";
 
 describe("a frame", () => {
@@ -99,7 +100,7 @@ describe("a string in a frame", () => {
         expect(decodeFrame("thing", 1, encodeFrame(1, wire))).toEqual([one, 1, [null, [other, one]]]);
         expect(wire).toEqual([one, 1, [null, [other, one]]]);
       }),
-      { numRuns: 1_000 },
+      { numRuns: scaled(1_000) },
     );
   });
 });

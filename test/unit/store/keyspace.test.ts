@@ -16,6 +16,7 @@ import {
   userKey,
 } from "../../../common/keys/keyspace.ts";
 import { indexKeyOf, isInRange, rangeOf, storedKeyOf } from "../../../common/keys/listing.ts";
+import { scaled } from "../../support/effort.ts";
 
 const namespaces = fc.constantFrom("", "n", "ns", "my.name_space-1");
 /** Marks and their neighbours, surrogates and their neighbours, and anything. */
@@ -120,7 +121,7 @@ describe("compareKeys", () => {
       fc.property(texts, texts, (left, right) => {
         expect(Math.sign(compareKeys(left, right))).toBe(Math.sign(Buffer.compare(utf8(left), utf8(right))));
       }),
-      { numRuns: 1_000 },
+      { numRuns: scaled(1_000) },
     );
   });
 
@@ -147,7 +148,7 @@ describe("the range of a listing", () => {
         expect(isInRange(indexKeyOf(stored), rangeOf({ namespace: ALL_NAMESPACES, prefix: "" }))).toBe(true);
         expect(storedKeyOf(indexKeyOf(stored))).toBe(stored);
       }),
-      { numRuns: 2_000 },
+      { numRuns: scaled(2_000) },
     );
   });
 

@@ -2,6 +2,7 @@ import fc from "fast-check";
 import { LRUCache } from "lru-cache";
 import { expect, test } from "vitest";
 import { LruCache } from "../../../common/lru-cache.ts";
+import { scaled } from "../../support/effort.ts";
 
 const KEYS = [..."abcdefgh"];
 const someStep = fc.record({
@@ -28,7 +29,7 @@ test("it keeps the same entries as the package lru-cache", () => {
       expect([...cache.values()].sort()).toEqual([...model.values()].sort());
     }),
     // The same examples in every run, so that a quirk of the package cannot fail a run by chance.
-    { seed: 1, numRuns: 300 },
+    { seed: 1, numRuns: scaled(300) },
   );
 });
 

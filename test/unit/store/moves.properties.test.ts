@@ -15,6 +15,7 @@ import { isStale } from "../../../durable/store/model/lifetime.ts";
 import { slotBitmap } from "../../../durable/store/state/slots.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
 import { slotOf } from "../../../routing/slots.ts";
+import { coverageBound, scaled } from "../../support/effort.ts";
 import { CheckpointTable } from "./checkpoint-table.ts";
 import { append, increment, limit, prefix, purge, put, remove, SLOT, START_MS, tag, touch } from "./one-shard.ts";
 
@@ -395,10 +396,10 @@ describe("a slot that moves between two shards", () => {
         }
         if (world.shards[1].store.shardMetadata.slots.ownedSince(SLOT) > 0) made++;
       }),
-      { numRuns: RUNS },
+      { numRuns: scaled(RUNS) },
     );
     // Enough moves must complete, or the test would prove nothing.
-    expect(made).toBeGreaterThan(RUNS / 4);
+    expect(made).toBeGreaterThan(coverageBound(RUNS / 4));
   });
 });
 

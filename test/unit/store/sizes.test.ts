@@ -22,6 +22,7 @@ import { encodeBatch } from "../../../durable/store/batch-codec.ts";
 import type { Mutation, PutMutation } from "../../../durable/store/command.ts";
 import { accountedBytes, bytesReturned } from "../../../durable/store/model/sizes.ts";
 import { mutationBytes, mutationProblem } from "../../../durable/store/mutations.ts";
+import { scaled } from "../../support/effort.ts";
 import { anyMutations, strangeMutations } from "./arbitraries.ts";
 import { put, transaction } from "./one-shard.ts";
 
@@ -63,7 +64,7 @@ describe("mutationBytes", () => {
       fc.property(fc.oneof(anyMutations, strangeMutations), (mutation) => {
         expect(mutationBytes(mutation)).toBeGreaterThanOrEqual(wireBytes(mutation) - wireBytes());
       }),
-      { numRuns: 1_000 },
+      { numRuns: scaled(1_000) },
     );
   });
 

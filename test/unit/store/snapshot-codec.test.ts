@@ -34,6 +34,7 @@ import {
   idempotencyRecordBytes,
   metadataRecordBytes,
 } from "../../../durable/store/model/sizes.ts";
+import { scaled } from "../../support/effort.ts";
 import { entries, records } from "./row-arbitraries.ts";
 
 const STATE: SnapshotChunk["state"] = {
@@ -265,7 +266,7 @@ describe("snapshot chunks", () => {
           if (!(error instanceof MalformedBytesError)) expect(error).toBeInstanceOf(UnsupportedFormatError);
         }
       }),
-      { numRuns: 1_000 },
+      { numRuns: scaled(1_000) },
     );
   });
 

@@ -8,6 +8,7 @@ import type { Entry } from "../../../durable/store/model/entry.ts";
 import { fillRevision, fillToken } from "../../../durable/store/model/fill-token.ts";
 import { SLIDING_STEPS } from "../../../durable/store/model/lifetime.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
+import { coverageBound, scaled } from "../../support/effort.ts";
 import { aimed, anyMutations, forgettings, KEYS, logOf, mutations, purges, slotOfTestKey } from "./arbitraries.ts";
 import { CheckpointTable } from "./checkpoint-table.ts";
 import { StoreModel } from "./model.ts";
@@ -138,7 +139,7 @@ describe("the store against a naive model", () => {
         }
       }),
       // The rarest kind of outcome occurs in one of 25 logs.
-      { numRuns: 4 * RUNS },
+      { numRuns: scaled(4 * RUNS) },
     );
     // Every kind of outcome must occur, or it was not compared. Full tables are too large for these logs.
     expect([...seen].sort()).toEqual(ALL_OUTCOMES.filter((kind) => kind !== "table_full"));
@@ -160,7 +161,7 @@ describe("determinism", () => {
           [...store.shardMetadata.all()].sort((a, b) => (a.kind + a.name < b.kind + b.name ? -1 : 1));
         expect(byName(follower.store)).toEqual(byName(leader));
       }),
-      { numRuns: RUNS },
+      { numRuns: scaled(RUNS) },
     );
   });
 
@@ -177,7 +178,7 @@ describe("determinism", () => {
           expect(store.revision).toBe(reference.revision);
         }
       }),
-      { numRuns: RUNS },
+      { numRuns: scaled(RUNS) },
     );
   });
 });
@@ -221,7 +222,7 @@ describe("expiry", () => {
         expect(store.read(1, "a", expiresMs - 1) !== undefined).toBe(isEverAlive);
         expect(store.read(1, "a", Math.max(0, expiresMs - 1 - offsetMs)) !== undefined).toBe(isEverAlive);
       }),
-      { numRuns: RUNS },
+      { numRuns: scaled(RUNS) },
     );
   });
 
@@ -252,7 +253,7 @@ describe("expiry", () => {
         }
         expect(expiries.size).toBeLessThanOrEqual(1 + (nowMs - 1_000) / step);
       }),
-      { numRuns: RUNS },
+      { numRuns: scaled(RUNS) },
     );
   });
 });
@@ -282,7 +283,7 @@ describe("idempotent retries", () => {
         expect(visibleEntries(often.store)).toEqual(visibleEntries(once.store));
         expect(often.store.state).toEqual(once.store.state);
       }),
-      { numRuns: RUNS },
+      { numRuns: scaled(RUNS) },
     );
   });
 });
@@ -354,10 +355,10 @@ describe("purges", () => {
           }
         }
       }),
-      { numRuns: RUNS },
+      { numRuns: scaled(RUNS) },
     );
     // Both cases must occur often, or the test would prove nothing.
-    expect(Math.min(accepted, refusedForPurge)).toBeGreaterThan(RUNS / 10);
+    expect(Math.min(accepted, refusedForPurge)).toBeGreaterThan(coverageBound(RUNS / 10));
   });
 
   it("can be forgotten up to the version of the oldest remaining row without any effect on reads", () => {
@@ -381,7 +382,7 @@ describe("purges", () => {
           expect([0, store.clockMs + laterMs].map((nowMs) => visibleEntries(store, nowMs))).toEqual(before);
         },
       ),
-      { numRuns: RUNS },
+      { numRuns: scaled(RUNS) },
     );
   });
 });

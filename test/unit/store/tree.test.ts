@@ -7,6 +7,7 @@ import { type BlockAddress, compareBytes, type Row } from "../../../durable/pers
 import type { Run } from "../../../durable/persistence/lsm/run-reader.ts";
 import type { BlockStorage } from "../../../durable/persistence/lsm/segment.ts";
 import { Tree, type TreeLimits } from "../../../durable/persistence/lsm/tree.ts";
+import { coverageBound, scaled } from "../../support/effort.ts";
 
 const LIMITS: TreeLimits = {
   blockBytes: 40,
@@ -143,10 +144,10 @@ describe("the tree", () => {
         const used = tree.runs.flatMap(({ segments }) => segments.flatMap(({ id, blobs }) => [id, ...blobs]));
         expect(disk.ids().toSorted()).toEqual(used.toSorted());
       }),
-      { numRuns: 500 },
+      { numRuns: scaled(500) },
     );
-    expect(merges).toBeGreaterThan(500);
-    expect(endings).toBeGreaterThan(200);
+    expect(merges).toBeGreaterThan(coverageBound(500));
+    expect(endings).toBeGreaterThan(coverageBound(200));
   });
 });
 

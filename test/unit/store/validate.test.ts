@@ -29,6 +29,7 @@ import { decodeBatch, encodeBatch } from "../../../durable/store/batch-codec.ts"
 import type { Mutation } from "../../../durable/store/command.ts";
 import { mutationProblem } from "../../../durable/store/mutations.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
+import { coverageBound, scaled } from "../../support/effort.ts";
 import { anyMutations, strangeMutations } from "./arbitraries.ts";
 import { CheckpointTable } from "./checkpoint-table.ts";
 import {
@@ -502,9 +503,9 @@ describe("a mutation of any form", () => {
         const delta = leader?.checkpointDelta();
         expect(follower?.checkpointDelta()).toEqual(delta);
       }),
-      { numRuns: 1_000 },
+      { numRuns: scaled(1_000) },
     );
-    expect(Math.min(accepted, refused)).toBeGreaterThan(50);
+    expect(Math.min(accepted, refused)).toBeGreaterThan(coverageBound(50));
   });
 });
 

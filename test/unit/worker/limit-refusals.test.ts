@@ -5,6 +5,7 @@ import { beforeEach, expect, test } from "vitest";
 import type { LimitMutation } from "../../../durable/store/command.ts";
 import { REFUSALS_BYTES_MAX, withLimitRefusals } from "../../../worker/client-stack/limit-refusals.ts";
 import type { ShardClient } from "../../../worker/shards/operations.ts";
+import { coverageBound, scaled } from "../../support/effort.ts";
 import { settle } from "../../support/manual-clock.ts";
 import { limit, OneShard } from "../store/one-shard.ts";
 
@@ -108,8 +109,8 @@ test("in any order of replies, the edge refuses by itself only what the shard wo
       }
     },
   );
-  await fc.assert(property, { numRuns: 500 });
-  expect(repeated).toBeGreaterThan(100);
+  await fc.assert(property, { numRuns: scaled(500) });
+  expect(repeated).toBeGreaterThan(coverageBound(100));
 });
 
 test("a refusal that a refund has overtaken does not replace a later one", async () => {

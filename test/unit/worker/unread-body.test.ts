@@ -1,8 +1,9 @@
 // A refusal must leave after the body that it refuses. Otherwise the client sees a broken pipe.
 // test/cluster/refusals.test.ts shows that real clients then get it.
 
-import { describe, expect, test, vi } from "vitest";
+import { describe, expect, test } from "vitest";
 import { DISCARDED_BYTES_MAX, DISCARDING_MS_MAX, LARGE_BUFFERS_MAX } from "../../../worker/router/unread-body.ts";
+import { passUntil } from "../../support/fake-time.ts";
 import { endlessBody, setUp } from "./fake-edge.ts";
 
 const PIECES_AHEAD = 3 * 65_536;
@@ -74,7 +75,7 @@ describe("a reply to a request whose body was not read", () => {
     };
     for (const _round of [1, 2]) {
       const replies = Array.from({ length: 100 }, refuseStalled);
-      await vi.waitUntil(() => sizes.length === 100, { timeout: 10_000 });
+      await passUntil(() => sizes.length === 100);
       expect(sizes.splice(0).filter((size) => size !== 4_096)).toHaveLength(LARGE_BUFFERS_MAX);
       await clock.pass(DISCARDING_MS_MAX);
       await Promise.all(replies);

@@ -1,4 +1,4 @@
-// The searches of `npm test`. One more step multiplies the time of a search by three to five.
+// The searches of exhaustive.test.ts. One more step multiplies the time of a search by three to five.
 
 import type { Configuration } from "./search.ts";
 

@@ -1,8 +1,9 @@
 // Tokens with the scope `observe` see the cluster. They change nothing, and read no value.
 
-import { describe, expect, test, vi } from "vitest";
+import { describe, expect, test } from "vitest";
 import { SCOPES, type Scope } from "../../../../settings/principal.ts";
 import { readSetting } from "../../../../settings/read.ts";
+import { passUntil } from "../../../support/fake-time.ts";
 import { problemOf, setUp, TOKEN } from "../fake-edge.ts";
 import { connectionLost, from, readOk } from "../fake-world.ts";
 import { ROUTES } from "../routes.ts";
@@ -64,7 +65,8 @@ describe("an observer", () => {
     expect(refused).toMatchObject({ status: 403, detail: "the token lacks the scope read" });
     expect(port.calls).toEqual([]);
     void call("GET", "/admin/v1/keys/k", bearer(reader.token));
-    await vi.waitFor(() => expect(port.asked("read")).toEqual([0, 1, 2]));
+    await passUntil(() => port.asked("read").length >= 3);
+    expect(port.asked("read")).toEqual([0, 1, 2]);
   });
 
   test("sees the cluster as a whole, so its token has no namespaces and no prefixes", () => {

@@ -6,6 +6,7 @@ import { describe, expect, test } from "vitest";
 import { signUrl, type UrlToSign } from "../../../../client/signing.ts";
 import { SIGNED_URL_SECONDS_MAX } from "../../../../worker/auth/signed-urls.ts";
 import { targetIn } from "../../../../worker/http/key-target.ts";
+import { scaled } from "../../../support/effort.ts";
 import { problemOf, setUp } from "../fake-edge.ts";
 import { from, readOk, stored } from "../fake-world.ts";
 import { bearer, OTHER_SIGNING_KEY, SIGNING_KEY, scoped, tokensVariable } from "./tokens.ts";
@@ -159,7 +160,7 @@ describe("a signed URL", () => {
         const asked = port.calls.map(({ request }) => (request as { key: string }).key);
         expect(asked).toEqual([targetIn("", key).key]);
       }),
-      { numRuns: 200 },
+      { numRuns: scaled(200) },
     );
   });
 });

@@ -201,7 +201,7 @@ export const PROOFS: Readonly<Record<number, Readonly<Record<string, readonly st
   },
   39: { "test/cluster/proxy.test.ts": ["Halo's tokens never reach the origin, but the origin's own do"] },
   40: {
-    "test/unit/cli/gateway.test.ts": [
+    "test/system/cli/gateway.test.ts": [
       "another local user or web page reaches nothing without the token of this run",
       "a rebound host name or another origin is refused, even with the token",
     ],

@@ -9,6 +9,7 @@ import {
 } from "../../../../common/http/conditional.ts";
 import { entityTag } from "../../../../common/http/entity-tag.ts";
 import type { VersionMatch } from "../../../../common/keys/conditions.ts";
+import { scaled } from "../../../support/effort.ts";
 
 describe("entity tags in preconditions (RFC 9110 section 13.1)", () => {
   const table: { header: string; ifMatch: VersionMatch; ifNoneMatch: VersionMatch }[] = [
@@ -96,7 +97,7 @@ describe("any list of entity tags", () => {
           else for (const version of read.value) expect(header).toContain(entityTag(version));
         }
       }),
-      { numRuns: 500 },
+      { numRuns: scaled(500) },
     );
   });
 });

@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { formatHttpDate, parseHttpDateMs } from "../../../../common/http/http-date.ts";
+import { scaled } from "../../../support/effort.ts";
 
 const NOW_MS = Date.UTC(2026, 11, 18, 12);
 const parse = (text: string, nowMs = NOW_MS) => {
@@ -65,7 +66,7 @@ describe("an HTTP date", () => {
         expect(text).toBe(new Date(ms).toUTCString());
         expect(parseHttpDateMs(text, NOW_MS)).toBe(Math.floor(ms / 1_000) * 1_000);
       }),
-      { numRuns: 1_000 },
+      { numRuns: scaled(1_000) },
     );
   });
 });

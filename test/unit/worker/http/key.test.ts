@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 import { encodeKey } from "../../../../common/keys/key-path.ts";
 import { utf8Length } from "../../../../common/keys/utf8-length.ts";
 import { KEY_BYTES_MAX, keyOf } from "../../../../worker/http/key.ts";
+import { scaled } from "../../../support/effort.ts";
 
 const urlOf = (path: string) => `https://cache.example/v1/kv/${path}`;
 
@@ -75,7 +76,7 @@ describe("the key of a request", () => {
         const { origin, pathname } = new URL(urlOf(encodeKey(key)));
         expect(keyOf(origin + pathname.replaceAll(/\/+/g, "/").replace(/\/$/, ""))).toEqual({ ok: true, value: key });
       }),
-      { numRuns: 1_000 },
+      { numRuns: scaled(1_000) },
     );
   });
 
@@ -111,7 +112,7 @@ describe("the key of a request", () => {
         expect(read.value.isWellFormed() && read.value !== "").toBe(true);
         expect(keyOf(urlOf(encodeURIComponent(read.value)))).toEqual(read);
       }),
-      { numRuns: 500 },
+      { numRuns: scaled(500) },
     );
   });
 

@@ -7,6 +7,7 @@ import type { Provenance } from "../../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../../routing/slots.ts";
 import { createNearClient } from "../../../../worker/near-cache/near-client.ts";
 import type { ShardClient } from "../../../../worker/shards/operations.ts";
+import { coverageBound, scaled } from "../../../support/effort.ts";
 import { settle } from "../../../support/manual-clock.ts";
 import { createWorld, from } from "../fake-world.ts";
 import { FakeShared } from "./near-world.ts";
@@ -132,6 +133,6 @@ test("no entry hides a change that has ended in its isolate", async () => {
     expect(model.problems).toEqual([]);
     hits += model.hits;
   });
-  await fc.assert(property, { numRuns: 400 });
-  expect(hits).toBeGreaterThan(400);
+  await fc.assert(property, { numRuns: scaled(400) });
+  expect(hits).toBeGreaterThan(coverageBound(400));
 });

@@ -7,6 +7,7 @@ import type { KeyMutation } from "../../../../durable/store/command.ts";
 import type { Entry } from "../../../../durable/store/model/entry.ts";
 import type { FillReply, ReadReply, ReadRequest, WriteReply } from "../../../../durable/wire/protocol.ts";
 import { HOT_KEY_MS, NEAR_CACHE_VALUE_BYTES_MAX } from "../../../../worker/near-cache/near-client.ts";
+import { scaled } from "../../../support/effort.ts";
 import { setUp } from "../fake-edge.ts";
 import { from } from "../fake-world.ts";
 
@@ -168,6 +169,6 @@ test("NearCache answers as the replica would, for any conditions, ranges and ear
         }
       }
     }),
-    { numRuns: 100, examples: [[COOLING]] },
+    { numRuns: scaled(100), examples: [[COOLING]] },
   );
 });

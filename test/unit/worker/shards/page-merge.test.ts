@@ -6,6 +6,7 @@ import type { ScanItem, ScanOk } from "../../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../../routing/slots.ts";
 import { LAGGING_MAX, PageMerge, type PageRequest, ROUNDS_MAX } from "../../../../worker/shards/client/page-merge.ts";
 import type { ScanQuery } from "../../../../worker/shards/operations.ts";
+import { scaled } from "../../../support/effort.ts";
 import { from } from "../fake-world.ts";
 
 interface Row {
@@ -100,7 +101,7 @@ test("the pages have every live key once, in order, within their limits of items
     const live = rows.flatMap(({ isDead }, at) => (isDead ? [] : keyAt(at)));
     expect(seen).toEqual(query.reverse ? live.reverse() : live);
   });
-  fc.assert(property, { numRuns: 200 });
+  fc.assert(property, { numRuns: scaled(200) });
 });
 
 test.each([2, 16, 256])(

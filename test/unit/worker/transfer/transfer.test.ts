@@ -18,6 +18,7 @@ import { Importer, WRITE_ATTEMPTS_MAX } from "../../../../worker/admin/backup/im
 import { checkKey } from "../../../../worker/http/key.ts";
 import { targetIn } from "../../../../worker/http/key-target.ts";
 import { encodeCursor } from "../../../../worker/v1/schemas/cursor.ts";
+import { scaled } from "../../../support/effort.ts";
 import { NOW_MS, StoreClient } from "../store-client.ts";
 
 const SCOPE = { cluster: "tag", namespace: ALL_NAMESPACES, prefix: "" };
@@ -139,7 +140,7 @@ describe("what is exported", () => {
         });
         expect(contentOf(target)).toEqual(contentOf(client));
       }),
-      { numRuns: 60 },
+      { numRuns: scaled(60) },
     );
   });
 

@@ -1,8 +1,8 @@
 // The samples of a healthy cluster, and of planned changes.
 
-import { op } from "../../../client/index.ts";
-import { ORIGIN, TOKEN } from "../../support/platform/deployment.ts";
-import type { Cluster } from "../../support/platform/fixture.ts";
+import { op } from "../../../../client/index.ts";
+import { ORIGIN, TOKEN } from "../../../support/platform/deployment.ts";
+import type { Cluster } from "../../../support/platform/fixture.ts";
 import type { Scenario } from "./recorder.ts";
 
 export const CRON_MS = 10 * 60_000;

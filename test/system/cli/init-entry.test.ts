@@ -3,8 +3,8 @@
 import { describe, expect, test } from "vitest";
 import { EXIT } from "../../../cli/exit.ts";
 import { readWithWrangler } from "../../../cli/project/wrangler.ts";
+import { halo } from "../../support/cli.ts";
 import { createProject, type Project, refusalOf } from "./init-project.ts";
-import { halo } from "./support.ts";
 
 const CLASSES = 'export { HaloReplica, HaloDirectory, HaloEntrypoint, HaloAdmin } from "halo-cache/worker";\n';
 const flags = (...compatibility_flags: readonly string[]) => ({ compatibility_flags });

@@ -4,9 +4,9 @@ import { execFile } from "node:child_process";
 import path from "node:path";
 import { promisify } from "node:util";
 import { expect, test } from "vitest";
-import { setUp } from "../fake-edge.ts";
-import { from, readOk } from "../fake-world.ts";
-import { bearer } from "./tokens.ts";
+import { bearer } from "../../../unit/worker/access/tokens.ts";
+import { setUp } from "../../../unit/worker/fake-edge.ts";
+import { from, readOk } from "../../../unit/worker/fake-world.ts";
 
 const root = path.join(import.meta.dirname, "../../../..");
 const run = (...args: string[]) =>

@@ -16,9 +16,9 @@ import type { Region } from "../../../routing/regions/region.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { announce } from "../../../tools/local/running.ts";
 import type { ClusterView, CostView, ReplicaView } from "../../../worker/admin/admin-schemas.ts";
+import { halo } from "../../support/cli.ts";
+import { clusterView, replicaView, shardView } from "../../unit/cli/view.ts";
 import { createProject } from "./init-project.ts";
-import { halo } from "./support.ts";
-import { clusterView, replicaView, shardView } from "./view.ts";
 
 const homeIn = (region: Region) => [{ home: region, region }] as const;
 

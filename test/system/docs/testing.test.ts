@@ -3,8 +3,8 @@
 import * as vitest from "vitest";
 import * as client from "../../../client/index.ts";
 import * as testing from "../../../testing/index.ts";
-import { blocksOfPage, read } from "../docs/code-blocks.ts";
-import { runBlock } from "../docs/run-block.ts";
+import { blocksOfPage, read } from "./code-blocks.ts";
+import { runBlock } from "./run-block.ts";
 
 const PAGE = "docs/use/testing.md";
 const modules: Record<string, object> = { vitest, "halo-cache": client, "halo-cache/testing": testing };

@@ -2,12 +2,12 @@
 
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { EXIT } from "../../cli/exit.ts";
-import { runCli } from "../support/platform/cli.ts";
-import { ORIGIN } from "../support/platform/deployment.ts";
-import type { Cluster } from "../support/platform/fixture.ts";
-import { clientOf, lose, valuesIn } from "../support/platform/homes.ts";
-import { follow, inProject, type Reader } from "../support/platform/procedure.ts";
+import { EXIT } from "../../../cli/exit.ts";
+import { runCli } from "../../support/platform/cli.ts";
+import { ORIGIN } from "../../support/platform/deployment.ts";
+import type { Cluster } from "../../support/platform/fixture.ts";
+import { clientOf, lose, valuesIn } from "../../support/platform/homes.ts";
+import { follow, inProject, type Reader } from "../../support/platform/procedure.ts";
 
 const KEYS = 250;
 const STANDBY_MS = 60_000;

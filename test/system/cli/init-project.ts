@@ -5,7 +5,7 @@ import { mkdir, mkdtemp, readFile, realpath, rm, writeFile } from "node:fs/promi
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { onTestFinished } from "vitest";
-import { halo } from "./support.ts";
+import { halo } from "../../support/cli.ts";
 
 export const HEAD = { name: "app", main: "src/index.ts", compatibility_date: "2026-11-01" };
 

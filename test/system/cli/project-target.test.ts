@@ -7,8 +7,8 @@ import { unstable_readConfig } from "wrangler";
 import { EXIT } from "../../../cli/exit.ts";
 import { findProject } from "../../../cli/project/halo-project.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
+import { halo } from "../../support/cli.ts";
 import { createProject } from "./init-project.ts";
-import { halo } from "./support.ts";
 
 const proxy = { opened: [] as Record<string, unknown>[], open: 0, service: {} as object };
 

@@ -7,8 +7,8 @@ import type { Change, Config } from "../../../cli/project/change.ts";
 import { editedText } from "../../../cli/project/configuration.ts";
 import { readWithWrangler } from "../../../cli/project/wrangler.ts";
 import { writeSettings } from "../../../cli/transfer/settings.ts";
+import { halo } from "../../support/cli.ts";
 import { createProject, HEAD, type Project, refusalOf } from "./init-project.ts";
-import { halo } from "./support.ts";
 
 const OBJECT = { type: "durable-object", storage: "sqlite" };
 const MIGRATIONS = { migrations: [{ tag: "v1", new_sqlite_classes: ["Room"] }] };

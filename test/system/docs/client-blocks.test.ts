@@ -9,7 +9,7 @@ import * as client from "../../../client/index.ts";
 import * as kv from "../../../client/kv/index.ts";
 import * as signing from "../../../client/signing.ts";
 import * as testing from "../../../testing/index.ts";
-import { connect, URL_OF_TESTS } from "../client/connect.ts";
+import { connect, URL_OF_TESTS } from "../../unit/client/connect.ts";
 import { blocksOfDocstrings, blocksOfPage, find, read } from "./code-blocks.ts";
 import { runBlock } from "./run-block.ts";
 

@@ -7,6 +7,7 @@ import { fieldAt } from "../../../cli/project/change.ts";
 import { parseJsonc } from "../../../cli/project/jsonc.ts";
 import { parseToml } from "../../../cli/project/toml.ts";
 import { readSettings } from "../../../settings/read.ts";
+import { scaled } from "../../support/effort.ts";
 import { createProject, HEAD, type Project } from "./init-project.ts";
 
 const OWN = { vars: { MINE: "1" }, kv_namespaces: [{ binding: "KV", id: "0".repeat(32) }] };
@@ -110,5 +111,5 @@ test("each flag has its effect, --dry-run has none, and a second run changes not
     expect(await init(...argumentsOf({ ...flags, force: false }))).toEqual(after);
     expect(await init(...argumentsOf({ beside: flags.beside, env: flags.env }))).toEqual(after);
   });
-  await fc.assert(property, { numRuns: 40, endOnFailure: true });
+  await fc.assert(property, { numRuns: scaled(40), endOnFailure: true });
 });

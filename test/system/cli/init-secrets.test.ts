@@ -6,8 +6,8 @@ import { parseEnv } from "node:util";
 import { describe, expect, test } from "vitest";
 import { EXIT } from "../../../cli/exit.ts";
 import { ignoring } from "../../../cli/project/ignore-file.ts";
+import { halo } from "../../support/cli.ts";
 import { createProject, type Project, refusalOf } from "./init-project.ts";
-import { halo } from "./support.ts";
 
 /** Runs git in the project, without the settings of the user or of a hook that runs the tests. */
 function git({ directory }: Project, ...args: readonly string[]): string {

@@ -3,11 +3,11 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { expect } from "vitest";
-import { EXIT } from "../../../cli/exit.ts";
-import { EXPORT_LINE } from "../../../cli/init/entry-lines.ts";
-import { runCli } from "../../support/platform/cli.ts";
-import type { Variables } from "../../support/platform/deployment.ts";
-import type { Cluster } from "../../support/platform/fixture.ts";
+import { EXIT } from "../../../../cli/exit.ts";
+import { EXPORT_LINE } from "../../../../cli/init/entry-lines.ts";
+import { runCli } from "../../../support/platform/cli.ts";
+import type { Variables } from "../../../support/platform/deployment.ts";
+import type { Cluster } from "../../../support/platform/fixture.ts";
 
 export interface Scenario {
   /** Added to VARIABLES. */

@@ -7,8 +7,8 @@ import { readWithWrangler } from "../../../cli/project/wrangler.ts";
 import { Session, type Surroundings } from "../../../cli/session.ts";
 import { proxyConfigOf } from "../../../cli/wrangler/binding.ts";
 import { finishKVMigration, type KVJob } from "../../../client/kv/jobs.ts";
-import { createProject, refusalOf } from "../cli/init-project.ts";
-import { createWorld, pass } from "./world.ts";
+import { createWorld, pass } from "../../unit/kv/world.ts";
+import { createProject, refusalOf } from "./init-project.ts";
 
 const KV = [
   { binding: "OTHER", id: "1" },
@@ -82,7 +82,7 @@ describe("init --replace-kv", () => {
     for (const name of ["SESSIONS", "OTHER"]) await project.init("--beside", "--replace-kv", name);
     expect(JSON.parse(await project.read("wrangler.jsonc")).services).toContainEqual(serviceOf("app-halo"));
     expect(JSON.parse(await project.read("halo/wrangler.jsonc"))).toMatchObject({
-      main: "../node_modules/halo-cache/dist/kv-worker.js",
+      main: "../../unit/node_modules/halo-cache/dist/kv-worker.js",
       kv_namespaces: [RENAMED[1], { binding: "OTHER_KV", id: "1" }],
     });
   });

@@ -1,14 +1,14 @@
 // The broken states of the runbooks. Each scenario also takes the runbook's steps, and checks that they cure it.
 
 import { expect } from "vitest";
-import { EXIT } from "../../../cli/exit.ts";
-import { op, text } from "../../../client/index.ts";
-import { PLATFORM_ERRORS } from "../../../tools/platform/profiles.ts";
-import { damageEverywhere } from "../../support/platform/damage.ts";
-import { DataCentres } from "../../support/platform/data-centres.ts";
-import type { Cluster } from "../../support/platform/fixture.ts";
-import { releaseWith, THIS_RELEASE } from "../../support/platform/isolate.ts";
-import type { ObjectHost } from "../../support/platform/object-host.ts";
+import { EXIT } from "../../../../cli/exit.ts";
+import { op, text } from "../../../../client/index.ts";
+import { PLATFORM_ERRORS } from "../../../../tools/platform/profiles.ts";
+import { damageEverywhere } from "../../../support/platform/damage.ts";
+import { DataCentres } from "../../../support/platform/data-centres.ts";
+import type { Cluster } from "../../../support/platform/fixture.ts";
+import { releaseWith, THIS_RELEASE } from "../../../support/platform/isolate.ts";
+import type { ObjectHost } from "../../../support/platform/object-host.ts";
 import type { Scenario } from "./recorder.ts";
 import { CRON_MS, eventsOf, start } from "./routine.ts";
 

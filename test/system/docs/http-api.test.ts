@@ -10,7 +10,7 @@ import { promisify } from "node:util";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { seedRandomness } from "../../support/platform/randomness.ts";
-import { TestEdge } from "../client/test-edge.ts";
+import { TestEdge } from "../../unit/client/test-edge.ts";
 import { read } from "./code-blocks.ts";
 
 const PAGE = "docs/use/api.md";

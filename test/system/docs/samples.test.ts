@@ -5,7 +5,7 @@ import { globSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSyn
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { withCluster } from "../support/platform/fixture.ts";
+import { withCluster } from "../../support/platform/fixture.ts";
 import { CONFIGURATION_FAILURES, LIMITS, REPLICA_FAILURES } from "./samples/failures.ts";
 import { Recorder, type Scenario, VARIABLES } from "./samples/recorder.ts";
 import { ROUTINE } from "./samples/routine.ts";

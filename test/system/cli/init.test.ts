@@ -8,7 +8,7 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { EXIT } from "../../../cli/exit.ts";
 import { parseJsonc } from "../../../cli/project/jsonc.ts";
 import { parseToml } from "../../../cli/project/toml.ts";
-import { type Answer, halo, type Ran } from "./support.ts";
+import { type Answer, halo, type Ran } from "../../support/cli.ts";
 
 const JSONC = `{
   // My Worker.
@@ -294,7 +294,7 @@ describe("--beside", () => {
     expect(status, stdout).toBe(EXIT.ok);
     expect(parseJsonc(await read("halo/wrangler.jsonc"))).toMatchObject({
       name: "app-halo",
-      main: "../node_modules/halo-cache/dist/worker.js",
+      main: "../../unit/node_modules/halo-cache/dist/worker.js",
       exports: { HaloReplica: { storage: "sqlite" }, HaloDirectory: { storage: "sqlite" } },
       vars: { HALO_REPLICAS: "1" },
     });

@@ -1,10 +1,10 @@
 // Runs a command inside the test's process, and returns what it printed.
 
 import { PassThrough } from "node:stream";
-import type { Environment } from "../../../cli/connection.ts";
-import { createProgram } from "../../../cli/program.ts";
-import { run } from "../../../cli/run.ts";
-import type { Surroundings } from "../../../cli/session.ts";
+import type { Environment } from "../../cli/connection.ts";
+import { createProgram } from "../../cli/program.ts";
+import { run } from "../../cli/run.ts";
+import type { Surroundings } from "../../cli/session.ts";
 
 export interface Ran {
   readonly status: number;

@@ -1,0 +1,116 @@
+// `npm run test:integration`: the tests that need real time. CONTRIBUTING.md describes the projects.
+
+import { cloudflareTest } from "@cloudflare/vitest-plugin";
+import { defineConfig } from "vitest/config";
+import { prebundle } from "./test/workerd/prebundle.ts";
+
+/**
+ * Tokens for the tests in workerd, as hashes, like in a deployment. Each token is `halo_<id>_` and 32 times the letter
+ * s.
+ */
+const scopedTokens = [
+  {
+    id: "limited",
+    sha256: "8f0a8fd35b43a77769598090cc414dfccd5e3e2eed77b0eaf2fe72f8a45ad7e5",
+    scopes: ["read", "write", "purge"],
+    prefixes: ["mine/"],
+  },
+  {
+    id: "daily",
+    sha256: "05d346fa3ce8eb5486ea4e2d0144c6dbf8e858bcccd361dfc3e790c941c54a78",
+    scopes: ["read"],
+    quotaPerDay: 3,
+  },
+  { id: "admin", sha256: "cb095ba929ff0636912f072bf6bea0bca33531c43486c2df433cd97a4c2e668d", scopes: ["admin"] },
+];
+
+/** By default, `expect.poll` gives up after one second, which a busy machine may need for one request. */
+const expect = { poll: { timeout: 30_000 } };
+
+export default defineConfig({
+  test: {
+    // These tests face the real deadlines of the product, so nothing runs beside them.
+    maxWorkers: 1,
+    // Prints the log lines of failed tests only.
+    silent: "passed-only",
+    projects: [
+      {
+        test: {
+          name: "system",
+          expect,
+          include: ["test/system/**/*.test.ts"],
+          setupFiles: ["test/support/property-seed.ts"],
+          // The files share their modules, which include Wrangler.
+          isolate: false,
+          testTimeout: 300_000,
+          hookTimeout: 300_000,
+        },
+      },
+      {
+        plugins: [
+          prebundle(),
+          cloudflareTest({
+            // A verbose runtime prints every error that crosses an RPC call as "uncaught exception", even if the caller
+            // expects it.
+            verbose: false,
+            main: "./test/workerd/worker.ts",
+            wrangler: { configPath: "./wrangler.toml" },
+            miniflare: {
+              d1Databases: ["DB"],
+              // Miniflare's KV, with which test/workerd/api/kv.test.ts compares Halo.
+              kvNamespaces: ["KV"],
+              bindings: {
+                HALO_TOKEN: "token-of-the-tests",
+                HALO_SHARDS: "4",
+                HALO_TOKENS: JSON.stringify(scopedTokens),
+                HALO_SIGNING_KEY: "signing-key-of-the-tests-0123456789",
+                HALO_CORS_ORIGINS: "https://app.example.com",
+                HALO_QUIESCE_MS: "500",
+                HALO_HOT_KEY_PER_SECOND: "20",
+                HALO_SLOW_MS: "1",
+              },
+            },
+          }),
+        ],
+        test: {
+          name: "workerd",
+          expect,
+          include: ["test/workerd/**/*.test.ts"],
+          // A cached test file resolves no imports, so `prebundle` would not run, and the tests would use an old bundle.
+          fsModuleCache: false,
+          // These only end a test that hangs.
+          testTimeout: 120_000,
+          hookTimeout: 120_000,
+        },
+      },
+      {
+        test: {
+          name: "cluster",
+          expect,
+          include: ["test/cluster/**/*.test.ts"],
+          // The files share their modules, and so the bundle of the Worker.
+          isolate: false,
+          testTimeout: 300_000,
+          hookTimeout: 120_000,
+        },
+      },
+      {
+        test: {
+          name: "package",
+          include: ["test/package/*.test.ts"],
+          testTimeout: 300_000,
+          hookTimeout: 300_000,
+        },
+      },
+      {
+        test: {
+          name: "browser",
+          expect,
+          include: ["test/browser/**/*.test.ts"],
+          testTimeout: 180_000,
+          hookTimeout: 120_000,
+        },
+      },
+    ],
+  },
+});
