@@ -17,7 +17,7 @@ import { positionAfter, type Segment, type Survey, surveySegments } from "../sha
 import { printable } from "../terminal/escape.ts";
 import { Progress } from "../terminal/progress.ts";
 import { formatCount } from "../terminal/units.ts";
-import { differingSettings, linesOf, writeSettings } from "./settings.ts";
+import { differingSettings, linesOf, supportedSettings, writeSettings } from "./settings.ts";
 import { importBulk, isBulkFile } from "./wrangler-bulk.ts";
 
 export interface ImportOptions {
@@ -47,7 +47,7 @@ export async function importFrom(session: Session, file: string, options: Import
   });
   if (await isBulkFile(blob)) return await importBulk(session, file, options);
   const survey = await checkedSurvey(file, blob);
-  const exported = survey.segments[0]?.settings;
+  const exported = supportedSettings(survey.segments[0]?.settings, (text) => out.note(text));
   if (settings !== undefined) return printChanged(session, settings, await writeSettings(exported, settings, env));
   const segments = await routed(session, file, survey);
   const otherSettings = await differingSettings(session, exported);
@@ -114,7 +114,10 @@ async function routed(session: Session, file: string, { homes, segments }: Surve
 }
 
 function warnOfOtherMainHome({ out }: Session, segments: readonly Segment[], present: readonly HomeRow[]): void {
-  const exported = segments.find(({ cluster }) => homeOfCluster(cluster) === undefined)?.home;
+  const exported = supportedSettings(
+    segments.find(({ cluster }) => homeOfCluster(cluster) === undefined)?.home,
+    (text) => out.note(text),
+  );
   const main = present.find(({ isMain }) => isMain)?.home;
   if (exported === undefined || exported === main) return;
   out.note(

@@ -13,6 +13,27 @@ import { editedText, findConfiguration, writeConfiguration } from "../project/co
 import { checkEnvironment, placeOf } from "../project/environments.ts";
 import type { Session } from "../session.ts";
 
+/**
+ * Replaces the values that an export may have, but a deployment refuses, and tells `note` of each. The user cannot do
+ * that, because the file has a digest. No replacement weakens a guarantee.
+ */
+export function supportedSettings(exported: unknown, note: (text: string) => void): SettingTexts | undefined {
+  const parsed = validate(settingsSchema, exported);
+  if (!parsed.success) return undefined;
+  const settings = { ...parsed.data };
+  if (settings.HALO_DEFAULT_CONSISTENCY === "session") {
+    settings.HALO_DEFAULT_CONSISTENCY = "strong";
+    note("the export's HALO_DEFAULT_CONSISTENCY is session, which this version lacks: strong takes its place");
+  }
+  // An export has JSON without spaces.
+  const namespaces = settings.HALO_NAMESPACES?.replaceAll(/,"reads":"everywhere"|"reads":"everywhere",?/g, "");
+  if (namespaces !== undefined && namespaces !== settings.HALO_NAMESPACES) {
+    settings.HALO_NAMESPACES = namespaces;
+    note("the export's HALO_NAMESPACES has the field reads, which this version lacks: it is left out");
+  }
+  return settings;
+}
+
 /** Returns the names of the settings in which the cluster differs from the export. */
 export async function differingSettings(session: Session, exported: unknown): Promise<readonly string[]> {
   const wanted = validate(settingsSchema, exported);

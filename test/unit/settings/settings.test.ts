@@ -77,7 +77,7 @@ const WRONG: Readonly<Record<SettingName, readonly unknown[]>> = {
     '{"A": {"namespace": "a", "raed": "kv"}}',
     '{"A": {"namespace": "a", "read": "both"}}',
   ],
-  HALO_NAMESPACES: ["{", "[]", '{"Sessions": {}}', '{"a": {"ttl": 5}}'],
+  HALO_NAMESPACES: ["{", "[]", '{"Sessions": {}}', '{"a": {"ttl": 5}}', '{"a": {"reads": "everywhere"}}'],
   HALO_ORIGIN: ["a.test", "ftp://a.test", "https://a.test/path", "https://user@a.test", "https://a.test/?a"],
   HALO_ORIGIN_HOSTS: ["A.test", "a.test:80", "*.test"],
   HALO_ORIGIN_RULES: ["{}", '[{"path": "a"}]', '[{"path": "/*.js"}]', '[{"path": "/", "ttl": 5}]'],
