@@ -155,7 +155,7 @@ function createParts(services: AllServices) {
     states.replaced();
     commits.replacedBySnapshot(index);
   });
-  const transactions = new Transactions({ ...paths, waker });
+  const transactions = new Transactions(paths);
   const { eviction, options, ports } = services;
   const holders = [checkpoints, eviction, mover, transactions.coordinator, evictionWait];
   const memory = ports.memory?.join(options.name, { ...paths, holders });

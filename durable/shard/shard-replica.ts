@@ -9,6 +9,7 @@ import {
   type BatchReply,
   type BatchRequest,
   DEFAULT_URGENCY,
+  FINISHING_URGENCY,
   type FillReply,
   type FillRequest,
   type PartReply,
@@ -27,7 +28,7 @@ import {
   type WriteRequest,
 } from "../wire/protocol.ts";
 import type { QuorumAnswer, QuorumReadReply, QuorumReadRequest } from "../wire/quorum-read.ts";
-import type { StepRequest } from "../wire/transaction-step.ts";
+import { type StepRequest, slotOfStep } from "../wire/transaction-step.ts";
 import { RateGate } from "./admission/load-gate.ts";
 import { assembleReplica, type ReplicaParts } from "./assemble.ts";
 import { snapshotRefusal } from "./driver/peer-compatibility.ts";
@@ -44,6 +45,9 @@ import { TurnEnd } from "./turn-end.ts";
  * urgency. Writes to a hot key are refused once the replica has 70 % of the load that it accepts.
  */
 export const HOT_WRITE_URGENCY = 5;
+
+/** The keys of a request. Empty: it concerns the whole shard. */
+type Keys = readonly { readonly slot: number }[];
 
 export class ShardReplica {
   readonly #parts: ReplicaParts;
@@ -63,16 +67,12 @@ export class ShardReplica {
   // --- the edge's calls ---
 
   read(request: ReadRequest): ReadReply | Promise<ReadReply> {
-    this.#parts.demand?.noteCall(request, request.slot);
-    return this.#read(request);
+    return this.#admit(request, [request]) ?? this.#read(request);
   }
 
   #read(request: ReadRequest): ReadReply | Promise<ReadReply> {
-    const { damage, quorum, reads, requestTimer, waker } = this.#parts;
-    waker.checkLeader(request.slot);
+    const { damage, quorum, reads, requestTimer } = this.#parts;
     if (request.level === "strong") quorum.noteStrongRead();
-    const shed = this.#admit(request);
-    if (shed !== undefined) return shed;
     const reply = damage.reading(() => reads.read(request));
     // The platform's clock stands still within a turn, so a reply without a wait takes 0 ms.
     if (!(reply instanceof Promise)) return reply;
@@ -88,10 +88,10 @@ export class ShardReplica {
     requests: readonly ReadRequest[],
   ): readonly (ReadReply | undefined)[] | Promise<readonly (ReadReply | undefined)[]> {
     // The reads share one call. The first one stands for its slot.
-    const [first] = requests;
     const refusals = requests.reduce((sum, request) => sum + (request.refusals ?? 0), 0);
-    if (first !== undefined) this.#parts.demand?.noteCall({ refusals }, first.slot);
-    const replies = requests.map((request) => this.#read(request));
+    const replies = requests.map(
+      (request, at) => this.#admit({ ...request, refusals }, [request], { isCall: at === 0 }) ?? this.#read(request),
+    );
     if (replies.every((reply) => reply instanceof Promise)) return Promise.all(replies).then(fitting);
     return fitting(
       replies.map((reply) => {
@@ -104,18 +104,16 @@ export class ShardReplica {
   }
 
   quorumRead(request: QuorumReadRequest): QuorumReadReply | Promise<QuorumReadReply> {
-    const { members, mover, quorum, waker } = this.#parts;
-    this.#parts.demand?.noteCall(request, sharedSlot(request.keys));
-    const [first] = request.keys;
-    // An interrupted change of members or slots continues at the next request, even if all requests are reads.
-    if (first !== undefined && !(members.isSettled && mover.isSettled)) waker.checkLeader(first.slot);
+    const { damage, members, mover, quorum } = this.#parts;
+    // A quorum read needs no leader. But an interrupted change of members or slots does, even if all requests are reads.
+    const checksLeader = !(members.isSettled && mover.isSettled);
     const answer = () => {
       const reply = quorum.answer(request);
       if (reply.status !== "ok") return reply;
       const fill = quorum.fillAfter(request, reply);
       return fill === undefined ? reply : this.#withFill(reply, fill);
     };
-    return this.#admit(request) ?? this.#parts.damage.reading(answer);
+    return this.#admit(request, request.keys, { checksLeader }) ?? damage.reading(answer);
   }
 
   /** If the fill does not complete, the answer still counts towards the edge's majority. */
@@ -125,11 +123,9 @@ export class ShardReplica {
   }
 
   write(request: WriteRequest): Promise<WriteReply> {
-    const { requestTimer, transactions, waker, writes } = this.#parts;
-    waker.checkLeader(request.slot);
-    this.#parts.demand?.noteCall(request, request.slot);
+    const { requestTimer, transactions, writes } = this.#parts;
     const ranked = this.#isHotWrite(request) ? withHotKeyUrgency(request) : request;
-    const shed = this.#admit(ranked);
+    const shed = this.#admit(ranked, [request]);
     if (shed !== undefined) return Promise.resolve(writes.firstAnswer(request) ?? shed);
     const { kind: operation, key } = request.mutation;
     const { mutation } = ranked;
@@ -143,17 +139,16 @@ export class ShardReplica {
   }
 
   /** Whether the write counts as a write to a hot key. Its mutation is not validated yet, and may be of any kind. */
-  #isHotWrite({ mutation }: WriteRequest): boolean {
+  #isHotWrite({ mutation, urgency }: WriteRequest): boolean {
+    // A contended lock is a hot key, and only its release lets the waiting callers go on.
+    if (urgency === FINISHING_URGENCY) return false;
     if (!isKeyMutation(mutation) || commandOf(mutation).allowsHotKeys === true) return false;
     return this.#parts.hotKeys.isWriteHot(mutation.key, this.#nowMs);
   }
 
   batch(request: BatchRequest): Promise<BatchReply> {
-    const { batches, requestTimer, waker } = this.#parts;
-    this.#parts.demand?.noteCall(request, sharedSlot(request.operations));
-    const [first] = request.operations;
-    if (first !== undefined) waker.checkLeader(first.slot);
-    const shed = this.#admit(request);
+    const { batches, requestTimer } = this.#parts;
+    const shed = this.#admit(request, request.operations);
     if (shed !== undefined) return Promise.resolve(batches.withFirstAnswers(request, shed));
     const hasWrites = request.operations.some(({ kind }) => kind !== "get");
     if (!hasWrites && request.level === "strong") this.#parts.quorum.noteStrongRead();
@@ -164,35 +159,28 @@ export class ShardReplica {
   }
 
   fill(request: FillRequest): Promise<FillReply> {
-    const { fillPath, quorum, telemetry, waker } = this.#parts;
-    this.#parts.demand?.noteCall(request, request.slot);
-    waker.suspect(request.suspectedTerm);
-    telemetry.count("client_requests");
+    const { damage, fillPath, quorum } = this.#parts;
+    const shed = this.#admit(request, [request]);
+    if (shed !== undefined) return Promise.resolve(shed);
     quorum.noteStrongRead();
-    return this.#parts.damage.reading(() => fillPath.fill(request));
+    return damage.reading(() => fillPath.fill(request));
   }
 
   scan(request: ScanRequest): ScanReply | Promise<ScanReply> {
-    const { scans } = this.#parts;
-    this.#parts.demand?.noteCall(request, undefined);
-    const shed = this.#admit(request);
-    if (shed !== undefined) return shed;
-    return this.#parts.damage.reading(() => scans.scan(request));
+    const { damage, scans } = this.#parts;
+    return this.#admit(request, []) ?? damage.reading(() => scans.scan(request));
   }
 
   purge(request: PurgeRequest): Promise<PurgeReply> {
-    const { purges, telemetry, requestTimer, waker } = this.#parts;
-    this.#parts.demand?.noteCall(request, undefined);
-    waker.suspect(request.suspectedTerm);
-    telemetry.count("client_requests");
-    const reply = this.#orLimit(purges.purge(request));
-    return requestTimer.timed({ operation: "purge", level: null, key: null }, reply);
+    const { purges, requestTimer } = this.#parts;
+    const shed = this.#admit(request, []);
+    if (shed !== undefined) return Promise.resolve(shed);
+    return requestTimer.timed({ operation: "purge", level: null, key: null }, this.#orLimit(purges.purge(request)));
   }
 
   part(request: PartRequest): PartReply | Promise<PartReply> {
-    this.#parts.demand?.noteCall(request, request.slot);
-    this.#parts.waker.suspect(request.suspectedTerm);
-    return this.#parts.damage.reading(() => this.#parts.reads.part(request));
+    const { damage, reads } = this.#parts;
+    return this.#admit(request, [request]) ?? damage.reading(() => reads.part(request));
   }
 
   status({ testsWrite, wantsStates, wantsUsage, wakes }: Partial<StatusRequest> = {}): ReplicaStatus {
@@ -323,15 +311,24 @@ export class ShardReplica {
     return { status: "refused", term: core.status.term };
   }
 
-  /** Takes steps of a slot move from the leader of the shard that gives the slot to this one. */
+  /**
+   * Takes steps of a slot move from the leader of the shard that gives the slot to this one. They skip `#admit`: writes
+   * to a frozen slot wait for them, and moves are what relieves an overloaded cluster.
+   */
   move(request: MoveRequest): Promise<MoveReply> {
     this.#parts.waker.suspect(request.suspectedTerm);
     return this.#parts.target.take(request);
   }
 
-  /** Takes a step of a transaction from the leader of another shard. That writes last, so it learns of a limit here. */
+  /**
+   * Takes a step of a transaction from the leader of another shard. That writes last, so it learns of a limit here. Steps
+   * skip `#admit`: the coordinator has admitted the transaction, and its keys stay locked until the last step.
+   */
   transact(request: StepRequest): Promise<WriteReply> {
-    const reply = this.#parts.transactions.take(request);
+    const { transactions, waker } = this.#parts;
+    waker.checkLeader(slotOfStep(request.step));
+    waker.suspect(request.suspectedTerm);
+    const reply = transactions.take(request);
     return request.step.kind === "read" ? reply : this.#orLimit(reply);
   }
 
@@ -344,14 +341,17 @@ export class ShardReplica {
   }
 
   /**
-   * Counts a request from an edge, and refuses it if there are too many requests for its urgency. Undefined: the
-   * request is accepted.
+   * The first step of every request for data from an edge. Refuses the request if there are too many for its urgency.
+   * Undefined: it is accepted. The refusal comes last, because an overloaded shard must still report its load and replace
+   * a dead leader. `isCall` is false for a request that shares the call of an earlier one.
    */
-  #admit({ suspectedTerm, urgency }: ShardHeader): Refusal | undefined {
-    const { telemetry, waker } = this.#parts;
-    waker.suspect(suspectedTerm);
+  #admit(request: ShardHeader, keys: Keys, { isCall = true, checksLeader = true } = {}): Refusal | undefined {
+    const { demand, telemetry, waker } = this.#parts;
+    if (isCall) demand?.noteCall(request, sharedSlot(keys));
     telemetry.count("client_requests");
-    const shed = this.#gate?.refusal(this.#nowMs, urgency);
+    if (checksLeader) waker.checkLeader(keys[0]?.slot);
+    waker.suspect(request.suspectedTerm);
+    const shed = this.#gate?.refusal(this.#nowMs, request.urgency);
     if (shed !== undefined) telemetry.count("requests_shed");
     return shed;
   }
@@ -361,8 +361,8 @@ export class ShardReplica {
   }
 }
 
-/** The slot of all keys. Undefined: they are in several. */
-function sharedSlot(keys: readonly { readonly slot: number }[]): number | undefined {
+/** The slot of all keys. Undefined: they are in several, or there are none. */
+function sharedSlot(keys: Keys): number | undefined {
   const slot = keys[0]?.slot;
   return keys.every((key) => key.slot === slot) ? slot : undefined;
 }

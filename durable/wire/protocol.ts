@@ -36,6 +36,12 @@ export const BATCH_OPERATIONS_MAX = 1_000;
 /** Urgency of a request without `urgency`. From 0 (served first) to 7 (served last), as in RFC 9218 section 4.1. */
 export const DEFAULT_URGENCY = 3;
 
+/**
+ * Urgency of a request that finishes accepted work. Shedding it would waste that work, or keep other callers waiting. So
+ * neither the edge nor a replica's rate limit refuses it. A full write queue still does. Clients cannot choose it.
+ */
+export const FINISHING_URGENCY = -1;
+
 /** Fields of every request to a replica. */
 export interface ShardHeader {
   readonly v: number;
@@ -47,7 +53,8 @@ export interface ShardHeader {
   /** Epoch of the topology by which the sender chose this replica. */
   readonly epoch: number;
   /**
-   * Urgency from 0 to 7. An overloaded replica refuses the least urgent requests (7) first. Absent: `DEFAULT_URGENCY`.
+   * Urgency from 0 to 7, or `FINISHING_URGENCY`. An overloaded replica refuses the least urgent requests (7) first.
+   * Absent: `DEFAULT_URGENCY`.
    */
   readonly urgency?: number | undefined;
   /**

@@ -5,7 +5,7 @@
 // sets a limit. The platform itself refuses requests above about 1,000 per second and object, whatever their urgency,
 // so set the limit below that.
 
-import { DEFAULT_URGENCY, type Refusal } from "../../wire/protocol.ts";
+import { DEFAULT_URGENCY, FINISHING_URGENCY, type Refusal } from "../../wire/protocol.ts";
 
 /** By urgency, 0 (first) to 7 (last): the share of the limit up to which such requests are accepted. */
 const SHARES: readonly number[] = [1, 1, 1, 0.9, 0.8, 0.7, 0.6, 0.5];
@@ -49,7 +49,8 @@ export class RateGate {
     }
     const shareOfBefore = 1 - (nowMs - window * WINDOW_MS) / WINDOW_MS;
     const rate = this.#countBefore * shareOfBefore + this.#countNow;
-    const refusal = shedAt(rate / this.#perSecondMax, urgency, SHED_RETRY_AFTER_MS);
+    const refusal =
+      urgency === FINISHING_URGENCY ? undefined : shedAt(rate / this.#perSecondMax, urgency, SHED_RETRY_AFTER_MS);
     if (refusal === undefined) this.#countNow += 1;
     return refusal;
   }

@@ -78,9 +78,9 @@ export class GroupWaker {
    * Called with each request. Does nothing if this replica leads, or is awake and has heard its leader. Otherwise there
    * are two possible reasons. This replica may have been removed while it was cut off, so it asks for the newest
    * topology. Or the group became quiescent during a membership change, and clients call only replicas that do not
-   * vote. Then this replica wakes the voters.
+   * vote. Then this replica wakes the voters. `slot`: that of the request's first key, if it has keys.
    */
-  checkLeader(slot: number): void {
+  checkLeader(slot: number | undefined): void {
     const { core, isReadReplica, options, ports } = this.#deps;
     // A leader changes members and moves slots only while it is awake. Isolated requests do not wake it.
     const isIdle = this.#deps.members.isSettled && this.#deps.mover.isSettled;
@@ -95,7 +95,8 @@ export class GroupWaker {
     if (nowMs - this.#lastWokenMs < WAKE_INTERVAL_MS) return;
     // Race: the newest log entries gave the slot to this shard, but all replicas restarted before they knew that these
     // are committed. Then every replica refuses requests for the slot, and only an election can commit the entries.
-    const isBehind = core.status.isVoter && this.#deps.guard.ownerRefusal(slot)?.status === "not_leader";
+    const isBehind =
+      core.status.isVoter && slot !== undefined && this.#deps.guard.ownerRefusal(slot)?.status === "not_leader";
     if (isBehind) {
       this.#lastWokenMs = nowMs;
       this.#wake();

@@ -1,7 +1,7 @@
 // The parts of a replica that run transactions over several shards. Platform-free.
 
 import type { WriteReply } from "../../wire/protocol.ts";
-import { type StepRequest, slotOfStep } from "../../wire/transaction-step.ts";
+import type { StepRequest } from "../../wire/transaction-step.ts";
 import type { PendingWork } from "../host/pending-work.ts";
 import { Coordinator, type CoordinatorDeps } from "./coordinator.ts";
 import { PartReader, type PartReaderDeps } from "./part-reader.ts";
@@ -9,14 +9,7 @@ import { Participant, type ParticipantDeps } from "./participant.ts";
 import { Resolver, type ResolverDeps } from "./resolver.ts";
 import { ShardCalls, type ShardCallsDeps } from "./shard-calls.ts";
 
-type PartsDeps = CoordinatorDeps & ParticipantDeps & PartReaderDeps & ResolverDeps & ShardCallsDeps;
-/** Wakes the group for a step that another shard sends (membership/group-waker.ts). */
-interface Waker {
-  checkLeader(slot: number): void;
-  suspect(term: number | undefined): void;
-}
-
-type TransactionsDeps = PartsDeps & { readonly waker: Waker };
+type TransactionsDeps = CoordinatorDeps & ParticipantDeps & PartReaderDeps & ResolverDeps & ShardCallsDeps;
 
 export class Transactions {
   readonly coordinator: Coordinator;
@@ -45,12 +38,8 @@ export class Transactions {
   }
 
   /** Takes a step from another shard. */
-  async take(request: StepRequest): Promise<WriteReply> {
-    const { step, suspectedTerm } = request;
-    const slot = slotOfStep(step);
-    this.#deps.waker.checkLeader(slot);
-    this.#deps.waker.suspect(suspectedTerm);
-    return await this.#participant.take(request);
+  take(request: StepRequest): Promise<WriteReply> {
+    return this.#participant.take(request);
   }
 
   turnEnded(nowMs: number): void {

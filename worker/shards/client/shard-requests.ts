@@ -1,7 +1,7 @@
 // The requests that the edge sends to one shard. Each has its plan for retries (call-plan.ts).
 
 import { defined } from "../../../client/given.ts";
-import { namespaceOf } from "../../../common/keys/keyspace.ts";
+import { namespaceOf, parseKey } from "../../../common/keys/keyspace.ts";
 import type { Listing } from "../../../common/keys/listing.ts";
 import {
   commandOf,
@@ -10,14 +10,15 @@ import {
   type PurgeAttempt,
   targetsOf,
 } from "../../../durable/wire/commands.ts";
-import type {
-  BatchItem,
-  BatchReply,
-  FillOk,
-  PartReply,
-  PurgeRequest,
-  ScanOk,
-  ScanRequest,
+import {
+  type BatchItem,
+  type BatchReply,
+  FINISHING_URGENCY,
+  type FillOk,
+  type PartReply,
+  type PurgeRequest,
+  type ScanOk,
+  type ScanRequest,
 } from "../../../durable/wire/protocol.ts";
 import { SLOT_COUNT } from "../../../routing/slots.ts";
 import { movingShardsOf } from "../../../routing/topology/edge-topology.ts";
@@ -131,20 +132,21 @@ export class ShardRequests {
     const { context, port, order } = this.#deps;
     const { slot, key, idempotency } = mutation;
     const maySpan = mutation.kind === "transaction" && targetsOf(mutation).some((target) => target.slot !== slot);
+    const urgency = isRelease(mutation) ? FINISHING_URGENCY : options.urgency;
     return ShardCall.run<WriteResult>(context, {
       // The write may be repeated if the store recognises the repetition, or if that changes nothing.
       ...writePlan(idempotency !== undefined || commandOf(mutation).isIdempotent?.(mutation) === true),
       ...(maySpan && COORDINATING),
       slot,
       balance: order.policyFor(options.balance, namespaceOf(key)),
-      urgency: options.urgency,
+      urgency,
       afterRetry: (reply) =>
         reply.status === "ok" && isRetryable(reply.outcome)
           ? { status: "unknown", reason: REFUSED_ONCE, term: reply.from.term }
           : reply,
       send: (address, route, leftMs) =>
         port.write(address, {
-          ...header(address, route, options),
+          ...header(address, route, { urgency }),
           slot,
           mutation,
           deadlineMs: this.#deadlineMs(leftMs),
@@ -268,12 +270,15 @@ export class ShardRequests {
 
   async part(slot: number, key: string, upload: string, part: number): Promise<Uint8Array | undefined | FinalRefusal> {
     const { order, context, port } = this.#deps;
+    // The read of the value was accepted, and its response may have begun. A refusal would cut off the body.
+    const urgency = FINISHING_URGENCY;
     const reply = await ShardCall.run<Extract<PartReply, { status: "ok" }> | FinalRefusal>(context, {
       slot,
+      urgency,
       // A part never changes, so the nearby read replica may return it. If it lacks the part, the leader decides.
       order: (group, nowMs) => (group.near?.isUsable(nowMs) === true ? order.anyReplica(group, nowMs) : undefined),
       isRepeatable: true,
-      send: (address, route) => port.part(address, { ...header(address, route), slot, key, upload, part }),
+      send: (address, route) => port.part(address, { ...header(address, route, { urgency }), slot, key, upload, part }),
     });
     return reply.status === "ok" ? reply.bytes : reply;
   }
@@ -304,6 +309,11 @@ function writePlan(isRepeatable: boolean) {
     isRepeatable,
     unknown: (reason: string, term: number): UnknownOutcome => ({ status: "unknown", reason, term }),
   };
+}
+
+/** Whether the mutation releases a fill lease or a lock, for which other callers may be waiting. */
+function isRelease({ kind, key }: KeyMutation): boolean {
+  return kind === "release_fill" || (kind === "delete" && parseKey(key)?.kind === "lock");
 }
 
 function leaderOnly(): undefined {

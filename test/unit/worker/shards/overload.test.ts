@@ -2,6 +2,8 @@
 // further calls that the answers stay late.
 
 import { expect, it } from "vitest";
+import { systemKey } from "../../../../common/keys/keyspace.ts";
+import { FINISHING_URGENCY, type ShardHeader } from "../../../../durable/wire/protocol.ts";
 import { OVERDUE_MS, WINDOW_MIN } from "../../../../routing/health/call-window.ts";
 import { createShardClient, SHARD_CLIENT_DEFAULTS } from "../../../../worker/shards/client/shard-client.ts";
 import { target } from "../../../simulation/transactions/requests.ts";
@@ -84,4 +86,29 @@ it("holds no call back because others wait for a lock", async () => {
   port.calls.length = 0;
   for (let count = 0; count < 10 * WINDOW_MIN; count++) void read();
   expect(port.asked("read")).toHaveLength(10 * WINDOW_MIN);
+});
+
+it("sends a shedding leader only the requests that finish accepted work", async () => {
+  const world = createWorld();
+  const client = createShardClient(world);
+  const urgencies: unknown[] = [];
+  const refuse = (_: unknown, { urgency }: ShardHeader) => {
+    urgencies.push(urgency);
+    return { status: "overloaded", retryAfterMs: 60_000, shedFrom: 0 } as const;
+  };
+  world.port.onRead = () => readOk(from(0));
+  world.port.onWrite = refuse;
+  world.port.onPart = refuse;
+  const sentFor = async (call: Promise<unknown>) => {
+    await world.clock.until(call);
+    return urgencies.splice(0);
+  };
+  const value = target("k");
+  const lock = { ...value, key: systemKey("lock", "", "k") };
+  await sentFor(client.read({ ...value, level: "strong" }));
+  expect(await sentFor(client.write({ kind: "delete", ...value }, { urgency: 0 }))).toEqual([0]);
+  expect(await sentFor(client.write({ kind: "delete", ...value }, { urgency: 0 }))).toEqual([]);
+  expect(await sentFor(client.write({ kind: "delete", ...lock }))).toEqual([FINISHING_URGENCY]);
+  expect(await sentFor(client.write({ kind: "release_fill", ...value, token: 1 }))).toEqual([FINISHING_URGENCY]);
+  expect(await sentFor(client.part(value.slot, value.key, "upload", 1))).toEqual([FINISHING_URGENCY]);
 });
