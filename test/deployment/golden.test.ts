@@ -26,9 +26,9 @@ import { replay } from "./golden/replay.ts";
 
 const SLOT_KEYS = ["a", "user:7", "{user:7}/cart", "{}a", "é 😀", "k".repeat(500)];
 
-/** The first replica of each shard has the whole log. */
+/** A follower may lack the last entries. One of these two replicas is in every majority, so it has the whole log. */
 const replayAll = ({ objects }: Golden) =>
-  objects.filter(({ name }) => name.includes(":r0:")).map(({ name, database }) => ({ name, ...replay(database) }));
+  objects.filter(({ name }) => /:r[01]:/.test(name)).map(({ name, database }) => ({ name, ...replay(database) }));
 
 const measure = (golden: Golden) => ({
   slots: SLOT_KEYS.map(slotOf).join(" "),
