@@ -74,12 +74,7 @@ export async function recover(session: Session, options: RecoverOptions): Promis
 }
 
 /** Pure. The variables of the new incarnation. Every isolate and every object that starts with them ignores the lost home. */
-export function variablesFor(
-  incarnation: number,
-  region: Region,
-  abandoned: readonly number[] = [],
-  homes: string = region,
-) {
+export function variablesFor(incarnation: number, region: Region, abandoned: readonly number[], homes: string) {
   if (incarnation > INCARNATIONS_MAX)
     throw new CliError(EXIT.failed, `a cluster can be recovered at most ${INCARNATIONS_MAX - 1} times`);
   const HALO_INCARNATION = `${incarnation}:${region}${abandoned.length === 0 ? "" : `:${abandoned.join(",")}`}`;

@@ -145,8 +145,7 @@ export class Core {
 
   get #selector(): string | undefined {
     const { home } = this.options;
-    // Without coordinates, the home is the main one, which never changes. Its name is refused unless it is listed.
-    return home?.selector === "nearest=" ? home.selector : (home?.name ?? home?.selector);
+    return home?.name ?? home?.selector;
   }
 
   /** Returns a core for data that has no fallback, such as sessions and locks. Its calls fail sooner. */

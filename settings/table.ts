@@ -127,7 +127,7 @@ export const SETTINGS = {
     kind: homeList,
     default: "weur",
     reader: "both",
-    help: "Home region of a new cluster. A list gives several homes; the first is the main home.",
+    help: "Home region of a new cluster. A list gives several homes; the first is the main home, and must keep its name.",
   },
   HALO_PLACEMENT: {
     kind: choice(PLACEMENTS),

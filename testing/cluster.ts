@@ -9,7 +9,6 @@ import { Ownership } from "../durable/shard/host/ownership.ts";
 import { ShardReplica } from "../durable/shard/shard-replica.ts";
 import { pack, unpack } from "../durable/wire/codec.ts";
 import { RoundRobin } from "../routing/balancing/load-balancer.ts";
-import type { Home } from "../routing/regions/homes.ts";
 import { bootstrapTopologyOf } from "../routing/topology/bootstrap-topology.ts";
 import { memberId } from "../routing/topology/replica-name.ts";
 import { TopologyView } from "../routing/topology/topology-view.ts";
@@ -43,18 +42,16 @@ export function testSettings(homes: readonly string[] | undefined): Settings {
 }
 
 export function createCluster(clock: SkippingClock, settings: Settings): HaloBinding {
-  const homes = settings.HALO_HOME.map(({ home }) => home);
   const services = createServices({
-    ...depsOf(clock, settings, homes),
-    depsOfHome: (home) => depsOf(clock, settingsOfHome(settings, home), homes),
+    ...depsOf(clock, settings),
+    depsOfHome: (home) => depsOf(clock, settingsOfHome(settings, home)),
   });
   return { request: (request) => answerBinding((sent) => app.fetch(sent, services, CONTEXT), request) };
 }
 
-/** `homes`: the registry. There is no Directory, so all homes count as created. */
-function depsOf(clock: SkippingClock, settings: Settings, homes: readonly Home[]): ServiceDeps {
+function depsOf(clock: SkippingClock, settings: Settings): ServiceDeps {
   const config = edgeConfigOf(settings);
-  const topology = { ...bootstrapTopologyOf(config.cluster), homes };
+  const topology = bootstrapTopologyOf(config.cluster);
   return {
     config,
     port: portOf(createReplica(clock, new Ownership(topology), replicaSettings(settings))),

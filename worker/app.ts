@@ -6,7 +6,7 @@ import { HonoBase } from "hono/hono-base";
 import { TrieRouter } from "hono/router/trie-router";
 import { problem } from "../common/http/problem.ts";
 import { authorize, type Identify, rateLimit, requireBinding } from "./middleware/access.ts";
-import { announceHomes, selectHome } from "./middleware/home.ts";
+import { countHomes, selectHome } from "./middleware/home.ts";
 import { lifecycle, reserveMemory } from "./middleware/lifecycle.ts";
 import { countDenied, observe, serverTiming } from "./middleware/observe.ts";
 import { allowMethods, validate } from "./middleware/validate.ts";
@@ -48,15 +48,7 @@ function addRoutes(app: EdgeApp, template: string, routes: readonly Route[], ide
   const methods = routes.flatMap(operationsOf).map(({ method }) => method);
   app.use(path, countDenied, ...identify(path, routes, methods), allowMethods(methods));
   for (const route of routes) {
-    app.on(
-      route.method,
-      path,
-      authorize(route),
-      announceHomes,
-      selectHome(route),
-      ...(route.middleware ?? []),
-      rateLimit,
-    );
+    app.on(route.method, path, authorize(route), countHomes, selectHome(route), ...(route.middleware ?? []), rateLimit);
     app.on(route.method, path, observe(route), reserveMemory, validate(route), route.handler);
   }
 }

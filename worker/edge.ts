@@ -13,7 +13,7 @@ import { type HaloEnv, isOnCloudflare, missingClasses, stubOf } from "../durable
 import { sendProbe } from "../durable/wire/stubs/probe.ts";
 import { readStandbys } from "../durable/wire/stubs/standbys.ts";
 import { changeTopology, wakeSources } from "../durable/wire/stubs/topology-admin.ts";
-import { findHome, TopologySearch } from "../durable/wire/stubs/topology-search.ts";
+import { TopologySearch } from "../durable/wire/stubs/topology-search.ts";
 import { type BalancePolicy, Balancers } from "../routing/balancing/balance-policy.ts";
 import type { Region } from "../routing/regions/region.ts";
 import { bootstrapTopologyOf, guessedView } from "../routing/topology/bootstrap-topology.ts";
@@ -146,8 +146,6 @@ function servicesOf(env: Env, settings: Settings): IsolateServices {
   const services = createServices({
     ...main,
     depsOfHome: (home) => depsOf(env, settingsOfHome(settings, home)),
-    findHome: (home) => findHome(env, timers, settings, home),
-    claimMainHome: () => keptAlive(createDirectoryClient(env, settings.HALO_CLUSTER).registerHome(settings.HALO_HOME)),
   });
   return { ...services, topologyCache: main.topologyCache };
 }

@@ -5,13 +5,12 @@ import { invariant } from "../common/invariant.ts";
 import { MemoryBudget } from "../common/memory-budget.ts";
 import type { ErrorContext } from "../common/telemetry/error-log.ts";
 import type { Home } from "../routing/regions/homes.ts";
-import type { Topology } from "../routing/topology/topology.ts";
 import { EVENT_STREAMS } from "./admin/event-interval.ts";
 import type { Audit } from "./audit/audit.ts";
 import { type AuditLog, type AuditLogDeps, createAuditLog } from "./audit/audit-log.ts";
 import { TokenLimits } from "./auth/token-limits.ts";
 import { isolateClients } from "./client-stack/client-stack.ts";
-import { Homes, type HomesDeps } from "./homes/homes.ts";
+import { Homes } from "./homes/homes.ts";
 import { clusterTag } from "./http/cluster-tag.ts";
 import type { NearClientDeps } from "./near-cache/near-client.ts";
 import type { EdgeConfig } from "./router/config.ts";
@@ -41,10 +40,6 @@ export interface ServiceDeps extends Omit<ShardClientDeps, "options">, AdminDeps
   readonly loadTopology?: EdgeServices["loadTopology"];
   /** Returns the dependencies of a home other than the main home. Absent: this edge has only the main home. */
   readonly depsOfHome?: ((home: Home) => ServiceDeps) | undefined;
-  /** Absent: only the registry can tell whether a home exists. */
-  readonly findHome?: HomesDeps<unknown>["find"];
-  /** Has the Directory fix the identity of the main home. Absent: the list decides it. */
-  readonly claimMainHome?: (() => Promise<Topology>) | undefined;
   /** Logs an unexpected error, and returns its id. */
   readonly onInternalError: (error: unknown, context: ErrorContext) => string;
 }
@@ -64,8 +59,8 @@ export function createServices(deps: ServiceDeps): EdgeServices {
   const auditLog = deps.auditLog ?? createAuditLog({ ...deps, client, onRecord, onUnwritten });
   const homes: Homes<EdgeServices> = new Homes({
     list: settings.HALO_HOME,
-    main: () => main,
-    create(home) {
+    open(home) {
+      if (home === homes.first) return main;
       invariant(deps.depsOfHome !== undefined, "an edge with several homes can reach them");
       const audit: Audit = (principal, action, target, detail, outcome) =>
         auditLog.append(principal, action, target, { ...detail, home }, outcome);
@@ -76,10 +71,7 @@ export function createServices(deps: ServiceDeps): EdgeServices {
       const ofHome = servicesOfHome(own, memoryShare, (stateOf) => ofMain.telemetry.forHome(home, stateOf));
       return { ...ofHome, ...ofIsolate, audit };
     },
-    claim: deps.claimMainHome ?? (async () => ({ ...(await deps.admin.read()), homes: [settings.HALO_HOME[0].home] })),
-    find: deps.findHome,
     timers,
-    now,
   });
   // All homes share these. The audit log and the quotas are stored in the main home.
   const ofIsolate = {

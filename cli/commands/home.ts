@@ -3,11 +3,12 @@
 // continue. If the command is stopped, running it again moves the rest.
 
 import type { Command } from "commander";
+import { invariant } from "../../common/invariant.ts";
 import { PLACEMENTS, type Relocation, regionsOfShard, relocations } from "../../routing/regions/home.ts";
 import { homeOfCluster } from "../../routing/regions/homes.ts";
 import { outsideProblem } from "../../routing/regions/jurisdiction.ts";
 import type { Region } from "../../routing/regions/region.ts";
-import { homeSettingAfterMove } from "../../routing/topology/home-registry.ts";
+import { homeSettingAfterMove } from "../../routing/topology/main-home.ts";
 import { replicaName } from "../../routing/topology/replica-name.ts";
 import { generationIn } from "../../routing/topology/topology.ts";
 import type { ShardView } from "../../worker/admin/admin-schemas.ts";
@@ -69,7 +70,7 @@ async function moveHome(session: Session, home: Region, options: MoveOptions): P
   if (out.isJson) return out.json({ epoch, home, placement, replicas: isDryRun ? total : done, dryRun: isDryRun });
   if (total === 0) return out.line("nothing to change: all replicas are already in place");
   if (isDryRun) return out.note("nothing was changed");
-  const setting = `HALO_HOME to ${await homeSetting(session, home)}`;
+  const setting = `HALO_HOME to ${await homeSetting(session, view.cluster, home)}`;
   // The other two settings describe the main home.
   const isMain = homeOfCluster(view.cluster) === undefined;
   const edit = isMain
@@ -79,16 +80,10 @@ async function moveHome(session: Session, home: Region, options: MoveOptions): P
 }
 
 /** The HALO_HOME that describes the deployment once the selected home runs in `region`. Every home keeps its name. */
-async function homeSetting(session: Session, region: Region): Promise<string> {
-  const { parseTopology } = await import("../../routing/topology/topology-parser.ts");
-  const { signal } = session;
-  const admin = await session.admin();
-  const [{ topology }, homes] = await Promise.all([admin.topology({ signal }), readHomes(session)]);
-  const [first, ...others] = homes.filter(({ isListed }) => isListed);
-  const read = parseTopology(topology);
-  if (!read.ok)
-    throw new CliError(EXIT.failed, `the replicas have moved, but the topology is invalid: ${read.problem}`);
-  return (first && homeSettingAfterMove(read.topology, [first, ...others], region)) ?? region;
+async function homeSetting(session: Session, cluster: string, region: Region): Promise<string> {
+  const [first, ...others] = await readHomes(session);
+  invariant(first !== undefined, "HALO_HOME has an entry");
+  return homeSettingAfterMove({ cluster }, [first, ...others], region);
 }
 
 /** Transfers the leadership of a shard whose replicas are spread to the one at home, where most writers are. */

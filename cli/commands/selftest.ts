@@ -27,7 +27,7 @@ export function addSelftest(program: Command, start: Start): void {
 async function mainOfSeveral(session: Session): Promise<Home | undefined> {
   // The self-test itself says what is wrong with the token or the deployment.
   const homes = await readHomes(session).catch(() => []);
-  return homes[0]?.isListed === true ? selectorOf(homes, homes[0].home) : undefined;
+  return homes[0] && selectorOf(homes, homes[0].home);
 }
 
 async function run(session: Session, { quick, probe, saturate }: SelftestOptions): Promise<void> {

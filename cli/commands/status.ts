@@ -4,7 +4,7 @@ import type { Command } from "commander";
 import type { Home } from "../../routing/regions/homes.ts";
 import type { ClusterView, NamespacesView, ReplicaView, ShardView } from "../../worker/admin/admin-schemas.ts";
 import { EXIT, endingOf } from "../exit.ts";
-import { type HomeRow, homesIfKnown, REGISTRY_ADVICE, titleOf } from "../homes.ts";
+import { type HomeRow, readHomes, titleOf } from "../homes.ts";
 import type { Start } from "../run.ts";
 import type { Session } from "../session.ts";
 import { problemOf } from "../shared/faults.ts";
@@ -25,11 +25,8 @@ export function addStatus(program: Command, start: Start): void {
 
 async function status(session: Session, withReplicas: boolean): Promise<void> {
   const { out } = session;
-  const homes = session.home === undefined ? await homesIfKnown(session) : [];
-  if (homes === undefined) {
-    out.note(`any other homes are not shown: ${REGISTRY_ADVICE}`);
-    session.exitCode = EXIT.unavailable;
-  } else if (homes.length > 1) return await statusOfHomes(session, homes, withReplicas);
+  const homes = session.home === undefined ? await readHomes(session) : [];
+  if (homes.length > 1) return await statusOfHomes(session, homes, withReplicas);
   const view = await readView(session, session.home);
   if (out.isJson) return out.json(view);
   await printHome(session, session.home, view, withReplicas);
@@ -61,7 +58,6 @@ async function statusOfHomes(session: Session, homes: readonly HomeRow[], withRe
     return line.replace(/^halo-cache: /, "");
   };
   const read = async (row: HomeRow): Promise<HomeRow & { view?: ClusterView; error?: string }> => {
-    if (!row.isCreated) return row;
     const view = await readView(session, row.home).catch(failed);
     return typeof view === "string" ? { ...row, error: view } : { ...row, view };
   };

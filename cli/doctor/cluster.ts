@@ -24,8 +24,6 @@ export interface ClusterFindings {
   readonly answeredMs: number;
   /** The last health check. Undefined: there was none. Null: the Directory did not answer. */
   readonly healthCheck: { readonly atMs: number } | undefined | null;
-  /** The deployed HALO_HOME lacks this home, so it does not report its last health check. Default: false. */
-  readonly isUnlisted?: boolean;
   /** The configuration on this machine. Undefined: there is none, or it is invalid. */
   readonly local: LocalConfig | undefined;
   readonly localVersion: string;
@@ -71,7 +69,7 @@ export function checkCluster(findings: ClusterFindings): Check[] {
     checkOwnership(findings.view),
     checkMoves(findings.view),
     checkBackground(findings.view),
-    ...(findings.isUnlisted === true ? [] : [checkHealthCheck(findings)]),
+    checkHealthCheck(findings),
     checkCapacity(findings),
     checkClock(findings),
   ];

@@ -11,7 +11,7 @@ import { type Home, homeOfCluster } from "../../routing/regions/homes.ts";
 import { type CostView, clusterViewSchema, costSchema, regionsSchema } from "../../worker/admin/admin-schemas.ts";
 import { isLoopback, labelOf, projectUse, type Target } from "../connection.ts";
 import { CliError, EXIT, endingOf } from "../exit.ts";
-import { homesIfKnown, REGISTRY_ADVICE, selectorOf } from "../homes.ts";
+import { readHomes, selectorOf } from "../homes.ts";
 import { type Configuration, findConfiguration } from "../project/configuration.ts";
 import { checkEnvironment } from "../project/environments.ts";
 import { BESIDE_CONFIGURATION } from "../project/halo-project.ts";
@@ -120,7 +120,7 @@ async function checkDeployment(
 
 interface Examined {
   readonly checks: readonly Check[];
-  /** Absent: the home is unused, or has not answered. */
+  /** Absent: the home has not answered. */
   readonly cost?: CostView;
 }
 
@@ -131,22 +131,17 @@ async function checkHomes(
   local: LocalConfig | undefined,
   { plan }: DoctorOptions,
 ): Promise<Check[]> {
-  const homes = session.home === undefined ? await homesIfKnown(session) : [];
-  const checks: Check[] = [];
-  if (homes === undefined)
-    checks.push(fail("homes", "only the main home is checked", REGISTRY_ADVICE, EXIT.unavailable));
-  const wanted = homes?.length ? homes.map(({ home }) => selectorOf(homes, home)) : [session.home];
+  const homes = session.home === undefined ? await readHomes(session) : [];
+  const wanted = homes.length > 0 ? homes.map(({ home }) => selectorOf(homes, home)) : [session.home];
   const examine = async (home: Home | undefined): Promise<Examined> => {
     const found = await examineHome(session, target, home, local).catch((error): Examined => {
       session.signal.throwIfAborted();
-      if (error instanceof HaloError && error.slug === "unused-home")
-        return { checks: [skip("cluster", "unused: its first request creates it")] };
       return { checks: [checkFailure(session, session.errorOf(error))] };
     });
     return home === undefined ? found : { ...found, checks: found.checks.map((check) => inHome(check, home)) };
   };
   const examined = await Promise.all(wanted.map(examine));
-  checks.push(...examined.flatMap((found) => found.checks));
+  const checks = examined.flatMap((found) => found.checks);
   const [cost, ...others] = examined.flatMap((found) => found.cost ?? []);
   if (cost === undefined) return checks;
   const limits = checkPlan(totalOf([cost, ...others]), plan);
@@ -155,7 +150,7 @@ async function checkHomes(
   return [...checks, isUndecided ? skip(limits.name, "its limits apply to all homes together; omit --home") : limits];
 }
 
-/** `home`: undefined for the main home. Its first request is a read, which creates no unused home. */
+/** `home`: undefined for the main home. */
 async function examineHome(
   session: Session,
   target: Target,
@@ -166,9 +161,7 @@ async function examineHome(
   const admin = await session.admin(home);
   // Replicas look up their data centre when they are first asked, so only a later view has it.
   await admin.cluster({ signal });
-  const status = await admin.read("/v1/status", healthSchema, { signal }).catch((error) => {
-    if (!(error instanceof HaloError && error.slug === "unknown-home")) throw error;
-  });
+  const status = await admin.read("/v1/status", healthSchema, { signal });
   const askedMs = Date.now();
   const view = await admin.cluster({ signal });
   const answeredMs = Date.now();
@@ -186,8 +179,7 @@ async function examineHome(
       view: { ...checked, recordedAt: view.recordedAt },
       askedMs,
       answeredMs,
-      healthCheck: status?.health === null ? null : status?.health.healthCheck,
-      isUnlisted: status === undefined,
+      healthCheck: status.health === null ? null : status.health.healthCheck,
       local,
       localVersion: VERSION,
     }),

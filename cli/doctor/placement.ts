@@ -4,6 +4,7 @@
 import { homeOf, isSpread } from "../../routing/regions/home.ts";
 import { homeListText, homeOfCluster } from "../../routing/regions/homes.ts";
 import type { Region } from "../../routing/regions/region.ts";
+import { homeSettingAfterMove } from "../../routing/topology/main-home.ts";
 import type { Settings } from "../../settings/read.ts";
 import type { ClusterView, ShardView } from "../../worker/admin/admin-schemas.ts";
 import { PLACEMENT_ADVICE, shardNames, sharedMajorityText, UNKNOWN_DATA_CENTRES } from "../view.ts";
@@ -25,18 +26,14 @@ export function checkHome({ cluster, shards, mainHome }: ClusterView, settings: 
   const entry = other === undefined ? homes[0] : homes.find(({ home }) => home === other);
   if (entry === undefined) {
     const text = `the voters run in ${places}, but the local HALO_HOME does not list ${other}`;
-    return warn(name, text, "an unlisted home keeps its data and refuses requests for it; list it to serve them");
+    return warn(name, text, "after the next deployment, no request, purge or backup reaches it; list it to keep it");
   }
+  const actual = homeSettingAfterMove({ cluster, mainHome }, homes, homeOf(replicas) as Region);
   if (other === undefined && mainHome !== undefined && mainHome !== entry.home) {
     const text = `the main home is ${mainHome} and runs in ${places}, but HALO_HOME begins with ${entry.home}`;
-    return warn(name, text, `list ${mainHome} first; if it has moved, write ${mainHome}:<region>`);
+    return fail(name, text, `Halo refuses this list; set HALO_HOME to ${actual}`);
   }
   const home = entry.region;
-  // A home that requests may have named keeps its name.
-  const isNamed = mainHome !== undefined || homes.length > 1;
-  const actual = isNamed
-    ? homeListText(homes.map((each) => (each === entry ? { ...each, region: homeOf(replicas) as Region } : each)))
-    : homeOf(replicas);
   if (regions.length > 0) {
     const text = `the voters run in ${places}; HALO_REGIONS (${regions.join(",")}) applied when the cluster was created`;
     if (regions.every((region) => used.has(region))) return pass(name, text);

@@ -115,16 +115,16 @@ async function begun(session: Session, file: string, { resume, force }: ExportOp
       `${file} exists: pass --resume to continue that export, or --force to replace the file`,
     );
   }
-  const homes = session.home === undefined ? await createdHomes(session) : [session.home];
+  const homes = session.home === undefined ? await listedHomes(session) : [session.home];
   // Only the owner of the file may read it, because it holds the data of users.
   await writeFile(file, firstLineOf(homes), { mode: 0o600 });
   return { homes, segments: [] };
 }
 
-/** A home that is no longer listed still has its data. */
-async function createdHomes(session: Session): Promise<readonly Home[]> {
+/** The export of a deployment with one home names none. */
+async function listedHomes(session: Session): Promise<readonly Home[]> {
   const homes = await readHomes(session);
-  return homes.length === 1 ? [] : homes.filter(({ isCreated }) => isCreated).map(({ home }) => home);
+  return homes.length === 1 ? [] : homes.map(({ home }) => home);
 }
 
 /** The file of one home has only segments, so it can be sent to POST /admin/v1/import as it is. */
@@ -169,8 +169,7 @@ async function nextSegment(
   } catch (error) {
     session.signal.throwIfAborted();
     const isFinal = error instanceof HaloUnauthorizedError || error instanceof HaloInvalidRequestError;
-    const isUnused = error instanceof HaloError && error.slug === "unused-home";
-    if (isFinal || isUnused || isDiskError(error)) throw error;
+    if (isFinal || isDiskError(error)) throw error;
     return messageOf(error);
   }
   const segment = receivedSegment(await surveySegments((await openAsBlob(file)).slice(start)), cursor);

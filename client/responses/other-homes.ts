@@ -1,5 +1,5 @@
 // Removes the copies of responses that other homes have (docs/use/homes.md). A purge does that, because it reaches every
-// home that exists and creates none.
+// listed home.
 
 import type { CacheOptions, Core } from "../core.ts";
 import { HaloError } from "../errors.ts";

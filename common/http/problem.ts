@@ -11,7 +11,6 @@ export const PROBLEMS = {
   "malformed-namespace": { status: 400, title: "Invalid namespace" },
   "malformed-home": { status: 400, title: "Invalid home" },
   "unknown-home": { status: 422, title: "Home not listed" },
-  "unused-home": { status: 409, title: "Home not created yet" },
   "malformed-tags": { status: 400, title: "Invalid tags" },
   "malformed-metadata": { status: 400, title: "Invalid metadata" },
   "malformed-fill": { status: 400, title: "Invalid fill options" },

@@ -182,7 +182,8 @@ const EDGE = {
   invalid_configuration: {
     level: "error",
     meaning: "A [setting](settings.md) is invalid, or a Durable Object class is missing.",
-    effect: "Every request is refused. The data is unchanged.",
+    effect:
+      "Every request is refused, or only some if `problem` names [the main home](homes.md#the-main-home). The data is unchanged.",
     action:
       "Correct what `problem` names, and deploy again. See [A setting is invalid](runbooks.md#a-setting-is-invalid).",
   },

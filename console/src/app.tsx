@@ -5,7 +5,6 @@ import { useLayoutEffect, useRef } from "preact/hooks";
 import { isReadOnly, me } from "./access.ts";
 import { linkedHome, signOut, token } from "./api.ts";
 import { duration } from "./format.ts";
-import { isUnused } from "./homes.ts";
 import { link, linkProblem, staleMs, view } from "./live.ts";
 import { HomeSelector, UnhealthyHomes } from "./parts/homes.tsx";
 import { notice } from "./parts/notice.ts";
@@ -99,7 +98,7 @@ function Header() {
         Halo
       </p>
       <HomeSelector />
-      <dl class="identity" hidden={isUnused.value}>
+      <dl class="identity">
         <div>
           <dt>Cluster</dt>
           <dd>{cluster}</dd>
@@ -133,7 +132,7 @@ function Freshness() {
   const age = staleMs.value;
   const isStale = age !== undefined;
   const state = isStale ? "bad" : link.value === "live" ? "ok" : "warn";
-  const words = isStale ? "Stale" : isUnused.value ? "Unused" : LINK_WORDS[link.value];
+  const words = isStale ? "Stale" : LINK_WORDS[link.value];
   return (
     <div class={`freshness ${state}`} data-testid="freshness">
       <i class="dot" aria-hidden="true" />
@@ -147,9 +146,7 @@ function Freshness() {
 function FirstView() {
   return (
     <p class="empty" role="status">
-      {isUnused.value
-        ? "This home is unused. It has no objects and costs nothing until its first request for data creates it."
-        : (linkProblem.value ?? "Loading the cluster")}
+      {linkProblem.value ?? "Loading the cluster"}
     </p>
   );
 }

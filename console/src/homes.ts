@@ -1,12 +1,9 @@
-// The homes of the deployment, and whether those that are not selected are healthy. Invariant: the console creates no
-// home. It calls only those that exist, and a view renders only after its home has answered.
+// The homes of the deployment, and whether those that are not selected are healthy.
 
 import { computed, effect, signal } from "@preact/signals";
-import type * as z from "zod/mini";
 import type { ClusterView } from "../../worker/admin/admin-schemas.ts";
 import type { HomesView } from "../../worker/admin/home-schemas.ts";
-import type { homeSchema } from "../../worker/v1/home.ts";
-import { ApiError, callJson, linkedHome, token } from "./api.ts";
+import { callJson, linkedHome, token } from "./api.ts";
 import { troubleOf } from "./trouble.ts";
 
 /** Each round calls every replica of the other homes. */
@@ -20,7 +17,6 @@ export const hasSeveralHomes = computed(() => homes.value.length > 1);
 export const selected = computed(() =>
   homes.value.find(({ home, isMain }) => (linkedHome.value === undefined ? isMain : home === linkedHome.value)),
 );
-export const isUnused = computed(() => selected.value?.isCreated === false);
 /** What is wrong with each unhealthy home other than the selected one. */
 export const troubles = signal<ReadonlyMap<string, string>>(new Map());
 
@@ -49,31 +45,18 @@ export function startHomes(): void {
 }
 
 async function refresh(shown: string | undefined, ended: AbortSignal): Promise<void> {
-  const rows = await readHomes();
+  const rows = (await callJson<HomesView>("/admin/v1/homes", { home: null })).homes;
   if (ended.aborted) return;
   homes.value = rows;
-  const others = rows.filter(({ home, isMain, isCreated }) => isCreated && (shown ? home !== shown : !isMain));
+  const others = rows.filter(({ home, isMain }) => (shown ? home !== shown : !isMain));
   const found = await Promise.all(others.map(async (row) => [row.home, await examine(row)] as const));
   if (!ended.aborted) troubles.value = new Map(found.flatMap(([home, trouble]) => (trouble ? [[home, trouble]] : [])));
-}
-
-async function readHomes(): Promise<readonly HomeRow[]> {
-  try {
-    return (await callJson<HomesView>("/admin/v1/homes", { home: null })).homes;
-  } catch (error) {
-    if (homes.peek().length > 0) return homes.peek();
-    if (!(error instanceof ApiError && error.headers?.has("Halo-Homes"))) throw error;
-  }
-  // The main home is lost, and with it the registry. Any edge knows the listed homes, if the request selects one.
-  const { main, homes: listed } = await callJson<z.infer<typeof homeSchema>>("/v1/home", { home: "nearest=0,0" });
-  const names = [...new Set([main, ...listed])];
-  return names.map((home) => ({ home, region: home, isMain: home === main, isListed: true, isCreated: true }));
 }
 
 async function examine({ home, isMain }: HomeRow): Promise<string | undefined> {
   try {
     return troubleOf(await callJson<ClusterView>("/admin/v1/cluster", { home: isMain ? "main" : home }));
-  } catch (error) {
-    return error instanceof ApiError && error.slug === "unused-home" ? undefined : "it does not answer";
+  } catch {
+    return "it does not answer";
   }
 }

@@ -5,7 +5,6 @@ import { computed, effect, signal } from "@preact/signals";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import type { ClusterChange, ClusterView, SlotsView } from "../../worker/admin/admin-schemas.ts";
 import { ApiError, call, callJson, linkedHome, messageOf, token } from "./api.ts";
-import { isUnused } from "./homes.ts";
 import { type Sample, sampleBetween } from "./rates.ts";
 
 const INTERVAL_MS = 1_000;
@@ -63,7 +62,7 @@ export function startLive(): void {
     if (token.value === undefined || linkedHome.value !== followed) forget();
     followed = linkedHome.value;
     if (token.value === undefined) return;
-    if (!isVisible.value || isUnused.value) {
+    if (!isVisible.value) {
       link.value = "paused";
       return;
     }

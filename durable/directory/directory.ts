@@ -17,10 +17,10 @@ import { createTimers } from "../../common/time/timers.ts";
 import type { Demand } from "../../routing/autopilot/demand.ts";
 import type { Bounds, Memory } from "../../routing/autopilot/memory.ts";
 import { THRESHOLDS } from "../../routing/autopilot/thresholds.ts";
-import type { Home, HomeList } from "../../routing/regions/homes.ts";
+import type { Home } from "../../routing/regions/homes.ts";
 import type { Region } from "../../routing/regions/region.ts";
+import { guessedView } from "../../routing/topology/bootstrap-topology.ts";
 import type { ClusterConfig } from "../../routing/topology/cluster-config.ts";
-import { withHomes } from "../../routing/topology/home-registry.ts";
 import type { Incarnation } from "../../routing/topology/incarnation.ts";
 import { recoveredTopology } from "../../routing/topology/recovery.ts";
 import { parseWiped, type RetiredReplica, withWiped } from "../../routing/topology/retired-shards.ts";
@@ -30,7 +30,7 @@ import { successorProblem } from "../../routing/topology/topology-change.ts";
 import { parseMoves, parseTopology, type TopologyResult } from "../../routing/topology/topology-parser.ts";
 import { boundsOf, clusterOf } from "../../settings/cluster.ts";
 import { settingsOfHome } from "../../settings/homes.ts";
-import { objectSettings, type Variables } from "../../settings/read.ts";
+import { type ObjectSettings, objectSettings, type Variables } from "../../settings/read.ts";
 import { FormatGate } from "../persistence/format-gate.ts";
 import { tryWrite } from "../persistence/port/storage-limit.ts";
 import { putWithFormat, storeFormat } from "../persistence/stored-format.ts";
@@ -42,10 +42,9 @@ import type { DirectoryRpc } from "../wire/stubs/directory-rpc.ts";
 import { assertInJurisdiction } from "../wire/stubs/namespaces.ts";
 import { readStandbys } from "../wire/stubs/standbys.ts";
 import { statusOn, surveyPortsOn, tellOn } from "../wire/stubs/topology-admin.ts";
-import { survivingTopology } from "../wire/stubs/topology-search.ts";
+import { survivingTopology, TopologySearch } from "../wire/stubs/topology-search.ts";
 import type { MovesReply, PublishReply } from "../wire/topology-replies.ts";
 import { Autopilot, type AutopilotPorts } from "./autopilot.ts";
-import { announce, type HomeContext, registered, withMissedHomes } from "./homes.ts";
 
 /** Keys in the object's key-value storage. itty-durable stores the document under a key of its own. */
 const HEALTH_CHECK_KEY = "healthCheck";
@@ -111,10 +110,6 @@ class DirectoryDocument extends createDurable({ onError: rethrow }) {
     return this.#replace({ ok: true, topology });
   }
 
-  registerHomes(list: HomeList, added: readonly Home[]): Promise<MovesReply> {
-    return this.#replace({ ok: true, topology: withHomes(this.read(), list, added) });
-  }
-
   /**
    * Records moves that the logs of their source shards have decided. The logs are the authority and their reports
    * arrive in any order, so the current epoch does not matter.
@@ -168,7 +163,6 @@ type DirectoryMethod =
   | "read"
   | "begin"
   | "publish"
-  | "registerHomes"
   | "completeMoves"
   | "cancelMoves"
   | "settleCancelled"
@@ -180,7 +174,8 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
   readonly #config: ClusterConfig;
   /** Undefined: this is the Directory of the main home. */
   readonly #home: Home | undefined;
-  readonly #homes: HomeContext;
+  /** The settings of the deployment, which are those of the main home. */
+  readonly #deployment: ObjectSettings;
   readonly #incarnation: Incarnation;
   readonly #autopilot: Autopilot;
   /** The search for a topology that replicas still have. All first calls share it. */
@@ -189,9 +184,9 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
   constructor(ctx: DurableObjectState, env: Variables) {
     super(ctx, env);
     assertInJurisdiction(env, ctx.id);
-    this.#homes = { env, timers: this.#timers, settings: objectSettings(env) };
-    this.#home = homeOfDirectory(env, this.#homes.settings.HALO_CLUSTER, ctx.id);
-    const settings = settingsOfHome(this.#homes.settings, this.#home);
+    this.#deployment = objectSettings(env);
+    this.#home = homeOfDirectory(env, this.#deployment.HALO_CLUSTER, ctx.id);
+    const settings = settingsOfHome(this.#deployment, this.#home);
     this.#config = clusterOf(settings);
     this.#incarnation = settings.HALO_INCARNATION;
     this.#autopilot = new Autopilot(this.#autopilotPorts(), {
@@ -211,19 +206,6 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
 
   async read(): Promise<Topology> {
     return (await this.#call("read", [])) as Topology;
-  }
-
-  /** Like `read`, but creates no cluster. Null: this object has not published a topology. */
-  async storedTopology(): Promise<Topology | null> {
-    return this.#storage.kv.get(BEGUN_KEY) === undefined ? null : this.read();
-  }
-
-  /** Fixes the identity of the main home, and adds `home` to the registry. `list`: the caller's HALO_HOME. */
-  async registerHome(list: HomeList, home?: Home): Promise<Topology> {
-    await this.#call("registerHomes", [list, home === undefined ? [] : [home]]);
-    const topology = await this.read();
-    await announce(this.#homes, topology);
-    return topology;
   }
 
   /** Logs that an empty cluster starts. After an edit of its name or jurisdiction, every key would silently be missing. */
@@ -398,9 +380,21 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
   }
 
   async #firstTopology(first: Topology): Promise<Topology> {
-    if (this.#home !== undefined) return registered(this.#homes, this.#home, first);
+    if (this.#home !== undefined) return { ...first, mainHome: await this.#readMainHome() };
     const { from } = this.#incarnation;
-    return from === undefined ? first : withMissedHomes(this.#homes, await this.#recovered(from));
+    const topology = from === undefined ? first : await this.#recovered(from);
+    return { ...topology, mainHome: topology.mainHome ?? this.#deployment.HALO_HOME[0].home };
+  }
+
+  /**
+   * Asks the main home for its name, and rejects if it is silent or has the name of this home. The list cannot tell: a
+   * reordered one would give the main home's name to a second, empty cluster.
+   */
+  async #readMainHome(): Promise<Home | undefined> {
+    const guess = guessedView(buildTopology(clusterOf(this.#deployment)));
+    const { mainHome } = await new TopologySearch(this.env, this.#deployment, this.#timers).find(guess);
+    if (mainHome === this.#home) throw new ExpectedError(`${mainHome} is the main home, and has no second cluster`);
+    return mainHome;
   }
 
   /**

@@ -166,13 +166,7 @@ export class ReplicaSupervisor {
     const isRead = call === "read" || call === "quorumRead";
     if (!isRead) this.#inBackground(this.#standbyAlarm.retry());
     const timed = isRead ? this.#timed(reply, startedMs) : reply;
-    return { ...timed, ...this.#correction(reply, isWrongGuess || this.#mayMissHomes(call, request)) };
-  }
-
-  /** Whether the caller may be purging all homes by an outdated registry. A purge of keys arrives as a batch. */
-  #mayMissHomes(call: EdgeCall, { epoch }: ShardHeader): boolean {
-    const { topology } = this.#ownership.view;
-    return (call === "purge" || call === "batch") && topology.homes !== undefined && epoch < topology.epoch;
+    return { ...timed, ...this.#correction(reply, isWrongGuess) };
   }
 
   async reads(requests: readonly ReadRequest[]): Promise<object> {

@@ -17,10 +17,10 @@ export interface EdgeTopology extends Topology {
 }
 
 export function edgeTopologyOf(topology: EdgeTopology): EdgeTopology {
-  const { cluster, epoch, homes, slots, movedAt } = topology;
+  const { cluster, epoch, mainHome, slots, movedAt } = topology;
   const shards = topology.shards.map(({ shard, replicas }) => ({ shard, replicas }));
   const moving = movingShardsOf(topology);
-  return { cluster, epoch, homes, shards, slots, movedAt, moving: moving.targets.length === 0 ? undefined : moving };
+  return { cluster, epoch, mainHome, shards, slots, movedAt, moving: moving.targets.length === 0 ? undefined : moving };
 }
 
 export function movingShardsOf({ moving, moves = [], cancelled = [] }: EdgeTopology): MovingShards {

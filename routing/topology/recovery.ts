@@ -108,7 +108,7 @@ export function recoveredTopology(
 ): Topology {
   const placed = bootstrap.shards[0]?.replicas[0];
   if (placed === undefined) throw new Error("a topology has shards with replicas");
-  const { cluster, homes, nextShard } = lost;
+  const { cluster, mainHome, nextShard } = lost;
   const slots = recoveredSlots(lost, standbys, abandoned);
   // A removed shard comes back if only its standby has a slot, and is removed again once that has moved.
   const revived = (lost.retired ?? []).filter(({ shard }) => slots.some(({ owner }) => owner === shard));
@@ -127,7 +127,7 @@ export function recoveredTopology(
   return withoutEmptyShards({
     cluster,
     epoch,
-    ...(homes === undefined ? {} : { homes }),
+    ...(mainHome === undefined ? {} : { mainHome }),
     shards,
     slots: slots.map(({ owner }) => owner),
     ...(moves.length === 0 ? {} : { moves }),

@@ -173,7 +173,7 @@ export function successorProblem(current: Topology, next: Topology): string | un
   }
   if (!isEpochAvailable(next.epoch))
     return "epoch: this incarnation has no epochs left; export the data into a new cluster";
-  if (String(next.homes) !== String(current.homes)) return "homes: expected the value of the current epoch";
+  if (next.mainHome !== current.mainHome) return "mainHome: expected the value of the current epoch";
   if (next.firstShards !== current.firstShards) return "firstShards: expected the value of the current epoch";
   for (const [index, placement] of next.shards.entries()) {
     const before = current.shards.find(({ shard }) => shard === placement.shard);

@@ -97,7 +97,7 @@ const topologySchema = z.lazy(() =>
   z.object({
     cluster: z.string().check(z.regex(HOME_CLUSTER_NAME, "expected 1 to 32 lower-case letters, digits or hyphens")),
     epoch: z.int().check(z.minimum(0)),
-    homes: z.optional(z.array(z.enum(REGIONS)).check(z.minLength(1), z.maxLength(REGIONS.length))),
+    mainHome: z.optional(z.enum(REGIONS)),
     firstShards: z.optional(z.int().check(z.minimum(1), z.maximum(SHARDS_MAX))),
     shards: z.array(shardSchema).check(
       z.minLength(1),

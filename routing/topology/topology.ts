@@ -64,11 +64,8 @@ export interface Topology {
   readonly cluster: string;
   /** Number of this document. The Directory computes epoch 0 from its variables. Every published change adds 1. */
   readonly epoch: number;
-  /**
-   * The main home, followed by other homes that exist: all of them in the main home's topology (home-registry.ts), and
-   * only its own in that of another home. Absent: no request has named a home yet.
-   */
-  readonly homes?: readonly Home[] | undefined;
+  /** The name of the deployment's main home (main-home.ts). Absent: this is a guess, which no Directory has published. */
+  readonly mainHome?: Home | undefined;
   /** Number of shards in epoch 0, from which their first slots follow. Absent after a recovery. */
   readonly firstShards?: number | undefined;
   /** Each shard owns a slot, or is the target of a move. */

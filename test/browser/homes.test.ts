@@ -10,10 +10,10 @@ import type { ClusterView } from "../../worker/admin/admin-schemas.ts";
 import { launchChromium } from "./support/chromium.ts";
 import { openConsole, showView, signIn } from "./support/console-page.ts";
 
-test("the console shows the selected home, creates no unused one, warns of another, and purges all", async () => {
+test("the console shows the selected home, warns of another, and purges all", async () => {
   const persistTo = await mkdtemp(join(tmpdir(), "halo-test-"));
   onTestFinished(() => rm(persistTo, { recursive: true }));
-  const cluster = await startLocal({ shards: 1, persistTo, token: newToken(), vars: { HALO_HOME: "weur,oc,apac" } });
+  const cluster = await startLocal({ shards: 1, persistTo, token: newToken(), vars: { HALO_HOME: "weur,oc" } });
   onTestFinished(() => cluster.stop());
   const browser = await launchChromium();
   onTestFinished(() => browser.close());
@@ -24,7 +24,7 @@ test("the console shows the selected home, creates no unused one, warns of anoth
     });
   for (const home of ["weur", "oc"]) await call(home, `/v1/kv/in-${home}`, { method: "PUT", body: "value" });
 
-  const { page, problems } = await openConsole(browser, cluster, undefined, "#/keys?home=apac");
+  const { page, problems } = await openConsole(browser, cluster, undefined, "#/keys");
   // The console polls this route only for the homes that are not selected.
   const view = (await (await call("weur", "/admin/v1/cluster")).json()) as ClusterView;
   await page.route("**/admin/v1/cluster", (route) => {
@@ -32,7 +32,6 @@ test("the console shows the selected home, creates no unused one, warns of anoth
     return route.fulfill({ json: { ...view, underReplicated: isMain ? [{ shard: 0 }] : [] } });
   });
   await signIn(page, cluster.token);
-  await page.getByText("This home is unused.").waitFor();
 
   const key = (name: string) => page.getByRole("button", { name, exact: true });
   await page.getByLabel("Home").selectOption("oc");
@@ -54,6 +53,5 @@ test("the console shows the selected home, creates no unused one, warns of anoth
   await dialog.getByRole("button", { name: "Purge", exact: true }).click();
   await page.getByText("Purged in all homes.").waitFor();
   expect((await call("oc", "/v1/kv/in-oc")).status).toBe(404);
-  expect((await call("apac", "/admin/v1/cluster")).status).toBe(409);
   expect(problems).toEqual([]);
 });

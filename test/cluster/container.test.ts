@@ -148,9 +148,7 @@ test.for([
   expect(await raw("GET /me HTTP/1.1", "Host: site.test", "Cookie: a=b", ...claims)).toContain(told);
 });
 
-test("several homes keep their data across a restart, and probes and the health check create no unused home", async ({
-  onTestFinished,
-}) => {
+test("several homes keep their data across a restart, and the health check covers them", async ({ onTestFinished }) => {
   const variables = { HALO_HOME: "weur,enam,oc" };
   const homes = [halo, halo.at("oc")];
   const getFromAll = () => Promise.all(homes.map((home) => home.get("key")));
@@ -166,7 +164,7 @@ test("several homes keep their data across a restart, and probes and the health 
   expect(await getFromAll()).toEqual([undefined, undefined]);
   const headers = { Authorization: `Bearer ${cluster.token}` };
   expect(await (await fetch(`${cluster.url}/admin/v1/homes`, { headers })).json()).toMatchObject({
-    homes: [{ home: "weur" }, { home: "oc", isCreated: true }, { home: "enam", isCreated: false }],
+    homes: [{ home: "weur" }, { home: "enam" }, { home: "oc" }],
   });
 });
 

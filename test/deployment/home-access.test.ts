@@ -76,14 +76,13 @@ function visitorOf({ deployment, time }: Cluster) {
   };
 }
 
-test("the proxy keeps a copy in each visitor's home, and a change invalidates them all without creating a home", () =>
+test("the proxy keeps a copy in each visitor's home, and a change invalidates them all", () =>
   withCluster(PROXY, async (cluster) => {
     const visit = visitorOf(cluster);
     await writeNames(cluster, ["weur", "oc"]);
     expect([await visit("oc"), await visit("weur"), await visit("oc"), await visit("eeur")]).toEqual([..."1212"]);
     expect(await visit("oc", "POST")).not.toContain("not-invalidated");
     expect([await visit("weur"), await visit("oc")]).toEqual([..."34"]);
-    expect(objectsOf(cluster, "apac")).toEqual([]);
   }));
 
 test("while the main home is lost, the proxy serves hits from another, and reports a change as not invalidated", () =>
@@ -97,30 +96,15 @@ test("while the main home is lost, the proxy serves hits from another, and repor
     expect([await visit("oc"), await visit("oc")]).toEqual([..."33"]);
   }));
 
-test.for<Record<string, string>>([{ HALO_ORIGIN_NEAR: "off" }, { HALO_HOME: "weur" }])(
-  "a change during %j invalidates the proxy's copies in other homes, so that they do not return",
-  (changed) =>
-    withCluster(PROXY, async (cluster) => {
-      const visit = visitorOf(cluster);
-      await writeNames(cluster, ["weur", "oc"]);
-      expect(await visit("oc")).toBe("1");
-      cluster.deployment.deploy(changed);
-      expect(await visit("weur", "POST")).not.toContain("not-invalidated");
-      cluster.deployment.deploy(PROXY);
-      expect(await visit("oc")).toBe("2");
-    }),
-);
-
-test("a client invalidates the copy in a home that is not listed, so that it does not return", () =>
-  withCluster(FOUR_HOMES, async (cluster) => {
-    const { deployment } = cluster;
-    const page = "https://site.test/page";
+test("a change while HALO_ORIGIN_NEAR is off invalidates the copies in other homes, so that they do not return", () =>
+  withCluster(PROXY, async (cluster) => {
+    const visit = visitorOf(cluster);
     await writeNames(cluster, ["weur", "oc"]);
-    await httpCache(deployment.client().at("oc")).put(page, new Response("old"));
-    deployment.deploy({ HALO_HOME: "weur" });
-    await httpCache(deployment.client()).delete(page);
-    deployment.deploy(FOUR_HOMES);
-    expect(await httpCache(deployment.client().at("oc")).match(page)).toBeUndefined();
+    expect(await visit("oc")).toBe("1");
+    cluster.deployment.deploy({ HALO_ORIGIN_NEAR: "off" });
+    expect(await visit("weur", "POST")).not.toContain("not-invalidated");
+    cluster.deployment.deploy(PROXY);
+    expect(await visit("oc")).toBe("2");
   }));
 
 test("while the main home is lost, a new client without a home still invalidates the copies in the others", () =>
@@ -169,12 +153,4 @@ test("a version, a lock's token or a fill token of one home matches nothing in a
         ).toEqual([412, 412, 409]);
       }
     }
-  }));
-
-test("a visitor without coordinates keeps the main home after its first reply, even if that is no longer listed", () =>
-  withCluster(FOUR_HOMES, async (cluster) => {
-    await writeNames(cluster, ["weur", "oc"]);
-    cluster.deployment.deploy({ HALO_HOME: "enam,oc" });
-    const near = cluster.deployment.client().near({ cf: undefined });
-    expect([await near.get("name"), await near.get("name"), await near.home()]).toEqual(["weur", "weur", "weur"]);
   }));

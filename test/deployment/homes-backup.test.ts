@@ -1,4 +1,4 @@
-// A backup covers every home that was created, and an import restores each into its own home.
+// A backup covers every listed home, and an import restores each into its own home.
 
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -7,7 +7,7 @@ import { afterEach, beforeEach, expect, test } from "vitest";
 import { EXIT } from "../../cli/exit.ts";
 import { runCli } from "../support/platform/cli.ts";
 import { type Cluster, Platform } from "../support/platform/fixture.ts";
-import { clientOf, FOUR_HOMES, lose, objectsOf, send, valuesIn, writeNames } from "../support/platform/homes.ts";
+import { clientOf, FOUR_HOMES, lose, valuesIn, writeNames } from "../support/platform/homes.ts";
 
 const USED = ["weur", "enam", "oc"] as const;
 let platform: Platform;
@@ -22,7 +22,7 @@ const refused = (status: number, text: string) => ({ status, stderr: expect.stri
 beforeEach(async () => {
   file = path.join(await mkdtemp(path.join(tmpdir(), "halo-test-")), "backup.ndjson");
   platform = new Platform();
-  source = deploy(FOUR_HOMES.HALO_HOME);
+  source = deploy(USED.join());
   await writeNames(source, USED);
 });
 
@@ -31,23 +31,24 @@ afterEach(async () => {
   await rm(path.dirname(file), { recursive: true });
 });
 
-test("each home is restored by its name, whichever is the main home, and no unused home is created", async () => {
+test("each home is restored by its name, whichever is the main home", async () => {
   await clientOf(source, "enam").setMany(Array.from({ length: 150 }, (_, at) => [`key ${at}`, at] as const));
   expect((await exportTo()).stdout).toContain("153 entries of weur, enam, oc in");
   const target = deploy("oc,apac,enam,weur");
   expect((await importInto(target)).stdout).toBe("153 stored, 0 skipped, 0 expired\n");
   expect(await valuesIn(target, USED)).toEqual(USED);
   expect(await clientOf(target, "enam").count()).toBe(151);
-  expect([objectsOf(source, "apac"), objectsOf(target, "apac")]).toEqual([[], []]);
 });
 
-test.for(["weur,enam", "enam,oc", "weur"])("homes that %s no longer lists are exported and restored", async (list) => {
-  source.deployment.deploy({ HALO_HOME: list });
-  expect((await exportTo()).stdout).toContain("3 entries of weur, enam, oc in");
-  await source.halo.purge({ all: true });
-  expect((await importInto(source)).stdout).toContain("3 stored");
-  source.deployment.deploy(FOUR_HOMES);
-  expect(await valuesIn(source, USED)).toEqual(USED);
+test("an export succeeds once a lost home is removed from the list", async () => {
+  lose(source, "enam");
+  source.deployment.deploy({ HALO_HOME: "weur,apac,oc" });
+  expect((await exportTo()).stdout).toContain("2 entries of weur, apac, oc in");
+});
+
+test("an export refuses a list without the main home, whose data it would take for another's", async () => {
+  source.deployment.deploy({ HALO_HOME: "oc" });
+  expect((await exportTo()).stderr).toContain("the main home is weur");
 });
 
 test("a deployment that lacks a home gets nothing, unless --home chooses one home of the file", async () => {
@@ -65,11 +66,6 @@ test.for(["weur", "oc"])("the export of %s returns to that home, or goes to the 
   await importInto(target);
   await importInto(target, "--home", "apac");
   expect(await valuesIn(target, ["enam", home as "oc", "apac"])).toEqual([undefined, home, home]);
-});
-
-test("an unused home is not exported", async () => {
-  expect((await exportTo("--home", "apac")).stderr).toMatch(/^halo-cache: unused-home/);
-  expect(objectsOf(source, "apac")).toEqual([]);
 });
 
 test("a file that is cut after any line is refused, and the export continues from there", async () => {
@@ -150,7 +146,7 @@ test("an export needs no Directory", async () => {
   expect((await exportTo()).stdout).toContain("3 entries of weur, enam, oc in");
 });
 
-test("a backup and its import do not fix the name of a single home", async () => {
+test("a single home is exported and imported with or without its name", async () => {
   const [single, target] = [deploy("weur"), deploy("weur")];
   await single.halo.set("name", "single");
   expect((await runCli(single, ["export", file])).stdout).toContain("1 entry in");
@@ -158,5 +154,4 @@ test("a backup and its import do not fix the name of a single home", async () =>
   expect(await target.halo.get("name")).toBe("single");
   await exportTo("--home", "weur", "--force");
   expect((await importInto(target)).stdout).toContain("1 skipped");
-  for (const one of [single, target]) expect((await send(one, "/admin/v1/cluster")).json.mainHome).toBeUndefined();
 });

@@ -8,7 +8,7 @@ import type { Check } from "../../cli/doctor/check.ts";
 import { EXIT } from "../../cli/exit.ts";
 import { runCli } from "../support/platform/cli.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
-import { callsDuring, FOUR_HOMES, lose, objectsOf, send, valuesIn, writeNames } from "../support/platform/homes.ts";
+import { callsDuring, FOUR_HOMES, lose, valuesIn, writeNames } from "../support/platform/homes.ts";
 
 const USED = ["weur", "enam", "oc"] as const;
 
@@ -44,7 +44,7 @@ test("--home selects the home of a command, before or after its name", () =>
 test("get and del say that a missing key may be in another home", () =>
   withHomes(async (cluster) => {
     for (const command of ["get", "del"]) {
-      expect((await runCli(cluster, [command, "absent"])).stderr).toContain("--home selects enam or oc");
+      expect((await runCli(cluster, [command, "absent"])).stderr).toContain("--home selects enam or apac or oc");
       expect((await runCli(cluster, [command, "absent", "--home", "oc"])).stderr).not.toContain("was searched");
     }
   }));
@@ -62,27 +62,20 @@ test.for([
   }),
 );
 
-test("status shows every home, also an unlisted one, and creates no unused one", () =>
+test("status shows every listed home, and no other", () =>
   withHomes(async (cluster) => {
     cluster.deployment.deploy({ HALO_HOME: "weur,enam,apac" });
     const { status, stdout } = await runCli(cluster, ["status"]);
     expect([status, stdout.match(/^home .*|(?<=^cluster +)[\w.]+/gm)]).toEqual([
       EXIT.ok,
-      [
-        "home weur (main)",
-        "halo",
-        "home enam",
-        "halo.enam",
-        "home oc (not in HALO_HOME)",
-        "halo.oc",
-        "home apac (unused)",
-      ],
+      ["home weur (main)", "halo", "home enam", "halo.enam", "home apac", "halo.apac"],
     ]);
     const { homes } = JSON.parse((await runCli(cluster, ["status", "--json"])).stdout);
     expect(homes[1]).toMatchObject({ home: "enam", view: { cluster: "halo.enam" } });
-    expect(JSON.parse((await runCli(cluster, ["status", "--json", "--home", "oc"])).stdout).cluster).toBe("halo.oc");
+    expect(JSON.parse((await runCli(cluster, ["status", "--json", "--home", "enam"])).stdout).cluster).toBe(
+      "halo.enam",
+    );
     expect((await runCli(cluster, ["get", "name", "--home", "oc"])).stderr).toContain("unknown-home");
-    expect(objectsOf(cluster, "apac")).toEqual([]);
   }));
 
 test("a lost home hides no other from status and doctor, whose advice names it", () =>
@@ -93,7 +86,12 @@ test("a lost home hides no other from status and doctor, whose advice names it",
       EXIT.unavailable,
       EXIT.unavailable,
     ]);
-    expect(stdout.match(/\d of 3 reachable/g)).toEqual(["3 of 3 reachable", "0 of 3 reachable", "3 of 3 reachable"]);
+    expect(stdout.match(/\d of 3 reachable/g)).toEqual([
+      "3 of 3 reachable",
+      "0 of 3 reachable",
+      "3 of 3 reachable",
+      "3 of 3 reachable",
+    ]);
     const checks = await doctor(cluster, FOUR_HOMES.HALO_HOME);
     const failed = checks.filter(({ home, verdict }) => home !== undefined && verdict === "fail");
     expect(new Set(failed.map(({ home }) => home))).toEqual(new Set(["enam"]));
@@ -110,41 +108,30 @@ test("race: status does not call a shard down whose replicas start late", () =>
     expect(await runCli(cluster, ["status"])).toMatchObject({ status: EXIT.ok });
   }));
 
-test.for(["fails", "hangs"] as const)("while the main home %s, --home reaches the others", (how) =>
+test.for(["fails", "hangs"] as const)("while the main home %s, status and doctor reach the others", (how) =>
   withHomes(async (cluster) => {
     cluster.deployment.endEdges();
     lose(cluster, undefined, how);
     const all = await runCli(cluster, ["status"]);
     expect(all.status).not.toBe(EXIT.ok);
-    expect(all.stdout + all.stderr).toMatch(/--home <home>|home oc/);
-    expect(JSON.stringify(await doctor(cluster, FOUR_HOMES.HALO_HOME))).toMatch(/--home <home>|"home":"oc"/);
+    expect(all.stdout + all.stderr).toMatch(/home oc/);
+    expect(JSON.stringify(await doctor(cluster, FOUR_HOMES.HALO_HOME))).toMatch(/"home":"oc"/);
     expect(await runCli(cluster, ["status", "--home", "oc"])).toMatchObject({ status: EXIT.ok });
   }),
 );
 
-test("doctor compares each created home with its own entry of HALO_HOME", () =>
+test("doctor compares each home with its own entry of HALO_HOME", () =>
   withHomes(async (cluster) => {
     cluster.deployment.deploy({ HALO_HOME: "weur,enam,apac" });
-    const checks = await doctor(cluster, "weur,enam:wnam,apac");
-    expect(verdictsOf(checks, "topology")).toEqual({ weur: "pass", enam: "pass", oc: "pass" });
-    expect(verdictsOf(checks, "home")).toEqual({ weur: "pass", enam: "warn", oc: "warn" });
+    const checks = await doctor(cluster, "weur,enam:wnam");
+    expect(verdictsOf(checks, "topology")).toEqual({ weur: "pass", enam: "pass", apac: "pass" });
+    expect(verdictsOf(checks, "home")).toEqual({ weur: "pass", enam: "warn", apac: "warn" });
     expect(checks.find(({ name, home }) => name === "home" && home === "enam")?.advice).toBe(
-      "`npx halo-cache home move wnam --home enam`, or set HALO_HOME to weur,enam,apac",
+      "`npx halo-cache home move wnam --home enam`, or set HALO_HOME to weur,enam",
     );
-    expect([verdictsOf(checks, "standby"), verdictsOf(checks, "cluster")]).toEqual([
-      { weur: "pass" },
-      { apac: "skip" },
-    ]);
+    expect(verdictsOf(checks, "standby")).toEqual({ weur: "pass" });
     expect(checks.filter(({ name }) => name.endsWith(" plan"))).toHaveLength(1);
     expect(verdictsOf(await doctor(cluster, "weur,enam", "--home", "enam"), "home")).toEqual({ enam: "pass" });
-    expect(objectsOf(cluster, "apac")).toEqual([]);
-  }));
-
-test("status and doctor do not fix the name of a single home", () =>
-  withCluster({ HALO_SHARDS: "1" }, async (cluster) => {
-    await runCli(cluster, ["status"]);
-    expect(verdictsOf(await doctor(cluster, "weur"), "topology")).toEqual({ undefined: "pass" });
-    expect((await send(cluster, "/admin/v1/cluster")).json.mainHome).toBeUndefined();
   }));
 
 test("purge covers all homes unless --home names one, and says which have failed", () =>
@@ -160,7 +147,7 @@ test("purge covers all homes unless --home names one, and says which have failed
       heal();
     }
     expect(await valuesIn(cluster, ["enam"])).toEqual([undefined]);
-    expect((await purge()).stdout).toContain("purged on 3 shards of weur, enam, oc,");
+    expect((await purge()).stdout).toContain("purged on 4 shards of weur, enam, apac, oc,");
     expect(await valuesIn(cluster, ["oc"])).toEqual([undefined]);
   }));
 

@@ -6,12 +6,11 @@ import { costSchema } from "../../worker/admin/admin-schemas.ts";
 import { runCli } from "../support/platform/cli.ts";
 import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
-import { callsDuring, clientOf, FOUR_HOMES, lose, objectsOf, send, writeNames } from "../support/platform/homes.ts";
+import { callsDuring, clientOf, FOUR_HOMES, lose, send, writeNames } from "../support/platform/homes.ts";
 import { readOpenMetrics } from "../unit/worker/telemetry/openmetrics-rules.ts";
 
-/** `apac` is unused. */
 const withHomes = (work: (cluster: Cluster) => Promise<void>, variables = {}) =>
-  withCluster({ ...FOUR_HOMES, ...variables }, async (cluster) => {
+  withCluster({ ...FOUR_HOMES, HALO_HOME: "weur,enam,oc", ...variables }, async (cluster) => {
     await writeNames(cluster, ["weur", "enam", "oc"]);
     await work(cluster);
   });
@@ -34,15 +33,18 @@ function byHome(text: string, name: string, operation?: string): Record<string, 
   return sums;
 }
 
-test.for(["weur,enam,apac,oc", "oc,apac,weur", "weur"])(
-  "a scrape by a new isolate covers every created home and creates no other, with HALO_HOME = %s",
-  (list) =>
-    withHomes(async (cluster) => {
-      cluster.deployment.deploy({ HALO_HOME: list });
-      expect(byHome(await scrape(cluster), "halo_replica_up")).toEqual({ weur: 3, enam: 3, oc: 3 });
-      expect(objectsOf(cluster, "apac")).toEqual([]);
-    }),
-);
+test("a scrape by a new isolate covers every listed home, and no other", () =>
+  withHomes(async (cluster) => {
+    cluster.deployment.deploy({ HALO_HOME: "weur,oc" });
+    expect(byHome(await scrape(cluster), "halo_replica_up")).toEqual({ weur: 3, oc: 3 });
+  }));
+
+test("a scrape by a new isolate reports that all homes are down", () =>
+  withHomes(async (cluster) => {
+    cluster.deployment.endEdges();
+    for (const object of cluster.deployment.objects.values()) object.stop();
+    expect(byHome(await scrape(cluster), "halo_replica_up")).toEqual({ weur: 0, enam: 0, oc: 0 });
+  }));
 
 test.for([
   [undefined, "fails", { weur: 0, enam: 3, oc: 3 }],
@@ -53,25 +55,6 @@ test.for([
     cluster.deployment.endEdges();
     lose(cluster, home, how);
     expect(byHome(await scrape(cluster), "halo_replica_up")).toEqual(up);
-  }),
-);
-
-test.for([
-  ["/metrics", {}],
-  ["/admin/v1/cluster", { "Halo-Home": "apac" }],
-] as const)("%s creates no unused home if its call to the registry fails", ([path, more]) =>
-  withHomes(async (cluster) => {
-    let failures = 1;
-    cluster.deployment.onCall = ({ method }) => {
-      if (method === "read" && failures-- > 0) throw new Error("Network connection lost.");
-      return undefined;
-    };
-    await cluster.deployment.fetch(`${ORIGIN}${path}`, { headers: { Authorization: `Bearer ${TOKEN}`, ...more } });
-    expect(failures).toBeLessThan(1);
-    expect((await send(cluster, "/admin/v1/homes")).json.homes.at(-1)).toMatchObject({
-      home: "apac",
-      isCreated: false,
-    });
   }),
 );
 
@@ -123,5 +106,4 @@ test("the cost is the sum of all created homes, unless the request selects one",
     expect(all.requestsPerDay).toBeGreaterThan(2 * oc.requestsPerDay);
     expect(oc.homes).toBeUndefined();
     expect((await runCli(cluster, ["cost"])).stdout).toMatch(/^HOME .*\nweur .*\nenam .*\noc /m);
-    expect(objectsOf(cluster, "apac")).toEqual([]);
   }));

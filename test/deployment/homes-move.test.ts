@@ -24,6 +24,8 @@ test.for([
     expect(await valuesIn(cluster, ["weur", "oc"])).toEqual(["weur", "oc"]);
     const { json } = await send(cluster, "/admin/v1/regions", { headers: { "Halo-Home": moved } });
     expect(json.home).toBe(args[0]);
+    cluster.deployment.deploy({ HALO_HOME: setting.split(",").toReversed().join() });
+    await expect(valuesIn(cluster, ["oc"])).rejects.toMatchObject({ slug: "misconfigured" });
   }),
 );
 

@@ -1,4 +1,4 @@
-// A purge without a home is acknowledged only when every home that existed at its start has applied it.
+// A purge without a home is acknowledged only when every listed home has applied it.
 
 import { expect, test } from "vitest";
 import { homeOfObject } from "../../routing/regions/homes.ts";
@@ -35,12 +35,6 @@ test("a purge of `main` needs neither the Directory nor another home, and keeps 
     expect(await valuesIn(cluster, USED)).toEqual([undefined, "enam", "oc"]);
   }));
 
-test("a purge of `main` does not fix the name of a single home", () =>
-  withCluster({}, async (cluster) => {
-    await clientOf(cluster, "main").purge(BY_TAG);
-    expect((await cluster.operator.published()).homes).toBeUndefined();
-  }));
-
 test.for(["weur", "weur,oc"])("with all of %s in use, a purge does not call the Directory", (list) =>
   withCluster({ ...FOUR_HOMES, HALO_HOME: list }, async (cluster) => {
     await (list === "weur" ? cluster.halo.set("a", 1) : writeNames(cluster, ["oc"]));
@@ -50,26 +44,36 @@ test.for(["weur", "weur,oc"])("with all of %s in use, a purge does not call the 
   }),
 );
 
-test.for(SCOPES)("listing a home again does not revive what a purge of %j has removed", (scope) =>
+test("the first purge of an isolate with one home does not call the Directory", () =>
+  withCluster({}, async (cluster) => {
+    await cluster.halo.purge(BY_TAG);
+    cluster.deployment.endEdges();
+    expect((await callsDuring(cluster, () => cluster.halo.purge(BY_TAG))).filter(callsOfEdgeToDirectory)).toEqual([]);
+  }));
+
+test("a purge succeeds once a lost home is removed, which must be emptied when it is listed again", () =>
   withCluster(FOUR_HOMES, async (cluster) => {
     await writeNames(cluster, USED);
-    cluster.deployment.deploy({ HALO_HOME: "weur" });
-    await cluster.halo.purge(scope);
+    const restore = lose(cluster, "oc");
+    cluster.deployment.deploy({ HALO_HOME: "weur,enam" });
+    await cluster.halo.purge(BY_TAG);
+    restore();
     cluster.deployment.deploy(FOUR_HOMES);
+    expect(await valuesIn(cluster, USED)).toEqual([undefined, undefined, "oc"]);
+    await cluster.halo.at("oc").purge({ all: true });
     expect(await valuesIn(cluster, USED)).toEqual(GONE);
-  }),
-);
+  }));
 
-test.for(SCOPES)("an edge with the old list purges %j in a home that a newer edge has created", (scope) =>
+test.for(SCOPES)("a purge of %j must be repeated after a gradual deployment that adds a home", (scope) =>
   withCluster(FOUR_HOMES, async (cluster) => {
     const { deployment } = cluster;
     deployment.variablesOf = (name, region) =>
       name === "edge" && region === "eeur" ? { HALO_HOME: "weur" } : undefined;
     const old = deployment.client({}, "eeur");
-    await old.purge(scope);
-    await send(cluster, "/admin/v1/cluster", { region: "eeur" });
     await writeNames(cluster, USED);
     await old.purge(scope);
+    expect(await valuesIn(cluster, USED)).toEqual([undefined, "enam", "oc"]);
+    await cluster.halo.purge(scope);
     expect(await valuesIn(cluster, USED)).toEqual(GONE);
   }),
 );

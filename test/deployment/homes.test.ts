@@ -1,4 +1,4 @@
-// Several homes: a name leads to the same data whatever happens to the list, and homes do not depend on each other.
+// Several homes: each has its own data, and homes do not depend on each other.
 
 import { describe, expect, test } from "vitest";
 import { homeOfObject } from "../../routing/regions/homes.ts";
@@ -70,50 +70,41 @@ describe("a request", () => {
 });
 
 describe("the list", () => {
-  test.for([false, true])("can be reordered without exchanging data (Cache API: %s)", (hasCacheApi) =>
-    withNames(async (cluster) => {
-      cluster.deployment.hasCacheApi = hasCacheApi;
-      expect(await valuesIn(cluster, USED)).toEqual(USED);
-      cluster.deployment.deploy({ HALO_HOME: "apac,oc,enam,weur" });
-      expect(await valuesIn(cluster, [...USED, "apac"])).toEqual([...USED, undefined]);
-      expect(await cluster.halo.get("name")).toBe("weur");
-      expect((await send(cluster, "/v1/home")).json).toMatchObject({ home: "weur", main: "weur" });
-      expect(objectsOf(cluster, "weur").flatMap(({ stored }) => stored.tables)).toEqual([]);
-    }),
-  );
-
-  test("can get a region in front of a single home, which keeps its data", () =>
+  test("can grow from one home, shrink again, and get its homes back with their data", () =>
     withCluster({ HALO_SHARDS: "1" }, async (cluster) => {
       await cluster.halo.set("name", "weur");
-      cluster.deployment.deploy({ HALO_HOME: "oc,weur" });
-      expect(await valuesIn(cluster, ["oc", "weur"])).toEqual([undefined, "weur"]);
+      cluster.deployment.deploy(FOUR_HOMES);
+      await writeNames(cluster, ["enam", "oc"]);
+      cluster.deployment.deploy({ HALO_HOME: "weur" });
+      expect(await valuesIn(cluster, ["weur"])).toEqual(["weur"]);
+      for (const path of ["/v1/kv/name", "/admin/v1/cluster"]) {
+        expect((await send(cluster, path, inHome("oc"))).json.type).toBe("/problems/unknown-home");
+      }
+      cluster.deployment.deploy({ HALO_HOME: "weur,oc,enam" });
+      expect(await valuesIn(cluster, USED)).toEqual(USED);
     }));
 
-  test.for(["weur,enam", "oc"])("can lose homes and get them back with their data: %s", (shorter) =>
-    withNames(async (cluster) => {
-      cluster.deployment.deploy({ HALO_HOME: shorter });
-      for (const home of USED) {
-        const { json } = await send(cluster, "/v1/kv/name", inHome(home));
-        expect(json.type ?? json).toBe(shorter.includes(home) ? home : "/problems/unknown-home");
-      }
-      const { homes } = (await send(cluster, "/admin/v1/homes")).json;
-      expect(homes).toContainEqual(expect.objectContaining({ isListed: false, isCreated: true }));
-      cluster.deployment.deploy(FOUR_HOMES);
-      expect(await valuesIn(cluster, USED)).toEqual(USED);
-    }),
-  );
-
-  test.for(["edge", "directory", ":r"])("may be the old one in each %s during a gradual deployment", (part) =>
-    withCluster({ ...FOUR_HOMES, HALO_HOME: "oc,enam,weur" }, async (cluster) => {
+  test.for(["directory", ":r"])("may be the old one in each %s during a gradual deployment", (part) =>
+    withCluster(FOUR_HOMES, async (cluster) => {
       const { deployment } = cluster;
-      const old = { HALO_HOME: part === "edge" ? "weur,oc,enam" : "weur" };
-      deployment.variablesOf = (name) => (name.includes(part) ? old : undefined);
+      deployment.variablesOf = (name) => (name.includes(part) ? { HALO_HOME: "weur" } : undefined);
       await writeNames(cluster, USED);
       deployment.variablesOf = () => undefined;
       deployment.deploy();
       expect(await valuesIn(cluster, USED)).toEqual(USED);
     }),
   );
+
+  test("decides which homes the cron checks, and idle homes make no calls", () =>
+    withNames(async (cluster) => {
+      const { deployment, time } = cluster;
+      deployment.deploy({ HALO_HOME: "weur,apac,oc" });
+      const checked = await callsDuring(cluster, () => deployment.cron());
+      const noted = checked.filter(({ method }) => method === "noteHealthCheck").map(({ to }) => homeOfObject(to));
+      expect(noted).toEqual([undefined, "apac", "oc"]);
+      await time.pass(HOUR_MS);
+      expect(await callsDuring(cluster, () => time.pass(HOUR_MS))).toEqual([]);
+    }));
 
   test("must be inside the jurisdiction, as are all objects", () =>
     withCluster({ ...FOUR_HOMES, HALO_HOME: "weur,eeur", HALO_JURISDICTION: "eu" }, async (cluster) => {
@@ -123,43 +114,18 @@ describe("the list", () => {
     }));
 });
 
-describe("an unused home", () => {
-  test("gets no call from the cron, a purge or an operator, and idle homes make none", () =>
-    withNames(async (cluster) => {
-      const { deployment, halo, time } = cluster;
-      const checked = await callsDuring(cluster, () => deployment.cron());
-      const noted = checked.filter(({ method }) => method === "noteHealthCheck").map(({ to }) => homeOfObject(to));
-      expect(noted).toEqual([undefined, "oc", "enam"]);
-      await halo.purge({ all: true });
-      expect((await send(cluster, "/v1/home", inHome("apac"))).json).toEqual({
-        home: "apac",
-        main: "weur",
-        homes: ["weur", "enam", "apac", "oc"],
-      });
-      expect((await send(cluster, "/admin/v1/cluster", inHome("apac"))).json.type).toBe("/problems/unused-home");
-      expect((await send(cluster, "/admin/v1/cluster", inHome("oc"))).json.cluster).toBe("halo.oc");
-      const { homes } = (await send(cluster, "/admin/v1/homes")).json;
-      expect(homes.at(-1)).toEqual({ home: "apac", region: "apac", isMain: false, isListed: true, isCreated: false });
-      expect(objectsOf(cluster, "apac")).toEqual([]);
-      await time.pass(HOUR_MS);
-      expect(await callsDuring(cluster, () => time.pass(HOUR_MS))).toEqual([]);
-    }));
-});
-
 describe.for(["fails", "hangs"] as const)("while the main home %s", (how) => {
-  test.for(["weur,enam,apac,oc", "oc,enam,apac,weur"])("the other homes of %s work in new isolates", (list) =>
+  test("the other homes work in new isolates", () =>
     withNames(async (cluster) => {
-      cluster.deployment.deploy({ HALO_HOME: list });
       const restore = lose(cluster, undefined, how);
       expect(await valuesIn(cluster, ["enam", "oc"])).toEqual(["enam", "oc"]);
       await clientOf(cluster, "nearest", "oc").set("a", 1);
       expect((await send(cluster, "/v1/home", { region: "apac", ...inHome("oc") })).json.home).toBe("oc");
-      // No other home takes its place, and none is created that a purge would not know of.
+      // No other home takes its place, and none is created under a name that may be the main home's.
       for (const home of ["weur", "apac"]) await expect(clientOf(cluster, home).get("name")).rejects.toThrow();
       expect(objectsOf(cluster, "apac").flatMap(({ stored }) => stored.tables)).toEqual([]);
       restore();
-    }),
-  );
+    }));
 
   test("a token with a quota waits for it once, and then not at all", async () => {
     const { token, entry } = await scopedToken();
@@ -209,6 +175,7 @@ test("a token's quota and the audit log are shared by all homes", async () => {
 test("the cron repairs a home although the home before it is lost", () =>
   withNames(async (cluster) => {
     const { deployment, operator, time } = cluster;
+    deployment.deploy({ HALO_HOME: "weur,oc,enam" });
     operator.object("halo:halo.enam:s0:r2:g1").stop();
     lose(cluster, "oc");
     for (let run = 0; run < 3; run++) {
@@ -239,20 +206,4 @@ describe("a recovery of the main home", () => {
       { HALO_STANDBY: "enam" },
     ),
   );
-
-  test("finds a home of which the standby has not heard", () =>
-    withCluster({ ...FOUR_HOMES, HALO_STANDBY: "enam" }, async (cluster) => {
-      const { deployment, halo, operator, time } = cluster;
-      await halo.set("name", "weur");
-      await time.pass(61_000);
-      deployment.onCall = ({ to }) => {
-        if (operator.object(to).region === "enam") throw new Error("Network connection lost.");
-      };
-      await writeNames(cluster, ["oc"]);
-      for (const object of objectsOf(cluster, undefined)) if (object.region === "weur") object.stop();
-      deployment.onCall = () => undefined;
-      await operator.loseHomeAndRecover("enam");
-      await halo.purge({ tags: ["names"] });
-      expect(await valuesIn(cluster, ["weur", "oc"])).toEqual(["weur", undefined]);
-    }));
 });

@@ -1,7 +1,7 @@
 // GET /readyz: whether the cluster answers reads and writes. It reads from the leader of every shard, and commits one
 // deletion of a key that does not exist. On Cloudflare this would cost money with each request, and needs no token, so
-// only the container has it. It asks only the main home: a probe must not create an unused home, and the failure of
-// another home must not take the others out of service.
+// only the container has it. It asks only the main home, because the failure of another home must not take the others
+// out of service.
 
 import { fromBinding } from "../../worker/auth/binding-callers.ts";
 

@@ -103,7 +103,7 @@ const ACCESS = {
   },
   misconfigured: {
     meaning:
-      "A [setting](settings.md) is invalid, or the Worker lacks one of Halo's Durable Object classes. Every request fails. Only a caller with full access sees the cause in `detail`. A handler without the proxy also answers this, with the cause, while `HALO_ORIGIN` is set.",
+      "A [setting](settings.md) is invalid, or the Worker lacks one of Halo's Durable Object classes. Every request fails. Only a caller with full access sees the cause in `detail`. A handler without the proxy also answers this, with the cause, while `HALO_ORIGIN` is set. If `HALO_HOME` does not begin with [the main home](homes.md#the-main-home), only the requests that depend on the list fail.",
     action:
       "Correct what `detail` or the event `invalid_configuration` names, and deploy. See [A setting is invalid](runbooks.md#a-setting-is-invalid).",
   },
@@ -327,10 +327,6 @@ const ADMINISTRATION = {
   "unknown-region": {
     meaning: "The request names a region that this cluster cannot use, such as one outside `HALO_JURISDICTION`.",
     action: "Choose one of the regions in `detail`.",
-  },
-  "unused-home": {
-    meaning: "The home is listed in `HALO_HOME`, but has had no request for data. So it has no objects to inspect yet.",
-    action: "Nothing. To create the home now, read or write any key in it.",
   },
   "repair-refused": {
     meaning: "`repair` could not rebuild the shard, usually because it would lose data that you have not given up.",

@@ -128,7 +128,7 @@ export const clusterViewSchema = named("ClusterView", () =>
     cluster: z.string(),
     mainHome: z
       .optional(z.enum(REGIONS))
-      .check(z.describe("The name of the main home. Absent: no request has named a home.")),
+      .check(z.describe("The name of the main home. Absent: the stored topology is out of reach.")),
     jurisdiction: z.optional(z.enum(JURISDICTIONS)),
     started: z
       .optional(z.object({ recordedAt: time, formerCluster: z.optional(z.string()) }))
@@ -410,13 +410,7 @@ export const standbysSchema = named("Standbys", () =>
     recordedAt: time,
     incarnation: z.int().check(z.describe("The standbys' incarnation. `npx halo-cache recover` starts the next one.")),
     isDeployed: z.boolean().check(z.describe("Whether a recovery from these standbys is already deployed.")),
-    homeSetting: z
-      .optional(z.string())
-      .check(
-        z.describe(
-          "The `HALO_HOME` for a recovery in this region. Absent: no home was ever named, so the region will do.",
-        ),
-      ),
+    homeSetting: z.string().check(z.describe("The `HALO_HOME` for a recovery in this region.")),
     silent: z.array(shardNumber).check(z.describe("The shards whose standby does not answer. They block a recovery.")),
     abandoned: z.array(shardNumber).check(z.describe("The shards that begin empty after the recovery.")),
     epoch: z.int().check(z.describe("The latest topology epoch known to the standbys or to this edge.")),

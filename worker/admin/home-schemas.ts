@@ -11,8 +11,6 @@ export const homesSchema = named("Homes", () =>
         home: z.enum(REGIONS),
         region: z.enum(REGIONS).check(z.describe("Where the home runs, according to `HALO_HOME`.")),
         isMain: z.boolean(),
-        isListed: z.boolean().check(z.describe("False: it keeps its data, but only admin routes reach it.")),
-        isCreated: z.boolean().check(z.describe("False: it has had no request, and has no objects.")),
       }),
     ),
   }),

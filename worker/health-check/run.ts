@@ -1,5 +1,5 @@
-// The cron trigger's handler: in each home that exists, it runs the health check, and then lets the autopilot review the
-// size of the cluster. An unused home gets no call.
+// The cron trigger's handler: in each listed home, it runs the health check, and then lets the autopilot review the
+// size of the cluster.
 
 import { ExpectedError } from "../../common/expected-error.ts";
 import { reported } from "../../common/telemetry/error-log.ts";
@@ -8,9 +8,9 @@ import { inTime } from "../../common/time/in-time.ts";
 import { createTimers } from "../../common/time/timers.ts";
 import { limitOf } from "../../durable/wire/health-protocol.ts";
 import { createDirectoryClient } from "../../durable/wire/stubs/directory-client.ts";
-import { findHome } from "../../durable/wire/stubs/topology-search.ts";
-import { type Home, homeOfCluster } from "../../routing/regions/homes.ts";
+import { homeOfCluster } from "../../routing/regions/homes.ts";
 import { regionsIn } from "../../routing/regions/jurisdiction.ts";
+import { mainHomeProblem } from "../../routing/topology/main-home.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
 import { boundsOf } from "../../settings/cluster.ts";
 import { settingsOfHome } from "../../settings/homes.ts";
@@ -41,10 +41,11 @@ async function checkHomes(env: Variables): Promise<void> {
   const timers = createTimers();
   const endsAt = timers.now() + ALL_HOMES_MS_MAX;
   const main = readTopology(env, settings);
-  const [, ...others] = await main.then(
-    ({ homes = [] }) => homes,
-    () => homesWithoutDirectory(env, settings),
-  );
+  const mainHome = (await main.catch(() => undefined))?.mainHome;
+  const problem = mainHomeProblem(settings.HALO_HOME, mainHome);
+  if (problem !== undefined) log.error("invalid_configuration", { problem });
+  // The main home still serves the requests that name no home, so it needs its repairs even if the list is refused.
+  const others = problem === undefined ? settings.HALO_HOME.slice(1).map(({ home }) => home) : [];
   const homes = [undefined, ...others];
   const first = others.length === 0 ? 0 : Math.floor(Math.random() * homes.length);
   const failures: unknown[] = [];
@@ -73,14 +74,6 @@ function readTopology(env: Variables, { HALO_CLUSTER }: Settings): Promise<Topol
 /** Settles like `work`, or rejects after `ms`. */
 async function within<T>(work: Promise<T>, ms: number, problem: string): Promise<T> {
   return inTime(work, ms, createTimers(), (error) => Promise.reject(error ?? new ExpectedError(`${problem} in time`)));
-}
-
-/** The homes that exist, the main home first, according to the objects of the listed homes. */
-async function homesWithoutDirectory(env: Variables, settings: Settings): Promise<readonly Home[]> {
-  const { HALO_HOME: list } = settings;
-  if (list.length === 1) return [];
-  const found = await Promise.all(list.map(({ home }) => findHome(env, createTimers(), settings, home)));
-  return [...new Set(found.flatMap((topology) => topology?.homes ?? []))];
 }
 
 async function checkAndLog(

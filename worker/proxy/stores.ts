@@ -14,7 +14,6 @@ import type { Home } from "../../routing/regions/homes.ts";
 import { REGIONS } from "../../routing/regions/region.ts";
 import { type Geolocation, nearestOf } from "../../routing/regions/region-distance.ts";
 import { requestClient } from "../client-stack/client-stack.ts";
-import { inEveryHome } from "../homes/every-home.ts";
 import type { RequestMemory } from "../memory/request-memory.ts";
 import type { EdgeServices, WaitUntil } from "../router/context.ts";
 import { SeenKeys, ShardStore } from "./shard-store.ts";
@@ -56,8 +55,8 @@ export class ProxyStores {
     let resolved: ShardStore | undefined;
     const resolve = async (named: Home) => {
       const services = await this.#main.homes.resolve(named);
-      if (services === undefined) throw unavailable();
-      resolved ??= this.#shardStore(services, memory);
+      if (!services.ok) throw unavailable();
+      resolved ??= this.#shardStore(services.value, memory);
       return resolved;
     };
     const call = <T>(how: CacheCall, task: (store: ShardStore) => Promise<T>, isUnbounded?: boolean) =>
@@ -77,15 +76,17 @@ export class ProxyStores {
     return { ...fallbackStore(call satisfies StoreCaller, true), admits, bodyMemory: () => ofMain.bodyMemory() };
   }
 
-  /** Rejects unless every home that exists has confirmed in time. The deletions go on in the background. */
+  /** Rejects unless every listed home has confirmed in time. The deletions go on in the background. */
   async #deleteInAllHomes(keys: readonly string[], memory: RequestMemory, waitUntil: WaitUntil): Promise<void> {
-    if (this.#main.homes.count === 1) return;
+    if (this.#main.homes.list.length === 1) return;
     const deleteIn = (services: EdgeServices) => {
       const store = this.#shardStore(services, memory);
       return Promise.allSettled(keys.map((key) => store.delete(key)));
     };
     const result = await this.#call(ALL_HOMES, { ifOpen: "send" }, waitUntil, async () => {
-      const outcomes = [...(await inEveryHome(this.#main.homes, deleteIn)).values()].flat();
+      const byHome = await this.#main.homes.inEach(deleteIn);
+      if (!byHome.ok) throw unavailable();
+      const outcomes = [...byHome.value.values()].flat();
       if (outcomes.some(({ status }) => status === "rejected")) throw unavailable();
     });
     if (!result.ok) throw result.error;

@@ -36,7 +36,8 @@ const INVALID_PROBLEMS = {
 export function problemReply(found: Problem, extra?: ReplyHeaders, members?: object): Response {
   const headers: ReplyHeaders = { ...extra };
   if (found.slug === "unauthorized") headers["WWW-Authenticate"] ??= bearerChallenge();
-  if (found.slug === "overloaded") headers["Retry-After"] ??= String(RETRY_AFTER_SECONDS);
+  if (found.slug === "overloaded" || found.slug === "unavailable")
+    headers["Retry-After"] ??= String(RETRY_AFTER_SECONDS);
   return uncachedReply(problemBody(found, members), PROBLEM_CONTENT_TYPE, headers, PROBLEMS[found.slug].status);
 }
 

@@ -4,7 +4,7 @@
 export const HEADERS = {
   "Halo-Home":
     "Selects a home by name, or as nearest or nearest=<latitude>,<longitude>. A response then names the home. Omit it for the main home, or send main to limit a purge to it.",
-  "Halo-Homes": "States the number of homes, if the deployment lists or has created several.",
+  "Halo-Homes": "States the number of homes, if the deployment lists several.",
   "Halo-Namespace": "Selects the namespace of keys, tags, locks and rate limits. Omit it for the default one.",
   "Halo-Consistency": "Requests strong, bounded=<ms> or eventual. A response states the level that was met.",
   "Halo-Balance": "Chooses among eligible replicas: nearest, round-robin, weighted-round-robin or p2c.",

@@ -1,7 +1,6 @@
 // GET /v1/home: the home that a request selects, without creating it.
 
 import * as z from "zod/mini";
-import { problem } from "../../common/http/problem.ts";
 import { REGIONS } from "../../routing/regions/region.ts";
 import { SCOPES } from "../../settings/principal.ts";
 import { jsonReply, problemReply } from "../router/replies.ts";
@@ -27,14 +26,10 @@ export const homeRoutes = [
     responses: { 200: { description: "The body names the homes.", body: homeSchema } },
     async handler(c) {
       const { homes } = c.env;
-      const home = c.var.home ?? (await homes.mainName());
-      if (home === undefined) {
-        return problemReply(problem("unavailable", "the main home does not answer"), { "Retry-After": "1" });
-      }
-      const listed = homes.list.map((entry) => entry.home);
-      return jsonReply({ home, main: await homes.likelyMainName(), homes: listed } satisfies z.infer<
-        typeof homeSchema
-      >);
+      const failure = c.var.home === undefined ? await homes.check([homes.first]) : undefined;
+      if (failure !== undefined) return problemReply(failure);
+      const view = { home: c.var.home ?? homes.first, main: homes.first, homes: [...homes.names] };
+      return jsonReply(view satisfies z.infer<typeof homeSchema>);
     },
   }),
 ];

@@ -16,7 +16,6 @@ import { REGIONS } from "../../routing/regions/region.ts";
 import { FORBIDDEN } from "../audit/audit.ts";
 import { keyRefusal, purgeRefusal } from "../auth/guarded-client.ts";
 import { requestClient } from "../client-stack/client-stack.ts";
-import { inEveryHome } from "../homes/every-home.ts";
 import { HOME_HEADER } from "../http/home.ts";
 import { KEY_BYTES_MAX } from "../http/key.ts";
 import { targetIn } from "../http/key-target.ts";
@@ -149,7 +148,9 @@ async function handlePurge(c: EdgeContext, body: z.infer<typeof purgeSchema>): P
   const id = orThrow(await requestIdOf(headers, [deps.principal.id, namespace, body]));
   const purgeWith = (client: ShardClient) => purgeAll(client, id, namespace, keys, scopes, soft === true);
   const purgeIn = ({ unguarded }: EdgeServices) => purgeWith(requestClient(unguarded, c.var.access, deps.memory));
-  const purge = headers.has(HOME_HEADER) ? purgeWith(deps.client) : inEveryHome(c.env.homes, purgeIn).then(merged);
+  const purge = headers.has(HOME_HEADER)
+    ? purgeWith(deps.client)
+    : c.env.homes.inEach(purgeIn).then(orThrow).then(merged);
   // The reply does not wait for the audit log, because purges are part of serving data.
   const recordOutcome = (purged: Purged) => record(isWhole(purged) ? "ok" : "purge-incomplete");
   waitUntil(purge.then(recordOutcome, () => undefined));

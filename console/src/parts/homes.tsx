@@ -9,12 +9,10 @@ function linkToHome({ home, isMain }: HomeRow): string {
   return linkTo(current.value, isMain ? null : home);
 }
 
-function labelOf({ home, region, isMain, isListed, isCreated }: HomeRow): string {
+function labelOf({ home, region, isMain }: HomeRow): string {
   const remarks = [
     isMain && "main",
     region !== home && `runs in ${region}`,
-    !isListed && "not listed",
-    !isCreated && "unused",
     troubles.value.has(home) && "unhealthy",
   ].filter((remark) => remark !== false);
   return remarks.length === 0 ? home : `${home} (${remarks.join(", ")})`;

@@ -23,8 +23,6 @@ export function createDirectoryClient(env: HaloEnv, cluster: string): DirectoryC
     }) as unknown as DirectoryRpc;
   return {
     read: async () => disposed(await stub().read()),
-    storedTopology: async () => disposed(await stub().storedTopology()),
-    registerHome: async (list, home) => disposed(await stub().registerHome(list, home)),
     publish: async (topology, expectedEpoch) => disposed(await stub().publish(topology, expectedEpoch)),
     noteHealthCheck: async (record) => disposed(await stub().noteHealthCheck(record)),
     reportDemand: async (demand) => disposed(await stub().reportDemand(demand)),

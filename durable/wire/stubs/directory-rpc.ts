@@ -2,7 +2,6 @@
 
 import type { Demand } from "../../../routing/autopilot/demand.ts";
 import type { Bounds } from "../../../routing/autopilot/memory.ts";
-import type { Home, HomeList } from "../../../routing/regions/homes.ts";
 import type { RetiredReplica } from "../../../routing/topology/retired-shards.ts";
 import type { SlotMove, Topology } from "../../../routing/topology/topology.ts";
 import type { DemandReply } from "../autopilot-protocol.ts";
@@ -12,9 +11,7 @@ import type { MovesReply, PublishReply } from "../topology-replies.ts";
 
 export interface DirectoryRpc extends Rpc.DurableObjectBranded {
   read(): Promise<Topology>;
-  storedTopology(): Promise<Topology | null>;
   exchangeClusterName(cluster: string): Promise<string | null>;
-  registerHome(list: HomeList, home?: Home): Promise<Topology>;
   publish(document: unknown, expectedEpoch: number): Promise<PublishReply>;
   health(): Promise<HealthView>;
   pauseBackground(forMs: number): Promise<number>;

@@ -3,13 +3,10 @@
 import { ExpectedError } from "../../../common/expected-error.ts";
 import { inTime } from "../../../common/time/in-time.ts";
 import type { ReplicaTimers } from "../../../common/time/port.ts";
-import type { Home } from "../../../routing/regions/homes.ts";
 import { incarnationStartOf } from "../../../routing/topology/incarnation.ts";
-import { buildTopology, type Topology } from "../../../routing/topology/topology.ts";
+import type { Topology } from "../../../routing/topology/topology.ts";
 import { topologySources } from "../../../routing/topology/topology-sources.ts";
 import { type ReplicaView, TopologyView } from "../../../routing/topology/topology-view.ts";
-import { clusterOf } from "../../../settings/cluster.ts";
-import { settingsOfHome } from "../../../settings/homes.ts";
 import type { ObjectSettings } from "../../../settings/read.ts";
 import { disposed } from "../disposed.ts";
 import { createDirectoryClient } from "./directory-client.ts";
@@ -54,26 +51,6 @@ export async function survivingTopology(
   return newest;
 }
 
-/**
- * Finds out without the registry whether a home other than the main home exists, and returns a topology of it. Null: it
- * is unused, and stays so. Undefined: that is unknown, because its Directory is silent. A home serves nothing before its
- * Directory has a topology, and the first replicas keep one if the Directory loses its storage. Never rejects.
- */
-export async function findHome(
-  env: HaloEnv,
-  timers: Pick<ReplicaTimers, "after">,
-  settings: ObjectSettings,
-  home: Home,
-): Promise<Topology | null | undefined> {
-  const first = buildTopology(clusterOf(settingsOfHome(settings, home)));
-  const answers = [
-    createDirectoryClient(env, first.cluster).storedTopology(),
-    ...(new TopologyView(first).shard(0)?.replicas ?? []).map((replica) => storedTopologyOf(env, replica)),
-  ].map((answer) => inTime(answer, SEARCH_MS_MAX, timers));
-  const [ofDirectory] = answers;
-  return Promise.any(answers.map(async (answer) => (await answer) ?? Promise.reject())).catch(() => ofDirectory);
-}
-
 async function storedTopologyOf(env: HaloEnv, replica: ReplicaView): Promise<Topology | null> {
   return disposed(await stubOf(env, replica).storedTopology(replica.name));
 }
@@ -93,7 +70,7 @@ export class TopologySearch {
 
   /**
    * Returns the Directory's topology, or one of a replica that replaces `known`. Rejects if there is neither, with the
-   * Directory's error if it has thrown one. `shard`: that of the calling object. Absent: an edge calls.
+   * Directory's error if it has thrown one. `shard`: that of the calling replica. Absent: an edge or a new home calls.
    */
   async find(known: TopologyView, shard?: number): Promise<Topology> {
     let failure: unknown = new ExpectedError("the Directory did not answer in time");

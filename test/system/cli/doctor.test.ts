@@ -175,8 +175,8 @@ describe("where the voters live", () => {
   test.each<[readonly string[], Partial<PlacementSettings>, RegExp, RegExp]>([
     [
       ["weur", "weur", "weur"],
-      { HALO_HOME: homeIn("enam") },
-      /^HALO_HOME is enam, but the voters run in weur$/,
+      { HALO_HOME: [{ home: "weur", region: "enam" }] },
+      /^HALO_HOME is weur:enam, but the voters run in weur$/,
       /`npx halo-cache home move enam`, or set HALO_HOME to weur/,
     ],
     [["weur", "enam", "apac"], {}, /spread over weur, enam, apac/, /`npx halo-cache home move weur`/],
@@ -195,10 +195,10 @@ describe("where the voters live", () => {
     });
   });
 
-  test("is compared with the entry of the main home, which should be the first", () => {
+  test("is compared with the entry of the main home, which must be the first", () => {
     const view = { ...placed("eeur", "eeur", "eeur"), mainHome: "weur" } as const;
     const reordered = home(view, { HALO_HOME: [...homeIn("oc"), ...homeIn("weur")] });
-    expect(reordered).toMatchObject({ verdict: "warn", advice: expect.stringContaining("weur first") });
+    expect(reordered).toMatchObject({ verdict: "fail", advice: expect.stringContaining("to weur:eeur,oc") });
     const moved = home(view, { HALO_HOME: [...homeIn("weur"), ...homeIn("oc")] });
     expect(moved).toMatchObject({ verdict: "warn", advice: expect.stringContaining("HALO_HOME to weur:eeur,oc") });
   });

@@ -71,13 +71,13 @@ test("it refuses a region that has no data at all", () => {
 });
 
 test("its variables are valid settings of a cluster that lives in the new home", () => {
-  const read = readSettings({ HALO_REPLICAS: "3", ...variablesFor(2, "enam") });
+  const read = readSettings({ HALO_REPLICAS: "3", ...variablesFor(2, "enam", [], "weur:enam") });
   expect(read.ok && clusterOf(read.settings)).toMatchObject({ incarnation: 2, regions: ["enam", "enam", "enam"] });
 });
 
 test("it never deploys an incarnation that the settings refuse", () => {
-  expect(readSettings(variablesFor(INCARNATIONS_MAX, "enam")).ok).toBe(true);
-  expect(() => variablesFor(INCARNATIONS_MAX + 1, "enam")).toThrow("at most 199 times");
+  expect(readSettings(variablesFor(INCARNATIONS_MAX, "enam", [], "weur:enam")).ok).toBe(true);
+  expect(() => variablesFor(INCARNATIONS_MAX + 1, "enam", [], "weur:enam")).toThrow("at most 199 times");
 });
 
 test("--epoch accepts the epochs of the last incarnation", () => {
@@ -88,10 +88,10 @@ test("--epoch accepts the epochs of the last incarnation", () => {
 test("it changes those variables of the configuration that would keep the old home, and no others", () => {
   const text = '[vars]\nHALO_SHARDS = "4"\nHALO_HOME = "weur" # near us\nHALO_REGIONS = "weur,weur,weur"\n';
   const config = parseToml(text);
-  const changes = changesFor(config ?? {}, undefined, variablesFor(3, "enam"));
+  const changes = changesFor(config ?? {}, undefined, variablesFor(3, "enam", [], "weur:enam"));
   const after = editedText({ file: "wrangler.toml", text, config }, changes);
   expect(parseToml(after ?? "")).toEqual({
-    vars: { HALO_SHARDS: "4", HALO_HOME: "enam", HALO_REGIONS: "", HALO_INCARNATION: "3:enam" },
+    vars: { HALO_SHARDS: "4", HALO_HOME: "weur:enam", HALO_REGIONS: "", HALO_INCARNATION: "3:enam" },
   });
   expect(after).toContain("# near us");
 });

@@ -121,7 +121,7 @@ test("docs/operate/upgrade.md", () =>
 test("docs/operate/homes.md", () =>
   follow("docs/operate/homes.md", async (reader) => {
     const cluster = await reader.deploy({ ...reader.variablesUnder("Set up the homes"), HALO_SHARDS: "1" });
-    for (const home of ["weur", "enam"]) await clientOf(cluster, home).set("name", home, { tags: ["pages"] });
+    for (const home of ["weur", "enam", "oc"]) await clientOf(cluster, home).set("name", home, { tags: ["pages"] });
     await reader.run("See the homes");
     await reader.run("The CLI");
     const heal = lose(cluster, "enam");

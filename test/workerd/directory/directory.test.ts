@@ -22,7 +22,7 @@ afterEach(async () => {
 
 function seedTopology(): Topology {
   const config = clusterOf(objectSettings(env));
-  return buildTopology(config);
+  return { ...buildTopology(config), mainHome: "weur" };
 }
 
 function directoryStub(): DurableObjectStub<Directory> {
@@ -241,12 +241,10 @@ describe("the guard", () => {
       "pauseBackground",
       "publish",
       "read",
-      "registerHome",
       "reportDemand",
       "reviewSize",
       "settleCancelled",
       "settleWiped",
-      "storedTopology",
     ]);
   });
 

@@ -36,7 +36,7 @@ export const backgroundRoutes = [
       const reply = await act;
       if (reply !== undefined) return jsonReply(reply, {});
       const detail = "the Directory cannot be reached; no replica was told. Send it again";
-      return problemReply(problem("unavailable", detail), { "Retry-After": "1" });
+      return problemReply(problem("unavailable", detail));
     },
   }),
 ];

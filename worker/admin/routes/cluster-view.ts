@@ -47,7 +47,7 @@ export async function readClusterView(deps: EdgeDeps, examined?: Examined): Prom
   return {
     version: VERSION,
     jurisdiction: deps.settings.HALO_JURISDICTION,
-    mainHome: topology.topology.homes?.[0],
+    mainHome: topology.topology.mainHome,
     started: health?.started && { recordedAt: health.started.atMs, formerCluster: health.started.formerCluster },
     decisions: health?.decisions,
     shardRange: deps.settings.HALO_SHARDS,

@@ -1,6 +1,6 @@
 // GET /metrics: the counters of this isolate and of every replica, in the text format of Prometheus or, if the request
 // prefers it, of OpenMetrics. The edge's metrics cover only the isolate that answers, and have its name as a label. The
-// replicas' metrics cover every home that exists, or the one that the request selects. With several homes, each series
+// replicas' metrics cover every listed home, or the one that the request selects. With several homes, each series
 // has the label `home`.
 //
 // The replicas are asked in parallel, within a deadline. Asking loads a hibernating object and keeps it in memory for
@@ -42,12 +42,12 @@ export const metricsRoutes = [
     async handler(c) {
       const { homes, now } = c.env;
       const coversAll = c.req.header(HOME_HEADER) === undefined;
-      const selected = <Value>(value: Value) => new Map([[c.var.home ?? homes.created[0], value]]);
+      const selected = <Value>(value: Value) => new Map([[c.var.home ?? homes.first, value]]);
       let replicas: ReadonlyMap<Home, readonly Family[]> = new Map();
       if (c.req.valid("query").replicas !== "none") {
         replicas = coversAll ? await surveyHomes(homes, replicaFamilies) : selected(await replicaFamilies(c.env));
       }
-      const hasSeveral = homes.list.length > 1 || homes.created.length > 1 || homes.opened.size > 1;
+      const hasSeveral = homes.list.length > 1;
       const labelOf = (home: Home): Record<string, string> => (hasSeveral ? { home } : {});
       const groups = [
         ...[...(coversAll ? homes.opened : selected(c.env))].map(([home, { telemetry }]) => ({

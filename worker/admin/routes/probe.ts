@@ -52,7 +52,7 @@ export const probeRoutes = [
         TOO_DEEP.test(String(error)) ? { calls: [] } : undefined,
       );
       if (reply !== undefined) return jsonReply(reply, {});
-      return problemReply(problem("unavailable", "an object failed or did not answer in time"), { "Retry-After": "1" });
+      return problemReply(problem("unavailable", "an object failed or did not answer in time"));
     },
   }),
 ];

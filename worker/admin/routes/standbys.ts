@@ -4,8 +4,8 @@
 import { problem } from "../../../common/http/problem.ts";
 import type { StandbysRequest } from "../../../durable/wire/status.ts";
 import { outsideProblem } from "../../../routing/regions/jurisdiction.ts";
-import { homeSettingAfterMove } from "../../../routing/topology/home-registry.ts";
 import { incarnationNumberOf } from "../../../routing/topology/incarnation.ts";
+import { homeSettingAfterMove } from "../../../routing/topology/main-home.ts";
 import { recoveredSlots } from "../../../routing/topology/recovery.ts";
 import { buildTopology } from "../../../routing/topology/topology.ts";
 import { clusterOf } from "../../../settings/cluster.ts";

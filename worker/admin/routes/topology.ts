@@ -122,7 +122,7 @@ export async function published(
     case "invalid":
       return problemReply(problem("invalid-change", reply.problem));
     case "unavailable":
-      return problemReply(problem("unavailable", `${reply.problem}; nothing was changed`), { "Retry-After": "1" });
+      return problemReply(problem("unavailable", `${reply.problem}; nothing was changed`));
     case "ok": {
       const { topology, unreachable } = reply;
       holder.maybeInstall(topology);
@@ -152,7 +152,7 @@ function outcomeOf(reply: ChangeReply | undefined): string {
 
 function noDirectory(): Response {
   const detail = "the Directory cannot be reached; a change may have been published all the same: read the topology";
-  return problemReply(problem("unavailable", detail), { "Retry-After": "1" });
+  return problemReply(problem("unavailable", detail));
 }
 
 function epochConflict({ epoch }: Topology): Response {

@@ -245,7 +245,7 @@ export const CONFIGURATION_FAILURES: Readonly<Record<string, Scenario>> = {
     async run(cluster, recorder) {
       new DataCentres(cluster.deployment, 1, { AMS: 1 });
       await start(cluster);
-      recorder.editProject({ HALO_HOME: "enam" });
+      recorder.editProject({ HALO_HOME: "weur:enam" });
       await recorder.findings("doctor", EXIT.ok);
     },
   },

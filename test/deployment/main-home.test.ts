@@ -1,0 +1,117 @@
+// The name of the main home is stored. A HALO_HOME that begins with another name is refused, and changes no data.
+
+import { expect, test } from "vitest";
+import { homeOfObject } from "../../routing/regions/homes.ts";
+import { runCli } from "../support/platform/cli.ts";
+import { type Cluster, withCluster } from "../support/platform/fixture.ts";
+import { callsDuring, clientOf, lose, objectsOf, send, valuesIn, writeNames } from "../support/platform/homes.ts";
+
+const TWO = { HALO_HOME: "weur,oc", HALO_SHARDS: "1", HALO_STANDBY: "enam" };
+const BOTH = ["weur", "oc"] as const;
+const STANDBY_MS = 61_000;
+const REFUSED = { slug: "misconfigured", message: expect.stringContaining("the main home is weur: list weur first") };
+
+/** Deploys `list`, and expects a refusal of each request that depends on it, as the first request of an isolate. */
+async function expectRefused(cluster: Cluster, list: string): Promise<void> {
+  const { deployment, halo } = cluster;
+  deployment.deploy({ HALO_HOME: list });
+  const selectors = [...list.replaceAll(/:\w+/g, "").split(","), "nearest", "nearest="];
+  const writes = selectors.map((home) => () => clientOf(cluster, home).set("name", "wrong"));
+  const purges = [{ tags: ["other"] }, { keys: ["other"] }].map((scope) => () => halo.purge(scope));
+  for (const request of [...writes, ...purges]) {
+    deployment.endEdges();
+    await expect(request()).rejects.toMatchObject(REFUSED);
+  }
+  expect(await halo.get("name")).toBe("weur");
+  expect(objectsOf(cluster, "weur").flatMap(({ stored }) => stored.tables)).toEqual([]);
+}
+
+async function expectIntact(cluster: Cluster, list = TWO.HALO_HOME): Promise<void> {
+  cluster.deployment.deploy({ HALO_HOME: list });
+  expect(await valuesIn(cluster, BOTH)).toEqual(BOTH);
+}
+
+function withBoth(work: (cluster: Cluster) => Promise<void>) {
+  return withCluster(TWO, async (cluster) => {
+    await writeNames(cluster, BOTH);
+    await work(cluster);
+  });
+}
+
+test.for([false, true])("a list that demotes or drops the main home is refused (Cache API: %s)", (hasCacheApi) =>
+  withBoth(async (cluster) => {
+    cluster.deployment.hasCacheApi = hasCacheApi;
+    await expectIntact(cluster);
+    for (const list of ["oc,weur", "apac,oc", "oc"]) await expectRefused(cluster, list);
+    await expectIntact(cluster);
+  }),
+);
+
+test("operators learn of the refusal, and the cron still checks the main home", () =>
+  withBoth(async (cluster) => {
+    const { deployment } = cluster;
+    deployment.deploy({ HALO_HOME: "oc,weur" });
+    expect((await runCli(cluster, ["status"])).stderr).toContain("list weur first");
+    for (const path of ["/metrics", "/v1/home"]) {
+      expect((await send(cluster, path)).json.type).toBe("/problems/misconfigured");
+    }
+    const calls = await callsDuring(cluster, () => deployment.cron());
+    const noted = calls.filter(({ method }) => method === "noteHealthCheck").map(({ to }) => homeOfObject(to));
+    expect(noted).toEqual([undefined]);
+    expect(deployment.log.splice(0)).toContainEqual(expect.stringMatching(/invalid_configuration.*list weur first/));
+  }));
+
+test("a single home that no request has named keeps its name, also through a recovery", () =>
+  withCluster({ ...TWO, HALO_HOME: "weur" }, async (cluster) => {
+    await cluster.halo.set("name", "weur");
+    await cluster.time.pass(STANDBY_MS);
+    await cluster.operator.loseHomeAndRecover("enam");
+    expect((await send(cluster, "/admin/v1/homes")).json.homes).toEqual([
+      { home: "weur", region: "enam", isMain: true },
+    ]);
+    await expectRefused(cluster, "oc,weur:enam");
+  }));
+
+test("a recovery takes the name from the standby, even if its first deployment has a wrong list", () =>
+  withBoth(async (cluster) => {
+    await cluster.time.pass(STANDBY_MS);
+    await cluster.operator.loseHomeAndRecover("enam");
+    await expectRefused(cluster, "oc:enam,weur");
+    await expectIntact(cluster, "weur:enam,oc");
+  }));
+
+test("Directories that have lost their storage take the name from their replicas, and not from the list", () =>
+  withBoth(async (cluster) => {
+    for (const name of ["halo:halo:directory", "halo:halo.oc:directory"]) {
+      cluster.operator.object(name).close();
+      cluster.deployment.objects.delete(name);
+    }
+    await expectRefused(cluster, "oc,weur");
+    await expectIntact(cluster);
+  }));
+
+test.for(["fails", "hangs"] as const)("while the main home %s, a reordered list creates no second one", (how) =>
+  withBoth(async (cluster) => {
+    cluster.deployment.deploy({ HALO_HOME: "oc,weur" });
+    const restore = lose(cluster, undefined, how);
+    for (const home of BOTH) {
+      const { json } = await send(cluster, "/v1/kv/name", { headers: { "Halo-Home": home } });
+      expect(json.type).toBe("/problems/unavailable");
+    }
+    expect(objectsOf(cluster, "weur").flatMap(({ stored }) => stored.tables)).toEqual([]);
+    restore();
+    await expectIntact(cluster);
+  }),
+);
+
+test("race: of two orders that create a deployment side by side, only that of the main Directory is served", () =>
+  withCluster(TWO, async (cluster) => {
+    cluster.deployment.variablesOf = (name, region) =>
+      region === "oc" && name !== "halo:halo:directory" ? { HALO_HOME: "oc,weur" } : undefined;
+    const refusals = BOTH.map((home) => clientOf(cluster, home, "oc").set("name", "wrong"));
+    await Promise.all([
+      writeNames(cluster, BOTH),
+      ...refusals.map((one) => expect(one).rejects.toMatchObject(REFUSED)),
+    ]);
+    expect(await valuesIn(cluster, BOTH)).toEqual(BOTH);
+  }));
