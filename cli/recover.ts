@@ -78,7 +78,7 @@ export function variablesFor(incarnation: number, region: Region, abandoned: rea
   if (incarnation > INCARNATIONS_MAX)
     throw new CliError(EXIT.failed, `a cluster can be recovered at most ${INCARNATIONS_MAX - 1} times`);
   const HALO_INCARNATION = `${incarnation}:${region}${abandoned.length === 0 ? "" : `:${abandoned.join(",")}`}`;
-  return { HALO_INCARNATION, HALO_HOME: homes, HALO_PLACEMENT: "home", HALO_REGIONS: "" };
+  return { HALO_INCARNATION, HALO_HOME: homes, HALO_PLACEMENT: "home" };
 }
 
 /** The standbys with which the recovery begins. Warns if the operator gives up data that could be restored. */

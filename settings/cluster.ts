@@ -59,10 +59,6 @@ export function boundsOf({ HALO_SHARDS, HALO_REPLICAS }: Pick<ShapeSettings, "HA
 
 export const replicaCount = among(REPLICA_COUNTS);
 export const region: Kind<Region> = { ...choice(REGIONS), summary: "a region" };
-export const regionList: Kind<readonly Region[]> = {
-  ...list(region, `one region, or a comma-separated list with one per replica: ${REGIONS.join(", ")}`),
-  summary: "one region, or one per replica",
-};
 
 /** The regions that may have read replicas. `auto`: all regions, once they read often enough. */
 export type ReadReplicaRegions = "auto" | readonly Region[];
@@ -125,31 +121,19 @@ export interface ShapeSettings {
   readonly HALO_REPLICAS: number;
   readonly HALO_HOME: HomeList;
   readonly HALO_PLACEMENT: Placement;
-  readonly HALO_REGIONS: readonly Region[];
 }
 
 export function clusterOf(settings: ShapeSettings): ClusterConfig {
-  const { HALO_CLUSTER, HALO_SHARDS, HALO_REPLICAS: replicas, HALO_REGIONS } = settings;
+  const { HALO_CLUSTER, HALO_SHARDS, HALO_REPLICAS: replicas } = settings;
   const { HALO_HOME: homes, HALO_PLACEMENT: placement, HALO_INCARNATION: incarnation } = settings;
   return {
     cluster: HALO_CLUSTER,
     ...(incarnation.number === 1 ? {} : { incarnation: incarnation.number }),
     replicas,
-    ...(HALO_REGIONS.length === 0
-      ? { regions: regionsOfShard(homes[0].region, placement, replicas), leadsFromFirst: true }
-      : { regions: HALO_REGIONS }),
+    regions: regionsOfShard(homes[0].region, placement, replicas),
+    leadsFromFirst: true,
     shards: HALO_SHARDS.min,
   };
-}
-
-/** Why these settings do not fit together. Undefined if they do. */
-export function shapeProblem(settings: ShapeSettings): string | undefined {
-  const { replicas, regions } = clusterOf(settings);
-  if (regions.length !== replicas && regions.length !== 1) {
-    const expected = replicas === 1 ? "exactly 1" : `${replicas}, one for each replica, or 1 for all of them`;
-    return `HALO_REGIONS has ${regions.length} regions while HALO_REPLICAS is ${replicas}: expected ${expected}`;
-  }
-  return undefined;
 }
 
 interface RegionSettings extends ShapeSettings {
@@ -160,14 +144,11 @@ interface RegionSettings extends ShapeSettings {
 
 /** Names the first setting that asks for a region outside HALO_JURISDICTION. Undefined if none does. */
 export function jurisdictionProblem(settings: RegionSettings): string | undefined {
-  const { HALO_JURISDICTION, HALO_HOME, HALO_REGIONS, HALO_READ_REPLICAS, HALO_STANDBY, HALO_INCARNATION } = settings;
+  const { HALO_JURISDICTION, HALO_HOME, HALO_READ_REPLICAS, HALO_STANDBY, HALO_INCARNATION } = settings;
   const { HALO_PLACEMENT, HALO_REPLICAS } = settings;
-  // HALO_REGIONS places only the main home, which may be any entry of a longer list.
-  const placed = HALO_REGIONS.length > 0 && HALO_HOME.length === 1 ? [] : HALO_HOME;
   const asked = {
-    HALO_REGIONS,
-    HALO_HOME: placed.map(({ region }) => region),
-    HALO_PLACEMENT: placed.flatMap(({ region }) => regionsOfShard(region, HALO_PLACEMENT, HALO_REPLICAS)),
+    HALO_HOME: HALO_HOME.map(({ region }) => region),
+    HALO_PLACEMENT: HALO_HOME.flatMap(({ region }) => regionsOfShard(region, HALO_PLACEMENT, HALO_REPLICAS)),
     HALO_READ_REPLICAS: HALO_READ_REPLICAS === "auto" ? [] : HALO_READ_REPLICAS,
     HALO_STANDBY: HALO_STANDBY === "auto" || HALO_STANDBY === "off" ? [] : [HALO_STANDBY],
     HALO_INCARNATION: HALO_INCARNATION.from === undefined ? [] : [HALO_INCARNATION.from],

@@ -38,7 +38,6 @@ export function settingsOfHome<S extends { readonly HALO_CLUSTER: string; readon
     ...settings,
     HALO_CLUSTER: clusterOfHome(settings.HALO_CLUSTER, home),
     HALO_HOME: [{ home, region: regionOfHome(settings.HALO_HOME, home) }],
-    HALO_REGIONS: [],
     HALO_INCARNATION: FIRST_INCARNATION,
     HALO_STANDBY: "off",
     HALO_READ_REPLICAS: [],

@@ -2,7 +2,7 @@
 // quotes around it. An absent or empty variable has its default value.
 
 import { ExpectedError } from "../common/expected-error.ts";
-import { jurisdictionProblem, shapeProblem, shardRangeOnPlan } from "./cluster.ts";
+import { jurisdictionProblem, shardRangeOnPlan } from "./cluster.ts";
 import { type Kind, quoted } from "./kinds.ts";
 import { SETTINGS, type Setting } from "./table.ts";
 
@@ -90,7 +90,6 @@ export function textOf(variable: unknown): string {
 
 /** Checks that settings which are valid individually also fit together. Each rule returns the problem, or undefined. */
 const RULES: readonly ((settings: ObjectSettings) => string | undefined)[] = [
-  shapeProblem,
   jurisdictionProblem,
   ({ HALO_HEARTBEAT_MS: heartbeatMs = 0, HALO_LEASE_MS: leaseMs }) =>
     heartbeatMs * 2 <= leaseMs

@@ -13,15 +13,7 @@ import { PLACEMENTS } from "../routing/regions/home.ts";
 import { JURISDICTIONS } from "../routing/regions/jurisdiction.ts";
 import { CLUSTER_NAME } from "../routing/topology/cluster-config.ts";
 import { corsOrigins, rootToken, scopedTokens, signingKey } from "./access.ts";
-import {
-  incarnation,
-  readReplicaRegions,
-  regionList,
-  regionWeights,
-  replicaCount,
-  shardRange,
-  standbyRegion,
-} from "./cluster.ts";
+import { incarnation, readReplicaRegions, regionWeights, replicaCount, shardRange, standbyRegion } from "./cluster.ts";
 import { homeList } from "./homes.ts";
 import { choice, integer, type Kind, matching, optional, secureUrl } from "./kinds.ts";
 import { kvReplacements } from "./kv-replacements.ts";
@@ -134,12 +126,6 @@ export const SETTINGS = {
     default: "home",
     reader: "both",
     help: "`home` keeps a shard's replicas in the home region. `spread` places them in neighbouring regions.",
-  },
-  HALO_REGIONS: {
-    kind: regionList,
-    default: "",
-    reader: "both",
-    help: "Replica regions. Overrides HALO_HOME and HALO_PLACEMENT.",
   },
   HALO_READ_REPLICAS: {
     kind: readReplicaRegions,

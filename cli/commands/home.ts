@@ -71,10 +71,10 @@ async function moveHome(session: Session, home: Region, options: MoveOptions): P
   if (total === 0) return out.line("nothing to change: all replicas are already in place");
   if (isDryRun) return out.note("nothing was changed");
   const setting = `HALO_HOME to ${await homeSetting(session, view.cluster, home)}`;
-  // The other two settings describe the main home.
+  // HALO_PLACEMENT describes the main home.
   const isMain = homeOfCluster(view.cluster) === undefined;
   const edit = isMain
-    ? `${setting} and HALO_PLACEMENT to ${placement} in your configuration, and remove HALO_REGIONS`
+    ? `${setting} and HALO_PLACEMENT to ${placement} in your configuration`
     : `${setting} in your configuration`;
   out.note(`done, epoch ${epoch}; now set ${edit}`);
 }

@@ -10,7 +10,7 @@ import type { ClusterView, ShardView } from "../../worker/admin/admin-schemas.ts
 import { PLACEMENT_ADVICE, shardNames, sharedMajorityText, UNKNOWN_DATA_CENTRES } from "../view.ts";
 import { type Check, fail, pass, skip, warn } from "./check.ts";
 
-export type PlacementSettings = Pick<Settings, "HALO_HOME" | "HALO_PLACEMENT" | "HALO_REGIONS"> &
+export type PlacementSettings = Pick<Settings, "HALO_HOME" | "HALO_PLACEMENT"> &
   Partial<Pick<Settings, "HALO_JURISDICTION">>;
 
 /** `settings`: those on this machine. Undefined: there are none, or they are invalid. */
@@ -22,7 +22,6 @@ export function checkHome({ cluster, shards, mainHome }: ClusterView, settings: 
   if (settings === undefined) return skip(name, `the voters run in ${places}; no local configuration to compare with`);
   const { HALO_HOME: homes, HALO_PLACEMENT: placement } = settings;
   const other = homeOfCluster(cluster);
-  const regions = other === undefined ? settings.HALO_REGIONS : [];
   const entry = other === undefined ? homes[0] : homes.find(({ home }) => home === other);
   if (entry === undefined) {
     const text = `the voters run in ${places}, but the local HALO_HOME does not list ${other}`;
@@ -34,11 +33,6 @@ export function checkHome({ cluster, shards, mainHome }: ClusterView, settings: 
     return fail(name, text, `Halo refuses this list; set HALO_HOME to ${actual}`);
   }
   const home = entry.region;
-  if (regions.length > 0) {
-    const text = `the voters run in ${places}; HALO_REGIONS (${regions.join(",")}) applied when the cluster was created`;
-    if (regions.every((region) => used.has(region))) return pass(name, text);
-    return warn(name, text, `replace HALO_REGIONS with HALO_HOME = ${actual}`);
-  }
   const isSingle = shards.every((shard) => shard.replicas.length === 1);
   if (placement === "spread" && !isSingle) {
     const isThere = shards.every((shard) => shard.replicas.some(({ region }) => region === home));

@@ -117,9 +117,9 @@ export async function chooseSize(
 ): Promise<Vars> {
   let vars = current;
   const set = (name: SettingName, value: string) => {
-    const problem = newProblem(vars, withAnswer(vars, name, value));
+    const problem = newProblem(vars, { ...vars, [name]: value });
     if (problem !== undefined) throw usageError(problem);
-    vars = withAnswer(vars, name, value);
+    vars = { ...vars, [name]: value };
   };
   const isAsked = isNew && options.replicas === undefined;
   if (isAsked || options.plan !== undefined) {
@@ -137,12 +137,12 @@ export async function chooseSize(
   // A later run takes a cluster without HALO_REPLICAS for a new one, and would choose its size again.
   if (isNew && vars.HALO_REPLICAS === undefined) set("HALO_REPLICAS", String(SETTINGS.HALO_REPLICAS.default));
   // Without a terminal, the default applies, so that the same command writes the same file on every machine.
-  if (isNew && questions.canAsk && options.home === undefined && !vars.HALO_REGIONS) {
+  if (isNew && questions.canAsk && options.home === undefined) {
     const [regions, guessed] = [regionsOf(vars), vars.HALO_HOME ? undefined : guessedRegion()];
     const [text, guess] = [homeQuestion(regions), regions.find((region) => region === guessed)];
     questions.explain(guess === undefined ? text : `${text}This machine's time zone suggests ${guess}.\n`);
     const fallback = vars.HALO_HOME || guess || SETTINGS.HALO_HOME.default;
-    const problemWith = (answer: string) => newProblem(vars, withAnswer(vars, "HALO_HOME", answer));
+    const problemWith = (answer: string) => newProblem(vars, { ...vars, HALO_HOME: answer });
     set("HALO_HOME", await questions.answer(undefined, "Home", fallback, problemWith));
   }
   return vars;
@@ -185,16 +185,6 @@ function planProblem(answer: string): string | undefined {
 export function nameProblem(name: string): string | undefined {
   if (WORKER_NAME.test(name)) return undefined;
   return `"${name}" is not a valid name for a Worker: expected 1 to 63 of a-z, 0-9 and -`;
-}
-
-/** Sets a variable. A new HALO_REPLICAS resets HALO_REGIONS, which may have one region for each replica. */
-function withAnswer(vars: Vars, name: SettingName, value: string): Vars {
-  if (value === vars[name]) return vars;
-  const next = { ...vars, [name]: value };
-  const [home = "", ...others] = (vars.HALO_REGIONS ?? "").split(",");
-  if (name !== "HALO_REPLICAS" || others.length === 0) return next;
-  // Homes with names keep them, because an unlisted home refuses its requests.
-  return { ...next, HALO_REGIONS: "", ...(/[,:]/.test(vars.HALO_HOME ?? "") ? {} : { HALO_HOME: home.trim() }) };
 }
 
 /** Returns the first problem that the answer has caused. Ignores older problems, which `halo-cache doctor` reports. */

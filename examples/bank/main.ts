@@ -7,7 +7,7 @@ import { startRegionCluster } from "../../tools/local/supervisor.ts";
 import { newToken } from "../../tools/local/token.ts";
 import { until } from "../../tools/local/until.ts";
 
-const cluster = await startRegionCluster({ regions: ["weur", "weur", "weur"], shards: 2, token: newToken() });
+const cluster = await startRegionCluster({ replicas: 3, shards: 2, token: newToken() });
 const halo = new Halo({ url: cluster.url, token: cluster.token, deadlineMs: 60_000, retry: { attemptsMax: 20 } });
 const customers = ["ada", "bob", "cleo", "dan"];
 const accounts = [...customers, "shop"];

@@ -12,7 +12,7 @@ const shop = await startOrigin((_, response) => {
   response.writeHead(200, { "Cache-Control": "s-maxage=3600", "Cache-Tag": "product:tea" }).end(`tea costs ${price}`);
 });
 const cluster = await startRegionCluster({
-  regions: ["weur"],
+  replicas: 1,
   edges: ["weur", "enam"],
   shards: 1,
   token: newToken(),

@@ -26,7 +26,7 @@ let opened: ConsolePage;
 beforeAll(async () => {
   [browser, cluster] = await Promise.all([
     launchChromium(),
-    startRegionCluster({ regions: ["weur", "enam", "apac"], shards: "2-3", token: newToken() }),
+    startRegionCluster({ placement: "spread", shards: "2-3", token: newToken() }),
   ]);
   const reply = await fetch(`${cluster.url}/v1/kv/${"a-long-key-without-a-place-to-break-it/".repeat(6)}`, {
     method: "PUT",

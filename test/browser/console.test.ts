@@ -20,7 +20,7 @@ import {
   signIn,
 } from "./support/console-page.ts";
 
-const REGIONS = ["weur", "enam", "apac"] as const;
+const REGIONS = ["weur", "eeur", "enam"] as const;
 const MOVE_TIMEOUT_MS = 120_000;
 
 let browser: Browser;
@@ -30,7 +30,7 @@ let opened: ConsolePage;
 beforeAll(async () => {
   [browser, cluster] = await Promise.all([
     launchChromium(),
-    startRegionCluster({ regions: REGIONS, shards: "2-3", token: newToken() }),
+    startRegionCluster({ placement: "spread", shards: "2-3", token: newToken() }),
   ]);
 });
 

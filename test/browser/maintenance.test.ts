@@ -10,8 +10,6 @@ import { until } from "../../tools/local/until.ts";
 import { launchChromium } from "./support/chromium.ts";
 import { type ConsolePage, openConsole, openSignedIn, showView, signIn, VIEWS } from "./support/console-page.ts";
 
-const REGIONS = ["weur", "enam", "apac"] as const;
-
 function scopedToken(id: string, scopes: readonly string[]) {
   const token = `halo_${id}_${newToken()}`;
   return { token, entry: { id, sha256: createHash("sha256").update(token).digest("hex"), scopes } };
@@ -29,7 +27,7 @@ beforeAll(async () => {
   const tokens = JSON.stringify([watcher, reader, writer].map(({ entry }) => entry));
   [browser, cluster] = await Promise.all([
     launchChromium(),
-    startRegionCluster({ regions: REGIONS, shards: 1, token: newToken(), vars: { HALO_TOKENS: tokens } }),
+    startRegionCluster({ placement: "spread", shards: 1, token: newToken(), vars: { HALO_TOKENS: tokens } }),
   ]);
   for (let at = 0; at < 30; at++) await put(`city/${at}`, `value ${at}`);
 });

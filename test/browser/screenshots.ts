@@ -92,7 +92,7 @@ async function take(browser: Browser, cluster: RegionCluster): Promise<void> {
 
 await mkdir(FOLDER, { recursive: true });
 const browser = await launchChromium();
-const cluster = await startRegionCluster({ regions: ["weur", "enam", "apac"], shards: "4-8", token: newToken() });
+const cluster = await startRegionCluster({ placement: "spread", shards: "4-8", token: newToken() });
 try {
   const cities = await readCities(CITIES);
   const { url, token } = cluster;

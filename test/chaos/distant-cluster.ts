@@ -1,7 +1,7 @@
 // The cluster of the failover demo and of chaos runs: three machines, clients on two continents, and distances as
 // between real regions.
 
-import type { Placement } from "../../routing/regions/home.ts";
+import { type Placement, regionsOfShard } from "../../routing/regions/home.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import { UsageError } from "../../tools/local/command.ts";
 import { type RegionCluster, startRegionCluster } from "../../tools/local/supervisor.ts";
@@ -9,12 +9,6 @@ import { newToken } from "../../tools/local/token.ts";
 import { measuredRoundTripMs } from "../support/measured-round-trips.ts";
 import { FaultNetwork } from "./fault-network.ts";
 import { loopbackWires, NamespaceWires } from "./wires.ts";
-
-/** The regions of a shard's replicas: all at home, or spread over continents. */
-const REGIONS_OF: Readonly<Record<Placement, readonly Region[]>> = {
-  home: ["weur", "weur", "weur"],
-  spread: ["weur", "enam", "apac"],
-};
 
 /** The first edge is at home, the second far from it. */
 const EDGES: readonly Region[] = ["weur", "enam"];
@@ -38,11 +32,11 @@ export async function startDistantCluster(
   { namespaces = false, vars }: DistantOptions = {},
 ): Promise<{ readonly cluster: RegionCluster; readonly network: FaultNetwork }> {
   const wires = namespaces
-    ? await NamespaceWires.open([...REGIONS_OF[placement], ...EDGES], measuredRoundTripMs)
+    ? await NamespaceWires.open([...regionsOfShard("weur", placement, 3), ...EDGES], measuredRoundTripMs)
     : loopbackWires(measuredRoundTripMs);
   let network: FaultNetwork | undefined;
   const cluster = await startRegionCluster({
-    regions: REGIONS_OF[placement],
+    placement,
     edges: EDGES,
     shards,
     token: newToken(),

@@ -165,7 +165,7 @@ const reshard: Schedule = {
   async start({ sample }) {
     const records = await readCities(sample);
     const cluster = await startRegionCluster({
-      regions: ["weur", "enam", "apac"],
+      placement: "spread",
       shards: `${SHARDS}-${SHARDS + 2}`,
       token: newToken(),
     });

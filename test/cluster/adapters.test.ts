@@ -36,7 +36,7 @@ beforeAll(async () => {
   directory = await mkdtemp(path.join(tmpdir(), "halo-test-"));
   const token = newToken();
   cluster = await startLocal({
-    ...{ shards: 2, replicas: 1, regions: ["weur"], token },
+    ...{ shards: 2, replicas: 1, token },
     persistTo: path.join(directory, "data"),
     logFile: path.join(directory, "log"),
   });

@@ -30,7 +30,7 @@ describe("a cluster's values, exported and imported into a cluster of another sh
     directory = await mkdtemp(path.join(tmpdir(), "halo-test-"));
     file = path.join(directory, "backup.ndjson");
     from = await startLocal({ shards: 2, persistTo: path.join(directory, "from"), token: newToken() });
-    const one = { shards: 1, replicas: 1, regions: ["weur"] };
+    const one = { shards: 1, replicas: 1 };
     to = await startLocal({ ...one, persistTo: path.join(directory, "to"), token: newToken() });
     await Promise.all([from, to].map((cluster) => untilAllAnswer(cluster, START_TIMEOUT_MS)));
     const halo = new Halo({ url: from.url, token: from.token });

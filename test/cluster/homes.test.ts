@@ -18,7 +18,7 @@ async function start(): Promise<void> {
   const vars = { HALO_HOME: HOMES.join(",") };
   // The main home has one machine in enam. The replicas of the home enam must not all run there.
   cluster = await startRegionCluster({
-    regions: ["weur", "enam", "apac"],
+    placement: "spread",
     shards: 1,
     dataDir,
     token: newToken(),

@@ -11,7 +11,7 @@ import { type RegionCluster, startRegionCluster } from "../../tools/local/superv
 import { newToken } from "../../tools/local/token.ts";
 import { until } from "../../tools/local/until.ts";
 
-const REGIONS = ["weur", "enam", "apac"] as const;
+const REGIONS = ["weur", "eeur", "enam"] as const;
 const START_TIMEOUT_MS = 90_000;
 const TEST_TIMEOUT_MS = 60_000;
 /** In one row, and more than a call carries. */
@@ -25,7 +25,7 @@ let dataDir: string;
 
 beforeAll(async () => {
   dataDir = await mkdtemp(path.join(tmpdir(), "halo-test-"));
-  cluster = await startRegionCluster({ regions: REGIONS, shards: 1, dataDir, token: newToken() });
+  cluster = await startRegionCluster({ placement: "spread", shards: 1, dataDir, token: newToken() });
 }, START_TIMEOUT_MS);
 
 afterAll(async () => {

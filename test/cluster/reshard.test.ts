@@ -20,7 +20,7 @@ describe("a cluster of three regions that grows by a shard under load, while a r
 
   beforeAll(async () => {
     cluster = await startRegionCluster({
-      regions: ["weur", "enam", "apac"],
+      placement: "spread",
       shards: `${SHARDS}-${SHARDS + 1}`,
       token: newToken(),
     });

@@ -158,8 +158,6 @@ describe("npm start", () => {
   const REFUSED = [
     { options: ["--shards", "0"], problem: /HALO_SHARDS is "0": expected a whole number/ },
     { options: ["--replicas", "2"], problem: /HALO_REPLICAS is "2": expected one of/ },
-    { options: ["--regions", "weur,enam"], problem: /HALO_REGIONS has 2 regions while HALO_REPLICAS is 3/ },
-    { options: ["--regions", "weur,enam,mars"], problem: /HALO_REGIONS: "mars" is not one of wnam, / },
     { options: ["--port", "http"], problem: /--port is "http": expected a whole number/ },
     { options: ["--shrads", "4"], problem: /Unknown option '--shrads'/ },
     { options: [], problem: /^halo: HALO_NAMESPACES: it is not JSON/, variables: { HALO_NAMESPACES: "{" } },

@@ -24,7 +24,7 @@ describe("a region cluster", () => {
 
   beforeAll(async () => {
     dataDir = await mkdtemp(path.join(tmpdir(), "halo-test-"));
-    cluster = await startRegionCluster({ regions: ["weur", "enam", "apac"], shards: 1, dataDir, token: newToken() });
+    cluster = await startRegionCluster({ placement: "spread", shards: 1, dataDir, token: newToken() });
   }, START_TIMEOUT_MS);
 
   afterAll(async () => {
@@ -81,15 +81,15 @@ describe("a region cluster", () => {
   test(
     "answers for the others while a region is frozen, and for all of them after the thaw",
     async () => {
-      cluster.freeze("apac");
-      expect(cluster.isUp("apac")).toBe(false);
-      const frozen = await until("the frozen region is missed", () => missing("apac"), {
+      cluster.freeze("eeur");
+      expect(cluster.isUp("eeur")).toBe(false);
+      const frozen = await until("the frozen region is missed", () => missing("eeur"), {
         timeoutMs: REACHABLE_TIMEOUT_MS,
       });
       expect(frozen).toEqual(["enam", "weur"]);
-      cluster.thaw("apac");
+      cluster.thaw("eeur");
       await untilAllAnswer(cluster, REACHABLE_TIMEOUT_MS);
-      expect(cluster.isUp("apac")).toBe(true);
+      expect(cluster.isUp("eeur")).toBe(true);
     },
     TEST_TIMEOUT_MS,
   );

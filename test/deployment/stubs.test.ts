@@ -10,7 +10,7 @@ const ONE_SHARD = { HALO_SHARDS: "1", HALO_STANDBY: "off" };
 
 test.each([
   [{ HALO_HOME: "enam" }, "enam"],
-  [{ HALO_REGIONS: "apac" }, "apac"],
+  [{ HALO_HOME: "weur:apac" }, "apac"],
 ])("with %o the Directory lives in %s, even if its first caller is elsewhere", (variables, region) =>
   withCluster({ ...ONE_SHARD, ...variables }, async ({ deployment }) => {
     await deployment.fetch(`${ORIGIN}/admin/v1/topology`, { headers: AUTHORIZED }, "oc");

@@ -3,12 +3,11 @@
 // machine of its own number.
 //
 //   regions of the replicas    machines
-//   weur, enam, apac           weur, enam, apac
+//   weur, eeur, enam           weur, eeur, enam
 //   weur, weur, weur           weur-0, weur-1, weur-2
 
 import type { Region } from "../../routing/regions/region.ts";
 import { REPLICA_COUNTS } from "../../routing/topology/cluster-config.ts";
-import { ConfigError } from "./config-error.ts";
 
 /** Replica numbers from this one on are those of read replicas. A region has them on its first machine. */
 export const VOTER_NUMBERS_END = Math.max(...REPLICA_COUNTS);
@@ -18,15 +17,10 @@ export type Machine = Region | `${Region}-${number}`;
 export type Edge = "edge" | `edge-${Region}`;
 export type Place = Machine | Edge;
 
-/**
- * Returns the machines for shards whose replicas are in these regions. Throws a `ConfigError` if some replicas share a
- * region and others do not: two of them could then be on one machine.
- */
+/** Returns the machines for shards whose replicas are in these regions, which are all different or all the same. */
 export function machinesIn(regions: readonly Region[]): readonly Machine[] {
-  const different = new Set(regions).size;
-  if (different === regions.length) return regions;
-  if (different === 1) return regions.map((region, replica) => `${region}-${replica}` as const);
-  throw new ConfigError(`regions ${regions.join(", ")}: expected the same one for all replicas, or one for each`);
+  if (new Set(regions).size === regions.length) return regions;
+  return regions.map((region, replica) => `${region}-${replica}` as const);
 }
 
 export function isEdge(place: Place): place is Edge {

@@ -2,7 +2,7 @@
 // so that you can kill them by hand.
 
 import { parseArgs } from "node:util";
-import { clusterConfig, parseRegions, variablesFrom } from "./cluster-options.ts";
+import { variablesFrom } from "./cluster-options.ts";
 import { parsePort, runCommand, untilAskedToEnd } from "./command.ts";
 import { announce } from "./running.ts";
 import { untilStarted } from "./startup.ts";
@@ -12,29 +12,17 @@ import { keptToken, newToken } from "./token.ts";
 async function main(): Promise<number> {
   const { values } = parseArgs({
     options: {
-      regions: { type: "string" },
       shards: { type: "string" },
       port: { type: "string" },
       data: { type: "string" },
     },
   });
-  const regions = parseRegions(values.regions);
-  const vars = variablesFrom(process.env);
-  const { cluster: config } = clusterConfig({
-    shards: values.shards,
-    regions,
-    replicas: typeof regions === "object" ? regions.length : regions,
-    vars,
-  });
   const asked = untilAskedToEnd();
-  const [only, ...others] = config.regions;
   const cluster = await startRegionCluster({
-    regions:
-      only !== undefined && others.length === 0 ? Array.from({ length: config.replicas }, () => only) : config.regions,
-    shards: values.shards ?? config.shards,
+    shards: values.shards,
     port: parsePort(values.port),
     dataDir: values.data,
-    vars,
+    vars: variablesFrom(process.env),
     token: values.data === undefined ? newToken() : await keptToken(values.data),
     untilReady: untilStarted,
   });
@@ -64,11 +52,10 @@ Press Ctrl-C to stop all processes.`);
 
 const USAGE = `npm run cluster -- [options]    a multi-process cluster for manual failure testing
 
-  --regions NAMES or N          of the replicas of a shard; default: as the settings say
   --shards N or MIN-MAX         default: 4
   --port N                      default: one that is free
   --data DIR                    keeps the data, which is temporary otherwise
 
-Settings (docs/operate/settings.md) are taken from the environment.`;
+Settings (docs/operate/settings.md) are taken from the environment: HALO_PLACEMENT=spread npm run cluster`;
 
 await runCommand(USAGE, main);

@@ -5,7 +5,7 @@ import path from "node:path";
 import { parseArgs } from "node:util";
 import { getDefaultDevRegistryPath } from "miniflare";
 import { plural } from "../../cli/shared/plural.ts";
-import { parseRegions, variablesFrom } from "./cluster-options.ts";
+import { variablesFrom } from "./cluster-options.ts";
 import { parsePort, runCommand, UsageError, untilAskedToEnd } from "./command.ts";
 import { startLocal } from "./local.ts";
 import { parsePlatform } from "./platform.ts";
@@ -24,7 +24,6 @@ async function main(): Promise<number> {
       port: { type: "string" },
       shards: { type: "string" },
       replicas: { type: "string" },
-      regions: { type: "string" },
       platform: { type: "string" },
       data: { type: "string", default: stateDir },
     },
@@ -33,7 +32,6 @@ async function main(): Promise<number> {
   const cluster = await startLocal({
     shards: values.shards,
     replicas: values.replicas,
-    regions: parseRegions(values.regions),
     platform: parsePlatform(values.platform),
     vars: variablesFrom(process.env),
     port: await choosePort(parsePort(values.port)),
@@ -85,8 +83,7 @@ function welcome(url: string, token: string, shape: string): string {
 const USAGE = `npm start -- [options]      a replicated cluster on this machine, with durable data
 
   --shards N or MIN-MAX     default: 4; within a range, the cluster grows by itself
-  --replicas N              1, 3 or 5 per shard; default: from wrangler.toml, as for the regions
-  --regions NAMES or N      between commas
+  --replicas N              1, 3 or 5 per shard; default: from wrangler.toml
   --platform NAME or FILE   imposes Cloudflare's latencies and limits: free, paid, worst, or a file from selftest --json
   --port N                  default: 8787, or the next free port
   --data DIR                where data, token and log are kept; default: .halo

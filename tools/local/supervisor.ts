@@ -12,6 +12,7 @@
 import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
+import type { Placement } from "../../routing/regions/home.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import { STANDBY_REGIONS, type StandbyRegion } from "../../routing/topology/standby.ts";
 import { buildWorker } from "./build.ts";
@@ -28,15 +29,14 @@ import { type Endpoint, untilAllAnswer } from "./status.ts";
 const START_TIMEOUT_MS = 60_000;
 
 export interface RegionClusterOptions {
-  /**
-   * The region of each replica of a shard: a different one for each, or the same one for all. Each replica number gets a
-   * machine.
-   */
-  readonly regions: readonly Region[];
+  /** HALO_REPLICAS. Each replica number gets a machine. Default: as the variables say. */
+  readonly replicas?: number | undefined;
+  /** HALO_PLACEMENT. Default: as the variables say. */
+  readonly placement?: Placement | undefined;
   /** The regions with an edge, each once. Default: the region of the first replica. */
   readonly edges?: readonly Region[] | undefined;
-  /** HALO_SHARDS: a number, or a range such as "2-4". */
-  readonly shards: number | string;
+  /** HALO_SHARDS: a number, or a range such as "2-4". Default: as the variables say, or four. */
+  readonly shards?: number | string | undefined;
   /**
    * The directory of the persistent data, with a folder for each process. Absent: a temporary directory, which is
    * removed at the end.
@@ -95,15 +95,12 @@ export interface RegionCluster {
 
 /** Starts the cluster. If the configuration is invalid, throws a `ConfigError` whose message has one line. */
 export async function startRegionCluster(options: RegionClusterOptions): Promise<RegionCluster> {
-  const config = clusterConfig({
-    shards: options.shards,
-    replicas: options.regions.length,
-    regions: options.regions,
-    vars: { HALO_STANDBY: standbyIn(options), ...options.vars },
-    token: options.token,
-  });
-  if (options.dataDir !== undefined) await checkRegions(options.dataDir, options.regions);
-  const sites = sitesOf(config.name, options.regions, options.edges ?? options.regions.slice(0, 1));
+  const { shards, replicas, placement, token, edges = [] } = options;
+  const vars = { ...options.vars, ...(placement && { HALO_PLACEMENT: placement }) };
+  const { regions } = clusterConfig({ shards, replicas, vars }).cluster;
+  const config = clusterConfig({ shards, replicas, token, vars: { HALO_STANDBY: standbyIn(regions, edges), ...vars } });
+  if (options.dataDir !== undefined) await checkRegions(options.dataDir, regions);
+  const sites = sitesOf(config.name, regions, options.edges ?? regions.slice(0, 1));
   const workerPath = await buildWorker();
   const runDir = await mkdtemp(path.join(tmpdir(), "halo-cluster-"));
   const openNetwork = options.openNetwork ?? openSharedRegistry;
@@ -117,7 +114,7 @@ export async function startRegionCluster(options: RegionClusterOptions): Promise
     registryDirOf: (name) => network.registryDirOf(name),
     edgePort: options.port ?? 0,
   });
-  const supervisor = new Supervisor({ token: options.token, regions: options.regions, sites, plans, runDir, network });
+  const supervisor = new Supervisor({ token, regions, sites, plans, runDir, network });
   try {
     await supervisor.start();
     await (options.untilReady ?? untilAllAnswer)(supervisor, START_TIMEOUT_MS);
@@ -146,7 +143,7 @@ async function checkRegions(dataDir: string, regions: readonly Region[]): Promis
 }
 
 /** Only regions with a process have objects: the standby is beside the first edge away from the home, if there is one. */
-function standbyIn({ regions, edges = [] }: RegionClusterOptions): StandbyRegion {
+function standbyIn(regions: readonly Region[], edges: readonly Region[]): StandbyRegion {
   const away = edges.filter((region) => !regions.includes(region));
   return STANDBY_REGIONS.find((region) => away.includes(region)) ?? "off";
 }

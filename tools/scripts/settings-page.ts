@@ -41,7 +41,7 @@ const SECTIONS: readonly Section[] = [
   {
     title: "Name and location",
     text: "Choose these before the first write. Editing a region later moves no replica: [move the cluster](cluster.md#move-to-another-region) instead. See also [the home region](deploy.md#choose-the-home-region), [several homes](homes.md) and [placement](cluster.md#placement).",
-    names: ["HALO_CLUSTER", "HALO_JURISDICTION", "HALO_HOME", "HALO_PLACEMENT", "HALO_REGIONS", "HALO_COLO_URL"],
+    names: ["HALO_CLUSTER", "HALO_JURISDICTION", "HALO_HOME", "HALO_PLACEMENT", "HALO_COLO_URL"],
   },
   {
     title: "Standby",

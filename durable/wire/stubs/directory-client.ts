@@ -79,7 +79,7 @@ function currentName(env: HaloEnv, cluster: string): string {
 function regionOf(env: HaloEnv, cluster: string) {
   const [home, list] = [homeOfCluster(cluster), settingOf(env, "HALO_HOME")];
   if (home !== undefined) return regionOfHome(list ?? [], home);
-  return settingOf(env, "HALO_REGIONS")?.[0] ?? list?.[0].region;
+  return list?.[0].region;
 }
 
 /** A setting of the Worker. Undefined: it is invalid, which is reported elsewhere. */

@@ -11,7 +11,7 @@ if (kind === "local") {
   console.log(JSON.stringify({ pids: cluster.workerdPids }));
 } else {
   const cluster = await startRegionCluster({
-    regions: ["weur", "enam", "apac"],
+    placement: "spread",
     shards: 1,
     dataDir,
     token: newToken(),

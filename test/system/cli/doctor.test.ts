@@ -33,7 +33,7 @@ function findings(view: Partial<ClusterView> = {}, changed: Partial<ClusterFindi
     healthCheck: { atMs: whole.recordedAt - 5 * MINUTE_MS },
     local: {
       cluster: { cluster: "halo", replicas: 3, regions: ["weur", "enam", "apac"], shards: 2 },
-      placement: { HALO_HOME: homeIn("weur"), HALO_PLACEMENT: "home", HALO_REGIONS: ["weur", "enam", "apac"] },
+      placement: { HALO_HOME: homeIn("weur"), HALO_PLACEMENT: "spread" },
       hasHealthCheck: true,
       storageBytesMax: 1_000,
     },
@@ -160,14 +160,13 @@ describe("where the voters live", () => {
     return { shards: [shardView({ replicas }), shardView({ shard: 1, replicas })] };
   };
   const home = (view: Partial<ClusterView>, variables: Partial<PlacementSettings>) =>
-    checkHome(clusterView(view), { HALO_HOME: homeIn("weur"), HALO_PLACEMENT: "home", HALO_REGIONS: [], ...variables });
+    checkHome(clusterView(view), { HALO_HOME: homeIn("weur"), HALO_PLACEMENT: "home", ...variables });
 
   test.each<[string, readonly string[], Partial<PlacementSettings>]>([
     ["at home", ["weur", "weur", "weur"], {}],
     ["at home, one beside it", ["weur", "eeur", "weur"], {}],
     ["spread around it", ["weur", "eeur", "enam"], { HALO_PLACEMENT: "spread" }],
     ["alone", ["weur"], { HALO_PLACEMENT: "spread" }],
-    ["where HALO_REGIONS has put them", ["weur", "enam", "apac"], { HALO_REGIONS: ["weur", "enam", "apac"] }],
   ])("%s is as the variables say", (_, regions, variables) => {
     expect(home(placed(...regions), variables).verdict).toBe("pass");
   });
@@ -186,7 +185,6 @@ describe("where the voters live", () => {
       /PLACEMENT is spread/,
       /`npx halo-cache home move weur --spread`/,
     ],
-    [["enam", "enam", "enam"], { HALO_REGIONS: ["weur"] }, /when the cluster was created/, /HALO_HOME = enam/],
   ])("%j with %j is explained", (regions, variables, text, advice) => {
     expect(home(placed(...regions), variables)).toMatchObject({
       verdict: "warn",
@@ -270,11 +268,11 @@ migrations = [{ tag = "v1", new_sqlite_classes = ["HaloReplica", "HaloDirectory"
     return Object.fromEntries((await check()).map(({ name, verdict, text }) => [name, `${verdict}: ${text}`]));
   }
 
-  const SHAPE = 'HALO_SHARDS = "2"\nHALO_REPLICAS = "3"\nHALO_REGIONS = "weur,enam,apac"\n';
+  const SHAPE = 'HALO_SHARDS = "2"\nHALO_REPLICAS = "3"\nHALO_PLACEMENT = "spread"\n';
 
   test("passes if it is valid", async () => {
     expect(await verdicts(SHAPE)).toMatchObject({
-      configuration: "pass: 2 shards × 3 replicas in weur, enam, apac",
+      configuration: "pass: 2 shards × 3 replicas in weur, eeur, enam",
       classes: "pass: HaloReplica and HaloDirectory are declared",
       entry: "pass: index.ts exports Halo's classes",
       "health check": "pass: scheduled: */10 * * * *",
@@ -348,7 +346,7 @@ migrations = [{ tag = "v1", new_sqlite_classes = ["HaloReplica", "HaloDirectory"
   test("describes the cluster, and warns of a single replica's price", async () => {
     const one = 'HALO_SHARDS = "2"\nHALO_REPLICAS = "1"\n';
     expect((await verdicts(one)).configuration).toMatch(/^pass: .*unavailable while its object is down/);
-    expect((await verdicts(SHAPE)).configuration).toBe("pass: 2 shards × 3 replicas in weur, enam, apac");
+    expect((await verdicts(SHAPE)).configuration).toBe("pass: 2 shards × 3 replicas in weur, eeur, enam");
   });
 
   test("fails with Wrangler's reason if Wrangler refuses a field", async () => {

@@ -7,7 +7,6 @@ test.each([
   [{}, ["--home", "weur,enam,oc"], "weur,enam,oc"],
   [{}, ["--jurisdiction", "eu", "--home", "eeur,weur"], "eeur,weur"],
   [{ vars: LISTED }, [], "weur,oc"],
-  [{ vars: { ...LISTED, HALO_REGIONS: "weur,eeur,enam" } }, ["--replicas", "5"], "weur,oc"],
 ])("init of %j with %j lists the homes", async (config, args, homes) => {
   const project = await createProject(config);
   expect((await project.init(...args)).status).toBe(0);

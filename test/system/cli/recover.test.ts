@@ -86,12 +86,12 @@ test("--epoch accepts the epochs of the last incarnation", () => {
 });
 
 test("it changes those variables of the configuration that would keep the old home, and no others", () => {
-  const text = '[vars]\nHALO_SHARDS = "4"\nHALO_HOME = "weur" # near us\nHALO_REGIONS = "weur,weur,weur"\n';
+  const text = '[vars]\nHALO_SHARDS = "4"\nHALO_HOME = "weur" # near us\nHALO_PLACEMENT = "spread"\n';
   const config = parseToml(text);
   const changes = changesFor(config ?? {}, undefined, variablesFor(3, "enam", [], "weur:enam"));
   const after = editedText({ file: "wrangler.toml", text, config }, changes);
   expect(parseToml(after ?? "")).toEqual({
-    vars: { HALO_SHARDS: "4", HALO_HOME: "weur:enam", HALO_REGIONS: "", HALO_INCARNATION: "3:enam" },
+    vars: { HALO_SHARDS: "4", HALO_HOME: "weur:enam", HALO_PLACEMENT: "home", HALO_INCARNATION: "3:enam" },
   });
   expect(after).toContain("# near us");
 });

@@ -21,7 +21,6 @@ function textsOf(replica: Parameters<typeof replicaView>[0]): readonly string[] 
   const placement = {
     HALO_HOME: [{ home: "weur", region: "weur" }],
     HALO_PLACEMENT: "home",
-    HALO_REGIONS: [],
   } as const;
   const local = { cluster, placement, hasHealthCheck: true, storageBytesMax: 1_000 };
   const findings = { view, askedMs: 0, answeredMs: 0, healthCheck: { atMs: 0 }, local, localVersion: "0.1.0" };

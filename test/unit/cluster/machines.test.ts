@@ -19,10 +19,6 @@ describe("the machines", () => {
     expect(machinesIn(HOME)).toEqual(["weur-0", "weur-1", "weur-2"]);
   });
 
-  test("are refused if only some replicas share a region", () => {
-    expect(() => machinesIn(["weur", "weur", "enam"])).toThrow("expected the same one for all replicas");
-  });
-
   test("differ for the replicas of a shard", () => {
     const onHome = HOME.map((region, replica) => machineOf(machinesIn(HOME), { region, replica }));
     const onSpread = SPREAD.map((region, replica) => machineOf(machinesIn(SPREAD), { region, replica }));

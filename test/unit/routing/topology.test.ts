@@ -1,4 +1,5 @@
 import { describe, expect, test } from "vitest";
+import type { Region } from "../../../routing/regions/region.ts";
 import { SLOT_COUNT } from "../../../routing/slots.ts";
 import { parseReplicaName, replicaName } from "../../../routing/topology/replica-name.ts";
 import { buildTopology, preferredLeader, type Topology } from "../../../routing/topology/topology.ts";
@@ -7,16 +8,8 @@ import { TopologyView } from "../../../routing/topology/topology-view.ts";
 import { clusterOf } from "../../../settings/cluster.ts";
 import { objectSettings } from "../../../settings/read.ts";
 
-function topologyOf(shards: number, regions = "weur,enam,apac"): Topology {
-  const config = clusterOf(
-    objectSettings({
-      HALO_CLUSTER: "halo",
-      HALO_SHARDS: String(shards),
-      HALO_REPLICAS: "3",
-      HALO_REGIONS: regions,
-    }),
-  );
-  return buildTopology(config);
+function topologyOf(shards: number, regions: readonly Region[] = ["weur", "enam", "apac"]): Topology {
+  return buildTopology({ cluster: "halo", shards, replicas: 3, regions });
 }
 
 describe("epoch 0", () => {
@@ -53,7 +46,7 @@ describe("epoch 0", () => {
   });
 
   test("puts all replicas into the region if there is only one", () => {
-    const regions = topologyOf(2, "oc").shards.flatMap(({ replicas }) => replicas.map(({ region }) => region));
+    const regions = topologyOf(2, ["oc"]).shards.flatMap(({ replicas }) => replicas.map(({ region }) => region));
     expect(new Set(regions)).toEqual(new Set(["oc"]));
   });
 });

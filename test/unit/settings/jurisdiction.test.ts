@@ -9,7 +9,6 @@ test.each([
   ["HALO_HOME", "afr"],
   ["HALO_HOME", "weur,oc"],
   ["HALO_HOME", "weur:enam"],
-  ["HALO_REGIONS", "weur,eeur,enam"],
   ["HALO_PLACEMENT", "spread"],
   ["HALO_READ_REPLICAS", "eeur,apac"],
   ["HALO_STANDBY", "enam"],
@@ -19,10 +18,6 @@ test.each([
   expect(readSettings({ [name]: value }).ok).toBe(true);
   for (const read of [readSettings, readObjectSettings])
     expect(read({ HALO_JURISDICTION: "eu", [name]: value })).toEqual({ ok: false, problems });
-});
-
-test("HALO_REGIONS overrides a default home that is outside", () => {
-  expect(readSettings({ HALO_JURISDICTION: "fedramp", HALO_REGIONS: "enam,wnam,enam" }).ok).toBe(true);
 });
 
 test.each(JURISDICTIONS)("in %s, the automatic standby and replacements stay inside", (jurisdiction) => {

@@ -60,7 +60,6 @@ const WRONG: Readonly<Record<SettingName, readonly unknown[]>> = {
   HALO_JURISDICTION: ["EU", "weur"],
   HALO_HOME: ["mars", "weur,weur:enam", "weur,", "weur:mars", "weur:enam:oc"],
   HALO_PLACEMENT: ["everywhere"],
-  HALO_REGIONS: ["weur,mars,apac", "weur,enam", "weur,enam,apac,", "1"],
   HALO_READ_REPLICAS: ["all", "oc,mars", "auto,oc", "1"],
   HALO_DEFAULT_CONSISTENCY: ["fast", 1, "bounded"],
   HALO_DEADLINE_MS: ["soon", "10", "1e9", "30001"],
@@ -163,7 +162,7 @@ describe("settings", () => {
       HALO_QUIESCE_MS: fc.nat(10_000).map(String),
       HALO_STORAGE_BYTES_MAX: fc.oneof(fc.maxSafeNat().map(String), fc.constant("")),
       HALO_REPLICAS: fc.constantFrom("", "1", "2", "3", "5"),
-      HALO_REGIONS: fc.constantFrom("", "weur", "weur,enam,apac"),
+      HALO_PLACEMENT: fc.constantFrom("", "home", "spread"),
     };
     fc.assert(
       fc.property(fc.record(texts), (variables) => {
@@ -182,9 +181,8 @@ describe("settings", () => {
   });
 
   test.each<[string, Variables, object]>([
-    ["spaces around items", { HALO_REGIONS: " weur, enam ,apac " }, { regions: ["weur", "enam", "apac"] }],
+    ["spaces around items", { HALO_HOME: " oc , enam " }, { regions: ["oc", "oc", "oc"] }],
     ["numbers without quotes", { HALO_SHARDS: 2, HALO_REPLICAS: 3 }, { shards: 2 }],
-    ["one region for all", { HALO_REGIONS: "oc" }, { regions: ["oc"] }],
     ["one replica, wherever it is", { HALO_REPLICAS: "1" }, { replicas: 1, regions: ["weur"] }],
     ["a home", { HALO_HOME: "enam" }, { regions: ["enam", "enam", "enam"] }],
     [
@@ -192,7 +190,6 @@ describe("settings", () => {
       { HALO_REPLICAS: "5", HALO_PLACEMENT: "spread" },
       { replicas: 5, regions: ["weur", "eeur", "enam", "wnam", "apac"], leadsFromFirst: true },
     ],
-    ["regions that are listed, whatever the home", { HALO_HOME: "enam", HALO_REGIONS: "oc" }, { regions: ["oc"] }],
     ["the most shards", { HALO_SHARDS: "256" }, { shards: 256 }],
   ])("may make a cluster of %s", (_, variables, cluster) => {
     expect(edgeConfigOf(settingsOf(variables)).cluster).toMatchObject(cluster);

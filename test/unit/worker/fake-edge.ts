@@ -19,7 +19,7 @@ const VARIABLES = {
   HALO_CLUSTER: "test",
   HALO_SHARDS: "1",
   HALO_REPLICAS: "3",
-  HALO_REGIONS: "weur,enam,apac",
+  HALO_PLACEMENT: "spread",
   HALO_TOKEN: TOKEN,
 };
 

@@ -19,10 +19,12 @@ async function answerTo(token: string | undefined, variables: Record<string, str
 }
 
 describe("a deployment with invalid settings", () => {
-  const variables = { HALO_TOKEN: TOKEN, HALO_REGIONS: "weur,atlantis", HALO_LEASE_MS: "50" };
+  const variables = { HALO_TOKEN: TOKEN, HALO_READ_REPLICAS: "weur,atlantis", HALO_LEASE_MS: "50" };
 
   test("names each to a caller with the root token, at the first request", async () => {
-    expect(await answerTo(TOKEN, variables)).toMatch(/^HALO_REGIONS: "atlantis" .*; HALO_LEASE_MS is "50": expected /);
+    expect(await answerTo(TOKEN, variables)).toMatch(
+      /^HALO_READ_REPLICAS: "atlantis" .*; HALO_LEASE_MS is "50": expected /,
+    );
   });
 
   test("tells other clients only that it is closed", async () => {

@@ -2,7 +2,7 @@
 // bindings to the same class on the other machines. An edge binds to those of all machines.
 //
 //   edge ──▶ HALO_REPLICA_WEUR ──▶ machine weur ◀──▶ machine enam      each box is a Node process with its own workerd;
-//        ──▶ HALO_REPLICA_ENAM ──▶ machine enam ◀──▶ machine apac      the arrows go through Miniflare's dev registry
+//        ──▶ HALO_REPLICA_ENAM ──▶ machine enam ◀──▶ machine eeur      the arrows go through Miniflare's dev registry
 //
 // The Directory runs at the first edge, so that it survives the death of any machine. If that edge is down, no client
 // reaches the cluster anyway. Reads and writes do not need the Directory.
