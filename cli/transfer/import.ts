@@ -114,10 +114,7 @@ async function routed(session: Session, file: string, { homes, segments }: Surve
 }
 
 function warnOfOtherMainHome({ out }: Session, segments: readonly Segment[], present: readonly HomeRow[]): void {
-  const exported = supportedSettings(
-    segments.find(({ cluster }) => homeOfCluster(cluster) === undefined)?.home,
-    (text) => out.note(text),
-  );
+  const exported = segments.find(({ cluster }) => homeOfCluster(cluster) === undefined)?.home;
   const main = present.find(({ isMain }) => isMain)?.home;
   if (exported === undefined || exported === main) return;
   out.note(
