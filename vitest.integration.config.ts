@@ -15,12 +15,6 @@ const scopedTokens = [
     scopes: ["read", "write", "purge"],
     prefixes: ["mine/"],
   },
-  {
-    id: "daily",
-    sha256: "05d346fa3ce8eb5486ea4e2d0144c6dbf8e858bcccd361dfc3e790c941c54a78",
-    scopes: ["read"],
-    quotaPerDay: 3,
-  },
   { id: "admin", sha256: "cb095ba929ff0636912f072bf6bea0bca33531c43486c2df433cd97a4c2e668d", scopes: ["admin"] },
 ];
 

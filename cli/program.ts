@@ -2,7 +2,6 @@
 
 import { Command, InvalidArgumentError, Option } from "commander";
 import { VERSION } from "../common/version.ts";
-import { addAudit } from "./commands/audit.ts";
 import { addBackgroundCommands } from "./commands/background.ts";
 import { addCompletion } from "./commands/completion.ts";
 import { addConsole } from "./commands/console.ts";
@@ -40,7 +39,6 @@ const COMMANDS: readonly Add[] = [
   addTransferCommands,
   addKVCommands,
   addVerify,
-  addAudit,
   addDoctor,
   addSelftest,
   addInit,

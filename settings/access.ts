@@ -75,7 +75,6 @@ export const ENTRIES_OF_ONE_ID_MAX = 2;
 export const PERMISSIONS_MAX = 32;
 export const PREFIX_CHARS_MAX = 256;
 export const RATE_PER_SECOND_MAX = 100_000;
-export const QUOTA_PER_DAY_MAX = 1_000_000_000;
 
 const ID = /^[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?$/;
 
@@ -135,7 +134,6 @@ const entrySchema = z.lazy(() =>
         z.iso.datetime({ offset: true, error: "expected a date and time as in 2027-01-31T00:00:00Z" }),
       ),
       ratePerSecond: z.optional(z.number().check(z.positive(), z.maximum(RATE_PER_SECOND_MAX))),
-      quotaPerDay: z.optional(z.int().check(z.positive(), z.maximum(QUOTA_PER_DAY_MAX))),
     })
     .check(
       z.refine(

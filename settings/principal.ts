@@ -19,7 +19,7 @@ export const PRINCIPAL_KINDS = ["root", "token", "signed_token", "signed_url"] a
 export type PrincipalKind = (typeof PRINCIPAL_KINDS)[number];
 
 export interface Principal {
-  /** Names the principal in the audit log and in other logs. Contains no part of a secret. */
+  /** Names the principal in log events. Contains no part of a secret. */
   readonly id: string;
   readonly kind: PrincipalKind;
   readonly scopes: ReadonlySet<Scope>;

@@ -215,9 +215,7 @@ function depsOf(env: Env, settings: Settings): ServiceDeps & Pick<IsolateService
       log: log.info,
       analytics: env.HALO_ANALYTICS,
     },
-    onAuditRecord: (record) => log.info("audit", record),
-    onAuditUnwritten: (total) => log.error("audit_unwritten", { total }),
-    onUnmetered: (principal) => log.error("quota_unmetered", { principal }),
+    onAudit: (event) => log.info("audit", event),
     onInternalError: (error, context) => errorLog.record(error, context),
   };
 }

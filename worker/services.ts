@@ -6,10 +6,9 @@ import { MemoryBudget } from "../common/memory-budget.ts";
 import type { ErrorContext } from "../common/telemetry/error-log.ts";
 import type { Home } from "../routing/regions/homes.ts";
 import { EVENT_STREAMS } from "./admin/event-interval.ts";
-import type { Audit } from "./audit/audit.ts";
-import { type AuditLog, type AuditLogDeps, createAuditLog } from "./audit/audit-log.ts";
+import { type Audit, type AuditEvent, createAudit } from "./auth/audit.ts";
 import { TokenLimits } from "./auth/token-limits.ts";
-import { isolateClients } from "./client-stack/client-stack.ts";
+import { isolateClient } from "./client-stack/client-stack.ts";
 import { Homes } from "./homes/homes.ts";
 import { clusterTag } from "./http/cluster-tag.ts";
 import type { NearClientDeps } from "./near-cache/near-client.ts";
@@ -29,14 +28,8 @@ export interface ServiceDeps extends Omit<ShardClientDeps, "options">, AdminDeps
   readonly nearCache?: Pick<NearClientDeps, "shared" | "background"> | undefined;
   /** Where telemetry is sent. Absent: it is not sent, and can only be read from this isolate. */
   readonly telemetry?: TelemetryExport | undefined;
-  /** Replaces the cluster's own audit log, for tests. */
-  readonly auditLog?: AuditLog;
-  /** Called for every administrative act. */
-  readonly onAuditRecord?: AuditLogDeps["onRecord"];
-  /** Called for each record that could not be written to the cluster's audit log. */
-  readonly onAuditUnwritten?: AuditLogDeps["onUnwritten"];
-  /** Called when a token's quota could not be checked. */
-  readonly onUnmetered?: (principal: string) => void;
+  /** Called for every purge and administrative change. */
+  readonly onAudit?: (event: AuditEvent) => void;
   readonly loadTopology?: EdgeServices["loadTopology"];
   /** Returns the dependencies of a home other than the main home. Absent: this edge has only the main home. */
   readonly depsOfHome?: ((home: Home) => ServiceDeps) | undefined;
@@ -46,41 +39,36 @@ export interface ServiceDeps extends Omit<ShardClientDeps, "options">, AdminDeps
 
 /** Returns the services of the main home. Those of the other homes are created at their first request. */
 export function createServices(deps: ServiceDeps): EdgeServices {
-  const { config, onAuditRecord: onRecord, onAuditUnwritten: onUnwritten, timers } = deps;
+  const { config, timers } = deps;
   const { settings } = config;
   const now = () => deps.now();
   const memoryShare = 1 / settings.HALO_HOME.length;
   const telemetryDeps = { ...(deps.telemetry ?? NO_EXPORT), settings, now };
-  const { uncached: client, ...ofMain } = servicesOfHome(
-    deps,
-    memoryShare,
-    (stateOf) => new EdgeTelemetry(telemetryDeps, stateOf),
-  );
-  const auditLog = deps.auditLog ?? createAuditLog({ ...deps, client, onRecord, onUnwritten });
+  const ofMain = servicesOfHome(deps, memoryShare, (stateOf) => new EdgeTelemetry(telemetryDeps, stateOf));
+  const audit = createAudit(now, (event) => deps.onAudit?.(event));
   const homes: Homes<EdgeServices> = new Homes({
     list: settings.HALO_HOME,
     open(home) {
       if (home === homes.first) return main;
       invariant(deps.depsOfHome !== undefined, "an edge with several homes can reach them");
-      const audit: Audit = (principal, action, target, detail, outcome) =>
-        auditLog.append(principal, action, target, { ...detail, home }, outcome);
+      const auditInHome: Audit = (principal, action, target, detail, outcome) =>
+        audit(principal, action, target, { ...detail, home }, outcome);
       const own: ServiceDeps = {
         ...deps.depsOfHome(home),
         onInternalError: (error, context) => deps.onInternalError(error, { ...context, home }),
       };
       const ofHome = servicesOfHome(own, memoryShare, (stateOf) => ofMain.telemetry.forHome(home, stateOf));
-      return { ...ofHome, ...ofIsolate, audit };
+      return { ...ofHome, ...ofIsolate, audit: auditInHome };
     },
     timers,
   });
-  // All homes share these. The audit log and the quotas are stored in the main home.
+  // All homes share these.
   const ofIsolate = {
     homes,
     budget: deps.budget ?? new MemoryBudget(now),
     streams: new OpenStreams(EVENT_STREAMS),
-    audit: auditLog.append,
-    auditLog,
-    limits: new TokenLimits({ client, now, onUnmetered: (id) => deps.onUnmetered?.(id) }),
+    audit,
+    limits: new TokenLimits(),
   };
   const main: EdgeServices = { ...ofMain, ...ofIsolate };
   return main;
@@ -96,9 +84,9 @@ function servicesOfHome(
   const eventualMs = settings.HALO_NEAR_CACHE_MS;
   const telemetry: EdgeTelemetry = telemetryOf(() => ({
     epoch: deps.topology.view.epoch,
-    breakers: clients.uncached.breakers(),
+    breakers: unguarded.breakers(),
   }));
-  const clients = isolateClients({
+  const unguarded = isolateClient({
     ...deps,
     memoryShare,
     counts: telemetry.metrics.calls,
@@ -107,7 +95,7 @@ function servicesOfHome(
   });
   return {
     ...deps,
-    ...clients,
+    unguarded,
     telemetry,
     cluster: config.cluster.cluster,
     settings,

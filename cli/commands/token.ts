@@ -15,7 +15,6 @@ import { collected, parseInteger, parseSeconds, plural } from "../terminal/units
 
 const SECRET_BYTES = 32;
 const RATE_MAX = 100_000;
-const QUOTA_MAX = 1_000_000_000;
 
 export function addTokenCommands(program: Command, start: Start): void {
   const token = program.command("token").description("generate tokens locally");
@@ -44,7 +43,6 @@ export function addTokenCommands(program: Command, start: Start): void {
     .option("--rate <per second>", "requests allowed per second", (text) =>
       parseInteger(text, { min: 1, max: RATE_MAX }),
     )
-    .option("--quota <per day>", "requests allowed per day", (text) => parseInteger(text, { min: 1, max: QUOTA_MAX }))
     .option("--list <file>", "add the entry to this file; create the file if it is missing")
     .action(start(newToken));
 }
@@ -60,13 +58,12 @@ interface NewOptions {
   readonly prefix?: readonly string[];
   readonly expires?: string;
   readonly rate?: number;
-  readonly quota?: number;
   readonly list?: string;
 }
 
 async function newToken({ out, home }: Session, id: string, options: NewOptions): Promise<void> {
   if (home !== undefined) throw usageError(`--home does not limit a token: pass --for-home ${home}`);
-  const { scope: scopes, forNamespace: namespaces, prefix: prefixes, expires, rate, quota, list } = options;
+  const { scope: scopes, forNamespace: namespaces, prefix: prefixes, expires, rate, list } = options;
   if (scopes === undefined) throw usageError(`expected --scope, one or more of ${SCOPES.join(", ")}`);
   const token = `halo_${id}_${randomBytes(SECRET_BYTES).toString("base64url")}`;
   const sha256 = createHash("sha256").update(token).digest("hex");
@@ -79,7 +76,6 @@ async function newToken({ out, home }: Session, id: string, options: NewOptions)
     prefixes,
     expiresAt: expires,
     ratePerSecond: rate,
-    quotaPerDay: quota,
   };
   const entries = list === undefined ? [entry] : [...(await listed(list)), entry];
   const text = JSON.stringify(entries);

@@ -101,15 +101,14 @@ export async function checkQuiescence(connection: Connection): Promise<Outcome> 
   const admin = connection.admin();
   let before = await admin.cluster();
   let hasOtherClients = false;
-  for (let window = 0; ; window++) {
+  for (;;) {
     await connection.sleep(IDLE_WINDOW_MS);
     const after = await admin.cluster();
     const active = activeReplicas(before, after);
     if (active.length === 0) {
       return outcomeOf([], `no replica ran a timer, made a call or wrote a row for ${IDLE_WINDOW_MS / 1_000} s`);
     }
-    // Race: the edge writes the audit records of the cleanup after its replies, so they may fall into the first window.
-    hasOtherClients ||= window > 0 && clientRequests(after) > clientRequests(before);
+    hasOtherClients ||= clientRequests(after) > clientRequests(before);
     before = after;
     if (connection.leftMs > 2 * IDLE_WINDOW_MS) continue;
     if (hasOtherClients) return notChecked("other clients are using the cluster");

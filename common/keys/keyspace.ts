@@ -3,8 +3,7 @@
 //   greeting                       a key of the default namespace, unchanged
 //   \u0001 sessions \u0001 4711    a key of the namespace `sessions`, which is purged like any prefix
 //   \u0001 \u0001 \u0002…          a key of the default namespace that itself starts with one of the two separators
-//   \u0002 lock \u0001 …           Halo's own keys: locks, rate limits, parts of large values, the audit log, and
-//                                  quotas of tokens. Requests for data cannot name the last two.
+//   \u0002 lock \u0001 …           Halo's own keys: locks, rate limits and parts of large values
 //
 // Halo's own keys have ordinary entries, so checkpoints, snapshots and moves of slots need no code for them.
 
@@ -19,7 +18,7 @@ export const PROXY_NAMESPACE = "proxy";
 export const NAMESPACE_PATTERN = /^[a-z0-9](?:[a-z0-9._-]{0,62}[a-z0-9])?$/;
 export const NAMESPACE_CHARS_MAX = 64;
 
-export type SystemKind = "lock" | "limit" | "part" | "audit" | "quota";
+export type SystemKind = "lock" | "limit" | "part";
 
 /**
  * Maximum number of bytes that a stored key has beyond the user's key: three separators, the longest kind of Halo's own
@@ -44,7 +43,7 @@ export function nameOf(stored: string): string {
   return userKey(isSystemKey(stored) ? stored.slice(stored.indexOf(NAMESPACE_SEPARATOR)) : stored).key;
 }
 
-const NAMED_KINDS: ReadonlySet<string> = new Set<KeyName["kind"]>(["lock", "limit", "audit", "quota"]);
+const NAMED_KINDS: ReadonlySet<string> = new Set<KeyName["kind"]>(["lock", "limit"]);
 
 export interface KeyName {
   readonly kind: "value" | Exclude<SystemKind, "part">;
@@ -90,25 +89,19 @@ export function isPinnedKey(stored: string): boolean {
   return isSystemKey(stored) && PINNED_PREFIXES.some((prefix) => stored.startsWith(prefix));
 }
 
-/**
- * The namespace towards whose quota a row counts. Undefined: the row is of the audit log or of a token's quota, and counts
- * only towards the shard's budget.
- */
-export function chargedNamespaceOf(stored: string): string | undefined {
+/** The namespace towards whose quota a row counts. */
+export function chargedNamespaceOf(stored: string): string {
   if (!isSystemKey(stored)) return namespaceOf(stored);
-  if (isPinnedKey(stored)) return parseKey(stored)?.namespace;
-  const part = parsePartKey(stored);
-  return part && namespaceOf(part.key);
+  return namespaceOf(parsePartKey(stored)?.key ?? stored.slice(stored.indexOf(NAMESPACE_SEPARATOR)));
 }
 
-/** The stored key of a lock, a rate limit, or other data of Halo's own. Never equal to a user's stored key. */
+/** The stored key of a lock or a rate limit. Never equal to a user's stored key. */
 export function systemKey(kind: Exclude<SystemKind, "part">, namespace: string, name: string): string {
   return `${SYSTEM_PREFIX}${kind}${NAMESPACE_SEPARATOR}${namespace}${NAMESPACE_SEPARATOR}${name}`;
 }
 
 /**
- * The stored key of a rate limit's counter. `key`: the limit's name as a stored key, whose slot the counter shares. A
- * token's quota is counted under its name alone, so a raised quota keeps its count.
+ * The stored key of a rate limit's counter. `key`: the limit's name as a stored key, whose slot the counter shares.
  */
 export function limitKey({
   key,
@@ -121,7 +114,6 @@ export function limitKey({
   readonly windowMs: number;
   readonly algorithm: string;
 }): string {
-  if (key.startsWith(`${SYSTEM_PREFIX}quota${NAMESPACE_SEPARATOR}`)) return key;
   return `${key}${NAMESPACE_SEPARATOR}${limit} ${windowMs} ${algorithm}`;
 }
 

@@ -195,23 +195,9 @@ const EDGE = {
   },
   audit: {
     level: "info",
-    meaning:
-      "A caller has purged, or has used an administrative route. The [audit log](security.md#audit-log) has the same record.",
+    meaning: "A caller has purged, or has used an administrative route. See [Audit events](security.md#audit-events).",
     effect: "`action` says what was asked, and `outcome` whether it succeeded.",
     action: "Nothing, if you expected the action. Otherwise replace the token that the event names.",
-  },
-  audit_unwritten: {
-    level: "error",
-    meaning: "Halo could not store a record in its audit log. `total` counts such records in this isolate.",
-    effect:
-      "The action itself is not affected. Its record exists only as an `audit` event, so `npx halo-cache audit` lacks it.",
-    action: "Run `npx halo-cache doctor` to find out why writes fail.",
-  },
-  quota_unmetered: {
-    level: "error",
-    meaning: "Halo could not update the count of a token's daily requests. `principal` names the token.",
-    effect: "The token's requests are allowed, and may exceed the quota.",
-    action: "Run `npx halo-cache doctor` to find out why writes fail.",
   },
   slow_request: {
     level: "info",

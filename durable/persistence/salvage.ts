@@ -83,7 +83,7 @@ export class Salvage {
         this.lostSlots.add(slotOfRow(row));
         continue;
       }
-      this.#usage.added(entry, owners.get(chargedNamespaceOf(entry.key) ?? ""));
+      this.#usage.added(entry, owners.get(chargedNamespaceOf(entry.key)));
       if (this.#isUnlisted(entry.key)) this.unlisted.push(headOf(entry));
       this.#rows.entries.push(entry);
       yield entryBytes(entry);

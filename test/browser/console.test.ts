@@ -316,7 +316,7 @@ describe("an operator", () => {
     await page.getByText("no slot moves in progress", { exact: true }).waitFor();
   });
 
-  test("hands a shard's leadership to another replica, and finds it in the audit log", async () => {
+  test("hands a shard's leadership to another replica", async () => {
     const { page } = opened;
     await put("before", "the transfer");
     await showView(page, "Shards");
@@ -328,12 +328,6 @@ describe("an operator", () => {
     await dialog.getByRole("button", { name: "Transfer leadership" }).click();
     await dialog.waitFor({ state: "detached" });
     await page.getByTestId(`replica-${name}`).filter({ hasText: "leader" }).waitFor();
-    await showView(page, "Activity");
-    await page
-      .getByRole("region", { name: "Audit log" })
-      .getByText(/transfer/i)
-      .first()
-      .waitFor();
   });
 
   test("sees a leader die, another take over, and the dead come back", async () => {

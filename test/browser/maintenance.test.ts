@@ -6,7 +6,6 @@ import type { Browser } from "playwright-core";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { type RegionCluster, startRegionCluster } from "../../tools/local/supervisor.ts";
 import { newToken } from "../../tools/local/token.ts";
-import { until } from "../../tools/local/until.ts";
 import { launchChromium } from "./support/chromium.ts";
 import { type ConsolePage, openConsole, openSignedIn, showView, signIn, VIEWS } from "./support/console-page.ts";
 
@@ -78,25 +77,6 @@ describe("an operator", () => {
     expect(await page.getByRole("alert").textContent()).toMatch(/^Limits of the free plan.*85% of [\d,]+ bytes in one/);
   });
 
-  test("reads all of the audit log, a page at a time, and back to what is newest", async () => {
-    const { page } = opened;
-    for (let act = 0; act < 60; act++) {
-      expect((await call("POST", "/admin/v1/background", '{"paused":false}')).status).toBe(200);
-    }
-    const { entries } = (await (await call("GET", "/admin/v1/audit?limit=200")).json()) as { entries: unknown[] };
-    await showView(page, "Activity");
-    const log = page.getByRole("region", { name: "Audit log" }).first();
-    const rows = log.getByRole("row");
-    await until("the newest page", async () => (await rows.count()) === 51 || undefined, { timeoutMs: 30_000 });
-    expect(await log.getByRole("button", { name: "Newer" }).isDisabled()).toBe(true);
-    await log.getByRole("button", { name: "Older" }).click();
-    const rest = entries.length - 50;
-    await until("the rest", async () => (await rows.count()) === rest + 1 || undefined, { timeoutMs: 30_000 });
-    expect(await log.getByRole("button", { name: "Older" }).isDisabled()).toBe(true);
-    await log.getByRole("button", { name: "Newer" }).click();
-    await until("the newest page again", async () => (await rows.count()) === 51 || undefined, { timeoutMs: 30_000 });
-  });
-
   test("pauses background work for four hours, sees until when, and lets it go on", async () => {
     const { page } = opened;
     await showView(page, "Maintenance");
@@ -112,9 +92,6 @@ describe("an operator", () => {
   });
 });
 
-/** Of the audit log, once it has more records than a page shows: they turn pages, which whoever sees them may. */
-const PAGERS = ["Newer", "Older"];
-
 describe("somebody who may only look", () => {
   test("sees every view, and no button that changes anything can be pressed; each says why", async () => {
     opened = await openSignedIn(browser, { url: cluster.url, token: watcher.token });
@@ -126,7 +103,6 @@ describe("somebody who may only look", () => {
       expect(await page.getByRole("alert").count(), view).toBe(0);
       for (const button of await page.getByRole("main").getByRole("button").all()) {
         const text = (await button.textContent()) ?? "";
-        if (PAGERS.includes(text)) continue;
         if (await button.isEnabled()) enabled.push(text);
         else
           expect([text, await button.getAttribute("title")]).toEqual([

@@ -290,13 +290,6 @@ describe("halo-cache", () => {
     });
   });
 
-  test("the audit log says who changed the shape of the cluster", async () => {
-    await halo(["resize", "2"]);
-    const { entries } = await haloJson<{ entries: { principal: string; action: string }[] }>(["audit"]);
-    expect(entries[0]).toMatchObject({ principal: "root", action: "topology.change" });
-    expect((await halo(["audit", "--limit", "1"])).stdout).toMatch(/^TIME .*\n\S+Z +root +topology\.change /);
-  });
-
   test("what it costs is said from its own counters, and what took long with where it was measured", async () => {
     await halo(["set", "counted", "x"]);
     const { perDay, lines } = await haloJson<{ perDay: { total: number }; lines: { what: string; usd: number }[] }>([

@@ -2,8 +2,6 @@
 
 import { describe, expect, test } from "vitest";
 import { homeOfObject } from "../../routing/regions/homes.ts";
-import { sha256Hex } from "../../worker/auth/scoped-tokens.ts";
-import { REMOTE_WAIT_MS } from "../../worker/auth/token-limits.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import {
   callsDuring,
@@ -20,10 +18,6 @@ const USED = ["weur", "enam", "oc"] as const;
 const HOUR_MS = 3_600_000;
 const inHome = (home: string) => ({ headers: { "Halo-Home": home } });
 
-async function scopedToken(quotaPerDay = 100) {
-  const token = `halo_app_${"s".repeat(32)}`;
-  return { token, entry: { id: "app", sha256: await sha256Hex(token), scopes: ["read"], quotaPerDay } };
-}
 
 function withNames(work: (cluster: Cluster) => Promise<void>, variables = {}) {
   return withCluster({ ...FOUR_HOMES, ...variables }, async (cluster) => {
@@ -127,27 +121,6 @@ describe.for(["fails", "hangs"] as const)("while the main home %s", (how) => {
       restore();
     }));
 
-  test("a token with a quota waits for it once, and then not at all", async () => {
-    const { token, entry } = await scopedToken();
-    await withNames(
-      async (cluster) => {
-        const client = clientOf(cluster, "oc", "oc", token);
-        await clientOf(cluster, "oc", "oc").get("name");
-        lose(cluster, undefined, how);
-        const tookMs: number[] = [];
-        for (let read = 0; read < 8; read++) {
-          const startedAt = Date.now();
-          expect(await client.get("name")).toBe("oc");
-          tookMs.push(Date.now() - startedAt);
-          await cluster.time.pass(2_000);
-        }
-        expect(tookMs[0]).toBeLessThan(REMOTE_WAIT_MS + 200);
-        expect(Math.max(...tookMs.slice(1))).toBeLessThan(REMOTE_WAIT_MS / 2);
-      },
-      { HALO_TOKENS: JSON.stringify([entry]) },
-    );
-  });
-
   test("the cron checks the other homes", () =>
     withNames(async (cluster) => {
       lose(cluster, undefined, how);
@@ -157,20 +130,11 @@ describe.for(["fails", "hangs"] as const)("while the main home %s", (how) => {
     }));
 });
 
-test("a token's quota and the audit log are shared by all homes", async () => {
-  const { token, entry } = await scopedToken(2);
-  await withNames(
-    async (cluster) => {
-      for (const home of ["oc", "enam"]) await clientOf(cluster, home, "weur", token).get("name");
-      await expect(clientOf(cluster, "weur", "oc", token).get("name")).rejects.toMatchObject({ status: 429 });
-      await clientOf(cluster, "oc").purge({ all: true });
-      await cluster.time.pass(1_000);
-      const { entries } = (await send(cluster, "/admin/v1/audit?log=purge")).json;
-      expect(entries).toMatchObject([{ action: "purge", detail: { home: "oc" } }]);
-    },
-    { HALO_TOKENS: JSON.stringify([entry]) },
-  );
-});
+test("an audit event names its home", () =>
+  withNames(async (cluster) => {
+    await clientOf(cluster, "oc").purge({ all: true });
+    expect(cluster.deployment.log).toContainEqual(expect.stringMatching(/"event":"audit".*"purge".*"home":"oc"/));
+  }));
 
 test("the cron repairs a home although the home before it is lost", () =>
   withNames(async (cluster) => {

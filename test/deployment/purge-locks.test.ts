@@ -42,7 +42,7 @@ test.for([
     expect(await own.count()).toBe(1);
     expect((await other.lock("a").inspect())?.token).toBe(kept.token);
     expect((await other.rateLimit("a", LIMIT)).allowed).toBe(false);
-    const { entries } = JSON.parse(await cluster.operator.send("GET", "/admin/v1/audit"));
-    expect(entries).toMatchObject([{ action: "purge.locks", target: "user", outcome: "ok" }]);
+    const events = cluster.deployment.log.filter((line) => line.includes('"event":"audit"'));
+    expect(events).toEqual([expect.stringMatching(/"action":"purge.locks","target":"user".*"outcome":"ok"/)]);
   }),
 );

@@ -74,7 +74,7 @@ const CAPACITY = {
   },
   "rate-limited": {
     meaning:
-      "The caller's token has exceeded its own rate or its daily quota. This is unrelated to your application's `rateLimit` calls, which return a result and do not throw.",
+      "The caller's token has exceeded its own rate. This is unrelated to your application's `rateLimit` calls, which return a result and do not throw.",
     action: "Wait for `Retry-After`, or give the [token](security.md#tokens) a higher limit.",
   },
   "too-many-streams": {

@@ -289,7 +289,7 @@ export const hotKeysReplySchema = named("HotKeysReply", () =>
         z.object({
           key: z.string(),
           namespace: z.string(),
-          kind: z.enum(["value", "lock", "limit", "audit", "quota"]),
+          kind: z.enum(["value", "lock", "limit"]),
           shard: shardNumber,
           replica: replicaNumber,
           perSecond: z.int(),

@@ -6,17 +6,11 @@
 // value also needs permission to read it.
 
 import { RESPONSE_PREFIX } from "../../common/http/response-keys.ts";
-import { type KeyName, parseKey } from "../../common/keys/keyspace.ts";
+import { parseKey } from "../../common/keys/keyspace.ts";
 import type { KeyMutation, PurgeScope, TransactionOperation } from "../../durable/wire/commands.ts";
 import { commandOf } from "../../durable/wire/commands.ts";
 import type { Principal, Scope } from "../../settings/principal.ts";
 import type { BatchAnswer, BatchOperation, Forbidden, ShardCallOptions, ShardClient } from "../shards/operations.ts";
-
-/**
- * Kinds of keys that only Halo itself uses. Data requests cannot name them. If a bug lets such a request through, it is
- * refused here.
- */
-const INTERNAL_KINDS: ReadonlySet<KeyName["kind"]> = new Set(["audit", "quota"]);
 
 const OUTSIDE: Forbidden = { status: "forbidden", reason: "the token has no permission for this key" };
 const OUTSIDE_PREFIX: Forbidden = {
@@ -92,7 +86,7 @@ export function purgeRefusal(principal: Permissions, scopes: readonly PurgeScope
 
 export function keyRefusal(principal: Permissions, scope: Scope, stored: string): Forbidden | undefined {
   const name = parseKey(stored);
-  const isAllowed = name !== undefined && !INTERNAL_KINDS.has(name.kind) && principal.allows(name.namespace, name.key);
+  const isAllowed = name !== undefined && principal.allows(name.namespace, name.key);
   const refusal = scopeRefusal(principal, scope) ?? (isAllowed ? undefined : OUTSIDE);
   if (refusal !== undefined || name === undefined) return refusal;
   if (name.kind !== "value" && !principal.allowsLocks(name.namespace)) return UNNAMED_NAMESPACE;

@@ -17,20 +17,18 @@ export interface ScopedToken {
   readonly sha256: string;
   readonly expiresMs?: number | undefined;
   readonly ratePerSecond?: number | undefined;
-  readonly quotaPerDay?: number | undefined;
 }
 
 export const SECRET_CHARS_MIN = 32;
 export const SCOPED_TOKEN = new RegExp(`^halo_[a-z0-9-]{1,32}_[A-Za-z0-9_-]{${SECRET_CHARS_MIN},256}$`);
 
 export function scopedTokenOf(entry: TokenEntry, namespaces: Namespaces): ScopedToken {
-  const { id, sha256, expiresAt, ratePerSecond, quotaPerDay, ...permissions } = entry;
+  const { id, sha256, expiresAt, ratePerSecond, ...permissions } = entry;
   return {
     principal: principalWith({ id: `token:${id}`, kind: "token", ...permissions }, namespaces),
     sha256,
     expiresMs: expiresAt === undefined ? undefined : Date.parse(expiresAt),
     ratePerSecond,
-    quotaPerDay,
   };
 }
 

@@ -20,22 +20,15 @@ interface IsolateClientDeps extends ShardClientDeps, Pick<NearClientDeps, "memor
   readonly nearCache?: Pick<NearClientDeps, "shared" | "background" | "eventualMs"> | undefined;
 }
 
-interface IsolateClients {
-  /** Has wrappers 3 and 4. `requestClient` adds the others. */
-  readonly unguarded: ShardClient;
-  /** Has no wrapper, so every answer comes from a shard. For Halo's own records: the audit log and the quotas. */
-  readonly uncached: ShardClient;
-}
-
-/** Creates the clients that all requests of an isolate share. */
-export function isolateClients(deps: IsolateClientDeps): IsolateClients {
+/** Creates the client that all requests of an isolate share. `requestClient` adds the wrappers of a request. */
+export function isolateClient(deps: IsolateClientDeps): ShardClient {
   const { nearCache } = deps;
   const uncached = createShardClient(deps);
   // 4. The near cache is below the wrappers of a request, so that it sees every write that this isolate sends for a
   // caller, and invalidates its keys.
   const cached = nearCache === undefined ? uncached : createNearClient(uncached, { ...deps, ...nearCache });
   // 3. Limit refusals are above the near cache, because a repeated refusal writes nothing, and needs no invalidation.
-  return { uncached, unguarded: withLimitRefusals(cached, () => deps.now(), deps.memoryShare) };
+  return withLimitRefusals(cached, () => deps.now(), deps.memoryShare);
 }
 
 /**

@@ -1,12 +1,11 @@
 // Decides whether a request may reach its handler: who sends it, whether that caller has the route's scope, and whether
-// it is within its rate limits. ../auth/guarded-client.ts checks the permissions for individual keys.
+// it is within its rate limit. ../auth/guarded-client.ts checks the permissions for individual keys.
 
 import type { MiddlewareHandler } from "hono";
 import { createMiddleware } from "hono/factory";
 import { problem } from "../../common/http/problem.ts";
-import { homeOfCluster } from "../../routing/regions/homes.ts";
 import { hasScope, ROOT } from "../../settings/principal.ts";
-import { FORBIDDEN } from "../audit/audit.ts";
+import { FORBIDDEN } from "../auth/audit.ts";
 import { isFromBinding } from "../auth/binding-callers.ts";
 import type { EdgeEnv } from "../router/context.ts";
 import { bearerChallenge, problemReply } from "../router/replies.ts";
@@ -32,18 +31,15 @@ export const authorize = ({ id, path, scope, auditAction }: Route) =>
       return next();
     }
     const action = auditAction ?? (path.startsWith("/admin/") ? id : undefined);
-    if (action !== undefined) await audit(principal, action, path, { method: c.req.method, scope }, FORBIDDEN);
+    if (action !== undefined) audit(principal, action, path, { method: c.req.method, scope }, FORBIDDEN);
     return problemReply(problem("forbidden", `the token lacks the scope ${[scope].flat().join(" or ")}`), {
       "WWW-Authenticate": bearerChallenge('error="insufficient_scope"'),
     });
   });
 
-/** Applies the rate limit and the daily quota of the caller's token. */
+/** Applies the rate limit of the caller's token. */
 export const rateLimit = createMiddleware<EdgeEnv>(async (c, next) => {
   const { token } = c.get("caller");
-  if (token === undefined) return next();
-  const { limits, timers, cluster } = c.env;
-  const remote = homeOfCluster(cluster) === undefined ? undefined : { timers, waitUntil: c.var.waitUntil };
-  const limited = await limits.take(token, remote);
+  const limited = token && c.env.limits.take(token, c.env.now());
   return limited === undefined ? next() : problemReply(limited.problem, limited.headers);
 });

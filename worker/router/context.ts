@@ -12,8 +12,9 @@ import type { Home } from "../../routing/regions/homes.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
 import type { TopologyChange } from "../../routing/topology/topology-change.ts";
 import type { ReplicaView } from "../../routing/topology/topology-view.ts";
+import type { Principal } from "../../settings/principal.ts";
 import type { Settings, Variables } from "../../settings/read.ts";
-import type { AccessDeps } from "../audit/audit.ts";
+import type { Audit } from "../auth/audit.ts";
 import type { Caller } from "../auth/authenticator.ts";
 import type { TokenLimits } from "../auth/token-limits.ts";
 import { type Access, withoutBatching } from "../client-stack/client-stack.ts";
@@ -82,7 +83,9 @@ export type Shared<Deps extends KvDeps> = Omit<Deps, "client" | "memory"> & {
 export type WaitUntil = (promise: Promise<unknown>) => void;
 
 /** The dependencies of any handler. */
-export interface EdgeDeps extends KvDeps, AccessDeps, AdminDeps {
+export interface EdgeDeps extends KvDeps, AdminDeps {
+  readonly principal: Principal;
+  readonly audit: Audit;
   /** The client that checks no permissions and reserves no memory. Only administrative routes use it. */
   readonly unguarded: ShardClient;
   readonly port: ReplicaPort;

@@ -48,8 +48,8 @@ export const HEADERS = {
   "Content-Disposition": "Suggests a file name for the export.",
   "Server-Timing": "Reports the milliseconds spent at the replica and at the edge.",
   "Retry-After": "States how many seconds to wait before retrying.",
-  RateLimit: "Reports the token's remaining rate or quota.",
-  "RateLimit-Policy": "Describes the token's rate limit or quota.",
+  RateLimit: "Reports the token's remaining rate.",
+  "RateLimit-Policy": "Describes the token's rate limit.",
   "WWW-Authenticate": "Explains why the token was rejected.",
   Allow: "Lists the methods that the path supports.",
 } as const satisfies Record<string, string>;

@@ -52,7 +52,7 @@ export interface Route<Query = unknown, Json = unknown> {
   /** Whether a signed URL may replace the token. */
   readonly acceptsSignedUrl?: boolean;
   /**
-   * The action under which the audit log records a request that lacks the scope. Absent: `id` for paths below /admin/.
+   * The action in the audit event of a request that lacks the scope. Absent: `id` for paths below /admin/.
    * Other such requests are not recorded.
    */
   readonly auditAction?: string;

@@ -13,7 +13,7 @@ import type { PurgeScope } from "../../durable/wire/commands.ts";
 import { BATCH_OPERATIONS_MAX, type BatchMutation } from "../../durable/wire/protocol.ts";
 import type { Home } from "../../routing/regions/homes.ts";
 import { REGIONS } from "../../routing/regions/region.ts";
-import { FORBIDDEN } from "../audit/audit.ts";
+import { FORBIDDEN } from "../auth/audit.ts";
 import { keyRefusal, purgeRefusal } from "../auth/guarded-client.ts";
 import { requestClient } from "../client-stack/client-stack.ts";
 import { HOME_HEADER } from "../http/home.ts";
@@ -97,7 +97,7 @@ function isWhole({ shards, failedKeys }: Purged): boolean {
   return failedKeys.length === 0 && shards.every(({ status }) => status === "done");
 }
 
-/** The most scopes of one purge that the audit log keeps. */
+/** The most scopes of one purge that its audit event names. */
 const AUDITED_SCOPES_MAX = 10;
 
 export const purgeRoutes = [
@@ -136,13 +136,13 @@ async function handlePurge(c: EdgeContext, body: z.infer<typeof purgeSchema>): P
   // All keys and scopes are checked before any is purged, so that a purge is never refused half-way.
   const refusals = keys.map((key) => keyRefusal(deps.principal, "purge", targetIn(namespace, key).key));
   const refused = refusals.find((refusal) => refusal !== undefined) ?? purgeRefusal(deps.principal, scopes);
-  // The audit record has only the number of keys, because they are user data and there may be a thousand.
+  // The audit event has only the number of keys, because they are user data and there may be a thousand.
   const audited = { keys: keys.length, scopes: scopes.slice(0, AUDITED_SCOPES_MAX), soft: soft === true };
-  // Freeing locks is an administrator's act. Its own action puts it into their log, where purges cannot displace it.
+  // Freeing locks is an administrator's act. Its own action shows that even if the event omits scopes.
   const action = locksAndLimits === true ? "purge.locks" : "purge";
   const record = (outcome: string) => deps.audit(deps.principal, action, namespace, audited, outcome);
   if (refused !== undefined) {
-    await record(FORBIDDEN);
+    record(FORBIDDEN);
     return refusalReply(refused);
   }
   const id = orThrow(await requestIdOf(headers, [deps.principal.id, namespace, body]));
@@ -151,7 +151,6 @@ async function handlePurge(c: EdgeContext, body: z.infer<typeof purgeSchema>): P
   const purge = headers.has(HOME_HEADER)
     ? purgeWith(deps.client)
     : c.env.homes.inEach(purgeIn).then(orThrow).then(merged);
-  // The reply does not wait for the audit log, because purges are part of serving data.
   const recordOutcome = (purged: Purged) => record(isWhole(purged) ? "ok" : "purge-incomplete");
   waitUntil(purge.then(recordOutcome, () => undefined));
   const purged = await purge;

@@ -1,8 +1,6 @@
-// Slow requests, the audit log, and recent changes.
+// Slow requests and recent changes.
 
-import { useState } from "preact/hooks";
-import type { ApiAuditEntry } from "../../../worker/admin/audit-schemas.ts";
-import { clock, dateTime, milliseconds } from "../format.ts";
+import { clock, milliseconds } from "../format.ts";
 import { Changes } from "../parts/changes.tsx";
 import { usePolled } from "../parts/hooks.ts";
 import { Empty, Table } from "../parts/panel.tsx";
@@ -15,7 +13,6 @@ export function ActivityView() {
     <>
       <Changes all />
       <SlowLog />
-      <Audit />
     </>
   );
 }
@@ -68,79 +65,3 @@ function SlowLog() {
   );
 }
 
-interface AuditReply {
-  readonly entries: readonly ApiAuditEntry[];
-  /** The sequence numbers of lost records. */
-  readonly missing: readonly number[];
-  /** The cursor of the next older page. Absent: this page is the last. */
-  readonly cursor?: string;
-}
-
-const LOGS = { admin: "Admin actions", purge: "Purges" } as const;
-
-function Audit() {
-  const [log, setLog] = useState<keyof typeof LOGS>("admin");
-  /** The cursors of the pages from the second to the current one. Empty: the newest page is shown. */
-  const [cursors, setCursors] = useState<readonly string[]>([]);
-  const at = cursors.at(-1);
-  const from = at === undefined ? "" : `&cursor=${encodeURIComponent(at)}`;
-  const polled = usePolled<AuditReply>(`/admin/v1/audit?log=${log}&limit=50${from}`, EVERY_MS);
-  const change = (chosen: typeof log) => {
-    setLog(chosen);
-    setCursors([]);
-  };
-  const choice = (
-    <select aria-label="Log type" value={log} onChange={(event) => change(event.currentTarget.value as typeof log)}>
-      {Object.entries(LOGS).map(([name, words]) => (
-        <option key={name} value={name}>
-          {words}
-        </option>
-      ))}
-    </select>
-  );
-  return (
-    <PolledPanel title="Audit log" note="newest first" actions={choice} polled={polled}>
-      {({ entries, missing, cursor }) => (
-        <>
-          {entries.length === 0 ? (
-            <Empty>The log is empty.</Empty>
-          ) : (
-            <Table label="Audit log" head={["Time", "Principal", "Action", "Target", "Detail", "Outcome"]}>
-              {entries.map((entry) => (
-                <tr key={entry.id}>
-                  <td class="time">{dateTime(entry.recordedAt)}</td>
-                  <td>{entry.principal}</td>
-                  <td>{entry.action}</td>
-                  <td class="name">{entry.target}</td>
-                  <td class="name quiet">{detailOf(entry.detail)}</td>
-                  <td>{entry.outcome}</td>
-                </tr>
-              ))}
-            </Table>
-          )}
-          {missing.length > 0 && <p class="quiet">Missing records: {missing.join(", ")}</p>}
-          {(at !== undefined || cursor !== undefined) && (
-            <div class="actions">
-              <button type="button" disabled={at === undefined} onClick={() => setCursors(cursors.slice(0, -1))}>
-                Newer
-              </button>
-              {/* Disabled until the older page has arrived. Before that, `cursor` belongs to the page on the screen. */}
-              <button
-                type="button"
-                disabled={cursor === undefined || cursor === at}
-                onClick={() => cursor !== undefined && setCursors([...cursors, cursor])}
-              >
-                Older
-              </button>
-            </div>
-          )}
-        </>
-      )}
-    </PolledPanel>
-  );
-}
-
-function detailOf(detail: unknown): string {
-  if (detail === undefined || detail === null) return "";
-  return typeof detail === "string" ? detail : JSON.stringify(detail);
-}

@@ -205,7 +205,7 @@ export class Admission {
   /** The most that a row of this size adds to `keptShare`, in bytes of the budget. */
   keptBytesOf(key: string, bytes: number): number {
     const namespace = chargedNamespaceOf(key);
-    if (namespace === undefined || isAnonymousNamespace(namespace) || !this.isKept(key)) return 0;
+    if (isAnonymousNamespace(namespace) || !this.isKept(key)) return 0;
     return isPinnedKey(key) ? (2 * bytes) / PINNED_SHARE : bytes;
   }
 
@@ -265,7 +265,7 @@ export class Admission {
     const reserved: (readonly [string, number])[] = [];
     for (const growth of growthsOf("transaction" in mutation ? mutation.transaction : mutation)) {
       const namespace = chargedNamespaceOf(growth.key);
-      if (namespace === undefined || !this.isKept(growth.key)) continue;
+      if (!this.isKept(growth.key)) continue;
       const bytes = this.#addedBytes(growth);
       reserved.push([namespace, bytes]);
       this.slotSizes.noteWrite(growth.slot, this.keptBytesOf(growth.key, bytes));
@@ -350,7 +350,7 @@ export class Admission {
   /** Returns whether the key is in an anonymous namespace. If so, garbage collection watches that namespace's quota. */
   #noteAnonymous(key: string): boolean {
     const namespace = chargedNamespaceOf(key);
-    if (namespace === undefined || !isAnonymousNamespace(namespace)) return false;
+    if (!isAnonymousNamespace(namespace)) return false;
     if (!this.#namespaces.has(namespace)) this.#anonymous.add(namespace);
     return true;
   }
@@ -458,9 +458,9 @@ export class Admission {
     for (const growth of growths) {
       const bytes = this.#addedBytes(growth);
       const namespace = chargedNamespaceOf(growth.key);
-      const noShare = bytes > 0 && isPinnedKey(growth.key) ? this.#pinnedRefusal(namespace ?? "", bytes) : undefined;
+      const noShare = bytes > 0 && isPinnedKey(growth.key) ? this.#pinnedRefusal(namespace, bytes) : undefined;
       if (noShare !== undefined) return noShare;
-      if (namespace !== undefined) added.set(namespace, (added.get(namespace) ?? 0) + bytes);
+      added.set(namespace, (added.get(namespace) ?? 0) + bytes);
       addedInAll += bytes;
     }
     if (addedInAll === 0) return undefined;

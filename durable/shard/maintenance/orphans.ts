@@ -36,7 +36,7 @@ export class Orphans {
   readonly #deps: OrphansDeps;
   readonly #orphans = new Map<string, Orphan>();
   #bytes = 0;
-  readonly #bytesIn = new Map<string | undefined, number>();
+  readonly #bytesIn = new Map<string, number>();
   /** Slots by key of the parts in `#orphans` whose value was evicted. No upload needs these. */
   readonly #evictedParts = new Map<string, number>();
   #passes = 0;
@@ -129,7 +129,7 @@ export class Orphans {
     const isBudgetAwaited = admission.hasRefusedForSpace && admission.excessBytes(false) > 0;
     for (const [key, slot] of this.#evictedParts) {
       if (rows.length === rowsMax) break;
-      if (!isBudgetAwaited && !admission.isQuotaAwaited(chargedNamespaceOf(key) ?? "")) continue;
+      if (!isBudgetAwaited && !admission.isQuotaAwaited(chargedNamespaceOf(key))) continue;
       this.#evictedParts.delete(key);
       this.#forget(key);
       const version = tryRead(() => store.peek(slot, key)?.version);

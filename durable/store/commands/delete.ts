@@ -13,7 +13,7 @@ export const remove: Command<DeleteMutation, "deleted"> = {
   kind: "delete",
   fields,
   outcome: "deleted",
-  keys: ["value", "lock", "limit", "audit", "quota"],
+  keys: ["value", "lock", "limit"],
   checksConditions: true,
   growthsOf: NONE,
   wakes: ITS_KEY,

@@ -49,7 +49,7 @@ export const increment: Command<IncrementMutation, "number"> = {
   kind: "increment",
   fields,
   outcome: "number",
-  keys: ["value", "audit"],
+  keys: ["value"],
   checksConditions: true,
   problemOf(mutation) {
     const { by, initial, min, max } = mutation;

@@ -20,7 +20,7 @@
 // leader fails before that, the whole allowance counts as taken, at the latest possible time. So after a failover, a
 // request may be refused early, but the limit is never exceeded.
 
-import { isPinnedKey, limitKey } from "../../../common/keys/keyspace.ts";
+import { limitKey } from "../../../common/keys/keyspace.ts";
 import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../../../common/keys/limits.ts";
 import type { Entry, EntryHead } from "../model/entry.ts";
 import { accountedBytes } from "../model/sizes.ts";
@@ -95,12 +95,11 @@ export const limit: Command<LimitMutation, "limited"> = {
   kind: "limit",
   fields,
   outcome: "limited",
-  keys: ["limit", "quota"],
+  keys: ["limit"],
   checksConditions: false,
   growthsOf(mutation) {
     const { slot, key, cost } = mutation;
-    // A token's quota must be counted even if the shard is full.
-    if (cost === 0 || !isPinnedKey(key)) return [];
+    if (cost === 0) return [];
     const rowKey = limitKey(mutation);
     const rowBytes = accountedBytes({ key: rowKey, size: 0, contentType: "" } as EntryHead);
     return [{ slot, key, rowKey, rowBytes, valueBytes: 0 }];

@@ -41,7 +41,7 @@ export const put: Command<PutMutation, "stored"> = {
   kind: "put",
   fields,
   outcome: "stored",
-  keys: ["value", "lock", "audit"],
+  keys: ["value", "lock"],
   checksConditions: true,
   problemOf(mutation) {
     if (mutation.parts !== undefined && mutation.value.byteLength > 0) return "value: expected none beside parts";

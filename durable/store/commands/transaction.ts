@@ -85,7 +85,7 @@ export const transaction: Command<TransactionMutation, "transaction"> = {
   kind: "transaction",
   fields,
   outcome: "transaction",
-  keys: ["value", "lock", "limit", "audit", "quota"],
+  keys: ["value", "lock", "limit"],
   checksConditions: false,
   problemOf(mutation): string | undefined {
     for (const one of operationsOf(mutation)) {

@@ -121,7 +121,7 @@ export class OutcomeQueues {
   }
 
   /** Whether a record of this size may go into the queue of its namespace. */
-  #hasCapacity(namespace: string | undefined, group: number, bytes: number): boolean {
+  #hasCapacity(namespace: string, group: number, bytes: number): boolean {
     if (!this.#queues.has(nameOf(namespace, group)) && this.#queues.size >= OUTCOME_QUEUES_MAX) return false;
     if (bytes <= LARGE_OUTCOME_BYTES) return true;
     const others = this.all().filter(

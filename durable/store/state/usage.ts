@@ -52,7 +52,7 @@ export class UsageCounter {
    */
   hasCapacityFor(key: string, owner?: string | undefined): boolean {
     const namespace = chargedNamespaceOf(key);
-    return namespace === undefined || this.#byNamespace.has(namespace) || this.#namespaceShares.hasCapacity(owner);
+    return this.#byNamespace.has(namespace) || this.#namespaceShares.hasCapacity(owner);
   }
 
   of(namespace: string): Usage {
@@ -79,7 +79,6 @@ export class UsageCounter {
     if (entry.expiresMs !== undefined) this.expiring += sign;
     invariant(this.bytes >= 0 && this.expiring >= 0, "the shard's usage is never negative");
     const namespace = chargedNamespaceOf(entry.key);
-    if (namespace === undefined) return;
     const keys = isSystemKey(entry.key) ? 0 : sign;
     const pinnedBytes = isPinnedKey(entry.key) ? bytes : 0;
     this.keys += keys;

@@ -134,7 +134,7 @@ test("docs/operate/homes.md", () =>
 
 test("docs/operate/security.md", () =>
   follow("docs/operate/security.md", async (reader) => {
-    const { deployment, operator } = await reader.deploy({});
+    const { deployment } = await reader.deploy({});
     const [token] = (await reader.run("Create a scoped token")).split("\n");
     await reader.run("Create a scoped token");
     deployment.deploy({ HALO_TOKENS: readFileSync(".halo/tokens.json", "utf8") });
@@ -143,6 +143,4 @@ test("docs/operate/security.md", () =>
       return (await deployment.fetch(`${ORIGIN}/v1/kv/cart`, { headers })).status;
     };
     expect([await statusIn("shop"), await statusIn("other")]).toEqual([404, 403]);
-    await operator.export();
-    await reader.run("Audit log");
   }));

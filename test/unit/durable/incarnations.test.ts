@@ -59,7 +59,7 @@ test("after recoveries up to the last, fills are stored, and versions and log po
     expect(stored.from.index).toBeGreaterThan(last.from.index);
     last = stored;
   }
-  // The command line and the audit log's cursor read numbers of up to 15 digits.
+  // The command line reads numbers of up to 15 digits.
   expect(String(last.version).length).toBeLessThanOrEqual(15);
   expect(textIn(await leader.group.clock.until(Promise.resolve(leader.read("first"))))).toBe("value");
 });

@@ -83,7 +83,7 @@ export class StoreModel {
     for (const row of rows) {
       const owner = parsePartKey(row.key)?.key ?? row.key;
       const { kind, namespace } = parseKey(owner) ?? {};
-      if (namespace === undefined || kind === "audit" || kind === "quota") continue;
+      if (namespace === undefined) continue;
       const { keys, bytes, pinnedBytes } = usage.get(namespace) ?? { keys: 0, bytes: 0, pinnedBytes: 0 };
       usage.set(namespace, {
         namespace,

@@ -139,12 +139,7 @@ describe("mutationProblem", () => {
     ["a lone surrogate in a key", PUT, { key: "a\ud800" }, "key: expected well-formed Unicode text"],
     ["a key that is bytes", PUT, { key: new Uint8Array(1) }, "key: expected well-formed Unicode text"],
     ["half of a namespace", PUT, { key: "\u0001ns" }, "key: expected a namespace between its separators"],
-    [
-      "a put to a limit",
-      PUT,
-      { key: systemKey("limit", "", "l") },
-      "key: expected one of kind value, lock, audit for put",
-    ],
+    ["a put to a limit", PUT, { key: systemKey("limit", "", "l") }, "key: expected one of kind value, lock for put"],
     ["a put to a part", PUT, { key: partKey("k", "u", 0) }, "key: expected a namespace between its separators"],
     ["a limit on a value", limit("l"), { key: "k" }, "key: expected one of kind limit, quota for limit"],
     [

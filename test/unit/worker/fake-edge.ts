@@ -6,8 +6,7 @@ import { MemoryBudget } from "../../../common/memory-budget.ts";
 import { detailsOf } from "../../../common/telemetry/error-details.ts";
 import { readSettings } from "../../../settings/read.ts";
 import { createConsole } from "../../../worker/admin/console/serve-console.ts";
-import type { AuditDetail } from "../../../worker/audit/audit.ts";
-import type { AuditLog } from "../../../worker/audit/audit-log.ts";
+import type { AuditEvent } from "../../../worker/auth/audit.ts";
 import { createHttpApp } from "../../../worker/http-app.ts";
 import { cachingProxy } from "../../../worker/proxy/middleware.ts";
 import { edgeConfigOf } from "../../../worker/router/config.ts";
@@ -40,13 +39,7 @@ export function setUp(
   const read = readSettings({ ...VARIABLES, ...variables });
   if (!read.ok) throw new Error(read.problems.join("; "));
   const internalErrors: string[] = [];
-  const audited: { principal: string; action: string; target: string; detail: AuditDetail; outcome: string }[] = [];
-  const auditLog: AuditLog = {
-    append: async ({ id: principal }, action, target, detail, outcome) => {
-      audited.push({ principal, action, target, detail, outcome });
-    },
-    read: async () => ({ status: "ok", entries: [], missing: [], next: undefined }),
-  };
+  const audited: Omit<AuditEvent, "atMs">[] = [];
   const budget = new MemoryBudget(world.now);
   const services = createServices({
     ...world,
@@ -54,7 +47,7 @@ export function setUp(
     ...deps,
     port: world.port,
     config: edgeConfigOf(read.settings),
-    auditLog,
+    onAudit: ({ atMs: _, ...event }) => audited.push(event),
     onInternalError: (error) => String(internalErrors.push(detailsOf(error).error)),
   });
   const hono = deps.consoleFiles === undefined ? APP : createHttpApp({ console: createConsole(deps.consoleFiles) });

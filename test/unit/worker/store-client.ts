@@ -18,10 +18,8 @@ export class StoreClient {
   /** Counts writes and batches. */
   calls = 0;
   batches: (readonly BatchOperation[])[] = [];
-  isDown = false;
   /** Called before every operation. A refusal becomes the operation's result. */
-  refuse: (operation: BatchOperation | KeyMutation) => FinalRefusal | undefined = () =>
-    this.isDown ? { status: "unavailable", reason: "down", term: 0 } : undefined;
+  refuse: (operation: BatchOperation | KeyMutation) => FinalRefusal | undefined = () => undefined;
   onPart: (part: number) => void = () => undefined;
   /** The most rows of a page, whatever the limit of the request is. */
   pageRows = Number.POSITIVE_INFINITY;

@@ -1,4 +1,4 @@
-// Access on real objects, in the real runtime: hashes, signatures and the audit log in the cluster's own log.
+// Access on real objects, in the real runtime: hashes and signatures.
 
 import { reset, SELF } from "cloudflare:test";
 import { SignJWT } from "jose";
@@ -18,17 +18,6 @@ async function statusOf(reply: Promise<Response>): Promise<number> {
   const response = await reply;
   await ignore(response);
   return response.status;
-}
-
-interface Audited {
-  readonly entries: {
-    readonly id: number;
-    readonly principal: string;
-    readonly action: string;
-    readonly outcome: string;
-  }[];
-  readonly missing: number[];
-  readonly cursor?: string;
 }
 
 describe("a scoped token", () => {
@@ -56,13 +45,12 @@ describe("a scoped token", () => {
     expect(batch.results.map(({ status }) => status)).toEqual([201, 403]);
     expect(await statusOf(call("GET", "/v1/kv/yours/2"))).toBe(404);
   });
+});
 
-  test("with a quota is stopped when the cluster's count says so", async () => {
-    const headers = of("daily");
-    const statuses: number[] = [];
-    for (let at = 0; at < 5; at++) statuses.push(await statusOf(call("GET", "/v1/kv/nothing", { headers })));
-    expect(statuses).toEqual([404, 404, 404, 429, 429]);
-  });
+test("an administrator's token reaches the admin API and no value, and a token for values the reverse", async () => {
+  expect(await statusOf(call("GET", "/admin/v1/topology", { headers: of("admin") }))).toBe(200);
+  expect(await statusOf(call("GET", "/admin/v1/topology", { headers: of("limited") }))).toBe(403);
+  expect(await statusOf(call("GET", "/v1/kv/k", { headers: of("admin") }))).toBe(403);
 });
 
 test("a signed token is checked in workerd, and one of another key is not let in", async () => {
@@ -103,52 +91,4 @@ test("a page of a named origin sees values, whose headers come from a replica", 
   expect([reply.status, await reply.text()]).toEqual([200, "v"]);
   expect(reply.headers.get("Access-Control-Allow-Origin")).toBe("https://app.example.com");
   expect(reply.headers.get("ETag")).not.toBeNull();
-});
-
-describe("the audit log", () => {
-  const audit = async (query = "") =>
-    jsonOf<Audited>(await call("GET", `/admin/v1/audit${query}`, { headers: of("admin") }));
-
-  test("is kept by the cluster: who changed its shape or tried to, page by page", async () => {
-    for (const [headers, epoch] of [
-      [of("admin"), 7],
-      [{}, 8],
-      [of("admin"), 9],
-    ] as const) {
-      const moves = await call("POST", "/admin/v1/topology", { headers, json: { kind: "resize", shards: 4, epoch } });
-      expect(await statusOf(Promise.resolve(moves))).toBe(409);
-      // An act waits only two seconds for its record.
-      await expect.poll(async () => (await audit()).entries.length).toBe(epoch - 6);
-    }
-    const first = await audit("?limit=2");
-    expect(first.entries).toMatchObject([
-      { id: 3, principal: "token:admin", action: "topology.change", outcome: "epoch-conflict" },
-      { id: 2, principal: "root" },
-    ]);
-    const second = await audit(`?limit=2&cursor=${first.cursor}`);
-    expect([second.entries.map(({ id }) => id), second.missing, second.cursor]).toEqual([[1], [], undefined]);
-  });
-
-  test("has the purges apart, and no route for data can read, write or take away any of it", async () => {
-    expect(await statusOf(call("POST", "/v1/purge", { json: { all: true } }))).toBe(200);
-    const purges = async () => (await audit("?log=purge")).entries.filter(({ action }) => action === "purge").length;
-    // Nobody waits for the record of a purge.
-    await expect.poll(purges).toBeGreaterThan(0);
-    const before = (await audit()).entries;
-    expect(before.length).toBe(3);
-    const key = "%02audit%01%01%7Baudit%7Dadmin/1";
-    expect(await statusOf(call("GET", `/v1/kv/${key}`))).toBe(404);
-    expect(await statusOf(call("PUT", `/v1/kv/${key}`, { body: "forged" }))).toBe(201);
-    expect(await statusOf(call("DELETE", `/v1/kv/${key}`))).toBe(204);
-    const operations = [{ op: "delete", key: decodeURIComponent(key) }];
-    expect(await statusOf(call("POST", "/v1/batch", { json: { operations } }))).toBe(200);
-    const scanned = await jsonOf<{ items: { key: string }[] }>(await call("GET", "/v1/scan?prefix=%02audit"));
-    expect(scanned.items).toEqual([]);
-    expect((await audit()).entries).toEqual(before);
-  });
-
-  test("is for administrators", async () => {
-    expect(await statusOf(call("GET", "/admin/v1/audit", { headers: of("limited") }))).toBe(403);
-    expect(await statusOf(call("GET", "/v1/kv/k", { headers: of("admin") }))).toBe(403);
-  });
 });

@@ -36,8 +36,8 @@ import type { ExportEntry, ExportPart } from "./format.ts";
  */
 export const WRITE_ATTEMPTS_MAX = 10;
 /**
- * The most calls to shards for the writes of one segment. The free plan allows a request 50 subrequests, and a part and
- * the audit log need some too. With many shards there are fewer attempts, and the client repeats the request instead.
+ * The most calls to shards for the writes of one segment. The free plan allows a request 50 subrequests, and a part
+ * needs some too. With many shards there are fewer attempts, and the client repeats the request instead.
  */
 export const WRITE_CALLS_MAX = 40;
 const PAUSE_MIN_MS = 100;

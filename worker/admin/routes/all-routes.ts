@@ -2,7 +2,6 @@
 
 import type { Route } from "../../router/route.ts";
 import { CLIENT_ROUTES } from "../../v1/routes.ts";
-import { auditRoutes } from "./audit.ts";
 import { backgroundRoutes } from "./background.ts";
 import { checkRoutes } from "./check.ts";
 import { clusterRoutes } from "./cluster.ts";
@@ -40,5 +39,4 @@ export const ROUTES: readonly Route[] = [
   checkRoutes,
   verifyRoutes,
   probeRoutes,
-  auditRoutes,
 ].flat();

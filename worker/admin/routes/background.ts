@@ -47,7 +47,7 @@ async function pause(deps: EdgeDeps, forMs: number): Promise<BackgroundReply | u
   const resumesAt = await inTime(admin.pauseBackground(forMs), STATUS_DEADLINE_MS, timers);
   const told = { paused: forMs > 0, forMs };
   if (resumesAt === undefined) {
-    await audit(principal, "background", "cluster", told, "unavailable");
+    audit(principal, "background", "cluster", told, "unavailable");
     return undefined;
   }
   const addresses = addressesIn(await readTopology(deps));
@@ -57,6 +57,6 @@ async function pause(deps: EdgeDeps, forMs: number): Promise<BackgroundReply | u
       return inTime<string[], string[]>(telling, STATUS_DEADLINE_MS, timers, () => [address.name]);
     }),
   );
-  await audit(principal, "background", "cluster", told, "ok");
+  audit(principal, "background", "cluster", told, "ok");
   return { paused: forMs > 0, resumesAt: forMs > 0 ? resumesAt : null, unreachable: unreachable.flat() };
 }

@@ -43,12 +43,12 @@ export const checkRoutes = [
   }),
 ];
 
-/** For each shard that owns a slot, a key of Halo's own that never has a value. */
+/** For each shard that owns a slot, a key that never has a row: that of a rate limit, without the suffix of `limitKey`. */
 export function testKeys({ slots }: Pick<Topology, "slots">): ReadonlyMap<number, string> {
   const keys = new Map<number, string>();
   const owners = new Set(slots).size;
   for (let count = 0; keys.size < owners && count < TEST_KEYS_MAX; count++) {
-    const key = systemKey("audit", DEFAULT_NAMESPACE, `commit test ${count}`);
+    const key = systemKey("limit", DEFAULT_NAMESPACE, `commit test ${count}`);
     keys.set(slots[slotOf(key)] ?? 0, key);
   }
   return keys;

@@ -144,9 +144,9 @@ function describeRefusal(refusal: Refusal): string {
 function hotKeysOf({ shard, replica, hotKeys }: ReplicaStatus) {
   return hotKeys.flatMap(({ key: stored, readsPerSecond, writesPerSecond }): HotKeysReply["keys"] => {
     const name = parseKey(stored);
-    // Leaves out parts of large values and Halo's own keys: their names mean nothing to operators.
-    if (name === undefined || name.kind === "audit" || name.kind === "quota") return [];
+    // Leaves out parts of large values: their names mean nothing to operators.
+    if (name === undefined) return [];
     const perSecond = readsPerSecond + writesPerSecond;
-    return [{ ...name, kind: name.kind, shard, replica, perSecond, readsPerSecond, writesPerSecond }];
+    return [{ ...name, shard, replica, perSecond, readsPerSecond, writesPerSecond }];
   });
 }

@@ -92,14 +92,14 @@ export const shardRoutes = [
 async function auditedRepair(deps: EdgeDeps, shard: ShardView, accept: AcceptedLoss): Promise<Response> {
   const found = await repairShard(deps, shard, accept);
   const detail = { shard: shard.shard, accept };
-  await deps.audit(deps.principal, "shard.repair", String(shard.shard), detail, found.ok ? "ok" : found.problem.slug);
+  deps.audit(deps.principal, "shard.repair", String(shard.shard), detail, found.ok ? "ok" : found.problem.slug);
   return found.ok ? jsonReply(found.value, {}) : problemReply(found.problem);
 }
 
 async function auditedTransfer(deps: EdgeDeps, shard: ShardView, to: ReplicaView): Promise<Response> {
   const found = await transferTo(deps, shard, to);
   const detail = { shard: shard.shard, to: to.replica };
-  await deps.audit(deps.principal, "shard.transfer", to.name, detail, found.ok ? "ok" : found.problem.slug);
+  deps.audit(deps.principal, "shard.transfer", to.name, detail, found.ok ? "ok" : found.problem.slug);
   if (found.ok) return jsonReply(found.value, {});
   return problemReply(found.problem, { "Retry-After": "1" });
 }

@@ -108,7 +108,7 @@ export async function published(
   waitUntil: WaitUntil,
 ): Promise<Response> {
   const publishing = publish(deps, change, epoch);
-  // The replicas must be told and the audit log written even if the client disconnects.
+  // The replicas must be told and the audit event logged even if the client disconnects.
   waitUntil(publishing);
   const reply = await publishing;
   const { topology: holder } = deps;
@@ -139,11 +139,11 @@ async function publish(deps: EdgeDeps, change: TopologyChange, epoch: number): P
     problem === undefined
       ? await inTime(admin.change(change, epoch), CHANGE_MS_MAX, timers)
       : { status: "invalid", problem };
-  await audit(principal, "topology.change", change.kind, { ...change, epoch }, outcomeOf(reply));
+  audit(principal, "topology.change", change.kind, { ...change, epoch }, outcomeOf(reply));
   return reply;
 }
 
-/** Returns the outcome as the audit log names it. */
+/** Returns the outcome as the audit event names it. */
 function outcomeOf(reply: ChangeReply | undefined): string {
   if (reply === undefined) return "unknown-outcome";
   if (reply.status === "refused") return SLUGS[reply.code];

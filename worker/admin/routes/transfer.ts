@@ -56,9 +56,8 @@ export const backupRoutes = [
       );
       deps.memory.settle("reply", segment instanceof Uint8Array ? segment.byteLength : 0);
       if (!(segment instanceof Uint8Array)) return refusalReply(segment);
-      // An export changes nothing, but it is audited because it reads everything. A record for each of its thousands of
-      // segments would displace the rest of the audit log.
-      if (cursor === undefined) await deps.audit(deps.principal, "export", requested ?? ALL_NAMESPACES, {}, "ok");
+      // An export changes nothing, but it is audited because it reads everything. Only its first segment counts.
+      if (cursor === undefined) deps.audit(deps.principal, "export", requested ?? ALL_NAMESPACES, {}, "ok");
       const attachment = { "Content-Disposition": `attachment; filename="halo-${cluster}.ndjson"` };
       return uncachedReply(segment, "application/x-ndjson", attachment);
     },
@@ -93,11 +92,11 @@ export const backupRoutes = [
         { ...deps, client: deps.unguarded, shards: deps.topology.view.shards.length },
         { mode, resume, id },
       );
-      const done = importer.run(fileOf(reader)).then(async (failure) => {
+      const done = importer.run(fileOf(reader)).then((failure) => {
         const { confirmed: _, ...counts } = importer.progress;
-        // Of a file in many requests, the audit log records the first, the last, and those that fail.
+        // Of a file in many requests, only the first, the last and those that fail are audited.
         const isAudited = counts.start === null || counts.complete || failure !== undefined;
-        if (isAudited) await deps.audit(deps.principal, "import", mode, counts, failure?.slug ?? "ok");
+        if (isAudited) deps.audit(deps.principal, "import", mode, counts, failure?.slug ?? "ok");
         return failure;
       });
       waitUntil(done);

@@ -60,7 +60,7 @@ export const scanReplySchema = named("ScanReply", () =>
 export type ApiScanItem = z.infer<typeof scanReplySchema>["items"][number];
 export const whoAmISchema = named("WhoAmI", () =>
   z.object({
-    id: z.string().check(z.describe("The caller's ID, as it appears in the audit log.")),
+    id: z.string().check(z.describe("The caller's ID, as it appears in audit events.")),
     kind: z.enum(PRINCIPAL_KINDS),
     scopes: z.array(z.enum(SCOPES)),
     cluster: z.string(),

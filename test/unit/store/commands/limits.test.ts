@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { beforeEach, describe, expect, it } from "vitest";
-import { limitKey, systemKey } from "../../../../common/keys/keyspace.ts";
+import { limitKey } from "../../../../common/keys/keyspace.ts";
 import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../../../../common/keys/limits.ts";
 import type { LimitMutation, Outcome } from "../../../../durable/store/command.ts";
 import {
@@ -277,14 +277,6 @@ describe("limits of one name", () => {
       return outcome.kind === "limited" && outcome.isAllowed;
     });
     expect(seen).toEqual([true, true, false, false]);
-  });
-
-  it("keep their count if a token's quota is raised, because it is counted under its name alone", () => {
-    const key = systemKey("quota", "", "token:a");
-    const quota = (most: number) => shard.do({ ...limit("l", { limit: most, cost: 4 }), key });
-    expect(quota(5)).toMatchObject({ isAllowed: true, remaining: 1 });
-    expect(quota(9)).toMatchObject({ isAllowed: true, remaining: 1 });
-    expect(quota(5)).toMatchObject({ isAllowed: false, remaining: 0 });
   });
 });
 

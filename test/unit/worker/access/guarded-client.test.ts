@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import { systemKey } from "../../../../common/keys/keyspace.ts";
 import type { KeyMutation, TransactionMutation } from "../../../../durable/store/command.ts";
 import { NO_NAMESPACES } from "../../../../settings/namespace-settings.ts";
-import { principalOfKey, principalWith, ROOT, type Scope } from "../../../../settings/principal.ts";
+import { principalOfKey, principalWith, type Scope } from "../../../../settings/principal.ts";
 import { guardedClient, keyRefusal, purgeRefusal } from "../../../../worker/auth/guarded-client.ts";
 import { targetIn } from "../../../../worker/http/key-target.ts";
 import type { BatchOperation, ShardClient } from "../../../../worker/shards/operations.ts";
@@ -259,11 +259,8 @@ test.each(["lock", "limit"] as const)("a token with only a prefix has a %s in no
   expect(keyRefusal(of(["write"], ["a/"]), "write", targetIn("any", "a/1").key)).toBeUndefined();
 });
 
-test("only the cluster itself reaches the audit log and the quotas, even if the token has all permissions", () => {
-  for (const kind of ["audit", "quota"] as const) {
-    expect(keyRefusal(ROOT, "read", systemKey(kind, "", "x"))).toMatchObject({ status: "forbidden" });
-  }
-  for (const key of ["\u0002audit\u0001\u0001{audit}admin/1", "\u0002quota\u0001\u0001token:t"]) {
+test("a value's key never names a lock or a rate limit", () => {
+  for (const key of [systemKey("lock", "", "x"), systemKey("limit", "", "x")]) {
     expect(targetIn("", key).key.startsWith("\u0002")).toBe(false);
     expect(targetIn("ns", key).key.startsWith("\u0002")).toBe(false);
   }

@@ -24,7 +24,6 @@ describe("an observer", () => {
     "hotKeys",
     "inspectKey",
     "metrics",
-    "readAuditLog",
     "readCluster",
     "readStandbys",
     "readCost",

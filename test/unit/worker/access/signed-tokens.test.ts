@@ -135,7 +135,7 @@ describe("a signed token", () => {
       // signer meant.
       [{ scope: "read", namespaces: ["users"] }, /"namespaces"/],
       [{ scope: "read", prefixes: ["7/"] }, /^the claims of a token are scope, ns, prefix, .*"prefixes"/],
-      [{ scope: "read", quotaPerDay: 5 }, /"quotaPerDay"/],
+      [{ scope: "read", ratePerSecond: 5 }, /"ratePerSecond"/],
     ] as const) {
       const problem = await problemOf(await read(await signed(claims, SOON)));
       expect([problem.status, problem.detail]).toEqual([401, expect.stringMatching(detail)]);
@@ -144,7 +144,7 @@ describe("a signed token", () => {
     expect((await read(await signed({ scope: "read", ...registered }, SOON))).status).toBe(404);
   });
 
-  test("may have the scope admin, and appears in the audit log by its subject", async () => {
+  test("may have the scope admin, and appears in audit events by its subject", async () => {
     const { call, audited } = edge();
     const token = await signed({ scope: "admin", sub: "ops-7" }, SOON);
     const reply = await call("POST", "/admin/v1/topology", bearer(token), '{"kind":"resize","shards":1,"epoch":0}');

@@ -142,41 +142,30 @@ export const PROOFS: Readonly<Record<number, Readonly<Record<string, readonly st
   27: {
     "test/unit/worker/access/token-limits.test.ts": [
       "too many requests get 429 with Retry-After and the RateLimit fields, and nothing is done",
-      "is never exceeded, by any number of isolates, and costs one call for each lease",
     ],
   },
   28: {
-    "test/workerd/api/access.test.ts": [
-      "has the purges apart, and no route for data can read, write or take away any of it",
-    ],
-  },
-  29: {
-    "test/unit/worker/access/audit-log.test.ts": [
+    "test/unit/worker/access/audit.test.ts": [
       "%s %s is recorded, whether carried out or refused",
       "%s %s is recorded if the token lacks the scope",
       "is on the list above",
     ],
   },
-  30: {
-    "test/unit/worker/access/audit-log.test.ts": [
-      "is carried out; the record is in the Worker's log, and counted as unwritten",
-    ],
-  },
-  31: {
+  29: {
     "test/browser/console.test.ts": ["meets no script in keys, values, tags and metadata of those who wrote them"],
   },
-  32: {
+  30: {
     "test/unit/console/serve.test.ts": [
       "allow no script but their own, no frame, no other host, no text that becomes markup",
       "have no script and no style in the page itself, and nothing from elsewhere",
     ],
   },
-  33: {
+  31: {
     "test/browser/console.test.ts": [
       "the token stays in memory: no cookie, no storage, gone after a reload or signing out",
     ],
   },
-  34: {
+  32: {
     "test/unit/worker/access/observers.test.ts": [
       "may only use operations that show the cluster",
       "inspects a key only if it may also read it",
@@ -186,21 +175,21 @@ export const PROOFS: Readonly<Record<number, Readonly<Record<string, readonly st
       "sees every view, and no button that changes anything can be pressed; each says why",
     ],
   },
-  35: {
+  33: {
     "test/unit/worker/app.test.ts": ["returns the value with everything that is known about it"],
     "test/unit/client/values.test.ts": [
       "keeps the path of its URL, asks no cache on the way and sends no token after a redirect",
     ],
   },
-  36: { "test/cluster/proxy.test.ts": ["only a token with the scope responses can write a page"] },
-  37: {
+  34: { "test/cluster/proxy.test.ts": ["only a token with the scope responses can write a page"] },
+  35: {
     "test/unit/responses/fetch.test.ts": ["whatever an origin reflects, a caller gets what it would have got alone"],
   },
-  38: {
+  36: {
     "test/cluster/proxy.test.ts": ["no host, forged header, hop-by-hop header or body of a GET reaches the origin"],
   },
-  39: { "test/cluster/proxy.test.ts": ["Halo's tokens never reach the origin, but the origin's own do"] },
-  40: {
+  37: { "test/cluster/proxy.test.ts": ["Halo's tokens never reach the origin, but the origin's own do"] },
+  38: {
     "test/system/cli/gateway.test.ts": [
       "another local user or web page reaches nothing without the token of this run",
       "a rebound host name or another origin is refused, even with the token",
