@@ -60,10 +60,11 @@ function readAmong(names: readonly SettingName[], variables: Variables): Setting
     if (read.ok) settings[name] = read.value;
     else problems.push(read.problem);
   }
-  if (problems.length === 0) problems.push(...RULES.flatMap((rule) => rule(settings as ObjectSettings) ?? []));
   const [first, ...others] = problems;
   if (first !== undefined) return { ok: false, problems: [first, ...others] };
   const valid = settings as ObjectSettings;
+  const conflict = jurisdictionProblem(valid);
+  if (conflict !== undefined) return { ok: false, problems: [conflict] };
   return { ok: true, settings: { ...valid, HALO_SHARDS: shardRangeOnPlan(valid) } };
 }
 
@@ -87,12 +88,3 @@ export function textOf(variable: unknown): string {
   if (variable === undefined || variable === null) return "";
   return (typeof variable === "object" ? JSON.stringify(variable) : String(variable)).trim();
 }
-
-/** Checks that settings which are valid individually also fit together. Each rule returns the problem, or undefined. */
-const RULES: readonly ((settings: ObjectSettings) => string | undefined)[] = [
-  jurisdictionProblem,
-  ({ HALO_HEARTBEAT_MS: heartbeatMs = 0, HALO_LEASE_MS: leaseMs }) =>
-    heartbeatMs * 2 <= leaseMs
-      ? undefined
-      : `HALO_HEARTBEAT_MS is ${heartbeatMs}: expected at most half of HALO_LEASE_MS, which is ${leaseMs}`,
-];

@@ -268,13 +268,7 @@ export const SETTINGS = {
     kind: integer({ unit: "milliseconds", min: 100, max: 10_000 }),
     default: String(DEFAULT_TIMING.leaseMs),
     reader: "object",
-    help: "Leader lease duration. Election timeouts scale with it.",
-  },
-  HALO_HEARTBEAT_MS: {
-    kind: optional(integer({ unit: "milliseconds", min: 1, max: 5_000 })),
-    default: "",
-    reader: "object",
-    help: "Interval of the leader's heartbeats. It may be at most half the lease, and defaults to a quarter.",
+    help: "Leader lease duration. Heartbeats and election timeouts scale with it.",
   },
   HALO_QUIESCE_MS: {
     kind: integer({ unit: "milliseconds", min: 500, max: 3_600_000 }),

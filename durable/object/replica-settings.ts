@@ -15,7 +15,6 @@ export function replicaSettings(
     settings,
     timing: timingFor({
       leaseMs: settings.HALO_LEASE_MS,
-      heartbeatMs: settings.HALO_HEARTBEAT_MS,
       quiesceAfterMs: settings.HALO_QUIESCE_MS,
     }),
     storage: {

@@ -45,23 +45,16 @@ export const DEFAULT_LIMITS: ReplicationLimits = {
   restartPauseMs: 1_800,
 };
 
-/** Minimum length of a near lease, in heartbeats. A shorter lease would lapse as soon as one heartbeat is late. */
-const NEAR_LEASE_HEARTBEATS = 2.5;
-
-/**
- * Returns the timing for a lease of `leaseMs`. All other times keep their proportion to the lease. `heartbeatMs`
- * defaults to a quarter of the lease.
- */
+/** Returns the timing for a lease of `leaseMs`. Heartbeats and elections keep their proportion to the lease. */
 export function timingFor({
   leaseMs,
-  heartbeatMs = Math.floor(leaseMs / 4),
   quiesceAfterMs,
-}: Pick<ReplicaTiming, "leaseMs" | "quiesceAfterMs"> & { readonly heartbeatMs?: number | undefined }): ReplicaTiming {
+}: Pick<ReplicaTiming, "leaseMs" | "quiesceAfterMs">): ReplicaTiming {
   const scale = leaseMs / DEFAULT_TIMING.leaseMs;
   return {
-    heartbeatMs,
+    heartbeatMs: Math.floor(leaseMs / 4),
     leaseMs,
-    nearLeaseMs: Math.min(leaseMs, Math.max(DEFAULT_TIMING.nearLeaseMs * scale, NEAR_LEASE_HEARTBEATS * heartbeatMs)),
+    nearLeaseMs: DEFAULT_TIMING.nearLeaseMs * scale,
     electionMinMs: DEFAULT_TIMING.electionMinMs * scale,
     electionMaxMs: DEFAULT_TIMING.electionMaxMs * scale,
     campaignMs: DEFAULT_TIMING.campaignMs * scale,

@@ -92,7 +92,7 @@ const SECTIONS: readonly Section[] = [
   {
     title: "Replication",
     text: "You rarely need to change these times. [Replication](../understand/replication.md) explains leases and quiescence.",
-    names: ["HALO_LEASE_MS", "HALO_HEARTBEAT_MS", "HALO_QUIESCE_MS"],
+    names: ["HALO_LEASE_MS", "HALO_QUIESCE_MS"],
   },
   {
     title: "Secrets",

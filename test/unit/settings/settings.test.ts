@@ -98,7 +98,6 @@ const WRONG: Readonly<Record<SettingName, readonly unknown[]>> = {
     String(STORAGE_BYTES_LIMIT + 1),
   ],
   HALO_LEASE_MS: ["50", "99", "10001", "300ms"],
-  HALO_HEARTBEAT_MS: ["0", "151", "often"],
   HALO_QUIESCE_MS: ["1e3", "499", "0"],
   HALO_SLOW_MS: ["-1", "60001"],
   HALO_SERVER_TIMING: ["maybe", false],
@@ -158,7 +157,6 @@ describe("settings", () => {
   test("that the edge accepts give every object a valid configuration", () => {
     const texts: Readonly<Record<string, fc.Arbitrary<string>>> = {
       HALO_LEASE_MS: fc.oneof(fc.nat(12_000).map(String), fc.constant("")),
-      HALO_HEARTBEAT_MS: fc.oneof(fc.nat(6_000).map(String), fc.constant("")),
       HALO_QUIESCE_MS: fc.nat(10_000).map(String),
       HALO_STORAGE_BYTES_MAX: fc.oneof(fc.maxSafeNat().map(String), fc.constant("")),
       HALO_REPLICAS: fc.constantFrom("", "1", "2", "3", "5"),
