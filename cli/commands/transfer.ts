@@ -9,7 +9,7 @@ import type { ImportOptions } from "../transfer/import.ts";
 
 const SEGMENTS_MAX = 1_000_000;
 const FORMATS = ["halo", "wrangler"] as const;
-const MODES = ["if-absent", "if-newer", "overwrite"] as const;
+const MODES = ["if-absent", "overwrite"] as const;
 
 export function addTransferCommands(program: Command, start: Start): void {
   program

@@ -65,10 +65,8 @@ export async function importBulk(
   { mode, skip, settings }: { readonly mode: ImportMode; readonly skip?: number; readonly settings?: string },
 ): Promise<void> {
   const { out, signal } = session;
-  if (mode === "if-newer" || skip !== undefined || settings !== undefined)
-    throw usageError(
-      "Wrangler's format has no times, segments or settings: expected only --mode if-absent or overwrite",
-    );
+  if (skip !== undefined || settings !== undefined)
+    throw usageError("Wrangler's format has no segments or settings: remove --skip and --settings");
   const { puts, unknownFields } = await checkedPuts(file);
   if (unknownFields.length > 0)
     out.note(

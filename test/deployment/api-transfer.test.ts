@@ -138,18 +138,17 @@ describe("an import", () => {
     const file = await exported();
     await ignore(await call("PUT", "/v1/kv/t/1", { body: "newer" }));
     expect(await imported(file)).toMatchObject({ stored: 0, skipped: 63 });
-    expect(await imported(file, "?mode=if-newer")).toMatchObject({ stored: 0, skipped: 63 });
     expect(await read("t/1")).toBe("newer");
     // The writer's own version is the same, so that what is there is the same.
     expect(await imported(file, "?mode=overwrite")).toMatchObject({ stored: 62, skipped: 1 });
     expect(await read("t/1")).toBe(KEYS["t/1"]);
   });
 
-  test("if-newer brings back what has gone", async () => {
+  test("if-absent brings back what has gone", async () => {
     await ignore(await call("PUT", "/v1/kv/t/2", { body: "later" }));
     const file = await exported();
     await ignore(await call("DELETE", "/v1/kv/t/2"));
-    expect(await imported(file, "?mode=if-newer")).toMatchObject({ stored: 1, skipped: 62 });
+    expect(await imported(file, "?mode=if-absent")).toMatchObject({ stored: 1, skipped: 62 });
     expect(await read("t/2")).toBe("later");
   });
 

@@ -329,7 +329,7 @@ export type BackgroundReply = z.infer<typeof backgroundReplySchema>;
 
 // --- export and import: the lines of the file are in ../transfer/ ---
 
-export const IMPORT_MODES = ["if-absent", "if-newer", "overwrite"] as const;
+export const IMPORT_MODES = ["if-absent", "overwrite"] as const;
 export type ImportMode = (typeof IMPORT_MODES)[number];
 
 export const exportQuerySchema = z.strictObject({ namespace: z.optional(z.string()), cursor: z.optional(z.string()) });

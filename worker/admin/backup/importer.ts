@@ -18,7 +18,7 @@ import {
   UPLOAD_CHARS_MAX,
 } from "../../../common/keys/limits.ts";
 import type { PutMutation } from "../../../durable/wire/commands.ts";
-import type { BatchItem, ReadEntry } from "../../../durable/wire/protocol.ts";
+import type { BatchItem } from "../../../durable/wire/protocol.ts";
 import { sha256Hex } from "../../auth/scoped-tokens.ts";
 import { type KeyTarget, targetIn } from "../../http/key-target.ts";
 import type { FinalRefusal, Operations } from "../../shards/operations.ts";
@@ -139,7 +139,8 @@ export class Importer {
   }
 
   async #apply(lines: readonly ContentLine[], digest: string): Promise<Problem | undefined> {
-    const puts: Put[] = [];
+    const conditions: Conditions = this.#options.mode === "overwrite" ? {} : { ifNoneMatch: "any" };
+    const puts: PutMutation[] = [];
     for (const [at, line] of lines.entries()) {
       const target = targetOf(line);
       if (!target.ok) return target.problem;
@@ -153,7 +154,7 @@ export class Importer {
       // Race: a delayed attempt may arrive after the import has ended, and the key was written or deleted again.
       const idempotency = { id: `${this.#options.id} ${digest.slice(0, DIGEST_CHARS)} ${at}`, fingerprint: "import" };
       if (isExpired(line, this.#deps.now())) this.#count({ expired: 1 });
-      else puts.push({ line, mutation: { ...mutationOf(line, target.value, value.value), idempotency } });
+      else puts.push({ ...mutationOf(line, target.value, value.value), ...conditions, idempotency });
     }
     return puts.length === 0 ? undefined : this.#write(puts);
   }
@@ -189,26 +190,16 @@ export class Importer {
     return parsed(digest.slice(0, UPLOAD_CHARS_MAX));
   }
 
-  async #write(puts: readonly Put[]): Promise<Problem | undefined> {
+  async #write(puts: readonly PutMutation[]): Promise<Problem | undefined> {
     let open = puts;
     let failure: Problem | undefined;
-    const callsOfAttempt = Math.min(this.#deps.shards, puts.length) * (this.#options.mode === "if-newer" ? 2 : 1);
+    const callsOfAttempt = Math.min(this.#deps.shards, puts.length);
     const attempts = Math.max(1, Math.min(WRITE_ATTEMPTS_MAX, Math.floor(WRITE_CALLS_MAX / callsOfAttempt)));
     for (let attempt = 0; attempt < attempts; attempt++) {
       if (attempt > 0) await this.#pause(attempt);
-      const conditional =
-        this.#options.mode === "if-newer" ? await this.#newer(open) : open.map((put) => this.#onlyIf(put));
-      if ("slug" in conditional) {
-        failure = conditional;
-        if (PASSING.has(failure.slug)) continue;
-        return failure;
-      }
-      this.#count({ skipped: open.length - conditional.length });
-      if (conditional.length === 0) return undefined;
-      const operations = conditional.map(({ mutation }) => mutation);
-      const { items } = await this.#deps.client.batch(operations, { level: "strong" });
-      const failed: Put[] = [];
-      for (const [at, put] of conditional.entries()) {
+      const { items } = await this.#deps.client.batch(open, { level: "strong" });
+      const failed: PutMutation[] = [];
+      for (const [at, put] of open.entries()) {
         const found = this.#outcome(items[at]);
         if (found === undefined) continue;
         failure = found;
@@ -233,31 +224,6 @@ export class Importer {
     return undefined;
   }
 
-  #onlyIf(put: Put): Put {
-    return this.#options.mode === "overwrite" ? put : withConditions(put, { ifNoneMatch: "any" });
-  }
-
-  /**
-   * Returns the entries that are newer than the stored ones, each with a condition. The condition fails if the stored
-   * entry changes before the write.
-   */
-  async #newer(puts: readonly Put[]): Promise<readonly Put[] | Problem> {
-    const gets = puts.map(({ mutation: { slot, key } }) => ({ kind: "get" as const, slot, key }));
-    const { items } = await this.#deps.client.batch(gets, { level: "strong", omitValues: true });
-    const newer: Put[] = [];
-    for (const [at, put] of puts.entries()) {
-      const item = items[at];
-      if (item === undefined || "status" in item || item.kind !== "entry") {
-        const { problem: slug = "unavailable", detail = "no answer" } = item === undefined ? {} : resultOfItem(item);
-        return problem(slug as ProblemSlug, detail);
-      }
-      const { entry } = item;
-      if (entry === undefined) newer.push(withConditions(put, { ifNoneMatch: "any" }));
-      else if (isNewer(put.line, entry)) newer.push(withConditions(put, { ifMatch: [entry.version] }));
-    }
-    return newer;
-  }
-
   #pause(attempt: number): Promise<void> {
     const pauseMs = Math.min(PAUSE_MAX_MS, PAUSE_MIN_MS * 2 ** attempt) * (0.5 + this.#deps.random() / 2);
     return new Promise((resolve) => this.#deps.timers.after(pauseMs, resolve));
@@ -274,15 +240,6 @@ export class Importer {
       resumed: resumed + (more.resumed ?? 0),
     };
   }
-}
-
-interface Put {
-  readonly line: ExportEntry;
-  readonly mutation: PutMutation;
-}
-
-function withConditions({ line, mutation }: Put, conditions: Conditions): Put {
-  return { line, mutation: { ...mutation, ...conditions } };
 }
 
 function targetOf({ namespace, key }: ContentLine): Parsed<KeyTarget> {
@@ -307,16 +264,6 @@ function bytesOf(base64: string, size: number): Parsed<Uint8Array> {
   }
   if (bytes.byteLength === size) return parsed(bytes);
   return refused("malformed-import", `a value has ${bytes.byteLength} bytes; expected ${size}`);
-}
-
-/**
- * Whether the imported entry is newer than the stored one. If both have a version from their writer, the versions
- * decide. Otherwise, the times of the last change decide.
- */
-function isNewer({ sourceVersion, modifiedMs }: ExportEntry, { extras, ...present }: ReadEntry): boolean {
-  const there = extras?.sourceVersion;
-  if (sourceVersion !== undefined && there !== undefined) return sourceVersion > there;
-  return modifiedMs > present.modifiedMs;
 }
 
 function lifetimeOf(line: ExportEntry): Lifetime {

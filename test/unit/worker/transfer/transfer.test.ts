@@ -443,8 +443,8 @@ describe("an import that stops half way", () => {
 
   test.each<[ImportMode, number]>([
     ["overwrite", 8],
-    ["if-newer", 4],
-    ["if-newer", 16],
+    ["if-absent", 4],
+    ["if-absent", 16],
   ])("in mode %s on %i shards has made fewer than the free plan's 50 subrequests", async (mode, shards) => {
     const target = new StoreClient();
     target.refuse = (operation) => (isPut(operation) ? { status: "overloaded", retryAfterMs: 1 } : undefined);
@@ -473,34 +473,10 @@ describe("modes", () => {
   test.each<[ImportMode, string, StoreClient, StoreClient, string]>([
     ["if-absent", "keeps what is there", written("file", 9), written("here", 1), "here"],
     ["overwrite", "replaces what is there", written("file", 1), written("here", 9), "file"],
-    ["if-newer", "replaces what is older", written("file", 9), written("here", 1), "file"],
-    ["if-newer", "keeps what is newer", written("file", 1), written("here", 9), "here"],
-    ["if-newer", "keeps what is as old", written("file", 5), written("here", 5), "here"],
-    ["if-newer", "goes by the writers' versions", written("file", 1, 8), written("here", 9, 7), "file"],
-    [
-      "if-newer",
-      "goes by the writers' versions, also where time says otherwise",
-      written("file", 9, 7),
-      written("here", 1, 7),
-      "here",
-    ],
+    ["overwrite", "keeps what has a later source version", written("file", 9, 7), written("here", 1, 8), "here"],
   ])("%s %s", async (mode, _, source, target, expected) => {
     const found = await imported(target, await segment(source), mode);
     expect(textOf(target)).toBe(expected);
     expect([found.stored, found.skipped]).toEqual(expected === "file" ? [1, 0] : [0, 1]);
-  });
-
-  test("if-newer keeps a value that was written between its read and its write", async () => {
-    const target = written("here", 1);
-    const text = await segment(written("file", 9));
-    target.refuse = (operation) => {
-      if (operation.kind === "put") {
-        target.refuse = () => undefined;
-        target.put({ key, value: bytes("meanwhile"), contentType: "x/y" });
-      }
-      return undefined;
-    };
-    expect(await imported(target, text, "if-newer")).toMatchObject({ stored: 0, skipped: 1 });
-    expect(textOf(target)).toBe("meanwhile");
   });
 });
