@@ -8,12 +8,12 @@ import { addConsole } from "./commands/console.ts";
 import { addDoctor } from "./commands/doctor.ts";
 import { addHomeCommands } from "./commands/home.ts";
 import { addInit } from "./commands/init.ts";
-import { addInsightCommands } from "./commands/insight.ts";
 import { addKeyCommands } from "./commands/keys.ts";
 import { addKVCommands } from "./commands/kv.ts";
 import { addRecover } from "./commands/recover.ts";
 import { addRepair } from "./commands/repair.ts";
 import { addSelftest } from "./commands/selftest.ts";
+import { addSlowLog } from "./commands/slow-log.ts";
 import { addStatus } from "./commands/status.ts";
 import { addTokenCommands } from "./commands/token.ts";
 import { addReplicaCommands, addResize } from "./commands/topology.ts";
@@ -34,7 +34,7 @@ const COMMANDS: readonly Add[] = [
   addHomeCommands,
   addRecover,
   addKeyCommands,
-  addInsightCommands,
+  addSlowLog,
   addBackgroundCommands,
   addTransferCommands,
   addKVCommands,

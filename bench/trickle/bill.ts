@@ -1,12 +1,12 @@
 // Bills a simulated cluster as the platform would: each call to an object, each row written or read, and each second in which an
 // object cannot hibernate. An object that is idle, without a call or a timer, costs nothing.
 
+import PRICES from "../../common/list-prices.json" with { type: "json" };
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../durable/shard/host/checkpoint-limits.ts";
 import type { Instance } from "../../test/simulation/instance.ts";
 import type { ReplicaHost } from "../../test/simulation/replica-host.ts";
 import type { Caller, CallOptions } from "../../test/simulation/rpc.ts";
 import type { World } from "../../test/simulation/world.ts";
-import PRICES from "../../worker/admin/cost/list-prices.json" with { type: "json" };
 import { round } from "../harness/statistics.ts";
 
 const MILLION = 1_000_000;

@@ -1,6 +1,6 @@
 // What three applications cost per month in Halo and in its alternatives, at list prices. docs/comparison.md shows the table.
 
-import PRICES from "../../worker/admin/cost/list-prices.json" with { type: "json" };
+import PRICES from "../../common/list-prices.json" with { type: "json" };
 import { priceOf, REALISTIC } from "./comparison.ts";
 import { markdown } from "./markdown.ts";
 

@@ -1,7 +1,7 @@
 // Pure. The comparison as Markdown tables and as a plot.
 
 import * as echarts from "echarts";
-import PRICES from "../../worker/admin/cost/list-prices.json" with { type: "json" };
+import PRICES from "../../common/list-prices.json" with { type: "json" };
 import { type Applications, applicationsTable } from "./applications.ts";
 import {
   type compareIdeal,

@@ -1,7 +1,6 @@
 // `halo-cache doctor`: checks everything, and says how to repair what is wrong. It changes no data.
 
-import { type Command, Option } from "commander";
-import { PLANS } from "../../common/plan-limits.ts";
+import type { Command } from "commander";
 import type { DoctorOptions } from "../doctor/doctor.ts";
 import type { Start } from "../run.ts";
 
@@ -9,7 +8,6 @@ export function addDoctor(program: Command, start: Start): void {
   program
     .command("doctor")
     .description("check configuration, secrets and cluster health")
-    .addOption(new Option("--plan <plan>", "plan whose limits to check; default: HALO_PLAN").choices(PLANS))
     .option("--offline", "check only local files")
     .option("--strict", "fail on warnings too")
     .action(

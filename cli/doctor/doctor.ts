@@ -5,10 +5,9 @@ import path from "node:path";
 import { z } from "zod/mini";
 import { HaloError, HaloUnauthorizedError } from "../../client/errors.ts";
 import { storageBudgetOf } from "../../common/keys/budget.ts";
-import type { Plan } from "../../common/plan-limits.ts";
 import { VERSION } from "../../common/version.ts";
 import { type Home, homeOfCluster } from "../../routing/regions/homes.ts";
-import { type CostView, clusterViewSchema, costSchema, regionsSchema } from "../../worker/admin/admin-schemas.ts";
+import { clusterViewSchema, regionsSchema } from "../../worker/admin/admin-schemas.ts";
 import { isLoopback, labelOf, projectUse, type Target } from "../connection.ts";
 import { CliError, EXIT, endingOf } from "../exit.ts";
 import { readHomes, selectorOf } from "../homes.ts";
@@ -21,14 +20,12 @@ import { plural } from "../terminal/units.ts";
 import { type Check, fail, inHome, pass, skip, type Verdict } from "./check.ts";
 import { checkCluster, type LocalConfig } from "./cluster.ts";
 import { type Configured, checkConfiguration } from "./configuration.ts";
-import { checkPlan, totalOf } from "./plan.ts";
 import { checkProxy } from "./proxy.ts";
 import { checkReadReplicas } from "./regions.ts";
 
 export interface DoctorOptions {
   readonly config?: string;
   readonly env?: string;
-  readonly plan?: Plan;
   readonly offline?: boolean;
   readonly strict?: boolean;
 }
@@ -39,7 +36,7 @@ export async function doctor(session: Session, options: DoctorOptions): Promise<
   const beside = existsSync(BESIDE_CONFIGURATION) ? BESIDE_CONFIGURATION : undefined;
   const found = await findConfiguration(options.config ?? beside);
   const configured = await checkFiles(found, options);
-  const remote = offline === true ? [] : await checkDeployment(session, found?.file, configured, options);
+  const remote = offline === true ? [] : await checkDeployment(session, found?.file, configured);
   const checks = [...configured.checks, ...remote];
   const { out } = session;
   const failed = checks.filter(({ verdict }) => verdict === "fail" || (strict === true && verdict === "warn"));
@@ -85,12 +82,7 @@ const healthSchema = z.object({
 /**
  * Checks the deployment step by step. Stops at the first failed step, because each step depends on the previous one.
  */
-async function checkDeployment(
-  session: Session,
-  file: string | undefined,
-  configured: Configured,
-  options: DoctorOptions,
-): Promise<Check[]> {
+async function checkDeployment(session: Session, file: string | undefined, configured: Configured): Promise<Check[]> {
   const checks: Check[] = [];
   let target: Target;
   try {
@@ -110,7 +102,7 @@ async function checkDeployment(
   }
   if (target.binding === undefined) checks.push(checkUrl(target));
   try {
-    return [...checks, ...(await checkHomes(session, target, localOf(configured), options))];
+    return [...checks, ...(await checkHomes(session, target, localOf(configured)))];
   } catch (error) {
     session.signal.throwIfAborted();
     if (error instanceof CliError) throw error;
@@ -118,36 +110,18 @@ async function checkDeployment(
   }
 }
 
-interface Examined {
-  readonly checks: readonly Check[];
-  /** Absent: the home has not answered. */
-  readonly cost?: CostView;
-}
-
 /** Checks the home in --home, or all homes. One of several that fails hides no other. */
-async function checkHomes(
-  session: Session,
-  target: Target,
-  local: LocalConfig | undefined,
-  { plan }: DoctorOptions,
-): Promise<Check[]> {
+async function checkHomes(session: Session, target: Target, local: LocalConfig | undefined): Promise<Check[]> {
   const homes = session.home === undefined ? await readHomes(session) : [];
   const wanted = homes.length > 0 ? homes.map(({ home }) => selectorOf(homes, home)) : [session.home];
-  const examine = async (home: Home | undefined): Promise<Examined> => {
-    const found = await examineHome(session, target, home, local).catch((error): Examined => {
+  const examine = async (home: Home | undefined): Promise<Check[]> => {
+    const found = await examineHome(session, target, home, local).catch((error) => {
       session.signal.throwIfAborted();
-      return { checks: [checkFailure(session, session.errorOf(error))] };
+      return [checkFailure(session, session.errorOf(error))];
     });
-    return home === undefined ? found : { ...found, checks: found.checks.map((check) => inHome(check, home)) };
+    return home === undefined ? found : found.map((check) => inHome(check, home));
   };
-  const examined = await Promise.all(wanted.map(examine));
-  const checks = examined.flatMap((found) => found.checks);
-  const [cost, ...others] = examined.flatMap((found) => found.cost ?? []);
-  if (cost === undefined) return checks;
-  const limits = checkPlan(totalOf([cost, ...others]), plan);
-  // One home can reach a limit by itself, but cannot show that all homes together stay below it.
-  const isUndecided = session.home !== undefined && limits.verdict === "pass";
-  return [...checks, isUndecided ? skip(limits.name, "its limits apply to all homes together; omit --home") : limits];
+  return (await Promise.all(wanted.map(examine))).flat();
 }
 
 /** `home`: undefined for the main home. */
@@ -156,7 +130,7 @@ async function examineHome(
   target: Target,
   home: Home | undefined,
   local: LocalConfig | undefined,
-): Promise<Examined> {
+): Promise<Check[]> {
   const { signal } = session;
   const admin = await session.admin(home);
   // Replicas look up their data centre when they are first asked, so only a later view has it.
@@ -165,13 +139,11 @@ async function examineHome(
   const askedMs = Date.now();
   const view = await admin.cluster({ signal });
   const answeredMs = Date.now();
-  const cost = await admin.read("/admin/v1/cost", costSchema, { signal });
   const isMain = homeOfCluster(view.cluster) === undefined;
   const regions = isMain ? await admin.read("/admin/v1/regions", regionsSchema, { signal }) : undefined;
-  // This comes last, because its calls and commits would count as traffic in the estimate of the cost.
   const checked = await admin.post("/admin/v1/check", {}, clusterViewSchema, { signal });
   const isHttp = target.binding === undefined;
-  const checks = [
+  return [
     pass("reachable", `${isHttp ? target.url : target.source} answered in ${answeredMs - askedMs} ms`),
     ...(isHttp ? [pass("token", "accepted, with access to the admin API")] : []),
     ...checkCluster({
@@ -186,7 +158,6 @@ async function examineHome(
     ...(regions === undefined ? [] : [checkReadReplicas(regions)]),
     ...(await checkProxy(await session.halo(undefined, { home }))),
   ];
-  return { checks, cost };
 }
 
 function checkUrl({ url, source }: Target): Check {

@@ -4,7 +4,7 @@
 // sends half of the same load to a second object. The first object is the bottleneck only if it keeps its rate with half
 // of the load, and the two together serve clearly more. In every other case, the result is a lower bound.
 
-import prices from "../../worker/admin/cost/list-prices.json" with { type: "json" };
+import prices from "../../common/list-prices.json" with { type: "json" };
 import {
   type Experiment,
   experimentReplySchema,

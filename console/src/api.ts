@@ -44,7 +44,7 @@ export interface Call {
   readonly signal?: AbortSignal;
   /** The token to send. Default: the token of this tab. */
   readonly token?: string;
-  /** The value of `Halo-Home`. Null: none, so a purge or an estimate of cost covers all homes. Default: the selected home. */
+  /** The value of `Halo-Home`. Null: none, so a purge covers all homes. Default: the selected home. */
   readonly home?: string | null | undefined;
 }
 

@@ -12,7 +12,6 @@ import { current, linkTo, TITLES, VIEWS, type ViewName } from "./router.ts";
 import { SignIn } from "./sign-in.tsx";
 import { theme, toggleTheme } from "./theme.ts";
 import { ActivityView } from "./views/activity.tsx";
-import { CostView } from "./views/cost.tsx";
 import { KeysView } from "./views/keys.tsx";
 import { MaintenanceView } from "./views/maintenance.tsx";
 import { Overview } from "./views/overview.tsx";
@@ -27,7 +26,6 @@ const CONTENT: Readonly<Record<ViewName, FunctionComponent>> = {
   traffic: TrafficView,
   keys: KeysView,
   activity: ActivityView,
-  cost: CostView,
   maintenance: MaintenanceView,
 };
 

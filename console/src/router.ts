@@ -5,7 +5,7 @@ import { batch, computed, signal } from "@preact/signals";
 import { may, me } from "./access.ts";
 import { linkedHome } from "./api.ts";
 
-export const VIEWS = ["keys", "overview", "shards", "slots", "traffic", "activity", "cost", "maintenance"] as const;
+export const VIEWS = ["keys", "overview", "shards", "slots", "traffic", "activity", "maintenance"] as const;
 export type ViewName = (typeof VIEWS)[number];
 
 export const TITLES: Readonly<Record<ViewName, string>> = {
@@ -15,7 +15,6 @@ export const TITLES: Readonly<Record<ViewName, string>> = {
   traffic: "Traffic",
   keys: "Keys",
   activity: "Activity",
-  cost: "Cost",
   maintenance: "Maintenance",
 };
 

@@ -37,9 +37,8 @@ test("the console shows the selected home, warns of another, and purges all", as
   await page.getByLabel("Home").selectOption("oc");
   await key("in-oc").waitFor();
   expect(await page.getByRole("alert").textContent()).toBe("Home weur is unhealthy: 1 shard is under-replicated.");
-  await showView(page, "Cost");
-  await page.getByRole("region", { name: "Cost by home" }).getByRole("rowheader", { name: "weur" }).waitFor();
-  expect(new URL(page.url()).hash).toBe("#/cost?home=oc");
+  await showView(page, "Shards");
+  expect(new URL(page.url()).hash).toBe("#/shards?home=oc");
 
   await showView(page, "Keys");
   await page.getByRole("alert").getByRole("link", { name: "weur" }).click();

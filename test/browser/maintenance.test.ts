@@ -66,17 +66,6 @@ describe("an operator", () => {
     expect(await table.getByRole("row").filter({ hasText: "yes" }).count()).toBe(3);
   });
 
-  test("is warned when a database nears the limit of the plan", async () => {
-    const { page } = opened;
-    // Race: a handler that fetched the reply itself would throw if the page were closed meanwhile.
-    const cost = (await (await call("GET", "/admin/v1/cost")).json()) as object;
-    const json = { ...cost, plan: "free", largestDatabaseBytes: 850_000_000 };
-    await page.route("**/admin/v1/cost", (route) => route.fulfill({ json }));
-    await showView(page, "Shards");
-    await showView(page, "Overview");
-    expect(await page.getByRole("alert").textContent()).toMatch(/^Limits of the free plan.*85% of [\d,]+ bytes in one/);
-  });
-
   test("pauses background work for four hours, sees until when, and lets it go on", async () => {
     const { page } = opened;
     await showView(page, "Maintenance");

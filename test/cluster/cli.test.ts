@@ -290,16 +290,7 @@ describe("halo-cache", () => {
     });
   });
 
-  test("what it costs is said from its own counters, and what took long with where it was measured", async () => {
-    await halo(["set", "counted", "x"]);
-    const { perDay, lines } = await haloJson<{ perDay: { total: number }; lines: { what: string; usd: number }[] }>([
-      "cost",
-    ]);
-    expect(perDay.total).toBeCloseTo(
-      lines.reduce((sum, { usd }) => sum + usd, 0),
-      6,
-    );
-    expect((await halo(["cost"])).stdout).toMatch(/^today so far +\$\d/m);
+  test("slow-log shows what took long, and where it was measured", async () => {
     // Whether anything took long is the machine's affair.
     const { entries } = await haloJson<{ entries: unknown[] }>(["slow-log", "--limit", "5"]);
     expect(entries.length).toBeLessThanOrEqual(5);

@@ -130,7 +130,6 @@ test("doctor compares each home with its own entry of HALO_HOME", () =>
       "`npx halo-cache home move wnam --home enam`, or set HALO_HOME to weur,enam",
     );
     expect(verdictsOf(checks, "standby")).toEqual({ weur: "pass" });
-    expect(checks.filter(({ name }) => name.endsWith(" plan"))).toHaveLength(1);
     expect(verdictsOf(await doctor(cluster, "weur,enam", "--home", "enam"), "home")).toEqual({ enam: "pass" });
   }));
 

@@ -1,9 +1,7 @@
-// Metrics, the slow log and the cost of a deployment with several homes.
+// Metrics and the slow log of a deployment with several homes.
 
 import { expect, test } from "vitest";
 import { readSamples } from "../../console/src/histograms.ts";
-import { costSchema } from "../../worker/admin/admin-schemas.ts";
-import { runCli } from "../support/platform/cli.ts";
 import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { callsDuring, clientOf, FOUR_HOMES, lose, send, writeNames } from "../support/platform/homes.ts";
@@ -75,11 +73,10 @@ test("the edge counts each request in its home, and Halo-Home limits a scrape to
     }
   }));
 
-test("one home has no label, and no share of the cost", () =>
+test("one home has no label", () =>
   withCluster({ HALO_SHARDS: "1" }, async (cluster) => {
     await cluster.halo.set("key", "value");
     expect(await scrape(cluster)).not.toContain("home=");
-    expect((await send(cluster, "/admin/v1/cost")).json).not.toHaveProperty("homes");
   }));
 
 test("a slow request is in the slow log of its home, and its log event names the home", () =>
@@ -96,14 +93,3 @@ test("a slow request is in the slow log of its home, and its log event names the
     },
     { HALO_SLOW_MS: "1" },
   ));
-
-test("the cost is the sum of all created homes, unless the request selects one", () =>
-  withHomes(async (cluster) => {
-    const costIn = async (headers = {}) => costSchema.parse((await send(cluster, "/admin/v1/cost", { headers })).json);
-    const [all, oc] = [await costIn(), await costIn({ "Halo-Home": "oc" })];
-    expect(all.homes?.map(({ home }) => home)).toEqual(["weur", "enam", "oc"]);
-    expect(all.month).toBeCloseTo(all.homes?.reduce((sum, { month }) => sum + month, 0) ?? 0);
-    expect(all.requestsPerDay).toBeGreaterThan(2 * oc.requestsPerDay);
-    expect(oc.homes).toBeUndefined();
-    expect((await runCli(cluster, ["cost"])).stdout).toMatch(/^HOME .*\nweur .*\nenam .*\noc /m);
-  }));

@@ -2,7 +2,6 @@
 // their types from here. They must ignore unknown fields in replies.
 
 import * as z from "zod/mini";
-import { PLANS } from "../../common/plan-limits.ts";
 import { REPLICA_FAULTS } from "../../durable/wire/health-protocol.ts";
 import { JURISDICTIONS } from "../../routing/regions/jurisdiction.ts";
 import { REGIONS } from "../../routing/regions/region.ts";
@@ -372,7 +371,7 @@ export const namespacesSchema = named("Namespaces", () =>
 );
 export type NamespacesView = z.infer<typeof namespacesSchema>;
 
-// --- slow log and cost ---
+// --- slow log ---
 
 const SLOW_LOG_LIMIT_MAX = 1_000;
 export const slowLogQuerySchema = z.strictObject({
@@ -429,41 +428,6 @@ export const standbysSchema = named("Standbys", () =>
 );
 export type StandbysView = z.infer<typeof standbysSchema>;
 
-const dollars = z.number().check(z.describe("An amount in US dollars, at list prices."));
-export const costSchema = named("Cost", () =>
-  z.object({
-    today: dollars.check(z.describe("The cost since midnight UTC at the current rate, in US dollars.")),
-    month: dollars.check(z.describe("The cost of 30 days at the current rate, in US dollars.")),
-    causes: z
-      .array(z.object({ what: z.string(), share: z.number(), advice: z.string() }))
-      .check(z.describe("The three largest cost components, with advice on how to reduce them.")),
-    startedAt: known(time).check(z.describe("The time at which the longest-running replica started counting.")),
-    perDay: z.object({
-      worker_requests: dollars,
-      worker_cpu: dollars,
-      object_requests: dollars,
-      object_duration: dollars,
-      rows_read: dollars,
-      rows_written: dollars,
-      storage: dollars,
-      total: dollars,
-    }),
-    perMillion: known(dollars).check(
-      z.describe("The cost of one million client requests with the current workload, in US dollars."),
-    ),
-    requestsPerDay: z.number(),
-    plan: z.enum(PLANS).check(z.meta({ description: "The value of HALO_PLAN." })),
-    largestDatabaseBytes: z.number(),
-    lines: z.array(z.object({ what: z.string(), units: z.number(), unit: z.string(), usd: dollars })),
-    prices: z.object({ asOf: z.string(), plan: z.string(), sources: z.array(z.string()) }),
-    homes: z
-      .optional(z.array(z.object({ home: z.string(), month: dollars, requestsPerDay: z.number() })))
-      .check(z.describe("The share of each home. Present if the estimate covers several homes.")),
-    unanswered: z.array(z.string()).check(z.describe("The replicas that did not respond and are not included.")),
-  }),
-);
-export type CostView = z.infer<typeof costSchema>;
-
 // --- regions ---
 
 export const regionsSchema = named("RegionsView", () =>
@@ -480,9 +444,6 @@ export const regionsSchema = named("RegionsView", () =>
           ),
           lag: known(z.int()).check(
             z.describe("The maximum lag in log entries, or null if all of them are quiescent."),
-          ),
-          usdPerDay: known(dollars).check(
-            z.describe("The daily cost in US dollars, excluding reads. Null during the first ten minutes of activity."),
           ),
         }),
       )

@@ -6,7 +6,7 @@ import type { Home, HomeList } from "../../routing/regions/homes.ts";
 import { type Geolocation, nearestOf } from "../../routing/regions/region-distance.ts";
 
 export const HOME_HEADER = "Halo-Home";
-/** Selects the main home without looking up its name. Purges, metrics and cost then cover no other home. */
+/** Selects the main home without looking up its name. Purges and metrics then cover no other home. */
 export const MAIN_HOME = "main";
 
 const NAME = /^[a-z][a-z-]{0,31}$/;

@@ -1,7 +1,7 @@
 // The regions that have read replicas.
 
 import type { RegionsView } from "../../../worker/admin/admin-schemas.ts";
-import { plural, relative, UNKNOWN } from "../format.ts";
+import { plural, relative } from "../format.ts";
 import { usePolled } from "./hooks.ts";
 import { Empty, Table } from "./panel.tsx";
 import { PolledPanel } from "./polled-panel.tsx";
@@ -25,20 +25,15 @@ export function Regions() {
 function ReadReplicas({ recordedAt, readReplicas }: RegionsView) {
   if (readReplicas.length === 0) return <Empty>No read replicas.</Empty>;
   return (
-    <Table label="Read replicas" head={["Region", "Read replicas", "Last read", "Lag", "Cost per day"]} numeric={[4]}>
-      {readReplicas.map(({ region, shards, readAt, lag, usdPerDay }) => (
+    <Table label="Read replicas" head={["Region", "Read replicas", "Last read", "Lag"]}>
+      {readReplicas.map(({ region, shards, readAt, lag }) => (
         <tr key={region}>
           <th scope="row">{region}</th>
           <td>{plural(shards, "shard")}</td>
           <td>{relative(Math.min(readAt, recordedAt), recordedAt)}</td>
           <td>{lag === null ? "quiescent" : plural(lag, "entry", "entries")}</td>
-          <td class="number">{usdPerDay === null ? UNKNOWN : dollars(usdPerDay)}</td>
         </tr>
       ))}
     </Table>
   );
-}
-
-function dollars(usd: number): string {
-  return `$${usd.toFixed(usd > 0 && usd < 0.01 ? 4 : 2)}`;
 }

@@ -11,7 +11,6 @@ import { Changes } from "../parts/changes.tsx";
 import { Decisions } from "../parts/decisions.tsx";
 import { Moves } from "../parts/moves.tsx";
 import { Figure, Panel, Table } from "../parts/panel.tsx";
-import { PolledPlanWarning } from "../parts/plan-warning.tsx";
 import { lagOf } from "../rates.ts";
 
 export function Overview() {
@@ -19,7 +18,6 @@ export function Overview() {
   if (cluster === undefined) return null;
   return (
     <>
-      <PolledPlanWarning />
       <Figures cluster={cluster} />
       <div class="columns">
         <Panel title="Traffic" note="operations per second" className="wide">

@@ -55,7 +55,7 @@ export async function openSignedIn(browser: Browser, endpoint: Endpoint, options
   return opened;
 }
 
-export const VIEWS = ["Overview", "Shards", "Slots", "Traffic", "Keys", "Activity", "Cost", "Maintenance"] as const;
+export const VIEWS = ["Overview", "Shards", "Slots", "Traffic", "Keys", "Activity", "Maintenance"] as const;
 
 export async function showView(page: Page, name: (typeof VIEWS)[number]): Promise<void> {
   await page.getByRole("navigation").getByRole("link", { name, exact: true }).click();

@@ -10,12 +10,11 @@ import type { Check } from "../../../cli/doctor/check.ts";
 import { type ClusterFindings, checkCluster } from "../../../cli/doctor/cluster.ts";
 import { checkConfiguration } from "../../../cli/doctor/configuration.ts";
 import { checkHome, type PlacementSettings } from "../../../cli/doctor/placement.ts";
-import { checkPlan } from "../../../cli/doctor/plan.ts";
 import { findConfiguration } from "../../../cli/project/configuration.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { announce } from "../../../tools/local/running.ts";
-import type { ClusterView, CostView, ReplicaView } from "../../../worker/admin/admin-schemas.ts";
+import type { ClusterView, ReplicaView } from "../../../worker/admin/admin-schemas.ts";
 import { halo } from "../../support/cli.ts";
 import { clusterView, replicaView, shardView } from "../../unit/cli/view.ts";
 import { createProject } from "./init-project.ts";
@@ -205,35 +204,6 @@ describe("where the voters live", () => {
     const replicas = [0, 1, 2].map((replica) => replicaView({ replica, isolate: replica === 0 ? "a" : "b" }));
     const found = check("placement", { shards: [shardView({ replicas }), shardView({ shard: 1 })] });
     expect(found).toMatchObject({ verdict: "warn", text: expect.stringContaining("shard 0 share an isolate") });
-  });
-});
-
-describe("the plan", () => {
-  const cost = (what: string, units: number, more: Partial<CostView> = {}) =>
-    ({ startedAt: 1, plan: "free", largestDatabaseBytes: 0, lines: [{ what, units }], ...more }) as CostView;
-
-  test.each([
-    ["worker_requests", 80_000, "80% of 100,000 Worker requests a day"],
-    ["object_requests", 80_000, "80% of 100,000 object requests a day"],
-    ["object_duration", 10_400, "80% of 13,000 GB-seconds a day"],
-    ["rows_read", 4_000_000, "80% of 5,000,000 rows read a day"],
-    ["rows_written", 80_000, "80% of 100,000 rows written a day"],
-    ["storage", 4, "80% of 5,000,000,000 bytes in all objects"],
-  ])("warns at 80 %% of the free plan's %s", (what, units, text) => {
-    expect(checkPlan(cost(what, 0.99 * units)).verdict).toBe("pass");
-    expect(checkPlan(cost(what, units))).toMatchObject({ verdict: "warn", text: expect.stringContaining(text) });
-    expect(checkPlan(cost(what, units), "paid").verdict).toBe("pass");
-  });
-
-  test("warns of the size of one object on both plans", () => {
-    const verdict = (plan: CostView["plan"], largestDatabaseBytes: number) =>
-      checkPlan(cost("storage", 0, { plan, largestDatabaseBytes })).verdict;
-    expect([verdict("free", 0.79e9), verdict("free", 0.8e9)]).toEqual(["pass", "warn"]);
-    expect([verdict("paid", 7.9e9), verdict("paid", 8e9)]).toEqual(["pass", "warn"]);
-  });
-
-  test("is not checked without usage", () => {
-    expect(checkPlan(cost("storage", 0, { startedAt: null })).verdict).toBe("skip");
   });
 });
 

@@ -17,10 +17,10 @@ test("a cluster without read replicas passes", () => {
 
 test("read replicas are listed with their age and their lag", () => {
   const readReplicas = [
-    { region: "apac", shards: 4, readAt: AT_MS - 2_000, lag: 0, usdPerDay: 0.12 },
-    { region: "oc", shards: 1, readAt: AT_MS - 5 * HOUR_MS, lag: null, usdPerDay: null },
+    { region: "apac", shards: 4, readAt: AT_MS - 2_000, lag: 0 },
+    { region: "oc", shards: 1, readAt: AT_MS - 5 * HOUR_MS, lag: null },
   ];
   expect(check(readReplicas).text).toBe(
-    "apac has 4 shards (read 2s ago, 0 entries behind, $0.12 per day); oc has 1 shard (read 5h ago, quiescent)",
+    "apac has 4 shards (read 2s ago, 0 entries behind); oc has 1 shard (read 5h ago, quiescent)",
   );
 });

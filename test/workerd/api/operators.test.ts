@@ -1,30 +1,13 @@
-// What operators see of the cost and of what was slow: real objects, and the replies as the contract has them.
+// What operators see of what was slow: real objects, and the replies as the contract has them.
 
 import { reset } from "cloudflare:test";
 import { afterEach, describe, expect, test } from "vitest";
-import { costSchema, slowLogSchema } from "../../../worker/admin/admin-schemas.ts";
+import { slowLogSchema } from "../../../worker/admin/admin-schemas.ts";
 import { TOKEN } from "../replica/cluster.ts";
 import { call, ignore, jsonOf, untilStarted } from "./edge.ts";
 
 afterEach(async () => {
   await reset();
-});
-
-describe("GET /admin/v1/cost", () => {
-  test("prices what the replicas have counted", async () => {
-    await untilStarted();
-    for (let at = 0; at < 5; at++) await ignore(await call("PUT", `/v1/kv/k${at}`, { body: "v" }));
-    const cost = costSchema.parse(await jsonOf(await call("GET", "/admin/v1/cost")));
-    const units = Object.fromEntries(cost.lines.map(({ what, units: counted }) => [what, counted]));
-    // Within the first minute, which is taken whole: 1,440 of them are a day.
-    expect(Math.round((units.worker_requests ?? 0) / 1_440)).toBe(5);
-    expect(units.rows_written).toBeGreaterThan(0);
-    expect(units.object_duration).toBeGreaterThan(0);
-    expect(units.storage).toBeGreaterThan(0);
-    const sum = cost.lines.reduce((total, { usd }) => total + usd, 0);
-    expect(cost.perDay.total).toBeCloseTo(sum, 10);
-    expect(cost.unanswered).toEqual([]);
-  });
 });
 
 describe("GET /admin/v1/slow-log", () => {

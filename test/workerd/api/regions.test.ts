@@ -5,7 +5,7 @@ import { afterEach, expect, test } from "vitest";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { readReplicaIn } from "../../../routing/topology/read-replicas.ts";
-import { costSchema, type RegionsView, regionsSchema } from "../../../worker/admin/admin-schemas.ts";
+import { type RegionsView, regionsSchema } from "../../../worker/admin/admin-schemas.ts";
 import { readFrom, shardOf, stubOf, topologyView, until } from "../replica/cluster.ts";
 import { call, ignore, jsonOf } from "./edge.ts";
 
@@ -27,9 +27,6 @@ test("a read replica is listed, active and hibernated, and looking for it create
   const listed = await until(regions, ({ readReplicas }) => readReplicas.length > 0);
   expect(listed).toMatchObject({ home: "weur", unanswered: [] });
   expect(listed.readReplicas).toMatchObject([{ region: "apac", shards: 1, lag: 0 }]);
-  const { requestsPerDay } = costSchema.parse(await jsonOf(await call("GET", "/admin/v1/cost")));
-  // One write at the leader and one read at the read replica, within a minute.
-  expect(Math.round(requestsPerDay / 1_440)).toBe(2);
   await evictDurableObject(stubOf(name));
-  expect((await regions()).readReplicas).toMatchObject([{ region: "apac", shards: 1, lag: null, usdPerDay: null }]);
+  expect((await regions()).readReplicas).toMatchObject([{ region: "apac", shards: 1, lag: null }]);
 });

@@ -5,7 +5,6 @@ import { CLIENT_ROUTES } from "../../v1/routes.ts";
 import { backgroundRoutes } from "./background.ts";
 import { checkRoutes } from "./check.ts";
 import { clusterRoutes } from "./cluster.ts";
-import { costRoutes } from "./cost.ts";
 import { eventRoutes } from "./events.ts";
 import { homesRoutes } from "./homes.ts";
 import { keyRoutes } from "./keys.ts";
@@ -32,7 +31,6 @@ export const ROUTES: readonly Route[] = [
   backupRoutes,
   slowLogRoutes,
   standbyRoutes,
-  costRoutes,
   homesRoutes,
   regionRoutes,
   topologyRoutes,

@@ -8,7 +8,6 @@ import { jsonReply } from "../../router/replies.ts";
 import { route } from "../../router/route.ts";
 import { replicaReport } from "../../v1/status.ts";
 import { type RegionsView, regionsSchema } from "../admin-schemas.ts";
-import { readReplicasUsd } from "../cost/cost-meter.ts";
 import { addressesIn, readTopology } from "./cluster-view.ts";
 import { type FoundReadReplica, findReadReplicas } from "./read-replicas.ts";
 
@@ -57,7 +56,6 @@ function readReplicaRows(
         shards: here.length,
         readAt: Math.max(...here.map(({ report }) => report.readMs)),
         lag: awake.length === 0 ? null : Math.max(...lags),
-        usdPerDay: readReplicasUsd(awake),
       },
     ];
   }).toSorted((one, other) => other.readAt - one.readAt);

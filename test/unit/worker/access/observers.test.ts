@@ -26,7 +26,6 @@ describe("an observer", () => {
     "metrics",
     "readCluster",
     "readStandbys",
-    "readCost",
     "readHome",
     "readHomes",
     "readNamespaces",
