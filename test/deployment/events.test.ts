@@ -150,48 +150,51 @@ describeEvent("after an export and an import into a cluster of another shape", {
   },
 });
 
+const BOUND_MS = 1_000;
 const READ_REPLICAS = [0, 1].map((shard) => readReplicaIn("apac", { cluster: "halo", shard }).name);
 
 /** A distant client whose bounded reads must show all of its writes, because it lets the bound pass before each request. */
 function boundedClient({ deployment, time }: Cluster): Halo {
-  const boundedMs = 1_000;
   const fetch = async (url: string, init: RequestInit) => {
-    await time.pass(boundedMs);
+    await time.pass(BOUND_MS);
     return await deployment.fetch(url, init, "apac");
   };
-  return new Halo({ url: ORIGIN, token: TOKEN, consistency: { boundedMs }, fetch });
+  return new Halo({ url: ORIGIN, token: TOKEN, consistency: { boundedMs: BOUND_MS }, fetch });
 }
 
 /** `restart`: ends the read replica's object. */
 function onReadReplica(restart: (cluster: Cluster, name: string) => void): ClusterEvent {
-  let [starts, answered] = [0, 0];
+  let answered = 0;
+  /** The edge learns of read replicas from replies, and avoids one for a while after a failed or late call. */
+  async function untilBothAnswer({ deployment, operator }: Cluster): Promise<undefined> {
+    const reader = deployment.client({ consistency: { boundedMs: BOUND_MS } }, "apac").namespace("unused");
+    const shards = new Set<string | undefined>();
+    deployment.onResponse = ({ headers }) => void shards.add(shardOfReadReplica(headers));
+    await operator.until("the edge reads from both read replicas", async () => {
+      for (const key of "abcdefgh") await reader.get(key, text);
+      return shards.has("0") && shards.has("1");
+    });
+    deployment.onResponse = ({ headers }) => {
+      if (shardOfReadReplica(headers) !== undefined) answered++;
+    };
+  }
   return {
     client: boundedClient,
     variables: { HALO_READ_REPLICAS: "apac" },
-    async once({ deployment, operator }) {
-      // The edge learns from replies that its region has read replicas.
-      const reader = deployment.client({ consistency: "eventual" }, "apac").namespace("sessions");
-      await operator.until("the edge reads from both read replicas", async () => {
-        for (const key of "abcdefgh") await reader.get(key, text);
-        return READ_REPLICAS.every((name) => deployment.objects.has(name));
-      });
-      deployment.onResponse = ({ headers }) => {
-        if (/replica=1\d\d/.test(headers.get("Halo-Served-By") ?? "")) answered++;
-      };
-    },
+    once: untilBothAnswer,
     async each(cluster) {
-      // The edge avoids a read replica for a while after a failed call.
-      await cluster.time.pass(2_000);
-      for (const name of READ_REPLICAS) {
-        starts += Number(cluster.deployment.objects.get(name)?.isInMemory === true);
-        restart(cluster, name);
-      }
+      for (const name of READ_REPLICAS) restart(cluster, name);
+      await untilBothAnswer(cluster);
     },
     async verify() {
-      expect(starts, "starts of read replicas").toBeGreaterThan(STATES.length);
       expect(answered, "reads that read replicas have answered").toBeGreaterThan(STATES.length);
     },
   };
+}
+
+/** The shard whose read replica has served a response. Undefined: none has. */
+function shardOfReadReplica(headers: Headers): string | undefined {
+  return /shard=(\d+), replica=1\d\d/.exec(headers.get("Halo-Served-By") ?? "")?.[1];
 }
 
 describeEvent(
