@@ -13,11 +13,11 @@ import { variablesOf } from "./init/requirements.ts";
 import type { Change, Config } from "./project/change.ts";
 import { type Configuration, editedText, writeConfiguration } from "./project/configuration.ts";
 import { placeOf } from "./project/environments.ts";
-import { findHaloConfiguration } from "./project/halo-project.ts";
 import { deployWithWrangler } from "./project/wrangler.ts";
 import type { Session } from "./session.ts";
 import { parseNumber } from "./shard-arguments.ts";
 import { formatCount, formatDuration, plural } from "./terminal/units.ts";
+import { findHaloConfiguration } from "./wrangler/halo-project.ts";
 
 export interface RecoverOptions {
   readonly from: string;

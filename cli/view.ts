@@ -2,7 +2,7 @@
 
 import { dataCentreOfMajority } from "../routing/topology/data-centres.ts";
 import type { ClusterView, ReplicaView, ShardView } from "../worker/admin/admin-schemas.ts";
-import { shardStatus } from "./shared/shard-status.ts";
+import { shardStatus } from "../worker/admin/shard-status.ts";
 import type { Cell, Paint } from "./terminal/table.ts";
 
 export function slotsOf(pairs: ClusterView["moves"]["pending"]): number {

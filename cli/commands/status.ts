@@ -3,13 +3,13 @@
 import type { Command } from "commander";
 import type { Home } from "../../routing/regions/homes.ts";
 import type { ClusterView, NamespacesView, ReplicaView, ShardView } from "../../worker/admin/admin-schemas.ts";
+import { problemOf } from "../../worker/admin/faults.ts";
+import { hasMajority } from "../../worker/admin/shard-status.ts";
 import { EXIT, endingOf } from "../exit.ts";
 import { type HomeRow, readHomes, titleOf } from "../homes.ts";
 import type { Start } from "../run.ts";
 import type { Session } from "../session.ts";
-import { problemOf } from "../shared/faults.ts";
 import { formatsText } from "../shared/formats.ts";
-import { hasMajority } from "../shared/shard-status.ts";
 import type { Output } from "../terminal/output.ts";
 import type { Cell, Paint } from "../terminal/table.ts";
 import { formatBytes, formatCount, formatDuration, plural } from "../terminal/units.ts";

@@ -1,7 +1,7 @@
 // `halo-cache token`: creates tokens on this machine, and sends nothing. The deployment stores only the hash of a limited
 // token. So this command prints the token once, and nothing can recover it later.
 
-import { createHash, randomBytes } from "node:crypto";
+import { createHash } from "node:crypto";
 import { mkdir, readFile } from "node:fs/promises";
 import path from "node:path";
 import { type Command, Option } from "commander";
@@ -9,11 +9,11 @@ import { SCOPES } from "../../settings/principal.ts";
 import { CliError, EXIT, usageError } from "../exit.ts";
 import { writePrivately } from "../private-file.ts";
 import type { Start } from "../run.ts";
+import { newSecret } from "../secret.ts";
 import type { Session } from "../session.ts";
 import { printable } from "../terminal/escape.ts";
 import { collected, parseInteger, parseSeconds, plural } from "../terminal/units.ts";
 
-const SECRET_BYTES = 32;
 const RATE_MAX = 100_000;
 
 export function addTokenCommands(program: Command, start: Start): void {
@@ -24,7 +24,7 @@ export function addTokenCommands(program: Command, start: Start): void {
     .description("generate a value for HALO_TOKEN")
     .action(
       start(async ({ out }) => {
-        const made = newRootToken();
+        const made = newSecret();
         if (out.isJson) out.json({ token: made });
         else out.line(made);
       }),
@@ -47,10 +47,6 @@ export function addTokenCommands(program: Command, start: Start): void {
     .action(start(newToken));
 }
 
-export function newRootToken(): string {
-  return randomBytes(SECRET_BYTES).toString("base64url");
-}
-
 interface NewOptions {
   readonly scope?: readonly string[];
   readonly forNamespace?: readonly string[];
@@ -65,7 +61,7 @@ async function newToken({ out, home }: Session, id: string, options: NewOptions)
   if (home !== undefined) throw usageError(`--home does not limit a token: pass --for-home ${home}`);
   const { scope: scopes, forNamespace: namespaces, prefix: prefixes, expires, rate, list } = options;
   if (scopes === undefined) throw usageError(`expected --scope, one or more of ${SCOPES.join(", ")}`);
-  const token = `halo_${id}_${randomBytes(SECRET_BYTES).toString("base64url")}`;
+  const token = `halo_${id}_${newSecret()}`;
   const sha256 = createHash("sha256").update(token).digest("hex");
   const entry = {
     id,

@@ -5,7 +5,6 @@
 import { existsSync } from "node:fs";
 import path from "node:path";
 import { isDeepStrictEqual, parseEnv } from "node:util";
-import { newRootToken } from "../commands/token.ts";
 import { usageError } from "../exit.ts";
 import type { Configuration } from "../project/configuration.ts";
 import { environmentsOf } from "../project/environments.ts";
@@ -13,6 +12,7 @@ import { hideFromAssets, hideFromGit, refuseTracked } from "../project/exposure.
 import { type Edit, named, realPathOf, textOf } from "../project/files.ts";
 import { parseJsonc } from "../project/jsonc.ts";
 import { endOfLine } from "../project/list-text.ts";
+import { newSecret } from "../secret.ts";
 import { TOKEN_VARIABLE } from "./requirements.ts";
 
 const TOKEN_LINE = new RegExp(String.raw`^[ \t]*(?:export[ \t]+)?${TOKEN_VARIABLE}[ \t]*=.*(?:\r?\n|$)`, "gm");
@@ -73,7 +73,7 @@ export function developmentFiles({ file, config }: Configuration, environment: s
 }
 
 function developmentToken(file: string, before: string | undefined): Edit {
-  const [text, token] = [before ?? "", newRootToken()];
+  const [text, token] = [before ?? "", newSecret()];
   const newLine = endOfLine(text);
   const wanted = { ...parseEnv(text), [TOKEN_VARIABLE]: token };
   // A line that looks like the old token may be part of another secret of several lines. Then it stays.
@@ -89,6 +89,6 @@ async function deployedToken(file: string, isForced: boolean): Promise<readonly 
   const secrets = parseJsonc(before?.trim() || "{}");
   if (secrets === undefined) throw usageError(`${named(file)} is not a JSON object: correct it, or delete it`);
   if (secrets[TOKEN_VARIABLE] && !isForced) return [];
-  const after = `${JSON.stringify({ ...secrets, [TOKEN_VARIABLE]: newRootToken() }, undefined, 2)}\n`;
+  const after = `${JSON.stringify({ ...secrets, [TOKEN_VARIABLE]: newSecret() }, undefined, 2)}\n`;
   return [{ file, before, after, isSecret: true }];
 }

@@ -3,11 +3,11 @@
 // request, a fourth phase saturates an object. It comes last, because its load would disturb the others.
 
 import { HaloError } from "../../client/index.ts";
+import { plural } from "../../common/plural.ts";
 import { describeOperations } from "../../tools/contract/client-contract.ts";
 import { describeTransactions } from "../../tools/contract/transaction-contract.ts";
 import { whoAmISchema } from "../../worker/v1/schemas/schemas.ts";
 import { CliError, EXIT, usageError } from "../exit.ts";
-import { plural } from "../shared/plural.ts";
 import { sharedMajorityText } from "../view.ts";
 import {
   bindingCallsFinding,

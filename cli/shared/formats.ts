@@ -1,8 +1,8 @@
 // Pure. Describes the formats that replicas store and support.
 
 import { describeFormats, formatReasonIn } from "../../common/format.ts";
+import { plural } from "../../common/plural.ts";
 import type { ReplicaView } from "../../worker/admin/admin-schemas.ts";
-import { plural } from "../terminal/units.ts";
 
 /** One clause for each combination of a stored format and a supported range. Undefined: no replica has reported one. */
 export function formatsText(replicas: readonly ReplicaView[]): string | undefined {

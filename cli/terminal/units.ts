@@ -1,9 +1,9 @@
 // Pure. Formats numbers for people, and parses the numbers that they type.
 
+import { formatCount } from "../../common/plural.ts";
 import { usageError } from "../exit.ts";
-import { formatCount } from "../shared/plural.ts";
 
-export { formatCount, plural } from "../shared/plural.ts";
+export { formatCount, plural } from "../../common/plural.ts";
 
 const BYTE_UNITS = ["B", "KiB", "MiB", "GiB", "TiB"] as const;
 

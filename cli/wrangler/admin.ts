@@ -4,9 +4,9 @@ import type { Fetch } from "../../client/transport.ts";
 import type { Target } from "../connection.ts";
 import { CliError, EXIT } from "../exit.ts";
 import { ADMIN_ENTRYPOINT, ADMIN_EXPORT_LINE } from "../init/requirements.ts";
-import { findProject, haloWorkerOf } from "../project/halo-project.ts";
 import type { Session } from "../session.ts";
 import { openBinding } from "./binding.ts";
+import { findProject, haloWorkerOf } from "./halo-project.ts";
 
 /** How long the first request may take. It may start the Worker, but calls no object. */
 const PROBE_MS = 30_000;

@@ -1,6 +1,6 @@
 // Pure. Formats numbers, sizes and times briefly. An unknown value is an en dash, not a zero.
 
-export { plural } from "../../cli/shared/plural.ts";
+export { plural } from "../../common/plural.ts";
 
 export const UNKNOWN = "–";
 

@@ -1,8 +1,8 @@
 // Pure. Says in a few words what is wrong with a home.
 
-import { problemOf } from "../../cli/shared/faults.ts";
-import { shardStatus } from "../../cli/shared/shard-status.ts";
 import type { ClusterView } from "../../worker/admin/admin-schemas.ts";
+import { problemOf } from "../../worker/admin/faults.ts";
+import { shardStatus } from "../../worker/admin/shard-status.ts";
 import { plural } from "./format.ts";
 
 /** Returns the worst problem. Undefined: the home is healthy. */

@@ -4,7 +4,7 @@
 import path from "node:path";
 import { parseArgs } from "node:util";
 import { getDefaultDevRegistryPath } from "miniflare";
-import { plural } from "../../cli/shared/plural.ts";
+import { plural } from "../../common/plural.ts";
 import { variablesFrom } from "./cluster-options.ts";
 import { parsePort, runCommand, UsageError, untilAskedToEnd } from "./command.ts";
 import { startLocal } from "./local.ts";

@@ -1,19 +1,17 @@
-// Part of `npm run check`: fails if an import of the product goes against the order of its folders.
+// Part of `npm run check`: fails if an import goes against the order of the folders in layers.json.
 
 import { globSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { projectRoot } from "../local/project.ts";
-import { layerProblems, parseLayers } from "./layers.ts";
-
-const PAGE = "docs/understand/architecture.md";
+import { type Layers, layerProblems } from "./layers.ts";
 
 const read = (file: string): string => readFileSync(path.join(projectRoot, file), "utf8");
-const files = globSync("{common,routing,settings,client,durable,worker}/**/*.ts", { cwd: projectRoot });
-const sources = new Map(files.map((file) => [file.replaceAll(path.sep, "/"), read(file)]));
-const problems = layerProblems(parseLayers(read(PAGE)), sources);
+const layers: Layers = JSON.parse(read("layers.json"));
+// Reads whole top-level folders, so that a new folder in tools/ needs a place too.
+const patterns = new Set(layers.order["./"]?.map((part) => `${part.split("/")[0]}/**/*.{ts,tsx}`));
+const files = globSync([...patterns], { cwd: projectRoot });
+const problems = layerProblems(layers, new Map(files.map((file) => [file.replaceAll(path.sep, "/"), read(file)])));
 if (problems.length > 0) {
-  console.error(
-    `${problems.join("\n")}\n\nMove the imported code down, or change the order under "Layers" in ${PAGE}.`,
-  );
+  console.error(`${problems.join("\n")}\n\nMove the imported code down, or change the order in layers.json.`);
   process.exitCode = 1;
 }

@@ -1,29 +1,30 @@
-// Finds imports that go against the order of the folders. The order is the table under "Layers" in
-// docs/understand/architecture.md, so the order that a reader sees is the one that is checked. A cycle between folders
-// always has an upward import. Biome finds the cycles between single files.
+// Finds imports that go against the order of the folders. A cycle between folders always has an upward import. Biome
+// finds the cycles between single files.
 
 import path from "node:path";
 
-/** By folder, such as `durable/shard/`: its parts, lowest first. A part is a subfolder (`reads/`), or OWN_FILES. */
-export type Layers = ReadonlyMap<string, readonly string[]>;
+/** The contents of layers.json. */
+export interface Layers {
+  /**
+   * By folder, such as `durable/shard/` or ROOT: its parts, lowest first. A part is the path of a folder or a file below
+   * it, or OWN_FILES. A file belongs to the first part that contains it.
+   */
+  readonly order: Readonly<Record<string, readonly string[]>>;
+  /** Imports that are forbidden although the order allows them. */
+  readonly forbidden: readonly {
+    readonly from: string;
+    readonly to: readonly string[];
+    readonly except?: readonly string[];
+    readonly reason: string;
+  }[];
+}
 
-/** The files that lie directly in a folder. */
-const OWN_FILES = "*.ts";
+const ROOT = "./";
+/** The files that lie directly in a folder, and that its order does not name. */
+const OWN_FILES = "*";
 
 /** Static, type-only, side-effect and dynamic imports, and re-exports. */
 const RELATIVE_IMPORT = /\b(?:from|import)\s*\(?\s*"(\.\.?\/[^"]+)"/g;
-
-/** Reads table rows such as ``| `common/` | `*.ts`, `keys/`, `http/` |``. */
-export function parseLayers(page: string): Layers {
-  const section = page.split(/^## /m).find((text) => text.startsWith("Layers\n")) ?? "";
-  const rows = section.split("\n").filter((line) => line.startsWith("| `"));
-  return new Map(
-    rows.map((row) => {
-      const [folder = "", ...parts] = [...row.matchAll(/`([^`]+)`/g)].map(([, name = ""]) => name);
-      return [folder, parts];
-    }),
-  );
-}
 
 /** Returns one message for each problem. `sources`: the text of each file, by its path from the project's root. */
 export function layerProblems(layers: Layers, sources: ReadonlyMap<string, string>): string[] {
@@ -31,34 +32,39 @@ export function layerProblems(layers: Layers, sources: ReadonlyMap<string, strin
   for (const [file, source] of sources) {
     for (const [, specifier = ""] of source.matchAll(RELATIVE_IMPORT)) {
       const imported = path.posix.join(path.posix.dirname(file), specifier);
-      const problem = importProblem(layers, file, imported);
+      const problem = orderProblem(layers, ROOT, file, imported) ?? forbiddenReason(layers, file, imported);
       if (problem !== undefined) problems.push(`${file} imports ${imported}, but ${problem}.`);
     }
   }
-  const files = [...sources.keys()];
-  for (const [folder, parts] of layers) {
-    const present = new Set(files.filter((file) => file.startsWith(folder)).map((file) => partOf(folder, file)));
+  for (const [folder, parts] of Object.entries(layers.order)) {
+    const present = new Set([...sources.keys()].map((file) => partOf(parts, path.posix.relative(folder, file))));
     for (const part of parts) if (!present.has(part)) problems.push(`${folder}${part} is listed, but does not exist.`);
   }
   return problems;
 }
 
-function importProblem(layers: Layers, file: string, imported: string): string | undefined {
-  let folder = "";
-  while (partOf(folder, file) === partOf(folder, imported)) {
-    if (partOf(folder, file) === OWN_FILES) return undefined;
-    folder += partOf(folder, file);
+/** Both paths are relative to `folder`. */
+function orderProblem(layers: Layers, folder: string, file: string, imported: string): string | undefined {
+  const parts = layers.order[folder] ?? [];
+  const [from, to] = [partOf(parts, file), partOf(parts, imported)];
+  if (from === to) {
+    if (!from.endsWith("/")) return undefined;
+    return orderProblem(layers, path.posix.join(folder, from), file.slice(from.length), imported.slice(from.length));
   }
-  // biome.json restricts the imports between top-level folders.
-  if (folder === "") return undefined;
-  const order = layers.get(folder) ?? [];
-  const [from, to] = [partOf(folder, file), partOf(folder, imported)];
-  const unlisted = [from, to].find((part) => !order.includes(part));
+  const unlisted = [from, to].find((part) => !parts.includes(part));
   if (unlisted !== undefined) return `${unlisted} has no place in the order of ${folder}`;
-  return order.indexOf(to) > order.indexOf(from) ? `${to} is above ${from} in ${folder}` : undefined;
+  return parts.indexOf(to) > parts.indexOf(from) ? `${to} is above ${from} in ${folder}` : undefined;
 }
 
-function partOf(folder: string, file: string): string {
-  const end = file.indexOf("/", folder.length);
-  return end === -1 ? OWN_FILES : file.slice(folder.length, end + 1);
+function forbiddenReason({ forbidden }: Layers, file: string, imported: string): string | undefined {
+  const isIn = (parts: readonly string[] = []) => parts.some((part) => contains(part, imported));
+  return forbidden.find(({ from, to, except }) => contains(from, file) && isIn(to) && !isIn(except))?.reason;
+}
+
+function partOf(parts: readonly string[], file: string): string {
+  return parts.find((part) => contains(part, file)) ?? /^[^/]+\//.exec(file)?.[0] ?? OWN_FILES;
+}
+
+function contains(part: string, file: string): boolean {
+  return part.endsWith("/") ? file.startsWith(part) : file === part;
 }

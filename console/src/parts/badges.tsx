@@ -1,7 +1,7 @@
 // Badges that show a status. Each has its own shape or word, so that its colour is not needed to tell it apart.
 
-import { problemOf } from "../../../cli/shared/faults.ts";
 import type { ReplicaView, ShardView } from "../../../worker/admin/admin-schemas.ts";
+import { problemOf } from "../../../worker/admin/faults.ts";
 import { shardColour } from "../theme.ts";
 
 export function ShardBadge({ shard }: { readonly shard: number }) {

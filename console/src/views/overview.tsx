@@ -1,7 +1,7 @@
 // The cluster at a glance: health, traffic and changes in progress.
 
-import { shardStatus } from "../../../cli/shared/shard-status.ts";
 import type { ClusterView, ShardView } from "../../../worker/admin/admin-schemas.ts";
+import { shardStatus } from "../../../worker/admin/shard-status.ts";
 import { Ring } from "../charts/ring.tsx";
 import { TrafficChart } from "../charts/traffic-charts.tsx";
 import { bytes, count, plural, rate, share } from "../format.ts";

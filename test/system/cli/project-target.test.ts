@@ -5,7 +5,7 @@ import path from "node:path";
 import { beforeEach, describe, expect, test, vi } from "vitest";
 import { unstable_readConfig } from "wrangler";
 import { EXIT } from "../../../cli/exit.ts";
-import { findProject } from "../../../cli/project/halo-project.ts";
+import { findProject } from "../../../cli/wrangler/halo-project.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { halo } from "../../support/cli.ts";
 import { createProject } from "./init-project.ts";

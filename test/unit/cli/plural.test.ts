@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { summaryOf } from "../../../cli/commands/status.ts";
 import { checkCluster } from "../../../cli/doctor/cluster.ts";
-import { plural } from "../../../cli/shared/plural.ts";
+import { plural } from "../../../common/plural.ts";
 import type { ClusterView } from "../../../worker/admin/admin-schemas.ts";
 import { clusterView, replicaView, shardView } from "./view.ts";
 

@@ -1,8 +1,8 @@
 // The name of a shard's state, as the command line and the console show it.
 
 import { expect, test } from "vitest";
-import { shardStatus } from "../../../cli/shared/shard-status.ts";
 import type { ReplicaView } from "../../../worker/admin/admin-schemas.ts";
+import { shardStatus } from "../../../worker/admin/shard-status.ts";
 
 const idle = { error: null, quiesced: true };
 const awake = { error: null, quiesced: false };

@@ -1,7 +1,7 @@
 // Pure. Describes the faults of replicas, for the command line and the console.
 
 import { formatSlots } from "../../routing/slots.ts";
-import type { ReplicaView } from "../../worker/admin/admin-schemas.ts";
+import type { ReplicaView } from "./admin-schemas.ts";
 
 const FAULT_TEXTS: Readonly<Record<NonNullable<ReplicaView["fault"]>, string>> = {
   full: "refuses writes: its database is full",

@@ -6,9 +6,9 @@ import { projectRoot } from "../../tools/local/project.ts";
 import { usageError } from "../exit.ts";
 import { bindingsIn, KV_ENTRYPOINT } from "../init/replace-kv.ts";
 import { CLASSES, ENTRYPOINT, undeclaredClasses } from "../init/requirements.ts";
-import type { Config } from "./change.ts";
-import { type Configuration, findConfiguration } from "./configuration.ts";
-import { checkEnvironment, workerNameOf } from "./environments.ts";
+import type { Config } from "../project/change.ts";
+import { type Configuration, findConfiguration } from "../project/configuration.ts";
+import { checkEnvironment, workerNameOf } from "../project/environments.ts";
 
 /** The configuration that `halo-cache init --beside` writes. */
 export const BESIDE_CONFIGURATION = path.join("halo", "wrangler.jsonc");

@@ -1,6 +1,6 @@
 // Pure. Names the state of a shard's replica group, for the command line and the console.
 
-import type { ShardView } from "../../worker/admin/admin-schemas.ts";
+import type { ShardView } from "./admin-schemas.ts";
 
 /**
  * `active`: a leader serves requests. `quiescent`: the shard is healthy and has no requests, so it needs no leader; the
