@@ -2,6 +2,7 @@
 
 import { cloudflareTest } from "@cloudflare/vitest-plugin";
 import { defineConfig } from "vitest/config";
+import { LONG_TIMEOUTS, TIMEOUT_MS } from "./test/support/real-time.ts";
 import { prebundle } from "./test/workerd/prebundle.ts";
 
 /**
@@ -19,7 +20,7 @@ const scopedTokens = [
 ];
 
 /** By default, `expect.poll` gives up after one second, which a busy machine may need for one request. */
-const expect = { poll: { timeout: 30_000 } };
+const expect = { poll: { timeout: TIMEOUT_MS } };
 
 export default defineConfig({
   test: {
@@ -55,13 +56,13 @@ export default defineConfig({
               kvNamespaces: ["KV"],
               bindings: {
                 HALO_TOKEN: "token-of-the-tests",
-                HALO_SHARDS: "4",
+                HALO_SHARDS: "2",
                 HALO_TOKENS: JSON.stringify(scopedTokens),
                 HALO_SIGNING_KEY: "signing-key-of-the-tests-0123456789",
                 HALO_CORS_ORIGINS: "https://app.example.com",
                 HALO_QUIESCE_MS: "500",
-                HALO_HOT_KEY_PER_SECOND: "20",
-                HALO_SLOW_MS: "1",
+                HALO_HOT_KEY_PER_SECOND: "1",
+                ...LONG_TIMEOUTS,
               },
             },
           }),

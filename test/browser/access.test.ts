@@ -3,8 +3,8 @@
 import axe from "axe-core";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { type RegionCluster, startRegionCluster } from "../../tools/local/supervisor.ts";
-import { newToken } from "../../tools/local/token.ts";
+import { retryingFetch, startCluster } from "../cluster/support/cluster.ts";
+import type { TemporaryCluster } from "../support/temporary-cluster.ts";
 import { launchChromium } from "./support/chromium.ts";
 import {
   type ConsolePage,
@@ -20,15 +20,12 @@ import {
 const PHONE = { width: 360, height: 740 };
 
 let browser: Browser;
-let cluster: RegionCluster;
+let cluster: TemporaryCluster;
 let opened: ConsolePage;
 
 beforeAll(async () => {
-  [browser, cluster] = await Promise.all([
-    launchChromium(),
-    startRegionCluster({ placement: "spread", shards: "2-3", token: newToken() }),
-  ]);
-  const reply = await fetch(`${cluster.url}/v1/kv/${"a-long-key-without-a-place-to-break-it/".repeat(6)}`, {
+  [browser, cluster] = await Promise.all([launchChromium(), startCluster({ shards: "2-3" })]);
+  const reply = await retryingFetch(`${cluster.url}/v1/kv/${"a-long-key-without-a-place-to-break-it/".repeat(6)}`, {
     method: "PUT",
     headers: { Authorization: `Bearer ${cluster.token}`, "Content-Type": "application/json", "Cache-Tag": "one, two" },
     body: JSON.stringify({ text: "x".repeat(500) }),

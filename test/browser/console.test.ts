@@ -1,13 +1,12 @@
-// The console in a real Chromium, against a cluster whose regions are processes: what an operator does with it, and what those can
-// do to it who only write keys.
-
 import type { Browser } from "playwright-core";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { leaderOf, readStatus } from "../../tools/local/status.ts";
 import { type RegionCluster, startRegionCluster } from "../../tools/local/supervisor.ts";
 import { newToken } from "../../tools/local/token.ts";
 import { until } from "../../tools/local/until.ts";
+import { apiOf, clientOf } from "../cluster/support/cluster.ts";
 import { Command } from "../cluster/support/command.ts";
+import { TIMEOUT_MS } from "../support/real-time.ts";
 import { launchChromium } from "./support/chromium.ts";
 import {
   type ConsolePage,
@@ -40,12 +39,7 @@ afterAll(async () => {
 });
 
 function call(method: string, path: string, headers: Record<string, string> = {}, body?: string): Promise<Response> {
-  const authorization = { Authorization: `Bearer ${cluster.token}` };
-  return fetch(`${cluster.url}${path}`, {
-    method,
-    headers: { ...authorization, ...headers },
-    ...(body === undefined ? {} : { body }),
-  });
+  return apiOf(cluster).call(method, path, { headers, body });
 }
 
 async function put(key: string, value: string, headers: Record<string, string> = {}): Promise<void> {
@@ -102,7 +96,7 @@ describe("signing in", () => {
     const { page } = opened;
     await shardRow(page, 0).getByTestId("leader").filter({ hasText: "quiescent" }).waitFor();
     await page.locator(".figure.ok").filter({ hasText: "Shards available" }).filter({ hasText: "2/2" }).waitFor();
-    expect(await page.locator(".tag.bad, .figure.bad").count()).toBe(0);
+    await expect.poll(() => page.locator(".tag.bad, .figure.bad").count()).toBe(0);
   });
 
   // This test is last, because the view of keys wakes the shards.
@@ -132,13 +126,8 @@ describe("signing in", () => {
 
 describe("a user whose data is in KV namespaces", () => {
   beforeAll(async () => {
-    const operations = Array.from({ length: 120 }, (_, at) => ({
-      op: "set",
-      key: `session/${at}`,
-      value: { json: at },
-    }));
-    const reply = await call("POST", "/v1/batch", { "Halo-Namespace": "kv.sessions" }, JSON.stringify({ operations }));
-    expect(reply.status, await reply.text()).toBe(200);
+    const sessions = Array.from({ length: 120 }, (_, at) => [`session/${at}`, at] as const);
+    await clientOf(cluster, { namespace: "kv.sessions" }).setMany(sessions);
     await put("logo", "x".repeat(200_000), { "Halo-Namespace": "kv.assets" });
   });
 
@@ -281,7 +270,11 @@ describe("an operator", () => {
       await (await call("GET", `/v1/kv/${key}`, headers)).arrayBuffer();
     await showView(page, "Traffic");
     const table = page.getByRole("region", { name: "Hits by namespace" });
-    await table.getByRole("row", { name: "shop 4 75.0% 0.0%" }).first().waitFor();
+    // A read that is retried counts twice. test/unit/durable/hit-counts.test.ts has the exact counts.
+    await table
+      .getByRole("row", { name: /^shop (4 75\.0%|([5-9]|\d\d) \d\d\.\d%) 0\.0%$/ })
+      .first()
+      .waitFor();
   });
 
   test("sees the home, and that no region has a read replica", async () => {
@@ -293,7 +286,7 @@ describe("an operator", () => {
 
   test("adds a shard after having seen the plan, and watches its slots arrive", async () => {
     const { page } = opened;
-    for (let number = 0; number < 50; number++) await put(`city/${number}`, "x");
+    await clientOf(cluster).setMany(Array.from({ length: 50 }, (_, at) => [`city/${at}`, "x"]));
     await showView(page, "Shards");
     await page.getByRole("button", { name: "Resize" }).click();
     const dialog = page.getByRole("dialog");
@@ -332,10 +325,12 @@ describe("an operator", () => {
 
   test("sees a leader die, another take over, and the dead come back", async () => {
     const { page } = opened;
-    await put("before", "the kill");
-    const led = await until("a leader of shard 0", async () => leaderOf(await readStatus(cluster), 0), {
-      timeoutMs: 30_000,
-    });
+    // A count asks every leader, and so has one elected.
+    const findLeader = () =>
+      clientOf(cluster)
+        .count()
+        .then(async () => leaderOf(await readStatus(cluster), 0));
+    const led = await until("a leader of shard 0", findLeader, { timeoutMs: TIMEOUT_MS });
     const region = REGIONS.find((name) => name === led.region) ?? "weur";
     await shardRow(page, 0).getByTestId("leader").filter({ hasText: region }).waitFor();
 

@@ -3,9 +3,11 @@
 
 import { createHash } from "node:crypto";
 import type { Browser } from "playwright-core";
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { type RegionCluster, startRegionCluster } from "../../tools/local/supervisor.ts";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { newToken } from "../../tools/local/token.ts";
+import { retryingFetch, startCluster } from "../cluster/support/cluster.ts";
+import { TIMEOUT_MS } from "../support/real-time.ts";
+import type { TemporaryCluster } from "../support/temporary-cluster.ts";
 import { launchChromium } from "./support/chromium.ts";
 import { type ConsolePage, openConsole, openSignedIn, showView, signIn, VIEWS } from "./support/console-page.ts";
 
@@ -19,15 +21,12 @@ const reader = scopedToken("reader", ["observe", "read"]);
 const writer = scopedToken("writer", ["read", "write"]);
 
 let browser: Browser;
-let cluster: RegionCluster;
+let cluster: TemporaryCluster;
 let opened: ConsolePage;
 
 beforeAll(async () => {
   const tokens = JSON.stringify([watcher, reader, writer].map(({ entry }) => entry));
-  [browser, cluster] = await Promise.all([
-    launchChromium(),
-    startRegionCluster({ placement: "spread", shards: 1, token: newToken(), vars: { HALO_TOKENS: tokens } }),
-  ]);
+  [browser, cluster] = await Promise.all([launchChromium(), startCluster({ vars: { HALO_TOKENS: tokens } })]);
   for (let at = 0; at < 30; at++) await put(`city/${at}`, `value ${at}`);
 });
 
@@ -44,7 +43,7 @@ afterAll(async () => {
 
 function call(method: string, path: string, body?: string): Promise<Response> {
   const headers = { Authorization: `Bearer ${cluster.token}` };
-  return fetch(`${cluster.url}${path}`, { method, headers, ...(body === undefined ? {} : { body }) });
+  return retryingFetch(`${cluster.url}${path}`, { method, headers, ...(body === undefined ? {} : { body }) });
 }
 
 async function put(key: string, value: string): Promise<void> {
@@ -60,8 +59,14 @@ describe("an operator", () => {
   test("compares the replicas, and reads of each that it agrees", async () => {
     const { page } = opened;
     await showView(page, "Maintenance");
-    await page.getByRole("button", { name: "Compare", exact: true }).click();
-    await page.getByTestId("comparison").getByText("3 replicas are consistent.").waitFor();
+    // On a busy machine, a replica may answer one comparison too late.
+    const compare = async () => {
+      const answered = page.waitForResponse("**/admin/v1/verify");
+      await page.getByRole("button", { name: "Compare", exact: true }).click();
+      await answered;
+      await page.getByTestId("comparison").getByText("3 replicas are consistent.").waitFor({ timeout: 5_000 });
+    };
+    await vi.waitFor(compare, TIMEOUT_MS);
     const table = page.getByRole("region", { name: "Comparison results" });
     expect(await table.getByRole("row").filter({ hasText: "yes" }).count()).toBe(3);
   });

@@ -50,6 +50,8 @@ export interface ChaosOptions {
    * Called when a fault begins and when it is over. `atNs` is on the recorder's clock, like all times in the history.
    */
   readonly onFault: (fault: Fault, what: "begins" | "is over", atNs: number) => void;
+  /** A longer limit than RESUME_LIMIT_MS, for a run whose verdict must not depend on the machine's speed. */
+  readonly resumeLimitMs?: number;
 }
 
 export interface ChaosRun {
@@ -92,7 +94,7 @@ export async function runChaos(
     const endOf = (part: number) => Math.round((part * episodes.length) / parts);
     for (let part = 0; part < parts; part++) {
       await carryOut(episodes.slice(endOf(part), endOf(part + 1)), new Striker(cluster, network), options);
-      resumedMs = await untilWritesResume(recorder, shards);
+      resumedMs = await untilWritesResume(recorder, shards, options.resumeLimitMs);
       if (resumedMs === undefined) break;
       await untilAllCaughtUp(cluster);
       if (options.idlePeriods > 0) idlePeriods.push(await beIdle(cluster, clients, keys, signal));
@@ -153,12 +155,16 @@ async function untilSteady(recorder: Recorder, signal: AbortSignal): Promise<voi
   signal.throwIfAborted();
 }
 
-async function untilWritesResume(recorder: Recorder, shards: number): Promise<number | undefined> {
+async function untilWritesResume(
+  recorder: Recorder,
+  shards: number,
+  timeoutMs = RESUME_LIMIT_MS,
+): Promise<number | undefined> {
   const healedMs = performance.now();
   const healedNs = recorder.nowNs();
   try {
     await until("writes resume in every shard", () => recorder.hasWrittenSince(healedNs, shards), {
-      timeoutMs: RESUME_LIMIT_MS,
+      timeoutMs,
       everyMs: 5,
     });
     return performance.now() - healedMs;

@@ -2,11 +2,8 @@
 // first checks its own server.
 
 import { once } from "node:events";
-import { mkdtemp, rm } from "node:fs/promises";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
-import path from "node:path";
 import cachified, { softPurge } from "@epic-web/cachified";
 import { keyvApiTests, keyvIteratorTests, keyvNamespaceTest, keyvValueTests } from "@keyv/test-suite";
 import { BentoCache, bentostore } from "bentocache";
@@ -23,31 +20,24 @@ import { haloDriver as bentocacheDriver, HaloDriver } from "../../client/adapter
 import { haloCache } from "../../client/adapters/cachified.ts";
 import { KeyvHalo } from "../../client/adapters/keyv.ts";
 import unstorageDriver from "../../client/adapters/unstorage.ts";
-import { Halo, text } from "../../client/index.ts";
-import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
-import { untilAllAnswer } from "../../tools/local/status.ts";
-import { newToken } from "../../tools/local/token.ts";
+import { type Halo, text } from "../../client/index.ts";
+import type { TemporaryCluster } from "../support/temporary-cluster.ts";
+import { clientOf, startCluster } from "./support/cluster.ts";
 
-let directory: string;
-let cluster: LocalCluster;
+let cluster: TemporaryCluster;
 let halo: Halo;
 
 beforeAll(async () => {
-  directory = await mkdtemp(path.join(tmpdir(), "halo-test-"));
-  const token = newToken();
-  cluster = await startLocal({
-    ...{ shards: 2, replicas: 1, token },
-    persistTo: path.join(directory, "data"),
-    logFile: path.join(directory, "log"),
-  });
-  await untilAllAnswer(cluster, 30_000);
-  halo = new Halo({ url: cluster.url, token });
+  cluster = await startCluster({ shards: 2, replicas: 1 });
+  halo = clientOf(cluster);
 });
 
 afterAll(async () => {
   await cluster?.stop();
-  await rm(directory, { recursive: true, force: true });
 });
+
+/** The suites of the libraries read values that live for only a second, so a pause of the machine can fail a run. */
+const SHORT_LIFETIMES = { retry: 3 };
 
 /** More than a batch returns. */
 const LARGE = "x".repeat(1_100_000);
@@ -55,7 +45,7 @@ const LARGE = "x".repeat(1_100_000);
 describe("Keyv 5", () => {
   const store = () => new KeyvHalo(halo.namespace("keyv-5"));
   // Together, the parts would clear the store six times before and after each test.
-  describe("calls", () => keyvApiTests(vitest, Keyv, store));
+  describe("calls", SHORT_LIFETIMES, () => keyvApiTests(vitest, Keyv, store));
   describe("values", () => keyvValueTests(vitest, Keyv, store));
   describe("namespaces", () => keyvNamespaceTest(vitest, Keyv, store));
 
@@ -94,7 +84,7 @@ describe("BentoCache", () => {
     each: { teardown: vitest.afterEach },
   };
   const japaTest = (name: string, run: (context: object) => unknown) =>
-    test(name, async () => void (await run({ assert, cleanup: onTestFinished })));
+    test(name, SHORT_LIFETIMES, async () => void (await run({ assert, cleanup: onTestFinished })));
   registerCacheDriverTestSuite({
     test: japaTest as never,
     group: group as never,
@@ -120,9 +110,12 @@ describe("cachified", () => {
         getFreshValue: () => ({ name }),
         waitUntil: (refresh) => refreshed.push(refresh),
       });
+    const startMs = Date.now();
     expect(await load("Ada")).toEqual({ name: "Ada" });
     expect(await load("Bob")).toEqual({ name: "Ada" });
-    expect([180, 181]).toContain(Math.ceil(((await halo.head("user:7"))?.lifetimeMs ?? 0) / 1_000));
+    const lifetimeMs = (await halo.head("user:7"))?.lifetimeMs;
+    expect(lifetimeMs).toBeLessThanOrEqual(181_000);
+    expect(lifetimeMs).toBeGreaterThan(179_000 - (Date.now() - startMs));
     await softPurge({ cache, key: "user:7" });
     expect(await load("Bob", Number.POSITIVE_INFINITY)).toEqual({ name: "Ada" });
     await Promise.all(refreshed);

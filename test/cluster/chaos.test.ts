@@ -14,6 +14,7 @@ import type { FaultKind } from "../chaos/episodes.ts";
 import { Recorder } from "../chaos/recorder.ts";
 import { type ChaosFigures, faultsOf, figuresOf, tellViolations } from "../chaos/report.ts";
 import { type ChaosRun, CLIENTS_DEFAULT, KEYS_DEFAULT, runChaos } from "../chaos/run.ts";
+import { TIMEOUT_MS } from "../support/real-time.ts";
 import { Command } from "./support/command.ts";
 
 /** Its first seconds have eight kinds of fault, among them a machine that is cut from its peers and goes on answering. */
@@ -68,6 +69,7 @@ describe("a chaos run", () => {
         seed: SEED,
         durationMs: FAULTS_MS,
         idlePeriods: 1,
+        resumeLimitMs: TIMEOUT_MS,
         clients: CLIENTS_DEFAULT,
         keys: KEYS_DEFAULT,
         recorder,

@@ -1,21 +1,19 @@
 // `halo-cache export` and `halo-cache import` between real clusters of different shapes: what arrives, and what a file that is not whole does.
 
 import { execFile } from "node:child_process";
-import { copyFile, mkdir, mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { copyFile, mkdir, readdir, readFile, stat, truncate, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { EXIT } from "../../cli/exit.ts";
-import { bytes, Halo, text } from "../../client/index.ts";
-import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
+import { bytes, type Halo, text } from "../../client/index.ts";
 import { projectRoot } from "../../tools/local/project.ts";
-import { untilAllAnswer } from "../../tools/local/status.ts";
-import { newToken } from "../../tools/local/token.ts";
 import { until } from "../../tools/local/until.ts";
+import { TIMEOUT_MS } from "../support/real-time.ts";
+import type { TemporaryCluster } from "../support/temporary-cluster.ts";
+import { clientOf, startCluster } from "./support/cluster.ts";
 import { type Ran, runHalo } from "./support/halo-command.ts";
 
-const START_TIMEOUT_MS = 60_000;
 const SMALL_KEYS = 20;
 /** More than fits into one line of the file. */
 const LARGE = new Uint8Array(1_500_000).map((_, at) => at % 251);
@@ -23,17 +21,15 @@ const LARGE = new Uint8Array(1_500_000).map((_, at) => at % 251);
 describe("a cluster's values, exported and imported into a cluster of another shape", () => {
   let directory: string;
   let file: string;
-  let from: LocalCluster;
-  let to: LocalCluster;
+  let from: TemporaryCluster;
+  let to: TemporaryCluster;
 
   beforeAll(async () => {
-    directory = await mkdtemp(path.join(tmpdir(), "halo-test-"));
+    from = await startCluster({ shards: 2 });
+    to = await startCluster({ replicas: 1 });
+    ({ directory } = from);
     file = path.join(directory, "backup.ndjson");
-    from = await startLocal({ shards: 2, persistTo: path.join(directory, "from"), token: newToken() });
-    const one = { shards: 1, replicas: 1 };
-    to = await startLocal({ ...one, persistTo: path.join(directory, "to"), token: newToken() });
-    await Promise.all([from, to].map((cluster) => untilAllAnswer(cluster, START_TIMEOUT_MS)));
-    const halo = new Halo({ url: from.url, token: from.token });
+    const halo = clientOf(from);
     const small = Array.from({ length: SMALL_KEYS }, (_, at) => [`small/${at}`, `value ${at}`] as const);
     await halo.setMany(small, text);
     await halo.set("tagged", "x", text, { ttlMs: 3_600_000, tags: ["one"], metadata: "mine" });
@@ -48,10 +44,9 @@ describe("a cluster's values, exported and imported into a cluster of another sh
 
   afterAll(async () => {
     await Promise.all([from, to].map((cluster) => cluster?.stop()));
-    await rm(directory, { recursive: true, force: true });
   });
 
-  function run(cluster: LocalCluster, args: readonly string[]): Promise<Ran> {
+  function run(cluster: TemporaryCluster, args: readonly string[]): Promise<Ran> {
     const environment = { HALO_URL: cluster.url, HALO_TOKEN: cluster.token, XDG_CONFIG_HOME: directory };
     return runHalo(args, { environment });
   }
@@ -82,13 +77,13 @@ describe("a cluster's values, exported and imported into a cluster of another sh
     await writeFile(altered, (await readFile(file, "utf8")).replace('"tags":["one"]', '"tags":["two"]'));
     const { status, stderr } = await run(to, ["import", altered]);
     expect([status, stderr]).toEqual([EXIT.failed, expect.stringMatching(/checksum mismatch.*nothing was sent/)]);
-    expect(await new Halo({ url: to.url, token: to.token }).count()).toBe(0);
+    expect(await clientOf(to).count()).toBe(0);
   });
 
   test("everything arrives, with what belongs to it, and a second time changes nothing", async () => {
     const first = await run(to, ["import", file]);
     expect([first.status, first.stdout], first.stderr).toEqual([EXIT.ok, "23 stored, 0 skipped, 0 expired\n"]);
-    const halo = new Halo({ url: to.url, token: to.token });
+    const halo = clientOf(to);
     expect(await halo.count()).toBe(SMALL_KEYS + 2);
     expect(await halo.get("small/7", text)).toBe("value 7");
     expect(await halo.getEntry("tagged", text)).toMatchObject({ value: "x", tags: ["one"], metadata: "mine" });
@@ -109,7 +104,7 @@ describe("a cluster's values, exported and imported into a cluster of another sh
     const [, restore = "false"] = /## Restore.*?```sh\n(.*?)```/s.exec(await template("README.md")) ?? [];
     const [runner, laptop] = [path.join(directory, "runner"), path.join(directory, "laptop")];
     for (const folder of [runner, laptop]) await mkdir(folder);
-    const shell = (script: string, cwd: string, { url, token }: LocalCluster, passphrase = "a passphrase") => {
+    const shell = (script: string, cwd: string, { url, token }: TemporaryCluster, passphrase = "a passphrase") => {
       const npx = `npx() { [ "$1" = halo-cache ]; shift; "${process.execPath}" "${projectRoot}/cli/halo.js" "$@"; }`;
       const cluster = { HALO_URL: url, HALO_TOKEN: token, XDG_CONFIG_HOME: directory };
       const env = { PATH: process.env.PATH, ...cluster, BACKUP_PASSPHRASE: passphrase };
@@ -120,12 +115,12 @@ describe("a cluster's values, exported and imported into a cluster of another sh
     await expect(shell(backup, runner, from, "")).rejects.toThrow("BACKUP_PASSPHRASE: is missing");
     expect(await readdir(runner)).toEqual([]);
     const sessions = Array.from({ length: 250 }, (_, at) => [`session/${at}`, `user ${at}`] as const);
-    await new Halo({ url: from.url, token: from.token }).namespace("kv.sessions").setMany(sessions, text);
+    await clientOf(from).namespace("kv.sessions").setMany(sessions, text);
     await shell(backup, runner, from);
     await copyFile(path.join(runner, artifact), path.join(laptop, artifact));
     await expect(shell(restore, laptop, to, "another passphrase")).rejects.toThrow("gzip");
     expect((await shell(restore, laptop, to)).stdout).toBe("250 stored, 23 skipped, 0 expired\n");
-    const restored = new Halo({ url: to.url, token: to.token }).namespace("kv.sessions");
+    const restored = clientOf(to).namespace("kv.sessions");
     expect([await restored.count(), await restored.get("session/249", text)]).toEqual([250, "user 249"]);
     expect((await run(to, ["status"])).stdout).toMatch(/^kv\.sessions +250 +\d/m);
   });
@@ -133,7 +128,7 @@ describe("a cluster's values, exported and imported into a cluster of another sh
   test("while both clusters are written to: nothing that stands still is missing, nothing acknowledged is replaced", async () => {
     const still = Array.from({ length: STILL_KEYS }, (_, at) => [`still/${at}`, `still ${at}`] as const);
     const shared = Array.from({ length: WRITERS * KEYS_OF_WRITER }, (_, at) => [sharedKey(at), "of the file"] as const);
-    await new Halo({ url: from.url, token: from.token }).setMany([...still, ...shared], text);
+    await clientOf(from).setMany([...still, ...shared], text);
     const loaded = path.join(directory, "loaded.ndjson");
 
     const source = new Writers(from, (at) => `busy/${at}`);
@@ -143,7 +138,7 @@ describe("a cluster's values, exported and imported into a cluster of another sh
 
     const target = new Writers(to, sharedKey);
     // So that some of the keys are there before their entries come, and others come first.
-    await until("the first writes", () => target.acknowledged.size >= WRITERS || undefined, { timeoutMs: 30_000 });
+    await until("the first writes", () => target.acknowledged.size >= WRITERS || undefined, { timeoutMs: TIMEOUT_MS });
     const before = target.written;
     const imported = await run(to, ["import", loaded, "--json"]);
     const during = target.written - before;
@@ -158,7 +153,7 @@ describe("a cluster's values, exported and imported into a cluster of another sh
     expect(stored + skipped).toBe(entries);
 
     const valuesOf = async (keys: Iterable<string>) => {
-      const found = await new Halo({ url: to.url, token: to.token }).getEntries([...keys], text);
+      const found = await clientOf(to).getEntries([...keys], text);
       return found.map((entry) => entry?.value);
     };
     expect(await valuesOf(still.map(([key]) => key))).toEqual(still.map(([, value]) => value));
@@ -186,8 +181,8 @@ class Writers {
   #isOver = false;
   readonly #loops: readonly Promise<void>[];
 
-  constructor(cluster: LocalCluster, keyOf: (at: number) => string) {
-    const halo = new Halo({ url: cluster.url, token: cluster.token });
+  constructor(cluster: TemporaryCluster, keyOf: (at: number) => string) {
+    const halo = clientOf(cluster);
     this.#loops = Array.from({ length: WRITERS }, (_, writer) => this.#run(halo, writer, keyOf));
   }
 

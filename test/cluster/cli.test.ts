@@ -1,36 +1,32 @@
-// The real `halo-cache` against a real cluster: what it prints, what it changes, and how it ends.
+// The command line as a process against a real cluster: streams, files, connections and exit statuses.
+// test/deployment/cli.test.ts has the output of the other commands.
 
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { cp, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { cp, readFile, writeFile } from "node:fs/promises";
 import path from "node:path";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { EXIT } from "../../cli/exit.ts";
 import { readSetting } from "../../settings/read.ts";
-import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
 import { freePort } from "../../tools/local/ports.ts";
 import { projectRoot } from "../../tools/local/project.ts";
-import { untilAllAnswer } from "../../tools/local/status.ts";
-import { newToken } from "../../tools/local/token.ts";
-import type { ClusterView, KeyView } from "../../worker/admin/admin-schemas.ts";
+import type { ClusterView } from "../../worker/admin/admin-schemas.ts";
+import { TIMEOUT_MS } from "../support/real-time.ts";
+import type { TemporaryCluster } from "../support/temporary-cluster.ts";
+import { clientOf, startCluster } from "./support/cluster.ts";
 import { type HaloOptions, type Ran, runHalo } from "./support/halo-command.ts";
-
-const START_TIMEOUT_MS = 60_000;
 
 describe("halo-cache", () => {
   let directory: string;
-  let cluster: LocalCluster;
+  let cluster: TemporaryCluster;
 
   beforeAll(async () => {
-    directory = await mkdtemp(path.join(tmpdir(), "halo-test-"));
-    cluster = await startLocal({ shards: "2-3", persistTo: path.join(directory, "data"), token: newToken() });
-    await untilAllAnswer(cluster, START_TIMEOUT_MS);
+    cluster = await startCluster({ shards: "2-3" });
+    ({ directory } = cluster);
   });
 
   afterAll(async () => {
     await cluster?.stop();
-    await rm(directory, { recursive: true, force: true });
   });
 
   function halo(args: readonly string[], options: HaloOptions = {}): Promise<Ran> {
@@ -55,25 +51,6 @@ describe("halo-cache", () => {
     return path.join(directory, name, "wrangler.jsonc");
   }
 
-  describe("status", () => {
-    test("prints a line for each shard, and the cluster's view as JSON", async () => {
-      const { status, stdout } = await halo(["status"]);
-      expect(status).toBe(EXIT.ok);
-      expect(stdout).toMatch(/^cluster\s+halo, version 0\.1\.0, epoch 0$/m);
-      expect(stdout).toMatch(/^replicas\s+6 of 6 reachable, 2 shards$/m);
-      expect(stdout.split("\n").filter((line) => /^ +[01] {2}active/.test(line))).toHaveLength(2);
-      // Not a terminal: nothing is coloured.
-      expect(stdout).not.toContain("\u001b");
-      const view = await haloJson<{ shards: { replicas: unknown[] }[] }>(["status"]);
-      expect(view.shards.map(({ replicas }) => replicas.length)).toEqual([3, 3]);
-    });
-
-    test("prints a line for each replica where that is asked for", async () => {
-      const { stdout } = await halo(["status", "--replicas"]);
-      expect(stdout.split("\n").filter((line) => /halo:halo:s[01]:r[012]:g1$/.test(line))).toHaveLength(6);
-    });
-  });
-
   describe("values", () => {
     test("are stored from an argument, standard input or a file, and come back byte for byte", async () => {
       const file = path.join(directory, "value.bin");
@@ -92,95 +69,9 @@ describe("halo-cache", () => {
         value: { base64: bytes.toString("base64") },
       });
     });
-
-    test("have their lifetime, tags and metadata", async () => {
-      await halo(["set", "cli/full", "x", "--ttl", "2h", "-t", "one", "-t", "two", "--metadata", "mine"]);
-      expect(await haloJson(["get", "cli/full", "--info"])).toMatchObject({
-        lifetimeMs: 7_200_000,
-        tags: ["one", "two"],
-        metadata: "mine",
-      });
-    });
-
-    test("are only stored where the condition holds", async () => {
-      expect((await halo(["set", "cli/once", "1", "--if-absent"])).status).toBe(EXIT.ok);
-      const { status, stderr } = await halo(["set", "cli/once", "2", "--if-absent"]);
-      expect([status, stderr]).toEqual([
-        EXIT.conflict,
-        expect.stringMatching(/^halo-cache: precondition-failed: .*\n$/),
-      ]);
-      expect((await halo(["get", "cli/once"])).stdout).toBe("1");
-    });
-
-    test("of one namespace are not those of another", async () => {
-      await halo(["set", "cli/ns", "x", "-n", "shop"]);
-      expect((await halo(["get", "cli/ns"])).status).toBe(EXIT.notFound);
-      expect((await halo(["get", "cli/ns", "-n", "shop"])).stdout).toBe("x");
-    });
-
-    test("that are not there end a get with 5 and one line", async () => {
-      const { status, stdout, stderr } = await halo(["get", "cli/nothing"]);
-      expect([status, stdout, stderr]).toEqual([
-        EXIT.notFound,
-        "",
-        'halo-cache: not-found: there is no key "cli/nothing"\n',
-      ]);
-    });
-
-    test("are listed page by page, to people without what a terminal would act on", async () => {
-      await halo(["set", "scan/\u001b[2J", "x"]);
-      await halo(["set", "scan/b", "x"]);
-      const { stdout } = await halo(["scan", "scan/"]);
-      expect(stdout).toContain("scan/\\x1b[2J");
-      expect(stdout).not.toContain("\u001b");
-      const raw = await halo(["scan", "scan/", "--null"]);
-      expect(raw.stdout.split("\0").sort()).toEqual(["", "scan/\u001b[2J", "scan/b"]);
-      const lines = (await halo(["scan", "scan/", "--json", "--limit", "1"])).stdout.trim().split("\n");
-      const [first, more] = lines.map((line) => JSON.parse(line));
-      const rest = await haloJson<{ key: string }>(["scan", "scan/", "--cursor", more.cursor]);
-      expect([first.key, rest.key]).toEqual(["scan/\u001b[2J", "scan/b"]);
-      expect(await haloJson(["count", "scan/"])).toEqual({ count: 2 });
-      const range = ["scan/", "--start", "scan/a", "--end", "scan/c"];
-      expect((await halo(["scan", ...range, "--reverse", "--keys"])).stdout).toBe("scan/b\n");
-      expect(await haloJson(["count", ...range])).toEqual({ count: 1 });
-    });
-
-    test("are removed and purged", async () => {
-      await halo(["set", "gone/a", "x"]);
-      await halo(["set", "gone/b", "x", "-t", "tagged"]);
-      await halo(["set", "gone/c", "x"]);
-      expect(await haloJson(["del", "gone/a", "gone/none"])).toEqual({ removed: ["gone/a"], missing: ["gone/none"] });
-      expect((await halo(["purge", "-t", "tagged"])).status).toBe(EXIT.ok);
-      expect((await halo(["scan", "gone/", "--keys"])).stdout).toBe("gone/c\n");
-      expect((await halo(["purge", "--prefix", "gone/"])).status).toBe(EXIT.ok);
-      expect(await haloJson(["count", "gone/"])).toEqual({ count: 0 });
-    });
-
-    test("are not purged as a whole unless somebody says so", async () => {
-      await halo(["set", "all", "x", "-n", "whole"]);
-      const refused = await halo(["purge", "--all", "-n", "whole"]);
-      expect([refused.status, refused.stderr]).toEqual([EXIT.usage, expect.stringContaining("--yes")]);
-      expect((await halo(["get", "all", "-n", "whole"])).stdout).toBe("x");
-      expect((await halo(["purge", "--all", "-n", "whole", "--yes"])).status).toBe(EXIT.ok);
-      expect((await halo(["get", "all", "-n", "whole"])).status).toBe(EXIT.notFound);
-    });
   });
 
   describe("failures", () => {
-    test("of the command line end with 2 and one line", async () => {
-      for (const args of [
-        ["frob"],
-        ["get"],
-        ["set", "k", "v", "--ttl", "soon"],
-        ["get", "k", "-c", "sure"],
-        ["purge"],
-        ["set", "", "x"],
-      ]) {
-        const { status, stderr } = await halo(args);
-        expect([status, stderr], args.join(" ")).toEqual([EXIT.usage, expect.stringMatching(/^halo-cache: [^\n]+\n$/)]);
-      }
-    });
-
     test("of the token end with 4, and nobody sees it", async () => {
       const { status, stdout, stderr } = await halo(["status"], { environment: { HALO_TOKEN: "not-the-token" } });
       expect([status, stdout]).toEqual([EXIT.unauthorized, ""]);
@@ -217,44 +108,12 @@ describe("halo-cache", () => {
       expect((await haloJson<ClusterView>(["status"])).shards).toHaveLength(2);
     });
 
-    test("is left alone where the change makes no sense, or was decided for another epoch", async () => {
-      const { epoch } = await haloJson<ClusterView>(["status"]);
-      const CASES = [
-        [["resize", "9"], EXIT.usage, /HALO_SHARDS allows 2 to 3, got 9/],
-        [["resize", "many"], EXIT.usage, /many/],
-        [["resize", "2"], EXIT.conflict, /nothing-to-change/],
-        [["resize", "3", "--epoch", String(epoch + 1)], EXIT.conflict, /epoch-conflict/],
-        [["replica", "replace", "0", "9", "-y"], EXIT.usage, /has no replica 9/],
-      ] as const;
-      for (const [args, exitCode, line] of CASES) {
-        const { status, stderr } = await halo(args);
-        expect([status, stderr], args.join(" ")).toEqual([exitCode, expect.stringMatching(line)]);
-      }
-      expect((await haloJson<ClusterView>(["status"])).epoch).toBe(epoch);
-    });
-
-    test("leadership is handed over, and a key is shown as each replica has it", async () => {
-      const key = "inspect/\u001b[2J";
-      await halo(["set", key, "x", "-t", "seen"]);
-      const before = await haloJson<KeyView>(["inspect", key]);
-      expect(before.entry).toMatchObject({ size: 1, tags: ["seen"] });
-      const heir = before.replicas.findIndex(({ role }) => role === "follower");
-      const to = String(heir);
-      const transfer = await haloJson<{ leader: string }>(["replica", "transfer", String(before.shard), to]);
-      expect(transfer.leader).toBe(before.replicas[heir]?.name);
-      const { status, stdout } = await halo(["inspect", key]);
-      expect([status, stdout]).toEqual([EXIT.ok, expect.stringContaining(`${transfer.leader}  leader`)]);
-      expect(stdout).toContain("inspect/\\x1b[2J");
-      expect((await halo(["inspect", "inspect/none"])).status).toBe(EXIT.notFound);
-      expect(await haloJson(["hot-keys"])).toEqual({ keys: expect.any(Array) });
-    });
-
     test("a replica is replaced, and the command waits until the new one votes", async () => {
       const { status } = await halo(["replica", "replace", "0", "1", "--yes", "--wait"]);
       expect(status).toBe(EXIT.ok);
-      const { shards, underReplicated } = await haloJson<ClusterView>(["status"]);
+      const { shards } = await haloJson<ClusterView>(["status"]);
       expect(shards[0]?.replicas.find(({ replica }) => replica === 1)?.generation).toBeGreaterThan(1);
-      expect(underReplicated).toEqual([]);
+      await expect.poll(() => haloJson(["status"])).toMatchObject({ underReplicated: [] });
     });
   });
 
@@ -264,12 +123,15 @@ describe("halo-cache", () => {
       const file = await copyTemplate("checked");
       const size = ["--plan", "paid", "--shards", "2-3"];
       expect((await halo(["init", "--config", file, ...size])).status).toBe(EXIT.ok);
-      const { status, stdout } = await halo(["doctor", "--config", file]);
-      expect(status, stdout).toBe(EXIT.ok);
-      for (const name of ["configuration", "reachable", "token", "version", "replication", "replicas", "clock"]) {
-        expect(stdout).toMatch(new RegExp(`^✓ ${name} `, "m"));
-      }
-      expect(stdout).toMatch(/^\d+ checks, 0 failed, \d+ warnings?$/m);
+      // On a busy machine, a replica may miss the deadline of one status.
+      await vi.waitFor(async () => {
+        const { status, stdout } = await halo(["doctor", "--config", file]);
+        expect(status, stdout).toBe(EXIT.ok);
+        for (const name of ["configuration", "reachable", "token", "version", "replication", "replicas", "clock"]) {
+          expect(stdout).toMatch(new RegExp(`^✓ ${name} `, "m"));
+        }
+        expect(stdout).toMatch(/^\d+ checks, 0 failed, \d+ warnings?$/m);
+      }, TIMEOUT_MS);
     });
 
     test("ends with what is wrong, and says what to do", async () => {
@@ -302,18 +164,13 @@ describe("halo-cache", () => {
     expect((await halo(["slow-log", "--limit", "0"])).status).toBe(EXIT.usage);
   });
 
-  test("background work is held up for a while, seen by the doctor, and goes on", async () => {
-    expect((await halo(["pause", "--for", "10m"])).stderr).toMatch(/paused until \d{4}-/);
-    expect((await halo(["doctor"])).stdout).toMatch(/background work is paused/);
-    expect((await halo(["resume"])).stderr).toMatch(/background work resumed/);
-    expect((await halo(["doctor"])).stdout).not.toMatch(/background work is paused/);
-  });
-
-  test("replicas that hold the same are found to agree", async () => {
-    await halo(["set", "verified", "x"]);
-    const { status, stdout } = await halo(["verify"]);
-    expect([status, stdout]).toEqual([EXIT.ok, expect.stringMatching(/ yes$/m)]);
-    expect(stdout).not.toMatch(/ no, in /);
+  test("background work is paused for a while, seen by the doctor, and resumed", async () => {
+    const printed = (...args: string[]) => halo(args, { cwd: directory }).then(({ stdout, stderr }) => stdout + stderr);
+    expect(await printed("pause", "--for", "10m")).toMatch(/paused until \d{4}-/);
+    // A view whose Directory has answered late shows no pause.
+    await expect.poll(() => printed("doctor")).toMatch(/background work is paused/);
+    expect(await printed("resume")).toMatch(/background work resumed/);
+    expect(await printed("doctor")).not.toMatch(/background work is paused/);
   });
 
   describe("a new user", () => {
@@ -362,7 +219,7 @@ describe("halo-cache", () => {
   });
 
   test("a reader that has seen enough is no error", async () => {
-    for (let at = 0; at < 3; at++) await halo(["set", `pipe/${at}`, "x"]);
+    await clientOf(cluster).setMany([0, 1, 2].map((at) => [`pipe/${at}`, "x"]));
     const env = { ...process.env, HALO_URL: cluster.url, HALO_TOKEN: cluster.token };
     const line = `"${process.execPath}" cli/halo.js scan pipe/ --json --limit 3 | true; echo "$PIPESTATUS"`;
     const { stdout, stderr } = spawnSync("bash", ["-c", line], { env, encoding: "utf8" });

@@ -1,35 +1,31 @@
 // The client against a real cluster, in the points in which a stand-in for the edge could agree with the client's own mistakes.
 
-import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import path from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { Halo, HaloDecodeError, HaloUnauthorizedError, json, type LoadContext, op, text } from "../../client/index.ts";
-import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
-import { untilAllAnswer } from "../../tools/local/status.ts";
+import {
+  type Halo,
+  HaloDecodeError,
+  HaloUnauthorizedError,
+  json,
+  type LoadContext,
+  op,
+  text,
+} from "../../client/index.ts";
 import { newToken } from "../../tools/local/token.ts";
 import { contractSuite } from "../support/client-contract.ts";
+import type { TemporaryCluster } from "../support/temporary-cluster.ts";
+import { apiOf, clientOf, startCluster } from "./support/cluster.ts";
 
-let directory: string;
-let cluster: LocalCluster;
+let cluster: TemporaryCluster;
 let halo: Halo;
 
 beforeAll(async () => {
-  directory = await mkdtemp(path.join(tmpdir(), "halo-test-"));
-  const token = newToken();
-  cluster = await startLocal({
-    persistTo: path.join(directory, "data"),
-    logFile: path.join(directory, "log"),
-    token,
-  });
-  await untilAllAnswer(cluster, 30_000);
-  halo = new Halo({ url: cluster.url, token });
+  cluster = await startCluster({ shards: 2 });
+  halo = clientOf(cluster);
 });
 
 afterAll(async () => {
   await cluster?.stop();
-  await rm(directory, { recursive: true, force: true });
 });
 
 test("metadata in any script comes back from every read", async () => {
@@ -45,7 +41,7 @@ test("metadata in any script comes back from every read", async () => {
 });
 
 test("a value that cannot be decoded is never taken away unseen, and getOrSet replaces it with one load", async () => {
-  await halo.set("bad", "no json", text, { ttlMs: 60_000, staleWhileRevalidateMs: 60_000 });
+  await halo.set("bad", "no json", text, { ttlMs: 600_000, staleWhileRevalidateMs: 60_000 });
   await expect(halo.getAndDelete("bad", json())).rejects.toThrow(HaloDecodeError);
   await expect(halo.getAndSet("bad", 1, json())).rejects.toThrow(HaloDecodeError);
   expect(await halo.get("bad", text)).toBe("no json");
@@ -57,8 +53,7 @@ test("a value that cannot be decoded is never taken away unseen, and getOrSet re
 });
 
 test("the edge accepts a client's defaults with every change, and what a loader decides", async () => {
-  const { url, token } = cluster;
-  const short = new Halo({ url, token, ttlMs: 600_000, staleWhileRevalidateMs: 60_000, staleIfErrorMs: 60_000 });
+  const short = clientOf(cluster, { ttlMs: 600_000, staleWhileRevalidateMs: 60_000, staleIfErrorMs: 60_000 });
   await short.set("defaults:set", { name: "Ada" });
   await short.setMany([["defaults:many", 7]]);
   await short.append("defaults:append", "a line");
@@ -77,7 +72,7 @@ test("the edge accepts a client's defaults with every change, and what a loader 
 });
 
 test("a change that is refused for its token is told as that, however large its body is", async () => {
-  const stranger = new Halo({ url: cluster.url, token: newToken() });
+  const stranger = clientOf({ url: cluster.url, token: newToken() });
   const value = "x".repeat(10_000_000);
   const refused = await Promise.all(
     Array.from({ length: 4 }, (_, at) => stranger.set(`large:${at}`, value, text).catch((error) => error)),
@@ -94,6 +89,22 @@ test("values of more bytes together than one request may have are all stored", a
   );
   const found = await halo.batch(keys.map((key) => op.incrementEntry(key)));
   expect(found.every((item) => !item.ok && item.error.slug === "not-a-number")).toBe(true);
+});
+
+test("a value in parts is answered with its length, over a real connection", async () => {
+  const { call } = apiOf(cluster);
+  const value = new Uint8Array(2_500_000).fill(7);
+  expect((await call("PUT", "/v1/kv/parts", { body: value })).status).toBe(201);
+  for (const [headers, length] of [
+    [{}, 2_500_000],
+    [{ "Halo-Fill": "lease" }, 2_500_000],
+    [{ Range: "bytes=1000000-2199999" }, 1_200_000],
+  ] as const) {
+    const reply = await call("GET", "/v1/kv/parts", { headers });
+    expect([reply.headers.get("Content-Length"), reply.headers.get("Transfer-Encoding")]).toEqual([`${length}`, null]);
+    // `toEqual` would block for seconds, so that the next request could meet a connection that the server has closed.
+    expect(Buffer.from(await reply.arrayBuffer()).equals(value.subarray(0, length))).toBe(true);
+  }
 });
 
 contractSuite(() => ({ halo, pass: (ms) => setTimeout(ms) }));

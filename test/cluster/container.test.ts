@@ -7,10 +7,11 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { text as textOf } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { Halo, text } from "../../client/index.ts";
+import { text } from "../../client/index.ts";
 import { DISK_CHECK_MS, LOW_DISK_FILE } from "../../tools/container/disk-space.ts";
 import { startOrigin } from "../../tools/local/origin.ts";
 import { freePort, LOOPBACK } from "../../tools/local/ports.ts";
+import { clientOf, retryingFetch } from "./support/cluster.ts";
 import { Command } from "./support/command.ts";
 import { MOVED_SETTINGS, moveOutAndBack } from "./support/moving.ts";
 import { beginUpload } from "./support/slow-upload.ts";
@@ -18,7 +19,7 @@ import { beginUpload } from "./support/slow-upload.ts";
 const directory = await mkdtemp(path.join(tmpdir(), "halo-test-"));
 const port = await freePort();
 const cluster = { url: `http://${LOOPBACK}:${port}`, token: "token-of-the-container" };
-const halo = new Halo({ ...cluster, deadlineMs: 60_000 });
+const halo = clientOf(cluster);
 let container: Command;
 
 async function start(volume: string, variables: Readonly<Record<string, string>>): Promise<void> {
@@ -60,7 +61,7 @@ afterAll(async () => {
 });
 
 test("/readyz needs no token, and opens no other path", async () => {
-  expect((await fetch(`${cluster.url}/readyz?from=probe`)).status).toBe(200);
+  expect((await retryingFetch(`${cluster.url}/readyz?from=probe`, {})).status).toBe(200);
   expect((await fetch(`${cluster.url}/v1/kv/readyz`)).status).toBe(401);
 });
 
@@ -108,7 +109,8 @@ test("on a nearly full volume, writes get 507, while reads and deletes go on", a
 
 test("the export of one namespace does not tell the settings of the others", async () => {
   const headers = { Authorization: `Bearer ${cluster.token}` };
-  const exported = async (query: string) => (await fetch(`${cluster.url}/admin/v1/export${query}`, { headers })).text();
+  const exported = async (query: string) =>
+    (await retryingFetch(`${cluster.url}/admin/v1/export${query}`, { headers })).text();
   expect(await exported("")).toContain("HALO_NAMESPACES");
   expect(await exported("?namespace=one")).toMatch(/^\{"halo":"export".*"cursor":null\}\n/);
 });

@@ -1,37 +1,28 @@
 // `home move` continues after Ctrl-C. test/simulation/home-move.test.ts moves a home under load.
 
-import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import path from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { EXIT } from "../../cli/exit.ts";
-import { Halo, text } from "../../client/index.ts";
-import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
-import { untilAllAnswer } from "../../tools/local/status.ts";
-import { newToken } from "../../tools/local/token.ts";
+import { text } from "../../client/index.ts";
 import type { ClusterView } from "../../worker/admin/admin-schemas.ts";
+import { startTemporary, type TemporaryCluster } from "../support/temporary-cluster.ts";
+import { clientOf } from "./support/cluster.ts";
 import { type HaloOptions, runHalo } from "./support/halo-command.ts";
 
-const START_TIMEOUT_MS = 60_000;
 const MOVE = ["home", "move", "enam", "--yes"];
 const KEYS = Array.from({ length: 10 }, (_, at) => `kept/${at}`);
 
-let directory: string;
-let cluster: LocalCluster;
+let cluster: TemporaryCluster;
 
 beforeEach(async () => {
-  directory = await mkdtemp(path.join(tmpdir(), "halo-test-"));
-  cluster = await startLocal({ shards: 2, persistTo: path.join(directory, "data"), token: newToken() });
-  await untilAllAnswer(cluster, START_TIMEOUT_MS);
+  cluster = await startTemporary({ shards: 2 });
 });
 
 afterEach(async () => {
   await cluster?.stop();
-  await rm(directory, { recursive: true, force: true });
 });
 
 const run = (args: readonly string[], options: Pick<HaloOptions, "interruptAt"> = {}) => {
-  const environment = { HALO_URL: cluster.url, HALO_TOKEN: cluster.token, XDG_CONFIG_HOME: directory };
+  const environment = { HALO_URL: cluster.url, HALO_TOKEN: cluster.token, XDG_CONFIG_HOME: cluster.directory };
   return runHalo(args, { environment, ...options });
 };
 
@@ -41,7 +32,7 @@ async function regionsOfShards(): Promise<readonly (readonly string[])[]> {
 }
 
 test("a cluster moves to another region, even if the command is stopped on the way", async () => {
-  const halo = new Halo({ url: cluster.url, token: cluster.token });
+  const halo = clientOf(cluster);
   await Promise.all(KEYS.map((key) => halo.set(key, key, text)));
   expect(await regionsOfShards()).toEqual(new Array(2).fill(["weur", "weur", "weur"]));
 

@@ -4,10 +4,13 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { Halo } from "../../client/index.ts";
+import type { Halo } from "../../client/index.ts";
 import { answeringReplicas, type ClusterStatus } from "../../tools/local/status.ts";
 import { type RegionCluster, startRegionCluster } from "../../tools/local/supervisor.ts";
 import { newToken } from "../../tools/local/token.ts";
+import { until } from "../../tools/local/until.ts";
+import { TIMEOUT_MS } from "../support/real-time.ts";
+import { clientOf, retryingFetch } from "./support/cluster.ts";
 
 const HOMES = ["weur", "enam", "oc"] as const;
 const dataDir = await mkdtemp(path.join(tmpdir(), "halo-test-"));
@@ -24,7 +27,7 @@ async function start(): Promise<void> {
     token: newToken(),
     vars,
   });
-  halo = new Halo({ url: cluster.url, token: cluster.token, deadlineMs: 60_000 });
+  halo = clientOf(cluster);
 }
 
 const setInAll = (key: string) => Promise.all(HOMES.map((home) => halo.at(home).set(key, home, { tags: [key] })));
@@ -35,7 +38,7 @@ function headersFor(home: string) {
 }
 
 async function answeringIn(home: string) {
-  const response = await fetch(`${cluster.url}/v1/status`, { headers: headersFor(home) });
+  const response = await retryingFetch(`${cluster.url}/v1/status`, { headers: headersFor(home) });
   return answeringReplicas((await response.json()) as ClusterStatus);
 }
 
@@ -48,9 +51,14 @@ afterAll(async () => {
 
 test("the self-test's probe reaches the replicas of another home", async () => {
   await halo.at("oc").set("creates", "the home");
-  const [from, to] = (await answeringIn("oc")).map(({ name }) => name);
+  const twoAnswer = () => answeringIn("oc").then((replicas) => replicas.length > 1 && replicas);
+  const [from, to] = (await until("two replicas answer", twoAnswer, { timeoutMs: TIMEOUT_MS })).map(({ name }) => name);
   const body = JSON.stringify({ kind: "round_trip", from, to, samples: 1 });
-  const response = await fetch(`${cluster.url}/admin/v1/probe`, { method: "POST", headers: headersFor("oc"), body });
+  const response = await retryingFetch(`${cluster.url}/admin/v1/probe`, {
+    method: "POST",
+    headers: headersFor("oc"),
+    body,
+  });
   expect(response.status, await response.text()).toBe(200);
 });
 
@@ -63,7 +71,7 @@ test("every home outlives a machine, and keeps its own data and its purges acros
   expect(await getFromAll("before")).toEqual(HOMES);
   await setInAll("during");
   const answering = () => Promise.all(HOMES.map(async (home) => (await answeringIn(home)).length));
-  await expect.poll(answering, { timeout: 30_000 }).toEqual([2, 2, 2]);
+  await expect.poll(answering, { timeout: TIMEOUT_MS }).toEqual([2, 2, 2]);
   await halo.purge({ tags: ["purged"] });
 
   await cluster.stop();

@@ -7,13 +7,24 @@ import { buildWorker } from "../../tools/local/build.ts";
 import { LOOPBACK } from "../../tools/local/ports.ts";
 import { manifestOf } from "../../tools/local/runtime/runtime-plan.ts";
 import { readWorkerConfig } from "../../tools/local/worker-config.ts";
+import { IS_FULL_EFFORT, scaled } from "../support/effort.ts";
 
 const OPERATIONS_PER_REQUEST = 250;
 const OBJECT = { type: "durable-object", storage: "sqlite" } as const;
 
 test.each([
-  { operations: 7_000, args: "usual", read: undefined, kindsOfErrors: 20 },
-  { operations: 2_500, args: "any", read: undefined, kindsOfErrors: 20 },
+  {
+    operations: scaled(7_000 / OPERATIONS_PER_REQUEST) * OPERATIONS_PER_REQUEST,
+    args: "usual",
+    read: undefined,
+    kindsOfErrors: 20,
+  },
+  {
+    operations: scaled(2_500 / OPERATIONS_PER_REQUEST) * OPERATIONS_PER_REQUEST,
+    args: "any",
+    read: undefined,
+    kindsOfErrors: 20,
+  },
   { operations: 500, args: "any", read: "kv", kindsOfErrors: 10 },
 ] as const)(
   "$operations calls with $args arguments have the same outcomes in KV and in Halo (read: $read)",
@@ -51,6 +62,7 @@ test.each([
     }
     // The calls must be mostly valid, and invalid in many ways.
     expect(errors.length / operations).toSatisfy((share) => share > 0.1 && share < 0.5);
+    if (!IS_FULL_EFFORT) return;
     expect(new Set(errors.map((text) => /^\w+: (?:KV \w+ failed: \d+)?\D{1,40}/.exec(text)?.[0])).size).toBeGreaterThan(
       kindsOfErrors,
     );

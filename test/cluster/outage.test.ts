@@ -29,4 +29,4 @@ test("race: one of the waiting requests takes over the load of a cancelled reque
   expect([...new Set(await Promise.all(replies))]).toEqual([expect.stringMatching(/^\d$/)]);
   // On a slow machine, one of the callers may have probed Halo.
   expect(await state()).toMatchObject({ loads: 2, skips: expect.toSatisfy((skips) => skips >= CALLERS - 1) });
-}, 60_000);
+});

@@ -6,17 +6,11 @@ import { expect, onTestFinished, test } from "vitest";
 import { bytes, text } from "../../client/index.ts";
 import { injectFault } from "../../tools/local/platform.ts";
 import { until } from "../../tools/local/until.ts";
-import { type Profile, profileNamed } from "../../tools/platform/profiles.ts";
-import { type PlatformCluster, startUnder } from "../support/platform-cluster.ts";
+import { profileNamed } from "../../tools/platform/profiles.ts";
+import { TIMEOUT_MS } from "../support/real-time.ts";
+import { clientOf, startCluster } from "./support/cluster.ts";
 
 const WRITES_MAX = 200;
-
-async function startFree(limits: Partial<Profile>): Promise<PlatformCluster> {
-  const vars = { HALO_STANDBY: "off", HALO_NAMESPACES: '{"kept": {"evict": false}}' };
-  const cluster = await startUnder({ ...profileNamed("free"), ...limits }, { shards: 1, vars });
-  onTestFinished(cluster.stop);
-  return cluster;
-}
 
 /** Returns the first error, and the number of writes before it. */
 async function writeUntilRefused(write: (key: string) => Promise<unknown>): Promise<{ count: number; error: unknown }> {
@@ -33,8 +27,10 @@ async function writeUntilRefused(write: (key: string) => Promise<unknown>): Prom
 test("a full database answers 507, serves reads, also after a restart, and recovers through a purge", async () => {
   const objectStorageBytes = 20 * 1024 * 1024;
   const value = new Uint8Array(randomBytes(200_000));
-  const cluster = await startFree({ objectStorageBytes });
-  const halo = cluster.halo.namespace("kept");
+  const vars = { HALO_STANDBY: "off", HALO_NAMESPACES: '{"kept": {"evict": false}}' };
+  const cluster = await startCluster({ platform: { ...profileNamed("free"), objectStorageBytes }, vars });
+  onTestFinished(cluster.stop);
+  const halo = clientOf(cluster).namespace("kept");
   await halo.set("first", "value", text);
 
   const { count, error } = await writeUntilRefused((key) => halo.set(key, value, bytes));
@@ -45,6 +41,6 @@ test("a full database answers 507, serves reads, also after a restart, and recov
   expect(await halo.count({ prefix: "key " })).toBe(count);
 
   await halo.purge({ prefixes: ["key "] });
-  await until("a write fits again", () => halo.set("new", value, bytes), { timeoutMs: 60_000, everyMs: 500 });
+  await until("a write fits again", () => halo.set("new", value, bytes), { timeoutMs: TIMEOUT_MS, everyMs: 500 });
   expect(await halo.get("first", text)).toBe("value");
 });

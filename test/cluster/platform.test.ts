@@ -4,9 +4,11 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { text } from "../../client/index.ts";
 import { injectFault } from "../../tools/local/platform.ts";
-import { answeringReplicas, readStatus, untilAllAnswer } from "../../tools/local/status.ts";
+import { answeringReplicas, untilAllAnswer } from "../../tools/local/status.ts";
 import { type Latency, profileNamed } from "../../tools/platform/profiles.ts";
-import { type PlatformCluster, startUnder } from "../support/platform-cluster.ts";
+import { TIMEOUT_MS } from "../support/real-time.ts";
+import type { TemporaryCluster } from "../support/temporary-cluster.ts";
+import { apiOf, clientOf, startCluster } from "./support/cluster.ts";
 
 describe("the imposed figures", () => {
   const exactly = (ms: number): Latency => ({ p50Ms: ms, p99Ms: ms });
@@ -21,7 +23,7 @@ describe("the imposed figures", () => {
     coldStart: exactly(500),
     openCallsMax: 1,
   };
-  let cluster: PlatformCluster;
+  let cluster: TemporaryCluster;
 
   async function timed(work: () => Promise<unknown>): Promise<number> {
     const startMs = performance.now();
@@ -30,38 +32,38 @@ describe("the imposed figures", () => {
   }
 
   beforeAll(async () => {
-    cluster = await startUnder(profile, { shards: 3 });
-    await cluster.halo.set("k", "v", text);
+    cluster = await startCluster({ platform: profile, shards: 3 });
+    await clientOf(cluster).set("k", "v", text);
   });
   afterAll(() => cluster?.stop());
 
   test("a read takes a round trip, and a write also waits for the output gate", async () => {
-    expect(await timed(() => cluster.halo.get("k", text))).toBeGreaterThan(100);
-    expect(await timed(() => cluster.halo.set("k", "v", text))).toBeGreaterThan(300);
+    expect(await timed(() => clientOf(cluster).get("k", text))).toBeGreaterThan(100);
+    expect(await timed(() => clientOf(cluster).set("k", "v", text))).toBeGreaterThan(300);
   });
 
   test("calls beyond the limit of open calls wait", async () => {
-    expect(await timed(() => readStatus(cluster))).toBeGreaterThan(300);
+    expect(await timed(() => apiOf(cluster).call("GET", "/v1/status"))).toBeGreaterThan(300);
   });
 
   test("an object learns the data centre that was drawn for it", async () => {
     const headers = { Authorization: `Bearer ${cluster.token}` };
     const view = async () => (await fetch(`${cluster.url}/admin/v1/cluster`, { headers })).text();
-    await expect.poll(view, { timeout: 30_000, interval: 200 }).toMatch(/"colo": ?"AMS"/);
+    await expect.poll(view, { timeout: TIMEOUT_MS, interval: 200 }).toMatch(/"colo": ?"AMS"/);
   });
 
   test("a stall of the storage holds a write back", async () => {
-    const replicas = answeringReplicas(await untilAllAnswer(cluster, 30_000));
+    const replicas = answeringReplicas(await untilAllAnswer(cluster, TIMEOUT_MS));
     const stallAndWrite = async () => {
       for (const { name } of replicas) await injectFault(cluster, { kind: "stall", object: name, forMs: 1_000 });
-      await cluster.halo.set("k", "v", text);
+      await clientOf(cluster).set("k", "v", text);
     };
     expect(await timed(stallAndWrite)).toBeGreaterThan(1_200);
   });
 
   test("after a deployment, objects start cold and have their data", async () => {
     await injectFault(cluster, { kind: "deploy" });
-    expect(await timed(async () => expect(await cluster.halo.get("k", text)).toBe("v"))).toBeGreaterThan(600);
+    expect(await timed(async () => expect(await clientOf(cluster).get("k", text)).toBe("v"))).toBeGreaterThan(600);
   });
 
   test("only the root token injects a fault", async () => {

@@ -2,37 +2,31 @@
 
 import { createHash, randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { mkdtemp, rm } from "node:fs/promises";
 import { type IncomingMessage, type RequestListener, request } from "node:http";
 import { connect } from "node:net";
-import { tmpdir } from "node:os";
-import path from "node:path";
 import { buffer, text } from "node:stream/consumers";
 import { brotliCompressSync, gzipSync } from "node:zlib";
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from "vitest";
 import { checkProxy } from "../../cli/doctor/proxy.ts";
 import { httpCache } from "../../client/adapters/http.ts";
-import { Halo, op } from "../../client/index.ts";
-import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
+import { op } from "../../client/index.ts";
 import { type Origin, startOrigin } from "../../tools/local/origin.ts";
-import { untilAllAnswer } from "../../tools/local/status.ts";
-import { newToken } from "../../tools/local/token.ts";
-
 import { MISSES_MIN } from "../../worker/proxy/miss-report.ts";
+import { TIMEOUT_MS } from "../support/real-time.ts";
+import type { TemporaryCluster } from "../support/temporary-cluster.ts";
+import { clientOf, startCluster } from "./support/cluster.ts";
 
 const tokenOf = (id: string) => `halo_${id}_${"s".repeat(32)}`;
 const entryOf = (id: string, ...more: string[]) => {
   return { id, sha256: createHash("sha256").update(tokenOf(id)).digest("hex"), scopes: ["read", "write", ...more] };
 };
 
-let directory: string;
 let origin: Origin;
-let cluster: LocalCluster;
+let cluster: TemporaryCluster;
 let asked: IncomingMessage[];
 let answer: RequestListener;
 
 beforeAll(async () => {
-  directory = await mkdtemp(path.join(tmpdir(), "halo-proxy-"));
   origin = await startOrigin((got, response) => {
     asked.push(got);
     answer(got, response.setHeader("Cache-Control", "max-age=3600"));
@@ -42,12 +36,10 @@ beforeAll(async () => {
     HALO_ORIGIN_RULES: JSON.stringify([{ path: "/assets/*", ignoreHeaders: ["Cookie"], tags: ["assets"] }]),
     HALO_TOKENS: JSON.stringify([entryOf("values"), entryOf("pages", "responses")]),
     HALO_HOT_KEY_PER_SECOND: "1",
-    HALO_DEADLINE_MS: "30000",
-    // After an election, a second caller may load. A busy machine must not cause one.
-    HALO_REPLICAS: "1",
+    // A slow cache must not make the proxy ask the origin.
+    HALO_ORIGIN_FALLBACK_MS: "30000",
   };
-  cluster = await startLocal({ shards: 1, persistTo: directory, token: newToken(), vars });
-  await untilAllAnswer(cluster, 60_000);
+  cluster = await startCluster({ replicas: 1, vars });
 });
 
 beforeEach(() => {
@@ -58,12 +50,11 @@ beforeEach(() => {
 afterAll(async () => {
   await cluster?.stop();
   origin?.stop();
-  await rm(directory, { recursive: true, force: true });
 });
 
 const get = (target: string, init?: RequestInit) => fetch(`${cluster.url}${target}`, { redirect: "manual", ...init });
 const body = async (target: string, init?: RequestInit) => await (await get(target, init)).text();
-const clientOf = (token: string) => new Halo({ url: cluster.url, token, namespace: "proxy" });
+const clientWith = (token: string) => clientOf({ url: cluster.url, token }, { namespace: "proxy" });
 
 /** Sends only these headers, and returns the body without decoding it. */
 async function wire(target: string, headers: Record<string, string> = {}) {
@@ -90,7 +81,7 @@ test("callers that miss together cause one request, and neither a purge nor a PO
   const together = async () => [...new Set(await Promise.all(Array.from({ length: 50 }, visit)))];
   for (let round = 0; round < 3; round++) expect(await together()).toEqual(["1"]);
   expect(asked[0]?.headers.cookie).toBeUndefined();
-  await clientOf(cluster.token).purge({ tags: ["assets"] });
+  await clientWith(cluster.token).purge({ tags: ["assets"] });
   for (let round = 0; round < 3; round++) expect(await together()).toEqual(["2"]);
   await body("/assets/a", { method: "POST", body: "change" });
   expect(await together()).toEqual(["4"]);
@@ -137,12 +128,12 @@ test("Halo's tokens never reach the origin, but the origin's own do", async () =
 
 test("only a token with the scope responses can write a page", async () => {
   const url = `${origin.url}/planted`;
-  const values = clientOf(tokenOf("values"));
+  const values = clientWith(tokenOf("values"));
   const write = op.set(`halo:response:${url}`, "evil");
   await expect(httpCache(values).put(url, new Response("evil"))).rejects.toThrow("scope responses");
   await expect(values.transaction({ onSuccess: [write] })).rejects.toThrow("scope responses");
   expect(await values.batch([write])).toMatchObject([{ ok: false }]);
-  await httpCache(clientOf(tokenOf("pages"))).put(url, new Response("good"));
+  await httpCache(clientWith(tokenOf("pages"))).put(url, new Response("good"));
   expect(await body("/planted")).toBe("good");
 });
 
@@ -158,7 +149,7 @@ test("a stored redirect to the origin stays on the site, and a loop of them fail
   answer = (_, response) => response.writeHead(301, { Location: `${origin.url}/moved` }).end();
   for (let round = 0; round < 2; round++) expect((await get("/moved")).headers.get("location")).toBe("/moved");
   expect(asked).toHaveLength(1);
-  await expect(httpCache(clientOf(cluster.token)).fetch(`${origin.url}/moved`)).rejects.toThrow(TypeError);
+  await expect(httpCache(clientWith(cluster.token)).fetch(`${origin.url}/moved`)).rejects.toThrow(TypeError);
 });
 
 test("an origin that leads back to the proxy gets 508", async () => {
@@ -185,14 +176,14 @@ test("the load goes on if its caller disconnects", async () => {
   await body("/healthz");
   rest.resolve("last");
   const stored = async () => `${(await wire("/left", { "Cache-Control": "only-if-cached" })).bytes}`;
-  await vi.waitFor(async () => expect([await stored(), asked.length]).toEqual(["first last", 1]), 30_000);
+  await vi.waitFor(async () => expect([await stored(), asked.length]).toEqual(["first last", 1]), TIMEOUT_MS);
 });
 
 test("a body that the origin compresses arrives intact, stored or not", async () => {
   answer = (_, response) => response.setHeader("Content-Encoding", "gzip").end(gzipSync("plain"));
   for (const init of [{}, {}, { headers: { Cookie: "a=b" } }]) expect(await body("/zipped", init)).toBe("plain");
   const fetched = async () =>
-    await (await httpCache(clientOf(cluster.token)).fetch(`${origin.url}/zipped?node`)).text();
+    await (await httpCache(clientWith(cluster.token)).fetch(`${origin.url}/zipped?node`)).text();
   expect([await fetched(), await fetched(), asked.length]).toEqual(["plain", "plain", 3]);
 });
 
@@ -242,14 +233,14 @@ test.for([
 });
 
 test("Cache-Status and the doctor name a header that keeps preventing hits", async () => {
-  const halo = clientOf(cluster.token);
+  const halo = clientWith(cluster.token);
   expect(await checkProxy(halo)).toEqual([]);
   await wire("/numbered", { "X-Serial": "first" });
   for (let serial = 0; serial < 2 * MISSES_MIN; serial++)
     expect((await wire("/numbered", { "X-Serial": `${serial}` })).headers["cache-status"]).toContain(
       'differs="x-serial"',
     );
-  await vi.waitFor(async () => expect((await checkProxy(halo))[0]?.text).toMatch(/: x-serial$/), 30_000);
+  await vi.waitFor(async () => expect((await checkProxy(halo))[0]?.text).toMatch(/: x-serial$/), TIMEOUT_MS);
 });
 
 test("a large body is stored in parts, with its length and ranges", async () => {

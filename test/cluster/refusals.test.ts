@@ -1,14 +1,10 @@
 // Refusals of large bodies, over real connections to the deployed Worker in workerd: the client hears the reason, whatever it has
 // sent by then.
 
-import { mkdtemp, rm } from "node:fs/promises";
 import http from "node:http";
-import { tmpdir } from "node:os";
-import path from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
-import { untilAllAnswer } from "../../tools/local/status.ts";
-import { newToken } from "../../tools/local/token.ts";
+import type { TemporaryCluster } from "../support/temporary-cluster.ts";
+import { startCluster } from "./support/cluster.ts";
 
 /** Longer than the largest value, and than what connections hold on the way. */
 const BODY = Buffer.alloc(20_000_000, "x");
@@ -25,19 +21,14 @@ const REFUSED = [
   ["POST", "/v1/nothing", {}, 404],
 ] as const;
 
-let directory: string;
-let cluster: LocalCluster;
+let cluster: TemporaryCluster;
 
 beforeAll(async () => {
-  directory = await mkdtemp(path.join(tmpdir(), "halo-test-"));
-  const logFile = path.join(directory, "log");
-  cluster = await startLocal({ shards: 1, persistTo: path.join(directory, "data"), logFile, token: newToken() });
-  await untilAllAnswer(cluster, 30_000);
+  cluster = await startCluster({ replicas: 1 });
 });
 
 afterAll(async () => {
   await cluster.stop();
-  await rm(directory, { recursive: true, force: true });
 });
 
 function sentByNode(method: string, url: string, headers: Record<string, string>): Promise<number | undefined> {

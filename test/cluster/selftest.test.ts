@@ -1,38 +1,25 @@
 // `halo-cache selftest` as a process, against real workerd. test/deployment/selftest.test.ts has the runs with idle time.
 
 import { once } from "node:events";
-import { mkdtemp, rm } from "node:fs/promises";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
-import path from "node:path";
 import { buffer } from "node:stream/consumers";
 import { expect, onTestFinished, test } from "vitest";
-import { startTimes, workMs } from "../../cli/selftest/estimates.ts";
-import { SCRATCH_OBJECTS } from "../../cli/selftest/platform.ts";
 import type { Report } from "../../cli/selftest/report.ts";
 import type { Fetch } from "../../client/transport.ts";
-import { type LocalOptions, startLocal } from "../../tools/local/local.ts";
-import { untilAllAnswer } from "../../tools/local/status.ts";
-import { newToken } from "../../tools/local/token.ts";
 import { parseProfile, profileNamed } from "../../tools/platform/profiles.ts";
-import { experimentReplySchema, experimentSchema } from "../../worker/admin/probe-schemas.ts";
 import { withStaleRead } from "../support/stale-read.ts";
+import type { TemporaryOptions } from "../support/temporary-cluster.ts";
+import { startCluster } from "./support/cluster.ts";
 import { runHalo } from "./support/halo-command.ts";
 
-const FIGURES = ["roundTrip", "write", "create"] as const;
 /** Longer than the five minutes within which the command ends by itself. */
 const timeout = 600_000;
 
-async function start(options: Partial<LocalOptions>) {
-  const directory = await mkdtemp(path.join(tmpdir(), "halo-test-"));
-  const cluster = await startLocal({ persistTo: path.join(directory, "data"), token: newToken(), ...options });
-  onTestFinished(async () => {
-    await cluster.stop();
-    await rm(directory, { recursive: true, force: true });
-  });
-  await untilAllAnswer(cluster, 60_000);
-  return { HALO_URL: cluster.url, HALO_TOKEN: cluster.token, XDG_CONFIG_HOME: directory };
+async function start(options: TemporaryOptions) {
+  const cluster = await startCluster(options);
+  onTestFinished(cluster.stop);
+  return { HALO_URL: cluster.url, HALO_TOKEN: cluster.token, XDG_CONFIG_HOME: cluster.directory };
 }
 
 /** Starts an HTTP proxy that sends its requests to `origin` through `forward`. Returns its URL. */
@@ -54,40 +41,23 @@ async function startProxy(origin: string, forward: Fetch): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-/** Returns a `fetch` that adds what the probe has timed to `samples`. */
-function sampling(samples: Record<(typeof FIGURES)[number], number[]>): Fetch {
-  return async (url, init) => {
-    const response = await fetch(url, init);
-    if (!url.endsWith("/probe") || !response.ok) return response;
-    const { kind } = experimentSchema.parse(await new Response(init.body).json());
-    const { calls } = experimentReplySchema.parse(await response.clone().json());
-    // Later calls find the objects running.
-    if (kind === "start" && samples.create.length < SCRATCH_OBJECTS) samples.create.push(...startTimes(calls));
-    if (kind === "round_trip") samples.roundTrip.push(...calls.map(workMs));
-    if (kind === "write") samples.write.push(...calls.map(workMs));
-    return response;
-  };
-}
-
-// A busy machine adds to every delay, so no median in real time has an upper bound. The fastest sample has one.
-// test/unit/cli/selftest-figures.test.ts bounds the medians on both sides, on the same distributions.
-test("under `paid`, it passes; no median is 30 % too low, and no fastest sample 30 % too high", {
+// Measured times depend on the machine. test/deployment/selftest.test.ts and probes.test.ts compare them with known ones.
+test("under `paid`, it passes, and finds the limits and data centres of that profile", {
   timeout,
 }, async () => {
   const paid = profileNamed("paid");
   const vars = { HALO_CLUSTER: "place-2", HALO_PLAN: "paid" };
-  const direct = await start({ platform: paid, shards: 2, replicas: 3, vars });
-  const samples = { roundTrip: [], write: [], create: [] };
-  const environment = { ...direct, HALO_URL: await startProxy(direct.HALO_URL, sampling(samples)) };
-  const args = ["selftest", "--quick", "--saturate", "--json"];
+  const environment = await start({ platform: paid, shards: 2, replicas: 3, vars });
+  const args = ["selftest", "--quick", "--json"];
   const { status, stdout, stderr } = await runHalo(args, { environment, timeoutMs: timeout });
   expect(status, stdout + stderr).toBe(0);
   const { profile, replicas, sharedMajority, probes }: Report = JSON.parse(stdout);
   // The model derives data centres from the names of objects, so they are the same in every run.
   expect(sharedMajority).toMatch(/a majority of the voters runs in one data centre: shards? 0.* in IAD/);
   expect(parseProfile(profile)).toMatchObject(profile);
-  expect(profile).toMatchObject({ callDepthMax: 16, openCallsMax: null });
-  // The probe may be inconclusive, but never wrong.
+  expect(profile.callDepthMax).toBe(16);
+  // These probes compare times. They may be inconclusive, but never wrong.
+  expect(profile.openCallsMax).toBeOneOf([null, undefined]);
   expect(profile.isClockHeldBack).not.toBe(false);
   const dataCentres = [...replicas.map(({ colo }) => colo), ...Object.keys(profile.dataCentres ?? { none: 0 })];
   expect(Object.keys(paid.dataCentres)).toEqual(expect.arrayContaining(dataCentres));
@@ -99,13 +69,6 @@ test("under `paid`, it passes; no median is 30 % too low, and no fastest sample 
     objectDataCentre: { verdict: "holds" },
     workerDataCentre: { verdict: "holds" },
   });
-  // The rate depends on the machine. test/deployment/probes.test.ts compares it with known capacities.
-  expect(found.saturation?.value).toBeGreaterThan(0);
-
-  for (const figure of FIGURES) {
-    expect(profile[figure]?.p50Ms, figure).toBeGreaterThan(0.7 * paid[figure].p50Ms);
-    expect(Math.min(...samples[figure]), figure).toBeLessThan(1.3 * paid[figure].p50Ms);
-  }
 });
 
 test("it exits with 1 after a planted stale read, and with 130 after Ctrl-C, and cleans up both times", async () => {

@@ -2,31 +2,25 @@
 // isolate of its own over a service binding, in one workerd with a whole cluster; the origin counts who comes.
 
 import { once } from "node:events";
-import { mkdtemp, rm } from "node:fs/promises";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
-import path from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { buildWorker } from "../../tools/local/build.ts";
-import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
 import { freePort, LOOPBACK } from "../../tools/local/ports.ts";
-import { untilAllAnswer } from "../../tools/local/status.ts";
-import { newToken } from "../../tools/local/token.ts";
 import { readWorkerConfig } from "../../tools/local/worker-config.ts";
+import type { TemporaryCluster } from "../support/temporary-cluster.ts";
+import { startCluster } from "./support/cluster.ts";
 
 const WORKERS = 4;
 const MISSES = 1_000;
 
-let directory: string;
-let cluster: LocalCluster;
+let cluster: TemporaryCluster;
 let origin: Server;
 let originUrl: string;
 let loads = 0;
 const workers: string[] = [];
 
 beforeAll(async () => {
-  directory = await mkdtemp(path.join(tmpdir(), "halo-test-"));
   origin = createServer((_request, response) => {
     loads += 1;
     response.end(`load ${loads}`);
@@ -42,21 +36,12 @@ beforeAll(async () => {
     guests.push({ name: `guest-${number}`, workerPath, compatibilityDate, services, port });
     workers.push(`http://${LOOPBACK}:${port}/`);
   }
-  cluster = await startLocal({
-    persistTo: path.join(directory, "data"),
-    logFile: path.join(directory, "log"),
-    token: newToken(),
-    guests,
-    // After an election, a second caller may load. The burst must not cause one on a busy machine.
-    replicas: 1,
-  });
-  await untilAllAnswer(cluster, 30_000);
+  cluster = await startCluster({ replicas: 1, guests });
 });
 
 afterAll(async () => {
   await cluster.stop();
   origin.close();
-  await rm(directory, { recursive: true, force: true });
 });
 
 test("1,000 misses at once from four Workers run one loader, and everybody gets its value", async () => {

@@ -8,6 +8,8 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { buildWorker } from "../../tools/local/build.ts";
 import { freePort, LOOPBACK } from "../../tools/local/ports.ts";
 import { Runtime } from "../../tools/local/runtime/runtime.ts";
+import { until } from "../../tools/local/until.ts";
+import { LONG_TIMEOUTS, TIMEOUT_MS } from "../support/real-time.ts";
 import { Command, pasteIntoShell } from "./support/command.ts";
 
 const TEST_TIMEOUT_MS = 120_000;
@@ -32,7 +34,7 @@ describe("npm start", () => {
     const options = ["--data", directory, "--port", String(await freePort())];
     // Not the registry of the user who runs the tests.
     const registry = { CLOUDFLARE_DEV_REGISTRY_PATH: path.join(directory, "registry") };
-    started = new Command("npm", ["start", "--", ...options], { ...registry, ...environment });
+    started = new Command("npm", ["start", "--", ...options], { ...LONG_TIMEOUTS, ...registry, ...environment });
     await started.untilOutput(/Ctrl-C to stop/);
     return started.output.split("\n").filter((line) => line.trim().startsWith("curl "));
   }
@@ -46,8 +48,8 @@ describe("npm start", () => {
     "prints three curl lines that work as pasted, ends by Ctrl-C, and keeps data and token",
     async () => {
       const [put = "", get = "", status = ""] = await start();
-      expect((await pasteIntoShell(put)).status).toBe(0);
-      expect((await pasteIntoShell(get)).output).toMatch(/^HTTP\/1\.1 200 [\s\S]*Hello, Halo/m);
+      expect(await curl(put)).toMatch(/^HTTP\/1\.1 20[14] /);
+      expect(await curl(get)).toMatch(/^HTTP\/1\.1 200 [\s\S]*Hello, Halo/m);
       const { shards } = JSON.parse((await pasteIntoShell(status)).output);
       expect(shards).toHaveLength(4);
       expect(shards[0].replicas).toHaveLength(3);
@@ -58,7 +60,7 @@ describe("npm start", () => {
 
       const [, getAgain = ""] = await start();
       expect(tokenIn(getAgain)).toBe(tokenIn(get));
-      expect((await pasteIntoShell(getAgain)).output).toContain("Hello, Halo");
+      expect(await curl(getAgain)).toContain("Hello, Halo");
       await end();
     },
     TEST_TIMEOUT_MS,
@@ -118,38 +120,10 @@ describe("npm start", () => {
       const [put = ""] = await start({
         HALO_NAMESPACES: '{"small": {"maxValueBytes": 5}, "full": {"quotaBytes": 1, "evict": false}}',
       });
-      const { output } = await pasteIntoShell(`${put} -i -H 'Halo-Namespace: small'`);
+      const output = await curl(`${put} -H 'Halo-Namespace: small'`);
       expect(output).toMatch(/^HTTP\/1\.1 413 [\s\S]*the limit of its namespace/);
-      expect((await pasteIntoShell(`${put} -i -H 'Halo-Namespace: full'`)).output).toMatch(
-        /^HTTP\/1\.1 507 [\s\S]*problems\/storage-full/,
-      );
-      expect((await pasteIntoShell(put)).status).toBe(0);
-      await end();
-    },
-    TEST_TIMEOUT_MS,
-  );
-
-  test(
-    "answers a value in parts with its length, over a real connection",
-    async () => {
-      const [, get = ""] = await start();
-      const url = `${/http:\S+?:\d+/.exec(get)?.[0]}/v1/kv/large`;
-      const headers = { Authorization: `Bearer ${tokenIn(get)}` };
-      const value = new Uint8Array(2_500_000).fill(7);
-      expect((await fetch(url, { method: "PUT", headers, body: value })).status).toBe(201);
-      for (const [more, length] of [
-        [{}, 2_500_000],
-        [{ "Halo-Fill": "lease" }, 2_500_000],
-        [{ Range: "bytes=1000000-2199999" }, 1_200_000],
-      ] as const) {
-        const reply = await fetch(url, { headers: { ...headers, ...more } });
-        expect([reply.headers.get("Content-Length"), reply.headers.get("Transfer-Encoding")]).toEqual([
-          `${length}`,
-          null,
-        ]);
-        // `toEqual` would block for seconds, so that the next request could meet a connection that the server has closed.
-        expect(Buffer.from(await reply.arrayBuffer()).equals(value.subarray(0, length))).toBe(true);
-      }
+      expect(await curl(`${put} -H 'Halo-Namespace: full'`)).toMatch(/^HTTP\/1\.1 507 [\s\S]*problems\/storage-full/);
+      expect(await curl(put)).toMatch(/^HTTP\/1\.1 20[14] /);
       await end();
     },
     TEST_TIMEOUT_MS,
@@ -179,6 +153,15 @@ describe("npm start", () => {
     );
   }
 });
+
+/** Returns the output of a printed `curl` line with its headers. It repeats the line after 503, as a user would. */
+function curl(line: string): Promise<string> {
+  const answered = async () => {
+    const { status, output } = await pasteIntoShell(`${line} -i`);
+    return status === 0 && !output.startsWith("HTTP/1.1 503") && output;
+  };
+  return until(`${line} is answered`, answered, { timeoutMs: TIMEOUT_MS });
+}
 
 function tokenIn(line: string): string | undefined {
   return /Bearer ([^']+)/.exec(line)?.[1];

@@ -1,6 +1,3 @@
-// The supervisor itself: a killed region stays down and comes back with its data, calls to it fail at once, and nothing
-// that it started outlives it.
-
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -11,12 +8,12 @@ import { answeringReplicas, readStatus, untilAllAnswer } from "../../tools/local
 import { type RegionCluster, startRegionCluster } from "../../tools/local/supervisor.ts";
 import { newToken } from "../../tools/local/token.ts";
 import { until } from "../../tools/local/until.ts";
+import { TIMEOUT_MS } from "../support/real-time.ts";
+import { clientOf } from "./support/cluster.ts";
 import { Command } from "./support/command.ts";
 
-const START_TIMEOUT_MS = 90_000;
-const TEST_TIMEOUT_MS = 60_000;
-/** Far below the 90 s after which Miniflare's dev registry would let a restarted Worker in by itself. */
-const REACHABLE_TIMEOUT_MS = 20_000;
+/** Below the 90 s after which Miniflare's dev registry would let a restarted Worker in by itself. */
+const REACHABLE_TIMEOUT_MS = 80_000;
 
 describe("a region cluster", () => {
   let cluster: RegionCluster;
@@ -25,19 +22,12 @@ describe("a region cluster", () => {
   beforeAll(async () => {
     dataDir = await mkdtemp(path.join(tmpdir(), "halo-test-"));
     cluster = await startRegionCluster({ placement: "spread", shards: 1, dataDir, token: newToken() });
-  }, START_TIMEOUT_MS);
+  });
 
   afterAll(async () => {
     await cluster?.stop();
     await rm(dataDir, { recursive: true, force: true });
   });
-
-  async function put(key: string, value: string): Promise<number> {
-    const headers = { Authorization: `Bearer ${cluster.token}`, "Content-Type": "text/plain" };
-    const response = await fetch(`${cluster.url}/v1/kv/${key}`, { method: "PUT", headers, body: value });
-    await response.arrayBuffer();
-    return response.status;
-  }
 
   test("has a workerd of its own for every region and for the edge", () => {
     const workerds = cluster.pids().map(({ workerd }) => workerd);
@@ -45,54 +35,42 @@ describe("a region cluster", () => {
     expect(workerds.every(isAlive)).toBe(true);
   });
 
-  test(
-    "keeps a killed region down until it is restarted, with its data",
-    async () => {
-      expect(await put("before", "the kill")).toBeLessThan(300);
-      const victim = cluster.pids().find(({ name }) => name.endsWith("weur"));
-      await cluster.kill("weur");
-      expect(cluster.isUp("weur")).toBe(false);
-      expect([victim?.node, victim?.workerd].map((pid) => isAlive(pid ?? 0))).toEqual([false, false]);
-      const whileDown = await readStatus(cluster);
-      expect(answeringReplicas(whileDown).map((replica) => replica.region)).not.toContain("weur");
+  test("keeps a killed region down until it is restarted, with its data", async () => {
+    await clientOf(cluster).set("before", "the kill");
+    const victim = cluster.pids().find(({ name }) => name.endsWith("weur"));
+    await cluster.kill("weur");
+    expect(cluster.isUp("weur")).toBe(false);
+    expect([victim?.node, victim?.workerd].map((pid) => isAlive(pid ?? 0))).toEqual([false, false]);
+    const whileDown = await readStatus(cluster);
+    expect(answeringReplicas(whileDown).map((replica) => replica.region)).not.toContain("weur");
 
-      await cluster.restart("weur");
-      const after = await untilAllAnswer(cluster, REACHABLE_TIMEOUT_MS);
-      const replica = answeringReplicas(after).find(({ region }) => region === "weur");
-      expect(cluster.isUp("weur")).toBe(true);
-      expect(replica?.lastIndex).toBeGreaterThan(0);
-    },
-    TEST_TIMEOUT_MS,
-  );
+    await cluster.restart("weur");
+    const after = await untilAllAnswer(cluster, REACHABLE_TIMEOUT_MS);
+    const replica = answeringReplicas(after).find(({ region }) => region === "weur");
+    expect(cluster.isUp("weur")).toBe(true);
+    expect(replica?.lastIndex).toBeGreaterThan(0);
+  });
 
-  test(
-    "has a workerd that was killed alone back by itself",
-    async () => {
-      const workerdOf = () => cluster.pids().find(({ name }) => name.endsWith("enam"))?.workerd;
-      const before = workerdOf();
-      await cluster.killWorkerdOnly("enam");
-      expect(workerdOf()).not.toBe(before);
-      await untilAllAnswer(cluster, REACHABLE_TIMEOUT_MS);
-      expect(cluster.isUp("enam")).toBe(true);
-    },
-    TEST_TIMEOUT_MS,
-  );
+  test("has a workerd that was killed alone back by itself", async () => {
+    const workerdOf = () => cluster.pids().find(({ name }) => name.endsWith("enam"))?.workerd;
+    const before = workerdOf();
+    await cluster.killWorkerdOnly("enam");
+    expect(workerdOf()).not.toBe(before);
+    await untilAllAnswer(cluster, REACHABLE_TIMEOUT_MS);
+    expect(cluster.isUp("enam")).toBe(true);
+  });
 
-  test(
-    "answers for the others while a region is frozen, and for all of them after the thaw",
-    async () => {
-      cluster.freeze("eeur");
-      expect(cluster.isUp("eeur")).toBe(false);
-      const frozen = await until("the frozen region is missed", () => missing("eeur"), {
-        timeoutMs: REACHABLE_TIMEOUT_MS,
-      });
-      expect(frozen).toEqual(["enam", "weur"]);
-      cluster.thaw("eeur");
-      await untilAllAnswer(cluster, REACHABLE_TIMEOUT_MS);
-      expect(cluster.isUp("eeur")).toBe(true);
-    },
-    TEST_TIMEOUT_MS,
-  );
+  test("answers for the others while a region is frozen, and for all of them after the thaw", async () => {
+    cluster.freeze("eeur");
+    expect(cluster.isUp("eeur")).toBe(false);
+    const frozen = await until("the frozen region is missed", () => missing("eeur"), {
+      timeoutMs: REACHABLE_TIMEOUT_MS,
+    });
+    expect(frozen).toEqual(["enam", "weur"]);
+    cluster.thaw("eeur");
+    await untilAllAnswer(cluster, REACHABLE_TIMEOUT_MS);
+    expect(cluster.isUp("eeur")).toBe(true);
+  });
 
   async function missing(region: string): Promise<readonly string[] | undefined> {
     const answering = answeringReplicas(await readStatus(cluster)).map((replica) => replica.region);
@@ -113,20 +91,16 @@ describe("a cluster whose program was killed with -9", () => {
   });
 
   for (const kind of ["local", "regions"]) {
-    test(
-      `leaves no process behind (${kind})`,
-      async () => {
-        dataDir = await mkdtemp(path.join(tmpdir(), "halo-test-"));
-        const fixture = fileURLToPath(new URL("support/hold-cluster.ts", import.meta.url));
-        program = new Command(process.execPath, [fixture, kind, dataDir]);
-        const [line] = await program.untilOutput(/^\{.*\}$/m);
-        ({ pids } = JSON.parse(line) as { pids: readonly number[] });
-        expect(pids.every(isAlive)).toBe(true);
-        process.kill(program.pid, "SIGKILL");
-        await until(`processes ${pids.join(", ")} gone`, () => !pids.some(isAlive), { timeoutMs: 10_000 });
-        expect(pids.filter(isAlive)).toEqual([]);
-      },
-      START_TIMEOUT_MS,
-    );
+    test(`leaves no process behind (${kind})`, async () => {
+      dataDir = await mkdtemp(path.join(tmpdir(), "halo-test-"));
+      const fixture = fileURLToPath(new URL("support/hold-cluster.ts", import.meta.url));
+      program = new Command(process.execPath, [fixture, kind, dataDir]);
+      const [line] = await program.untilOutput(/^\{.*\}$/m);
+      ({ pids } = JSON.parse(line) as { pids: readonly number[] });
+      expect(pids.every(isAlive)).toBe(true);
+      process.kill(program.pid, "SIGKILL");
+      await until(`processes ${pids.join(", ")} gone`, () => !pids.some(isAlive), { timeoutMs: TIMEOUT_MS });
+      expect(pids.filter(isAlive)).toEqual([]);
+    });
   }
 });

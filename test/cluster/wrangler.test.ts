@@ -7,12 +7,9 @@ import path from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { freePort } from "../../tools/local/ports.ts";
 import { newToken } from "../../tools/local/token.ts";
-import { until } from "../../tools/local/until.ts";
 import { TOKEN_VARIABLE } from "../../tools/local/worker-config.ts";
+import { clientOf } from "./support/cluster.ts";
 import { Command } from "./support/command.ts";
-
-const TEST_TIMEOUT_MS = 120_000;
-const ANSWER_TIMEOUT_MS = 30_000;
 
 let directory: string;
 let command: Command | undefined;
@@ -40,41 +37,28 @@ function quietly(): Record<string, string> {
   };
 }
 
-test(
-  "wrangler deploy --dry-run bundles the Worker without a warning",
-  async () => {
-    const outDir = path.join(directory, "bundle");
-    command = wrangler("deploy", "--dry-run", "--outdir", outDir);
-    expect(await command.untilEnd(), command.output).toBe(0);
-    expect(command.output).not.toMatch(/\[(WARNING|ERROR)\]/);
-    // Beside the code, and not in it.
-    expect((await readdir(outDir)).filter((name) => name.endsWith("-console.txt"))).toHaveLength(1);
-  },
-  TEST_TIMEOUT_MS,
-);
+test("wrangler deploy --dry-run bundles the Worker without a warning", async () => {
+  const outDir = path.join(directory, "bundle");
+  command = wrangler("deploy", "--dry-run", "--outdir", outDir);
+  expect(await command.untilEnd(), command.output).toBe(0);
+  expect(command.output).not.toMatch(/\[(WARNING|ERROR)\]/);
+  // Beside the code, and not in it.
+  expect((await readdir(outDir)).filter((name) => name.endsWith("-console.txt"))).toHaveLength(1);
+});
 
-test(
-  "wrangler dev serves the API and the console",
-  async () => {
-    const token = newToken();
-    const port = await freePort();
-    const persistTo = path.join(directory, "state");
-    command = wrangler(
-      "dev",
-      ...["--port", String(port), "--inspector-port", String(await freePort())],
-      ...["--persist-to", persistTo, "--var", `${TOKEN_VARIABLE}:${token}`],
-    );
-    await command.untilOutput(/Ready on/);
-    const url = `http://127.0.0.1:${port}/v1/kv/greeting`;
-    const headers = { Authorization: `Bearer ${token}`, "Content-Type": "text/plain" };
-    await until(
-      "a write is acknowledged",
-      async () => (await fetch(url, { method: "PUT", headers, body: "Hello, Halo" })).ok,
-      { timeoutMs: ANSWER_TIMEOUT_MS },
-    );
-    expect(await (await fetch(url, { headers })).text()).toBe("Hello, Halo");
-    const page = await fetch(`http://127.0.0.1:${port}/console`);
-    expect([page.status, await page.text()]).toEqual([200, expect.stringContaining("console/app.js?v=")]);
-  },
-  TEST_TIMEOUT_MS,
-);
+test("wrangler dev serves the API and the console", async () => {
+  const token = newToken();
+  const port = await freePort();
+  const persistTo = path.join(directory, "state");
+  command = wrangler(
+    "dev",
+    ...["--port", String(port), "--inspector-port", String(await freePort())],
+    ...["--persist-to", persistTo, "--var", `${TOKEN_VARIABLE}:${token}`],
+  );
+  await command.untilOutput(/Ready on/);
+  const halo = clientOf({ url: `http://127.0.0.1:${port}`, token });
+  await halo.set("greeting", "Hello, Halo");
+  expect(await halo.get("greeting")).toBe("Hello, Halo");
+  const page = await fetch(`http://127.0.0.1:${port}/console`);
+  expect([page.status, await page.text()]).toEqual([200, expect.stringContaining("console/app.js?v=")]);
+});

@@ -8,14 +8,21 @@ import {
   clusterChangeSchema,
   clusterViewSchema,
   keyViewSchema,
+  regionsSchema,
   slotsViewSchema,
+  slowLogSchema,
   transferReplySchema,
 } from "../../worker/admin/admin-schemas.ts";
 import { ignore, jsonOf } from "../support/http-api.ts";
 import { deployForEachTest } from "../support/platform/http-api.ts";
 import { readKey } from "../support/platform/object-storage.ts";
 
-const { call, fill, deployed } = deployForEachTest({ HALO_SHARDS: "2", HALO_REPLICAS: "3" });
+const { call, fill, deployed } = deployForEachTest({
+  HALO_SHARDS: "2",
+  HALO_REPLICAS: "3",
+  HALO_SLOW_MS: "1",
+  HALO_READ_REPLICAS: "apac,oc",
+});
 
 const KEYS = Object.fromEntries(Array.from({ length: 40 }, (_, at) => [`admin/${at}`, `value ${at}`]));
 
@@ -129,4 +136,45 @@ test("a pause of background work is stored by the replicas and shown, until it i
   await tell({ paused: false });
   expect((await cluster()).background).toEqual({ paused: false, resumesAt: null });
   expect(storedEnd()).toBeLessThanOrEqual(Date.now());
+});
+
+describe("GET /admin/v1/slow-log", () => {
+  test("merges what this isolate and every replica have", async () => {
+    // With a threshold of 1 ms the first write is slow: it waits for an election.
+    await ignore(await call("PUT", "/v1/kv/a%3Cb%3E", { body: "v", headers: { "Halo-Namespace": "space" } }));
+    const { entries, unanswered } = slowLogSchema.parse(await jsonOf(await call("GET", "/admin/v1/slow-log")));
+    const of = (replica: RegExp) => entries.filter((entry) => entry.key === "a<b>" && replica.test(entry.replica));
+    expect(of(/^edge$/)).toMatchObject([{ operation: "putValue", namespace: "space", status: "201" }]);
+    // A replica that has redirected the write may have been slow too.
+    const applied = of(/:r\d:/).filter(({ status }) => status === "ok");
+    expect(applied).toMatchObject([{ operation: "put", namespace: "space" }]);
+    expect(unanswered).toEqual([]);
+    const ages = entries.map(({ recordedAt }) => recordedAt);
+    expect(ages).toEqual(ages.toSorted((left, right) => right - left));
+    const limited = await jsonOf<{ entries: unknown[] }>(await call("GET", "/admin/v1/slow-log?limit=1"));
+    expect(limited.entries).toHaveLength(1);
+  });
+
+  test("is for administrators, within a limit", async () => {
+    expect(await jsonOf(await call("GET", "/admin/v1/slow-log?limit=1001"), 400)).toMatchObject({
+      type: "/problems/malformed-query",
+    });
+    const wrong = await call("GET", "/admin/v1/slow-log", { headers: { Authorization: "Bearer wrong" } });
+    expect(await jsonOf(wrong, 401)).toMatchObject({ type: "/problems/unauthorized" });
+  });
+});
+
+test("a read replica is listed, active and hibernated, and looking for one creates none", async () => {
+  const { deployment, operator } = deployed();
+  const regions = async () => regionsSchema.parse(await jsonOf(await call("GET", "/admin/v1/regions")));
+  await fill({ k: "1" });
+  expect(await regions()).toMatchObject({ home: "weur", readReplicas: [], unanswered: [] });
+  const reader = deployment.client({ consistency: "eventual" }, "apac");
+  await operator.until("a read replica exists", async () => {
+    await reader.get("k");
+    return (await regions()).readReplicas.length > 0;
+  });
+  expect((await regions()).readReplicas).toMatchObject([{ region: "apac", shards: 1, lag: 0 }]);
+  await operator.untilHibernated();
+  expect((await regions()).readReplicas).toMatchObject([{ region: "apac", shards: 1, lag: null }]);
 });

@@ -8,7 +8,14 @@ import type { RegionCluster } from "../../../tools/local/supervisor.ts";
 import { until } from "../../../tools/local/until.ts";
 import type { History } from "./history.ts";
 import { type Load, pathOf, refusalOf, target } from "./load.ts";
-import { allShards, commitIndexes, leadingMachine, untilCaughtUp, untilNextSuccess, untilSteady } from "./rounds.ts";
+import {
+  allShards,
+  commitIndexes,
+  untilCaughtUp,
+  untilLeadingMachine,
+  untilNextSuccess,
+  untilSteady,
+} from "./rounds.ts";
 
 /**
  * The timeout of a write that must be refused. It exceeds the edge's deadline, so that the refusal comes from the
@@ -29,7 +36,7 @@ export interface MinorityResult {
 export async function runMinority(cluster: RegionCluster, history: History, load: Load): Promise<MinorityResult> {
   await untilSteady(history);
   const status = await readStatus(cluster);
-  const { machine: first } = leadingMachine(status, cluster.machines);
+  const { machine: first } = await untilLeadingMachine(cluster);
   const second = cluster.machines.find((machine) => machine !== first);
   if (second === undefined) throw new Error("a minority needs at least three machines");
   const expected = commitIndexes(status);

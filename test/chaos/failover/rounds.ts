@@ -52,7 +52,7 @@ const BEFORE_SUCCESSES = 30;
 export async function runRound(cluster: RegionCluster, history: History, failure: Failure): Promise<RoundResult> {
   const steadyMs = performance.now();
   await untilSteady(history, BEFORE_SUCCESSES);
-  const { machine, shards } = leadingMachine(await readStatus(cluster), cluster.machines);
+  const { machine, shards } = await untilLeadingMachine(cluster);
   const startMs = performance.now();
   await strike(cluster, machine, failure);
   // A respawned workerd may become leader again, so this failure only requires that writes continue.
@@ -98,8 +98,15 @@ async function strike(cluster: RegionCluster, machine: Machine, failure: Failure
   }
 }
 
+/** Race: on a busy machine, one status may show no leader, because of an election or a late reply. */
+export function untilLeadingMachine(cluster: RegionCluster): Promise<ReturnType<typeof leadingMachine>> {
+  return until("a shard has a leader", async () => leadingMachine(await readStatus(cluster), cluster.machines), {
+    timeoutMs: STEP_TIMEOUT_MS,
+  });
+}
+
 /** Returns the machine that leads the most shards, and these shards. Throws if no shard has a leader. */
-export function leadingMachine(
+function leadingMachine(
   status: ClusterStatus,
   machines: readonly Machine[],
 ): { machine: Machine; shards: readonly number[] } {

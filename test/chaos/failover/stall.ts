@@ -6,7 +6,7 @@ import { injectFault } from "../../../tools/local/platform.ts";
 import { type Endpoint, leaderOf, readStatus } from "../../../tools/local/status.ts";
 import { pause, until } from "../../../tools/local/until.ts";
 import { profileNamed } from "../../../tools/platform/profiles.ts";
-import { startUnder } from "../../support/platform-cluster.ts";
+import { startTemporary } from "../../support/temporary-cluster.ts";
 import { pathOf } from "./load.ts";
 
 /** A PUT and a strong GET leave at this interval, whether or not earlier ones have been answered. */
@@ -39,7 +39,7 @@ export function stallLine({ replicas, requests, failed, slowest_put_ms }: StallF
 }
 
 async function stallLeader(replicas: number, stallMs: number): Promise<StallFigures> {
-  const cluster = await startUnder(profileNamed("paid"), { shards: 1, replicas });
+  const cluster = await startTemporary({ platform: profileNamed("paid"), shards: 1, replicas });
   try {
     const leader = await until(
       "the shard has a leader and a value",

@@ -14,8 +14,8 @@ import { Load } from "../failover/load.ts";
 import {
   allShards,
   commitIndexes,
-  leadingMachine,
   untilCaughtUp,
+  untilLeadingMachine,
   untilNextSuccess,
   untilOtherLeaders,
   untilSteady,
@@ -149,7 +149,7 @@ async function interrupt(
   onStep: (step: string) => void,
 ): Promise<Interruption> {
   const pendingSlots = await countPending(cluster);
-  const { machine, shards } = leadingMachine(await readStatus(cluster), cluster.machines);
+  const { machine, shards } = await untilLeadingMachine(cluster);
   onStep(`killing ${machine}, which leads shards ${shards.join(", ")}, with ${pendingSlots} slots still to move`);
   const killedMs = performance.now();
   await cluster.kill(machine);

@@ -7,20 +7,20 @@ import { copyFile, readFile } from "node:fs/promises";
 import path from "node:path";
 import { createInterface } from "node:readline";
 import { parseEnv, promisify } from "node:util";
-import { Halo, text } from "../../../client/index.ts";
+import { text } from "../../../client/index.ts";
 import { type LocalCluster, startLocal } from "../../../tools/local/local.ts";
 import { freePort, LOOPBACK } from "../../../tools/local/ports.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 import type { Endpoint } from "../../../tools/local/status.ts";
 import { newToken } from "../../../tools/local/token.ts";
 import { CONFIG_FILE, readWorkerConfig } from "../../../tools/local/worker-config.ts";
+import { clientOf, retryingFetch } from "./cluster.ts";
 
 /** The settings that the first container must have. */
 export const MOVED_SETTINGS = {
   HALO_CORS_ORIGINS: "https://app.example.com",
   HALO_NAMESPACES: '{"moved":{"ttlMs":1800000}}',
 };
-const DEADLINE_MS = 60_000;
 
 /** `replace`: replaces the container by an empty one with these variables, and the same port and token. */
 export async function moveOutAndBack(
@@ -28,7 +28,7 @@ export async function moveOutAndBack(
   directory: string,
   replace: (variables: Readonly<Record<string, string>>) => Promise<void>,
 ): Promise<void> {
-  const halo = new Halo({ url: container.url, token: container.token, deadlineMs: DEADLINE_MS });
+  const halo = clientOf(container);
   await halo.set("moved/endless", "a", text);
   await halo.set("moved/hour", "b", text, { ttlMs: 3_600_000, tags: ["tag"], metadata: "mine" });
   await halo.set("moved/stale", "c", text, { ttlMs: 3_600_000, staleWhileRevalidateMs: 60_000 });
@@ -61,7 +61,7 @@ export async function moveOutAndBack(
 
 async function assertArrived(cluster: Endpoint, entries: readonly object[]): Promise<void> {
   assert.deepEqual(await movedEntries(cluster), entries);
-  const halo = new Halo({ url: cluster.url, token: cluster.token, namespace: "moved", deadlineMs: DEADLINE_MS });
+  const halo = clientOf(cluster, { namespace: "moved" });
   await halo.set("new", "gets the lifetime of its namespace", text);
   assert.equal((await halo.head("new"))?.lifetimeMs, 1_800_000);
   const headers = { Origin: MOVED_SETTINGS.HALO_CORS_ORIGINS, "Access-Control-Request-Method": "GET" };
@@ -74,7 +74,7 @@ async function movedEntries({ url, token }: Endpoint): Promise<readonly { readon
   const headers = { Authorization: `Bearer ${token}` };
   let file = "";
   for (let query: string | undefined = ""; query !== undefined; ) {
-    file += await (await fetch(`${url}/admin/v1/export${query}`, { headers })).text();
+    file += await (await retryingFetch(`${url}/admin/v1/export${query}`, { headers })).text();
     const { complete, cursor } = JSON.parse(file.slice(file.trimEnd().lastIndexOf("\n")));
     query = complete ? undefined : `?cursor=${cursor}`;
   }

@@ -9,7 +9,11 @@ export const UPLOADED = "begun, finished";
 
 /** Returns a function that sends the rest of the value, and resolves with the status. */
 export async function beginUpload({ url, token }: Endpoint, key: string): Promise<() => Promise<number | undefined>> {
-  const headers = { Authorization: `Bearer ${token}`, "Content-Length": String(UPLOADED.length) };
+  const headers = {
+    Authorization: `Bearer ${token}`,
+    "Idempotency-Key": crypto.randomUUID(),
+    "Content-Length": String(UPLOADED.length),
+  };
   const upload = request(`${url}/v1/kv/${key}`, { method: "PUT", headers });
   const status = new Promise<number | undefined>((resolve, reject) => {
     upload.on("response", (response) => resolve(response.resume().statusCode)).on("error", reject);

@@ -3,11 +3,12 @@
 import { exports } from "cloudflare:workers";
 import { Halo } from "../../../client/index.ts";
 import type { HaloBinding } from "../../../client/transport.ts";
+import { idempotent, LONG_CLIENT_TIMEOUTS } from "../../support/real-time.ts";
 
 const { HaloEntrypoint } = exports as unknown as { readonly HaloEntrypoint: HaloBinding };
 
 export function connect(namespace: string): Halo {
-  return new Halo({ binding: HaloEntrypoint, namespace });
+  return new Halo({ ...LONG_CLIENT_TIMEOUTS, binding: idempotent(HaloEntrypoint), namespace });
 }
 
 /** Sends `count` requests at once. Returns how many of them got each status. */

@@ -164,7 +164,7 @@ describe("Drizzle on D1", () => {
       const before = selects;
       return [await read(), selects === before];
     };
-    await expect.poll(isCached, { timeout: 20_000, interval: 200 }).toEqual([1, true]);
+    await expect.poll(isCached, { interval: 200 }).toEqual([1, true]);
     expect(errors).toEqual([]);
   });
 
@@ -192,7 +192,7 @@ describe("Drizzle on D1", () => {
     const update = db.update(table).set({ n: 1 }).execute();
     const stored = () => connect("drizzle").scanPage();
     const isCached = async () => (await stored()).items.some(({ tags }) => tags?.includes("drizzle:table:late"));
-    await expect.poll(isCached, { timeout: 20_000 }).toBe(false);
+    await expect.poll(isCached).toBe(false);
     expect(await Promise.all(Array.from({ length: 20 }, read))).toEqual(Array(20).fill(0));
     held.open();
     await update;

@@ -4,7 +4,8 @@ import { reset, SELF } from "cloudflare:test";
 import { SignJWT } from "jose";
 import { afterAll, describe, expect, test } from "vitest";
 import { signUrl } from "../../../client/signing.ts";
-import { call, ignore, jsonOf, type Result } from "./edge.ts";
+import { ignore, jsonOf, type Result } from "../../support/http-api.ts";
+import { call, retryingFetch } from "./edge.ts";
 
 afterAll(async () => {
   await reset();
@@ -38,7 +39,12 @@ describe("a scoped token", () => {
       expect(await statusOf(call("GET", `/v1/scan?prefix=${key}`, { headers }))).toBe(expected(200));
       expect(await statusOf(call("POST", "/v1/purge", { headers, json: { keys: [key] } }))).toBe(expected(200));
     }
-    const operations = ["mine/2", "yours/2"].map((key) => ({ op: "set", key, value: { text: "v" } }));
+    const operations = ["mine/2", "yours/2"].map((key) => ({
+      op: "set",
+      key,
+      idempotencyKey: "once",
+      value: { text: "v" },
+    }));
     const batch = await jsonOf<{ results: Result[] }>(
       await call("POST", "/v1/batch", { headers, json: { operations } }),
     );
@@ -67,19 +73,19 @@ test("a signed token is checked in workerd, and one of another key is not let in
   expect(await statusOf(call("GET", "/v1/kv/jwt/1", { headers: foreign }))).toBe(401);
 });
 
-test("a signed URL writes and reads a key of a namespace, large values too, with no header at all", async () => {
+test("a signed URL writes and reads a key of a namespace, large values too, without a token", async () => {
   const sign = (method: "GET" | "PUT") =>
     signUrl({
       origin: "https://halo.test",
       method,
       key: "files/ä ?.bin",
       namespace: "uploads",
-      expiresAt: new Date(Date.now() + 60_000),
+      expiresAt: new Date(Date.now() + 600_000),
       signingKey: SIGNING_KEY,
     });
   const body = new Uint8Array(2_500_000).fill(7);
-  expect(await statusOf(SELF.fetch(await sign("PUT"), { method: "PUT", body }))).toBe(201);
-  const reply = await SELF.fetch(await sign("GET"));
+  expect(await statusOf(retryingFetch(await sign("PUT"), { method: "PUT", body }))).toBe(201);
+  const reply = await retryingFetch(await sign("GET"), {});
   expect([reply.status, (await reply.arrayBuffer()).byteLength]).toEqual([200, body.length]);
   expect(reply.headers.get("Content-Security-Policy")).toContain("sandbox");
   expect(await statusOf(SELF.fetch(await sign("PUT")))).toBe(401);

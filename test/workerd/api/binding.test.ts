@@ -1,11 +1,12 @@
 // The client keeps its contract over RPC to Halo's entrypoint, and without RPC in the Worker that contains Halo.
 
 import { exports } from "cloudflare:workers";
-import { beforeAll, describe, expect, test, vi } from "vitest";
+import { describe, expect, test } from "vitest";
 import { bytes, Halo } from "../../../client/index.ts";
 import type { HaloBinding } from "../../../client/transport.ts";
 import { embedded } from "../../../worker/index.ts";
 import { contractSuite } from "../../support/client-contract.ts";
+import { idempotent, LONG_CLIENT_TIMEOUTS } from "../../support/real-time.ts";
 
 const { HaloEntrypoint: own } = exports as unknown as {
   readonly HaloEntrypoint: HaloBinding & ((options: { readonly props: object }) => HaloBinding);
@@ -13,18 +14,11 @@ const { HaloEntrypoint: own } = exports as unknown as {
 /** A binding of its own, as another Worker has it. */
 const other = own({ props: {} });
 
-// The test runner loads the code for each new object, which on a busy machine takes longer than a client waits.
-beforeAll(async () => {
-  const halo = new Halo({ binding: other, namespace: "start" });
-  const everyShard = Array.from({ length: 32 }, (_, key) => [String(key), key] as const);
-  await vi.waitFor(() => halo.setMany(everyShard), { timeout: 100_000 });
-});
-
 describe.each([
   ["from another Worker", other, "rpc-"],
   ["embedded", embedded, "own-"],
 ])("%s", (_, binding, prefix) => {
-  const halo = new Halo({ binding });
+  const halo = new Halo({ ...LONG_CLIENT_TIMEOUTS, binding: idempotent(binding) });
   contractSuite(() => ({ halo, pass: (ms) => scheduler.wait(ms) }), { prefix });
 
   test.each(["/admin/v1/topology", "/v1/../admin/v1/topology", "/metrics"])("does not reach %s", async (path) => {
@@ -34,7 +28,7 @@ describe.each([
   test("shares no bytes with its caller", async () => {
     const key = `${prefix}copied`;
     const body = Uint8Array.of(1);
-    const written = binding.request({ method: "PUT", path: `/v1/kv/${key}`, headers: {}, body });
+    const written = idempotent(binding).request({ method: "PUT", path: `/v1/kv/${key}`, headers: {}, body });
     body.fill(2);
     await written;
     for (let read = 0; read < 2; read++) {

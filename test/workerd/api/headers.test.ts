@@ -2,16 +2,15 @@
 
 import { reset } from "cloudflare:test";
 import { afterEach, describe, expect, test } from "vitest";
-import { batch, call, ignore, jsonOf, read } from "./edge.ts";
+import { ignore, jsonOf } from "../../support/http-api.ts";
+import { batch, call, read } from "./edge.ts";
 
 afterEach(async () => {
   await reset();
 });
 
-/** With an idempotency key: the edge repeats what an object that was just started did not answer in time. */
 async function put(key: string, headers: Record<string, string>, body = "v"): Promise<number> {
-  const id = { "Idempotency-Key": crypto.randomUUID() };
-  const reply = await call("PUT", `/v1/kv/${key}`, { body, headers: { ...id, ...headers } });
+  const reply = await call("PUT", `/v1/kv/${key}`, { body, headers });
   await ignore(reply);
   return reply.status;
 }
@@ -25,7 +24,9 @@ describe("a cache tag", () => {
     const set = (key: string) => ({ op: "set", key, value: { text: "v" }, tags: ["", "sHOP"] });
     const write = async () => {
       expect(await put("header", { "Cache-Tag": "Shop,,b" })).toBeLessThan(300);
-      expect(await batch([set("batched")])).toMatchObject([{ version: expect.any(Number) }]);
+      expect(await batch([{ ...set("batched"), idempotencyKey: crypto.randomUUID() }])).toMatchObject([
+        { version: expect.any(Number) },
+      ]);
       await jsonOf(
         await call("POST", "/v1/transactions", { body: `{"then": [${JSON.stringify(set("transacted"))}]}` }),
       );
@@ -50,7 +51,9 @@ describe("metadata", () => {
 
   test("is any text: encoded where a header carries it, itself where JSON does", async () => {
     expect(await put("a", { "Halo-Metadata": field })).toBe(201);
-    expect(await batch([{ op: "set", key: "b", value: { text: "v" }, metadata }])).toMatchObject([{ status: 201 }]);
+    expect(
+      await batch([{ op: "set", key: "b", idempotencyKey: "once", value: { text: "v" }, metadata }]),
+    ).toMatchObject([{ status: 201 }]);
     for (const key of ["a", "b"]) {
       expect((await head(key)).get("Halo-Metadata")).toBe(field);
       const filled = await call("GET", `/v1/kv/${key}`, { headers: { "Halo-Fill": "lease" } });

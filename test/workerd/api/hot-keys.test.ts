@@ -1,9 +1,11 @@
-// Hot keys through the Worker: what NearCache answers, what it must not, and what it takes off the objects. The replicas of this
-// project's configuration call a key hot at a rate that the tests reach in a moment (vitest.config.ts).
+// The near cache with the runtime's Cache API, and with concurrent requests that share a fetch. These tests run with the
+// lowest HALO_HOT_KEY_PER_SECOND, which any machine reaches.
 
 import { reset } from "cloudflare:test";
 import { afterEach, describe, expect, test } from "vitest";
-import { call, ignore } from "./edge.ts";
+import { ignore } from "../../support/http-api.ts";
+import { until } from "../replica/cluster.ts";
+import { call } from "./edge.ts";
 
 afterEach(async () => {
   await reset();
@@ -31,25 +33,22 @@ async function put(key: string, body: string, headers: Record<string, string> = 
 
 const isFromNearCache = ({ servedBy }: Seen) => /, nearCache=[0-9]+$/.test(servedBy);
 
-/** Asks until NearCache answers, which it does once the key is hot. */
+/** Reads until the near cache has a value. Race: it may first keep the miss of a follower that lacks the write. */
 async function heat(key: string, level = "eventual"): Promise<Seen> {
-  for (let asked = 0; asked < 2_000; asked += 20) {
-    const seen = await Promise.all(Array.from({ length: 20 }, () => get(key, level)));
-    const found = seen.find(isFromNearCache);
-    if (found !== undefined) return found;
-  }
-  throw new Error(`${key} did not become hot`);
+  const isHit = (seen: Seen) => isFromNearCache(seen) && seen.status === 200;
+  const readMany = () => Promise.all(Array.from({ length: 20 }, () => get(key, level)));
+  return (await until(readMany, (all) => all.some(isHit))).find(isHit) as Seen;
 }
 
 describe("a hot key", () => {
   test("is answered from NearCache with its level, its age and its provenance", async () => {
-    await put("k", "v", { "Cache-Control": "max-age=60" });
+    await put("k", "v", { "Cache-Control": "max-age=600" });
     const seen = await heat("k");
     expect(seen).toMatchObject({ status: 200, text: "v", level: "eventual" });
     expect(seen.servedBy).toMatch(
       /^shard=\d+, replica=\d+, role=(leader|follower), term=\d+, index=\d+, nearCache=\d+$/,
     );
-    const bounded = await heat("k", "bounded=900");
+    const bounded = await heat("k", "bounded=60000");
     expect(bounded).toMatchObject({ text: "v", level: "bounded" });
   });
 

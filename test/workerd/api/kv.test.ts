@@ -2,21 +2,18 @@
 
 import { env, exports } from "cloudflare:workers";
 import { describe, expect, test } from "vitest";
-import { Halo } from "../../../client/index.ts";
 import { type HaloKVNamespace, haloKV, type KVMigration, migrateKV } from "../../../client/kv/index.ts";
-import type { HaloBinding } from "../../../client/transport.ts";
 import { type Call, outcomeOf } from "../../cluster/support/kv/calls.ts";
+import { connect } from "../adapters/connect.ts";
 
 const MIB = 1_048_576;
 
 const { KV } = env as unknown as { readonly KV: KVNamespace };
-const { HaloEntrypoint, HaloKV } = exports as unknown as {
-  readonly HaloEntrypoint: HaloBinding;
+const { HaloKV } = exports as unknown as {
   readonly HaloKV: (options: { readonly props: object }) => HaloKVNamespace;
 };
 
-const library = <Key extends string>(namespace: string): KVNamespace<Key> =>
-  haloKV(new Halo({ binding: HaloEntrypoint, namespace }));
+const library = <Key extends string>(namespace: string): KVNamespace<Key> => haloKV(connect(namespace));
 const entrypoint = (namespace: string): KVNamespace => HaloKV({ props: { namespace } });
 
 /** Expects the same outcome from KV and from Halo, and returns it. */
@@ -70,14 +67,14 @@ describe.each([
 
 test("a migration reads from a real KV binding until the backfill, and then mirrors a write to it", async () => {
   const background: Promise<unknown>[] = [];
-  const halo = new Halo({ binding: HaloEntrypoint, namespace: "mirrored" });
+  const halo = connect("mirrored");
   const migration: KVMigration = { kv: KV, read: "halo", waitUntil: (promise) => void background.push(promise) };
   const kv = haloKV(halo, migration);
   await KV.put("uncopied", "1");
   expect(await HaloKV({ props: { namespace: "mirrored", kv: "KV", read: "halo" } }).get("uncopied")).toBe("1");
   while ((await migrateKV(halo, migration, { name: "backfill", waitMs: 0 })).pass !== "done");
   expect(await kv.increment("uncopied")).toBe(2);
-  await kv.put("mirrored", new Response("Zoë").body as ReadableStream, { expirationTtl: 60, metadata: { a: 1 } });
+  await kv.put("mirrored", new Response("Zoë").body as ReadableStream, { expirationTtl: 600, metadata: { a: 1 } });
   await Promise.all(background);
   expect(await KV.getWithMetadata("mirrored")).toMatchObject({ value: "Zoë", metadata: { a: 1 } });
 });

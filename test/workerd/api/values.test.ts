@@ -2,7 +2,8 @@
 
 import { reset } from "cloudflare:test";
 import { afterEach, describe, expect, test } from "vitest";
-import { call, ignore, jsonOf, read, untilStarted } from "./edge.ts";
+import { ignore, jsonOf } from "../../support/http-api.ts";
+import { call, read } from "./edge.ts";
 
 const MIB = 1024 * 1024;
 
@@ -23,8 +24,6 @@ async function digest(bytes: ArrayBuffer | Uint8Array<ArrayBuffer>): Promise<str
 
 describe("a value of 16 MiB", () => {
   test("is streamed in and out, whole and in parts", async () => {
-    // On a busy machine, the start of the objects would use up the request's deadline.
-    await untilStarted();
     const value = pattern(16 * MIB);
     const written = await call("PUT", "/v1/kv/large", { body: value, headers: { "Content-Type": "video/mp4" } });
     expect(written.status).toBe(201);

@@ -1,6 +1,5 @@
-// The deployed Worker as the tests see it: its HTTP interface, and the objects behind it.
+// The objects behind the Worker under test.
 
-import { SELF } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import type { ReplicaObject } from "../../../durable/object/replica-object.ts";
 import { pack, unpack } from "../../../durable/wire/codec.ts";
@@ -16,8 +15,8 @@ import { buildTopology } from "../../../routing/topology/topology.ts";
 import { type ShardView, TopologyView } from "../../../routing/topology/topology-view.ts";
 import { clusterOf } from "../../../settings/cluster.ts";
 import { objectSettings } from "../../../settings/read.ts";
-
-export const TOKEN = "token-of-the-tests";
+import { TIMEOUT_MS } from "../../support/real-time.ts";
+import { call } from "../api/edge.ts";
 
 export function topologyView(): TopologyView {
   const config = clusterOf(objectSettings(env));
@@ -52,31 +51,17 @@ export async function readFrom(name: string, read: ReadRequest): Promise<ReadRep
   return unpack(await stubOf(name).ask("read", pack(read)));
 }
 
-export function request(method: string, key: string, init: { headers?: Record<string, string>; body?: BodyInit } = {}) {
-  return SELF.fetch(`https://halo.test/v1/kv/${key}`, {
-    method,
-    headers: { Authorization: `Bearer ${TOKEN}`, ...init.headers },
-    body: init.body ?? null,
-  });
-}
-
-export async function put(key: string, body: BodyInit, headers: Record<string, string> = {}): Promise<Response> {
-  return request("PUT", key, { body, headers });
-}
-
-export async function text(key: string, consistency = "strong"): Promise<string | number> {
-  const response = await request("GET", key, { headers: { "Halo-Consistency": consistency } });
-  const body = await response.text();
-  return response.ok ? body : response.status;
-}
-
 /** Asks until the answer is the awaited one; a bounded number of times, each after a turn of the event loop. */
 export async function until<T>(ask: () => Promise<T>, isAwaited: (answer: T) => boolean): Promise<T> {
-  const deadlineMs = Date.now() + 20_000;
+  const deadlineMs = Date.now() + TIMEOUT_MS;
   for (;;) {
     const answer = await ask();
     if (isAwaited(answer)) return answer;
     if (Date.now() > deadlineMs) throw new Error(`still waiting; the last answer was ${JSON.stringify(answer)}`);
     await scheduler.wait(10);
   }
+}
+
+export function put(key: string, body: BodyInit, headers: Record<string, string> = {}): Promise<Response> {
+  return call("PUT", `/v1/kv/${key}`, { body, headers });
 }

@@ -18,7 +18,11 @@ afterEach(async () => {
 
 function read() {
   const request = { v: PROTOCOL_VERSION, to: name, epoch: 0, slot: slotOf(KEY), key: KEY, level: "eventual" } as const;
-  return readFrom(name, request);
+  // It refuses a read if its leader answers late, and an edge would then retry.
+  return until(
+    () => readFrom(name, request),
+    ({ status }) => status === "ok",
+  );
 }
 
 const entryOf = (value: string) => ({ value: new TextEncoder().encode(value) });

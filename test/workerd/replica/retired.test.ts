@@ -11,7 +11,8 @@ import { slotOf } from "../../../routing/slots.ts";
 import { changedTopology } from "../../../routing/topology/topology-change.ts";
 import { healthCheck } from "../../../worker/health-check/health-check.ts";
 import { healthCheckPorts } from "../../../worker/health-check/ports.ts";
-import { put, readFrom, shardOf, stubOf, text, until } from "./cluster.ts";
+import { read } from "../api/edge.ts";
+import { put, readFrom, shardOf, stubOf, until } from "./cluster.ts";
 
 const bindings = env as unknown as { readonly HALO_CLUSTER: string };
 const directory = createDirectoryClient(env, bindings.HALO_CLUSTER);
@@ -54,8 +55,8 @@ test("a replaced voter is wiped, and never starts again", async () => {
   );
   await evictAllDurableObjects();
   expect(await failureOf(stubOf(name).ping(name))).toMatch(/was removed/);
-  const read = { v: PROTOCOL_VERSION, to: name, epoch: 0, slot: slotOf(key), key, level: "eventual" } as const;
-  expect(await readFrom(name, read)).toMatchObject({ status: "wrong_owner" });
+  const request = { v: PROTOCOL_VERSION, to: name, epoch: 0, slot: slotOf(key), key, level: "eventual" } as const;
+  expect(await readFrom(name, request)).toMatchObject({ status: "wrong_owner" });
   expect(await stored(name)).toEqual({ keys: KEPT, tables: [] });
-  expect(await text(key)).toBe("kept");
+  expect(await read(key)).toBe("kept");
 });

@@ -2,6 +2,7 @@
 
 import { bytes, Halo, type HaloError } from "../../../../client/index.ts";
 import type { HaloEntrypoint } from "../../../../worker/index.ts";
+import { LONG_CLIENT_TIMEOUTS } from "../../../support/real-time.ts";
 
 interface Env {
   readonly HALO: Service<typeof HaloEntrypoint>;
@@ -9,7 +10,7 @@ interface Env {
 
 export default {
   async fetch(request, env) {
-    const halo = new Halo({ binding: env.HALO, retry: { attemptsMax: 1 } });
+    const halo = new Halo({ ...LONG_CLIENT_TIMEOUTS, binding: env.HALO, retry: { attemptsMax: 1 } });
     if (new URL(request.url).pathname === "/raw") {
       const paths = [
         "https://elsewhere/",

@@ -2,10 +2,11 @@
 
 import { Halo } from "../../../../client/index.ts";
 import { embedded } from "../../../../worker/index.ts";
+import { LONG_CLIENT_TIMEOUTS } from "../../../support/real-time.ts";
 
 export { HaloDirectory, HaloEntrypoint, HaloReplica } from "../../../../worker/index.ts";
 
-const halo = new Halo({ binding: embedded, retry: { attemptsMax: 1 } });
+const halo = new Halo({ ...LONG_CLIENT_TIMEOUTS, binding: embedded, retry: { attemptsMax: 1 } });
 
 export default {
   async fetch(request, _env, ctx) {

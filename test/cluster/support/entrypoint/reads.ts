@@ -2,12 +2,13 @@
 
 import { Halo } from "../../../../client/index.ts";
 import type { BindingOptions } from "../../../../client/options.ts";
+import { LONG_CLIENT_TIMEOUTS } from "../../../support/real-time.ts";
 
 /** Enough calls for an edge to learn that its region has a read replica, and to ask it. */
 const READS = 5;
 
 export async function callOften(binding: BindingOptions["binding"]): Promise<number> {
-  const halo = new Halo({ binding, consistency: "eventual" });
+  const halo = new Halo({ ...LONG_CLIENT_TIMEOUTS, binding, consistency: "eventual" });
   await halo.set("k", 1);
   for (let read = 0; read < READS; read += 1) await halo.get("k");
   return 1 + READS;

@@ -5,6 +5,7 @@ import { Halo } from "../../../../client/index.ts";
 import { haloKV } from "../../../../client/kv/index.ts";
 import type { HaloBinding } from "../../../../client/transport.ts";
 import { SeededRandom } from "../../../../tools/load/seeded-random.ts";
+import { LONG_CLIENT_TIMEOUTS } from "../../../support/real-time.ts";
 import { callsWithAnyArguments, type DescribedCall } from "./any-arguments.ts";
 import { outcomeOf, randomCall } from "./calls.ts";
 import { withRareReplies } from "./rare-replies.ts";
@@ -65,7 +66,10 @@ export default {
       ["HaloKV", HaloKV({ props: read ? { kv: "REPLACED", read } : {} })],
     ];
     if (read === undefined)
-      ways.push(["haloKV", haloKV(new Halo({ binding: withRareReplies(HaloEntrypoint, random) }))]);
+      ways.push([
+        "haloKV",
+        haloKV(new Halo({ ...LONG_CLIENT_TIMEOUTS, binding: withRareReplies(HaloEntrypoint, random) })),
+      ]);
     const [differences, errors]: [string[], string[]] = [[], []];
     for (const call of run.args === "any" ? callsWithAnyArguments(run.first, run.count) : usualCalls(random, run)) {
       const [way, halo] = ways[random.below(ways.length)] as [string, KVNamespace];

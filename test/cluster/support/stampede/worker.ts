@@ -2,6 +2,7 @@
 
 import { Halo, text } from "../../../../client/index.ts";
 import type { HaloEntrypoint } from "../../../../worker/index.ts";
+import { LONG_CLIENT_TIMEOUTS } from "../../../support/real-time.ts";
 
 interface Env {
   readonly HALO: Service<typeof HaloEntrypoint>;
@@ -12,14 +13,10 @@ export default {
     const { searchParams } = new URL(request.url);
     const origin = searchParams.get("origin") ?? "";
     const key = searchParams.get("key") ?? "";
-    const halo = new Halo({ binding: env.HALO });
+    const halo = new Halo({ ...LONG_CLIENT_TIMEOUTS, binding: env.HALO });
     const load = async ({ signal }: { readonly signal: AbortSignal }) => (await fetch(origin, { signal })).text();
     const { value, source } = await halo.getOrSetEntry(key, load, text, {
-      waitMs: 30_000,
-      leaseMs: 60_000,
       onWaitTimeout: "throw",
-      // On a busy machine, the burst delays replies by seconds.
-      fallbackAfterMs: 30_000,
       waitUntil: (refresh) => context.waitUntil(refresh),
     });
     return new Response(value, { headers: { "X-Source": source } });
