@@ -18,7 +18,6 @@ const USED = ["weur", "enam", "oc"] as const;
 const HOUR_MS = 3_600_000;
 const inHome = (home: string) => ({ headers: { "Halo-Home": home } });
 
-
 function withNames(work: (cluster: Cluster) => Promise<void>, variables = {}) {
   return withCluster({ ...FOUR_HOMES, ...variables }, async (cluster) => {
     await writeNames(cluster, ["oc", "weur", "enam"]);

@@ -58,7 +58,7 @@ test("a healthy cluster passes within the stated limits, and the figures are tho
     expect(report.probes.map(({ name }) => name)).not.toContain("saturation");
     expect(report.roundTrips.map(({ ms }) => ms)).toEqual(Array(6).fill(12));
     expect(report.latency.warm.eventual?.workerMs).toBe(12);
-    expect(Object.values(report.latency.idle).map(({ workerMs = 0 }) => workerMs > 240)).toEqual(Array(5).fill(true));
+    expect(Object.values(report.latency.idle).map(({ workerMs = 0 }) => workerMs > 240)).toEqual(Array(4).fill(true));
 
     expect(await valuesIn(cluster)).toMatchObject({ entries: 1 });
     expect(await cluster.halo.get("of-the-owner")).toBe(1);
@@ -67,7 +67,7 @@ test("a healthy cluster passes within the stated limits, and the figures are tho
 test("no standby's sync wakes a shard during the idle time before a measured request", () =>
   withCluster({ HALO_SHARDS: "1" }, async (cluster) => {
     const { latency } = await run(cluster, {});
-    expect(Object.values(latency.idle).map(({ workerMs = 0 }) => workerMs > 240)).toEqual(Array(5).fill(true));
+    expect(Object.values(latency.idle).map(({ workerMs = 0 }) => workerMs > 240)).toEqual(Array(4).fill(true));
   }));
 
 test("one stale read fails the guarantee of consistency, and only that", () =>

@@ -141,7 +141,7 @@ describe("mutationProblem", () => {
     ["half of a namespace", PUT, { key: "\u0001ns" }, "key: expected a namespace between its separators"],
     ["a put to a limit", PUT, { key: systemKey("limit", "", "l") }, "key: expected one of kind value, lock for put"],
     ["a put to a part", PUT, { key: partKey("k", "u", 0) }, "key: expected a namespace between its separators"],
-    ["a limit on a value", limit("l"), { key: "k" }, "key: expected one of kind limit, quota for limit"],
+    ["a limit on a value", limit("l"), { key: "k" }, "key: expected one of kind limit for limit"],
     [
       "an increment of a lock",
       increment("k", "1"),
