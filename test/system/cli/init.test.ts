@@ -294,7 +294,7 @@ describe("--beside", () => {
     expect(status, stdout).toBe(EXIT.ok);
     expect(parseJsonc(await read("halo/wrangler.jsonc"))).toMatchObject({
       name: "app-halo",
-      main: "../../unit/node_modules/halo-cache/dist/worker.js",
+      main: "../node_modules/halo-cache/dist/worker.js",
       exports: { HaloReplica: { storage: "sqlite" }, HaloDirectory: { storage: "sqlite" } },
       vars: { HALO_REPLICAS: "1" },
     });
