@@ -82,7 +82,7 @@ describe("init --replace-kv", () => {
     for (const name of ["SESSIONS", "OTHER"]) await project.init("--beside", "--replace-kv", name);
     expect(JSON.parse(await project.read("wrangler.jsonc")).services).toContainEqual(serviceOf("app-halo"));
     expect(JSON.parse(await project.read("halo/wrangler.jsonc"))).toMatchObject({
-      main: "../../unit/node_modules/halo-cache/dist/kv-worker.js",
+      main: "../node_modules/halo-cache/dist/kv-worker.js",
       kv_namespaces: [RENAMED[1], { binding: "OTHER_KV", id: "1" }],
     });
   });
