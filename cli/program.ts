@@ -11,7 +11,7 @@ import { addInit } from "./commands/init.ts";
 import { addKeyCommands } from "./commands/keys.ts";
 import { addKVCommands } from "./commands/kv.ts";
 import { addRecover } from "./commands/recover.ts";
-import { addRepair } from "./commands/repair.ts";
+import { addShardRepair } from "./commands/repair.ts";
 import { addSelftest } from "./commands/selftest.ts";
 import { addSlowLog } from "./commands/slow-log.ts";
 import { addStatus } from "./commands/status.ts";
@@ -30,7 +30,7 @@ const COMMANDS: readonly Add[] = [
   addValueCommands,
   addResize,
   addReplicaCommands,
-  addRepair,
+  addShardRepair,
   addHomeCommands,
   addRecover,
   addKeyCommands,

@@ -316,5 +316,5 @@ function releaseCall(name: string, token: number): Call {
 }
 
 function lost(): HaloLockLostError {
-  return new HaloLockLostError({ slug: "lock-lost", detail: "the lease is over" });
+  return new HaloLockLostError({ slug: "lock-lost", detail: "the lock lease is over" });
 }

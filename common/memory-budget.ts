@@ -7,7 +7,7 @@
 // each caller leaves memory for the next one.
 //
 // Race: when a client disconnects, the runtime may drop its request without running any of its continuations. So bytes
-// are held under a lease, which expires unless it is renewed.
+// are held under a reservation, which expires unless it is renewed.
 
 /** The most bytes that all requests of an isolate hold together. */
 export const MEMORY_BYTES_MAX = 36 * 1024 * 1024;
@@ -24,18 +24,18 @@ export const WAITING_OF_CALLER_MAX = 512;
 export const WAITING_MAX = 2_048;
 /** How long a refusal counts as contention. */
 const CONTENTION_MS = 1_500;
-/** The shortest time between two searches for expired leases. */
+/** The shortest time between two searches for expired reservations. */
 const EXPIRY_INTERVAL_MS = 100;
 
 /** The caller for all cached responses: the visitors of the proxy have one share together. */
 export const RESPONSES_CALLER = "(responses)";
 
-export interface Lease {
+export interface MemoryReservation {
   /** Names the holder of the share, such as the id of a token. */
   readonly caller: string;
-  /** The lease expires this long after its last change or renewal. */
+  /** The reservation expires this long after its last change or renewal. */
   readonly durationMs: number;
-  /** Called when the lease has expired. It runs in another request, so it may only drop references. */
+  /** Called when the reservation has expired. It runs in another request, so it may only drop references. */
   readonly onExpired?: (() => void) | undefined;
 }
 
@@ -49,8 +49,8 @@ const NO_USAGE: Readonly<Usage> = { bytes: 0, waiting: 0 };
 export class MemoryBudget {
   readonly #now: () => number;
   readonly #bytesMax: number;
-  readonly #leases = new Map<Lease, Readonly<Usage> & { readonly untilMs: number }>();
-  /** Has only callers with a lease. */
+  readonly #reservations = new Map<MemoryReservation, Readonly<Usage> & { readonly untilMs: number }>();
+  /** Has only callers with a reservation. */
   readonly #callers = new Map<string, Usage>();
   readonly #total: Usage = { bytes: 0, waiting: 0 };
   /** Of the callers that were recently refused, the one that held the fewest bytes. */
@@ -62,97 +62,105 @@ export class MemoryBudget {
     this.#bytesMax = bytesMax;
   }
 
-  /** The bytes of all leases, including those that have expired since the last refusal. */
+  /** The bytes of all reservations, including those that have expired since the last refusal. */
   get bytes(): number {
     return this.#total.bytes;
   }
 
-  /** Sets the bytes of the lease, if the caller's share allows it. Shrinking always succeeds. */
-  tryResize(lease: Lease, bytes: number, hasPriority = false): boolean {
+  /** Sets the bytes of the reservation, if the caller's share allows it. Shrinking always succeeds. */
+  tryResize(reservation: MemoryReservation, bytes: number, hasPriority = false): boolean {
     const factor = hasPriority ? PRIORITY_SHARE_FACTOR : SHARE_FACTOR;
-    if (this.#fits(lease, bytes, factor) || (this.#expireLeases() && this.#fits(lease, bytes, factor))) {
-      this.resize(lease, bytes);
+    if (
+      this.#fits(reservation, bytes, factor) ||
+      (this.#expireReservations() && this.#fits(reservation, bytes, factor))
+    ) {
+      this.resize(reservation, bytes);
       return true;
     }
-    const [callerBytes, nowMs] = [this.#usageOf(lease).bytes, this.#now()];
+    const [callerBytes, nowMs] = [this.#usageOf(reservation).bytes, this.#now()];
     if (nowMs >= this.#contention.untilMs || callerBytes <= this.#contention.callerBytes)
-      this.#contention = { caller: lease.caller, callerBytes, untilMs: nowMs + CONTENTION_MS };
+      this.#contention = { caller: reservation.caller, callerBytes, untilMs: nowMs + CONTENTION_MS };
     return false;
   }
 
-  /** Sets the bytes of the lease whatever the share, and renews it. 0 ends the lease. */
-  resize(lease: Lease, bytes: number): void {
-    this.#record(lease, { bytes, waiting: 0 });
+  /** Sets the bytes of the reservation whatever the share, and renews it. 0 ends the reservation. */
+  resize(reservation: MemoryReservation, bytes: number): void {
+    this.#record(reservation, { bytes, waiting: 0 });
   }
 
   /** Like `resize`, for bytes that are in memory already. Returns whether the caller is within its share. */
-  hold(lease: Lease, bytes: number): boolean {
-    this.#expireLeases();
-    this.resize(lease, bytes);
-    return this.#usageOf(lease).bytes <= SHARE_FACTOR * (this.#bytesMax - this.#total.bytes);
+  hold(reservation: MemoryReservation, bytes: number): boolean {
+    this.#expireReservations();
+    this.resize(reservation, bytes);
+    return this.#usageOf(reservation).bytes <= SHARE_FACTOR * (this.#bytesMax - this.#total.bytes);
   }
 
-  /** Counts the lease as waiting until its next resize, and renews it. False: too many requests wait. */
-  tryWait(lease: Lease): boolean {
-    const { bytes, waiting } = this.#leases.get(lease) ?? NO_USAGE;
-    const isFull = this.#total.waiting >= WAITING_MAX || this.#usageOf(lease).waiting >= WAITING_OF_CALLER_MAX;
+  /** Counts the reservation as waiting until its next resize, and renews it. False: too many requests wait. */
+  tryWait(reservation: MemoryReservation): boolean {
+    const { bytes, waiting } = this.#reservations.get(reservation) ?? NO_USAGE;
+    const isFull = this.#total.waiting >= WAITING_MAX || this.#usageOf(reservation).waiting >= WAITING_OF_CALLER_MAX;
     if (waiting === 0 && isFull) return false;
-    this.#record(lease, { bytes, waiting: 1 });
+    this.#record(reservation, { bytes, waiting: 1 });
     return true;
   }
 
-  /** The bytes that the lease may take without needing them: a quarter of what the caller has left of half its share. */
-  spareBytes(lease: Lease): number {
-    const [own, free] = [this.#usageOf(lease).bytes, this.#bytesMax - this.#total.bytes];
+  /**
+   * The bytes that the reservation may take without needing them: a quarter of what the caller has left of half its
+   * share.
+   */
+  spareBytes(reservation: MemoryReservation): number {
+    const [own, free] = [this.#usageOf(reservation).bytes, this.#bytesMax - this.#total.bytes];
     const share = ((own + free) * SHARE_FACTOR) / (SHARE_FACTOR + 1);
     return Math.max(0, Math.floor((share / 2 - own) / 4));
   }
 
-  /** Whether the caller of this lease has just been refused, or another that holds no more than it does. */
-  isContended(lease: Lease): boolean {
+  /** Whether the caller of this reservation has just been refused, or another that holds no more than it does. */
+  isContended(reservation: MemoryReservation): boolean {
     const { caller, callerBytes, untilMs } = this.#contention;
-    if (!this.#leases.has(lease) || this.#now() >= untilMs) return false;
-    return lease.caller === caller || this.#usageOf(lease).bytes >= callerBytes;
+    if (!this.#reservations.has(reservation) || this.#now() >= untilMs) return false;
+    return reservation.caller === caller || this.#usageOf(reservation).bytes >= callerBytes;
   }
 
-  #usageOf({ caller }: Lease): Readonly<Usage> {
+  #usageOf({ caller }: MemoryReservation): Readonly<Usage> {
     return this.#callers.get(caller) ?? NO_USAGE;
   }
 
-  #fits(lease: Lease, bytes: number, factor: number): boolean {
-    const added = bytes - (this.#leases.get(lease)?.bytes ?? 0);
-    return added <= 0 || this.#usageOf(lease).bytes + added <= factor * (this.#bytesMax - this.#total.bytes - added);
+  #fits(reservation: MemoryReservation, bytes: number, factor: number): boolean {
+    const added = bytes - (this.#reservations.get(reservation)?.bytes ?? 0);
+    return (
+      added <= 0 || this.#usageOf(reservation).bytes + added <= factor * (this.#bytesMax - this.#total.bytes - added)
+    );
   }
 
-  #record(lease: Lease, next: Usage): void {
-    const before = this.#leases.get(lease) ?? NO_USAGE;
-    const caller = this.#callers.get(lease.caller) ?? { bytes: 0, waiting: 0 };
+  #record(reservation: MemoryReservation, next: Usage): void {
+    const before = this.#reservations.get(reservation) ?? NO_USAGE;
+    const caller = this.#callers.get(reservation.caller) ?? { bytes: 0, waiting: 0 };
     for (const usage of [caller, this.#total]) {
       usage.bytes += next.bytes - before.bytes;
       usage.waiting += next.waiting - before.waiting;
     }
-    if (caller.bytes + caller.waiting === 0) this.#callers.delete(lease.caller);
-    else this.#callers.set(lease.caller, caller);
-    if (next.bytes + next.waiting === 0) this.#leases.delete(lease);
-    else this.#leases.set(lease, { ...next, untilMs: this.#now() + lease.durationMs });
+    if (caller.bytes + caller.waiting === 0) this.#callers.delete(reservation.caller);
+    else this.#callers.set(reservation.caller, caller);
+    if (next.bytes + next.waiting === 0) this.#reservations.delete(reservation);
+    else this.#reservations.set(reservation, { ...next, untilMs: this.#now() + reservation.durationMs });
   }
 
-  /** Ends the expired leases. Returns whether there were any. */
-  #expireLeases(): boolean {
-    const [nowMs, count] = [this.#now(), this.#leases.size];
+  /** Ends the expired reservations. Returns whether there were any. */
+  #expireReservations(): boolean {
+    const [nowMs, count] = [this.#now(), this.#reservations.size];
     if (Math.abs(nowMs - this.#expiredMs) < EXPIRY_INTERVAL_MS) return false;
     this.#expiredMs = nowMs;
-    for (const [lease, { untilMs }] of this.#leases) {
+    for (const [reservation, { untilMs }] of this.#reservations) {
       if (nowMs < untilMs) continue;
-      this.resize(lease, 0);
-      lease.onExpired?.();
+      this.resize(reservation, 0);
+      reservation.onExpired?.();
     }
-    return this.#leases.size < count;
+    return this.#reservations.size < count;
   }
 }
 
-/** The time for leases. They outlive requests and objects, so they cannot use the timers of one. */
-export const leaseClock = (): number => Date.now();
+/** The time for reservations. They outlive requests and objects, so they cannot use the timers of one. */
+export const reservationClock = (): number => Date.now();
 
 /** The budget of this isolate. The edge shares it with the response cache and the KV streams of clients in the same Worker. */
-export const isolateBudget = /* @__PURE__ */ new MemoryBudget(leaseClock);
+export const isolateBudget = /* @__PURE__ */ new MemoryBudget(reservationClock);

@@ -58,7 +58,7 @@ export function forgetfulStorage(member: string): ReplicaStorage {
     headsAfter: () => [],
     index: () => [],
     shardMetadata: () => [],
-    condemn: unused,
+    markDamaged: unused,
     stageRows: unused,
     saveCheckpoint: unused,
     compact: unused,

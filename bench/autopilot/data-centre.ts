@@ -1,6 +1,6 @@
 // The largest data centre is lost, with every object in it, which may include the Directory. Where objects run is drawn,
-// so the scenario has many clusters. It counts the requests of the first minute, long before any repair, without retries
-// of the client and without the Cache API.
+// so the scenario has many clusters. It counts the requests of the first minute, long before any replica replacement,
+// without retries of the client and without the Cache API.
 
 import { limitCapacity } from "../../test/support/platform/capacity.ts";
 import { DataCentres } from "../../test/support/platform/data-centres.ts";

@@ -33,7 +33,10 @@ interface Run {
 
 const MODERATE: Rates = { gets: 20, puts: 5 };
 const LIGHT: Rates = { gets: 1, puts: 1 };
-/** The fault finds a shard awake with a lease, quiescent or hibernated. Each state has its own way to a new leader. */
+/**
+ * The fault finds a shard awake with a leader lease, quiescent or hibernated. Each state has its own way to a new
+ * leader.
+ */
 const MINUTE: Run = {
   clusters: 6,
   before: TRAFFIC.busy,

@@ -1,4 +1,4 @@
-// `halo-cache doctor`: checks everything, and says how to repair what is wrong. It changes no data.
+// `halo-cache doctor`: checks everything, and says how to fix what is wrong. It changes no data.
 
 import type { Command } from "commander";
 import type { DoctorOptions } from "../doctor/doctor.ts";

@@ -23,7 +23,7 @@ const QUESTIONS = {
 };
 const SOURCES = { standby: "from its standby", replica: "from its readable data", none: "empty" };
 
-export function addRepair(program: Command, start: Start): void {
+export function addShardRepair(program: Command, start: Start): void {
   program
     .command("repair <shard>")
     .description("revive a shard whose replicas are all damaged, from its standby or its readable data")
@@ -33,13 +33,13 @@ export function addRepair(program: Command, start: Start): void {
 }
 
 async function repair(session: Session, shardText: string, options: RepairOptions): Promise<void> {
-  const { repairReplySchema } = await import("../../worker/admin/repair-schemas.ts");
+  const { shardRepairReplySchema } = await import("../../worker/admin/shard-repair-schemas.ts");
   const { out, signal } = session;
   const shard = parseNumber(shardText);
   const accept = options.discardAll === true ? "everything" : options.acceptLoss === true ? "unreadable" : "nothing";
   await session.confirm(`Repair shard ${shard}? It is unavailable meanwhile. ${QUESTIONS[accept]}`);
   const admin = await session.admin();
-  const reply = await admin.post(`/admin/v1/shards/${shard}/repair`, { accept }, repairReplySchema, {
+  const reply = await admin.post(`/admin/v1/shards/${shard}/repair`, { accept }, shardRepairReplySchema, {
     signal,
     waitMs: REPAIR_WAIT_MS,
   });

@@ -1,4 +1,4 @@
-// Drives a backfill, a repair or a reconciliation step by step, and shows its progress and its result.
+// Drives a backfill, a migration repair or a reconciliation step by step, and shows its progress and its result.
 
 import { setTimeout as pause, setImmediate as yieldToEvents } from "node:timers/promises";
 import type { KVJob, KVProgress } from "../../client/kv/jobs.ts";

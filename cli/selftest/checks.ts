@@ -47,11 +47,11 @@ export async function checkAccess(connection: Connection, namespace: string): Pr
   const owner = connection.client(namespace);
   await owner.set("private", "v", text);
   for (const options of [{ fetch: withoutToken }, { token: crypto.randomUUID() }]) {
-    const stranger = connection.client(namespace, options);
-    await expect(stranger.get("private", text)).rejects.toThrow(HaloUnauthorizedError);
-    await expect(stranger.set("private", "w", text)).rejects.toThrow(HaloUnauthorizedError);
-    await expect(stranger.count()).rejects.toThrow(HaloUnauthorizedError);
-    await expect(stranger.purge({ all: true })).rejects.toThrow(HaloUnauthorizedError);
+    const unauthorized = connection.client(namespace, options);
+    await expect(unauthorized.get("private", text)).rejects.toThrow(HaloUnauthorizedError);
+    await expect(unauthorized.set("private", "w", text)).rejects.toThrow(HaloUnauthorizedError);
+    await expect(unauthorized.count()).rejects.toThrow(HaloUnauthorizedError);
+    await expect(unauthorized.purge({ all: true })).rejects.toThrow(HaloUnauthorizedError);
   }
   expect(await owner.get("private", text)).toBe("v");
   return outcomeOf([], "reads, writes, scans and purges were refused with no token and with a wrong one");

@@ -34,7 +34,7 @@ export interface Segment {
   readonly stopped: string | undefined;
 }
 
-export interface Survey {
+export interface SegmentScan {
   /** The homes that a file of several homes must have, in its order. Absent: it is the export of one. */
   readonly homes?: readonly Home[] | undefined;
   /** The valid segments from the start of the file up to the first fault. */
@@ -74,7 +74,7 @@ export function sourceOf({ cluster, namespace }: Pick<Segment, "cluster" | "name
 }
 
 /** Checks the whole file. Calls `onBytes` with the number of bytes read so far. */
-export async function surveySegments(file: Blob, onBytes: (bytes: number) => void = () => {}): Promise<Survey> {
+export async function scanSegments(file: Blob, onBytes: (bytes: number) => void = () => {}): Promise<SegmentScan> {
   const reader = new SegmentReader();
   for await (const line of linesOf(file.stream(), LINE_BYTES_MAX)) {
     const fault = await reader.take(line);
@@ -89,7 +89,7 @@ export async function surveySegments(file: Blob, onBytes: (bytes: number) => voi
 /**
  * Checks the reply to a request for the segment at `cursor`. Returns the segment, or why the caller has to ask again.
  */
-export function receivedSegment({ segments: [segment], fault }: Survey, cursor: string | null): Segment | string {
+export function receivedSegment({ segments: [segment], fault }: SegmentScan, cursor: string | null): Segment | string {
   if (fault !== undefined || segment === undefined) return fault ?? "the reply is empty";
   if (segment.begins !== cursor) return "the response does not start at the requested cursor";
   // If the segment made no progress, it counts as a failure. The caller would otherwise ask for the same segment for

@@ -18,8 +18,8 @@ import {
   positionAfter,
   receivedSegment,
   type Segment,
+  scanSegments,
   sourceOf,
-  surveySegments,
 } from "../shared/segments.ts";
 import { printable } from "../terminal/escape.ts";
 import { Progress } from "../terminal/progress.ts";
@@ -98,13 +98,13 @@ interface Begun {
 /** Returns the earlier export in the file. Undefined: there is nothing to continue. */
 async function resumed(session: Session, file: string, { resume }: ExportOptions): Promise<Begun | undefined> {
   if (resume !== true || !existsSync(file)) return undefined;
-  const survey = await surveySegments(await openAsBlob(file));
-  const [first] = survey.segments;
+  const scan = await scanSegments(await openAsBlob(file));
+  const [first] = scan.segments;
   if (first === undefined) return undefined;
-  const homes = survey.homes ?? (first.home === undefined ? [] : [first.home]);
+  const homes = scan.homes ?? (first.home === undefined ? [] : [first.home]);
   if (session.home !== undefined && homes.join() !== session.home)
     throw usageError(`${file} is an export of ${homes.join(", ") || "the main home"}: remove --home to continue it`);
-  return { homes, segments: [...survey.segments] };
+  return { homes, segments: [...scan.segments] };
 }
 
 /** Chooses the homes, and creates the file or empties it. */
@@ -172,7 +172,7 @@ async function nextSegment(
     if (isFinal || isDiskError(error)) throw error;
     return messageOf(error);
   }
-  const segment = receivedSegment(await surveySegments((await openAsBlob(file)).slice(start)), cursor);
+  const segment = receivedSegment(await scanSegments((await openAsBlob(file)).slice(start)), cursor);
   return typeof segment === "string" ? segment : { ...segment, start };
 }
 

@@ -13,7 +13,7 @@ import { checked } from "../admin.ts";
 import { CliError, EXIT, usageError } from "../exit.ts";
 import { type HomeRow, readHomes, selectorOf } from "../homes.ts";
 import type { Session } from "../session.ts";
-import { positionAfter, type Segment, type Survey, surveySegments } from "../shared/segments.ts";
+import { positionAfter, type Segment, type SegmentScan, scanSegments } from "../shared/segments.ts";
 import { printable } from "../terminal/escape.ts";
 import { Progress } from "../terminal/progress.ts";
 import { formatCount } from "../terminal/units.ts";
@@ -46,10 +46,10 @@ export async function importFrom(session: Session, file: string, options: Import
     throw new CliError(EXIT.failed, `${file} cannot be read: ${error.code ?? error.message}`);
   });
   if (await isBulkFile(blob)) return await importBulk(session, file, options);
-  const survey = await checkedSurvey(file, blob);
-  const exported = supportedSettings(survey.segments[0]?.settings, (text) => out.note(text));
+  const scan = await checkedScan(file, blob);
+  const exported = supportedSettings(scan.segments[0]?.settings, (text) => out.note(text));
   if (settings !== undefined) return printChanged(session, settings, await writeSettings(exported, settings, env));
-  const segments = await routed(session, file, survey);
+  const segments = await routed(session, file, scan);
   const otherSettings = await differingSettings(session, exported);
   if (otherSettings.length > 0) {
     out.note(`the export has different values for ${otherSettings.join(", ")}: --settings <file> imports them`);
@@ -92,7 +92,7 @@ function printChanged({ out }: Session, file: string, changed: SettingTexts): vo
  * Returns the segments to send, each with the home that receives it. That is its own home, unless --home chooses another
  * for the export of one home. Throws a usage error if the deployment lacks a home, before anything is sent.
  */
-async function routed(session: Session, file: string, { homes, segments }: Survey): Promise<readonly Segment[]> {
+async function routed(session: Session, file: string, { homes, segments }: SegmentScan): Promise<readonly Segment[]> {
   const { home } = session;
   if (home !== undefined) {
     if (homes === undefined) return segments.map((segment) => ({ ...segment, home }));
@@ -122,11 +122,11 @@ function warnOfOtherMainHome({ out }: Session, segments: readonly Segment[], pre
   );
 }
 
-async function checkedSurvey(file: string, blob: Blob): Promise<Survey> {
-  const survey = await surveySegments(blob);
-  const { homes, segments, fault } = survey;
+async function checkedScan(file: string, blob: Blob): Promise<SegmentScan> {
+  const scan = await scanSegments(blob);
+  const { homes, segments, fault } = scan;
   if (fault !== undefined) throw new CliError(EXIT.failed, `malformed-import: ${file}: ${fault}; nothing was sent`);
-  if (positionAfter(homes, segments.at(-1)) === undefined) return survey;
+  if (positionAfter(homes, segments.at(-1)) === undefined) return scan;
   throw new CliError(
     EXIT.failed,
     `malformed-import: ${file} is incomplete: finish it with \`npx halo-cache export --resume\`; nothing was sent`,

@@ -1,6 +1,6 @@
-// The backfill, the repair and the reconciliation. A job is a list of passes over keys, and runs in steps of one page, so
-// that a step fits into one invocation of a Worker. Halo stores the progress after each step, so any caller can resume
-// the job. Steps are idempotent: one that fails, or that two callers run, is simply done again.
+// The backfill, the migration repair and the reconciliation. A job is a list of passes over keys, and runs in steps of
+// one page, so that a step fits into one invocation of a Worker. Halo stores the progress after each step, so any
+// caller can resume the job. Steps are idempotent: one that fails, or that two callers run, is simply done again.
 
 import { KV_MIGRATION_NAMESPACE } from "../../common/keys/kv-namespace.ts";
 import { inOwnHome } from "../adapters/roles.ts";
@@ -18,7 +18,7 @@ import {
   exportKey,
   type KeyResult,
   KV_STALE_MS,
-  repairMissed,
+  repairMissedWrite,
   STEP_KEYS,
 } from "./key-sync.ts";
 import { Migration } from "./migration.ts";
@@ -98,7 +98,7 @@ const unconfirmed: Pass["list"] = (migration, cursor) => migration.listUnconfirm
 
 const repairOf = (side: Side): Pass => ({
   list: ({ pending }, cursor) => pending.list(side, REPAIR_STEP_KEYS, cursor),
-  visit: (migration, { name }, bytesMax, comparison) => repairMissed(migration, side, name, bytesMax, comparison),
+  visit: (migration, { name }, bytesMax, comparison) => repairMissedWrite(migration, side, name, bytesMax, comparison),
 });
 
 const PASSES: Readonly<Record<PassName, Pass>> = {
@@ -232,7 +232,9 @@ function checkedPasses({ name, waitMs = 0, repair }: KVJob, { read }: Migration)
   if (!Object.hasOwn(JOBS, name) || !(Number.isSafeInteger(waitMs) && waitMs >= 0))
     throw new TypeError('A KV job expects { name: "backfill", "repair" or "reconcile", waitMs: 0 or more }.');
   if (repair && (name !== "backfill" || read !== "kv"))
-    throw new TypeError("A repair overwrites Halo with KV, so it is only for a backfill while KV answers the reads.");
+    throw new TypeError(
+      "A migration repair overwrites Halo with KV, so it is only for a backfill while KV answers the reads.",
+    );
   return JOBS[name];
 }
 

@@ -14,7 +14,7 @@ export const STEP_KEYS = 100;
 /** How long KV may return an old value after a write. Cloudflare documents "60 seconds or more". */
 export const KV_STALE_MS = 120_000;
 /** The length of a fill lease, and how long a step waits for the lease of an interrupted one. */
-const LEASE_MS = 30_000;
+const FILL_LEASE_MS = 30_000;
 /** How often a copy starts again after its fill lease was revoked. */
 const COPY_ATTEMPTS_MAX = 3;
 /** How long after KV has a write its marker may arrive: twice the client's default deadline. */
@@ -56,7 +56,7 @@ export async function backfillKey(migration: Migration, listed: KVListKey, bytes
  * Makes Halo agree with KV about the key of a pending record, and removes the record. If the write is too recent for
  * that, the result is `skipped`.
  */
-export async function repairMissed(
+export async function repairMissedWrite(
   migration: Migration,
   side: Side,
   id: string,
@@ -156,7 +156,7 @@ async function copyIfAbsent(
         return found.value;
       },
       bytes,
-      { leaseMs: LEASE_MS, waitMs: LEASE_MS, onWaitTimeout: "throw", onUnavailable: "throw" },
+      { leaseMs: FILL_LEASE_MS, waitMs: FILL_LEASE_MS, onWaitTimeout: "throw", onUnavailable: "throw" },
     );
     if (storeError === undefined) return source === "loaded";
     if (!(storeError instanceof HaloFillRefusedError)) throw storeError;

@@ -5,9 +5,10 @@
 //
 // Invariants:
 // - Halo has every write that this code has sent to KV first, or a later write of the key, or a pending record names the
-//   key (pending-writes.ts). Such a record closes the read gate (read-gate.ts) until a repair removes it (key-sync.ts).
-//   So isolates may change their phase at different times, and in both directions. One with `read: "kv"` may miss a write
-//   whose mirror has not arrived. One with `read: "halo"` does not, also while it waits for a repair (read-source.ts).
+//   key (pending-writes.ts). Such a record closes the read gate (read-gate.ts) until a migration repair removes it
+//   (key-sync.ts). So isolates may change their phase at different times, and in both directions. One with `read: "kv"`
+//   may miss a write whose mirror has not arrived. One with `read: "halo"` does not, also while it waits for a repair
+//   (read-source.ts).
 // - A key has a marker before this code changes it in Halo. Markers never expire, so they outlive deleted and expired
 //   keys, which a stale read of KV would otherwise bring back. `kv finish` removes them. Only a delete on a full shard
 //   may lack its marker, and then KV has it before it is acknowledged.

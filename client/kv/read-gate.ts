@@ -103,7 +103,7 @@ export class ReadGate {
     this.forget();
   }
 
-  /** Makes the next check list KV again, after a repair. */
+  /** Makes the next check list KV again, after a migration repair. */
   async expireKVCheck(): Promise<void> {
     await this.#records.delete(this.#kvCheckKey);
     this.#checks.last = undefined;

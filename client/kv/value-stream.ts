@@ -6,7 +6,7 @@
 //
 // Invariant: a stream yields the bytes of one version, or fails.
 
-import { isolateBudget, type Lease, type MemoryBudget } from "../../common/memory-budget.ts";
+import { isolateBudget, type MemoryBudget, type MemoryReservation } from "../../common/memory-budget.ts";
 import type { ReadOptions } from "../core.ts";
 import { type Bytes, readBytes } from "../transport.ts";
 import type { StreamEntry } from "../values.ts";
@@ -66,7 +66,7 @@ class ValueSource {
   /** A field of workerd, which gives the stream its length. */
   readonly expectedLength: number;
   readonly #budget: MemoryBudget;
-  readonly #lease: Lease;
+  readonly #reservation: MemoryReservation;
   readonly #readRange: (start: number) => Promise<Bytes>;
   /** The whole value. Undefined: it does not fit into the budget. */
   #value: Bytes | undefined;
@@ -79,16 +79,16 @@ class ValueSource {
     const onExpired = () => {
       this.#value = undefined;
     };
-    this.#lease = { caller: STREAMS_CALLER, durationMs: IDLE_MS_MAX, onExpired };
+    this.#reservation = { caller: STREAMS_CALLER, durationMs: IDLE_MS_MAX, onExpired };
   }
 
   /** Reads the stream to its end if the budget allows it, and cancels it otherwise. */
   async readAhead(stream: StreamEntry["value"]): Promise<void> {
-    if (!this.#budget.tryResize(this.#lease, this.expectedLength)) return await stream.cancel();
+    if (!this.#budget.tryResize(this.#reservation, this.expectedLength)) return await stream.cancel();
     try {
       this.#value = await readBytes(stream);
       if (this.#value.length !== this.expectedLength) throw new Error("The reply is incomplete.");
-      this.#budget.resize(this.#lease, this.expectedLength);
+      this.#budget.resize(this.#reservation, this.expectedLength);
     } catch (error) {
       this.cancel();
       throw error;
@@ -97,7 +97,7 @@ class ValueSource {
 
   async pull(controller: ReadableByteStreamController): Promise<void> {
     const start = this.#position;
-    if (this.#value !== undefined) this.#budget.resize(this.#lease, this.expectedLength);
+    if (this.#value !== undefined) this.#budget.resize(this.#reservation, this.expectedLength);
     // A copy, because a byte stream takes over the buffer of each chunk.
     const chunk = this.#value?.slice(start, start + INLINE_BYTES_MAX) ?? (await this.#readRange(start));
     this.#position += chunk.length;
@@ -109,6 +109,6 @@ class ValueSource {
 
   cancel(): void {
     this.#value = undefined;
-    this.#budget.resize(this.#lease, 0);
+    this.#budget.resize(this.#reservation, 0);
   }
 }

@@ -7,7 +7,7 @@ import { type Headers, writeHeaders } from "../headers.ts";
 import { fallbackStore, type StoreCaller } from "./fallback-store.ts";
 import { invalidateInAllHomes } from "./other-homes.ts";
 import { decodeRecord } from "./record.ts";
-import { LEASE_MS, type Lookup, type Store } from "./store.ts";
+import { FILL_LEASE_MS, type Lookup, type Store } from "./store.ts";
 
 const KEYS = "/v1/kv/";
 const HOWEVER_STALE = { "Cache-Control": "max-stale" };
@@ -32,7 +32,7 @@ export function fetchStore(core: Core, signal: AbortSignal, waitUntil: CacheOpti
         if (error instanceof HaloError) core.report(error);
         throw error;
       });
-    // With `waitUntil`, a late lease is released instead. Race: that release would end the lease of its adopter.
+    // With `waitUntil`, a late fill lease is released instead. Race: that release would end the lease of its adopter.
     if (!result.ok && (waitUntil === undefined || result.late === undefined)) abandon();
     return result;
   };
@@ -62,7 +62,11 @@ export function clientStore(core: Core, signal?: AbortSignal, holderOf = (_key: 
     async fill(key, waitMs) {
       const near = consistency === "strong" ? undefined : await get(key, {});
       if (near?.value !== undefined && near.value.stale === undefined) return near;
-      const lease = { "Halo-Fill": `lease=${LEASE_MS}`, "Halo-Fill-Wait": waitMs, "Idempotency-Key": holderOf(key) };
+      const lease = {
+        "Halo-Fill": `lease=${FILL_LEASE_MS}`,
+        "Halo-Fill-Wait": waitMs,
+        "Idempotency-Key": holderOf(key),
+      };
       return await get(key, lease, waitMs);
     },
     async open(key, { first, last }) {

@@ -27,7 +27,7 @@ import {
 import { checksumsOf, differsParameter } from "./rules/miss-cause.ts";
 import { ttlSeconds } from "./rules/reuse.ts";
 import { isNeverFresh, STALE_SECONDS, type Storable } from "./rules/storing.ts";
-import { LEASE_MS, type Lookup, type Retention, type Store } from "./store.ts";
+import { FILL_LEASE_MS, type Lookup, type Retention, type Store } from "./store.ts";
 
 /** The lifetime of a hit-for-pass marker, which turns off request collapsing after an uncacheable response. */
 export const PASS_SECONDS = 120;
@@ -90,11 +90,11 @@ export async function findEntry(store: Store, selector: Selector, how: "read" | 
 
 /** Waits for another caller's load for up to a lease. If its body arrives slowly, returns a marker instead. */
 async function fillOrWait(store: Store, key: string): Promise<Lookup> {
-  for (let waitedMs = 0, waitMs = FIRST_WAIT_MS; ; waitMs = Math.min(2 * waitMs, LEASE_MS - waitedMs)) {
+  for (let waitedMs = 0, waitMs = FIRST_WAIT_MS; ; waitMs = Math.min(2 * waitMs, FILL_LEASE_MS - waitedMs)) {
     const lookup = await store.fill(key, waitMs);
     const isWaiting = lookup.token === undefined && (lookup.value === undefined || lookup.value.stale === "accepted");
     waitedMs += waitMs;
-    if (!isWaiting || waitedMs >= LEASE_MS) return lookup;
+    if (!isWaiting || waitedMs >= FILL_LEASE_MS) return lookup;
     const flag = await store.read(streamingKey(key));
     if (flag.value !== undefined) return flag;
   }
@@ -192,7 +192,7 @@ export class Entry {
   /** Sends waiting callers to the origin until `loaded` settles. This caller keeps its fill lease. */
   async flagStreaming(loaded: Promise<unknown>): Promise<void> {
     const key = streamingKey(this.place.key);
-    await this.#store.put(key, encodeRecord({ pass: "slow-body" }), { ttlSeconds: LEASE_MS / 1_000 });
+    await this.#store.put(key, encodeRecord({ pass: "slow-body" }), { ttlSeconds: FILL_LEASE_MS / 1_000 });
     await loaded.finally(() => this.#store.delete(key));
   }
 

@@ -25,7 +25,8 @@ export function fallbackStore(caller: StoreCaller, hasWaitUntil: boolean): Store
     async fill(key, waitMs) {
       const result = await caller({ ifOpen: "skip", waitMs }, (inner) => inner.fill(key, waitMs));
       if (result.ok) return result.value;
-      // Race: the lease arrives after its caller has gone to the origin. Other callers must not wait for it to expire.
+      // Race: the fill lease arrives after its caller has gone to the origin. Other callers must not wait for it to
+      // expire.
       const released = result.late?.then(async (lookup) => {
         if (lookup?.token === undefined) return false;
         await store.release(key, lookup.token);

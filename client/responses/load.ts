@@ -16,10 +16,10 @@ import { isStripped, lacksRoute, variesByRoute } from "./rules/forwarding.ts";
 import { ERROR_STATUSES, mayReplaceFailure, ttlSeconds } from "./rules/reuse.ts";
 import { type Storable, wholeSeconds } from "./rules/storing.ts";
 import { conditionsFor, confirms, isNotModified, merged, wholeOf } from "./rules/validation.ts";
-import { LEASE_MS, StoreOutage } from "./store.ts";
+import { FILL_LEASE_MS, StoreOutage } from "./store.ts";
 
 /** The time in which the whole body must arrive. The rest of the lease is for storing it. */
-export const LOAD_MS = LEASE_MS - 5_000;
+export const LOAD_MS = FILL_LEASE_MS - 5_000;
 /** Reasons for not storing that the headers of the next response cannot rule out. */
 export const UNFORESEEN: readonly string[] = [...BODY_FAILURES, "encoded", "store-refused"];
 /** Codings that some runtimes decode and encode by themselves, so the meaning of the bytes is unknown. */

@@ -35,7 +35,7 @@ export class Recording {
   #holders = 2;
 
   constructor({ body, headers }: Response, memory?: BodyMemory) {
-    this.#memory = memory ?? leasedMemory(() => this.#evict());
+    this.#memory = memory ?? reservedMemory(() => this.#evict());
     this.#reader = body?.getReader();
     // `fetch` decodes a body, and leaves the length of the encoded one in the headers.
     const length = headers.has("content-encoding") ? null : headers.get("content-length");
@@ -143,10 +143,10 @@ function bytesOf(chunk: ArrayBufferView | ArrayBuffer | string): Uint8Array {
 }
 
 /** Memory for a recording outside the edge. `onExpired` frees the bytes; the body then fails for its caller. */
-function leasedMemory(onExpired: () => void): BodyMemory {
-  const lease = { caller: RESPONSES_CALLER, durationMs: RESERVATION_MS, onExpired };
+function reservedMemory(onExpired: () => void): BodyMemory {
+  const reservation = { caller: RESPONSES_CALLER, durationMs: RESERVATION_MS, onExpired };
   return {
-    tryResize: (bytes) => isolateBudget.tryResize(lease, bytes, bytes <= SMALL_BYTES_MAX),
-    release: () => isolateBudget.resize(lease, 0),
+    tryResize: (bytes) => isolateBudget.tryResize(reservation, bytes, bytes <= SMALL_BYTES_MAX),
+    release: () => isolateBudget.resize(reservation, 0),
   };
 }

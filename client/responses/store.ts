@@ -7,7 +7,7 @@ import type { ByteStream, Bytes } from "../transport.ts";
 import type { CacheRecord } from "./record.ts";
 
 /** The duration of a fill lease, which is also how long other callers wait for its holder. */
-export const LEASE_MS = 30_000;
+export const FILL_LEASE_MS = 30_000;
 
 export interface StoredValue {
   readonly record: CacheRecord;
@@ -84,7 +84,7 @@ export interface Store {
   deleteInOtherHomes?(keys: readonly string[]): Promise<void>;
   /** Whether to store a body of this size under the key now. Absent: always. */
   admits?(key: string, bytes: number): Promise<boolean>;
-  /** Returns memory for a recording. Absent: the recording takes a lease of its own. */
+  /** Returns memory for a recording. Absent: the recording makes a reservation of its own. */
   bodyMemory?(): BodyMemory;
   /** This store for writes that delay the reply, and so get only a short wait. Absent: there is no difference. */
   readonly awaited?: Store;

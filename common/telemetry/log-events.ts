@@ -65,8 +65,8 @@ const REPLICAS = {
     level: "error",
     meaning: "The leader has found that a replica's state differs from the others'.",
     effect:
-      "Reads from that replica may have been wrong. If a majority agrees (`isRepaired`), the replica rebuilds its state. Otherwise nothing is repaired.",
-    action: "Report a bug. If `isRepaired` is false, [choose the correct replica](cluster.md#compare-replicas).",
+      "Reads from that replica may have been wrong. If a majority agrees (`isRebuilt`), the replica rebuilds its state. Otherwise no replica is rebuilt.",
+    action: "Report a bug. If `isRebuilt` is false, [choose the correct replica](cluster.md#compare-replicas).",
   },
   unsupported_format: {
     level: "error",
@@ -122,7 +122,7 @@ const HEALTH_CHECK = {
   health_check_failed: {
     level: "error",
     meaning: "The health check of one of several homes has failed. `cluster` names it.",
-    effect: "That home is not repaired in this run. The other homes are checked.",
+    effect: "No replica of that home is replaced in this run. The other homes are checked.",
     action: "Run `npx halo-cache doctor` if it recurs.",
   },
   replica_faulty: {
@@ -135,7 +135,7 @@ const HEALTH_CHECK = {
   replicas_diverged: {
     level: "error",
     meaning: "The health check has found that the replicas of an idle shard hold different data.",
-    effect: "Nothing is repaired yet, because that needs a leader. Reads may depend on the replica that answers.",
+    effect: "No replica is replaced yet, because that needs a leader. Reads may depend on the replica that answers.",
     action:
       "[Compare the replicas](cluster.md#compare-replicas) before you write: writes start a repair, which erases what only one replica has. Then report a bug.",
   },

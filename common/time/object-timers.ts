@@ -2,7 +2,8 @@
 //
 // On Cloudflare, `Date.now()` never passes the object's earliest pending timer (workerd, `IoContext::now`). After a
 // pause, a call can therefore see a time from before the pause. Such a reading is only a lower bound. With it, a leader
-// would trust a lease that has ended, a follower would start its promise too early, and an expired value would be served.
+// would trust a leader lease that has ended, a follower would start its promise too early, and an expired value would
+// be served.
 //
 // Invariant: `now()` is never earlier than the arrival of a call or reply that has read it before.
 //

@@ -1,4 +1,4 @@
-// Pure. The times of heartbeats, leases and elections, and their defaults.
+// Pure. The times of heartbeats, leader leases and elections, and their defaults.
 
 /** Times that must be the same for all replicas of a deployment. */
 export interface ReplicaTiming {

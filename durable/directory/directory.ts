@@ -41,7 +41,7 @@ import { directoryName, exchangeClusterName, homeOfDirectory } from "../wire/stu
 import type { DirectoryRpc } from "../wire/stubs/directory-rpc.ts";
 import { assertInJurisdiction } from "../wire/stubs/namespaces.ts";
 import { readStandbys } from "../wire/stubs/standbys.ts";
-import { statusOn, surveyPortsOn, tellOn } from "../wire/stubs/topology-admin.ts";
+import { placementSearchPortsOn, statusOn, tellOn } from "../wire/stubs/topology-admin.ts";
 import { survivingTopology, TopologySearch } from "../wire/stubs/topology-search.ts";
 import type { MovesReply, PublishReply } from "../wire/topology-replies.ts";
 import { Autopilot, type AutopilotPorts } from "./autopilot.ts";
@@ -254,7 +254,7 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
       publish: (topology, expectedEpoch) => this.#publish(topology, expectedEpoch),
       tell: tellOn(this.env, this.#timers),
       status: statusOn(this.env, this.#timers, { wantsUsage: true }),
-      survey: surveyPortsOn(this.env, this.#timers),
+      placementSearch: placementSearchPortsOn(this.env, this.#timers),
       now: () => this.#timers.now(),
       isPaused: () => (this.#storage.kv.get<number>(PAUSED_KEY) ?? 0) > this.#timers.now(),
       load: () => this.#storage.kv.get<Memory>(AUTOPILOT_KEY),

@@ -1,7 +1,7 @@
 // Creates the replica that an object runs, and connects it to the platform: the object's storage, the other objects, the
 // Directory, and the Worker's log.
 
-import { leaseClock } from "../../common/memory-budget.ts";
+import { reservationClock } from "../../common/memory-budget.ts";
 import { log } from "../../common/telemetry/log.ts";
 import type { ReplicaTimers } from "../../common/time/port.ts";
 import { THRESHOLDS } from "../../routing/autopilot/thresholds.ts";
@@ -25,7 +25,7 @@ import { replicaSettings } from "./replica-settings.ts";
 import { type ReplicaStubs, RpcTransport } from "./rpc-transport.ts";
 import type { TopologyWatch } from "./topology-watch.ts";
 
-const memory = new IsolateMemory(leaseClock);
+const memory = new IsolateMemory(reservationClock);
 const storageLimits = {
   ...DEFAULT_STORAGE_LIMITS,
   checkpoint: { ...DEFAULT_STORAGE_LIMITS.checkpoint, indexes: memory.indexes },

@@ -45,7 +45,7 @@ import {
   type ShardHeader,
   type StatusRequest,
 } from "../wire/protocol.ts";
-import type { RepairReply, RepairRequest } from "../wire/repair.ts";
+import type { ShardRepairReply, ShardRepairRequest } from "../wire/shard-repair.ts";
 import type { StoredStandby } from "../wire/status.ts";
 import { createDirectoryClient } from "../wire/stubs/directory-client.ts";
 import { haveFormerLeft } from "../wire/stubs/former-replicas.ts";
@@ -62,8 +62,8 @@ import { type OpenReplica, openReplica } from "./open-replica.ts";
 import { answerProbe } from "./probe.ts";
 import { StandbyHolder } from "./recovery.ts";
 import { type RoutedReplica, refusalFor, refusingReplica } from "./refusing-replica.ts";
-import { Repairer } from "./repairer.ts";
 import { Retirement } from "./retirement.ts";
+import { ShardRepairer } from "./shard-repairer.ts";
 import { type ScheduledSync, StandbyAlarm } from "./standby-alarm.ts";
 import { TopologyGate } from "./topology-gate.ts";
 import { TopologyWatch } from "./topology-watch.ts";
@@ -100,7 +100,7 @@ export class ReplicaSupervisor {
   readonly #idleExpiry: IdleExpiry;
   readonly #standbyAlarm: StandbyAlarm;
   readonly #standbyHolder: StandbyHolder;
-  readonly #repairer: Repairer;
+  readonly #repairer: ShardRepairer;
   readonly #gate: TopologyGate;
   readonly #ownership: Ownership;
   readonly #topology: TopologyWatch;
@@ -138,7 +138,7 @@ export class ReplicaSupervisor {
       settings: this.#settings,
       ownership: this.#ownership,
     });
-    this.#repairer = new Repairer({
+    this.#repairer = new ShardRepairer({
       env,
       storage: ctx.storage,
       settings: this.#settings,
@@ -343,11 +343,11 @@ export class ReplicaSupervisor {
     return { status: "ending" };
   }
 
-  async repair(request: RepairRequest): Promise<RepairReply> {
+  async repair(request: ShardRepairRequest): Promise<ShardRepairReply> {
     await this.#gate.pass(request.to);
     if (this.#open === undefined) return this.#repairer.step(request);
     this.#repairer.hold();
-    this.#end("this replica restarts for a repair");
+    this.#end("this replica restarts for a shard repair");
     return { status: "working" };
   }
 

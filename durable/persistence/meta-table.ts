@@ -16,7 +16,7 @@ export type MetaName =
   /** Written by a write test, which is always rolled back. */
   | "write_test"
   /** Set when corruption was found. The next instance starts empty. True: it quarantines the data. False: it deletes it. */
-  | "condemned"
+  | "marked_damaged"
   /** The slots in which a shard's only voter has found damaged blocks. */
   | "damaged_slots"
   /** What is quarantined, and the manifest of the quarantined checkpoint (quarantine.ts). */

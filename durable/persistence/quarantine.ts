@@ -1,5 +1,5 @@
 // The data that a damaged or diverged replica no longer uses, but must not delete yet: the other replicas may be
-// damaged too. The replica serves nothing from it. Only a repair reads it (repair.ts).
+// damaged too. The replica serves nothing from it. Only a shard repair reads it (shard-repair.ts).
 //
 // Invariant: it is deleted only when the replica again has everything that it acknowledged, or when the data that a
 // leader sends does not fit beside it. Tables and the manifest are renamed, so it needs almost no space of its own.

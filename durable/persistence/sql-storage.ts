@@ -54,7 +54,7 @@ export interface StorageOwner {
   readonly member: string;
   /** Called when the group's only voter finds damage in further slots, or for the first time. */
   readonly onUnreadable?: (slots: readonly number[]) => void;
-  /** Whether a repair opens the storage. It reads the quarantine, so that must not give way to an import. */
+  /** Whether a shard repair opens the storage. It reads the quarantine, so that must not give way to an import. */
   readonly isRepair?: boolean;
 }
 
@@ -172,7 +172,7 @@ export class SqlReplicaStorage implements ReplicaStorage {
     } catch (error) {
       if (!(error instanceof DamagedStorageError)) throw error;
       // The next instance finds damage from the checkpoint on by itself.
-      if (from < this.checkpointIndex && !this.#dropCheckpointedLog()) this.condemn();
+      if (from < this.checkpointIndex && !this.#dropCheckpointedLog()) this.markDamaged();
       this.#onDamage(error);
       throw error;
     }
@@ -398,8 +398,8 @@ export class SqlReplicaStorage implements ReplicaStorage {
     return start;
   }
 
-  condemn(keepsData = true): void {
-    this.#meta.set("condemned", keepsData);
+  markDamaged(keepsData = true): void {
+    this.#meta.set("marked_damaged", keepsData);
   }
 
   /**
@@ -410,17 +410,17 @@ export class SqlReplicaStorage implements ReplicaStorage {
   #recover(): Recovery | undefined {
     // A replica that had to serve around damage can be rebuilt once its group has other voters.
     const canBeRebuilt = this.#damagedSlots !== undefined && !this.#isOnlyVoter();
-    const isCondemned = this.#meta.has("condemned") || this.#checkpoint.isDamaged || canBeRebuilt;
+    const isMarkedDamaged = this.#meta.has("marked_damaged") || this.#checkpoint.isDamaged || canBeRebuilt;
     const decide = () =>
       recoveryOf({
         rows: this.#log.records(this.checkpointIndex),
         compacted: this.#snapshot,
         checkpointIndex: this.checkpointIndex,
         hardState: this.#hardState,
-        isCondemned: isCondemned || this.#configsRead(this.checkpointIndex).includes(undefined),
+        isMarkedDamaged: isMarkedDamaged || this.#configsRead(this.checkpointIndex).includes(undefined),
       });
     let recovery = decide();
-    if (recovery?.kind === "begin_anew" && !isCondemned && this.#dropCheckpointedLog()) recovery = decide();
+    if (recovery?.kind === "begin_anew" && !isMarkedDamaged && this.#dropCheckpointedLog()) recovery = decide();
     if (recovery === undefined) return undefined;
     this.#storage.transactionSync(() => {
       if (recovery.kind === "cut") {
@@ -440,9 +440,9 @@ export class SqlReplicaStorage implements ReplicaStorage {
       const entry = readRecord(row);
       if (entry?.kind === "config") membership = decodeMembership(entry.data);
     }
-    if (intactOrUndefined(() => this.#meta.get<boolean>("condemned")) === false) this.#clearQuarantine();
+    if (intactOrUndefined(() => this.#meta.get<boolean>("marked_damaged")) === false) this.#clearQuarantine();
     else this.#quarantine.addAll(this.checkpointState.keys);
-    this.#meta.delete("condemned");
+    this.#meta.delete("marked_damaged");
     this.#meta.delete("damaged_slots");
     this.#damagedSlots = undefined;
     this.#checkpoint.reset();
@@ -503,7 +503,7 @@ export class SqlReplicaStorage implements ReplicaStorage {
     } catch (error) {
       if (error instanceof DamagedBlockError && this.#isOnlyVoter()) throw this.#unreadable(slotsWithin(error.keys));
       if (error instanceof DamagedStorageError) {
-        this.condemn();
+        this.markDamaged();
         this.#onDamage(error);
       }
       throw error;

@@ -179,18 +179,19 @@ export function handlePreVote(replica: RaftState, message: PreVoteMessage): void
   const isContested = replica.role === "leader" || hearsLeader || goesFirst(replica, message);
   const granted = message.term > replica.term && isUpToDate && !isContested && !replica.isReadOnly;
   // A replica that the group has removed may ask for ever, and must not keep the group awake.
-  const isStranger = !isMember(replica.membership, message.from) && replica.isMembershipCommitted;
+  const isNonMember = !isMember(replica.membership, message.from) && replica.isMembershipCommitted;
   if (replica.leaderState !== undefined) {
     // The candidate lacks entries, or this leader was quiescent throughout a later term and would refuse for ever. In
     // that case, the replies to its appends depose it.
-    const mustWake = !isStranger && ((!isUpToDate && !wasSkipped(replica, message)) || message.term > replica.term + 1);
+    const mustWake =
+      !isNonMember && ((!isUpToDate && !wasSkipped(replica, message)) || message.term > replica.term + 1);
     if (mustWake && replica.quiescent) keepAwake(replica);
     if (!replica.quiescent) replica.leaderState.roundWanted = "all";
     // Only the live instance may say that it leads.
     replica.outbox.requireFenceCheck();
   } else if (granted && replica.role === "pre_candidate") withdraw(replica);
   // The candidate has a caller but cannot win, so this replica campaigns in its place.
-  else if (!isUpToDate && !isStranger && message.term > replica.term) suspect(replica);
+  else if (!isUpToDate && !isNonMember && message.term > replica.term) suspect(replica);
   replica.outbox.send({
     kind: "pre_vote_reply",
     to: message.from,
@@ -200,7 +201,7 @@ export function handlePreVote(replica: RaftState, message: PreVoteMessage): void
     grantRemainingMs: grantedMs,
     leader: replica.role === "candidate" ? replica.id : replica.leader,
     ...(replica.role === "leader" ? { leads: true, committed: replica.committed } : {}),
-    stranger: isStranger,
+    isNonMember,
   });
 }
 

@@ -7,7 +7,7 @@ import { FAR_ROUND_TRIP_MS, isNearGroup, type ReplicationConfig } from "./config
 import type { ReplicatedLog } from "./log/log.ts";
 import { isMember, type Membership } from "./log/membership.ts";
 import { Progress } from "./progress.ts";
-import type { LeaderStatus, Tenure } from "./status.ts";
+import type { LeaderStatus, LeadershipStart } from "./status.ts";
 
 /** What the leader's state reads of its replica. See RaftState. */
 export interface LeadingReplica {
@@ -43,7 +43,7 @@ export interface PendingRead {
 
 export class LeaderState {
   readonly progress = new Map<string, Progress>();
-  readonly tenure: Tenure;
+  readonly leadership: LeadershipStart;
   readonly timing: LeaderTiming = {
     nextProposalMs: Number.NEGATIVE_INFINITY,
     watchesMembers: false,
@@ -85,16 +85,16 @@ export class LeaderState {
   /** When this leader last served a client. */
   usedMs = Number.NEGATIVE_INFINITY;
   /**
-   * Commit index from which on reads may be answered. It is `tenure.startIndex`, unless the whole log was committed
+   * Commit index from which on reads may be answered. It is `leadership.startIndex`, unless the whole log was committed
    * when the term began. Each entry that is proposed while the group is quiescent raises it.
    */
   readableFrom: number;
   /** The round that this leader runs while its group is quiescent. Undefined: it waits for none. */
   quiescentRound: QuiescentRound | undefined;
 
-  constructor(replica: LeadingReplica, tenure: Tenure) {
-    this.tenure = tenure;
-    this.readableFrom = tenure.startIndex;
+  constructor(replica: LeadingReplica, leadership: LeadershipStart) {
+    this.leadership = leadership;
+    this.readableFrom = leadership.startIndex;
     this.quorumFloorMs = replica.nowMs;
     this.syncMembers(replica);
   }
@@ -178,7 +178,7 @@ export class LeaderState {
 
   leaseHeld(replica: LeadingReplica, nowMs = replica.nowMs): boolean {
     // A leader does not know the commit index until its own first entry is committed (dissertation, section 6.4).
-    const isCurrent = replica.commitIndex >= Math.max(this.tenure.startIndex, this.readableFrom);
+    const isCurrent = replica.commitIndex >= Math.max(this.leadership.startIndex, this.readableFrom);
     return isCurrent && this.leaseRemainingMs(replica, nowMs) > 0;
   }
 

@@ -128,7 +128,7 @@ export function sendMissing(replica: RaftState, leader: LeaderState, progress: P
  * leader dies. If only the learner had the newest log, it would refuse that leader its vote, and could not campaign itself.
  */
 function mayGetEntries({ commitIndex, config, membership }: RaftState, leader: LeaderState, to: Progress): boolean {
-  const isTooEarly = commitIndex < leader.tenure.startIndex && membership.learners.includes(to.id);
+  const isTooEarly = commitIndex < leader.leadership.startIndex && membership.learners.includes(to.id);
   return !isTooEarly && to.canSend(config.appendsInFlightMax);
 }
 

@@ -38,7 +38,7 @@ export interface PreVoteReplyMessage extends MessageHeader {
    * Whether the receiver is missing from the sender's committed membership. The receiver may have been removed, but
    * this is only a hint.
    */
-  readonly stranger: boolean;
+  readonly isNonMember: boolean;
 }
 
 export interface VoteMessage extends MessageHeader {

@@ -52,7 +52,7 @@ export function wakeLeader(replica: RaftState): void {
   replica.leasesReleased = false;
   replica.leaderState.woken(replica);
   // A leader that was elected while quiescent may have no entry of its term yet. Only such an entry commits earlier ones.
-  if (replica.log.lastIndex < replica.leaderState.tenure.startIndex) openTerm(replica);
+  if (replica.log.lastIndex < replica.leaderState.leadership.startIndex) openTerm(replica);
 }
 
 /** Appends an empty entry of the leader's own term. With it, the entries of earlier terms are committed. */

@@ -169,7 +169,7 @@ export class RaftNode {
     // Prevents the bug of single-server changes (Ongaro, raft-dev, July 2015). Two leaders may each have an uncommitted
     // change in the log, and then majorities that do not overlap. Once an entry of this term is committed, the change
     // of the other leader can no longer be committed.
-    if (replica.commitIndex < leader.tenure.startIndex)
+    if (replica.commitIndex < leader.leadership.startIndex)
       return { ok: false, reason: "no entry of this term is committed yet" };
     if (!replica.isMembershipCommitted) return { ok: false, reason: "the previous change is not committed yet" };
     // A leader that removed itself would have to lead until its removal is committed.

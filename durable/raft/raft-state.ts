@@ -327,7 +327,7 @@ export class RaftState {
       membershipIndex: this.#memberships.index,
       isMembershipCommitted: this.isMembershipCommitted,
       isVoter: this.isVoter,
-      tenure: leaderState?.tenure,
+      leadership: leaderState?.leadership,
       isReadOnly: this.isReadOnly,
       canPropose: !this.isReadOnly && (leaderState?.canPropose(this) ?? false),
       isRoundDue: leaderState !== undefined && leaderState.roundWanted !== "none",

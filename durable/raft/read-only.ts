@@ -30,5 +30,5 @@ export function suspendWrites(replica: RaftState, storedIndex: number): void {
 export function resumeWrites(replica: RaftState): void {
   const { leaderState, log, quiescent } = replica;
   replica.isReadOnly = false;
-  if (leaderState !== undefined && !quiescent && log.lastIndex < leaderState.tenure.startIndex) openTerm(replica);
+  if (leaderState !== undefined && !quiescent && log.lastIndex < leaderState.leadership.startIndex) openTerm(replica);
 }

@@ -99,7 +99,7 @@ function flushAwake(replica: RaftState, leader: LeaderState, wanted: LeaderState
 }
 
 function maySkipFollowers(replica: RaftState, leader: LeaderState): boolean {
-  if (!isNearGroup(replica) || replica.commitIndex < leader.tenure.startIndex) return false;
+  if (!isNearGroup(replica) || replica.commitIndex < leader.leadership.startIndex) return false;
   const areMembersSettled =
     !leader.timing.watchesMembers && replica.isMembershipCommitted && replica.membership.learners.length === 0;
   if (!areMembersSettled || leader.transfer !== undefined) return false;
@@ -157,8 +157,8 @@ function otherVoters({ membership }: RaftState, leader: LeaderState): readonly P
 }
 
 /** Whether entries wait for a majority. Entries of earlier terms wait for the first one of this term. */
-function isCommitting({ commitIndex, log }: RaftState, { tenure }: LeaderState): boolean {
-  return tenure.startIndex <= log.lastIndex && commitIndex < log.lastIndex;
+function isCommitting({ commitIndex, log }: RaftState, { leadership }: LeaderState): boolean {
+  return leadership.startIndex <= log.lastIndex && commitIndex < log.lastIndex;
 }
 
 /** In a group of one, the storage access alone confirms a round. */

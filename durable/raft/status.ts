@@ -19,7 +19,7 @@ export interface LeaderContact {
 }
 
 /** How this replica's leadership began. It is the same object until the leadership ends. */
-export interface Tenure {
+export interface LeadershipStart {
   /** Index of the term's first entry. Only an entry from here on is committed by counting (Raft, section 5.4.2). */
   readonly startIndex: number;
   /** Whether the previous leader asked for the election. */
@@ -65,7 +65,7 @@ export interface RaftStatus extends LeaderContact {
   readonly isMembershipCommitted: boolean;
   readonly isVoter: boolean;
   /** Undefined: this replica does not lead. */
-  readonly tenure: Tenure | undefined;
+  readonly leadership: LeadershipStart | undefined;
   /** Whether the storage refuses writes. Only a sole member leads then, and its whole log is committed. */
   readonly isReadOnly: boolean;
   /** Whether `propose` would accept an entry. */

@@ -43,8 +43,8 @@ export function becomeLeader(replica: RaftState): void {
   // An awake leader grants itself a lease.
   if (!replica.quiescent) replica.leasesReleased = false;
   replica.lastActivityMs = nowMs;
-  const tenure = { startIndex: log.lastIndex + 1, isTransfer: ballot.kind === "transfer" };
-  const leader = new LeaderState(replica, tenure);
+  const leadership = { startIndex: log.lastIndex + 1, isTransfer: ballot.kind === "transfer" };
+  const leader = new LeaderState(replica, leadership);
   replica.leaderState = leader;
   learnFromVotes(replica, leader);
   if (replica.quiescent && isEndOnMajority(replica)) replica.commitTo(log.lastIndex);

@@ -72,7 +72,7 @@ export function assembleReplica(
       const unreadable = tryRead(() => parts.commits.apply(entry));
       if (unreadable !== undefined) {
         // A committed entry cannot be skipped, so the replica cannot serve around this block.
-        storage.condemn();
+        storage.markDamaged();
         throw unreadable;
       }
       if (entry.kind === "batch") ports.inspector?.batchApplied(store);
@@ -86,7 +86,7 @@ export function assembleReplica(
       parts.states.incoming(message);
       parts.admission.space.incoming(message);
       // A member says that this replica is not in the group.
-      if (message.kind === "pre_vote_reply" && message.stranger) ports.topologySuspected?.();
+      if (message.kind === "pre_vote_reply" && message.isNonMember) ports.topologySuspected?.();
     },
     turnEnded,
     isBusy: () => {

@@ -20,7 +20,7 @@ export type PeerMessage = (Message | ShippingMessage) & {
   /** To the leader: the sender's database is full (`DatabaseSpace.evictToBytes`). Absent: it has space. */
   readonly evictToBytes?: number | undefined;
   /** From the leader: the instance of the receiver that must rebuild its state, because a majority has another. */
-  readonly repair?: string | undefined;
+  readonly rebuild?: string | undefined;
 };
 
 /** One part of a streamed snapshot. */

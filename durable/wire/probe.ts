@@ -1,5 +1,5 @@
-// Pure. Messages with which surveys and POST /admin/v1/probe measure the platform. A probe opens no replica and leaves
-// no data.
+// Pure. Messages with which placement searches and POST /admin/v1/probe measure the platform. A probe opens no replica
+// and leaves no data.
 
 import type { Region } from "../../routing/regions/region.ts";
 

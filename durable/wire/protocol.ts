@@ -125,7 +125,7 @@ export interface WriteRequest extends RequestHeader {
 }
 
 /** Which replica answered, and which position of its log the answer reflects. */
-export interface Provenance {
+export interface ServedBy {
   readonly shard: number;
   readonly replica: number;
   readonly role: ReplicaRole;
@@ -242,7 +242,7 @@ export interface ReadOk {
   readonly level: ConsistencyLevel;
   /** The shard's clock when it made the reply. `Age` and the remaining TTL follow from it. */
   readonly clockMs: number;
-  readonly from: Provenance;
+  readonly from: ServedBy;
   /** Tells the edge to cache the reply. Present if the key is hot and the request has `nearCacheHits`. */
   readonly hot?: HotHint | undefined;
   /** Whether the sender should ask the read replica in the request's `region` from now on. Absent: no. */
@@ -257,7 +257,7 @@ export type WriteReply =
   | {
       readonly status: "ok";
       readonly outcome: Outcome;
-      readonly from: Provenance;
+      readonly from: ServedBy;
       readonly clockMs: number;
       /** Only for a `ReadStep`. If two replies of a shard have the same text, no key has changed between them. */
       readonly versions?: string | undefined;
@@ -301,7 +301,7 @@ export interface BatchOk {
   readonly items: readonly BatchItem[];
   readonly level: ConsistencyLevel;
   readonly clockMs: number;
-  readonly from: Provenance;
+  readonly from: ServedBy;
 }
 
 export type BatchReply = BatchOk | Refusal;
@@ -371,7 +371,7 @@ export interface ScanOk {
   readonly moved?: readonly MovedSlot[] | undefined;
   readonly level: ConsistencyLevel;
   readonly clockMs: number;
-  readonly from: Provenance;
+  readonly from: ServedBy;
 }
 
 export type ScanReply = ScanOk | Refusal;
@@ -387,7 +387,7 @@ export interface PurgeRequest extends ShardHeader {
 }
 
 export type PurgeReply =
-  | { readonly status: "ok"; readonly outcomes: readonly Outcome[]; readonly from: Provenance }
+  | { readonly status: "ok"; readonly outcomes: readonly Outcome[]; readonly from: ServedBy }
   | Extract<WriteReply, { status: "unknown" }>
   | Refusal;
 
@@ -403,4 +403,4 @@ export interface PartRequest extends ShardHeader {
 
 export type PartReply =
   /** `bytes` absent: the value was replaced, and its parts were deleted. */
-  { readonly status: "ok"; readonly bytes?: Uint8Array | undefined; readonly from: Provenance } | Refusal;
+  { readonly status: "ok"; readonly bytes?: Uint8Array | undefined; readonly from: ServedBy } | Refusal;

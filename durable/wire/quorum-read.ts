@@ -7,10 +7,10 @@ import type {
   FillOk,
   FillRequest,
   LogPosition,
-  Provenance,
   ReadEntry,
   ReadRequest,
   Refusal,
+  ServedBy,
   ShardHeader,
 } from "./protocol.ts";
 import type { ReplicaRole } from "./status.ts";
@@ -44,7 +44,7 @@ export interface QuorumResult {
   readonly voters: readonly string[];
   readonly clockMs: number;
   /** Its `index` is the replica's commit index. */
-  readonly from: Provenance;
+  readonly from: ServedBy;
 }
 
 /** The answer of a voter that is the live instance, and holds every entry that it has ever acknowledged. */
@@ -55,7 +55,7 @@ export interface QuorumAnswer {
   readonly last: LogPosition;
   /** What the replica knows about that entry. `released`: see `RaftStatus.isEndReleased`. Absent: nothing. */
   readonly lastState?: "committed" | "released" | undefined;
-  /** Whether the replica leads with a lease. Its result then covers only committed entries, and needs no majority. */
+  /** Whether the replica holds the leader lease. Its result then covers only committed entries, and needs no majority. */
   readonly hasLease?: true | undefined;
   /** Absent: only the leader can decide, or the values are too large. The answer still counts towards a majority. */
   readonly result?: QuorumResult | undefined;

@@ -17,7 +17,7 @@ const answerFirst = await firstAsked.promise;
 console.log("Import A has the lock, and its download of the rate 1.08 hangs.");
 show("Import B", await runImport());
 
-// Releases A's lock behind its back. To A, this is the same as a lease that ends during a pause.
+// Releases A's lock behind its back. To A, this is the same as a lock lease that ends during a pause.
 const lock = connect("jobs").lock("import-rates");
 const { HALO_URL, HALO_TOKEN } = process.env;
 const token = `${(await lock.inspect())?.token}`;

@@ -1,4 +1,4 @@
-// Pure. Candidates: objects that a survey creates to see where they run, before one of them replaces a replica.
+// Pure. Candidates: objects that a placement search creates to see where they run, before one of them replaces a replica.
 // An object's name contains its generation, and an ordinary generation is not known before the change is published. So
 // candidates have generations of their own, above all ordinary ones.
 //

@@ -34,7 +34,7 @@ export function readAnswer(op: ClientOperation["op"], outcome: HttpReply | HttpF
     return expected({ outcome: isRefused ? "fail" : "unknown", result: outcome.reason });
   }
   const type = outcome.status >= 400 ? problemType(outcome) : "";
-  const from = provenanceOf(outcome);
+  const from = servedByOf(outcome);
   if (outcome.status === 200 && op === "read") return expected({ outcome: "ok", result: outcome.text(), ...from });
   if (type === NOT_FOUND && op === "read") return expected({ outcome: "ok", result: null, ...from });
   if ((outcome.status === 201 || outcome.status === 204) && op !== "read") {
@@ -62,7 +62,7 @@ function resultOf(op: ClientOperation["op"], reply: HttpReply): string {
   return reply.status === 201 ? "created" : "replaced";
 }
 
-function provenanceOf(reply: HttpReply): Partial<Answer> {
+function servedByOf(reply: HttpReply): Partial<Answer> {
   const from = parseServedBy(reply.header("halo-served-by") ?? "");
   const met = reply.header("halo-consistency");
   return {

@@ -72,10 +72,10 @@ test("the edge accepts a client's defaults with every change, and what a loader 
 });
 
 test("a change that is refused for its token is told as that, however large its body is", async () => {
-  const stranger = clientOf({ url: cluster.url, token: newToken() });
+  const unauthorized = clientOf({ url: cluster.url, token: newToken() });
   const value = "x".repeat(10_000_000);
   const refused = await Promise.all(
-    Array.from({ length: 4 }, (_, at) => stranger.set(`large:${at}`, value, text).catch((error) => error)),
+    Array.from({ length: 4 }, (_, at) => unauthorized.set(`large:${at}`, value, text).catch((error) => error)),
   );
   for (const error of refused) expect(error).toBeInstanceOf(HaloUnauthorizedError);
 });

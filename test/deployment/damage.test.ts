@@ -4,9 +4,9 @@
 import { describe, expect, test } from "vitest";
 import { checkStart } from "../../cli/doctor/cluster-start.ts";
 import { text as textCodec } from "../../client/index.ts";
-import type { AcceptedLoss } from "../../durable/wire/repair.ts";
+import type { AcceptedLoss } from "../../durable/wire/shard-repair.ts";
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
-import { repairReplySchema } from "../../worker/admin/repair-schemas.ts";
+import { shardRepairReplySchema } from "../../worker/admin/shard-repair-schemas.ts";
 import { cellsOf, damage, damageEverywhere, latin1 } from "../support/platform/damage.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import type { ObjectHost } from "../support/platform/object-host.ts";
@@ -88,7 +88,7 @@ async function listed({ operator }: Cluster): Promise<number> {
 }
 
 function repair({ operator }: Cluster, accept: AcceptedLoss = "nothing") {
-  return operator.admin.post("/admin/v1/shards/0/repair", { accept }, repairReplySchema);
+  return operator.admin.post("/admin/v1/shards/0/repair", { accept }, shardRepairReplySchema);
 }
 
 const hasQuarantine = ({ stored }: ObjectHost) => stored.tables.some((table) => table.startsWith("quarantined"));

@@ -6,13 +6,13 @@ import { checkCluster } from "../../cli/doctor/cluster.ts";
 import type { ReplicaFault } from "../../durable/wire/health-protocol.ts";
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import { clusterViewSchema } from "../../worker/admin/admin-schemas.ts";
-import { REPLACE_AFTER_MS } from "../../worker/health-check/repair.ts";
+import { REPLACE_AFTER_MS } from "../../worker/health-check/failed-replicas.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import type { ObjectHost } from "../support/platform/object-host.ts";
 
 const THREE = { HALO_SHARDS: "1", HALO_REPLICAS: "3", HALO_STANDBY: "off" };
 const ONE = { ...THREE, HALO_REPLICAS: "1" };
-/** A fault that two health checks in a row have found is due for repair. */
+/** A fault that two health checks in a row have found is due for a replica replacement. */
 const CRON_MS = REPLACE_AFTER_MS;
 
 function voters({ deployment }: Cluster): ObjectHost[] {

@@ -4,7 +4,7 @@
 import { BOUND_MS_MAX } from "../../common/http/consistency.ts";
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import type { KeyMutation } from "../../durable/store/command.ts";
-import type { Provenance } from "../../durable/wire/protocol.ts";
+import type { ServedBy } from "../../durable/wire/protocol.ts";
 import { slotOf } from "../../routing/slots.ts";
 import type { ReadResult, WriteResult } from "../../worker/shards/operations.ts";
 import { type Answer, isSafeToRepeat, orGone } from "./client-timeout.ts";
@@ -200,7 +200,7 @@ export class Client {
     return this.#world.view.ownerOf(slotOf(key)).shard;
   }
 
-  #advance({ shard, index }: Provenance): void {
+  #advance({ shard, index }: ServedBy): void {
     this.#floors.set(shard, Math.max(index, this.#floors.get(shard) ?? 0));
   }
 }

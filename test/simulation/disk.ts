@@ -125,7 +125,7 @@ export class DiskContent {
   checkpointIndex = 0;
   checkpointState: StoreState = EMPTY_STORE_STATE;
   tables = new Tables();
-  isCondemned = false;
+  isMarkedDamaged = false;
   /** Rows of the next checkpoint, which do not count yet. */
   staged: CheckpointRows[] = [];
   staging: { readonly tables: Tables; readonly ranges: RangeHashes; state: StoreState | undefined } | undefined;
@@ -142,7 +142,7 @@ export class DiskContent {
     copy.checkpointIndex = this.checkpointIndex;
     copy.checkpointState = this.checkpointState;
     copy.tables = new Tables(this.tables);
-    copy.isCondemned = this.isCondemned;
+    copy.isMarkedDamaged = this.isMarkedDamaged;
     copy.staged = [...this.staged];
     // What an unfinished import has staged is never looked at again: the next one begins anew.
     return copy;
@@ -239,9 +239,9 @@ export function finishImport(meta: SnapshotMeta): DiskWrite {
   };
 }
 
-export function condemn(): DiskWrite {
+export function markDamaged(): DiskWrite {
   return (content) => {
-    content.isCondemned = true;
+    content.isMarkedDamaged = true;
   };
 }
 
@@ -256,7 +256,7 @@ export function recover(recovery: Recovery, membership: Membership): DiskWrite {
       content.checkpointIndex = 0;
       content.checkpointState = EMPTY_STORE_STATE;
       content.tables = new Tables();
-      content.isCondemned = false;
+      content.isMarkedDamaged = false;
       content.staged = [];
     }
     content.hardState = { ...content.hardState, lost };

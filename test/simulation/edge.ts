@@ -1,6 +1,6 @@
 // An edge: the production shard client on simulated ports. It keeps nothing durable, so its output gate is always open.
 
-import type { Provenance, ReadReply, ReadRequest, WriteRequest } from "../../durable/wire/protocol.ts";
+import type { ReadReply, ReadRequest, ServedBy, WriteRequest } from "../../durable/wire/protocol.ts";
 import type { QuorumReadReply, QuorumReadRequest } from "../../durable/wire/quorum-read.ts";
 import { type BalancePolicy, Balancers } from "../../routing/balancing/balance-policy.ts";
 import type { RegionWeights } from "../../routing/balancing/load-balancer.ts";
@@ -220,7 +220,7 @@ export class Edge {
 
   /** Tells the checkers which log positions strong reads have shown. */
   #watched(client: ShardClient): ShardClient {
-    const note = (level: string | undefined, from: readonly Provenance[]): void => {
+    const note = (level: string | undefined, from: readonly ServedBy[]): void => {
       if (level === "strong") for (const one of from) this.#world.checks.strongReadShown(one);
     };
     const noted = <Reply extends ReadResult>(reply: Reply): Reply => {

@@ -1,7 +1,7 @@
 // What the clients of a simulation did and saw; the material of the checkers that look at a run from outside.
 
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
-import type { Provenance } from "../../durable/wire/protocol.ts";
+import type { ServedBy } from "../../durable/wire/protocol.ts";
 
 export type OperationKind = "read" | "put" | "create" | "cas" | "delete";
 
@@ -31,7 +31,7 @@ export interface ReadOperation extends OperationHeader {
   met?: ConsistencyLevel | undefined;
   seen?: Seen | undefined;
   clockMs?: number | undefined;
-  from?: Provenance | undefined;
+  from?: ServedBy | undefined;
 }
 
 export type WriteOutcome =
@@ -56,7 +56,7 @@ export interface WriteOperation extends OperationHeader {
   readonly idempotencyId?: string | undefined;
   outcome: "ok" | "fail" | "unknown";
   result?: WriteOutcome | undefined;
-  from?: Provenance | undefined;
+  from?: ServedBy | undefined;
 }
 
 export type Operation = ReadOperation | WriteOperation;

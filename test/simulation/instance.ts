@@ -602,7 +602,7 @@ export class Instance implements Caller {
   #fail(error: unknown): void {
     const { world } = this.host;
     // The production code waits until this is stored.
-    if (error instanceof DamagedStorageError) this.host.disk.isCondemned ||= this.storage.content.isCondemned;
+    if (error instanceof DamagedStorageError) this.host.disk.isMarkedDamaged ||= this.storage.content.isMarkedDamaged;
     // A limit never restarts a member. A read replica restarts when its unwritten changes outgrow its memory.
     const mayHitLimit = isReadReplica(this.host.options.replica) && error instanceof StorageLimitError;
     const isExpected =

@@ -1,7 +1,7 @@
 // The production memory accounting in a simulation: one isolate for all replicas, and a budget for each edge. The budgets have
 // their production sizes. In worlds that are short of memory, a neighbour holds most of each budget during the storm.
 
-import { type Lease, MEMORY_BYTES_MAX, MemoryBudget } from "../../common/memory-budget.ts";
+import { MEMORY_BYTES_MAX, MemoryBudget, type MemoryReservation } from "../../common/memory-budget.ts";
 import {
   ISOLATE_LIMITS,
   IsolateMemory,
@@ -18,7 +18,7 @@ import type { SeededRandom } from "./random.ts";
 import type { World } from "./world.ts";
 
 const NEIGHBOUR_CHANGE_MS = 400;
-const NEIGHBOUR: Lease = { caller: "neighbour", durationMs: 60_000 };
+const NEIGHBOUR: MemoryReservation = { caller: "neighbour", durationMs: 60_000 };
 /** The longest time for which a client takes its reply, and the request holds it. */
 const DOWNLOAD_MS_MAX = 300;
 

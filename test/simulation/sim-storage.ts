@@ -41,7 +41,6 @@ import {
   appendLog,
   beginImport,
   compactLog,
-  condemn,
   type DiskContent,
   type DiskWrite,
   dropStaged,
@@ -49,6 +48,7 @@ import {
   idempotencyRowKey,
   importChunk,
   markChecksum,
+  markDamaged,
   recordChecksum,
   recover,
   saveCheckpoint,
@@ -210,8 +210,8 @@ export class SimStorage implements ReplicaStorage {
   }
 
   /** Has no quarantine: only an operator's repair reads one, and bit-rot.ts always leaves intact replicas. */
-  condemn(_keepsData?: boolean): void {
-    this.#write(condemn());
+  markDamaged(_keepsData?: boolean): void {
+    this.#write(markDamaged());
   }
 
   // --- damage, as the production adapter finds and settles it ---
@@ -223,8 +223,8 @@ export class SimStorage implements ReplicaStorage {
     const hasDamagedMembers = all.some(
       (row) => row.kind === "config" && row.index <= checkpointIndex && !readRecord(row),
     );
-    const isCondemned = this.content.isCondemned || !this.#areMarksIntact() || hasDamagedMembers;
-    const recovery = recoveryOf({ rows, compacted, checkpointIndex, hardState, isCondemned });
+    const isMarkedDamaged = this.content.isMarkedDamaged || !this.#areMarksIntact() || hasDamagedMembers;
+    const recovery = recoveryOf({ rows, compacted, checkpointIndex, hardState, isMarkedDamaged });
     if (recovery !== undefined) this.#write(recover(recovery, this.#newestMembership()));
     return recovery;
   }
@@ -242,7 +242,7 @@ export class SimStorage implements ReplicaStorage {
     const entry = readRecord(row);
     if (entry !== undefined) return entry;
     const error = new DamagedStorageError(`the log holds a damaged row, at ${row.index}`);
-    if (from < this.checkpointIndex) this.condemn();
+    if (from < this.checkpointIndex) this.markDamaged();
     this.onDamage(error);
     throw error;
   }
@@ -276,7 +276,7 @@ export class SimStorage implements ReplicaStorage {
 
   #damaged(what: string): DamagedStorageError {
     const error = new DamagedStorageError(`the checkpoint holds ${what} that is damaged`);
-    this.condemn();
+    this.markDamaged();
     this.onDamage(error);
     return error;
   }

@@ -133,8 +133,8 @@ export class SqlMirror implements ReplicaStorage {
   saveHardState(state: HardState): void {
     this.#write("saveHardState", (storage) => storage.saveHardState(state));
   }
-  condemn(keepsData?: boolean): void {
-    this.#write("condemn", (storage) => storage.condemn(keepsData));
+  markDamaged(keepsData?: boolean): void {
+    this.#write("markDamaged", (storage) => storage.markDamaged(keepsData));
   }
   stageRows(rows: CheckpointRows): void {
     this.#write("stageRows", (storage) => storage.stageRows(rows));

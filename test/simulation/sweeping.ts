@@ -132,7 +132,7 @@ export class Sweeping {
         this.#call(probe, `reaches ${member}`, async (instance) => {
           return (await this.#inTime(instance.reaches(member), PING_DEADLINE_MS)) === true;
         }),
-      // Replicas report no data centre here, so there is no survey.
+      // Replicas report no data centre here, so there is no placement search.
       probe: async () => undefined,
       sleep: (ms) => new Promise((resolve) => loop.after(ms, resolve)),
       noteDecision: async () => undefined,

@@ -1,12 +1,12 @@
 // Parses the Halo-Served-By header (worker/http/served-by.ts).
 
-import type { Provenance, ReplicaRole } from "../../durable/wire/protocol.ts";
+import type { ReplicaRole, ServedBy } from "../../durable/wire/protocol.ts";
 
 const MEMBER = /(?:^|, )([a-z]+)=([a-z0-9_-]+)/g;
 const ROLES: ReadonlySet<string> = new Set<ReplicaRole>(["leader", "follower", "candidate", "learner"]);
 
 /** Parses the header. Undefined: it is malformed. */
-export function parseServedBy(header: string): Provenance | undefined {
+export function parseServedBy(header: string): ServedBy | undefined {
   const members = new Map<string, string>();
   for (const [, name = "", value = ""] of header.matchAll(MEMBER)) members.set(name, value);
   const role = members.get("role") ?? "";

@@ -1,4 +1,4 @@
-// Stands in for the cron trigger, which workerd alone does not have. Without it, a container would never shrink, repair a
+// Stands in for the cron trigger, which workerd alone does not have. Without it, a container would never shrink, replace a
 // replica or follow edited settings.
 
 import { setTimeout as sleep } from "node:timers/promises";

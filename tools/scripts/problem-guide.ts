@@ -70,7 +70,7 @@ const CAPACITY = {
       "A shard keeps a limited number of fill leases, recent purges and namespaces, and the caller has reached one of these limits.",
     change: "No, except for a purge: the shards that are marked as done have purged.",
     action:
-      "Retry after `Retry-After`. Leases end with their load, and purges make room by themselves. If the error recurs, load fewer keys at once, purge by broader tags, or use fewer namespaces.",
+      "Retry after `Retry-After`. Fill leases end with their load, and purges make room by themselves. If the error recurs, load fewer keys at once, purge by broader tags, or use fewer namespaces.",
   },
   "rate-limited": {
     meaning:
@@ -134,7 +134,7 @@ const STATE = {
     meaning:
       "A caller has loaded a value under a fill lease, but may no longer store it. The lease has expired, or the key was written, deleted or purged during the load. This keeps a slow load from undoing a purge.",
     action:
-      "Use the loaded value for this request only, as `getOrSet` does. If it happens often, ask for a longer lease with `leaseMs`.",
+      "Use the loaded value for this request only, as `getOrSet` does. If it happens often, ask for a longer fill lease with `leaseMs`.",
   },
   "lock-held": {
     meaning: "Another caller holds the lock, and its lease has not expired.",
@@ -204,7 +204,7 @@ const REQUEST = {
     meaning:
       "A header for stampede protection is invalid. These headers let one caller load a missing value while the others wait. `getOrSet` sends them for `leaseMs`, `waitMs` and `earlyRefresh`.",
     action:
-      "Keep the lease (`Halo-Fill: lease=<ms>`) within 1 to 60,000 ms, `Halo-Fill-Wait` within 0 to 30,000 ms, and `Halo-Fill-Early` within 0 to 100. Send `Halo-Fill-Token` exactly as the reply had it.",
+      "Keep the fill lease (`Halo-Fill: lease=<ms>`) within 1 to 60,000 ms, `Halo-Fill-Wait` within 0 to 30,000 ms, and `Halo-Fill-Early` within 0 to 100. Send `Halo-Fill-Token` exactly as the reply had it.",
   },
   "malformed-condition": {
     meaning:

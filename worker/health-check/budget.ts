@@ -10,7 +10,7 @@ export interface ShardBudget {
 
 /**
  * An invocation may make 10,000 calls, or 1,000 on the free plan. With five replicas, a shard's examination takes 15 to
- * 40 calls, its repair about 30, and its placement up to 250. A survey adds up to 84.
+ * 40 calls, a replica replacement about 30, and its placement up to 250. A placement search adds up to 84.
  */
 export const HEALTH_CHECK_SHARDS_MAX = {
   paid: { examined: 64, placed: 8 },

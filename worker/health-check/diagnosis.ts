@@ -64,7 +64,7 @@ function supports({ id, status: { lostIndex = 0 } }: Member, { status, unreached
  * The replica from whose data an operator must rebuild the shard: the damaged one with the newest log. `statuses`: those
  * of all listed replicas. Undefined: none is damaged, or an intact one can be elected, and then restores the others.
  */
-export function replicaToRepair(statuses: readonly ReplicaStatus[]): ReplicaStatus | undefined {
+export function replicaForShardRepair(statuses: readonly ReplicaStatus[]): ReplicaStatus | undefined {
   const onlyVoter = statuses.find(({ damagedSlots, voters }) => damagedSlots !== undefined && voters.length === 1);
   if (onlyVoter !== undefined) return onlyVoter;
   const lost = statuses.filter(({ lostIndex }) => lostIndex !== undefined);

@@ -3,8 +3,8 @@
 // examination wakes no Raft group. The check wakes only shards with unfinished slot moves or transactions, which
 // may have no clients to do so.
 //
-// The check then replaces failed replicas (repair.ts), and moves apart voters that could fail together (placement.ts).
-// A pause stops both. Platform-free.
+// The check then replaces failed replicas (failed-replicas.ts), and moves apart voters that could fail together
+// (placement.ts). A pause stops both. Platform-free.
 
 import {
   type DivergedShard,
@@ -26,8 +26,8 @@ import { agreementOf } from "./agreement.ts";
 import { HEALTH_CHECK_SHARDS_MAX, type ShardBudget } from "./budget.ts";
 import { isStorageFault } from "./diagnosis.ts";
 import { type Examination, examine, type ShardStatuses } from "./examination.ts";
+import { type FailedReplicaOptions, failingIn, hasLearner, replaceFailedReplicas } from "./failed-replicas.ts";
 import { place, planPlacement } from "./placement.ts";
-import { failingIn, hasLearner, type RepairOptions, repair } from "./repair.ts";
 import { type ReplacementPorts, Replacer } from "./replacement.ts";
 
 /**
@@ -59,7 +59,7 @@ export interface HealthCheckResult extends HealthCheckRecord {
   readonly isUnrecorded?: true;
 }
 
-export interface HealthCheckOptions extends RepairOptions {
+export interface HealthCheckOptions extends FailedReplicaOptions {
   /** Default: the whole budget of the paid plan. */
   readonly budget?: ShardBudget | undefined;
 }
@@ -87,7 +87,7 @@ export async function healthCheck(
   const progress = { ...wiping, ...(plan.attempts.length > 0 && { placementAttempts: plan.attempts }) };
   // An attempt is recorded before it is made, so that a health check that dies halfway does not repeat it for ever.
   const limit = await recordOrLimit(ports, { ...found, ...progress });
-  if (!isPaused) await repair(ports, replacer, options, found, statuses, topology);
+  if (!isPaused) await replaceFailedReplicas(ports, replacer, options, found, statuses, topology);
   if (limit === undefined) await place(ports, replacer, topology, plan);
   // The quota is the account's, so it has probably stopped the replicas too, and they had no way to report that.
   const reported = limit === "quota" ? (await examineShards(ports, view, turn, health, true)).found : found;
@@ -214,7 +214,7 @@ export function underReplicated({ shard, answers, faults }: ShardStatuses): Unde
 
 /**
  * Returns the shard if its replicas hold different data at the same log index, and otherwise an empty list. Its leader
- * repairs this once it has traffic.
+ * corrects this once it has traffic.
  */
 export function divergedIn({ shard, answers }: ShardStatuses): DivergedShard[] {
   const replicas = [...answers].map(([name, { states = [] }]) => ({ name, states }));

@@ -7,7 +7,7 @@
 
 import type { HealthCheckRecord, PlacementAttempts } from "../../durable/wire/health-protocol.ts";
 import { haveFormerLeft } from "../../durable/wire/stubs/former-replicas.ts";
-import { type LocatedObject, survey } from "../../durable/wire/stubs/survey.ts";
+import { type LocatedObject, searchPlacement } from "../../durable/wire/stubs/placement-search.ts";
 import { areApart, isFurtherApart, type Located } from "../../routing/topology/data-centres.ts";
 import { isResizing } from "../../routing/topology/resize.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
@@ -107,12 +107,12 @@ async function chooseCandidates(
   topology: Topology,
   due: readonly CrowdedShard[],
 ): Promise<readonly Progress[]> {
-  const surveyed = due.map(({ shard: { shard, replicas }, sites, attempt }) => ({
+  const toPlace = due.map(({ shard: { shard, replicas }, sites, attempt }) => ({
     shard,
     attempt,
     voters: replicas.map((replica, at) => ({ ...replica, site: sites[at], stays: at === 0 })),
   }));
-  const choices = await survey(ports, topology, surveyed);
+  const choices = await searchPlacement(ports, topology, toPlace);
   return due.flatMap(({ shard, sites }, at) => {
     const chosen = choices[at];
     if (chosen === undefined || !isFurtherApart(chosen, sites)) return [];

@@ -7,7 +7,12 @@ import { ANSWER_DEADLINE_MS, limitOf } from "../../durable/wire/health-protocol.
 import { createDirectoryClient } from "../../durable/wire/stubs/directory-client.ts";
 import type { HaloEnv } from "../../durable/wire/stubs/namespaces.ts";
 import { stubOf } from "../../durable/wire/stubs/namespaces.ts";
-import { changeTopology, statusOn, surveyPortsOn, wakeSources } from "../../durable/wire/stubs/topology-admin.ts";
+import {
+  changeTopology,
+  placementSearchPortsOn,
+  statusOn,
+  wakeSources,
+} from "../../durable/wire/stubs/topology-admin.ts";
 import { homeOfCluster } from "../../routing/regions/homes.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
 import type { HealthCheckPorts } from "./health-check.ts";
@@ -20,7 +25,7 @@ export function healthCheckPorts(env: HaloEnv, cluster: string, begun?: Promise<
   const timers = createTimers();
   const call = <T>(answer: Promise<T>) => inTime(answer, ANSWER_DEADLINE_MS, timers);
   return {
-    ...surveyPortsOn(env, timers),
+    ...placementSearchPortsOn(env, timers),
     sleep: (ms) => pause(ms, timers),
     noteDecision: (decision) => call(directory.noteDecision(decision)),
     topology: () => unused.pop() ?? directory.read(),

@@ -1,11 +1,11 @@
-// Publishes the replacements of one health check, for repair.ts and placement.ts. A replacement is validated like an
-// operator's `replace_replica`, and the shard's log removes the old voter only after its successor votes
+// Publishes the replacements of one health check, for failed-replicas.ts and placement.ts. A replacement is validated
+// like an operator's `replace_replica`, and the shard's log removes the old voter only after its successor votes
 // (durable/raft/membership-plan.ts). Platform-free.
 
 import type { Decision } from "../../durable/wire/decision-log.ts";
 import type { HealthView } from "../../durable/wire/health-protocol.ts";
 import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
-import type { SurveyPorts } from "../../durable/wire/stubs/survey.ts";
+import type { PlacementSearchPorts } from "../../durable/wire/stubs/placement-search.ts";
 import type { ChangeConditions } from "../../durable/wire/stubs/topology-changes.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import type { Located } from "../../routing/topology/data-centres.ts";
@@ -28,7 +28,7 @@ export interface Replacement {
   readonly candidate?: number | undefined;
 }
 
-export interface ReplacementPorts extends ExaminationPorts, SurveyPorts {
+export interface ReplacementPorts extends ExaminationPorts, PlacementSearchPorts {
   topology(): Promise<Topology>;
   /** What the Directory has stored, including the result of the previous health check. */
   health(): Promise<HealthView>;

@@ -44,7 +44,7 @@ async function checkHomes(env: Variables): Promise<void> {
   const mainHome = (await main.catch(() => undefined))?.mainHome;
   const problem = mainHomeProblem(settings.HALO_HOME, mainHome);
   if (problem !== undefined) log.error("invalid_configuration", { problem });
-  // The main home still serves the requests that name no home, so it needs its repairs even if the list is refused.
+  // The main home still serves the requests that name no home, so it needs its health check even if the list is refused.
   const others = problem === undefined ? settings.HALO_HOME.slice(1).map(({ home }) => home) : [];
   const homes = [undefined, ...others];
   const first = others.length === 0 ? 0 : Math.floor(Math.random() * homes.length);

@@ -23,10 +23,10 @@ export interface FoundAnswer extends Pick<ReadOk, "entry" | "level" | "clockMs" 
 
 export function entryHeaders({ entry, level, clockMs, from, nearCacheAgeMs }: FoundAnswer): Record<string, string> {
   const by = nearCacheAgeMs === undefined ? servedBy(from) : `${servedBy(from)}, nearCache=${nearCacheAgeMs}`;
-  const provenance = { "Halo-Consistency": level, [SERVED_BY]: by };
-  if (entry === undefined) return provenance;
+  const servedByHeaders = { "Halo-Consistency": level, [SERVED_BY]: by };
+  if (entry === undefined) return servedByHeaders;
   const headers: Record<string, string> = {
-    ...provenance,
+    ...servedByHeaders,
     "Content-Type": entry.contentType,
     "Cache-Control": replyCacheControl(entry),
     // The writer chooses the bytes and their type, so a browser must not guess another type.

@@ -1,5 +1,5 @@
 // Pure. The key of a request: the rest of the raw path after `/v1/kv/` or a similar prefix, with its slashes,
-// percent-decoded. It is read from the raw URL, because a URL parser would repair mistakes that must be refused: a
+// percent-decoded. It is read from the raw URL, because a URL parser would correct mistakes that must be refused: a
 // stray "%", or bytes that are not UTF-8.
 
 import { type Parsed, parsed, refused } from "../../common/http/problem.ts";

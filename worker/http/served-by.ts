@@ -5,10 +5,10 @@
 //
 // New members may be added, so readers must ignore names that they do not know.
 
-import type { Provenance } from "../../durable/wire/protocol.ts";
+import type { ServedBy } from "../../durable/wire/protocol.ts";
 
 export const SERVED_BY = "Halo-Served-By";
 
-export function servedBy({ shard, replica, role, term, index }: Provenance): string {
+export function servedBy({ shard, replica, role, term, index }: ServedBy): string {
   return `shard=${shard}, replica=${replica}, role=${role}, term=${term}, index=${index}`;
 }

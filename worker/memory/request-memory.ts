@@ -1,13 +1,13 @@
 // What one request holds of the isolate's memory budget (budget.ts), and how long its peer may make it hold that.
 //
 // A request reserves bytes before it reads them. If they do not fit, it waits, and reads nothing meanwhile. While it
-// holds bytes, a timer renews its lease and checks the progress of its peer. The timer ends with the request, so the
-// lease of a request that the runtime has dropped expires.
+// holds bytes, a timer renews its reservation and checks the progress of its peer. The timer ends with the request, so the
+// reservation of a request that the runtime has dropped expires.
 //
 // A waiting request polls with a timer of its own. A queue could grant bytes to a request that no longer exists.
 
 import { type Problem, problem } from "../../common/http/problem.ts";
-import { type Lease, type MemoryBudget, SMALL_BYTES_MAX } from "../../common/memory-budget.ts";
+import { type MemoryBudget, type MemoryReservation, SMALL_BYTES_MAX } from "../../common/memory-budget.ts";
 import type { Timers } from "../shards/ports.ts";
 
 /** Bytes that are read or written at once. A peer that has moved this many has made progress. */
@@ -15,10 +15,10 @@ export const CHUNK_BYTES = 64 * 1024;
 /** How long a peer may go without progress, and the same while another request needs its memory. */
 export const STALL_MS_MAX = 30_000;
 export const CONTENDED_STALL_MS_MAX = 3_000;
-/** How long a request waits for memory. This outlasts a stalled peer and the lease of a dropped request. */
+/** How long a request waits for memory. This outlasts a stalled peer and the reservation of a dropped request. */
 export const WAIT_MS_MAX = 5_000;
 export const HEARTBEAT_MS = 1_000;
-export const LEASE_MS = 3 * HEARTBEAT_MS;
+export const RESERVATION_MS = 3 * HEARTBEAT_MS;
 /** The first and the longest pause of a waiting request. */
 const POLL_MS_MIN = 4;
 const POLL_MS_MAX = 64;
@@ -45,7 +45,7 @@ const DEFAULT_TIMEOUTS: MemoryTimeouts = { waitMs: WAIT_MS_MAX, contendedStallMs
 
 export class RequestMemory {
   readonly #deps: MemoryDeps;
-  readonly #lease: Lease;
+  readonly #reservation: MemoryReservation;
   readonly #timeouts: MemoryTimeouts;
   readonly #held: Record<Use, number> = { body: 0, reply: 0, recording: 0 };
   /** Whether the handler has returned its reply. */
@@ -59,7 +59,7 @@ export class RequestMemory {
 
   constructor(deps: MemoryDeps, caller: string, timeouts = DEFAULT_TIMEOUTS) {
     this.#deps = deps;
-    this.#lease = { caller, durationMs: LEASE_MS };
+    this.#reservation = { caller, durationMs: RESERVATION_MS };
     this.#timeouts = timeouts;
   }
 
@@ -71,14 +71,14 @@ export class RequestMemory {
 
   /** The bytes that the request may reserve for a reply of unknown size without delaying others. */
   get spareBytes(): number {
-    return this.#deps.budget.spareBytes(this.#lease);
+    return this.#deps.budget.spareBytes(this.#reservation);
   }
 
   /** Reserves more bytes if they fit now. */
   tryReserve(use: Use, bytes: number): boolean {
     // Race: requests that hold their bodies may fill the share, and each may need more to finish. Priority lets one do so.
     const hasPriority = this.#held.body > 0 || (use !== "body" && this.held() + bytes <= SMALL_BYTES_MAX);
-    if (!this.#deps.budget.tryResize(this.#lease, this.held() + bytes, hasPriority)) return false;
+    if (!this.#deps.budget.tryResize(this.#reservation, this.held() + bytes, hasPriority)) return false;
     this.#held[use] += bytes;
     this.#updateHeartbeat();
     return true;
@@ -89,8 +89,8 @@ export class RequestMemory {
     const { budget, timers } = this.#deps;
     let waitedMs = 0;
     for (let pauseMs = POLL_MS_MIN; !this.tryReserve(use, bytes); pauseMs = Math.min(2 * pauseMs, POLL_MS_MAX)) {
-      if (waitedMs >= this.#timeouts.waitMs || !budget.tryWait(this.#lease)) {
-        budget.resize(this.#lease, this.held());
+      if (waitedMs >= this.#timeouts.waitMs || !budget.tryWait(this.#reservation)) {
+        budget.resize(this.#reservation, this.held());
         return false;
       }
       await new Promise<void>((resolve) => timers.after(pauseMs, resolve));
@@ -103,7 +103,7 @@ export class RequestMemory {
   settle(use: Use, bytes: number): void {
     if (this.#held[use] === bytes) return;
     this.#held[use] = bytes;
-    this.#deps.budget.resize(this.#lease, this.held());
+    this.#deps.budget.resize(this.#reservation, this.held());
     this.#updateHeartbeat();
   }
 
@@ -134,12 +134,12 @@ export class RequestMemory {
   #beat(): void {
     const { budget } = this.#deps;
     this.#stopHeartbeat = undefined;
-    // Race: the lease may have expired during a pause of the isolate. The bytes are still held, so they count again.
-    budget.resize(this.#lease, this.held());
+    // Race: the reservation may have expired during a pause of the isolate. The bytes are still held, so they count again.
+    budget.resize(this.#reservation, this.held());
     const onStall = this.#onStall;
     if (onStall !== undefined) {
       this.#stalledMs += HEARTBEAT_MS;
-      if (this.#stalledMs >= (budget.isContended(this.#lease) ? this.#timeouts.contendedStallMs : STALL_MS_MAX)) {
+      if (this.#stalledMs >= (budget.isContended(this.#reservation) ? this.#timeouts.contendedStallMs : STALL_MS_MAX)) {
         this.#onStall = undefined;
         onStall();
       }

@@ -1,5 +1,5 @@
 // Validates a request against its route. hono/validator does not fit: it reads a body without a size limit or a memory
-// reservation, and repairs malformed percent-encoding in a query.
+// reservation, and corrects malformed percent-encoding in a query.
 
 import { createMiddleware } from "hono/factory";
 import type { EdgeEnv } from "../router/context.ts";

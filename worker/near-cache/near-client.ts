@@ -14,7 +14,7 @@ import { LruCache } from "../../common/lru-cache.ts";
 import { pause } from "../../common/time/in-time.ts";
 import { LatencyEstimator } from "../../common/time/latency-estimator.ts";
 import { operationsOf } from "../../durable/wire/commands.ts";
-import type { HotHint, Provenance, ReadOk } from "../../durable/wire/protocol.ts";
+import type { HotHint, ReadOk, ServedBy } from "../../durable/wire/protocol.ts";
 import type { BalancePolicy } from "../../routing/balancing/balance-policy.ts";
 import type { CallCounts } from "../shards/call-counts.ts";
 import type { ClientRead, ReadResult, ShardClient } from "../shards/operations.ts";
@@ -195,7 +195,7 @@ class NearReads {
    * `began`: the event of the write's start. Race: overlapping writes are acknowledged in any order, so the index only
    * rises. But a write that began after the last acknowledgement replaces it, because a new shard starts its log again.
    */
-  noteWritten(from: Provenance, began: number): void {
+  noteWritten(from: ServedBy, began: number): void {
     if ((this.#written.get(from.shard)?.event ?? 0) < began) this.#written.delete(from.shard);
     for (const { shard, index } of [from, ...(from.intents ?? [])]) {
       if (index > (this.#written.get(shard)?.index ?? 0)) this.#written.set(shard, { index, event: this.nextEvent() });

@@ -8,8 +8,8 @@ import { type CacheRecord, decodeRecord } from "../../client/responses/record.ts
 import { wholeSeconds } from "../../client/responses/rules/storing.ts";
 import {
   type BodyMemory,
+  FILL_LEASE_MS,
   type Guard,
-  LEASE_MS,
   type Lookup,
   type Retention,
   type Store,
@@ -105,7 +105,7 @@ export class ShardStore implements Store {
     }
     this.#seen.delete(this.#seenKey(key));
     const target = targetOf(key);
-    const lease = { leaseMs: LEASE_MS, waitMs, isEarly: false, holder: crypto.randomUUID(), owner: OWNER };
+    const lease = { leaseMs: FILL_LEASE_MS, waitMs, isEarly: false, holder: crypto.randomUUID(), owner: OWNER };
     const answer = accepted(await client.fill({ ...target, ...lease }));
     const { entry, fill } = answer;
     const { value } = lookupOf(answer);

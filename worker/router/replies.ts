@@ -11,7 +11,7 @@ import {
   problemBody,
 } from "../../common/http/problem.ts";
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
-import type { InvalidCode, Provenance } from "../../durable/wire/protocol.ts";
+import type { InvalidCode, ServedBy } from "../../durable/wire/protocol.ts";
 import { SERVED_BY, servedBy } from "../http/served-by.ts";
 import { CHUNK_BYTES, type RequestMemory } from "../memory/request-memory.ts";
 import type { FinalRefusal } from "../shards/operations.ts";
@@ -23,7 +23,7 @@ const JSON_TYPE = "application/json";
 
 /** The usual Retry-After, in whole seconds. A group of replicas recovers within about one election. */
 const RETRY_AFTER_SECONDS = 1;
-/** Retry-After of `table-full`. The cleanup of old purges begins at once, and most leases last a few seconds. */
+/** Retry-After of `table-full`. The cleanup of old purges begins at once, and most fill leases last a few seconds. */
 export const TABLE_RETRY_AFTER_SECONDS = 5;
 
 const INVALID_PROBLEMS = {
@@ -76,7 +76,7 @@ export function methodNotAllowed(method: string, allow: string): Response {
  * Returns the headers that name the replica that answered, its position in the log, and the consistency level of the
  * answer.
  */
-export function provenanceHeaders(from: Provenance, level: ConsistencyLevel): ReplyHeaders {
+export function servedByHeaders(from: ServedBy, level: ConsistencyLevel): ReplyHeaders {
   return { "Halo-Consistency": level, [SERVED_BY]: servedBy(from) };
 }
 

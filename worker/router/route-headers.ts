@@ -41,7 +41,7 @@ export const HEADERS = {
   Age: "States the seconds since the value was written.",
   "Halo-Served-By": "Identifies the replica that responded and its log position.",
   "Halo-Stale": "Marks a stale value: revalidate or accepted.",
-  "Halo-Existed": "States whether the key or lease existed: true or false.",
+  "Halo-Existed": "States whether the key or fill lease existed: true or false.",
   "Halo-Previous-Version": "Contains the version of the replaced or deleted value.",
   "Halo-Clock": "States the time of the shard, to which the times in the body refer, in Unix milliseconds.",
   "Halo-Fill-Until": "States when the fill lease expires, in Unix milliseconds.",
@@ -92,7 +92,7 @@ export const CONDITIONS = [
   "Halo-Source-Version",
 ] as const;
 export const LIFETIME = ["Cache-Control", "Expires", "Halo-Sliding-TTL", "Halo-Lifetime"] as const;
-export const PROVENANCE = ["ETag", "Halo-Consistency", "Halo-Served-By"] as const;
+export const SERVED_BY_HEADERS = ["ETag", "Halo-Consistency", "Halo-Served-By"] as const;
 export const VALUE = [
   "Last-Modified",
   "Vary",

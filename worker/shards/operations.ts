@@ -9,12 +9,12 @@ import type {
   BatchMutation,
   FillOk,
   Freshness,
-  Provenance,
   PurgeReply,
   ReadOk,
   ReadRequest,
   Refusal,
   ScanItem,
+  ServedBy,
   WriteReply,
 } from "../../durable/wire/protocol.ts";
 import type { BalancePolicy } from "../../routing/balancing/balance-policy.ts";
@@ -56,7 +56,7 @@ export interface BatchAnswer {
    */
   readonly items: readonly (BatchItem | FinalRefusal)[];
   /** The replicas that answered, one for each shard. */
-  readonly from: readonly Provenance[];
+  readonly from: readonly ServedBy[];
   /** The weakest consistency level of the shards' answers; undefined: no shard has answered. */
   readonly level: ConsistencyLevel | undefined;
   /** The latest of the shards' clocks; 0: no shard has answered. */
@@ -69,7 +69,7 @@ export interface ScanPage {
   /** `position` of the next page; absent: this is the last page. Any other page may be short, or empty. */
   readonly next?: string | undefined;
   /** The replicas that answered, one for each call. */
-  readonly from: readonly Provenance[];
+  readonly from: readonly ServedBy[];
   /** The weakest consistency level of the shards' answers. */
   readonly level: ConsistencyLevel | undefined;
 }
@@ -92,7 +92,7 @@ export interface FillOptions {
   readonly waitMs: number;
   readonly isEarly: boolean;
   readonly holder: string;
-  /** Id of the token whose share of the shard's tables the lease uses. Absent: an administrator. */
+  /** Id of the token whose share of the shard's tables the fill lease uses. Absent: an administrator. */
   readonly owner?: string | undefined;
 }
 
@@ -112,7 +112,7 @@ export interface Operations {
    * Returns the leader of the shard, after the leader itself has confirmed its role under its lease. Wakes a quiescent
    * group.
    */
-  leader(shard: number): Promise<Provenance | FinalRefusal>;
+  leader(shard: number): Promise<ServedBy | FinalRefusal>;
   /**
    * Returns one part of a large value. Undefined: the value was replaced in the meantime, and its parts are deleted.
    */

@@ -20,7 +20,7 @@ import type {
   WriteRequest,
 } from "../../durable/wire/protocol.ts";
 import type { QuorumReadReply, QuorumReadRequest } from "../../durable/wire/quorum-read.ts";
-import type { RepairReply, RepairRequest } from "../../durable/wire/repair.ts";
+import type { ShardRepairReply, ShardRepairRequest } from "../../durable/wire/shard-repair.ts";
 import type { Region } from "../../routing/regions/region.ts";
 
 /** Identifies one replica, and says in which region it is. */
@@ -60,8 +60,8 @@ export interface AdminPort {
   transferLeadership(address: ReplicaAddress, to: number): Promise<boolean>;
   /** Pauses the replica's background work for `forMs`. 0 resumes the work. */
   pauseBackground(address: ReplicaAddress, forMs: number): Promise<void>;
-  /** Runs a part of a repair. */
-  repair(address: ReplicaAddress, request: RepairRequest): Promise<RepairReply>;
+  /** Runs a part of a shard repair. */
+  repair(address: ReplicaAddress, request: ShardRepairRequest): Promise<ShardRepairReply>;
 }
 
 export interface Timers {

@@ -74,7 +74,7 @@ export const METRICS = {
   halo_replica_batch_size: histogram(REPLICA, "Mutations per batch"),
   halo_replica_commit_duration_seconds: histogram(REPLICA, "Latency from propose to apply"),
   halo_replica_elections_total: counter(REPLICA, "Elections won"),
-  halo_replica_lease_renewals_total: counter(REPLICA, "Lease renewals"),
+  halo_replica_lease_renewals_total: counter(REPLICA, "Leader lease renewals"),
   halo_replica_checkpoints_total: counter(REPLICA, "Checkpoints written"),
   halo_replica_snapshots_sent_total: counter(REPLICA, "Snapshot transfers started"),
   halo_replica_snapshot_parts_sent_total: counter(REPLICA, "Snapshot chunks sent"),

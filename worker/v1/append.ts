@@ -4,7 +4,7 @@ import { entityTag } from "../../common/http/entity-tag.ts";
 import { VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
 import { orThrow } from "../router/replies.ts";
 import { route } from "../router/route.ts";
-import { CONDITIONS, LIFETIME, PROVENANCE, WRITE } from "../router/route-headers.ts";
+import { CONDITIONS, LIFETIME, SERVED_BY_HEADERS, WRITE } from "../router/route-headers.ts";
 import { WRITE_PROBLEMS } from "../router/route-problems.ts";
 import { readConditions, readLifetime, readTarget } from "./kv/key-request.ts";
 import { parseContentType } from "./kv/kv-write.ts";
@@ -21,8 +21,8 @@ export const appendRoutes = [
     headers: [...WRITE, ...CONDITIONS, ...LIFETIME],
     body: { schema: "bytes" },
     responses: {
-      201: { description: "The key did not exist and was created.", headers: PROVENANCE },
-      204: { description: "The bytes were appended.", headers: PROVENANCE },
+      201: { description: "The key did not exist and was created.", headers: SERVED_BY_HEADERS },
+      204: { description: "The bytes were appended.", headers: SERVED_BY_HEADERS },
     },
     problems: WRITE_PROBLEMS,
     async handler(c) {

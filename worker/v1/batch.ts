@@ -63,7 +63,7 @@ export const batchRoutes = [
         if (item === undefined) throw new Error("halo: one item for each operation");
         return item;
       });
-      // Only writes have leases, and the results of reads are encoded later.
+      // Only writes have fill leases, and the results of reads are encoded later.
       const refused = list.map(
         (item) => !("kind" in item && item.kind === "entry") && isRefused(resultOf(item).status),
       );

@@ -5,7 +5,7 @@ import { defined } from "../../client/given.ts";
 import { entityTag } from "../../common/http/entity-tag.ts";
 import { jsonReply, orThrow, problemReply } from "../router/replies.ts";
 import { route } from "../router/route.ts";
-import { CONDITIONS, LIFETIME, PROVENANCE, WRITE } from "../router/route-headers.ts";
+import { CONDITIONS, LIFETIME, SERVED_BY_HEADERS, WRITE } from "../router/route-headers.ts";
 import { WRITE_PROBLEMS } from "../router/route-problems.ts";
 import { readConditions, readLifetime, readTarget } from "./kv/key-request.ts";
 import { change } from "./kv/write-reply.ts";
@@ -33,7 +33,7 @@ export const counterRoutes = [
       200: {
         description: "The counter was updated. The body contains its new value.",
         body: counterReplySchema,
-        headers: [...PROVENANCE, "Halo-Clock"],
+        headers: [...SERVED_BY_HEADERS, "Halo-Clock"],
       },
     },
     problems: [...WRITE_PROBLEMS, "not-a-number", "out-of-range"],

@@ -5,7 +5,7 @@ import * as z from "zod/mini";
 import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../../common/keys/limits.ts";
 import { jsonReply, problemReply } from "../router/replies.ts";
 import { route } from "../router/route.ts";
-import { PROVENANCE, WRITE } from "../router/route-headers.ts";
+import { SERVED_BY_HEADERS, WRITE } from "../router/route-headers.ts";
 import { WRITE_PROBLEMS } from "../router/route-problems.ts";
 import { readSystemTarget } from "./kv/key-request.ts";
 import { change } from "./kv/write-reply.ts";
@@ -40,7 +40,7 @@ export const limitRoutes = [
       200: {
         description: "The body says whether the request is within the limit.",
         body: limitReplySchema,
-        headers: [...PROVENANCE, "Halo-Clock", "Retry-After"],
+        headers: [...SERVED_BY_HEADERS, "Halo-Clock", "Retry-After"],
       },
     },
     problems: WRITE_PROBLEMS,

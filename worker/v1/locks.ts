@@ -7,7 +7,7 @@ import type { Conditions } from "../../common/keys/conditions.ts";
 import type { Failure } from "../../durable/wire/commands.ts";
 import { jsonReply, orThrow, problemReply, type ReplyHeaders, refusalReply } from "../router/replies.ts";
 import { route } from "../router/route.ts";
-import { NAMESPACE, PROVENANCE, WRITE } from "../router/route-headers.ts";
+import { NAMESPACE, SERVED_BY_HEADERS, WRITE } from "../router/route-headers.ts";
 import { SHARD_PROBLEMS, WRITE_PROBLEMS } from "../router/route-problems.ts";
 import { readSystemTarget } from "./kv/key-request.ts";
 import { change, failureReply } from "./kv/write-reply.ts";
@@ -38,7 +38,7 @@ export const lockRoutes = [
     scope: "write",
     headers: WRITE,
     body: { schema: lockSchema },
-    responses: { 201: { description: "The lock was acquired.", body: lockReplySchema, headers: PROVENANCE } },
+    responses: { 201: { description: "The lock was acquired.", body: lockReplySchema, headers: SERVED_BY_HEADERS } },
     problems: [...WRITE_PROBLEMS, "lock-held"],
     handler(c) {
       const target = readSystemTarget(c.req.raw, "lock");
@@ -67,7 +67,9 @@ export const lockRoutes = [
     scope: "write",
     headers: WRITE,
     body: { schema: lockRenewalSchema },
-    responses: { 200: { description: "The lease was extended.", body: lockReplySchema, headers: PROVENANCE } },
+    responses: {
+      200: { description: "The lock lease was extended.", body: lockReplySchema, headers: SERVED_BY_HEADERS },
+    },
     problems: [...WRITE_PROBLEMS, "lock-lost"],
     handler(c) {
       const target = readSystemTarget(c.req.raw, "lock");
@@ -88,7 +90,7 @@ export const lockRoutes = [
     summary: "Releases a lock.",
     scope: "write",
     headers: [...WRITE, "Halo-Lock-Token"],
-    responses: { 204: { description: "The lock was released.", headers: PROVENANCE } },
+    responses: { 204: { description: "The lock was released.", headers: SERVED_BY_HEADERS } },
     problems: [...WRITE_PROBLEMS, "malformed-condition", "lock-lost"],
     handler(c) {
       const target = readSystemTarget(c.req.raw, "lock");

@@ -213,7 +213,7 @@ async function purgeAll(
   const failedKeys = keys.filter((_, at) => {
     const item = byKey?.items[at];
     const problem = item === undefined ? undefined : resultOfItem(item).problem;
-    // A missing key needs no purge. If a caller was loading it, the purge has ended that caller's lease.
+    // A missing key needs no purge. If a caller was loading it, the purge has ended that caller's fill lease.
     return problem !== undefined && problem !== "not-found";
   });
   const reports = purged.map(reportOf);

@@ -3,7 +3,7 @@
 import { entityTag } from "../../common/http/entity-tag.ts";
 import { orThrow } from "../router/replies.ts";
 import { route } from "../router/route.ts";
-import { CONDITIONS, LIFETIME, PROVENANCE, WRITE } from "../router/route-headers.ts";
+import { CONDITIONS, LIFETIME, SERVED_BY_HEADERS, WRITE } from "../router/route-headers.ts";
 import { WRITE_PROBLEMS } from "../router/route-problems.ts";
 import { readConditions, readLifetime, readTarget } from "./kv/key-request.ts";
 import { change } from "./kv/write-reply.ts";
@@ -16,7 +16,7 @@ export const touchRoutes = [
     summary: "Sets a new lifetime for a value. Without lifetime headers, the value never expires.",
     scope: "write",
     headers: [...WRITE, ...CONDITIONS, ...LIFETIME],
-    responses: { 204: { description: "The lifetime was updated.", headers: PROVENANCE } },
+    responses: { 204: { description: "The lifetime was updated.", headers: SERVED_BY_HEADERS } },
     problems: [...WRITE_PROBLEMS, "not-found"],
     handler(c) {
       const target = orThrow(readTarget(c.req.raw));

@@ -22,7 +22,7 @@ import { parseNamespace } from "../http/namespace.ts";
 import type { ReplyHeaders } from "../router/replies.ts";
 import { jsonListReply, orThrow, ProblemError, problemReply } from "../router/replies.ts";
 import { route } from "../router/route.ts";
-import { PROVENANCE, WRITE } from "../router/route-headers.ts";
+import { SERVED_BY_HEADERS, WRITE } from "../router/route-headers.ts";
 import { WRITE_PROBLEMS } from "../router/route-problems.ts";
 import { problemOfFailure } from "./kv/outcomes.ts";
 import { change, failureReply, type WriteOk } from "./kv/write-reply.ts";
@@ -63,7 +63,7 @@ export const transactionRoutes = [
       200: {
         description: "The transaction was committed. `succeeded` says which list was applied.",
         body: transactionReplySchema,
-        headers: PROVENANCE,
+        headers: SERVED_BY_HEADERS,
       },
     },
     problems: [

@@ -116,7 +116,7 @@ function Background({ cluster }: { readonly cluster: ClusterView }) {
   return (
     <Panel
       title="Background work"
-      note="autopilot, repair, slot moves and expiry cleanup"
+      note="autopilot, replica replacement, slot moves and expiry cleanup"
       actions={
         paused ? (
           <ScopedButton

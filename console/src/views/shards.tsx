@@ -55,7 +55,7 @@ const HEAD = [
   "Log",
   "Keys",
   "Data",
-  "Lease",
+  "Leader lease",
   "Actions",
 ];
 

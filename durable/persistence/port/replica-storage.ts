@@ -42,7 +42,7 @@ export interface ReplicaStorage extends LogReader, CheckpointReader {
    * Marks the state as damaged: the next instance that opens this storage starts without it. That instance quarantines
    * the data until it has a complete replacement. `keepsData`: false deletes it at once. Default: true.
    */
-  condemn(keepsData?: boolean): void;
+  markDamaged(keepsData?: boolean): void;
   /** Data that waits for its replacement. `keys`: those of its checkpoint, if it has one. Absent: there is none. */
   readonly quarantined?: { readonly keys: number | undefined } | undefined;
   /**

@@ -112,9 +112,9 @@ export function recoveryOf(stored: {
   readonly checkpointIndex: number;
   readonly hardState: HardState;
   /** Whether the checkpoint is known to be damaged. */
-  readonly isCondemned: boolean;
+  readonly isMarkedDamaged: boolean;
 }): Recovery | undefined {
-  const { compacted, checkpointIndex, hardState, isCondemned } = stored;
+  const { compacted, checkpointIndex, hardState, isMarkedDamaged } = stored;
   let expected = Math.max(compacted.index + 1, checkpointIndex);
   let damagedFrom: number | undefined;
   let end: LostEnd = { index: compacted.index, term: compacted.term };
@@ -125,9 +125,9 @@ export function recoveryOf(stored: {
     end = { index: row.index, term: entry?.term ?? hardState.term };
     expected = row.index + 1;
   }
-  if (damagedFrom === undefined && !isCondemned) return undefined;
+  if (damagedFrom === undefined && !isMarkedDamaged) return undefined;
   const lost = laterOf(hardState.lost, end);
-  if (damagedFrom !== undefined && damagedFrom > checkpointIndex && !isCondemned) {
+  if (damagedFrom !== undefined && damagedFrom > checkpointIndex && !isMarkedDamaged) {
     return { kind: "cut", from: damagedFrom, lost };
   }
   return { kind: "begin_anew", lost };

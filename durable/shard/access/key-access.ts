@@ -5,7 +5,7 @@ import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts
 import { INTENT_TIMEOUT_MS } from "../../../common/keys/limits.ts";
 import type { Outcome } from "../../store/command.ts";
 import type { Entry, RowPosition } from "../../store/model/entry.ts";
-import type { Freshness, Provenance, Refusal, ShardHeader, WriteReply } from "../../wire/protocol.ts";
+import type { Freshness, Refusal, ServedBy, ShardHeader, WriteReply } from "../../wire/protocol.ts";
 import { replicaOf } from "../host/ownership.ts";
 import type { Ports } from "../host/replica-options.ts";
 import { type Claim, readClaim } from "../mechanisms/lock-queue.ts";
@@ -95,10 +95,10 @@ export class KeyAccess {
     const { core, guard, leadership, store } = this.#deps;
     switch (result.status) {
       case "known":
-        return { status: "ok", outcome: result.outcome, clockMs: result.clockMs, from: guard.provenance() };
+        return { status: "ok", outcome: result.outcome, clockMs: result.clockMs, from: guard.servedBy() };
       case "applied": {
         const { outcome, term, index } = result;
-        const from = { ...guard.provenance(), term, index };
+        const from = { ...guard.servedBy(), term, index };
         return { status: "ok", outcome, from: withIntentPositions(from, outcome), clockMs: store.clockMs };
       }
       case "unknown":
@@ -116,8 +116,8 @@ export class KeyAccess {
   }
 
   /** Describes which replica answers. */
-  provenance(): Provenance {
-    return this.#deps.guard.provenance();
+  servedBy(): ServedBy {
+    return this.#deps.guard.servedBy();
   }
 
   /** The shard's time (shard-clock.ts). */
@@ -153,7 +153,7 @@ export class KeyAccess {
 }
 
 /** Adds the positions of a transaction's intents in the logs of its other shards. */
-export function withIntentPositions(from: Provenance, outcome: Outcome): Provenance {
+export function withIntentPositions(from: ServedBy, outcome: Outcome): ServedBy {
   if (outcome.kind !== "transaction" || outcome.places === undefined) return from;
   return { ...from, intents: outcome.places };
 }

@@ -100,21 +100,21 @@ export class ReadBarrier {
    */
   async afterOpenEntries<T>(nowMs: number, answer: Answer<T>): Promise<T | Refusal> {
     const { core, driver, ports } = this.#deps;
-    const { tenure } = core.status;
+    const { leadership } = core.status;
     // The caller may be inside a turn, and turns do not nest.
     await Promise.resolve();
-    if (tenure === undefined) return this.#fromLeader(answer);
+    if (leadership === undefined) return this.#fromLeader(answer);
     if (this.#queue.isFull) return { status: "overloaded", retryAfterMs: LEADER_WAIT_MS };
     let applied: Promise<boolean> | undefined;
     driver.turn((turnMs) => {
       // A leader that was elected while its group was quiescent has no entry of its term yet.
-      if (core.status.tenure === tenure && core.status.lastIndex < tenure.startIndex) {
+      if (core.status.leadership === leadership && core.status.lastIndex < leadership.startIndex) {
         core.propose("batch", encodeBatch({ stampMs: turnMs, mutations: [] }), turnMs, { isClients: false });
       }
-      const index = Math.max(core.status.lastIndex, tenure.startIndex);
+      const index = Math.max(core.status.lastIndex, leadership.startIndex);
       applied = this.#queue.waitFor(index, ports.timers.now() + READ_INDEX_WAIT_MS, { needsLeadership: true });
     });
-    const isDecided = (await applied) === true && core.status.tenure === tenure;
+    const isDecided = (await applied) === true && core.status.leadership === leadership;
     return isDecided
       ? answer("strong", nowMs)
       : this.#deps.leadership.notApplied("no majority has stored the last write in time");

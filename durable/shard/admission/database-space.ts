@@ -76,7 +76,7 @@ export class DatabaseSpace {
   startOver(): void {
     const { storage } = this.#ports;
     if (storage.reserve?.isReleased !== true || storage.lastIndex === 0) return;
-    if (tryWrite(() => storage.condemn(false)) !== undefined) return;
+    if (tryWrite(() => storage.markDamaged(false)) !== undefined) return;
     throw new DamagedStorageError("the database has no space to catch up, so the replica deletes its data first");
   }
 

@@ -179,7 +179,10 @@ export class Driver {
     }
   }
 
-  /** Like `RaftNode.serveFromLease`, and sends the renewal of the lease if it is due. Must be called between turns. */
+  /**
+   * Like `RaftNode.serveFromLease`, and sends the renewal of the leader lease if it is due. Must be called between
+   * turns.
+   */
   serveFromLease(nowMs: number): boolean {
     const isServed = this.core.serveFromLease(nowMs);
     if (isServed && this.core.status.isRoundDue) this.turn();

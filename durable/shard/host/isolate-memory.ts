@@ -5,12 +5,12 @@
 //   retained   unwritten rows, recent log entries and the like; a replica above its share frees what it can
 //   waiting    writes that wait, parts of uploads included; a replica above its share refuses further ones
 //
-// Race: an object hibernates or is reset without running any code. So a replica counts under a lease, and nothing here
-// refers to it. The replicated state does not depend on this file: it changes only what is cached, when checkpoints are
-// taken, and which writes are refused before they are proposed.
+// Race: an object hibernates or is reset without running any code. So a replica counts under a reservation, and nothing
+// here refers to it. The replicated state does not depend on this file: it changes only what is cached, when
+// checkpoints are taken, and which writes are refused before they are proposed.
 
 import { LruCache } from "../../../common/lru-cache.ts";
-import { type Lease, MemoryBudget } from "../../../common/memory-budget.ts";
+import { MemoryBudget, type MemoryReservation } from "../../../common/memory-budget.ts";
 import { indexCache } from "../../persistence/lsm/run-reader.ts";
 import { DEFAULT_TREE_LIMITS } from "../../persistence/lsm/tree.ts";
 import type { RaftNode } from "../../raft/raft-node.ts";
@@ -24,7 +24,7 @@ const MIB = 1024 * 1024;
 export const ISOLATE_LIMITS = { entries: 8 * MIB, indexes: 8 * MIB, retained: 32 * MIB, waiting: 16 * MIB };
 
 /** A replica counts for this long after its last turn or call. An idle object hibernates after 10 s. */
-export const MEMORY_LEASE_MS = 30_000;
+export const MEMORY_RESERVATION_MS = 30_000;
 /** Unwritten rows that a replica may always keep. Smaller checkpoints would cost many rows and free little. */
 export const DIRTY_BYTES_MIN = 256 * 1024;
 /** Estimated memory of a range tombstone. */
@@ -80,20 +80,20 @@ export interface ReplicaMemoryDeps {
 /** One replica's share of the memory of its isolate. */
 export class ReplicaMemory {
   readonly #isolate: IsolateMemory;
-  readonly #lease: Lease;
+  readonly #reservation: MemoryReservation;
   readonly #deps: ReplicaMemoryDeps;
   #isShort = false;
 
   constructor(isolate: IsolateMemory, name: string, deps: ReplicaMemoryDeps) {
     this.#isolate = isolate;
-    this.#lease = { caller: name, durationMs: MEMORY_LEASE_MS };
+    this.#reservation = { caller: name, durationMs: MEMORY_RESERVATION_MS };
     this.#deps = deps;
   }
 
   /** Whether one more write may wait. The first always may, so that every replica makes progress. */
   mayQueue(bytes: number): boolean {
     const { waitingBytes } = this.#deps.commits;
-    return this.#isolate.waiting.hold(this.#lease, waitingBytes + bytes) || waitingBytes === 0;
+    return this.#isolate.waiting.hold(this.#reservation, waitingBytes + bytes) || waitingBytes === 0;
   }
 
   /** Whether the replica is above its share. It then keeps no stored log entries in memory. */
@@ -108,8 +108,8 @@ export class ReplicaMemory {
     const { purges, transactions } = store.shardMetadata;
     let bytes = store.dirtyBytes + purges * TOMBSTONE_BYTES + transactions.bytes + DEFAULT_TREE_LIMITS.cacheBytes;
     for (const { heldBytes } of holders) bytes += heldBytes;
-    waiting.hold(this.#lease, commits.waitingBytes);
-    this.#isShort = !retained.hold(this.#lease, bytes + core.status.logCacheBytes);
+    waiting.hold(this.#reservation, commits.waitingBytes);
+    this.#isShort = !retained.hold(this.#reservation, bytes + core.status.logCacheBytes);
     return this.#isShort && store.dirtyBytes >= DIRTY_BYTES_MIN;
   }
 }

@@ -109,10 +109,10 @@ export interface ShardReplicaPorts {
   /** Lets the simulator's checkers see the core and the store. Absent in production. */
   readonly inspector?: { started(core: ReadonlyRaftNode): void; batchApplied(store: Store): void } | undefined;
   /**
-   * Called when a member's state differs from this leader's at the same log index. `isRepaired`: the member was told to
+   * Called when a member's state differs from this leader's at the same log index. `isRebuilt`: the member was told to
    * rebuild its state.
    */
-  readonly diverged?: ((found: { member: string; index: number; isRepaired: boolean }) => void) | undefined;
+  readonly diverged?: ((found: { member: string; index: number; isRebuilt: boolean }) => void) | undefined;
   /** What this shard needs to give slots to other shards. Absent: it gives none away. */
   readonly moves?: MovePort | undefined;
   /** Absent: the cluster does not size itself. */

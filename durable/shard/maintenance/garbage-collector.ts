@@ -247,7 +247,7 @@ export class GarbageCollector {
     if (hasMoved || revision !== last.revision) return true;
     if (this.#clockMs(nowMs) >= last.nextExpiryMs) return true;
     if (this.#orphans.size > 0 || (last.hasOrphans && !this.#hasSeenAll)) return true;
-    // The last pass has left purges. If no row needs them, they were kept for the lease of a fill, and another pass may
+    // The last pass has left purges. If no row needs them, they were kept for a fill lease, and another pass may
     // forget them. If memory for purges is short, another pass can record more of them in rows.
     return shardMetadata.purges > 0 && (!last.keptSoftPurged || isShortOfPurges);
   }

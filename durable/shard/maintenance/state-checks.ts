@@ -26,7 +26,7 @@ const HASH_VERSION = 1;
  * Minimum time between two orders to the same member to rebuild its state. If the first did not help, the fault is
  * elsewhere.
  */
-export const REPAIR_INTERVAL_MS = 10 * 60_000;
+export const REBUILD_INTERVAL_MS = 10 * 60_000;
 
 /** A member or a read replica, as its leader knows it. */
 interface Follower {
@@ -35,7 +35,7 @@ interface Follower {
   /** The newest state hash that this instance has reported. */
   readonly check: StateCheck;
   /** Whether this instance must rebuild its state. */
-  mustRepair: boolean;
+  mustRebuild: boolean;
 }
 
 type StateChecksDeps = Options<"checkEntries"> &
@@ -48,7 +48,7 @@ export class StateChecks {
   /** Hashes of this replica's own state, oldest first. */
   readonly #own: StateSummary[] = [];
   /** By member: when it was told to rebuild its state. Kept when the leadership changes. */
-  readonly #repairedMs = new Map<string, number>();
+  readonly #rebuiltMs = new Map<string, number>();
   /** By member: log index of the state hash that last raised an alarm. The same hash raises no second alarm. */
   readonly #reportedAt = new Map<string, number>();
   /** As leader: the replicas that have reported a hash, by id. */
@@ -56,7 +56,7 @@ export class StateChecks {
   #hasNewChecks = false;
   /** The hash that was last reported, and the term in which it was. */
   #reported: { readonly summary: StateSummary; readonly term: number } | undefined;
-  #mustRepair = false;
+  #mustRebuild = false;
 
   constructor(deps: StateChecksDeps) {
     this.#deps = deps;
@@ -72,11 +72,11 @@ export class StateChecks {
     if (this.#own.length > CHECKS_KEPT) this.#own.shift();
   }
 
-  /** Adds this replica's newest hash to a message for the leader, or the order to repair to a message of the leader. */
+  /** Adds this replica's newest hash to a message for the leader, or the order to rebuild to a message of the leader. */
   outgoing(message: PeerMessage): PeerMessage {
     if (message.kind === "append" || message.kind === "ship_append") {
       const follower = this.#followers.get(message.to);
-      return follower?.mustRepair === true ? { ...message, repair: follower.instance } : message;
+      return follower?.mustRebuild === true ? { ...message, rebuild: follower.instance } : message;
     }
     const summary = this.#own.at(-1);
     if (summary === undefined || !isReport(message)) return message;
@@ -87,13 +87,13 @@ export class StateChecks {
 
   incoming(message: PeerMessage): void {
     const { instance, role, term } = this.#deps.core.status;
-    if (message.repair === instance && message.term === term) this.#mustRepair = true;
+    if (message.rebuild === instance && message.term === term) this.#mustRebuild = true;
     if (role !== "leader" || !isReport(message)) return;
     const { check, from: id } = message;
     if (this.#followers.get(id)?.instance !== message.instance) this.#followers.delete(id);
     if (check === undefined) return;
-    const mustRepair = this.#followers.get(id)?.mustRepair ?? false;
-    this.#followers.set(id, { id, instance: message.instance, check, mustRepair });
+    const mustRebuild = this.#followers.get(id)?.mustRebuild ?? false;
+    this.#followers.set(id, { id, instance: message.instance, check, mustRebuild });
     this.#hasNewChecks = true;
   }
 
@@ -121,7 +121,7 @@ export class StateChecks {
    */
   turnEnded(nowMs: number): void {
     const { core, driver } = this.#deps;
-    if (this.#mustRepair) this.#rebuild("the leader has found that a majority holds another state");
+    if (this.#mustRebuild) this.#rebuild("the leader has found that a majority holds another state");
     if (driver.replication.receiver.status.hasDiverged) this.#rebuild("the group's log has another history");
     if (core.status.role !== "leader") this.#followers.clear();
     if (!this.#hasNewChecks) return;
@@ -157,21 +157,21 @@ export class StateChecks {
   #reportDivergence(follower: Follower, { index }: StateCheck, isMinority: boolean, nowMs: number): void {
     const { ports, telemetry } = this.#deps;
     const { id } = follower;
-    const sinceMs = nowMs - (this.#repairedMs.get(id) ?? Number.NEGATIVE_INFINITY);
-    const mayRepair = isMinority && sinceMs >= REPAIR_INTERVAL_MS;
+    const sinceMs = nowMs - (this.#rebuiltMs.get(id) ?? Number.NEGATIVE_INFINITY);
+    const mayRebuild = isMinority && sinceMs >= REBUILD_INTERVAL_MS;
     if (this.#reportedAt.get(id) !== index) {
       this.#reportedAt.set(id, index);
       telemetry.count("divergences");
-      ports.diverged?.({ member: id, index, isRepaired: mayRepair });
+      ports.diverged?.({ member: id, index, isRebuilt: mayRebuild });
     }
-    if (!mayRepair) return;
-    this.#repairedMs.set(id, nowMs);
-    follower.mustRepair = true;
-    telemetry.count("repairs");
+    if (!mayRebuild) return;
+    this.#rebuiltMs.set(id, nowMs);
+    follower.mustRebuild = true;
+    telemetry.count("rebuilds");
   }
 
   #rebuild(why: string): never {
-    this.#deps.ports.storage.condemn();
+    this.#deps.ports.storage.markDamaged();
     throw new DamagedStorageError(why);
   }
 }

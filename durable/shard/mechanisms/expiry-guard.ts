@@ -79,7 +79,8 @@ export class ExpiryGuard {
     if (core.status.isReadOnly && core.status.role === "leader") return Number.POSITIVE_INFINITY;
     // Only a leader knows all open entries, and only after it has committed one of its own term. Until then, an entry
     // that it lacks may still be committed by a later leader (Raft paper, figure 8).
-    if (core.status.appliedIndex < (core.status.tenure?.startIndex ?? Number.POSITIVE_INFINITY)) return store.clockMs;
+    if (core.status.appliedIndex < (core.status.leadership?.startIndex ?? Number.POSITIVE_INFINITY))
+      return store.clockMs;
     const open = this.#proposed.find((proposed) => {
       proposed.keys ??= keysIn(proposed.batch);
       return proposed.keys.has(key);

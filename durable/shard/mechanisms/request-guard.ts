@@ -8,7 +8,7 @@ import type { RaftNode } from "../../raft/raft-node.ts";
 import type { Mutation } from "../../store/command.ts";
 import { slotBitmap } from "../../store/state/slots.ts";
 import type { Store } from "../../store/store.ts";
-import type { MovedSlot, Provenance, Refusal, RequestHeader, ShardHeader } from "../../wire/protocol.ts";
+import type { MovedSlot, Refusal, RequestHeader, ServedBy, ShardHeader } from "../../wire/protocol.ts";
 import { placedIn } from "../host/ownership.ts";
 import type { ShardReplicaOptions, ShardReplicaPorts } from "../host/replica-options.ts";
 import { damageRefusal } from "./damage-guard.ts";
@@ -150,7 +150,7 @@ export class RequestGuard {
   }
 
   /** Describes which replica answers, and how much of the log it has applied. */
-  provenance(): Provenance {
+  servedBy(): ServedBy {
     const { core, options } = this.#deps;
     const { term, appliedIndex } = core.status;
     return {

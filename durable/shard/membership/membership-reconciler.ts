@@ -77,7 +77,7 @@ export class MembershipReconciler {
   maybeStep(nowMs: number): void {
     const { core, options, ports } = this.#deps;
     this.#maybeTransfer(nowMs);
-    if (core.status.tenure === undefined || core.status.quiescent) return;
+    if (core.status.leadership === undefined || core.status.quiescent) return;
     const { epoch } = ports.ownership;
     const isSettled = this.#settled?.epoch === epoch && this.#settled.index === core.status.membershipIndex;
     core.adjustTiming({ watchesMembers: !isSettled });

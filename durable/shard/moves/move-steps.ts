@@ -136,8 +136,8 @@ export class Steps {
   }
 
   /**
-   * Progress keeps the group awake. Race: the group became quiescent while this step waited, for the leases of read
-   * replicas or for a slow target. Without a wake-up, the finished move would not be reported.
+   * Progress keeps the group awake. Race: the group became quiescent while this step waited for a slow
+   * target. Without a wake-up, the finished move would not be reported.
    */
   #noteProgress(): void {
     const { core, driver, ports } = this.#deps;

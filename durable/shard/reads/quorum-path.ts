@@ -53,7 +53,7 @@ export class QuorumPath {
     this.#deps = deps;
   }
 
-  /** Counts a strong read of any kind. At the rate that wakes a group, a lease is cheaper than quorum reads. */
+  /** Counts a strong read of any kind. At the rate that wakes a group, a leader lease is cheaper than quorum reads. */
   noteStrongRead(): void {
     const nowMs = this.#deps.ports.timers.now();
     if (nowMs >= this.#reads.sinceMs + WINDOW_MS) this.#reads = { sinceMs: nowMs, count: 0 };
@@ -182,7 +182,7 @@ export class QuorumPath {
       if (bytesLeft < 0) return undefined;
       items.push({ kind: "entry", entry });
     }
-    return { items, isPending, voters: core.status.membership.voters, clockMs, from: access.provenance() };
+    return { items, isPending, voters: core.status.membership.voters, clockMs, from: access.servedBy() };
   }
 
   #count({ counts, keys }: QuorumReadRequest, { items }: QuorumResult, nowMs: number): void {

@@ -48,7 +48,7 @@ export class ReadPath {
     if (refusal !== undefined) return refusal;
     const reply = (): Extract<PartReply, { status: "ok" }> => {
       const bytes = store.find(slot, partKey(key, upload, part))?.value;
-      return { status: "ok", bytes, from: access.provenance() };
+      return { status: "ok", bytes, from: access.servedBy() };
     };
     const found = reply();
     // Race: the reader found the value at a replica that is ahead of this one, so the part may not have arrived here
@@ -69,7 +69,7 @@ export class ReadPath {
     const nearCacheHits = view.hasPassedIntent ? undefined : request.nearCacheHits;
     meter.noteLookup(key, entry !== undefined, nowMs, nearCacheHits);
     meter.noteReply(key, found !== undefined, nowMs, nearCacheHits);
-    let reply: ReadOk = { status: "ok", entry: found, level, clockMs, from: access.provenance() };
+    let reply: ReadOk = { status: "ok", entry: found, level, clockMs, from: access.servedBy() };
     if (region !== undefined && regions.note(region, 1 + (nearCacheHits ?? 0), nowMs)) {
       reply = { ...reply, hasReadReplica: true };
     }

@@ -33,11 +33,11 @@ const NO_COUNTS = {
   parts_damaged: 0,
   /**
    * Number of members' states that this leader has compared with its own. `divergences`: number of states that
-   * differed. `repairs`: number of members that were told to rebuild their state.
+   * differed. `rebuilds`: number of members that were told to rebuild their state.
    */
   states_compared: 0,
   divergences: 0,
-  repairs: 0,
+  rebuilds: 0,
   rows_reclaimed: 0,
   rows_evicted: 0,
   slots_given: 0,

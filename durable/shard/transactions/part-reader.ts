@@ -36,7 +36,7 @@ export class PartReader {
   #answer({ transaction, omitsResults }: ReadStep, targets: readonly RowPosition[], clockMs: number): PartReply {
     const versions = JSON.stringify(targets.map((target) => this.#versionOf(target, clockMs)));
     const outcome = omitsResults ? NO_RESULTS : this.#vote(transaction, clockMs);
-    return { status: "ok", outcome, versions, from: this.#deps.access.provenance(), clockMs };
+    return { status: "ok", outcome, versions, from: this.#deps.access.servedBy(), clockMs };
   }
 
   /**

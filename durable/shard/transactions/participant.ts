@@ -126,7 +126,7 @@ export class Participant {
 
   #answer(outcome: Outcome): WriteReply {
     const { clockMs } = this.#deps.store;
-    return { status: "ok", outcome, from: this.#deps.access.provenance(), clockMs };
+    return { status: "ok", outcome, from: this.#deps.access.servedBy(), clockMs };
   }
 }
 

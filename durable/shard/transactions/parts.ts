@@ -4,7 +4,7 @@ import type { Outcome, TransactionMutation, TransactionOperation } from "../../s
 import { type PlacedOutcome, targetsOf } from "../../store/commands/transaction.ts";
 import type { Votes } from "../../store/commands/transaction-steps.ts";
 import type { RowPosition } from "../../store/model/entry.ts";
-import type { Provenance } from "../../wire/protocol.ts";
+import type { ServedBy } from "../../wire/protocol.ts";
 
 /** What one shard does for a transaction. */
 export interface Part {
@@ -15,7 +15,7 @@ export interface Part {
 export interface Ballot {
   readonly part: Part;
   readonly vote: Extract<Outcome, { kind: "vote" }>;
-  readonly from: Provenance;
+  readonly from: ServedBy;
 }
 
 /** The parts, in the order in which the transaction first names their shards. The first has the idempotency key. */

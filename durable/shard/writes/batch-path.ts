@@ -102,7 +102,7 @@ export class BatchPath {
     if (reply.status === "ok") return found === 0 ? reply : { ...reply, items: answered };
     const isEnough = reply.status === "overloaded" ? found > 0 : found === operations.length;
     if (!isEnough) return reply;
-    const from = this.#deps.access.provenance();
+    const from = this.#deps.access.servedBy();
     return { status: "ok", items: answered, level: "strong", clockMs: store.clockMs, from };
   }
 
@@ -131,7 +131,7 @@ export class BatchPath {
       items: items.map((item) => item ?? NOT_READ),
       level: "strong",
       clockMs: access.clockAt(ports.timers.now()),
-      from: access.provenance(),
+      from: access.servedBy(),
     });
     if (read.length === 0) return withoutReads();
     // This replica leads, so its reads see what it has just applied.
@@ -283,7 +283,7 @@ export class BatchPath {
       bytes += size;
       return { kind: "entry", entry };
     });
-    return { status: "ok", items, level, clockMs, from: this.#deps.access.provenance() };
+    return { status: "ok", items, level, clockMs, from: this.#deps.access.servedBy() };
   }
 }
 

@@ -100,7 +100,7 @@ export class FillPath {
     meter.noteLookup(key, entry !== undefined, nowMs);
     // The entry may be stale for any time: callers fall back on it if loading fails or takes too long.
     const found = entry === undefined ? undefined : shown(entry, false, Number.POSITIVE_INFINITY, clockMs);
-    const from = access.provenance();
+    const from = access.servedBy();
     const reply: ReadOk = { status: "ok", entry: found, level: "strong", clockMs, from };
     const watched = commits.watch.seen;
     const done = (fill?: FillOk["fill"], mustWait = false): FillLookup => {

@@ -90,7 +90,7 @@ export class LimitPath {
     if (needsEntry) this.#demands.delete(key);
     else this.#demandOf(key).note(mutation.cost, timers.now());
     let waits = 0;
-    // Without a lease, another replica may lead, and may have counted the allowance as used up.
+    // Without a leader lease, another replica may lead, and may have counted the allowance as used up.
     const holdsLease = () => !needsEntry && driver.serveFromLease(timers.now());
     // The check may run a turn that sends a settlement, so it comes before the lookup in `#logging`.
     let isLeased = holdsLease();

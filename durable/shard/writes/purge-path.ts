@@ -71,6 +71,6 @@ export class PurgePath {
       outcomes.push(result.outcome);
     }
     this.#deps.telemetry.count("purges", scopes.length);
-    return { status: "ok", outcomes, from: this.#deps.guard.provenance() };
+    return { status: "ok", outcomes, from: this.#deps.guard.servedBy() };
   }
 }

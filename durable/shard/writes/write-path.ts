@@ -93,7 +93,7 @@ export class WritePath {
       return;
     const outcome = store.answerBefore(mutation);
     if (outcome === undefined) return undefined;
-    const from = withIntentPositions(access.provenance(), outcome);
+    const from = withIntentPositions(access.servedBy(), outcome);
     return { status: "ok", outcome, from, clockMs: store.clockMs };
   }
 }

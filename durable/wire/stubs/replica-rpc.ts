@@ -9,7 +9,7 @@ import type { MoveReply, MoveRequest } from "../move-protocol.ts";
 import type { PeerMessage, Pong, SnapshotPart, SnapshotPartReply, StandbyPart } from "../peer-message.ts";
 import type { ProbeReply, ProbeRequest } from "../probe.ts";
 import type { EdgeCall, ReadReplicaReport, ReplicaStatus, StatusRequest } from "../protocol.ts";
-import type { RepairReply, RepairRequest } from "../repair.ts";
+import type { ShardRepairReply, ShardRepairRequest } from "../shard-repair.ts";
 import type { StoredStandby } from "../status.ts";
 
 /**
@@ -63,8 +63,8 @@ export interface ReplicaRpc extends Rpc.DurableObjectBranded {
    * Directory's document confirms that. A former replica also asks the listed ones whether it has left their group.
    */
   retire(name: string, epoch: number): Promise<RetireReply>;
-  /** Runs a part of a repair of this voter. The first call may fail, because it ends the running replica. */
-  repair(request: RepairRequest): Promise<RepairReply>;
+  /** Runs a part of a shard repair on this voter. The first call may fail, because it ends the running replica. */
+  repair(request: ShardRepairRequest): Promise<ShardRepairReply>;
   /** Returns a chunk of this standby's data for a repair. The standby keeps running. */
   readStandby(name: string, after: SnapshotCursor | undefined): Promise<StandbyPart>;
   /** The newest topology that this object has stored. Null: it has none. Starts no replica, and writes nothing. */

@@ -13,8 +13,8 @@ import { PROTOCOL_VERSION, type ReplicaStatus, type StatusRequest } from "../pro
 import type { ChangeReply } from "../topology-replies.ts";
 import { createDirectoryClient } from "./directory-client.ts";
 import { type HaloEnv, jurisdictionOf, stubOf } from "./namespaces.ts";
+import { type PlacementSearchPorts, PROBE_DEADLINE_MS } from "./placement-search.ts";
 import { sendProbe } from "./probe.ts";
-import { PROBE_DEADLINE_MS, type SurveyPorts } from "./survey.ts";
 import { type ChangeConditions, publishChange, tellSources } from "./topology-changes.ts";
 
 /**
@@ -40,12 +40,12 @@ export function changeTopology(
     publish,
     tell: tellOn(env, timers),
     status: statusOn(env, timers),
-    survey: surveyPortsOn(env, timers),
+    placementSearch: placementSearchPortsOn(env, timers),
   };
   return publishChange(ports, change, expectedEpoch, { ...conditions, jurisdiction: jurisdictionOf(env) });
 }
 
-export function surveyPortsOn(env: HaloEnv, timers: ReplicaTimers): SurveyPorts {
+export function placementSearchPortsOn(env: HaloEnv, timers: ReplicaTimers): PlacementSearchPorts {
   return {
     now: () => timers.now(),
     probe: (target, request) => inTime(sendProbe(env, target, request), PROBE_DEADLINE_MS, timers),

@@ -1,7 +1,7 @@
 // Carries out an operator's change of the topology. First the Directory publishes the next document, unless another
 // change came first. Then the affected replicas are told. Telling them creates the new objects, each with its location
 // hint, and bootstraps the group of a new shard. This must come after publishing: a replica may only exist if a
-// published document lists it. Before that, a candidate for a new shard is only an empty object (survey.ts).
+// published document lists it. Before that, a candidate for a new shard is only an empty object (placement-search.ts).
 //
 // A replica that is not reached learns of the change later, from its peers or from edges. A replica of a new shard
 // learns of the change from the shard that moves the first slot to it. Platform-free: topology-admin.ts provides stubs,
@@ -13,7 +13,7 @@ import type { Topology } from "../../../routing/topology/topology.ts";
 import { changedTopology, type TopologyChange } from "../../../routing/topology/topology-change.ts";
 import { type ReplicaView, type ShardView, TopologyView } from "../../../routing/topology/topology-view.ts";
 import type { ChangeReply, PublishReply } from "../topology-replies.ts";
-import { chooseNewVoters, type SurveyPorts } from "./survey.ts";
+import { chooseNewVoters, type PlacementSearchPorts } from "./placement-search.ts";
 import { hasMajorityWithFormerVoters, type VoterStatus } from "./voters-alive.ts";
 
 export interface TopologyChangePorts {
@@ -28,7 +28,7 @@ export interface TopologyChangePorts {
    */
   status(replica: ReplicaView): Promise<VoterStatus | undefined>;
   /** Chooses the data centres of new shards' voters. Absent: the platform has no data centres. */
-  readonly survey?: SurveyPorts | undefined;
+  readonly placementSearch?: PlacementSearchPorts | undefined;
 }
 
 export type TellReplica = (replica: ReplicaView, epoch: number) => Promise<boolean>;
@@ -55,8 +55,8 @@ export async function publishChange(
   const current = await ports.read();
   if (current.epoch !== expectedEpoch) return { status: "epoch_conflict", current };
   let changed = changedTopology(current, change, jurisdiction);
-  if (changed.ok && change.kind === "resize" && ports.survey !== undefined && !isUrgent) {
-    const candidates = await chooseNewVoters(ports.survey, current, change.shards);
+  if (changed.ok && change.kind === "resize" && ports.placementSearch !== undefined && !isUrgent) {
+    const candidates = await chooseNewVoters(ports.placementSearch, current, change.shards);
     if (candidates.length > 0) changed = changedTopology(current, { ...change, candidates }, jurisdiction);
   }
   if (!changed.ok) return { status: "refused", code: changed.code, problem: changed.problem };

@@ -22,7 +22,7 @@ import { ExpiryChecker } from "./expiry.ts";
 import { GroundTruth } from "./ground-truth.ts";
 import { KeyOwnershipChecker } from "./key-ownership.ts";
 import { LeaderCompletenessChecker } from "./leader-completeness.ts";
-import { LeaseExclusivityChecker } from "./lease-exclusivity.ts";
+import { LeaderLeaseChecker } from "./leader-lease.ts";
 import { LogMatchingChecker } from "./log-matching.ts";
 import { checkLogPositions } from "./log-positions.ts";
 import { PurgeChecker } from "./purges.ts";
@@ -259,7 +259,7 @@ describe("no acknowledged write lost", () => {
 
 describe("lease exclusivity", () => {
   const at = (nowMs: number, ...instances: readonly Instance[]) =>
-    reportsOf((report) => new LeaseExclusivityChecker(report).check(instances, nowMs, truthOf(put("v1"))));
+    reportsOf((report) => new LeaderLeaseChecker(report).check(instances, nowMs, truthOf(put("v1"))));
 
   it("accepts a lease that begins when another has ended", () => {
     expect(at(50, instance({ leaseUntilMs: 40 }), instance({ name: "b", term: 2, leaseUntilMs: 90 }))).toEqual([]);

@@ -7,7 +7,7 @@ import { placedIn } from "../../../durable/shard/host/ownership.ts";
 import type { GetOperation, KeyMutation } from "../../../durable/store/command.ts";
 import type { SlotTable } from "../../../durable/store/state/slots.ts";
 import type { PeerMessage } from "../../../durable/wire/peer-message.ts";
-import type { Provenance, ReadReply, ReadRequest, WriteReply, WriteRequest } from "../../../durable/wire/protocol.ts";
+import type { ReadReply, ReadRequest, ServedBy, WriteReply, WriteRequest } from "../../../durable/wire/protocol.ts";
 import type { Topology } from "../../../routing/topology/topology.ts";
 import type { Operation, ReadOperation, WriteOperation } from "../history.ts";
 import type { Instance } from "../instance.ts";
@@ -23,7 +23,7 @@ import { GroundTruth, type SharedTruth } from "./ground-truth.ts";
 import { IdleChecker } from "./idle.ts";
 import { KeyOwnershipChecker } from "./key-ownership.ts";
 import { LeaderCompletenessChecker } from "./leader-completeness.ts";
-import { LeaseExclusivityChecker } from "./lease-exclusivity.ts";
+import { LeaderLeaseChecker } from "./leader-lease.ts";
 import { LogMatchingChecker } from "./log-matching.ts";
 import { LogModel } from "./log-model.ts";
 import { checkLogPositions } from "./log-positions.ts";
@@ -53,7 +53,7 @@ export class Checks {
   readonly #completeness = new LeaderCompletenessChecker(this.reportOf("leader completeness"));
   readonly #states = new StateMachineChecker(this.reportOf("state machine equality"));
   readonly #acknowledged = new AcknowledgedWritesChecker(this.reportOf("no acknowledged write lost"));
-  readonly #leases = new LeaseExclusivityChecker(this.reportOf("lease exclusivity"));
+  readonly #leases = new LeaderLeaseChecker(this.reportOf("lease exclusivity"));
   readonly #ownership = new KeyOwnershipChecker(this.reportOf("key ownership"));
   readonly #slots = new SlotOwnershipChecker(this.reportOf("one owner of a slot"));
   readonly replacements = new ReplacementChecker(this.reportOf("replacement"));
@@ -188,7 +188,7 @@ export class Checks {
       instance.unproven.push({ unit: instance.writtenUnits, prove: () => this.#elections.campaigns(instance, term) });
     }
     if (hasChanged && role === "leader") {
-      const isTransfer = core.status.tenure?.isTransfer === true;
+      const isTransfer = core.status.leadership?.isTransfer === true;
       this.#world.coverage.count(isTransfer ? "election won by transfer" : "election won");
       this.#onceCertain(instance, () => this.#elections.leads(instance, core.status.term));
       this.distance.leads(instance, isTransfer);
@@ -214,7 +214,7 @@ export class Checks {
   }
 
   /** An edge has returned a strong read. */
-  strongReadShown(from: Provenance): void {
+  strongReadShown(from: ServedBy): void {
     const truth = this.truthOf(from.shard);
     if (!this.quorumReads.shown(from, truth, this.#world.hostsOf(from.shard))) return;
     this.#world.coverage.count("quorum read of an entry that no replica has applied");
@@ -431,7 +431,7 @@ export class Checks {
   }
 
   /** An answer that names this place has come: the log goes as far at least. */
-  #committed({ shard, index }: Provenance): GroundTruth {
+  #committed({ shard, index }: ServedBy): GroundTruth {
     const truth = this.truthOf(shard);
     if (index > truth.lastIndex) {
       this.report("log positions", `an answer says ${index} of shard ${shard}, committed are ${truth.lastIndex}`);

@@ -3,7 +3,7 @@
 // must have the entries, and no replica may apply others. It also checks that no leader reads without them.
 
 import type { LogEntry } from "../../../durable/raft/log/entry.ts";
-import type { Provenance } from "../../../durable/wire/protocol.ts";
+import type { ServedBy } from "../../../durable/wire/protocol.ts";
 import { quorumSize } from "../../../routing/topology/quorum.ts";
 import type { Instance } from "../instance.ts";
 import type { ReplicaHost } from "../replica-host.ts";
@@ -31,7 +31,7 @@ export class QuorumReadChecker {
   }
 
   /** An edge has returned a strong read of this position. Returns whether no replica had applied it. */
-  shown({ shard, term, index }: Provenance, truth: GroundTruth, hosts: readonly ReplicaHost[]): boolean {
+  shown({ shard, term, index }: ServedBy, truth: GroundTruth, hosts: readonly ReplicaHost[]): boolean {
     const { tail = [], voters = 0 } = this.#tails.get(`${shard} ${term} ${index}`) ?? {};
     const [known, last] = [truth.at(index)?.entry, tail.at(-1)];
     if (known !== undefined && last !== undefined && known.term !== last.term) {
@@ -50,7 +50,7 @@ export class QuorumReadChecker {
   }
 
   /** A leader's strong read covers the whole committed log. `committed`: the end of that log when the read arrived. */
-  leaderAnswered({ index, replica }: Provenance, committed: number): void {
+  leaderAnswered({ index, replica }: ServedBy, committed: number): void {
     if (index < committed)
       this.#report(`leader ${replica} answers a strong read at ${index}, before entry ${committed}`);
   }

@@ -2,7 +2,7 @@
 // few dozen seeds find it. `npm run test:mutation` measures the tests of everything else with generated mutants.
 
 import { IDEMPOTENCY } from "./idempotency.ts";
-import { LEASES } from "./leases.ts";
+import { LEADER_LEASES } from "./leader-leases.ts";
 import { MEMBERSHIP } from "./membership.ts";
 import { MOVES } from "./moves.ts";
 import type { Mutant } from "./mutate.ts";
@@ -16,7 +16,7 @@ import { TRANSACTIONS } from "./transactions.ts";
 
 export const MUTANTS_BY_PROTOCOL: Readonly<Record<string, readonly Mutant[]>> = {
   Raft: RAFT,
-  "Leases and reads": LEASES,
+  "Leader leases and reads": LEADER_LEASES,
   "Quorum reads": QUORUM_READS,
   Membership: MEMBERSHIP,
   "Slot moves": MOVES,

@@ -28,7 +28,7 @@ export const MEMBERSHIP: readonly Mutant[] = [
   {
     name: "replaces-at-once",
     mistake: "a replica is replaced after one failed health check",
-    file: "worker/health-check/repair.ts",
+    file: "worker/health-check/failed-replicas.ts",
     find: "atMs - sinceMs < replaceAfterMs * backoffOf(checked, lost)",
     replace: "atMs - sinceMs > replaceAfterMs * backoffOf(checked, lost)",
   },

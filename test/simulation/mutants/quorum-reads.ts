@@ -74,8 +74,8 @@ export const QUORUM_READS: readonly Mutant[] = [
     name: "lease-behind-quorum-read",
     mistake: "a woken leader uses its lease before that entry is committed",
     file: "durable/raft/leader-state.ts",
-    find: "Math.max(this.tenure.startIndex, this.readableFrom)",
-    replace: "this.tenure.startIndex",
+    find: "Math.max(this.leadership.startIndex, this.readableFrom)",
+    replace: "this.leadership.startIndex",
     workload: "quorum",
   },
   {

@@ -1,7 +1,7 @@
 // How the clients of these worlds send transactions, and what they know about them afterwards.
 
 import type { GetOperation, Outcome, TransactionMutation } from "../../../durable/store/command.ts";
-import type { Provenance } from "../../../durable/wire/protocol.ts";
+import type { ServedBy } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import type { Attempt } from "../../../tools/checkers/transactions/attempt.ts";
 import type { Violation } from "../../../tools/checkers/violation.ts";
@@ -23,7 +23,7 @@ export type Lists = Partial<Pick<TransactionMutation, "compare" | "onSuccess" | 
 /** `outcome` is `ok` if one of the branches was applied. */
 export interface Sent extends Attempt {
   readonly told?: Extract<Outcome, { kind: "transaction" }>;
-  readonly from?: Provenance;
+  readonly from?: ServedBy;
 }
 
 export function target(key: string): { readonly slot: number; readonly key: string } {

@@ -3,7 +3,7 @@
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
 import type { Listing } from "../../../common/keys/listing.ts";
 import type { GetOperation, KeyMutation, Outcome, PurgeScope } from "../../../durable/store/command.ts";
-import type { Provenance, ReadEntry, ScanItem } from "../../../durable/wire/protocol.ts";
+import type { ReadEntry, ScanItem, ServedBy } from "../../../durable/wire/protocol.ts";
 import { textOf } from "../values.ts";
 
 interface Timed {
@@ -22,7 +22,7 @@ export interface CommandOperation extends Timed {
   outcome: "ok" | "fail" | "unknown";
   /** What the client was told; a read's is of the kind `value`. */
   told?: Outcome | undefined;
-  from?: Provenance | undefined;
+  from?: ServedBy | undefined;
   clockMs?: number | undefined;
   /** Reads: the level that was met, and the entry whole. */
   met?: ConsistencyLevel | undefined;
@@ -59,7 +59,7 @@ export interface ScanPart {
   readonly listing: Listing;
   readonly next: string | undefined;
   readonly items: readonly ScanItem[];
-  readonly from: readonly Provenance[];
+  readonly from: readonly ServedBy[];
   readonly invokedMs: number;
 }
 

@@ -34,17 +34,17 @@ test("another local user or web page reaches nothing without the token of this r
 
 test("a rebound host name or another origin is refused, even with the token", async () => {
   const { send, upstream, authorization } = await open();
-  const strangers = [
+  const crossSiteHeaders = [
     ...["evil.example", "127.0.0.1.evil.example", "localhost:80@evil.example"].map((host) => ({ host })),
     ...["https://evil.example", "http://127.0.0.1:1", "null"].map((origin) => ({ origin })),
   ];
-  for (const stranger of strangers) {
+  for (const crossSite of crossSiteHeaders) {
     for (const [method, path] of [
       ["GET", "/console"],
       ["POST", "/v1/purge"],
       ["OPTIONS", "/v1/purge"],
     ] as const) {
-      const { status, headers } = await send(path, { authorization, ...stranger }, method);
+      const { status, headers } = await send(path, { authorization, ...crossSite }, method);
       expect([status, headers["access-control-allow-origin"]]).toEqual([403, undefined]);
     }
   }

@@ -2,7 +2,7 @@
 // altered.
 
 import { beforeAll, describe, expect, test } from "vitest";
-import { receivedSegment, surveySegments } from "../../../cli/shared/segments.ts";
+import { receivedSegment, scanSegments } from "../../../cli/shared/segments.ts";
 import { ALL_NAMESPACES, storedKey } from "../../../common/keys/keyspace.ts";
 import { exportSegment } from "../../../worker/admin/backup/exporter.ts";
 import { NOW_MS, StoreClient } from "../worker/store-client.ts";
@@ -22,13 +22,13 @@ beforeAll(async () => {
 });
 
 const lines = () => text.split(/(?<=\n)/);
-const surveyOf = (file: string) => surveySegments(new Blob([file]));
+const scanOf = (file: string) => scanSegments(new Blob([file]));
 
 describe("a file of an export", () => {
   test("has its segments found, with their cluster, entries and place in the file", async () => {
     const file = new Blob([text]);
     const seen: number[] = [];
-    const { segments, fault } = await surveySegments(file, (bytes) => seen.push(bytes));
+    const { segments, fault } = await scanSegments(file, (bytes) => seen.push(bytes));
     expect(fault).toBeUndefined();
     expect(segments).toEqual([
       { start: 0, bytes: file.size, entries: 90, cluster: "from-here", begins: null, next: undefined },
@@ -37,7 +37,7 @@ describe("a file of an export", () => {
   });
 
   test.each([1, 100, 5_000])("is faulty if its last %i bytes are missing", async (missing) => {
-    expect((await surveySegments(new Blob([text]).slice(0, -missing))).fault).toMatch(/truncated/);
+    expect((await scanSegments(new Blob([text]).slice(0, -missing))).fault).toMatch(/truncated/);
   });
 
   test.each([
@@ -45,42 +45,42 @@ describe("a file of an export", () => {
     ["its first line", () => lines().slice(1)],
     ["a line in the middle", () => lines().toSpliced(70, 1)],
   ])("is faulty without %s", async (_what, altered) => {
-    expect((await surveyOf(altered().join(""))).fault).toMatch(/truncated|missing/);
+    expect((await scanOf(altered().join(""))).fault).toMatch(/truncated|missing/);
   });
 
   test("is faulty if one byte was altered, from the next digest on", async () => {
     const altered = text.replace('key 3"', 'key 4"');
     expect(altered).not.toBe(text);
-    expect((await surveyOf(altered)).fault).toMatch(/^line \d+ has a checksum mismatch/);
+    expect((await scanOf(altered)).fault).toMatch(/^line \d+ has a checksum mismatch/);
   });
 
   test("is faulty in its first line if its format version is newer", async () => {
     const newer = text.replace('"version":1', '"version":2');
-    expect((await surveyOf(newer)).fault).toBe("line 1 has format version 2; expected at most 1");
+    expect((await scanOf(newer)).fault).toBe("line 1 has format version 2; expected at most 1");
   });
 
   test("is faulty from the second segment on if that does not continue the first, which stays valid", async () => {
-    const { segments, fault } = await surveyOf(text + text);
+    const { segments, fault } = await scanOf(text + text);
     expect([segments.length, fault]).toEqual([1, expect.stringContaining("does not continue the previous one")]);
   });
 
   test("is faulty if a segment is longer than the importing cluster accepts", async () => {
     const [header = ""] = lines();
     const content = `${"x".repeat(1_000_000)}\n`;
-    expect((await surveyOf(header + content.repeat(5))).fault).toBe("line 6 is in a segment that is too long");
+    expect((await scanOf(header + content.repeat(5))).fault).toBe("line 6 is in a segment that is too long");
   });
 
   test.each(["", "\n", "{}\n", "not a file of ours", "null\n"])("is not %j", async (other) => {
-    expect((await surveyOf(other)).fault).toMatch(/not an export/);
+    expect((await scanOf(other)).fault).toMatch(/not an export/);
   });
 });
 
 test("a received segment is refused if it begins elsewhere than requested, or ends where it begins", async () => {
-  const survey = await surveyOf(text);
-  const [segment] = survey.segments;
+  const scan = await scanOf(text);
+  const [segment] = scan.segments;
   if (segment === undefined) throw new Error("no segment");
-  expect(receivedSegment(survey, null)).toBe(segment);
-  expect(receivedSegment(survey, "elsewhere")).toContain("does not start at the requested cursor");
+  expect(receivedSegment(scan, null)).toBe(segment);
+  expect(receivedSegment(scan, "elsewhere")).toContain("does not start at the requested cursor");
   const stuck = { ...segment, next: null, stopped: "shard 0 does not answer" };
   expect(receivedSegment({ segments: [stuck], fault: undefined }, null)).toBe("shard 0 does not answer");
   expect(receivedSegment({ segments: [segment], fault: "line 7 is cut" }, null)).toBe("line 7 is cut");

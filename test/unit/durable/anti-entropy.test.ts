@@ -63,8 +63,8 @@ describe("a replica whose state differs from its leader's", () => {
     expect(group.diverged).toEqual([]);
     makeDiffer(follower, "k3", "wrong");
     await putMany(group, leader, 4);
-    expect(group.diverged).toMatchObject([{ member: follower.member, isRepaired: true }]);
-    expect(leader.replica.status().counters).toMatchObject({ divergences: 1, repairs: 1 });
+    expect(group.diverged).toMatchObject([{ member: follower.member, isRebuilt: true }]);
+    expect(leader.replica.status().counters).toMatchObject({ divergences: 1, rebuilds: 1 });
     expect(follower.failures).toMatchObject([{ name: "DamagedStorageError" }]);
     follower.restart();
     expect(follower.storage.recovered).toMatchObject({ kind: "begin_anew" });
@@ -84,7 +84,7 @@ describe("a replica whose state differs from its leader's", () => {
     expect(await readThere()).toBe("wrong");
     await putMany(group, leader, 4);
     await putMany(group, leader, 4);
-    expect(group.diverged).toMatchObject([{ member: reader.member, isRepaired: true }]);
+    expect(group.diverged).toMatchObject([{ member: reader.member, isRebuilt: true }]);
     reader.restart();
     await readThere().catch(() => undefined);
     await group.clock.pass(500);
@@ -116,7 +116,7 @@ describe("a replica whose state differs from its leader's", () => {
     makeDiffer(group.host(2), "k3", "another");
     await putMany(group, await group.lead(0), 4);
     expect(new Set(group.diverged.map(({ member }) => member))).toEqual(new Set(group.members.slice(1)));
-    expect(group.diverged.every(({ isRepaired }) => !isRepaired)).toBe(true);
+    expect(group.diverged.every(({ isRebuilt }) => !isRebuilt)).toBe(true);
     for (const host of group.hosts) expect(host.failures).toEqual([]);
   });
 
@@ -129,8 +129,8 @@ describe("a replica whose state differs from its leader's", () => {
     await putMany(group, leader, 20);
     makeDiffer(follower, "k3", "wrong again");
     await putMany(group, leader, 4);
-    expect(leader.replica.status().counters).toMatchObject({ repairs: 1 });
-    expect(group.diverged.at(-1)).toMatchObject({ isRepaired: false });
+    expect(leader.replica.status().counters).toMatchObject({ rebuilds: 1 });
+    expect(group.diverged.at(-1)).toMatchObject({ isRebuilt: false });
   });
 });
 
@@ -171,7 +171,7 @@ describe("a snapshot part that is damaged on its way", () => {
   test("is not staged, and is sent again", async () => {
     const group = await checkedGroup();
     const follower = group.host(1);
-    follower.storage.condemn();
+    follower.storage.markDamaged();
     let damaged = 0;
     group.onPart = (part) => (damaged++ === 0 ? { ...part, bytes: part.bytes.map((byte) => byte ^ 1) } : part);
     follower.crash();
@@ -184,7 +184,7 @@ describe("a snapshot part that is damaged on its way", () => {
   test("ends the stream if it stays damaged, and is never installed", async () => {
     const group = await checkedGroup();
     const follower = group.host(1);
-    follower.storage.condemn();
+    follower.storage.markDamaged();
     group.onPart = (part) => ({ ...part, bytes: part.bytes.map((byte) => byte ^ 1) });
     follower.crash();
     follower.restart();

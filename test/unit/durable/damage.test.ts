@@ -4,7 +4,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { storedKey } from "../../../common/keys/keyspace.ts";
-import { Repair } from "../../../durable/object/repair.ts";
+import { ShardRepair } from "../../../durable/object/shard-repair.ts";
 import { tryRead, UnreadableError } from "../../../durable/persistence/port/damage.ts";
 import { tryWrite } from "../../../durable/persistence/port/storage-limit.ts";
 import { SqlReplicaStorage } from "../../../durable/persistence/sql-storage.ts";
@@ -99,7 +99,7 @@ test("the only voter reads the newest value or fails, and a repair keeps every r
     frozen += disk.observe().sql.exec("SELECT 1 FROM meta WHERE value LIKE '%isFrozen%'").toArray().length;
 
     const request = { to: "", accept: "unreadable", term: 1, index: 0 } as const;
-    const steps = new Repair(disk.open(), { member, shard: 0, topology: TOPOLOGY }, request).run();
+    const steps = new ShardRepair(disk.open(), { member, shard: 0, topology: TOPOLOGY }, request).run();
     let step = await steps.next();
     while (step.done !== true) step = await steps.next();
     const kept = KEYS.filter((key) => !unreadable.includes(key) && model.get(key) !== undefined);
@@ -133,7 +133,7 @@ test("the quarantine survives restarts, merges and a second damage, and gives wa
     };
   };
   for (let damage = 0; damage < 2; damage++) {
-    storage.condemn();
+    storage.markDamaged();
     storage = open(disk, voters);
     tryWrite(() => compactAll(storage));
     refuseOnce();

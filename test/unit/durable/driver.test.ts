@@ -135,7 +135,7 @@ describe("the order of writes and messages", () => {
     const made = rig(({ kind, to, term }) => {
       if (to === "b") return Promise.reject(Object.assign(new Error("the call failed"), flags));
       if (kind !== "pre_vote") return new Promise(() => undefined);
-      const grant = { granted: true, grantRemainingMs: 0, stranger: false };
+      const grant = { granted: true, grantRemainingMs: 0, isNonMember: false };
       return Promise.resolve([{ v: 1, kind: "pre_vote_reply", from: to, to: "a", term, ...grant }]);
     });
     await electionOn(made);
@@ -158,7 +158,7 @@ describe("the order of writes and messages", () => {
           term: message.term,
           granted: true,
           grantRemainingMs: 0,
-          stranger: false,
+          isNonMember: false,
         },
       ]);
     });
@@ -195,7 +195,7 @@ describe("messages", () => {
           term: message.term,
           granted: true,
           grantRemainingMs: 0,
-          stranger: false,
+          isNonMember: false,
         },
       ]);
     });

@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { MEMORY_BYTES_MAX } from "../../../common/memory-budget.ts";
-import { ISOLATE_LIMITS, IsolateMemory, MEMORY_LEASE_MS } from "../../../durable/shard/host/isolate-memory.ts";
+import { ISOLATE_LIMITS, IsolateMemory, MEMORY_RESERVATION_MS } from "../../../durable/shard/host/isolate-memory.ts";
 import type { Entry } from "../../../durable/store/model/entry.ts";
 import { profileNamed } from "../../../tools/platform/profiles.ts";
 import { NEAR_CACHE_BYTES_MAX } from "../../../worker/near-cache/near-client.ts";
@@ -62,7 +62,7 @@ test("race: replicas that end without any cleanup stop counting, and one that on
   const before = memory.retained.bytes;
   for (const host of group.hosts) host.crash();
   for (const _ of range(2)) {
-    await group.clock.pass(MEMORY_LEASE_MS / 2 + 1);
+    await group.clock.pass(MEMORY_RESERVATION_MS / 2 + 1);
     leader.replica.noteRequest();
   }
   expect(memory.retained.bytes / before).toBeCloseTo(1 / 3, 1);
@@ -76,7 +76,7 @@ test("writes are refused while those of other replicas fill the isolate, but the
   };
   expect(await burst()).toEqual(Array(5).fill("ok"));
   expect(memory.waiting.bytes).toBe(0);
-  memory.waiting.hold({ caller: "another", durationMs: MEMORY_LEASE_MS }, MIB);
+  memory.waiting.hold({ caller: "another", durationMs: MEMORY_RESERVATION_MS }, MIB);
   const statuses = await burst();
   expect([statuses[0], statuses.at(-1)]).toEqual(["ok", "overloaded"]);
 });

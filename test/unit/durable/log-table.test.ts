@@ -105,6 +105,6 @@ test.each(["UPDATE log_1 SET commit_idx = 0", "DELETE FROM log_1"])(
     const log = open(disk);
     expect(() => log.term(50)).toThrow("damaged");
     expect(() => log.entries(49, 51, ALL)).toThrow("damaged");
-    expect(disk.open().sql.exec("SELECT 1 FROM meta WHERE name = 'condemned'").toArray()).toHaveLength(1);
+    expect(disk.open().sql.exec("SELECT 1 FROM meta WHERE name = 'marked_damaged'").toArray()).toHaveLength(1);
   },
 );

@@ -319,7 +319,7 @@ describe("a replica", () => {
     const host = group.host(1);
     const zombie = host.superseded();
     expect(() => zombie.quorumRead(requestTo(host))).toThrow();
-    host.storage.condemn();
+    host.storage.markDamaged();
     expect(restarted(host).replica.quorumRead(requestTo(host))).toMatchObject({ status: "not_leader" });
   });
 

@@ -252,7 +252,7 @@ export class ShardGroup {
   checkEntries: number | undefined;
   memory: IsolateMemory | undefined;
   /** Differences that leaders have found. */
-  readonly diverged: { readonly member: string; readonly index: number; readonly isRepaired: boolean }[] = [];
+  readonly diverged: { readonly member: string; readonly index: number; readonly isRebuilt: boolean }[] = [];
   /** Why leaders have abandoned snapshots. */
   readonly abandoned: string[] = [];
   /** Shards that were woken to continue a move. */

@@ -76,7 +76,7 @@ function life(): readonly { readonly does: string; readonly run: (replica: SqlRe
       does: "another leader replaces the end of the log by one entry",
       run: ({ storage }) => storage.appendLog([entryOf(41, 9, { stampMs: 7_001, mutations: writes(2, 2) })], 40),
     },
-    { does: "damage is noted", run: ({ storage }) => storage.condemn() },
+    { does: "damage is noted", run: ({ storage }) => storage.markDamaged() },
   ];
 }
 
@@ -282,7 +282,7 @@ const ACCESSES: Readonly<Record<Method, (storage: ReplicaStorage, part: Uint8Arr
   shardMetadata: (storage) => [storage.shardMetadata(), storage.assertNotFenced()],
   appendLog: (storage) => storage.appendLog([entryOf(2, 2, { stampMs: 2_000, mutations: [] })], 1),
   saveHardState: (storage) => storage.saveHardState({ term: 5, quiesced: false }),
-  condemn: (storage) => storage.condemn(),
+  markDamaged: (storage) => storage.markDamaged(),
   assertNotFenced: (storage) => storage.assertNotFenced(),
   stageRows: (storage) => {
     const store = new Store(new CheckpointTable(), EMPTY_STORE_STATE);

@@ -119,7 +119,7 @@ export class Node {
   }
 
   step(message: PeerMessage): void {
-    this.isDisowned ||= message.kind === "pre_vote_reply" && message.stranger;
+    this.isDisowned ||= message.kind === "pre_vote_reply" && message.isNonMember;
     this.act((_, nowMs) => this.replication.step(message, nowMs));
   }
 

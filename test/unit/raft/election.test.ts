@@ -219,7 +219,7 @@ describe("voting", () => {
       term: 1,
       granted: true,
       grantRemainingMs: 0,
-      stranger: false,
+      isNonMember: false,
     });
     expect(candidate.core.status.role).toBe("pre_candidate");
   });

@@ -66,7 +66,7 @@ describe("log matching", () => {
     const entries = [entry(1, 1, "x"), entry(2, 3, "y"), entry(3, 3, "z")];
     follower.step(append({ from: "a", to: "b", term: 3, entries }));
     const refusal = { kind: "pre_vote_reply", granted: false, grantRemainingMs: 0, leads: true } as const;
-    follower.step({ ...refusal, v: 1, stranger: false, from: "c", to: "b", term: 4, committed });
+    follower.step({ ...refusal, v: 1, isNonMember: false, from: "c", to: "b", term: 4, committed });
     expect(follower.appliedTexts).toEqual(applied);
   });
 

@@ -126,7 +126,7 @@ describe("a replica that has lost entries which it had acknowledged", () => {
   test("begins anew if its checkpoint is damaged, and still votes for no replica without the lost entries", () => {
     const group = groupOfTwo();
     const b = group.node("b");
-    b.storage.condemn();
+    b.storage.markDamaged();
     b.restart();
     expect(b.log).toBe("");
     expect(b.core.status.appliedIndex).toBe(0);

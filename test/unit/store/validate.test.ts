@@ -431,7 +431,7 @@ describe("mutationProblem", () => {
 });
 
 /** Values of all types that structured clone can transfer. */
-const strangers = fc.constantFrom<unknown>(
+const invalidValues = fc.constantFrom<unknown>(
   null,
   undefined,
   "",
@@ -464,17 +464,19 @@ const strangers = fc.constantFrom<unknown>(
 
 /** The mutation with one of its fields, however deep, replaced or added. */
 const damaged = fc
-  .tuple(fc.oneof(anyMutations, strangeMutations), fc.infiniteStream(fc.nat()), strangers, fc.boolean())
-  .map(([mutation, choices, stranger, goesDeep]) => damagedAt(mutation, choices, stranger, goesDeep) as Mutation);
+  .tuple(fc.oneof(anyMutations, strangeMutations), fc.infiniteStream(fc.nat()), invalidValues, fc.boolean())
+  .map(
+    ([mutation, choices, invalidValue, goesDeep]) => damagedAt(mutation, choices, invalidValue, goesDeep) as Mutation,
+  );
 
-function damagedAt(value: unknown, choices: Iterator<number>, stranger: unknown, goesDeep: boolean): unknown {
-  if (typeof value !== "object" || value === null || value instanceof Uint8Array) return stranger;
+function damagedAt(value: unknown, choices: Iterator<number>, invalidValue: unknown, goesDeep: boolean): unknown {
+  if (typeof value !== "object" || value === null || value instanceof Uint8Array) return invalidValue;
   const names = Object.keys(value);
   const name = names[choices.next().value % Math.max(1, names.length)];
-  if (name === undefined) return stranger;
+  if (name === undefined) return invalidValue;
   const field = (value as Record<string, unknown>)[name];
   const isDeeper = goesDeep && typeof field === "object" && field !== null;
-  const replaced = isDeeper ? damagedAt(field, choices, stranger, goesDeep) : stranger;
+  const replaced = isDeeper ? damagedAt(field, choices, invalidValue, goesDeep) : invalidValue;
   if (!Array.isArray(value)) return { ...value, [name]: replaced };
   const copy = [...value];
   copy[Number(name)] = replaced;

@@ -103,7 +103,7 @@ describe("GET", () => {
     }
   });
 
-  it("answers 404 with the provenance if the key does not exist", async () => {
+  it("answers 404 with Halo-Served-By if the key does not exist", async () => {
     const { call, port } = setUp();
     port.onRead = () => readOk(from(0, "leader", 3, 42));
     const response = await call("GET", "/v1/kv/a");

@@ -7,7 +7,6 @@ import type {
   FillRequest,
   PartReply,
   PartRequest,
-  Provenance,
   PurgeReply,
   PurgeRequest,
   ReadReply,
@@ -16,6 +15,7 @@ import type {
   ReplicaStatus,
   ScanReply,
   ScanRequest,
+  ServedBy,
   StatusRequest,
   WriteReply,
   WriteRequest,
@@ -186,15 +186,15 @@ export function shedByPlatform(): Error {
   return Object.assign(new Error("Durable Object is overloaded. Too many requests queued."), { overloaded: true });
 }
 
-export function from(replica: number, role: ReplicaRole = "leader", term = 1, index = 1, shard = 0): Provenance {
+export function from(replica: number, role: ReplicaRole = "leader", term = 1, index = 1, shard = 0): ServedBy {
   return { shard, replica, role, term, index };
 }
 
-export function readOk(by: Provenance, rest: Partial<Extract<ReadReply, { status: "ok" }>> = {}): ReadReply {
+export function readOk(by: ServedBy, rest: Partial<Extract<ReadReply, { status: "ok" }>> = {}): ReadReply {
   return { status: "ok", level: "strong", clockMs: 5_000, from: by, ...rest };
 }
 
-export function stored(by: Provenance, version = 1, created = true): WriteReply {
+export function stored(by: ServedBy, version = 1, created = true): WriteReply {
   return { status: "ok", outcome: { kind: "stored", version, created }, from: by, clockMs: 5_000 };
 }
 

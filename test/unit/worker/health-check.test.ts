@@ -13,13 +13,13 @@ import { buildTopology, slotsOfShard, type Topology } from "../../../routing/top
 import { changedTopology } from "../../../routing/topology/topology-change.ts";
 import { TopologyView } from "../../../routing/topology/topology-view.ts";
 import { HEALTH_CHECK_SHARDS_MAX } from "../../../worker/health-check/budget.ts";
+import { REPLACE_AFTER_MS, successorRegion } from "../../../worker/health-check/failed-replicas.ts";
 import {
   type HealthCheckPorts,
   type HealthCheckResult,
   healthCheck,
   WIPES_MAX,
 } from "../../../worker/health-check/health-check.ts";
-import { REPLACE_AFTER_MS, successorRegion } from "../../../worker/health-check/repair.ts";
 import { REPLACING_MS_MAX, type Replacement } from "../../../worker/health-check/replacement.ts";
 import { withChosenMoves } from "../../support/chosen-moves.ts";
 import { ShardGroup, T } from "../durable/shard-group.ts";
@@ -269,7 +269,7 @@ describe("replacement", () => {
     return cluster;
   }
 
-  test("is on by default, repairs all shards in one health check, and logs each reason", async () => {
+  test("is on by default, replaces replicas of all shards in one health check, and logs each reason", async () => {
     const cluster = await withLosses(EXAMINED_MAX);
     expect((await healthCheck(cluster)).replaced).toEqual([...cluster.down]);
     expect(cluster.decisions).toHaveLength(EXAMINED_MAX);

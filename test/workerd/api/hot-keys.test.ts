@@ -41,7 +41,7 @@ async function heat(key: string, level = "eventual"): Promise<Seen> {
 }
 
 describe("a hot key", () => {
-  test("is answered from NearCache with its level, its age and its provenance", async () => {
+  test("is answered from NearCache with its level, its age and the replica that served it", async () => {
     await put("k", "v", { "Cache-Control": "max-age=600" });
     const seen = await heat("k");
     expect(seen).toMatchObject({ status: 200, text: "v", level: "eventual" });

@@ -145,9 +145,9 @@ describe("a damaged block of the checkpoint", () => {
         expect(opened.recovered).toBeUndefined();
         expect(() => read(opened)).toThrow(DamagedStorageError);
         expect(seen).toHaveLength(1);
-        storage.sql.exec("DELETE FROM meta WHERE name = 'condemned'");
+        storage.sql.exec("DELETE FROM meta WHERE name = 'marked_damaged'");
       }
-      new SqlReplicaStorage(storage, members).condemn();
+      new SqlReplicaStorage(storage, members).markDamaged();
       expect(new SqlReplicaStorage(storage, members).recovered).toMatchObject({ kind: "begin_anew" });
     });
   });

@@ -16,7 +16,7 @@ export const backgroundRoutes = [
     method: "POST",
     path: "/admin/v1/background",
     id: "pauseBackground",
-    summary: "Pauses or resumes the autopilot, repair, slot moves and expiry scans.",
+    summary: "Pauses or resumes the autopilot, replica replacement, slot moves and expiry scans.",
     scope: "admin",
     auditAction: "background",
     body: { schema: backgroundSchema },

@@ -54,7 +54,7 @@ export function testKeys({ slots }: Pick<Topology, "slots">): ReadonlyMap<number
   return keys;
 }
 
-/** The commit comes first, because it may repair a replica that has lost entries. Its result outranks the examination. */
+/** The commit comes first, because it may restore a replica that has lost entries. Its result outranks the examination. */
 async function checkShard(deps: EdgeDeps, shard: ShardView, key: string | undefined): Promise<Examination> {
   const failure = key === undefined ? undefined : await testCommit(deps, key);
   const examined = await examine(portsOf(deps, shard), shard, () => true);

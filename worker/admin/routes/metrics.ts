@@ -19,7 +19,7 @@ import { type Family, FamilySet } from "../../telemetry/families.ts";
 import { CONTENT_TYPES, metricsText } from "../../telemetry/metrics-text.ts";
 import { addReplicas } from "../../telemetry/replica-metrics.ts";
 import { shardReports } from "../../v1/status.ts";
-import { surveyHomes } from "./survey-homes.ts";
+import { readAllHomes } from "./read-all-homes.ts";
 
 const metricsQuerySchema = z.strictObject({ replicas: z.optional(z.enum(["all", "none"])) });
 
@@ -45,7 +45,7 @@ export const metricsRoutes = [
       const selected = <Value>(value: Value) => new Map([[c.var.home ?? homes.first, value]]);
       let replicas: ReadonlyMap<Home, readonly Family[]> = new Map();
       if (c.req.valid("query").replicas !== "none") {
-        replicas = coversAll ? await surveyHomes(homes, replicaFamilies) : selected(await replicaFamilies(c.env));
+        replicas = coversAll ? await readAllHomes(homes, replicaFamilies) : selected(await replicaFamilies(c.env));
       }
       const hasSeveral = homes.list.length > 1;
       const labelOf = (home: Home): Record<string, string> => (hasSeveral ? { home } : {});

@@ -21,7 +21,10 @@ import { readTopology } from "./cluster-view.ts";
 
 const DEADLINE_MS = 15_000;
 const OPEN_CALL_MS = 500;
-/** Some tens of milliseconds of work: far less than a lease, because a scratch object may share its thread with a replica. */
+/**
+ * Some tens of milliseconds of work: far less than a leader lease, because a scratch object may share its thread with a
+ * replica.
+ */
 const CLOCK_SPINS = 5_000_000;
 /** The scratch object of all experiments that name none. Only this one ever has a database, which stays empty. */
 const SHARED_SCRATCH = "shared";

@@ -2,8 +2,8 @@
 
 import { type Parsed, parsed, problem, refused } from "../../../common/http/problem.ts";
 import { pause } from "../../../common/time/in-time.ts";
-import type { Provenance } from "../../../durable/wire/protocol.ts";
-import type { AcceptedLoss } from "../../../durable/wire/repair.ts";
+import type { ServedBy } from "../../../durable/wire/protocol.ts";
+import type { AcceptedLoss } from "../../../durable/wire/shard-repair.ts";
 import type { ReplicaView, ShardView } from "../../../routing/topology/topology-view.ts";
 import type { EdgeDeps } from "../../router/context.ts";
 import { jsonReply, orThrow, problemOfRefusal, problemReply } from "../../router/replies.ts";
@@ -11,10 +11,10 @@ import { route } from "../../router/route.ts";
 import { SHARD_PROBLEMS, TOPOLOGY_PROBLEMS } from "../../router/route-problems.ts";
 import type { AdminPort } from "../../shards/ports.ts";
 import { replaceSchema, type TransferReply, transferReplySchema, transferSchema } from "../admin-schemas.ts";
-import { repairReplySchema, repairSchema } from "../repair-schemas.ts";
+import { shardRepairReplySchema, shardRepairSchema } from "../shard-repair-schemas.ts";
 import { changeReplySchema } from "../topology-schemas.ts";
 import { readTopology } from "./cluster-view.ts";
-import { repairShard } from "./repair.ts";
+import { repairShard } from "./shard-repair.ts";
 import { published } from "./topology.ts";
 
 /**
@@ -76,8 +76,10 @@ export const shardRoutes = [
     summary: "Rebuilds a shard without an intact replica, from its standby or its readable data.",
     scope: "admin",
     auditAction: "shard.repair",
-    body: { schema: repairSchema },
-    responses: { 200: { description: "The shard was rebuilt. The body says what was lost.", body: repairReplySchema } },
+    body: { schema: shardRepairSchema },
+    responses: {
+      200: { description: "The shard was rebuilt. The body says what was lost.", body: shardRepairReplySchema },
+    },
     problems: ["unavailable", "unknown-shard", "nothing-to-change", "repair-refused"],
     async handler(c) {
       const { deps, waitUntil } = c.var;
@@ -110,7 +112,7 @@ async function transferTo(
   to: ReplicaView,
 ): Promise<Parsed<TransferReply>> {
   const deadlineMs = deps.now() + TRANSFER_MS_MAX;
-  let asked: Provenance | undefined;
+  let asked: ServedBy | undefined;
   for (;;) {
     const leader = await deps.unguarded.leader(shard);
     if ("status" in leader) return { ok: false, problem: problemOfRefusal(leader) };

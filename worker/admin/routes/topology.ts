@@ -19,7 +19,7 @@ import {
   topologyChangeSchema,
   topologyReplySchema,
 } from "../topology-schemas.ts";
-import { replacementProblem } from "./repair.ts";
+import { replacementProblem } from "./shard-repair.ts";
 
 /** How long the edge waits for the Directory. After that, the Directory counts as unreachable. */
 export const DIRECTORY_MS_MAX = 5_000;

@@ -1,6 +1,6 @@
 // What a call to one shard needs (CallContext, CallPlan). shard-call.ts carries it out.
 
-import type { MovedSlot, Provenance, ShardHeader } from "../../../durable/wire/protocol.ts";
+import type { MovedSlot, ServedBy, ShardHeader } from "../../../durable/wire/protocol.ts";
 import type { BalancePolicy } from "../../../routing/balancing/balance-policy.ts";
 import type { RequestBudget } from "../../../routing/balancing/request-budget.ts";
 import type { CallCounts } from "../call-counts.ts";
@@ -64,7 +64,7 @@ export interface CallContext {
 /** The part of an answer that the call itself reads. */
 interface Answered {
   readonly status: "ok";
-  readonly from: Pick<Provenance, "role" | "term" | "index">;
+  readonly from: Pick<ServedBy, "role" | "term" | "index">;
 }
 
 /** How a call can end. Redirects are missing here, because the call follows them itself. */

@@ -30,7 +30,7 @@ const STRAGGLER_FACTOR = 6;
 export type SendQuorumRead = (member: GroupMember, isPrimary: boolean) => Promise<QuorumReadReply>;
 
 /** Releases a fill lease that has arrived after the end of the read, unless the caller may use it. */
-export type ReleaseLease = (token: number) => void;
+export type ReleaseFillLease = (token: number) => void;
 
 export type QuorumOk = Omit<FillOk, "entry"> & Pick<QuorumResult, "items">;
 
@@ -39,7 +39,7 @@ export class QuorumRead {
   readonly #group: ShardGroup;
   readonly #send: SendQuorumRead;
   /** Undefined: the read is not part of a fill. */
-  readonly #release: ReleaseLease | undefined;
+  readonly #release: ReleaseFillLease | undefined;
   readonly #startedMs: number;
   readonly #primary: GroupMember | undefined;
   readonly #outcome = Promise.withResolvers<QuorumOk | undefined>();
@@ -52,7 +52,7 @@ export class QuorumRead {
   #isDone = false;
   #awaitsLease = false;
 
-  private constructor(context: CallContext, group: ShardGroup, send: SendQuorumRead, release?: ReleaseLease) {
+  private constructor(context: CallContext, group: ShardGroup, send: SendQuorumRead, release?: ReleaseFillLease) {
     const nowMs = context.now();
     this.#release = release;
     this.#context = context;
@@ -75,7 +75,7 @@ export class QuorumRead {
     context: CallContext,
     group: ShardGroup,
     send: SendQuorumRead,
-    release?: ReleaseLease,
+    release?: ReleaseFillLease,
   ): Promise<QuorumOk | undefined> {
     const nowMs = context.now();
     if (nowMs < group.askLeaderUntilMs || group.quorumReads.count(nowMs) >= QUORUM_READS_MAX) return undefined;

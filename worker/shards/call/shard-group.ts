@@ -52,7 +52,7 @@ export class ShardGroup {
   /** When a replica last served a request of this edge. */
   servedMs = Number.NEGATIVE_INFINITY;
   readonly quorumReads = new InFlight(AWAKE_MS);
-  /** Until then, strong reads go to the leader alone, because it has a lease or should get one. */
+  /** Until then, strong reads go to the leader alone, because it has a leader lease or should get one. */
   askLeaderUntilMs = Number.NEGATIVE_INFINITY;
   /**
    * The replica that leads, as far as the edge knows. At first it is the preferred leader, as a guess. Undefined: no

@@ -3,7 +3,7 @@
 
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
 import { returnsValues } from "../../../durable/wire/commands.ts";
-import type { BatchItem, Provenance } from "../../../durable/wire/protocol.ts";
+import type { BatchItem, ServedBy } from "../../../durable/wire/protocol.ts";
 import {
   type BatchAnswer,
   type BatchOperation,
@@ -29,7 +29,7 @@ export async function batchByShard(
   options: ShardCallOptions,
 ): Promise<BatchAnswer> {
   const items = new Array<BatchItem | FinalRefusal>(operations.length).fill(TOPOLOGY_UNSTABLE);
-  const from: Provenance[] = [];
+  const from: ServedBy[] = [];
   const levels: ConsistencyLevel[] = [];
   const { replyBytesMax = REPLY_VALUE_BYTES_MAX } = options;
   const bytesPerValue = replyBytesMax / Math.max(1, operations.filter(returnsValues).length);

@@ -2,7 +2,7 @@
 
 import type { QuorumReadRequest } from "../../../durable/wire/quorum-read.ts";
 import type { CallContext } from "../call/call-plan.ts";
-import { type QuorumOk, QuorumRead, type ReleaseLease } from "../call/quorum-read.ts";
+import { type QuorumOk, QuorumRead, type ReleaseFillLease } from "../call/quorum-read.ts";
 import type { ShardGroup } from "../call/shard-group.ts";
 import { REPLY_VALUE_BYTES_MAX, type ShardCallOptions } from "../operations.ts";
 import type { ReplicaPort } from "../ports.ts";
@@ -16,7 +16,7 @@ export interface StrongRead {
   readonly query: Pick<QuorumReadRequest, "keys" | "maxStaleMs" | "omitValue" | "omitValueOfVersions"> &
     Partial<Pick<QuorumReadRequest, "counts" | "valueBytesMax" | "fill">>;
   /** Required if the query has a `fill`. */
-  readonly release?: ReleaseLease | undefined;
+  readonly release?: ReleaseFillLease | undefined;
   /** The shard to ask. Absent: the owner of the first key, and its next owner if the key has moved. */
   readonly shard?: number | undefined;
 }

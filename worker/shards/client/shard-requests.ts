@@ -248,7 +248,7 @@ export class ShardRequests {
     const call: CallPlan<FillOk | FinalRefusal> = {
       slot,
       order: leaderOnly,
-      // If the reply that grants the lease gets lost, the shard recognises `holder` and grants it again.
+      // If the reply that grants the fill lease gets lost, the shard recognises `holder` and grants it again.
       isRepeatable: true,
       waitsMs: waitMs,
       send: (address, route) => port.fill(address, defined({ ...header(address, route), ...fields })),

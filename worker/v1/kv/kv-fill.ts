@@ -1,5 +1,5 @@
-// GET with Halo-Fill returns the value, or grants this caller the lease to load it, or waits while another caller loads
-// it. DELETE /v1/fills/{key} releases the lease.
+// GET with Halo-Fill returns the value, or grants this caller the fill lease to load it, or waits while another caller
+// loads it. DELETE /v1/fills/{key} releases the lease.
 
 import { evaluateRead } from "../../../common/http/conditional.ts";
 import { type Parsed, parsed, problem, refused } from "../../../common/http/problem.ts";
@@ -9,7 +9,7 @@ import { entryHeaders } from "../../http/entry-headers.ts";
 import type { KvDeps, WaitUntil } from "../../router/context.ts";
 import { orThrow, problemReply, type ReplyHeaders, refusalReply } from "../../router/replies.ts";
 import { route } from "../../router/route.ts";
-import { PROVENANCE, WRITE } from "../../router/route-headers.ts";
+import { SERVED_BY_HEADERS, WRITE } from "../../router/route-headers.ts";
 import { WRITE_PROBLEMS } from "../../router/route-problems.ts";
 import { parseIdempotencyKey } from "./idempotency.ts";
 import { readReadConditions, readTarget } from "./key-request.ts";
@@ -84,8 +84,8 @@ export const fillRoutes = [
     headers: [...WRITE, "Halo-Fill-Token"],
     responses: {
       204: {
-        description: "The lease was released. Halo-Existed says whether it was still held.",
-        headers: [...PROVENANCE, "Halo-Existed"],
+        description: "The fill lease was released. Halo-Existed says whether it was still held.",
+        headers: [...SERVED_BY_HEADERS, "Halo-Existed"],
       },
     },
     problems: WRITE_PROBLEMS,

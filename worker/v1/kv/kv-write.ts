@@ -16,7 +16,7 @@ import { parseUrgency } from "../../http/priority.ts";
 import type { KvDeps } from "../../router/context.ts";
 import { orThrow, type ReplyHeaders, uncachedReply } from "../../router/replies.ts";
 import { type EdgeContext, route } from "../../router/route.ts";
-import { CONDITIONS, LIFETIME, PROVENANCE, WRITE } from "../../router/route-headers.ts";
+import { CONDITIONS, LIFETIME, SERVED_BY_HEADERS, WRITE } from "../../router/route-headers.ts";
 import { WRITE_PROBLEMS } from "../../router/route-problems.ts";
 import { writeWithRetries } from "../../shards/retrying-write.ts";
 import { withIdempotency } from "./idempotency.ts";
@@ -50,10 +50,10 @@ export const putValue = route({
     200: {
       description: "The value was replaced. The body is the previous value, as requested by Halo-Return.",
       body: "bytes",
-      headers: [...PROVENANCE, "Halo-Previous-Version"],
+      headers: [...SERVED_BY_HEADERS, "Halo-Previous-Version"],
     },
-    201: { description: "The key was created.", headers: PROVENANCE },
-    204: { description: "The value was replaced.", headers: PROVENANCE },
+    201: { description: "The key was created.", headers: SERVED_BY_HEADERS },
+    204: { description: "The value was replaced.", headers: SERVED_BY_HEADERS },
   },
   problems: [...WRITE_PROBLEMS, "fill-refused"],
   middleware: [releaseRefusedFill],
@@ -71,11 +71,11 @@ export const deleteValue = route({
     200: {
       description: "The value was deleted. The body is the previous value, as requested by Halo-Return.",
       body: "bytes",
-      headers: [...PROVENANCE, "Halo-Existed", "Halo-Previous-Version"],
+      headers: [...SERVED_BY_HEADERS, "Halo-Existed", "Halo-Previous-Version"],
     },
     204: {
       description: "The key no longer exists. Halo-Existed says whether it existed before.",
-      headers: [...PROVENANCE, "Halo-Existed"],
+      headers: [...SERVED_BY_HEADERS, "Halo-Existed"],
     },
   },
   problems: [...WRITE_PROBLEMS, "value-too-large"],

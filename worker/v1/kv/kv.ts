@@ -15,7 +15,7 @@ import { parseUrgency } from "../../http/priority.ts";
 import type { KvDeps, WaitUntil } from "../../router/context.ts";
 import { orThrow, problemReply, type ReplyHeaders, refusalReply } from "../../router/replies.ts";
 import { type EdgeContext, route } from "../../router/route.ts";
-import { FILL, FILL_STATE, PROVENANCE, READ, VALUE } from "../../router/route-headers.ts";
+import { FILL, FILL_STATE, READ, SERVED_BY_HEADERS, VALUE } from "../../router/route-headers.ts";
 import { SHARD_PROBLEMS } from "../../router/route-problems.ts";
 import type { ClientRead } from "../../shards/operations.ts";
 import { readHeader, readReadConditions, readTarget } from "./key-request.ts";
@@ -38,7 +38,7 @@ interface KvRead extends KeyTarget {
   readonly urgency: number | undefined;
 }
 
-const FOUND = [...PROVENANCE, ...VALUE];
+const FOUND = [...SERVED_BY_HEADERS, ...VALUE];
 const NOT_MODIFIED = "The value has not changed since the version or date in the request.";
 
 export const getValue = route({

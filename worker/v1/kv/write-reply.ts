@@ -11,9 +11,9 @@ import {
 import {
   orThrow,
   problemReply,
-  provenanceHeaders,
   type ReplyHeaders,
   refusalReply,
+  servedByHeaders,
   unknownReply,
 } from "../../router/replies.ts";
 import type { EdgeContext } from "../../router/route.ts";
@@ -53,7 +53,7 @@ export function writeReply<M extends KeyMutation>(
   if (result.status === "unknown") return unknownReply(result.reason);
   if (result.status !== "ok") return refusalReply(result);
   // The level of the reply is `strong`, because an acknowledged write is on a majority.
-  const headers = provenanceHeaders(result.from, "strong");
+  const headers = servedByHeaders(result.from, "strong");
   const { outcome, clockMs } = result;
   if (isFailure(outcome)) return onFailure(outcome, headers);
   if (isSuccessOf(mutation, outcome)) return onSuccess({ outcome, clockMs }, headers);

@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
-import type { Provenance } from "../../../../durable/wire/protocol.ts";
+import type { ServedBy } from "../../../../durable/wire/protocol.ts";
 import { servedBy } from "../../../../worker/http/served-by.ts";
 import { parseServedBy } from "../../../support/served-by.ts";
 
 describe("Halo-Served-By", () => {
-  const from: Provenance = { shard: 3, replica: 1, role: "follower", term: 12, index: 9_007_199_254 };
+  const from: ServedBy = { shard: 3, replica: 1, role: "follower", term: 12, index: 9_007_199_254 };
 
   it("is a dictionary that parses back to the same answer, also with unknown members", () => {
     expect(servedBy(from)).toBe("shard=3, replica=1, role=follower, term=12, index=9007199254");

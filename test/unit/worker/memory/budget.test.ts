@@ -1,20 +1,20 @@
-// The isolate's memory budget: its sum, the shares of callers, and leases that their requests abandon.
+// The isolate's memory budget: its sum, the shares of callers, and reservations that their requests abandon.
 
 import fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import {
-  type Lease,
   MEMORY_BYTES_MAX,
   MemoryBudget,
+  type MemoryReservation,
   SHARE_BYTES_MAX,
   WAITING_OF_CALLER_MAX,
 } from "../../../../common/memory-budget.ts";
-import { CHUNK_BYTES, HEARTBEAT_MS, LEASE_MS, RequestMemory } from "../../../../worker/memory/request-memory.ts";
+import { CHUNK_BYTES, HEARTBEAT_MS, RESERVATION_MS, RequestMemory } from "../../../../worker/memory/request-memory.ts";
 import { receiveBody } from "../../../../worker/memory/streams.ts";
 import { ManualClock } from "../../../support/manual-clock.ts";
 
 const MIB = 1024 * 1024;
-const leaseOf = (caller: string): Lease => ({ caller, durationMs: LEASE_MS });
+const reservationOf = (caller: string): MemoryReservation => ({ caller, durationMs: RESERVATION_MS });
 
 function world() {
   const timers = new ManualClock();
@@ -26,11 +26,14 @@ test("whatever callers reserve and release, the sum is exact and stays below the
   fc.assert(
     fc.property(fc.array(step, { maxLength: 100 }), (steps) => {
       const { budget } = world();
-      const leases = Array.from({ length: 12 }, (_, at) => ({ lease: leaseOf(`${at % 4}`), bytes: 0 }));
+      const reservations = Array.from({ length: 12 }, (_, at) => ({
+        reservation: reservationOf(`${at % 4}`),
+        bytes: 0,
+      }));
       for (const [at, bytes, hasPriority] of steps) {
-        const held = leases[at];
-        if (held !== undefined && budget.tryResize(held.lease, bytes, hasPriority)) held.bytes = bytes;
-        expect(budget.bytes).toBe(leases.reduce((sum, each) => sum + each.bytes, 0));
+        const held = reservations[at];
+        if (held !== undefined && budget.tryResize(held.reservation, bytes, hasPriority)) held.bytes = bytes;
+        expect(budget.bytes).toBe(reservations.reduce((sum, each) => sum + each.bytes, 0));
         expect(budget.bytes).toBeLessThan(MEMORY_BYTES_MAX);
       }
     }),
@@ -41,27 +44,27 @@ test("callers that take all they can leave memory for the next one", () => {
   const { budget } = world();
   const taken = ["a", "b", "c"].map((caller) => {
     let mib = 0;
-    while (budget.tryResize(leaseOf(caller), MIB)) mib++;
+    while (budget.tryResize(reservationOf(caller), MIB)) mib++;
     return mib;
   });
   expect(taken).toEqual([SHARE_BYTES_MAX / MIB, 8, 2]);
-  expect(budget.tryResize(leaseOf("d"), MIB)).toBe(true);
+  expect(budget.tryResize(reservationOf("d"), MIB)).toBe(true);
 });
 
 test("only callers that hold at least as much as a refused one are asked to give way", () => {
   const { budget } = world();
-  const [large, small] = [leaseOf("large"), leaseOf("small")];
+  const [large, small] = [reservationOf("large"), reservationOf("small")];
   budget.tryResize(small, MIB);
   budget.tryResize(large, 20 * MIB);
   expect(budget.isContended(large)).toBe(false);
-  expect(budget.tryResize(leaseOf("large"), 20 * MIB)).toBe(false);
+  expect(budget.tryResize(reservationOf("large"), 20 * MIB)).toBe(false);
   expect([budget.isContended(large), budget.isContended(small)]).toEqual([true, false]);
 });
 
 test("the queue of one caller is limited, and does not close that of others", () => {
   const { budget } = world();
-  for (let at = 0; at < WAITING_OF_CALLER_MAX; at++) budget.tryWait(leaseOf("a"));
-  expect([budget.tryWait(leaseOf("a")), budget.tryWait(leaseOf("b"))]).toEqual([false, true]);
+  for (let at = 0; at < WAITING_OF_CALLER_MAX; at++) budget.tryWait(reservationOf("a"));
+  expect([budget.tryWait(reservationOf("a")), budget.tryWait(reservationOf("b"))]).toEqual([false, true]);
 });
 
 test("race: the bytes of a request that the runtime has dropped go to a request that waits for them", async () => {
@@ -71,27 +74,27 @@ test("race: the bytes of a request that the runtime has dropped go to a request 
   expect(dropped.tryReserve("reply", SHARE_BYTES_MAX)).toBe(true);
   const granted = vi.fn();
   void new RequestMemory({ budget, timers }, "a").reserve("body", MIB).then(granted);
-  await timers.pass(LEASE_MS - 1);
+  await timers.pass(RESERVATION_MS - 1);
   expect(granted).not.toHaveBeenCalled();
   await timers.pass(HEARTBEAT_MS);
   expect([granted.mock.calls, budget.bytes]).toEqual([[[true]], MIB]);
 });
 
-test("a request that lives keeps its bytes beyond its lease, and leaves no timer when it releases them", async () => {
+test("a request that lives keeps its bytes beyond its reservation, and leaves no timer when it releases them", async () => {
   const { budget, timers } = world();
   const memory = new RequestMemory({ budget, timers }, "a");
   memory.tryReserve("reply", SHARE_BYTES_MAX);
-  await timers.pass(10 * LEASE_MS);
-  expect(budget.tryResize(leaseOf("a"), MIB)).toBe(false);
+  await timers.pass(10 * RESERVATION_MS);
+  expect(budget.tryResize(reservationOf("a"), MIB)).toBe(false);
   memory.settle("reply", 0);
   expect([budget.bytes, timers.pending]).toEqual([0, 0]);
 });
 
-test("race: a lease that has expired during a pause of the isolate counts again at its next heartbeat", async () => {
+test("race: a reservation that has expired during a pause of the isolate counts again at its next heartbeat", async () => {
   const { budget, timers } = world();
   new RequestMemory({ budget, timers }, "a").tryReserve("reply", 20 * MIB);
-  timers.nowMs += LEASE_MS;
-  expect(budget.tryResize(leaseOf("a"), 10 * MIB)).toBe(true);
+  timers.nowMs += RESERVATION_MS;
+  expect(budget.tryResize(reservationOf("a"), 10 * MIB)).toBe(true);
   await timers.pass(0);
   expect(budget.bytes).toBe(30 * MIB);
 });

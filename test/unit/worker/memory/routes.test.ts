@@ -58,9 +58,9 @@ function edge() {
   };
   /** Takes the whole share of the root token, as requests that make progress would. */
   const exhaust = () => {
-    const lease = { caller: "root", durationMs: Number.POSITIVE_INFINITY };
-    budget.resize(lease, MEMORY_BYTES_MAX - 5 * MIB);
-    return () => budget.resize(lease, 0);
+    const reservation = { caller: "root", durationMs: Number.POSITIVE_INFINITY };
+    budget.resize(reservation, MEMORY_BYTES_MAX - 5 * MIB);
+    return () => budget.resize(reservation, 0);
   };
   return { ...made, limits, exhaust };
 }

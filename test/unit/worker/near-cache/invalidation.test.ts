@@ -3,7 +3,7 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import type { Provenance } from "../../../../durable/wire/protocol.ts";
+import type { ServedBy } from "../../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../../routing/slots.ts";
 import { createNearClient } from "../../../../worker/near-cache/near-client.ts";
 import type { ShardClient } from "../../../../worker/shards/operations.ts";
@@ -90,7 +90,7 @@ class Model {
     return reply;
   }
 
-  async #changed<Reply>(replyOf: (position: Provenance) => Reply): Promise<Reply> {
+  async #changed<Reply>(replyOf: (position: ServedBy) => Reply): Promise<Reply> {
     const [{ end }, index] = [this.#step, this.#lastIndex];
     const position = end === "acknowledged" ? { index } : { shard: 1, intents: [{ shard: 0, index }] };
     const reply = await this.#reply(replyOf({ ...from(0), ...position }));

@@ -7,7 +7,7 @@ import { orThrow } from "../../router/replies.ts";
 import { STATUS_DEADLINE_MS } from "../../v1/status.ts";
 
 /** Returns what `read` finds in each home, the main home first. With one home, it makes no call of its own. */
-export async function surveyHomes<Found>(
+export async function readAllHomes<Found>(
   homes: EdgeServices["homes"],
   read: (services: EdgeServices) => Promise<Found>,
 ): Promise<ReadonlyMap<Home, Found>> {

@@ -1,10 +1,10 @@
 // The body and the reply of POST /admin/v1/shards/{shard}/repair.
 
 import * as z from "zod/mini";
-import { ACCEPTED_LOSSES } from "../../durable/wire/repair.ts";
+import { ACCEPTED_LOSSES } from "../../durable/wire/shard-repair.ts";
 import { named } from "../v1/schemas/schema-parts.ts";
 
-export const repairSchema = named("RepairRequest", () =>
+export const shardRepairSchema = named("ShardRepairRequest", () =>
   z.strictObject({
     accept: z
       .enum(ACCEPTED_LOSSES)
@@ -16,7 +16,7 @@ export const repairSchema = named("RepairRequest", () =>
   }),
 );
 
-export const repairReplySchema = named("RepairReply", () =>
+export const shardRepairReplySchema = named("ShardRepairReply", () =>
   z.object({
     source: z
       .enum(["standby", "replica", "none"])

@@ -1,8 +1,9 @@
-// Chooses objects for voters. The platform decides where a new object runs, so a survey creates several candidates for
-// each voter, asks them for their data centres, and measures the round trips between these. Platform-free.
+// Chooses objects for voters. The platform decides where a new object runs, so a placement search creates several
+// candidates for each voter, asks them for their data centres, and measures the round trips between these.
+// Platform-free.
 //
 // A candidate only answers probes, and stores nothing. Cloudflare deletes such an object when it leaves memory. So
-// candidates that are not chosen need no cleanup, however the survey ends. Race: a chosen candidate may leave memory
+// candidates that are not chosen need no cleanup, however the search ends. Race: a chosen candidate may leave memory
 // before it is listed, and start in another data centre. The next health check finds that, as it finds a relocation.
 
 import { candidateGeneration } from "../../../routing/topology/candidate.ts";
@@ -17,10 +18,10 @@ import { type ChosenReplica, shardsToAdd } from "../../../routing/topology/resiz
 import type { ReplicaPlacement, Topology } from "../../../routing/topology/topology.ts";
 import type { ProbeReply, ProbeRequest, ProbeTarget } from "../probe.ts";
 
-/** The most candidates of one survey. With its other calls, that is below the free plan's 1,000 for an invocation. */
-export const SURVEY_CANDIDATES_MAX = 384;
-/** A survey creates no further candidate after this long, because a resize waits for it. */
-export const SURVEY_MS_MAX = 3_000;
+/** The most candidates of one search. With its other calls, that is below the free plan's 1,000 for an invocation. */
+export const SEARCH_CANDIDATES_MAX = 384;
+/** A search creates no further candidate after this long, because a resize waits for it. */
+export const SEARCH_MS_MAX = 3_000;
 /** How long a probe may take. It includes the creation of an object. */
 export const PROBE_DEADLINE_MS = 3_000;
 const PROBES_AT_ONCE = 48;
@@ -31,23 +32,23 @@ const ROUND_TRIP_SAMPLES = 3;
 /** Stands for a round trip that could not be measured. It is longer than any within a region. */
 const UNKNOWN_ROUND_TRIP_MS = 200;
 
-export interface SurveyPorts {
+export interface PlacementSearchPorts {
   now(): number;
   /** Undefined if the object does not answer in time. Never rejects. */
   probe(target: ProbeTarget, request: ProbeRequest): Promise<ProbeReply | undefined>;
 }
 
-export interface SurveyedVoter extends ReplicaPlacement {
+export interface VoterToPlace extends ReplicaPlacement {
   /** Where the listed object runs. Absent: the voter needs a new object. */
   readonly site?: Located | undefined;
   /** Whether the voter keeps its object in any case. */
   readonly stays?: boolean | undefined;
 }
 
-export interface SurveyedShard {
+export interface ShardToPlace {
   readonly shard: number;
   /** The preferred leader is the first. */
-  readonly voters: readonly SurveyedVoter[];
+  readonly voters: readonly VoterToPlace[];
 }
 
 /** The object of a voter, or a candidate for it. */
@@ -59,10 +60,10 @@ type Origin = Pick<Topology, "cluster" | "epoch">;
  * Returns for each shard the best object for each of its voters. Undefined: no candidate of a voter without an object
  * has named its data centre. `attempt`: from 0; each attempt of an epoch has candidates of its own.
  */
-export async function survey(
-  ports: SurveyPorts,
+export async function searchPlacement(
+  ports: PlacementSearchPorts,
   origin: Origin,
-  shards: readonly (SurveyedShard & { readonly attempt?: number })[],
+  shards: readonly (ShardToPlace & { readonly attempt?: number })[],
 ): Promise<readonly (readonly LocatedObject[] | undefined)[]> {
   const objectOf = (shard: number, { replica, region, generation }: ReplicaPlacement) => {
     const identity = { shard, replica, generation };
@@ -71,7 +72,7 @@ export async function survey(
   const present = shards.flatMap(({ shard, voters }) =>
     voters.flatMap((voter) => (voter.site === undefined ? [] : [{ ...objectOf(shard, voter), ...voter.site }])),
   );
-  // Each voter gets its first candidate before any gets its second, so a survey that ends early still serves all shards.
+  // Each voter gets its first candidate before any gets its second, so a search that ends early still serves all shards.
   const candidates = Array.from({ length: OBJECTS_PER_VOTER }, (_, round) =>
     shards.flatMap(({ shard, voters, attempt = 0 }) => {
       const generation = candidateGeneration(origin.epoch, attempt * OBJECTS_PER_VOTER + round);
@@ -79,7 +80,7 @@ export async function survey(
       return open.map((voter) => objectOf(shard, { ...voter, generation }));
     }),
   );
-  const objects = [...present, ...(await locate(ports, candidates.flat().slice(0, SURVEY_CANDIDATES_MAX)))];
+  const objects = [...present, ...(await locate(ports, candidates.flat().slice(0, SEARCH_CANDIDATES_MAX)))];
   const roundTripMs = await measureRoundTrips(ports, objects);
   return shards.map(({ shard, voters }) => {
     const options = voters.map(({ replica }) =>
@@ -94,7 +95,7 @@ export async function survey(
  * different regions anyway, or if objects cannot find out where they run.
  */
 export async function chooseNewVoters(
-  ports: SurveyPorts,
+  ports: PlacementSearchPorts,
   topology: Topology,
   count: number,
 ): Promise<readonly ChosenReplica[]> {
@@ -102,14 +103,14 @@ export async function chooseNewVoters(
     .filter(({ replicas }) => new Set(replicas.map(({ region }) => region)).size < replicas.length)
     .map(({ shard, replicas }) => ({ shard, voters: replicas }));
   if (shards.length === 0 || !(await knowsDataCentres(ports, topology))) return [];
-  const chosen = await survey(ports, topology, shards);
+  const chosen = await searchPlacement(ports, topology, shards);
   return chosen.flatMap((voters = []) =>
     voters.map(({ shard, replica, generation }) => ({ shard, replica, generation })),
   );
 }
 
 /** Asks the first replica that answers. */
-async function knowsDataCentres({ probe }: SurveyPorts, { cluster, shards }: Topology): Promise<boolean> {
+async function knowsDataCentres({ probe }: PlacementSearchPorts, { cluster, shards }: Topology): Promise<boolean> {
   for (const { shard, replicas } of shards.slice(0, 1)) {
     for (const placed of replicas) {
       const reply = await probe({ ...placed, name: replicaName({ cluster, shard, ...placed }) }, { locates: true });
@@ -120,8 +121,11 @@ async function knowsDataCentres({ probe }: SurveyPorts, { cluster, shards }: Top
 }
 
 /** Returns the targets that have named their data centre, in their order. */
-async function locate<T extends ProbeTarget>(ports: SurveyPorts, targets: readonly T[]): Promise<(T & Located)[]> {
-  const endsAt = ports.now() + SURVEY_MS_MAX;
+async function locate<T extends ProbeTarget>(
+  ports: PlacementSearchPorts,
+  targets: readonly T[],
+): Promise<(T & Located)[]> {
+  const endsAt = ports.now() + SEARCH_MS_MAX;
   const replies = new Map<T, ProbeReply | undefined>();
   const waiting = targets.values();
   const work = async () => {
@@ -138,7 +142,7 @@ async function locate<T extends ProbeTarget>(ports: SurveyPorts, targets: readon
 }
 
 /** Measures each pair of data centres once, for all shards. A call within a data centre counts as free. */
-async function measureRoundTrips(ports: SurveyPorts, objects: readonly LocatedObject[]): Promise<RoundTripMs> {
+async function measureRoundTrips(ports: PlacementSearchPorts, objects: readonly LocatedObject[]): Promise<RoundTripMs> {
   // Candidates come last and so are preferred: the times of a voter would include its load.
   const distinct = [...new Map(objects.map((object) => [object.dataCentre, object])).values()];
   const pairs = distinct.flatMap((from, at) => distinct.slice(at + 1).map((to) => ({ from, to }))).slice(0, PAIRS_MAX);

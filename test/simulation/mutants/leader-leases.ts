@@ -2,7 +2,7 @@
 
 import type { Mutant } from "./mutate.ts";
 
-export const LEASES: readonly Mutant[] = [
+export const LEADER_LEASES: readonly Mutant[] = [
   {
     name: "obeys-transfer-of-earlier-term",
     mistake: "a follower obeys a leadership transfer from an earlier term",

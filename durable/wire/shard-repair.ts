@@ -1,4 +1,4 @@
-// Pure. An operator's repair of a shard that no intact replica can restore (object/repair.ts).
+// Pure. An operator's repair of a shard that no intact replica can restore (object/shard-repair.ts).
 
 /**
  * What the operator allows a repair to lose. `nothing`: it fails unless it restores every write. `unreadable`: the keys
@@ -8,7 +8,7 @@
 export const ACCEPTED_LOSSES = ["nothing", "unreadable", "everything"] as const;
 export type AcceptedLoss = (typeof ACCEPTED_LOSSES)[number];
 
-export interface RepairRequest {
+export interface ShardRepairRequest {
   readonly to: string;
   readonly accept: AcceptedLoss;
   /** The highest term and log index that any voter of the shard has reported. The repaired log continues after them. */
@@ -16,7 +16,7 @@ export interface RepairRequest {
   readonly index: number;
 }
 
-export interface RepairResult {
+export interface ShardRepairResult {
   /** The checkpoint with which the repair began. `none`: the shard is empty. */
   readonly source: "standby" | "replica" | "none";
   readonly keys: number;
@@ -26,9 +26,9 @@ export interface RepairResult {
   readonly lostEntries: number;
 }
 
-export type RepairReply =
+export type ShardRepairReply =
   /** Call again with the same request. */
   | { readonly status: "working" }
   /** Nothing was changed. */
   | { readonly status: "refused"; readonly reason: string }
-  | ({ readonly status: "repaired" } & RepairResult);
+  | ({ readonly status: "repaired" } & ShardRepairResult);

@@ -32,7 +32,7 @@ import type { EntryHead, StoreState } from "../store/model/entry.ts";
 import { withAdoptedSlots } from "../store/recovered-slots.ts";
 import { EMPTY_STORE_STATE, Store } from "../store/store.ts";
 import type { StandbyPart } from "../wire/peer-message.ts";
-import type { AcceptedLoss, RepairReply, RepairRequest, RepairResult } from "../wire/repair.ts";
+import type { AcceptedLoss, ShardRepairReply, ShardRepairRequest, ShardRepairResult } from "../wire/shard-repair.ts";
 
 /** More versions than the lost entries can have given out, and a small part of an incarnation's range. */
 const REVISION_JUMP = 2 ** 32;
@@ -41,27 +41,27 @@ const TERM_JUMP = 16;
 
 /** Reads the standby, which must not change meanwhile. */
 export type ReadStandby = (after: SnapshotCursor | undefined) => Promise<StandbyPart>;
-export type RepairEnd = Exclude<RepairReply, { status: "working" }>;
+export type ShardRepairEnd = Exclude<ShardRepairReply, { status: "working" }>;
 
 /** A checkpoint that has been imported, and the log entries to apply to it. */
-interface Imported extends Pick<RepairResult, "source" | "lostSlots"> {
+interface Imported extends Pick<ShardRepairResult, "source" | "lostSlots"> {
   readonly index: number;
   readonly entries: readonly LogEntry[];
   readonly unlisted?: readonly EntryHead[];
 }
 
-export class Repair {
+export class ShardRepair {
   readonly #port: SqlPort;
   readonly #storage: SqlReplicaStorage;
   readonly #self: Successor;
-  readonly #request: RepairRequest;
+  readonly #request: ShardRepairRequest;
   readonly #quarantine: Quarantine;
   readonly #log: LogTable;
   readonly #own: Checkpoint;
   /** Index of the last entry that the replica ever stored. */
   readonly #endIndex: number;
 
-  constructor(port: SqlPort, self: Successor, request: RepairRequest) {
+  constructor(port: SqlPort, self: Successor, request: ShardRepairRequest) {
     const { member } = self;
     this.#port = port;
     this.#self = self;
@@ -80,7 +80,7 @@ export class Repair {
   }
 
   /** Yields after each part of the checkpoint. A missing standby counts as empty, because a young log still has every write. */
-  async *run(readStandby: ReadStandby = async () => emptyStandbyPart()): AsyncGenerator<void, RepairEnd> {
+  async *run(readStandby: ReadStandby = async () => emptyStandbyPart()): AsyncGenerator<void, ShardRepairEnd> {
     // Race: another repair has finished since the caller asked for the status, and the group may have moved on.
     if (this.#storage.hardState.lost === undefined && this.#storage.damagedSlots === undefined)
       return { status: "refused", reason: "the replica is not damaged" };
@@ -147,7 +147,7 @@ export class Repair {
 
   async *#importStandby(first: StandbyPart, readStandby: ReadStandby): AsyncGenerator<void, void> {
     for (let part = first; ; part = await readStandby(part.next)) {
-      if (part.index !== first.index) throw new ExpectedError("the standby has changed during the repair");
+      if (part.index !== first.index) throw new ExpectedError("the standby has changed during the shard repair");
       this.#storage.importChunk(part.bytes);
       if (part.next === undefined) return;
       yield;
@@ -209,7 +209,7 @@ export class Repair {
 
 /** Why the operator has not accepted this result. Undefined: the operator has. */
 function refusalOf(
-  { source, lostSlots, lostEntries }: Omit<RepairResult, "keys">,
+  { source, lostSlots, lostEntries }: Omit<ShardRepairResult, "keys">,
   accept: AcceptedLoss,
 ): string | undefined {
   if (source === "none" && accept !== "everything")

@@ -5,7 +5,7 @@ import type { Instance } from "../instance.ts";
 import type { GroundTruth } from "./ground-truth.ts";
 import type { Report } from "./report.ts";
 
-export class LeaseExclusivityChecker {
+export class LeaderLeaseChecker {
   readonly #report: Report;
 
   constructor(report: Report) {

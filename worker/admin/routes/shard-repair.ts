@@ -3,9 +3,9 @@
 import { type Parsed, parsed, refused } from "../../../common/http/problem.ts";
 import { pause } from "../../../common/time/in-time.ts";
 import type { ReplicaStatus } from "../../../durable/wire/protocol.ts";
-import type { AcceptedLoss, RepairResult } from "../../../durable/wire/repair.ts";
+import type { AcceptedLoss, ShardRepairResult } from "../../../durable/wire/shard-repair.ts";
 import type { ShardView } from "../../../routing/topology/topology-view.ts";
-import { replicaToRepair } from "../../health-check/diagnosis.ts";
+import { replicaForShardRepair } from "../../health-check/diagnosis.ts";
 import type { EdgeDeps } from "../../router/context.ts";
 import { replicaReport } from "../../v1/status.ts";
 
@@ -30,7 +30,7 @@ export async function replacementProblem(deps: EdgeDeps, shard: ShardView): Prom
   const statuses = await statusesOf(deps, shard);
   if (statuses === undefined && shard.replicas.length === 1)
     return `the only replica of shard ${shard.shard} does not answer, so a new one could not get its data`;
-  if (statuses === undefined || replicaToRepair(statuses) === undefined) return undefined;
+  if (statuses === undefined || replicaForShardRepair(statuses) === undefined) return undefined;
   return `shard ${shard.shard} has no intact replica to copy: run \`npx halo-cache repair ${shard.shard}\` first`;
 }
 
@@ -38,14 +38,14 @@ export async function repairShard(
   deps: EdgeDeps,
   shard: ShardView,
   accept: AcceptedLoss,
-): Promise<Parsed<RepairResult>> {
+): Promise<Parsed<ShardRepairResult>> {
   const statuses = await statusesOf(deps, shard);
   if (statuses === undefined)
     return refused(
       "unavailable",
       "a replica is being repaired, or does not answer and may be intact; nothing was changed",
     );
-  const chosen = replicaToRepair(statuses);
+  const chosen = replicaForShardRepair(statuses);
   const placed = shard.replicas.find(({ name }) => name === chosen?.name);
   if (placed === undefined)
     return refused("nothing-to-change", `shard ${shard.shard} has an intact replica, which restores any damaged one`);
@@ -63,5 +63,8 @@ export async function repairShard(
     failed += 1;
     await pause(RETRY_MS, deps.timers);
   }
-  return refused("unavailable", `${placed.name} has not confirmed the repair: check the shard's status, and try again`);
+  return refused(
+    "unavailable",
+    `${placed.name} has not confirmed the shard repair: check the shard's status, and try again`,
+  );
 }

@@ -1,8 +1,8 @@
 // Replaces replicas that have been unreachable or faulty for REPLACE_AFTER_MS, if their shard can commit without them.
-// A health check repairs all shards that it has examined, but only one replica of each. Platform-free.
+// A health check does so in all shards that it has examined, but for only one replica of each. Platform-free.
 
 import type { HealthCheckRecord, UnreachableReplica } from "../../durable/wire/health-protocol.ts";
-import { type SurveyedShard, survey } from "../../durable/wire/stubs/survey.ts";
+import { type ShardToPlace, searchPlacement } from "../../durable/wire/stubs/placement-search.ts";
 import { hasMajorityWithFormerVoters, newestStatus } from "../../durable/wire/stubs/voters-alive.ts";
 import { homeOf, isSpread, nearestUnusedRegion } from "../../routing/regions/home.ts";
 import { REGIONS, type Region } from "../../routing/regions/region.ts";
@@ -20,7 +20,7 @@ import { type ReplacementPorts, type Replacer, siteOf } from "./replacement.ts";
  */
 export const REPLACE_AFTER_MS = 900_000;
 
-export interface RepairOptions {
+export interface FailedReplicaOptions {
   /** Default: REPLACE_AFTER_MS. The simulator shortens it. */
   readonly replaceAfterMs?: number | undefined;
   /** The regions in which a new replica may be placed. Default: all. */
@@ -37,10 +37,10 @@ interface Loss {
 }
 
 /** Rejects if the Directory does not answer. */
-export async function repair(
+export async function replaceFailedReplicas(
   ports: ReplacementPorts,
   replacer: Replacer,
-  { replaceAfterMs = REPLACE_AFTER_MS, regions }: RepairOptions,
+  { replaceAfterMs = REPLACE_AFTER_MS, regions }: FailedReplicaOptions,
   found: HealthCheckRecord,
   statuses: readonly Examination[],
   topology: Topology,
@@ -59,7 +59,7 @@ export async function repair(
   };
   const losses: Loss[] = [];
   for (const checked of statuses) losses.push(...(await lossIn(checked)));
-  const successors = (await survey(ports, topology, losses.flatMap(surveyOf))).flat();
+  const successors = (await searchPlacement(ports, topology, losses.flatMap(shardsToPlace))).flat();
   for (const { checked, lost, failedMs, region } of losses) {
     const { shard } = checked.shard;
     const { replica, name } = lost;
@@ -99,10 +99,11 @@ function isBusyLeader({ answers }: ShardStatuses, lost: ReplicaView): boolean {
 }
 
 /**
- * The survey that finds a successor apart from the other voters, so that the shard is not copied a second time. Empty
- * if they do not know where they run, or if the successor runs in another region than the lost replica.
+ * The input of the placement search that finds a successor apart from the other voters, so that the shard is not copied
+ * a second time. Empty if they do not know where they run, or if the successor runs in another region than the lost
+ * replica.
  */
-function surveyOf({ checked: { shard, answers }, lost, region }: Loss): SurveyedShard[] {
+function shardsToPlace({ checked: { shard, answers }, lost, region }: Loss): ShardToPlace[] {
   const voters = shard.replicas
     .map((replica) =>
       replica === lost ? replica : { ...replica, site: siteOf(answers.get(replica.name)), stays: true },

@@ -1,5 +1,5 @@
-// An object's part in an operator's repair (object/repair.ts). The repair takes many calls, so that each stays within
-// the platform's limit of processor time. The object runs no replica meanwhile.
+// An object's part in an operator's shard repair (object/shard-repair.ts). The repair takes many calls, so that each
+// stays within the platform's limit of processor time. The object runs no replica meanwhile.
 
 import { ExpectedError } from "../../common/expected-error.ts";
 import { log } from "../../common/telemetry/log.ts";
@@ -9,9 +9,9 @@ import type { ObjectSettings } from "../../settings/read.ts";
 import { limitOf } from "../persistence/port/storage-limit.ts";
 import type { Ownership } from "../shard/host/ownership.ts";
 import { disposed } from "../wire/disposed.ts";
-import type { RepairReply, RepairRequest } from "../wire/repair.ts";
+import type { ShardRepairReply, ShardRepairRequest } from "../wire/shard-repair.ts";
 import { type HaloEnv, stubOf } from "../wire/stubs/namespaces.ts";
-import { type ReadStandby, Repair, type RepairEnd } from "./repair.ts";
+import { type ReadStandby, ShardRepair, type ShardRepairEnd } from "./shard-repair.ts";
 
 /** Key in the object's key-value storage: until when no replica may start. */
 const REPAIR_KEY = "repairing_until";
@@ -20,7 +20,7 @@ const REPAIR_HOLD_MS = 30_000;
 /** Number of snapshot parts that one call copies. */
 const PARTS_PER_CALL = 128;
 
-interface RepairerParts {
+interface ShardRepairerParts {
   readonly env: HaloEnv;
   readonly storage: DurableObjectStorage;
   readonly settings: Pick<ObjectSettings, "HALO_STANDBY">;
@@ -28,12 +28,14 @@ interface RepairerParts {
   readonly timers: Pick<ReplicaTimers, "now">;
 }
 
-export class Repairer {
-  readonly #parts: RepairerParts;
-  #job: { readonly accept: RepairRequest["accept"]; readonly steps: AsyncGenerator<void, RepairEnd> } | undefined;
+export class ShardRepairer {
+  readonly #parts: ShardRepairerParts;
+  #job:
+    | { readonly accept: ShardRepairRequest["accept"]; readonly steps: AsyncGenerator<void, ShardRepairEnd> }
+    | undefined;
   #isStepping = false;
 
-  constructor(parts: RepairerParts) {
+  constructor(parts: ShardRepairerParts) {
     this.#parts = parts;
   }
 
@@ -51,7 +53,7 @@ export class Repairer {
   }
 
   /** Must not be called while a replica runs here. */
-  async step(request: RepairRequest): Promise<RepairReply> {
+  async step(request: ShardRepairRequest): Promise<ShardRepairReply> {
     if (this.#isStepping) return { status: "refused", reason: "another repair of this shard is running" };
     this.#isStepping = true;
     const reply = await this.#advance(request).catch(refusalFor);
@@ -69,7 +71,7 @@ export class Repairer {
     return reply;
   }
 
-  async #advance(request: RepairRequest): Promise<RepairReply> {
+  async #advance(request: ShardRepairRequest): Promise<ShardRepairReply> {
     if (this.#job?.accept !== request.accept) this.#job = { accept: request.accept, steps: this.#begin(request) };
     const { steps } = this.#job;
     for (let parts = 0; parts < PARTS_PER_CALL; parts++) {
@@ -79,7 +81,7 @@ export class Repairer {
     return { status: "working" };
   }
 
-  #begin(request: RepairRequest): AsyncGenerator<void, RepairEnd> {
+  #begin(request: ShardRepairRequest): AsyncGenerator<void, ShardRepairEnd> {
     const { env, ownership, settings, storage } = this.#parts;
     const identity = parseReplicaName(request.to);
     if (identity === undefined) throw new ExpectedError(`${request.to} is not the name of a replica`);
@@ -97,11 +99,11 @@ export class Repairer {
             );
           }));
     const self = { member: memberId(identity), shard, topology: ownership.view.topology };
-    return new Repair(storage, self, request).run(readStandby);
+    return new ShardRepair(storage, self, request).run(readStandby);
   }
 }
 
-function refusalFor(error: unknown): RepairReply {
+function refusalFor(error: unknown): ShardRepairReply {
   const reason = limitOf(error) === "full" ? "the database has no space for a second copy of the data" : undefined;
   return { status: "refused", reason: reason ?? (error instanceof Error ? error.message : String(error)) };
 }

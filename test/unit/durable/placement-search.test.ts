@@ -1,8 +1,8 @@
-// A survey over scripted objects: what it chooses, and its limits.
+// A placement search over scripted objects: what it chooses, and its limits.
 
 import { expect, test } from "vitest";
 import type { ProbeRequest, ProbeTarget } from "../../../durable/wire/probe.ts";
-import { chooseNewVoters, SURVEY_MS_MAX } from "../../../durable/wire/stubs/survey.ts";
+import { chooseNewVoters, SEARCH_MS_MAX } from "../../../durable/wire/stubs/placement-search.ts";
 import { publishChange } from "../../../durable/wire/stubs/topology-changes.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 import { SHARDS_MAX } from "../../../routing/topology/cluster-config.ts";
@@ -33,8 +33,8 @@ test("the largest resize makes fewer calls than the free plan allows an invocati
   expect(ports.probed.length).toBeLessThan(500);
 });
 
-test("a survey whose time runs out has still chosen voters for every shard", async () => {
-  const ports = scripted(SURVEY_MS_MAX / 60);
+test("a placement search whose time runs out has still chosen voters for every shard", async () => {
+  const ports = scripted(SEARCH_MS_MAX / 60);
   expect(await chooseNewVoters(ports, oneShard(3), 16)).toHaveLength(45);
   expect(new Set(ports.probed).size).toBe(1 + 60);
 });
@@ -49,20 +49,23 @@ test.each([
 
 test("a resize publishes the chosen voters, unless it is urgent or refused", async () => {
   const resize = async (shards: number, isUrgent: boolean) => {
-    const survey = scripted();
+    const placementSearch = scripted();
     const ports = {
       read: async () => oneShard(3),
       publish: async (topology: Topology) => ({ status: "ok", topology }) as const,
       tell: async () => true,
       status: async () => undefined,
-      survey,
+      placementSearch,
     };
     const reply = await publishChange(ports, { kind: "resize", shards }, 0, { isUrgent });
     const added = reply.status === "ok" ? reply.topology.shards.slice(1) : [];
     const names = added.map(({ shard, replicas }) =>
       replicas.map((one) => replicaName({ cluster: "test", shard, ...one })),
     );
-    return { probes: survey.probed.length, spread: names.map((voters) => new Set(voters.map(dataCentreOf)).size) };
+    return {
+      probes: placementSearch.probed.length,
+      spread: names.map((voters) => new Set(voters.map(dataCentreOf)).size),
+    };
   };
   expect((await resize(9, false)).spread).toEqual(Array(8).fill(3));
   expect([(await resize(9, true)).probes, (await resize(SHARDS_MAX + 1, false)).probes]).toEqual([0, 0]);
