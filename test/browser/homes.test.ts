@@ -1,24 +1,16 @@
-// The console of a deployment with several homes, in a real Chromium.
-
-import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { startLocal } from "../../tools/local/local.ts";
-import { newToken } from "../../tools/local/token.ts";
 import type { ClusterView } from "../../worker/admin/admin-schemas.ts";
+import { retryingFetch, startCluster } from "../cluster/support/cluster.ts";
 import { launchChromium } from "./support/chromium.ts";
 import { openConsole, showView, signIn } from "./support/console-page.ts";
 
 test("the console shows the selected home, warns of another, and purges all", async () => {
-  const persistTo = await mkdtemp(join(tmpdir(), "halo-test-"));
-  onTestFinished(() => rm(persistTo, { recursive: true }));
-  const cluster = await startLocal({ shards: 1, persistTo, token: newToken(), vars: { HALO_HOME: "weur,oc" } });
+  const cluster = await startCluster({ vars: { HALO_HOME: "weur,oc" } });
   onTestFinished(() => cluster.stop());
   const browser = await launchChromium();
   onTestFinished(() => browser.close());
   const call = (home: string, path: string, init?: RequestInit) =>
-    fetch(`${cluster.url}${path}`, {
+    retryingFetch(`${cluster.url}${path}`, {
       ...init,
       headers: { Authorization: `Bearer ${cluster.token}`, "Halo-Home": home },
     });

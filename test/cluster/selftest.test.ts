@@ -48,7 +48,7 @@ test("under `paid`, it passes, and finds the limits and data centres of that pro
   const paid = profileNamed("paid");
   const vars = { HALO_CLUSTER: "place-2", HALO_PLAN: "paid" };
   const environment = await start({ platform: paid, shards: 2, replicas: 3, vars });
-  const args = ["selftest", "--quick", "--json"];
+  const args = ["selftest", "--quick", "--probe", "--json"];
   const { status, stdout, stderr } = await runHalo(args, { environment, timeoutMs: timeout });
   expect(status, stdout + stderr).toBe(0);
   const { profile, replicas, sharedMajority, probes }: Report = JSON.parse(stdout);
@@ -56,8 +56,7 @@ test("under `paid`, it passes, and finds the limits and data centres of that pro
   expect(sharedMajority).toMatch(/a majority of the voters runs in one data centre: shards? 0.* in IAD/);
   expect(parseProfile(profile)).toMatchObject(profile);
   expect(profile.callDepthMax).toBe(16);
-  // These probes compare times. They may be inconclusive, but never wrong.
-  expect(profile.openCallsMax).toBeOneOf([null, undefined]);
+  // The probe may be inconclusive, but never wrong.
   expect(profile.isClockHeldBack).not.toBe(false);
   const dataCentres = [...replicas.map(({ colo }) => colo), ...Object.keys(profile.dataCentres ?? { none: 0 })];
   expect(Object.keys(paid.dataCentres)).toEqual(expect.arrayContaining(dataCentres));

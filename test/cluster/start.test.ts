@@ -34,7 +34,11 @@ describe("npm start", () => {
     const options = ["--data", directory, "--port", String(await freePort())];
     // Not the registry of the user who runs the tests.
     const registry = { CLOUDFLARE_DEV_REGISTRY_PATH: path.join(directory, "registry") };
-    started = new Command("npm", ["start", "--", ...options], { ...LONG_TIMEOUTS, ...registry, ...environment });
+    started = new Command("npm", ["start", "--", ...options], {
+      HALO_DEADLINE_MS: LONG_TIMEOUTS.HALO_DEADLINE_MS,
+      ...registry,
+      ...environment,
+    });
     await started.untilOutput(/Ctrl-C to stop/);
     return started.output.split("\n").filter((line) => line.trim().startsWith("curl "));
   }

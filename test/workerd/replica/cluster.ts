@@ -35,7 +35,7 @@ export async function statusOf(name: string): Promise<ReplicaStatus> {
   return (await stubOf(name).status({ v: PROTOCOL_VERSION, to: name })) as ReplicaStatus;
 }
 
-export async function statusesOf(shard: ShardView): Promise<readonly ReplicaStatus[]> {
+async function statusesOf(shard: ShardView): Promise<readonly ReplicaStatus[]> {
   return Promise.all(shard.replicas.map(({ name }) => statusOf(name)));
 }
 
