@@ -26,10 +26,10 @@ import { type ReplicaStubs, RpcTransport } from "./rpc-transport.ts";
 import type { TopologyWatch } from "./topology-watch.ts";
 
 const memory = new IsolateMemory(reservationClock);
-const storageLimits = {
+const storageLimits = () => ({
   ...DEFAULT_STORAGE_LIMITS,
   checkpoint: { ...DEFAULT_STORAGE_LIMITS.checkpoint, indexes: memory.indexes },
-};
+});
 
 /** The parts of the object that its replica uses. */
 export interface ReplicaHost {
@@ -118,7 +118,7 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
 function openStorage(host: ReplicaHost, name: string, identity: ReplicaIdentity): SqlReplicaStorage {
   const { storage, ownership, restart } = host;
   // A host that sees its disk keeps free space on it. Filler rows would only use that up.
-  const limits = { ...storageLimits, hasReserve: host.isDiskFull === undefined };
+  const limits = { ...storageLimits(), hasReserve: host.isDiskFull === undefined };
   try {
     const opened = new SqlReplicaStorage(storage, ownership.bootstrapMembership(identity.shard), restart, limits, {
       member: memberId(identity),

@@ -9,6 +9,7 @@ import { unpack } from "../../durable/wire/codec.ts";
 import type { StepRequest } from "../../durable/wire/transaction-step.ts";
 import { slotOf } from "../../routing/slots.ts";
 import { readReplicaIn } from "../../routing/topology/read-replicas.ts";
+import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
 const VARIABLES = { HALO_STANDBY: "enam", HALO_REPLICAS: "1" };
@@ -55,7 +56,7 @@ async function storedKeys({ halo, operator }: Cluster): Promise<string[]> {
   return (await halo.scanPage()).items.map(({ key }) => key);
 }
 
-test.for(["fails", "hangs"])("a standby that %s is named, abandoned, and ignored when it returns", (fault) =>
+test.for(sweep(["fails", "hangs"]))("a standby that %s is named, abandoned, and ignored when it returns", (fault) =>
   withCluster({ ...VARIABLES, HALO_REPLICAS: fault === "fails" ? "3" : "1" }, async (cluster) => {
     const { deployment, halo, operator } = cluster;
     const [kept = [], [lost = ""] = []] = await fill(cluster);
@@ -80,7 +81,7 @@ test.for(["fails", "hangs"])("a standby that %s is named, abandoned, and ignored
   }),
 );
 
-test.for(["storedStandby", "handOver"])("a deployed recovery that waits for %s can be continued", (silentTo) =>
+test.for(sweep(["storedStandby", "handOver"]))("a deployed recovery that waits for %s can be continued", (silentTo) =>
   withCluster(VARIABLES, async (cluster) => {
     const { deployment, halo, time } = cluster;
     const [kept = [], [lost = ""] = []] = await fill(cluster);
@@ -116,10 +117,12 @@ test("a shard that only the abandoned standby knew of keeps its data", () =>
     expect(await storedKeys(cluster)).toEqual(kept);
   }));
 
-test.for([
-  ["source", ["a"]],
-  ["target", []],
-] as const)("a slot that has moved belongs to its target if the %s is abandoned", ([role, expected]) =>
+test.for(
+  sweep([
+    ["source", ["a"]],
+    ["target", []],
+  ] as const),
+)("a slot that has moved belongs to its target if the %s is abandoned", ([role, expected]) =>
   withCluster(VARIABLES, async (cluster) => {
     const { halo, operator } = cluster;
     await halo.set("a", "old", text);
@@ -133,7 +136,7 @@ test.for([
   }),
 );
 
-test.for(["coordinator", "participant"])("an unfinished transaction ends if its %s is abandoned", (role) =>
+test.for(sweep(["coordinator", "participant"]))("an unfinished transaction ends if its %s is abandoned", (role) =>
   withCluster(VARIABLES, async (cluster) => {
     const { deployment, halo, operator } = cluster;
     const [[first = ""] = [], [second = ""] = []] = await fill(cluster);

@@ -6,6 +6,7 @@ import { HaloStore } from "../../client/adapters/hono-rate-limiter.ts";
 import { bytes, type Halo, HaloFullError, text } from "../../client/index.ts";
 import { ANONYMOUS_SHARE, STORAGE_BYTES_MIN } from "../../common/keys/budget.ts";
 import { authOn } from "../support/better-auth.ts";
+import { sweep } from "../support/effort.ts";
 import { withCluster } from "../support/platform/fixture.ts";
 
 const SMALLEST = {
@@ -46,7 +47,7 @@ test("a flood of large magic links stays within its share, and spares sessions a
     expect(users.map((user) => user?.name)).toEqual(["ada", "bob", "cy"]);
   }));
 
-test.for(["custom", "secondary"])(
+test.for(sweep(["custom", "secondary"]))(
   "a flood of unknown paths in %s storage leaves the limit of sign-ins in force",
   (kind) =>
     withCluster({ ...SMALLEST, HALO_NAMESPACES: '{"anon.auth-limits": {"quotaBytes": 20000}}' }, async ({ halo }) => {
@@ -66,18 +67,20 @@ test.for(["custom", "secondary"])(
     }),
 );
 
-test.for([5, () => 5])("a flood of callers stays within the share of hono-rate-limiter with the limit %s", (limit) =>
-  withCluster({ ...SMALLEST, HALO_NAMESPACES: '{"anon.limits": {"quotaBytes": 20000}}' }, async ({ halo }) => {
-    const store = new HaloStore(halo, { prefix: "api" });
-    store.init({ limit, windowMs: 600_000 });
-    for (let caller = 0; caller < 250; caller++) await store.increment(`${caller}`);
-    expect(await halo.namespace("anon.limits").count()).toSatisfy((count) => count > 0 && count < 150);
-    for (let sent = 0; sent < 3; sent++) await store.increment("ada");
-    await store.decrement("ada");
-    expect((await store.get("ada"))?.totalHits).toBe(2);
-    await store.resetKey("ada");
-    expect(await store.get("ada")).toBeUndefined();
-  }),
+test.for(sweep([5, () => 5]))(
+  "a flood of callers stays within the share of hono-rate-limiter with the limit %s",
+  (limit) =>
+    withCluster({ ...SMALLEST, HALO_NAMESPACES: '{"anon.limits": {"quotaBytes": 20000}}' }, async ({ halo }) => {
+      const store = new HaloStore(halo, { prefix: "api" });
+      store.init({ limit, windowMs: 600_000 });
+      for (let caller = 0; caller < 250; caller++) await store.increment(`${caller}`);
+      expect(await halo.namespace("anon.limits").count()).toSatisfy((count) => count > 0 && count < 150);
+      for (let sent = 0; sent < 3; sent++) await store.increment("ada");
+      await store.decrement("ada");
+      expect((await store.get("ada"))?.totalHits).toBe(2);
+      await store.resetKey("ada");
+      expect(await store.get("ada")).toBeUndefined();
+    }),
 );
 
 test("rate limits leave half of the share to values", () =>

@@ -6,6 +6,7 @@ import { describe, expect, test } from "vitest";
 import { type Halo, text } from "../../client/index.ts";
 import { readReplicaIn } from "../../routing/topology/read-replicas.ts";
 import { standbysSchema } from "../../worker/admin/admin-schemas.ts";
+import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import type { CrashPoint } from "../support/platform/object-host.ts";
 
@@ -42,7 +43,7 @@ const store = (halo: Halo) =>
   );
 const stored = async (halo: Halo) => await halo.getMany(KEYS, text);
 
-describe.for<CrashPoint>(["before", "after"])("objects that crash %s a commit", (point) => {
+describe.for<CrashPoint>(sweep(["before", "after"]))("objects that crash %s a commit", (point) => {
   test("found a cluster, which then ignores edited variables", () =>
     withCluster({}, async (cluster) => {
       const { deployment, halo, operator } = cluster;
@@ -55,7 +56,7 @@ describe.for<CrashPoint>(["before", "after"])("objects that crash %s a commit", 
       expect(await stored(halo)).toEqual(KEYS);
     }));
 
-  test.for(["the first", "a later"])("bring %s write to the standby without another request", (which) =>
+  test.for(sweep(["the first", "a later"]))("bring %s write to the standby without another request", (which) =>
     withCluster({ HALO_SHARDS: "1", HALO_STANDBY: "enam" }, async (cluster) => {
       const { halo, operator, time } = cluster;
       if (which === "a later") await halo.set("a", "v", text);

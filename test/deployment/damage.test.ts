@@ -7,6 +7,7 @@ import { text as textCodec } from "../../client/index.ts";
 import type { AcceptedLoss } from "../../durable/wire/shard-repair.ts";
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import { shardRepairReplySchema } from "../../worker/admin/shard-repair-schemas.ts";
+import { sweep } from "../support/effort.ts";
 import { cellsOf, damage, damageEverywhere, latin1 } from "../support/platform/damage.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import type { ObjectHost } from "../support/platform/object-host.ts";
@@ -115,31 +116,31 @@ describe("a damaged replica of three", () => {
       expect(await readAll(cluster)).toEqual({ right: COUNT });
     }));
 
-  test.each([
-    { variables: THREE, accept: "unreadable", source: "replica" },
-    { variables: { ...THREE, ...WITH_STANDBY }, accept: "nothing", source: "standby" },
-  ] as const)(
-    "keeps its data if all are damaged, and a repair rebuilds them from the $source",
-    ({ variables, accept, source }) =>
-      withDamage(variables, async (cluster) => {
-        const { operator } = cluster;
-        const all = await voters(cluster);
-        for (const object of all) damageEverywhere(object, markOf(200));
-        await operator.until("all have found the damage", async () => {
-          await cluster.halo.get(keyOf(200), { consistency: "eventual" }).catch(() => undefined);
-          return all.every(hasQuarantine);
-        });
-        expect(all.map(valuesIn)).toEqual([COUNT - 1, COUNT - 1, COUNT - 1]);
+  test.each(
+    sweep([
+      { variables: THREE, accept: "unreadable", source: "replica" },
+      { variables: { ...THREE, ...WITH_STANDBY }, accept: "nothing", source: "standby" },
+    ] as const),
+  )("keeps its data if all are damaged, and a repair rebuilds them from the $source", ({ variables, accept, source }) =>
+    withDamage(variables, async (cluster) => {
+      const { operator } = cluster;
+      const all = await voters(cluster);
+      for (const object of all) damageEverywhere(object, markOf(200));
+      await operator.until("all have found the damage", async () => {
+        await cluster.halo.get(keyOf(200), { consistency: "eventual" }).catch(() => undefined);
+        return all.every(hasQuarantine);
+      });
+      expect(all.map(valuesIn)).toEqual([COUNT - 1, COUNT - 1, COUNT - 1]);
 
-        const { keys, ...rest } = await repair(cluster, accept);
-        expect(rest).toMatchObject({ source, lostEntries: 0 });
-        expect(await readAll(cluster)).toEqual(
-          source === "standby" ? { right: COUNT } : { right: keys, absent: COUNT - keys },
-        );
-        await operator.untilSettled();
-        for (const { name } of all) expect(await operator.status(name)).toMatchObject({ keys, voters: { length: 3 } });
-        expect(all.some(hasQuarantine)).toBe(false);
-      }),
+      const { keys, ...rest } = await repair(cluster, accept);
+      expect(rest).toMatchObject({ source, lostEntries: 0 });
+      expect(await readAll(cluster)).toEqual(
+        source === "standby" ? { right: COUNT } : { right: keys, absent: COUNT - keys },
+      );
+      await operator.untilSettled();
+      for (const { name } of all) expect(await operator.status(name)).toMatchObject({ keys, voters: { length: 3 } });
+      expect(all.some(hasQuarantine)).toBe(false);
+    }),
   );
 });
 
@@ -243,10 +244,12 @@ describe("the only replica", () => {
       expect(await readAll(cluster)).toEqual({ right: COUNT });
     }));
 
-  test.each([
-    { standby: "off", result: { source: "replica", lostEntries: 2 }, values: [textOf(7), "absent"] },
-    { standby: "enam", result: { source: "standby", lostEntries: 0 }, values: ["overwritten", "1"] },
-  ])("serves no older value after a damaged log entry (standby: $standby)", ({ standby, result, values }) =>
+  test.each(
+    sweep([
+      { standby: "off", result: { source: "replica", lostEntries: 2 }, values: [textOf(7), "absent"] },
+      { standby: "enam", result: { source: "standby", lostEntries: 0 }, values: ["overwritten", "1"] },
+    ]),
+  )("serves no older value after a damaged log entry (standby: $standby)", ({ standby, result, values }) =>
     withDamage({ ...ONE, HALO_STANDBY: standby }, async (cluster) => {
       const [object] = (await voters(cluster)) as [ObjectHost];
       await put(cluster, keyOf(7), "overwritten");

@@ -4,6 +4,7 @@
 import { describe, expect, test } from "vitest";
 import { haloSessionDriver } from "../../client/adapters/astro.ts";
 import { HaloLockHeldError, op, text } from "../../client/index.ts";
+import { sweep } from "../support/effort.ts";
 import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
@@ -154,12 +155,14 @@ const PROTECTIONS: Readonly<Record<string, Protection>> = {
   },
 };
 
-describe.for(Object.entries(PROTECTIONS))("%s", ([, protection]) => {
+describe.for(sweep(Object.entries(PROTECTIONS)))("%s", ([, protection]) => {
   const { lastsMs, marginMs = 2 * SECOND_MS, isInMemory = false, shards = 1, start } = protection;
-  test.for([
-    ["holds until its time is over", -marginMs, true],
-    ["ends then", marginMs, false],
-  ] as const)("%s", ([, offsetMs, holds]) =>
+  test.for(
+    sweep([
+      ["holds until its time is over", -marginMs, true],
+      ["ends then", marginMs, false],
+    ] as const),
+  )("%s", ([, offsetMs, holds]) =>
     withCluster({ HALO_SHARDS: `${shards}` }, async (cluster) => {
       const { deployment, halo, operator, time } = cluster;
       await operator.shards();

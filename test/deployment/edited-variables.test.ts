@@ -4,6 +4,7 @@
 import { describe, expect, test } from "vitest";
 import type { Halo } from "../../client/index.ts";
 import { slotOf } from "../../routing/slots.ts";
+import { sweep } from "../support/effort.ts";
 import type { Variables } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
@@ -30,29 +31,31 @@ const EDITS: readonly Variables[] = [
   { HALO_SHARDS: "5", HALO_REPLICAS: "5" },
 ];
 
-describe.for(EDITS)("after an edit to %o", (edit) => {
-  test.for(["up", "down"])("with the Directory %s, each kind of request works as the first of an isolate", (state) =>
-    withCluster({ HALO_SHARDS: "3" }, async (cluster) => {
-      const { deployment, halo, operator } = cluster;
-      await store(halo);
-      await operator.transferLeadership(0, 2);
-      const before = replicasWithData(cluster);
-      deployment.deploy(edit);
-      if (state === "down") operator.object(DIRECTORY).stop();
-      for (const key of KEYS.slice(0, 4)) {
-        await newIsolate(cluster).set(key, key, TAGGED);
-        expect(await newIsolate(cluster).get(key)).toBe(key);
-      }
-      await newIsolate(cluster).setMany(
-        KEYS.map((key) => [key, key]),
-        TAGGED,
-      );
-      expect(await newIsolate(cluster).getMany(KEYS)).toEqual(KEYS);
-      expect(await newIsolate(cluster).count()).toBe(KEYS.length);
-      await newIsolate(cluster).purge({ tags: ["all"] });
-      expect(await halo.getMany(KEYS)).toEqual(KEYS.map(() => undefined));
-      expect(replicasWithData(cluster)).toEqual(before);
-    }),
+describe.for(sweep(EDITS))("after an edit to %o", (edit) => {
+  test.for(sweep(["up", "down"]))(
+    "with the Directory %s, each kind of request works as the first of an isolate",
+    (state) =>
+      withCluster({ HALO_SHARDS: "3" }, async (cluster) => {
+        const { deployment, halo, operator } = cluster;
+        await store(halo);
+        await operator.transferLeadership(0, 2);
+        const before = replicasWithData(cluster);
+        deployment.deploy(edit);
+        if (state === "down") operator.object(DIRECTORY).stop();
+        for (const key of KEYS.slice(0, 4)) {
+          await newIsolate(cluster).set(key, key, TAGGED);
+          expect(await newIsolate(cluster).get(key)).toBe(key);
+        }
+        await newIsolate(cluster).setMany(
+          KEYS.map((key) => [key, key]),
+          TAGGED,
+        );
+        expect(await newIsolate(cluster).getMany(KEYS)).toEqual(KEYS);
+        expect(await newIsolate(cluster).count()).toBe(KEYS.length);
+        await newIsolate(cluster).purge({ tags: ["all"] });
+        expect(await halo.getMany(KEYS)).toEqual(KEYS.map(() => undefined));
+        expect(replicasWithData(cluster)).toEqual(before);
+      }),
   );
 
   test("a Directory that has lost its storage continues with the newest topology of the replicas", () =>
@@ -140,7 +143,7 @@ test("race: the Directory of a new incarnation does not begin with the variables
     expect(await halo.getMany(KEYS)).toEqual(KEYS);
   }));
 
-test.for(["fails", "hangs"])("a shard that was never used starts while the Directory %s", (fault) =>
+test.for(sweep(["fails", "hangs"]))("a shard that was never used starts while the Directory %s", (fault) =>
   withCluster({ HALO_SHARDS: "3" }, async (cluster) => {
     await cluster.halo.set("key:0", "v");
     if (fault === "fails") cluster.operator.object(DIRECTORY).stop();

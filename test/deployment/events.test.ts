@@ -6,6 +6,7 @@ import { Halo, text } from "../../client/index.ts";
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../durable/shard/host/checkpoint-limits.ts";
 import { readReplicaIn } from "../../routing/topology/read-replicas.ts";
 import { contractSuite } from "../support/client-contract.ts";
+import { sweep } from "../support/effort.ts";
 import { ORIGIN, TOKEN, type Variables } from "../support/platform/deployment.ts";
 import { type Cluster, Platform } from "../support/platform/fixture.ts";
 import { FEATURES, type Feature, lifetimes } from "./features.ts";
@@ -70,14 +71,16 @@ function describeEvent(title: string, event: ClusterEvent): void {
   });
 }
 
-describeEvent("after hibernation", {
+const EVENTS = new Map<string, ClusterEvent>();
+
+EVENTS.set("after hibernation", {
   async each({ deployment, operator }) {
     await operator.untilHibernated();
     for (const { name, hibernations } of deployment.objects.values()) expect(hibernations, name).toBeGreaterThan(0);
   },
 });
 
-describeEvent("after a failover", {
+EVENTS.set("after a failover", {
   hasLeaderChanged: true,
   async each({ deployment, operator }) {
     for (const object of deployment.objects.values()) object.isDown = false;
@@ -90,7 +93,7 @@ describeEvent("after a failover", {
   },
 });
 
-describeEvent("after every slot has moved", {
+EVENTS.set("after every slot has moved", {
   hasLeaderChanged: true,
   async once({ operator }) {
     const before = await operator.slots();
@@ -99,7 +102,7 @@ describeEvent("after every slot has moved", {
   },
 });
 
-describeEvent("on leaders that have installed a snapshot", {
+EVENTS.set("on leaders that have installed a snapshot", {
   hasLeaderChanged: true,
   // A leader keeps its log for the standby.
   variables: { HALO_STANDBY: "off" },
@@ -130,7 +133,7 @@ describeEvent("on leaders that have installed a snapshot", {
   },
 });
 
-describeEvent("after a recovery", {
+EVENTS.set("after a recovery", {
   hasLeaderChanged: true,
   variables: { HALO_STANDBY: "enam" },
   async once({ deployment, operator, time }) {
@@ -142,7 +145,7 @@ describeEvent("after a recovery", {
   },
 });
 
-describeEvent("after an export and an import into a cluster of another shape", {
+EVENTS.set("after an export and an import into a cluster of another shape", {
   async once({ operator }, platform) {
     const target = platform.deploy({ HALO_CLUSTER: "target", HALO_SHARDS: "3" });
     expect((await target.operator.import(await operator.export())).stored).toBeGreaterThan(40);
@@ -197,7 +200,7 @@ function shardOfReadReplica(headers: Headers): string | undefined {
   return /shard=(\d+), replica=1\d\d/.exec(headers.get("Halo-Served-By") ?? "")?.[1];
 }
 
-describeEvent(
+EVENTS.set(
   "on a read replica that starts empty",
   onReadReplica(({ deployment }, name) => {
     deployment.objects.get(name)?.close();
@@ -205,7 +208,9 @@ describeEvent(
   }),
 );
 
-describeEvent(
+EVENTS.set(
   "on a read replica that starts with old data",
   onReadReplica(({ deployment }, name) => deployment.objects.get(name)?.crash()),
 );
+
+for (const [title, event] of sweep([...EVENTS])) describeEvent(title, event);

@@ -4,6 +4,7 @@ import { describe, expect, test } from "vitest";
 import { text } from "../../client/index.ts";
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import { standbysSchema } from "../../worker/admin/admin-schemas.ts";
+import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import type { ObjectHost } from "../support/platform/object-host.ts";
 
@@ -48,8 +49,8 @@ const FAULTS: Record<string, (cluster: Cluster, replica: ObjectHost) => void> = 
   "has all its calls shed": (cluster, { name }) => failCalls(cluster, (_, to) => to === name, SHED),
 };
 
-describe.each(Object.entries(FAULTS))("writes succeed while the last leader %s", (_, inject) => {
-  test.each(["hibernated", "awake"])("and its group is %s", (state) =>
+describe.each(sweep(Object.entries(FAULTS)))("writes succeed while the last leader %s", (_, inject) => {
+  test.each(sweep(["hibernated", "awake"]))("and its group is %s", (state) =>
     withCluster(THREE, async (cluster) => {
       const { leader } = await hibernatedShard(cluster);
       if (state === "awake") await writeBurst(cluster);
@@ -75,7 +76,7 @@ test("writes succeed in a new shard whose first replica cannot store anything", 
     expect(await cluster.halo.get("19", text)).toBe("v");
   }));
 
-test.each([0, 1])(
+test.each(sweep([0, 1]))(
   "race: follower %i cannot vote, and the other follower has a shorter log than the last leader",
   (at) =>
     withCluster(THREE, async (cluster) => {

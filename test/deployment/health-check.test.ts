@@ -7,6 +7,7 @@ import type { ReplicaFault } from "../../durable/wire/health-protocol.ts";
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import { clusterViewSchema } from "../../worker/admin/admin-schemas.ts";
 import { REPLACE_AFTER_MS } from "../../worker/health-check/failed-replicas.ts";
+import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import type { ObjectHost } from "../support/platform/object-host.ts";
 
@@ -142,7 +143,7 @@ const FAULTS = {
 describe("one faulty replica of three", () => {
   const cases = Object.entries(FAULTS).map(([fault, inject]) => ({ fault, inject }));
 
-  test.each(cases)("$fault: is reported, counts as missing, and is replaced", ({ fault, inject }) =>
+  test.each(sweep(cases))("$fault: is reported, counts as missing, and is replaced", ({ fault, inject }) =>
     withChecked(THREE, async (cluster) => {
       const { halo, operator } = cluster;
       const faulty = voters(cluster).slice(0, 1);
@@ -179,19 +180,21 @@ describe("one faulty replica of three", () => {
 });
 
 describe("a shard that cannot commit", () => {
-  test.each([
-    { fault: "full", count: 2, size: THREE, reason: "1 of 3 voters can store entries", advice: "free storage" },
-    { fault: "full", count: 3, size: THREE, reason: "0 of 3 voters can store entries", advice: "free storage" },
-    { fault: "full", count: 1, size: ONE, reason: "0 of 1 voters can store entries", advice: "free storage" },
-    { fault: "outbound", count: 3, size: THREE, reason: "no voter with a complete log reaches a majority" },
-    {
-      fault: "lost_entries",
-      count: 3,
-      size: THREE,
-      reason: "no voter with a complete log reaches a majority",
-      advice: "if this persists, run `npx halo-cache repair 0`",
-    },
-  ] as const)("$count of $size.HALO_REPLICAS $fault: is reported, and nothing is replaced", (row) =>
+  test.each(
+    sweep([
+      { fault: "full", count: 2, size: THREE, reason: "1 of 3 voters can store entries", advice: "free storage" },
+      { fault: "full", count: 3, size: THREE, reason: "0 of 3 voters can store entries", advice: "free storage" },
+      { fault: "full", count: 1, size: ONE, reason: "0 of 1 voters can store entries", advice: "free storage" },
+      { fault: "outbound", count: 3, size: THREE, reason: "no voter with a complete log reaches a majority" },
+      {
+        fault: "lost_entries",
+        count: 3,
+        size: THREE,
+        reason: "no voter with a complete log reaches a majority",
+        advice: "if this persists, run `npx halo-cache repair 0`",
+      },
+    ] as const),
+  )("$count of $size.HALO_REPLICAS $fault: is reported, and nothing is replaced", (row) =>
     withChecked(row.size, async (cluster) => {
       const { fault, count, reason } = row;
       await FAULTS[fault](cluster, voters(cluster).slice(0, count));
@@ -233,24 +236,27 @@ describe("a shard that cannot commit", () => {
     }));
 });
 
-describe.each(["rowsWritten", "databaseFull"] as const)("a health check does not throw at the limit %s", (limit) => {
-  test("in a cluster that was never used", () =>
-    withCluster(THREE, async (cluster) => {
-      cluster.deployment.onCall = () => refuseWrites(cluster.deployment.objects.values(), PLATFORM_ERRORS[limit]);
-      expect((await nextHealthCheck(cluster)).summary).toMatchObject({ cannotCommit: 1, unrecorded: true });
-    }));
+describe.each(sweep(["rowsWritten", "databaseFull"] as const))(
+  "a health check does not throw at the limit %s",
+  (limit) => {
+    test("in a cluster that was never used", () =>
+      withCluster(THREE, async (cluster) => {
+        cluster.deployment.onCall = () => refuseWrites(cluster.deployment.objects.values(), PLATFORM_ERRORS[limit]);
+        expect((await nextHealthCheck(cluster)).summary).toMatchObject({ cannotCommit: 1, unrecorded: true });
+      }));
 
-  test("if the Directory cannot publish a replacement", () =>
-    withChecked(THREE, async (cluster) => {
-      voters(cluster)[2]?.stop();
-      await nextHealthCheck(cluster);
-      const objects = [...cluster.deployment.objects.values()];
-      refuseWrites(
-        objects.filter(({ className }) => className === "HaloDirectory"),
-        PLATFORM_ERRORS[limit],
-      );
-      expect((await nextHealthCheck(cluster)).summary).toMatchObject({ unreachable: 1, unrecorded: true });
-      expect(takeEvents(cluster, "replacement_refused")).toHaveLength(1);
-      expect((await cluster.operator.admin.cluster()).epoch).toBe(0);
-    }));
-});
+    test("if the Directory cannot publish a replacement", () =>
+      withChecked(THREE, async (cluster) => {
+        voters(cluster)[2]?.stop();
+        await nextHealthCheck(cluster);
+        const objects = [...cluster.deployment.objects.values()];
+        refuseWrites(
+          objects.filter(({ className }) => className === "HaloDirectory"),
+          PLATFORM_ERRORS[limit],
+        );
+        expect((await nextHealthCheck(cluster)).summary).toMatchObject({ unreachable: 1, unrecorded: true });
+        expect(takeEvents(cluster, "replacement_refused")).toHaveLength(1);
+        expect((await cluster.operator.admin.cluster()).epoch).toBe(0);
+      }));
+  },
+);

@@ -8,6 +8,7 @@ import { Halo } from "../../client/index.ts";
 import { signUrl } from "../../client/signing.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import { locationOf } from "../../routing/regions/region-distance.ts";
+import { sweep } from "../support/effort.ts";
 import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { FOUR_HOMES, lose, objectsOf, writeNames } from "../support/platform/homes.ts";
@@ -25,7 +26,7 @@ function signedToken() {
     .sign(new TextEncoder().encode(signingKey));
 }
 
-test.for(["scoped", "signed"])("a %s token for one home reaches no other, and creates none", (kind) =>
+test.for(sweep(["scoped", "signed"]))("a %s token for one home reaches no other, and creates none", (kind) =>
   withCluster(ACCESS, async (cluster) => {
     await writeNames(cluster, ["oc"]);
     const halo = new Halo({

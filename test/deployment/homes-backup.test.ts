@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { EXIT } from "../../cli/exit.ts";
+import { sweep } from "../support/effort.ts";
 import { runCli } from "../support/platform/cli.ts";
 import { type Cluster, Platform } from "../support/platform/fixture.ts";
 import { clientOf, FOUR_HOMES, lose, valuesIn, writeNames } from "../support/platform/homes.ts";
@@ -60,7 +61,7 @@ test("a deployment that lacks a home gets nothing, unless --home chooses one hom
   expect(await valuesIn(target, ["weur", "enam"])).toEqual([undefined, "enam"]);
 });
 
-test.for(["weur", "oc"])("the export of %s returns to that home, or goes to the one in --home", async (home) => {
+test.for(sweep(["weur", "oc"]))("the export of %s returns to that home, or goes to the one in --home", async (home) => {
   expect((await exportTo("--home", home)).stdout).toContain(`1 entry of ${home} in`);
   const target = deploy("enam,weur,oc,apac");
   await importInto(target);

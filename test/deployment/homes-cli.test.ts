@@ -6,6 +6,7 @@ import path from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import type { Check } from "../../cli/doctor/check.ts";
 import { EXIT } from "../../cli/exit.ts";
+import { sweep } from "../support/effort.ts";
 import { runCli } from "../support/platform/cli.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { callsDuring, FOUR_HOMES, lose, valuesIn, writeNames } from "../support/platform/homes.ts";
@@ -49,14 +50,16 @@ test("get and del say that a missing key may be in another home", () =>
     }
   }));
 
-test.for([
-  [["get", "name", "--home", "mars"], "is not a region"],
-  [["get", "name", "--home", "afr"], "unknown-home"],
-  [["status", "--home", "afr"], "unknown-home"],
-  [["recover", "--from", "eeur", "--home", "oc"], "only the main home"],
-  [["kv", "list", "CACHE", "--home", "oc"], "the binding selects the home"],
-  [["token", "new", "app", "--scope", "read", "--home", "oc"], "--for-home oc"],
-] as const)("%j is refused", ([args, message]) =>
+test.for(
+  sweep([
+    [["get", "name", "--home", "mars"], "is not a region"],
+    [["get", "name", "--home", "afr"], "unknown-home"],
+    [["status", "--home", "afr"], "unknown-home"],
+    [["recover", "--from", "eeur", "--home", "oc"], "only the main home"],
+    [["kv", "list", "CACHE", "--home", "oc"], "the binding selects the home"],
+    [["token", "new", "app", "--scope", "read", "--home", "oc"], "--for-home oc"],
+  ] as const),
+)("%j is refused", ([args, message]) =>
   withCluster(FOUR_HOMES, async (cluster) => {
     expect(await runCli(cluster, args)).toMatchObject({ status: EXIT.usage, stderr: expect.stringContaining(message) });
   }),
@@ -108,7 +111,7 @@ test("race: status does not call a shard down whose replicas start late", () =>
     expect(await runCli(cluster, ["status"])).toMatchObject({ status: EXIT.ok });
   }));
 
-test.for(["fails", "hangs"] as const)("while the main home %s, status and doctor reach the others", (how) =>
+test.for(sweep(["fails", "hangs"] as const))("while the main home %s, status and doctor reach the others", (how) =>
   withHomes(async (cluster) => {
     cluster.deployment.endEdges();
     lose(cluster, undefined, how);
@@ -150,10 +153,12 @@ test("purge covers all homes unless --home names one, and says which have failed
     expect(await valuesIn(cluster, ["oc"])).toEqual([undefined]);
   }));
 
-test.for([
-  [["--home", "oc"], "halo.oc", "halo.enam"],
-  [[], "halo", "halo.enam"],
-] as const)("selftest %j passes, and calls no other home", ([args, tested, other]) =>
+test.for(
+  sweep([
+    [["--home", "oc"], "halo.oc", "halo.enam"],
+    [[], "halo", "halo.enam"],
+  ] as const),
+)("selftest %j passes, and calls no other home", ([args, tested, other]) =>
   withCluster({ ...FOUR_HOMES, HALO_REPLICAS: "1" }, async (cluster) => {
     await writeNames(cluster, ["enam"]);
     const calls = await callsDuring(cluster, async () => {

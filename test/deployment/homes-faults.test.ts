@@ -2,6 +2,7 @@
 
 import { expect, test } from "vitest";
 import { homeOfObject } from "../../routing/regions/homes.ts";
+import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { callsDuring, clientOf, FOUR_HOMES, send, valuesIn, writeNames } from "../support/platform/homes.ts";
 
@@ -56,7 +57,7 @@ test("the cron goes on to the next home if a Directory hangs in the middle of a 
     expect(Date.now() - startedAt).toBeLessThan(900_000);
   }));
 
-test.for(["fails", "hangs"] as const)("while the Directory %s, a purge succeeds, also in a new home", (how) =>
+test.for(sweep(["fails", "hangs"] as const))("while the Directory %s, a purge succeeds, also in a new home", (how) =>
   withCluster(FOUR_HOMES, async (cluster) => {
     await writeNames(cluster, USED);
     cluster.deployment.endEdges();

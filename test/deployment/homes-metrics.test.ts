@@ -2,6 +2,7 @@
 
 import { expect, test } from "vitest";
 import { readSamples } from "../../console/src/histograms.ts";
+import { sweep } from "../support/effort.ts";
 import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { callsDuring, clientOf, FOUR_HOMES, lose, send, writeNames } from "../support/platform/homes.ts";
@@ -44,11 +45,13 @@ test("a scrape by a new isolate reports that all homes are down", () =>
     expect(byHome(await scrape(cluster), "halo_replica_up")).toEqual({ weur: 0, enam: 0, oc: 0 });
   }));
 
-test.for([
-  [undefined, "fails", { weur: 0, enam: 3, oc: 3 }],
-  [undefined, "hangs", { weur: 0, enam: 3, oc: 3 }],
-  ["oc", "hangs", { weur: 3, enam: 3, oc: 0 }],
-] as const)("a scrape shows the other homes while %s %s", ([home, how, up]) =>
+test.for(
+  sweep([
+    [undefined, "fails", { weur: 0, enam: 3, oc: 3 }],
+    [undefined, "hangs", { weur: 0, enam: 3, oc: 3 }],
+    ["oc", "hangs", { weur: 3, enam: 3, oc: 0 }],
+  ] as const),
+)("a scrape shows the other homes while %s %s", ([home, how, up]) =>
   withHomes(async (cluster) => {
     cluster.deployment.endEdges();
     lose(cluster, home, how);

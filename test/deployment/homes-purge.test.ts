@@ -2,6 +2,7 @@
 
 import { expect, test } from "vitest";
 import { homeOfObject } from "../../routing/regions/homes.ts";
+import { sweep } from "../support/effort.ts";
 import { withCluster } from "../support/platform/fixture.ts";
 import { callsDuring, clientOf, FOUR_HOMES, lose, send, valuesIn, writeNames } from "../support/platform/homes.ts";
 
@@ -12,7 +13,7 @@ const SCOPES = [BY_TAG, { keys: ["name"] }];
 const callsOfEdgeToDirectory = ({ from, to }: { from: string; to: string }) =>
   from === "edge" && to.includes("directory");
 
-test.for(SCOPES)("a purge of %j covers all homes, or the one that it names", (scope) =>
+test.for(sweep(SCOPES))("a purge of %j covers all homes, or the one that it names", (scope) =>
   withCluster(FOUR_HOMES, async (cluster) => {
     await writeNames(cluster, USED);
     await clientOf(cluster, "weur").purge(scope);
@@ -35,7 +36,7 @@ test("a purge of `main` needs neither the Directory nor another home, and keeps 
     expect(await valuesIn(cluster, USED)).toEqual([undefined, "enam", "oc"]);
   }));
 
-test.for(["weur", "weur,oc"])("with all of %s in use, a purge does not call the Directory", (list) =>
+test.for(sweep(["weur", "weur,oc"]))("with all of %s in use, a purge does not call the Directory", (list) =>
   withCluster({ ...FOUR_HOMES, HALO_HOME: list }, async (cluster) => {
     await (list === "weur" ? cluster.halo.set("a", 1) : writeNames(cluster, ["oc"]));
     await cluster.halo.purge(BY_TAG);
@@ -64,7 +65,7 @@ test("a purge succeeds once a lost home is removed, which must be emptied when i
     expect(await valuesIn(cluster, USED)).toEqual(GONE);
   }));
 
-test.for(SCOPES)("a purge of %j must be repeated after a gradual deployment that adds a home", (scope) =>
+test.for(sweep(SCOPES))("a purge of %j must be repeated after a gradual deployment that adds a home", (scope) =>
   withCluster(FOUR_HOMES, async (cluster) => {
     const { deployment } = cluster;
     deployment.variablesOf = (name, region) =>
@@ -78,22 +79,24 @@ test.for(SCOPES)("a purge of %j must be repeated after a gradual deployment that
   }),
 );
 
-test.for(["oc", undefined] as const)("a purge names the lost home %s, covers the others, and can be repeated", (lost) =>
-  withCluster({ ...FOUR_HOMES, HALO_HOME: "weur,enam,oc" }, async (cluster) => {
-    await writeNames(cluster, USED);
-    cluster.deployment.endEdges();
-    const restore = lose(cluster, lost);
-    const request = { body: BY_TAG, headers: { "Idempotency-Key": "the-same-purge" } };
-    const { json } = await send(cluster, "/v1/purge", request);
-    expect(json).toMatchObject({ type: "/problems/purge-incomplete", failedHomes: [lost ?? "weur"] });
-    expect(await valuesIn(cluster, ["enam"])).toEqual([undefined]);
-    restore();
-    expect((await send(cluster, "/v1/purge", request)).status).toBe(200);
-    expect(await valuesIn(cluster, USED)).toEqual(GONE);
-  }),
+test.for(sweep(["oc", undefined] as const))(
+  "a purge names the lost home %s, covers the others, and can be repeated",
+  (lost) =>
+    withCluster({ ...FOUR_HOMES, HALO_HOME: "weur,enam,oc" }, async (cluster) => {
+      await writeNames(cluster, USED);
+      cluster.deployment.endEdges();
+      const restore = lose(cluster, lost);
+      const request = { body: BY_TAG, headers: { "Idempotency-Key": "the-same-purge" } };
+      const { json } = await send(cluster, "/v1/purge", request);
+      expect(json).toMatchObject({ type: "/problems/purge-incomplete", failedHomes: [lost ?? "weur"] });
+      expect(await valuesIn(cluster, ["enam"])).toEqual([undefined]);
+      restore();
+      expect((await send(cluster, "/v1/purge", request)).status).toBe(200);
+      expect(await valuesIn(cluster, USED)).toEqual(GONE);
+    }),
 );
 
-test.for([0, 100, 200, 300, 400, 600, 900, 1_500])(
+test.for(sweep([0, 100, 200, 300, 400, 600, 900, 1_500]))(
   "a slow fill that creates its home %i ms before a purge cannot undo it",
   (headStartMs) =>
     withCluster(FOUR_HOMES, async (cluster) => {

@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from "vitest";
 import { homeOfObject } from "../../routing/regions/homes.ts";
+import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import {
   callsDuring,
@@ -77,7 +78,7 @@ describe("the list", () => {
       expect(await valuesIn(cluster, USED)).toEqual(USED);
     }));
 
-  test.for(["directory", ":r"])("may be the old one in each %s during a gradual deployment", (part) =>
+  test.for(sweep(["directory", ":r"]))("may be the old one in each %s during a gradual deployment", (part) =>
     withCluster(FOUR_HOMES, async (cluster) => {
       const { deployment } = cluster;
       deployment.variablesOf = (name) => (name.includes(part) ? { HALO_HOME: "weur" } : undefined);
@@ -107,7 +108,7 @@ describe("the list", () => {
     }));
 });
 
-describe.for(["fails", "hangs"] as const)("while the main home %s", (how) => {
+describe.for(sweep(["fails", "hangs"] as const))("while the main home %s", (how) => {
   test("the other homes work in new isolates", () =>
     withNames(async (cluster) => {
       const restore = lose(cluster, undefined, how);
@@ -150,7 +151,7 @@ test("the cron repairs a home although the home before it is lost", () =>
   }));
 
 describe("a recovery of the main home", () => {
-  test.for(["weur,enam,apac,oc", "oc,enam,weur"])("keeps every home of %s, and each visitor's home", (list) =>
+  test.for(sweep(["weur,enam,apac,oc", "oc,enam,weur"]))("keeps every home of %s, and each visitor's home", (list) =>
     withNames(
       async (cluster) => {
         const { deployment, halo, operator, time } = cluster;

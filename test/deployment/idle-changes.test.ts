@@ -2,6 +2,7 @@
 
 import { expect, test } from "vitest";
 import type { TopologyChange } from "../../routing/topology/topology-change.ts";
+import { sweep } from "../support/effort.ts";
 import { withCluster } from "../support/platform/fixture.ts";
 
 const CHANGES: Readonly<Record<string, TopologyChange>> = {
@@ -13,7 +14,7 @@ const CHANGES: Readonly<Record<string, TopologyChange>> = {
   "a shard is removed": { kind: "resize", shards: 1 },
 };
 
-test.for(Object.entries(CHANGES))("%s", ([, change]) =>
+test.for(sweep(Object.entries(CHANGES)))("%s", ([, change]) =>
   withCluster({ HALO_SHARDS: "1-4", HALO_STANDBY: "off" }, async ({ halo, operator, time }) => {
     const keys = ["a", "b", "c", "d", "e", "f"];
     await halo.setMany(keys.map((key) => [key, key]));

@@ -1,6 +1,7 @@
 // HALO_JURISDICTION in the whole Worker.
 
 import { expect, onTestFinished, test, vi } from "vitest";
+import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { CACHES } from "../support/platform/isolate.ts";
 
@@ -53,10 +54,12 @@ test("a conflicting region closes the Worker before it creates an object", () =>
     expect(deployment.objects.size).toBe(0);
   }));
 
-test.each([
-  ["eu", ""],
-  ["", "eu"],
-])("race: after a change from %j to %j, the alarms of old objects send nothing to the new cluster", (before, after) =>
+test.each(
+  sweep([
+    ["eu", ""],
+    ["", "eu"],
+  ]),
+)("race: after a change from %j to %j, the alarms of old objects send nothing to the new cluster", (before, after) =>
   withCluster({ HALO_JURISDICTION: before, HALO_SHARDS: "1" }, async ({ deployment, halo, time }) => {
     for (const key of ["k", "other"]) await halo.set(key, "old");
     const { cursor } = await halo.scanPage({ pageSize: 1 });
@@ -71,10 +74,12 @@ test.each([
   }),
 );
 
-test.each([
-  ["", true],
-  ["eu", false],
-])("with the jurisdiction %j, a hot value is copied to the Cache API: %s", (jurisdiction, isCopied) =>
+test.each(
+  sweep([
+    ["", true],
+    ["eu", false],
+  ]),
+)("with the jurisdiction %j, a hot value is copied to the Cache API: %s", (jurisdiction, isCopied) =>
   withCluster({ HALO_JURISDICTION: jurisdiction, HALO_SHARDS: "1" }, async ({ halo }) => {
     const open = vi.spyOn(CACHES, "open");
     onTestFinished(() => open.mockRestore());

@@ -3,6 +3,7 @@
 
 import { describe, expect, test } from "vitest";
 import { type Halo, HaloError, HaloUnknownOutcomeError, op, text } from "../../client/index.ts";
+import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import type { CrashPoint, ObjectHost } from "../support/platform/object-host.ts";
 
@@ -107,8 +108,8 @@ async function isStruck(cluster: Cluster, scenario: Scenario, fault: Fault, at: 
   return commits >= at;
 }
 
-describe.for(Object.entries(FAULTS))("while the leader %s", ([, fault]) => {
-  test.for(Object.entries(SCENARIOS))("%s does what its reply says", ([, scenario]) =>
+describe.for(sweep(Object.entries(FAULTS)))("while the leader %s", ([, fault]) => {
+  test.for(sweep(Object.entries(SCENARIOS)))("%s does what its reply says", ([, scenario]) =>
     withCluster({ HALO_SHARDS: "1", HALO_STANDBY: "off" }, async (cluster) => {
       let at = 1;
       while (await isStruck(cluster, scenario, fault, at)) at++;

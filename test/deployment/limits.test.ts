@@ -5,6 +5,7 @@ import { describe, expect, test } from "vitest";
 import { op } from "../../client/index.ts";
 import { READS_MIN } from "../../durable/shard/reads/region-reads.ts";
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
+import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { HIBERNATE_AFTER_MS, type ObjectHost } from "../support/platform/object-host.ts";
 
@@ -66,23 +67,25 @@ const failureOf = (call: Promise<unknown>) =>
     (error: unknown) => error,
   );
 
-test.each([ONE, THREE])("when the day's reads of rows are used up, a write is refused at once (%#)", (variables) =>
-  withCluster(variables, async (cluster) => {
-    const { deployment, halo, time } = cluster;
-    for (const [at, restart] of [() => {}, () => deployment.deploy()].entries()) {
-      expect(await halo.increment("n")).toBe(BigInt(at + 1));
-      await time.pass(5_000);
-      restart();
-      beforeStatements(cluster, (_, query) => {
-        if (query.startsWith("SELECT")) throw new Error(PLATFORM_ERRORS.rowsRead);
-      });
-      const startedMs = time.nowMs;
-      expect(await failureOf(halo.increment("n"))).toMatchObject(NO_QUOTA);
-      expect(time.nowMs - startedMs).toBeLessThan(500);
-      beforeStatements(cluster, () => {});
-    }
-    expect(await halo.increment("n")).toBe(3n);
-  }),
+test.each(sweep([ONE, THREE]))(
+  "when the day's reads of rows are used up, a write is refused at once (%#)",
+  (variables) =>
+    withCluster(variables, async (cluster) => {
+      const { deployment, halo, time } = cluster;
+      for (const [at, restart] of [() => {}, () => deployment.deploy()].entries()) {
+        expect(await halo.increment("n")).toBe(BigInt(at + 1));
+        await time.pass(5_000);
+        restart();
+        beforeStatements(cluster, (_, query) => {
+          if (query.startsWith("SELECT")) throw new Error(PLATFORM_ERRORS.rowsRead);
+        });
+        const startedMs = time.nowMs;
+        expect(await failureOf(halo.increment("n"))).toMatchObject(NO_QUOTA);
+        expect(time.nowMs - startedMs).toBeLessThan(500);
+        beforeStatements(cluster, () => {});
+      }
+      expect(await halo.increment("n")).toBe(3n);
+    }),
 );
 
 describe("when the day's rows are used up", () => {
@@ -92,41 +95,43 @@ describe("when the day's rows are used up", () => {
     "was restarted": ({ deployment }) => deployment.deploy(),
   };
 
-  test.each(Object.keys(before))("a single voter that %s serves reads, and refuses writes until the reset", (name) =>
-    withCluster(ONE, async (cluster) => {
-      const { deployment, halo, time } = cluster;
-      await halo.set("key", "value");
-      await halo.set("brief", "value", { ttlMs: 150_000 });
-      const reset = useUpQuota(cluster);
-      await before[name]?.(cluster);
-      for (let round = 0; round < 3; round++) {
-        // So many reads wake the group, which would write an entry and its hard state.
-        expect(new Set(await Promise.all(Array.from({ length: 60 }, () => halo.get("key"))))).toEqual(
-          new Set(["value"]),
-        );
-        for (let read = 0; read < 50; read++) expect(await halo.get("key")).toBe("value");
-        const error = await failureOf(halo.set("key", "refused"));
-        expect(error).toMatchObject({ ...NO_QUOTA, message: expect.stringMatching(/rows written.*00:00 UTC/) });
-        expect((error as { retryAfterMs: number }).retryAfterMs / 1e4).toBeCloseTo(
-          (DAY_MS - (Date.now() % DAY_MS)) / 1e4,
-          0,
-        );
-        expect(await failureOf(halo.delete("key"))).toMatchObject(NO_QUOTA);
-        expect(await failureOf(halo.purge({ all: true }))).toMatchObject(NO_QUOTA);
-        await hibernate(cluster);
-        if (round > 0) expect(await halo.get("brief")).toBeUndefined();
-        expect(await deployment.client({ consistency: "eventual" }).get("key")).toBe("value");
-      }
-      await failureOf(halo.set("key", "refused"));
-      reset();
-      await halo.set("other", "written");
-      await time.pass(5_000);
-      deployment.deploy();
-      expect([await halo.get("key"), await halo.get("other")]).toEqual(["value", "written"]);
-    }),
+  test.each(sweep(Object.keys(before)))(
+    "a single voter that %s serves reads, and refuses writes until the reset",
+    (name) =>
+      withCluster(ONE, async (cluster) => {
+        const { deployment, halo, time } = cluster;
+        await halo.set("key", "value");
+        await halo.set("brief", "value", { ttlMs: 150_000 });
+        const reset = useUpQuota(cluster);
+        await before[name]?.(cluster);
+        for (let round = 0; round < 3; round++) {
+          // So many reads wake the group, which would write an entry and its hard state.
+          expect(new Set(await Promise.all(Array.from({ length: 60 }, () => halo.get("key"))))).toEqual(
+            new Set(["value"]),
+          );
+          for (let read = 0; read < 50; read++) expect(await halo.get("key")).toBe("value");
+          const error = await failureOf(halo.set("key", "refused"));
+          expect(error).toMatchObject({ ...NO_QUOTA, message: expect.stringMatching(/rows written.*00:00 UTC/) });
+          expect((error as { retryAfterMs: number }).retryAfterMs / 1e4).toBeCloseTo(
+            (DAY_MS - (Date.now() % DAY_MS)) / 1e4,
+            0,
+          );
+          expect(await failureOf(halo.delete("key"))).toMatchObject(NO_QUOTA);
+          expect(await failureOf(halo.purge({ all: true }))).toMatchObject(NO_QUOTA);
+          await hibernate(cluster);
+          if (round > 0) expect(await halo.get("brief")).toBeUndefined();
+          expect(await deployment.client({ consistency: "eventual" }).get("key")).toBe("value");
+        }
+        await failureOf(halo.set("key", "refused"));
+        reset();
+        await halo.set("other", "written");
+        await time.pass(5_000);
+        deployment.deploy();
+        expect([await halo.get("key"), await halo.get("other")]).toEqual(["value", "written"]);
+      }),
   );
 
-  test.each(Object.keys(before))("a group of three that %s acknowledges nothing, and recovers", (name) =>
+  test.each(sweep(Object.keys(before)))("a group of three that %s acknowledges nothing, and recovers", (name) =>
     withCluster(THREE, async (cluster) => {
       const { deployment, halo, time } = cluster;
       await halo.set("key", "value");
@@ -209,13 +214,15 @@ describe("when a database is full", () => {
     throw new Error(`no space was freed: ${sizes.join("; ")}`, { cause: error });
   }
 
-  test.each([
-    ["a single voter", ONE, undefined, "deletes"],
-    ["a single voter", ONE, undefined, "a purge"],
-    ["all three voters", THREE, undefined, "deletes"],
-    ["only the leader", THREE, 0, "deletes"],
-    ["only a follower", THREE, 2, "deletes"],
-  ])("%s: reads go on, also after a restart, and space returns (%#)", (_, size, only, means) =>
+  test.each(
+    sweep([
+      ["a single voter", ONE, undefined, "deletes"],
+      ["a single voter", ONE, undefined, "a purge"],
+      ["all three voters", THREE, undefined, "deletes"],
+      ["only the leader", THREE, 0, "deletes"],
+      ["only a follower", THREE, 2, "deletes"],
+    ]),
+  )("%s: reads go on, also after a restart, and space returns (%#)", (_, size, only, means) =>
     withCluster({ ...size, ...SMALL, ...KEEPS }, async (cluster) => {
       const halo = cluster.deployment.client({ namespace: "kept" });
       await halo.set("first", "value");
@@ -235,7 +242,7 @@ describe("when a database is full", () => {
     }),
   );
 
-  test.each([ONE, THREE])("a cache of $HALO_REPLICAS evicts until writes fit again", (size) =>
+  test.each(sweep([ONE, THREE]))("a cache of $HALO_REPLICAS evicts until writes fit again", (size) =>
     withCluster({ ...size, ...SMALL }, async (cluster) => {
       limitSize(cluster, () => BYTES_MAX);
       for (let round = 0; round < 2; round++) {

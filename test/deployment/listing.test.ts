@@ -2,6 +2,7 @@
 
 import { expect, test } from "vitest";
 import { type Halo, text } from "../../client/index.ts";
+import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { releaseWith } from "../support/platform/isolate.ts";
 
@@ -68,36 +69,36 @@ const store = (halo: Halo, keys: readonly string[]) =>
   );
 
 // Race: further slots move within each round trip of a distant edge, so it never knows all owners.
-test.for([
-  ["weur", 3],
-  ["oc", 1],
-] as const)(
-  "operations on all shards take few calls from %s while a shard of %i replicas is added",
-  ([region, replicas]) =>
-    withCluster({ HALO_SHARDS: "2-3", HALO_REPLICAS: `${replicas}`, HALO_STANDBY: "off" }, async (cluster) => {
-      const { deployment, operator, time } = cluster;
-      // With small groups of slots, the resize outlasts several rounds of operations.
-      const release = releaseWith(["MOVES_AT_ONCE = 128", "MOVES_AT_ONCE = 8"]);
-      deployment.releaseOf = () => release;
-      await store(cluster.halo, KEYS);
-      const halo = deployment.client({ retry: { attemptsMax: 1 } }, region);
-      let [calls, rounds] = [0, 0];
-      deployment.onCall = ({ from, method }) => {
-        if (from === "edge" && method === "ask") calls++;
-      };
-      await operator.publish({ kind: "resize", shards: 3 });
-      for (; (await operator.admin.topology()).topology.moves !== undefined; rounds++) {
-        for (const [name, run] of Object.entries(OPERATIONS)) {
-          await time.pass(300);
+test.for(
+  sweep([
+    ["weur", 3],
+    ["oc", 1],
+  ] as const),
+)("operations on all shards take few calls from %s while a shard of %i replicas is added", ([region, replicas]) =>
+  withCluster({ HALO_SHARDS: "2-3", HALO_REPLICAS: `${replicas}`, HALO_STANDBY: "off" }, async (cluster) => {
+    const { deployment, operator, time } = cluster;
+    // With small groups of slots, the resize outlasts several rounds of operations.
+    const release = releaseWith(["MOVES_AT_ONCE = 128", "MOVES_AT_ONCE = 8"]);
+    deployment.releaseOf = () => release;
+    await store(cluster.halo, KEYS);
+    const halo = deployment.client({ retry: { attemptsMax: 1 } }, region);
+    let [calls, rounds] = [0, 0];
+    deployment.onCall = ({ from, method }) => {
+      if (from === "edge" && method === "ask") calls++;
+    };
+    await operator.publish({ kind: "resize", shards: 3 });
+    for (; (await operator.admin.topology()).topology.moves !== undefined; rounds++) {
+      for (const [name, run] of Object.entries(OPERATIONS)) {
+        await time.pass(300);
+        calls = 0;
+        const checkCalls = () => {
+          expect(calls, name).toBeLessThanOrEqual(CALLS_MAX);
           calls = 0;
-          const checkCalls = () => {
-            expect(calls, name).toBeLessThanOrEqual(CALLS_MAX);
-            calls = 0;
-          };
-          expect(await run({ ...cluster, halo }, KEYS, checkCalls), name).toBe(KEYS.length);
-          checkCalls();
-        }
+        };
+        expect(await run({ ...cluster, halo }, KEYS, checkCalls), name).toBe(KEYS.length);
+        checkCalls();
       }
-      expect(rounds).toBeGreaterThan(1);
-    }),
+    }
+    expect(rounds).toBeGreaterThan(1);
+  }),
 );

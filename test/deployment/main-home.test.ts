@@ -2,6 +2,7 @@
 
 import { expect, test } from "vitest";
 import { homeOfObject } from "../../routing/regions/homes.ts";
+import { sweep } from "../support/effort.ts";
 import { runCli } from "../support/platform/cli.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { callsDuring, clientOf, lose, objectsOf, send, valuesIn, writeNames } from "../support/platform/homes.ts";
@@ -38,7 +39,7 @@ function withBoth(work: (cluster: Cluster) => Promise<void>) {
   });
 }
 
-test.for([false, true])("a list that demotes or drops the main home is refused (Cache API: %s)", (hasCacheApi) =>
+test.for(sweep([false, true]))("a list that demotes or drops the main home is refused (Cache API: %s)", (hasCacheApi) =>
   withBoth(async (cluster) => {
     cluster.deployment.hasCacheApi = hasCacheApi;
     await expectIntact(cluster);
@@ -90,7 +91,7 @@ test("Directories that have lost their storage take the name from their replicas
     await expectIntact(cluster);
   }));
 
-test.for(["fails", "hangs"] as const)("while the main home %s, a reordered list creates no second one", (how) =>
+test.for(sweep(["fails", "hangs"] as const))("while the main home %s, a reordered list creates no second one", (how) =>
   withBoth(async (cluster) => {
     cluster.deployment.deploy({ HALO_HOME: "oc,weur" });
     const restore = lose(cluster, undefined, how);

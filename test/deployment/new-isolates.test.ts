@@ -5,6 +5,7 @@ import { text } from "../../client/index.ts";
 import { type Packed, pack, unpack } from "../../durable/wire/codec.ts";
 import { PROTOCOL_VERSION } from "../../durable/wire/protocol.ts";
 import { slotOf } from "../../routing/slots.ts";
+import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
 const ORIGINAL = /:r\d:g1$/;
@@ -58,20 +59,22 @@ test("in a jurisdiction, it does not use the Cache API", () =>
     expect((await calledByFirstGet(cluster)).filter((name) => ORIGINAL.test(name))).toHaveLength(3);
   }));
 
-test.for(["fail", "hang"])("without the Cache API, it finds them while the originals and the Directory %s", (fault) =>
-  withCluster(VARIABLES, async (cluster) => {
-    const { deployment, time } = cluster;
-    await replaceOriginals(cluster);
-    deployment.onCall = ({ to }) => {
-      if (!ORIGINAL_OR_DIRECTORY.test(to)) return undefined;
-      return fault === "hang" ? time.pass(60_000) : Promise.reject(new Error("Network connection lost."));
-    };
-    for (const region of ["weur", "oc"] as const) {
-      expect(await deployment.client({ retry: { attemptsMax: 1 } }, region).get("k", text), region).toBe("v");
-      deployment.endEdges();
-    }
-    await deployment.client({ retry: { attemptsMax: 1 } }).set("k", "new", text);
-  }),
+test.for(sweep(["fail", "hang"]))(
+  "without the Cache API, it finds them while the originals and the Directory %s",
+  (fault) =>
+    withCluster(VARIABLES, async (cluster) => {
+      const { deployment, time } = cluster;
+      await replaceOriginals(cluster);
+      deployment.onCall = ({ to }) => {
+        if (!ORIGINAL_OR_DIRECTORY.test(to)) return undefined;
+        return fault === "hang" ? time.pass(60_000) : Promise.reject(new Error("Network connection lost."));
+      };
+      for (const region of ["weur", "oc"] as const) {
+        expect(await deployment.client({ retry: { attemptsMax: 1 } }, region).get("k", text), region).toBe("v");
+        deployment.endEdges();
+      }
+      await deployment.client({ retry: { attemptsMax: 1 } }).set("k", "new", text);
+    }),
 );
 
 test("during a resize, an edge gets no list of moves, and its purge still reaches their targets", () =>

@@ -4,6 +4,7 @@ import { afterEach, expect, test, vi } from "vitest";
 import { EXIT } from "../../cli/exit.ts";
 import { text } from "../../client/index.ts";
 import { halo as command } from "../support/cli.ts";
+import { sweep } from "../support/effort.ts";
 import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
@@ -22,10 +23,12 @@ async function byCommand({ deployment }: Cluster): Promise<void> {
   expect(await command([...args, "--yes"], undefined, environment)).toMatchObject({ status: EXIT.ok });
 }
 
-test.for([
-  ["client", ({ halo }: Cluster) => halo.namespace("user").purge({ locksAndLimits: true })],
-  ["command line", byCommand],
-] as const)("the %s frees the locks and resets the limits of one namespace, and is audited", ([, purge]) =>
+test.for(
+  sweep([
+    ["client", ({ halo }: Cluster) => halo.namespace("user").purge({ locksAndLimits: true })],
+    ["command line", byCommand],
+  ] as const),
+)("the %s frees the locks and resets the limits of one namespace, and is audited", ([, purge]) =>
   withCluster({}, async (cluster) => {
     const [own, other] = [cluster.halo.namespace("user"), cluster.halo.namespace("users")];
     const leases = await Promise.all(NAMES.map((name) => own.lock(name).acquire({ ttlMs: HOUR_MS })));

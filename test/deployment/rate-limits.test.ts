@@ -3,27 +3,30 @@
 import { expect, test } from "vitest";
 import { haloStorage } from "../../client/adapters/better-auth.ts";
 import { HaloStore } from "../../client/adapters/hono-rate-limiter.ts";
+import { sweep } from "../support/effort.ts";
 import { withCluster } from "../support/platform/fixture.ts";
 
 const HOUR_MS = 3_600_000;
 
-test.for(["sliding_window", "token_bucket"] as const)("a flood makes no call to an object, with %s", (algorithm) =>
-  withCluster({}, async ({ halo, deployment, time }) => {
-    const take = () => halo.rateLimit("ip", { limit: 1, windowMs: HOUR_MS, algorithm });
-    expect([(await take()).allowed, (await take()).allowed]).toEqual([true, false]);
-    // The group becomes quiescent, and must stay so.
-    await time.pass(HOUR_MS / 2);
-    let calls = 0;
-    deployment.onCall = () => calls++;
-    const flood = await Promise.all(Array.from({ length: 200 }, take));
-    expect([flood.filter(({ allowed }) => allowed).length, calls]).toEqual([0, 0]);
-    await time.pass(flood[0]?.retryAfterMs ?? 0);
-    expect((await take()).allowed).toBe(true);
-    expect(calls).toBeGreaterThan(0);
-  }),
+test.for(sweep(["sliding_window", "token_bucket"] as const))(
+  "a flood makes no call to an object, with %s",
+  (algorithm) =>
+    withCluster({}, async ({ halo, deployment, time }) => {
+      const take = () => halo.rateLimit("ip", { limit: 1, windowMs: HOUR_MS, algorithm });
+      expect([(await take()).allowed, (await take()).allowed]).toEqual([true, false]);
+      // The group becomes quiescent, and must stay so.
+      await time.pass(HOUR_MS / 2);
+      let calls = 0;
+      deployment.onCall = () => calls++;
+      const flood = await Promise.all(Array.from({ length: 200 }, take));
+      expect([flood.filter(({ allowed }) => allowed).length, calls]).toEqual([0, 0]);
+      await time.pass(flood[0]?.retryAfterMs ?? 0);
+      expect((await take()).allowed).toBe(true);
+      expect(calls).toBeGreaterThan(0);
+    }),
 );
 
-test.for([1, 0])("nor does one through the adapters, against a limit of %i in 31 days", (limit) =>
+test.for(sweep([1, 0]))("nor does one through the adapters, against a limit of %i in 31 days", (limit) =>
   withCluster({}, async ({ halo, deployment, time }) => {
     const windowMs = 31 * 24 * HOUR_MS;
     // Workers create their adapters in each request.

@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import { text } from "../../client/index.ts";
 import { slotOf } from "../../routing/slots.ts";
 import { standbysSchema } from "../../worker/admin/admin-schemas.ts";
+import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
 const VARIABLES = { HALO_STANDBY: "enam" };
@@ -28,12 +29,14 @@ async function moveBeforeLoss({ deployment, halo, operator, time }: Cluster, beh
   return shards;
 }
 
-test.for([
-  [[], undefined],
-  [["source"], "target"],
-  [["target"], "source"],
-  [["source", "target"], "source"],
-] as const)("copies that missed a move: %j", ([behind, keeper]) =>
+test.for(
+  sweep([
+    [[], undefined],
+    [["source"], "target"],
+    [["target"], "source"],
+    [["source", "target"], "source"],
+  ] as const),
+)("copies that missed a move: %j", ([behind, keeper]) =>
   withCluster(VARIABLES, async (cluster) => {
     const { halo, operator } = cluster;
     const shards = await moveBeforeLoss(cluster, behind);

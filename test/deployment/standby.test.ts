@@ -3,6 +3,7 @@
 import { expect, test } from "vitest";
 import { text } from "../../client/index.ts";
 import { standbysSchema } from "../../worker/admin/admin-schemas.ts";
+import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
 const VARIABLES = { HALO_SHARDS: "1", HALO_STANDBY: "enam" };
@@ -26,13 +27,15 @@ async function begin({ halo, operator, time }: Cluster) {
 }
 
 // One write leaves the group quiescent. A burst wakes it, and it quiesces again before the alarm is due.
-test.for([
-  [1, 0],
-  [1, 25_000],
-  [20, 0],
-  [20, 25_000],
-  [20, 48_000],
-] as const)("%i writes arrive within a minute, although their leader is lost after %i ms", ([writes, lostAfterMs]) =>
+test.for(
+  sweep([
+    [1, 0],
+    [1, 25_000],
+    [20, 0],
+    [20, 25_000],
+    [20, 48_000],
+  ] as const),
+)("%i writes arrive within a minute, although their leader is lost after %i ms", ([writes, lostAfterMs]) =>
   withCluster(VARIABLES, async (cluster) => {
     const { halo, time } = cluster;
     const leader = await begin(cluster);
@@ -58,27 +61,27 @@ test("a write arrives within a minute if it falls between the last sync of a lea
     expect(await keysAtStandby(cluster)).toBe(3);
   }));
 
-test.for([
-  [1, 13_000],
-  [3, 13_000],
-  [3, 35_000],
-] as const)(
-  "at %i replicas that hibernate between writes every %i ms, no write postpones the sync",
-  ([replicas, everyMs]) =>
-    withCluster({ ...VARIABLES, HALO_REPLICAS: `${replicas}` }, async (cluster) => {
-      const { halo, operator, time } = cluster;
-      await begin(cluster);
-      const writtenAt: number[] = [];
-      for (const endAt = time.nowMs + 3 * MINUTE_MS; time.nowMs < endAt; ) {
-        const nextAt = time.nowMs + everyMs;
-        await halo.set(`${writtenAt.length}`, "v", text);
-        writtenAt.push(time.nowMs);
-        await operator.untilHibernated();
-        await time.pass(Math.max(0, nextAt - time.nowMs));
-        const due = writtenAt.filter((at) => at + MINUTE_MS <= time.nowMs);
-        expect(await keysAtStandby(cluster)).toBeGreaterThanOrEqual(1 + due.length);
-      }
-    }),
+test.for(
+  sweep([
+    [1, 13_000],
+    [3, 13_000],
+    [3, 35_000],
+  ] as const),
+)("at %i replicas that hibernate between writes every %i ms, no write postpones the sync", ([replicas, everyMs]) =>
+  withCluster({ ...VARIABLES, HALO_REPLICAS: `${replicas}` }, async (cluster) => {
+    const { halo, operator, time } = cluster;
+    await begin(cluster);
+    const writtenAt: number[] = [];
+    for (const endAt = time.nowMs + 3 * MINUTE_MS; time.nowMs < endAt; ) {
+      const nextAt = time.nowMs + everyMs;
+      await halo.set(`${writtenAt.length}`, "v", text);
+      writtenAt.push(time.nowMs);
+      await operator.untilHibernated();
+      await time.pass(Math.max(0, nextAt - time.nowMs));
+      const due = writtenAt.filter((at) => at + MINUTE_MS <= time.nowMs);
+      expect(await keysAtStandby(cluster)).toBeGreaterThanOrEqual(1 + due.length);
+    }
+  }),
 );
 
 test("the status reports the lag after hibernation, without the leader, and while a sync hangs", () =>
@@ -109,7 +112,7 @@ test("the status reports the lag after hibernation, without the leader, and whil
     expect(await behindMs(cluster)).toBe(0);
   }));
 
-test.for(["a read", "the health check"])("%s sets an overdue alarm again", (request) =>
+test.for(sweep(["a read", "the health check"]))("%s sets an overdue alarm again", (request) =>
   withCluster({ ...VARIABLES, HALO_REPLICAS: "1" }, async (cluster) => {
     const { deployment, halo, time } = cluster;
     const voter = await begin(cluster);

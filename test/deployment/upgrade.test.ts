@@ -4,6 +4,7 @@
 import { describe, expect, test } from "vitest";
 import { checkFormat } from "../../cli/doctor/format.ts";
 import { op, text } from "../../client/index.ts";
+import { sweep } from "../support/effort.ts";
 import { dumpDatabase } from "../support/platform/database-dump.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { type Release, releaseWith, THIS_RELEASE } from "../support/platform/isolate.ts";
@@ -106,7 +107,7 @@ async function untilWritten({ halo, operator }: Cluster, key: string): Promise<v
   );
 }
 
-test.each(Object.entries(ROLES))("the next release runs as %s under writes, and is rolled back", (_, names) =>
+test.each(sweep(Object.entries(ROLES)))("the next release runs as %s under writes, and is rolled back", (_, names) =>
   withCluster({ ...THREE, HALO_READ_REPLICAS: "apac", HALO_STANDBY_SECONDS: "2" }, async (cluster) => {
     const { deployment, halo, operator, time } = cluster;
     const far = deployment.client({ deadlineMs: 60_000 }, "apac");
@@ -159,11 +160,13 @@ describe("data of a format that this release does not support", () => {
     ["const format = kv.get(FORMAT_KEY);", "const format = 2;"],
   );
 
-  test.each([
-    ["an earlier format", EARLIER, "the stored data has format 1"],
-    ["a later format", FINALIZED, "the stored data has format 3"],
-    ["no format", UNVERSIONED, "the stored data has no format number"],
-  ])("is refused and left unchanged: %s", (_, release, reason) =>
+  test.each(
+    sweep([
+      ["an earlier format", EARLIER, "the stored data has format 1"],
+      ["a later format", FINALIZED, "the stored data has format 3"],
+      ["no format", UNVERSIONED, "the stored data has no format number"],
+    ]),
+  )("is refused and left unchanged: %s", (_, release, reason) =>
     withCluster(THREE, async (cluster) => {
       const { deployment, halo, operator, time } = cluster;
       deploy(cluster, release);
@@ -217,7 +220,7 @@ describe("data of a format that this release does not support", () => {
     }));
 });
 
-describe.each(Object.entries(CARELESS_LEADERS))("a log entry with an unknown %s", (_, careless) => {
+describe.each(sweep(Object.entries(CARELESS_LEADERS)))("a log entry with an unknown %s", (_, careless) => {
   test("is not committed without a majority that can apply it, and another replica takes over", () =>
     withCluster(THREE, async (cluster) => {
       const { halo, time } = cluster;
@@ -269,10 +272,12 @@ describe.each(Object.entries(CARELESS_LEADERS))("a log entry with an unknown %s"
     }));
 });
 
-test.each<[string, Edit]>([
-  ["a later version", ["SNAPSHOT_CODEC_VERSION = 1", "SNAPSHOT_CODEC_VERSION = 2"]],
-  ["another layout", ["CHUNK.toWire(chunk)", '["state", ...CHUNK.toWire(chunk).slice(1)]']],
-])("a snapshot with %s stops its receiver, which keeps its data", (_, edit) =>
+test.each<[string, Edit]>(
+  sweep([
+    ["a later version", ["SNAPSHOT_CODEC_VERSION = 1", "SNAPSHOT_CODEC_VERSION = 2"]],
+    ["another layout", ["CHUNK.toWire(chunk)", '["state", ...CHUNK.toWire(chunk).slice(1)]']],
+  ]),
+)("a snapshot with %s stops its receiver, which keeps its data", (_, edit) =>
   withCluster({ ...THREE, HALO_STANDBY: "off" }, async (cluster) => {
     const { deployment, halo, operator } = cluster;
     const shortLog: Edit[] = [
@@ -301,7 +306,7 @@ test.each<[string, Edit]>([
   }),
 );
 
-test.each(Object.entries(CARELESS_EDGES))("a write with an unknown %s is refused as retryable", (_, changed) =>
+test.each(sweep(Object.entries(CARELESS_EDGES)))("a write with an unknown %s is refused as retryable", (_, changed) =>
   withCluster(THREE, async (cluster) => {
     const { halo } = cluster;
     const read = "const field = this[name];";
@@ -316,7 +321,7 @@ test.each(Object.entries(CARELESS_EDGES))("a write with an unknown %s is refused
   }),
 );
 
-test.each(["ifFresh: true", 'level: "causal"'])(
+test.each(sweep(["ifFresh: true", 'level: "causal"']))(
   "a request with the unknown option %s is refused as retryable",
   (option) =>
     withCluster(THREE, async (cluster) => {

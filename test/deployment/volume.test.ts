@@ -5,6 +5,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Halo, text } from "../../client/index.ts";
 import { CHUNK_ITEMS_MAX } from "../../durable/shard/host/move-limits.ts";
 import { TURN_ROWS_MAX, TURNS_MAX } from "../../durable/shard/reads/scan-path.ts";
+import { sweep } from "../support/effort.ts";
 import { type Cluster, Platform } from "../support/platform/fixture.ts";
 
 const SCAN_ROWS_MAX = TURNS_MAX * TURN_ROWS_MAX;
@@ -61,14 +62,16 @@ beforeAll(async () => {
 
 afterAll(() => platform.close());
 
-test("comes back from a checkpoint", async () => {
+const EVENTS = new Map<string, () => Promise<void>>();
+
+EVENTS.set("comes back from a checkpoint", async () => {
   await expectValues(cluster.halo);
   const { shards } = await cluster.operator.admin.cluster();
   expect(shards[1]?.keys).toBeGreaterThan(SCAN_ROWS_MAX);
   expect(shards[1]?.replicas[0]?.checkpointIndex).toBeGreaterThan(0);
 });
 
-test("survives the move of a slot, and then a recovery", async () => {
+EVENTS.set("survives the move of a slot, and then a recovery", async () => {
   const { halo, operator, time } = cluster;
   await operator.change({ kind: "move_slots", to: 0, key: "{hot}" });
   expect((await operator.admin.cluster()).shards[0]?.keys).toBeGreaterThan(2 * CHUNK_ITEMS_MAX);
@@ -79,8 +82,10 @@ test("survives the move of a slot, and then a recovery", async () => {
   await expectRecords(halo);
 });
 
-test("survives an export and an import", async () => {
+EVENTS.set("survives an export and an import", async () => {
   const target = platform.deploy({ HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_STANDBY: "off" });
   await target.operator.import(await cluster.operator.export());
   await expectValues(target.halo);
 });
+
+for (const [title, run] of sweep([...EVENTS])) test(title, run);

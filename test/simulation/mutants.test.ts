@@ -2,7 +2,7 @@
 
 import { availableParallelism } from "node:os";
 import { describe, expect, it } from "vitest";
-import { sweep } from "../support/effort.ts";
+import { IS_FULL_EFFORT, sweep } from "../support/effort.ts";
 import { GAVE_UP } from "./checkers/report.ts";
 import { MUTANTS } from "./mutants/list.ts";
 import { mutatedSource, mutatedSources, worldsOf } from "./mutants/mutate.ts";
@@ -50,7 +50,7 @@ describe("mutants", () => {
     const caughtBy: string[] = [];
     await search({
       seeds: seedsFrom(1, QUICK_RUNS),
-      jobs: availableParallelism(),
+      jobs: IS_FULL_EFFORT ? availableParallelism() : 1,
       mutant,
       ...worldsOf(mutant),
       onReport: ({ violations }) => {

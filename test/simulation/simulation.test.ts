@@ -14,6 +14,8 @@ import seeds from "./seeds.json" with { type: "json" };
 import { simulate } from "./simulation.ts";
 import { drawSwarm, THEMES, WORKLOADS, type WorkloadName, workloadOf } from "./swarm.ts";
 
+/** A thread takes seconds to load and optimize the code, which only a long search repays. */
+const JOBS = IS_FULL_EFFORT ? availableParallelism() : 1;
 /** The same ones in every test run. */
 const BATCH = seedsFrom(1, scaled(250));
 /** Runs without a storm, for each kind of faulty replica. Each takes about a tenth of a second. */
@@ -73,7 +75,7 @@ async function reportsOfKept(workload?: WorkloadName): Promise<readonly SeedRepo
   const reports: SeedReport[] = [];
   for (const [name, group] of Map.groupBy(kept, ({ platform }) => platform ?? IDEAL_PLATFORM)) {
     const chosen = group.map(({ seed }) => seed);
-    reports.push(...(await reportsOf(chosen, availableParallelism(), workload, platformOf(name))));
+    reports.push(...(await reportsOf(chosen, JOBS, workload, platformOf(name))));
   }
   return reports;
 }
@@ -87,8 +89,8 @@ describe("simulation", () => {
     expect(second.traceHash).toBe(first.traceHash);
     expect(second.events).toBe(first.events);
     const [one] = await reportsOf([7], 1);
-    // Two threads, each with the seed as its second one or later.
-    const two = await reportsOf([21, 22, 7, 7], 2);
+    // Each thread has the seed as its second one or later.
+    const two = await reportsOf([21, 22, 7, 7], Math.min(2, JOBS));
     const hashes = [one, ...two.filter(({ seed }) => seed === 7)].map((report) => report?.traceHash);
     expect(hashes).toEqual([first.traceHash, first.traceHash, first.traceHash]);
   });
@@ -152,14 +154,14 @@ describe("simulation", () => {
   );
 
   it.each(sweep(PHASE_FAULT_KINDS))("keeps every promise while one replica has the fault %s", async (fault) => {
-    const reports = await reportsOf(seedsFrom(1, FAULT_RUNS), availableParallelism(), undefined, undefined, fault);
+    const reports = await reportsOf(seedsFrom(1, FAULT_RUNS), JOBS, undefined, undefined, fault);
     expect(reports.flatMap(({ seed, violations }) => violations.map((violation) => ({ seed, violation })))).toEqual([]);
     const row: Counted = fault === "busy" ? "busy leader stayed the leader" : `progress with a faulty leader: ${fault}`;
     if (IS_FULL_EFFORT) expect(reports.some(({ counts }) => counts[row] !== undefined)).toBe(true);
   });
 
   it("keeps every promise in a batch of worlds in which every fault and every rare path occurs", async () => {
-    const reports = [...(await reportsOf(BATCH, availableParallelism())), ...(await reportsOfKept())];
+    const reports = [...(await reportsOf(BATCH, JOBS)), ...(await reportsOfKept())];
     const broken = reports.filter(({ violations }) => violations.length > 0);
     expect(broken.map(({ seed, violations }) => ({ seed, violations }))).toEqual([]);
     expect(reports.length).toBe(BATCH.length + KEPT.filter(({ workload }) => workload === undefined).length);
@@ -171,11 +173,7 @@ describe("simulation", () => {
       const [row] = missing();
       if (row === undefined) break;
       const further = seedsFrom(BATCH.length + 1 + done, FURTHER.atOnce);
-      for (const { seed, violations, counts } of await reportsOf(
-        further,
-        availableParallelism(),
-        WORKLOAD_OF[row.what],
-      )) {
+      for (const { seed, violations, counts } of await reportsOf(further, JOBS, WORKLOAD_OF[row.what])) {
         expect(violations, `seed ${seed} of the workload ${WORKLOAD_OF[row.what]}`).toEqual([]);
         seen.push(counts);
       }

@@ -17,7 +17,7 @@ export function scaled(full: number, least = 1): number {
 }
 
 /** Scales the variants of one scenario. Returns evenly spaced ones, beginning with the first, or all at full effort. */
-export function sweep<const T>(variants: readonly T[]): T[] {
+export function sweep<T>(variants: readonly T[]): T[] {
   const count = Math.min(variants.length, scaled(variants.length));
   return Array.from({ length: count }, (_, at) => variants[Math.floor((at * variants.length) / count)] as T);
 }

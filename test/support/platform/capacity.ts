@@ -2,7 +2,7 @@
 // rate is Cloudflare's guidance. The length of the queue is assumed.
 
 import type { Deployment } from "./deployment.ts";
-import { releaseWith } from "./isolate.ts";
+import { type Release, releaseWith } from "./isolate.ts";
 
 export const OBJECT_CALLS_PER_SECOND = 1_000;
 const QUEUE_MS_MAX = 5_000;
@@ -34,15 +34,18 @@ export class CallQueue {
   }
 }
 
+/** By scale. */
+const releases = new Map<number, Release>();
+
 /**
  * Gives each object of a deployment that has not started yet its capacity. Divides that, and the rates in the autopilot's
  * thresholds, by `scale`.
  */
 export function limitCapacity(deployment: Deployment, scale: number): void {
-  const release = releaseWith([
-    "OBJECT_CALLS_PER_SECOND = 1e3",
-    `OBJECT_CALLS_PER_SECOND = ${OBJECT_CALLS_PER_SECOND / scale}`,
-  ]);
+  const release =
+    releases.get(scale) ??
+    releaseWith(["OBJECT_CALLS_PER_SECOND = 1e3", `OBJECT_CALLS_PER_SECOND = ${OBJECT_CALLS_PER_SECOND / scale}`]);
+  releases.set(scale, release);
   deployment.releaseOf = () => release;
   deployment.createQueue = () => new CallQueue(scale);
 }

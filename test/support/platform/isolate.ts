@@ -1,5 +1,9 @@
-// Evaluates the Worker's bundle once for each isolate, so that each has its own module state, timers and log.
+// The isolates of the simulated platform. Each has its own module state, timers and log.
+//
+// Each edge evaluates the Worker's bundle. All objects of a release share one evaluation, because V8 optimizes each
+// evaluation anew, and then only poorly. Their few variables with state get one value for each isolate.
 
+import { AsyncLocalStorage } from "node:async_hooks";
 import { compileFunction } from "node:vm";
 import { build } from "esbuild";
 import { projectRoot } from "../../../tools/local/project.ts";
@@ -36,7 +40,7 @@ async function bundle(contents: string): Promise<string> {
   return outputFiles[0]?.text ?? "";
 }
 
-/** Objects get only their part of the Worker, because building the edge's routes and schemas takes most of a start. */
+/** Objects get only their part of the Worker, which leaves out the module state of the edge. */
 const BUNDLES: Readonly<Record<ScopeKind, string>> = {
   edge: await bundle('export * from "./worker/index.ts"; export { default } from "./worker/index.ts";'),
   object: await bundle(
@@ -53,21 +57,48 @@ const GLOBALS = [
   "caches",
   "Cloudflare",
   "fetch",
+  "perIsolate",
 ] as const;
 
 /** The code of a Worker. */
-export type Release = Readonly<Record<ScopeKind, (...globals: unknown[]) => void>>;
+export interface Release {
+  readonly edge: () => Code;
+  readonly objects: () => WorkerModule;
+}
+
+type Code = (...globals: unknown[]) => void;
+type Edit = readonly [text: string, replacement: string];
+
+/** The module state of objects. Add each new variable here, unless it only caches the result of a pure function. */
+const ISOLATE_STATE: readonly Edit[] = [
+  ["new IsolateMemory(reservationClock)", "perIsolate(() => new IsolateMemory(reservationClock))"],
+  ["new ErrorLog(log.error, () => Date.now())", "perIsolate(() => new ErrorLog(log.error, () => Date.now()))"],
+  [
+    "function isolateId() {",
+    "var ownIsolate = perIsolate(() => ({ id: crypto.randomUUID().slice(0, 8) })); function isolateId() { return ownIsolate.id;",
+  ],
+];
+
+function once<T>(create: () => T): () => T {
+  let value: T | undefined;
+  return () => (value ??= create());
+}
+
+function missing(text: string): never {
+  throw new Error(`expected "${text}" in the bundle`);
+}
 
 /** This release, with each text of its bundle replaced. Throws unless the text occurs exactly once. */
-export function releaseWith(...edits: readonly (readonly [text: string, replacement: string])[]): Release {
+export function releaseWith(...edits: readonly Edit[]): Release {
   let { edge, object } = BUNDLES;
-  for (const [text, replacement] of edits) {
-    const whole = edited(edge, text, replacement);
-    if (whole === undefined) throw new Error(`expected "${text}" in the bundle`);
-    [edge, object] = [whole, edited(object, text, replacement) ?? object];
+  for (const edit of ISOLATE_STATE) object = edited(object, ...edit) ?? missing(edit[0]);
+  for (const edit of edits) {
+    edge = edited(edge, ...edit) ?? missing(edit[0]);
+    object = edited(object, ...edit) ?? object;
   }
-  const compile = (code: string) => compileFunction(`"use strict";${code}`, [...GLOBALS], { filename: "worker.js" });
-  return { edge: compile(edge), object: compile(object) } as Release;
+  const compile = (code: string) =>
+    compileFunction(`"use strict";${code}`, [...GLOBALS], { filename: "worker.js" }) as Code;
+  return { edge: once(() => compile(edge)), objects: once(() => evaluate(compile(object), runningScope)) };
 }
 
 /** The bundler adds digits to names that occur twice. The names in `replacement` get the same digits. */
@@ -116,77 +147,106 @@ export interface ScopePorts {
   readonly onTimerEnded?: () => void;
 }
 
-/** One evaluation of the bundle. Its globals belong to the scope that currently runs in it. */
-class Isolate {
-  readonly worker: WorkerModule;
-  scope: Scope;
+/** The scope of the object whose code is running. */
+const running = new AsyncLocalStorage<Scope>();
 
-  constructor(scope: Scope) {
-    this.scope = scope;
-    const exports = Object.defineProperty({}, "HaloEntrypoint", { get: () => this.scope.ports.entrypoint });
-    for (const name of ["HaloReplica", "HaloDirectory"] as const) {
-      Object.defineProperty(exports, name, { get: () => this.scope.ports.exports[name] });
-    }
-    const waitUntil = (work: Promise<unknown>) => this.scope.waitUntil(work);
-    // Tests pass the variables with each event. Invalid ones at start-up save placing the slots of a default cluster.
-    const env = { HALO_SHARDS: "0" };
-    const workers = { DurableObject: PlatformClass, WorkerEntrypoint: PlatformClass, exports, waitUntil, env };
-    const log = (line: string) => this.scope.log(line);
-    const module = { exports: {} };
-    const globals: Record<(typeof GLOBALS)[number], unknown> = {
-      module,
-      // The other imports are the console's files, as JSON text, and an HTTP server that is never started.
-      require: (name: string) => (name === "cloudflare:workers" ? workers : name.endsWith(".txt") ? "{}" : {}),
-      setTimeout: (run: () => void, ms = 0) => this.scope.setTimer(ms, run),
-      clearTimeout: (timer: number) => this.scope.endTimer(timer),
-      console: { log, warn: log, error: log },
-      fetch: async (input: string, init?: RequestInit) => {
-        if (input !== TRACE_URL) return fetch(input, init);
-        const dataCentre = this.scope.ports.dataCentre?.();
-        return { ok: dataCentre !== undefined, text: async () => `colo=${dataCentre}\n` };
-      },
-      caches: scope.ports.caches ?? CACHES,
-      Cloudflare: { compatibilityFlags: { handle_cross_request_promise_resolution: true } },
-    };
-    scope.ports.release[scope.kind](...GLOBALS.map((name) => globals[name]));
-    this.worker = module.exports as WorkerModule;
-  }
+function runningScope(): Scope {
+  const scope = running.getStore();
+  if (scope === undefined) throw new Error("the code of an object runs outside of its events");
+  return scope;
 }
 
-/**
- * Isolates of objects that have ended. As on the platform, later objects start in them, which saves the evaluation. Each
- * simulated time has its own, because their module state would make a test depend on the tests before it.
- */
+/** Stands for the value that `create` has made for the running isolate. */
+function perIsolate(create: () => object): object {
+  const values = new WeakMap<object, object>();
+  const get = (_: object, name: string) => {
+    const { isolate } = runningScope();
+    const value = values.get(isolate) ?? create();
+    values.set(isolate, value);
+    const member = Reflect.get(value, name);
+    return typeof member === "function" ? member.bind(value) : member;
+  };
+  return new Proxy({}, { get });
+}
+
+/** Evaluates a bundle. `scope`: the one that its globals belong to at the time of their use. */
+function evaluate(code: Code, scope: () => Scope, caches: object = CACHES): WorkerModule {
+  const exports = Object.defineProperty({}, "HaloEntrypoint", { get: () => scope().ports.entrypoint });
+  for (const name of ["HaloReplica", "HaloDirectory"] as const) {
+    Object.defineProperty(exports, name, { get: () => scope().ports.exports[name] });
+  }
+  const waitUntil = (work: Promise<unknown>) => scope().waitUntil(work);
+  // Tests pass the variables with each event. Invalid ones at start-up save placing the slots of a default cluster.
+  const env = { HALO_SHARDS: "0" };
+  const workers = { DurableObject: PlatformClass, WorkerEntrypoint: PlatformClass, exports, waitUntil, env };
+  const log = (line: string) => scope().log(line);
+  const module = { exports: {} };
+  const globals: Record<(typeof GLOBALS)[number], unknown> = {
+    module,
+    // The other imports are the console's files, as JSON text, and an HTTP server that is never started.
+    require: (name: string) => (name === "cloudflare:workers" ? workers : name.endsWith(".txt") ? "{}" : {}),
+    setTimeout: (run: () => void, ms = 0) => scope().setTimer(ms, run),
+    clearTimeout: (timer: number) => scope().endTimer(timer),
+    console: { log, warn: log, error: log },
+    fetch: async (input: string, init?: RequestInit) => {
+      if (input !== TRACE_URL) return fetch(input, init);
+      const dataCentre = scope().ports.dataCentre?.();
+      return { ok: dataCentre !== undefined, text: async () => `colo=${dataCentre}\n` };
+    },
+    caches,
+    perIsolate,
+    Cloudflare: { compatibilityFlags: { handle_cross_request_promise_resolution: true } },
+  };
+  code(...GLOBALS.map((name) => globals[name]));
+  return module.exports as WorkerModule;
+}
+
+/** Isolates of objects that have ended. As on the platform, later objects of the same release start in them. */
 const idleIsolates = new WeakMap<VirtualTime, Isolate[]>();
+
+interface Isolate {
+  readonly release: Release;
+}
 
 /** The life of an edge, or of one instance of an object, in an isolate of its own. */
 export class Scope {
-  readonly kind: ScopeKind;
+  readonly #kind: ScopeKind;
   readonly ports: ScopePorts;
   /** Undefined for an edge, which always has a new isolate. */
   readonly #idleIsolates: Isolate[] | undefined;
   readonly #timers = new Map<number, () => void>();
   #isolate: Isolate | undefined;
+  #worker: WorkerModule | undefined;
   #lastTimer = 0;
   #isEnded = false;
 
   constructor(kind: ScopeKind, ports: ScopePorts) {
-    this.kind = kind;
+    this.#kind = kind;
     this.ports = ports;
     if (!idleIsolates.has(ports.time)) idleIsolates.set(ports.time, []);
     this.#idleIsolates = kind === "object" ? idleIsolates.get(ports.time) : undefined;
   }
 
-  /** The Worker's exports. For an object, first read this in an event of its own: the last owner's code must be over. */
+  /** The Worker's exports. */
   get worker(): WorkerModule {
-    this.#isolate ??= this.#takeIdleIsolate() ?? new Isolate(this);
-    this.#isolate.scope = this;
-    return this.#isolate.worker;
+    const { release, caches } = this.ports;
+    this.#worker ??= this.#kind === "edge" ? evaluate(release.edge(), () => this, caches) : release.objects();
+    return this.#worker;
+  }
+
+  get isolate(): Isolate {
+    this.#isolate ??= this.#takeIdleIsolate() ?? { release: this.ports.release };
+    return this.#isolate;
   }
 
   #takeIdleIsolate(): Isolate | undefined {
-    const at = this.#idleIsolates?.findLastIndex(({ scope }) => scope.ports.release === this.ports.release) ?? -1;
+    const at = this.#idleIsolates?.findLastIndex(({ release }) => release === this.ports.release) ?? -1;
     return at === -1 ? undefined : this.#idleIsolates?.splice(at, 1)[0];
+  }
+
+  /** Runs an event. All work that follows from it belongs to this scope. */
+  run<T>(event: () => T): T {
+    return running.run(this, event);
   }
 
   get hasTimers(): boolean {
@@ -214,7 +274,7 @@ export class Scope {
     const timer = ++this.#lastTimer;
     const fire = () => {
       this.endTimer(timer);
-      run();
+      this.run(run);
     };
     if (!this.#isEnded) this.#timers.set(timer, this.ports.time.after(ms, fire));
     this.ports.onTimerSet?.();

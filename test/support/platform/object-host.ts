@@ -201,7 +201,7 @@ class Instance implements Caller {
       abort: (message?: string) => this.end(message),
     };
     this.#started = new Promise<void>((resolve) => time.after(COLD_START_MS, () => this.isAlive && resolve())).then(
-      () => new this.#scope.worker[host.className](context, ports.env()),
+      () => this.#scope.run(() => new this.#scope.worker[host.className](context, ports.env())),
     );
   }
 
@@ -216,7 +216,11 @@ class Instance implements Caller {
           settle();
         });
       this.#started
-        .then((object) => this.isAlive && (method === "alarm" ? this.#alarm(object) : object[method]?.(...args)))
+        .then(
+          (object) =>
+            this.isAlive &&
+            this.#scope.run(() => (method === "alarm" ? this.#alarm(object) : object[method]?.(...args))),
+        )
         .then((result) => structuredClone(result))
         .then(
           (result) => reply(() => resolve(result)),
