@@ -9,7 +9,6 @@ import { projectRoot } from "../../tools/local/project.ts";
 import { UsageError } from "./command.ts";
 import { median } from "./statistics.ts";
 
-export type Facts = ReturnType<typeof factsOf>;
 export type Machine = ReturnType<typeof machineOf>;
 
 /**

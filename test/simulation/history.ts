@@ -3,8 +3,6 @@
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import type { ServedBy } from "../../durable/wire/protocol.ts";
 
-export type OperationKind = "read" | "put" | "create" | "cas" | "delete";
-
 interface OperationHeader {
   readonly id: number;
   /** Number of the client; operations of one client follow each other. */

@@ -15,12 +15,8 @@ const PACKAGE_DIRECTORY = path.join(projectRoot, "node_modules", PACKAGE);
 /** `npm ci` empties it. */
 const CACHE = path.join(projectRoot, "node_modules", ".chromium");
 
-export const CHROMIUM_MISSING =
+const CHROMIUM_MISSING =
   "no Chromium was found: install one (macOS: brew install --cask chromium) or name its program in HALO_CHROMIUM";
-
-export function hasChromium(): boolean {
-  return isShipped() || installed() !== undefined;
-}
 
 function isShipped(): boolean {
   return process.platform === "linux" && process.arch === "x64" && existsSync(PACKAGE_DIRECTORY);
