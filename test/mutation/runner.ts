@@ -35,8 +35,9 @@ export class Runner {
 
   async #start(): Promise<ChildProcess> {
     const script = path.join(this.#sandbox, "test/mutation/runner-process.ts");
-    // Files that the tests leave behind when they are killed disappear with the sandbox.
-    const env = { ...process.env, TMPDIR: path.join(this.#sandbox, "tmp") };
+    // Files that the tests leave behind when they are killed disappear with the sandbox. Property tests run at full
+    // length, as in the gate, so that a mutant does not survive only because the search was short.
+    const env = { TEST_EFFORT: "1", ...process.env, TMPDIR: path.join(this.#sandbox, "tmp") };
     const stdio = ["ignore", "ignore", "inherit", "ipc"] as const;
     this.#child = fork(script, [this.#project], { cwd: this.#sandbox, env, detached: true, stdio: [...stdio] });
     if ((await nextMessage(this.#child, START_MS_MAX)) === "timeout") throw new Error("Vitest did not start in time");
