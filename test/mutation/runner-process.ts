@@ -54,7 +54,9 @@ const vitest = await createVitest({
   sequence: { sequencer: InGivenOrder },
 });
 const project = vitest.getProjectByName(name);
-project.config.setupFiles.push(path.resolve("test/mutation/setup.ts"));
+// This must precede the setup that installs virtual time. Vitest reloads a setup file by adding `Date.now()` to its URL,
+// so a later one would run only for the first test file.
+project.config.setupFiles.unshift(path.resolve("test/mutation/setup.ts"));
 await vitest.standalone();
 
 process.on("message", async ({ mutant }: RunRequest) => {
