@@ -29,7 +29,7 @@ const USAGE = `npm run chaos -- [options]    runs clients against a cluster with
 
 random and failover:
   --shards N                  default: 3 for random, 4 for failover
-  --placement home|spread     all replicas in one region, or each on another continent; default: home
+  --placement home|spread     all replicas in one region, or each in its own region; default: home
   --namespaces                a network namespace for each region; needs root and "unshare --net"
 
 random:
