@@ -15,6 +15,7 @@ import { readStandbys } from "../durable/wire/stubs/standbys.ts";
 import { changeTopology, wakeSources } from "../durable/wire/stubs/topology-admin.ts";
 import { TopologySearch } from "../durable/wire/stubs/topology-search.ts";
 import { type BalancePolicy, Balancers } from "../routing/balancing/balance-policy.ts";
+import type { Home } from "../routing/regions/homes.ts";
 import type { Region } from "../routing/regions/region.ts";
 import { bootstrapTopologyOf, guessedView } from "../routing/topology/bootstrap-topology.ts";
 import { settingsOfHome } from "../settings/homes.ts";
@@ -142,16 +143,17 @@ function createEdge(env: Env): Edge {
 
 /** Also runs at start-up, where the platform allows no I/O, timers or random bytes. */
 function servicesOf(env: Env, settings: Settings): IsolateServices {
-  const main = depsOf(env, settings);
+  const mainHome = settings.HALO_HOME[0].home;
+  const main = depsOf(env, settings, mainHome);
   const services = createServices({
     ...main,
-    depsOfHome: (home) => depsOf(env, settingsOfHome(settings, home)),
+    depsOfHome: (home) => depsOf(env, settingsOfHome(settings, home), mainHome),
   });
   return { ...services, topologyCache: main.topologyCache };
 }
 
 /** Connects the cluster of one home to the platform. */
-function depsOf(env: Env, settings: Settings): ServiceDeps & Pick<IsolateServices, "topologyCache"> {
+function depsOf(env: Env, settings: Settings, mainHome: Home): ServiceDeps & Pick<IsolateServices, "topologyCache"> {
   const config = edgeConfigOf(settings);
   const from = () => region.known ?? firstRegionOf(config);
   const balancers = new Balancers({ from, weights: settings.HALO_REGION_WEIGHTS });
@@ -159,7 +161,7 @@ function depsOf(env: Env, settings: Settings): ServiceDeps & Pick<IsolateService
     settings.HALO_JURISDICTION === undefined
       ? new TopologyCache(() => directoryId(env, config.cluster.cluster), timers)
       : undefined;
-  const topology = new TopologyHolder(guessedView(bootstrapTopologyOf(config.cluster)), (installed) => {
+  const topology = new TopologyHolder(guessedView(bootstrapTopologyOf(config.cluster), mainHome), (installed) => {
     if (topologyCache !== undefined) inBackground(topologyCache.save(installed));
   });
   const search = new TopologySearch(env, settings, { ...timers, now: () => Date.now() });

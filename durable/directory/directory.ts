@@ -391,7 +391,7 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
    * reordered one would give the main home's name to a second, empty cluster.
    */
   async #readMainHome(): Promise<Home | undefined> {
-    const guess = guessedView(buildTopology(clusterOf(this.#deployment)));
+    const guess = guessedView(buildTopology(clusterOf(this.#deployment)), this.#deployment.HALO_HOME[0].home);
     const { mainHome } = await new TopologySearch(this.env, this.#deployment, this.#timers).find(guess);
     if (mainHome === this.#home) throw new ExpectedError(`${mainHome} is the main home, and has no second cluster`);
     return mainHome;

@@ -2,6 +2,7 @@
 // it. The variables may be edited afterwards, so what any other process computes from them is only a guess.
 
 import { hash32 } from "../hash.ts";
+import type { Home } from "../regions/homes.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 import { placeSlots } from "./placement.ts";
 import { buildTopology, slotsOfShard, type Topology } from "./topology.ts";
@@ -16,9 +17,12 @@ export function bootstrapTopologyOf(config: ClusterConfig): Topology {
   return placed.topology;
 }
 
-/** The view of a topology that follows from the variables alone. */
-export function guessedView(bootstrap: Topology): TopologyView {
-  return new TopologyView(bootstrap, fingerprintOf(bootstrap));
+/**
+ * The view of a topology that follows from the variables alone. `mainHome`, the first entry of HALO_HOME, enters
+ * only the fingerprint: replicas then correct a wrong name, and the guess does not pass for the stored name.
+ */
+export function guessedView(bootstrap: Topology, mainHome: Home): TopologyView {
+  return new TopologyView(bootstrap, fingerprintOf({ ...bootstrap, mainHome }));
 }
 
 const fingerprints = new WeakMap<Topology, number>();
@@ -31,7 +35,7 @@ export function fingerprintOf(topology: Topology): number {
       shard,
       replicas.map(({ replica, region, generation }) => [replica, region, generation]),
     ]);
-    fingerprint = hash32(JSON.stringify([topology.epoch, shards, topology.slots]));
+    fingerprint = hash32(JSON.stringify([topology.epoch, topology.mainHome, shards, topology.slots]));
     fingerprints.set(topology, fingerprint);
   }
   return fingerprint;

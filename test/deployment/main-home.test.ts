@@ -48,6 +48,16 @@ test.for(sweep([false, true]))("a list that demotes or drops the main home is re
   }),
 );
 
+test("a single wrong name is refused even if its region leads a new isolate to the right replicas", () =>
+  withBoth(async ({ deployment, halo }) => {
+    deployment.hasCacheApi = false;
+    deployment.deploy({ HALO_HOME: "oc:weur" });
+    for (const scope of [{ tags: ["other"] }, { keys: ["other"] }]) {
+      deployment.endEdges();
+      await expect(halo.purge(scope)).rejects.toMatchObject(REFUSED);
+    }
+  }));
+
 test("operators learn of the refusal, and the cron still checks the main home", () =>
   withBoth(async (cluster) => {
     const { deployment } = cluster;
