@@ -8,7 +8,8 @@
 //             └─ otherwise fetch it: from the data centre's cache, or from the less busy of two replicas
 //
 // A write through this isolate invalidates the entries of its keys. No later entry here has the value from before that
-// write, although a follower may.
+// write, although a follower may. The exception is a slot that has since returned to a former owner, whose follower has
+// applied neither move.
 
 import { LruCache } from "../../common/lru-cache.ts";
 import { pause } from "../../common/time/in-time.ts";
