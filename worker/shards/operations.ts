@@ -85,7 +85,7 @@ export interface ShardPurge {
 }
 
 /** The fields of a `FillRequest` that the edge chooses. */
-export interface FillOptions {
+export interface FillOptions extends Pick<ShardCallOptions, "urgency"> {
   readonly slot: number;
   readonly key: string;
   readonly leaseMs: number;

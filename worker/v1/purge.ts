@@ -20,6 +20,7 @@ import { HOME_HEADER } from "../http/home.ts";
 import { KEY_BYTES_MAX } from "../http/key.ts";
 import { targetIn } from "../http/key-target.ts";
 import { parseNamespace } from "../http/namespace.ts";
+import { PURGE_URGENCY } from "../http/priority.ts";
 import type { EdgeServices } from "../router/context.ts";
 import {
   jsonReply,
@@ -207,7 +208,7 @@ async function purgeAll(
     return isSoft ? { kind: "touch", ...target, softens: true } : { kind: "delete", ...target };
   });
   const [byKey, purged] = await Promise.all([
-    operations.length === 0 ? undefined : client.batch(operations, { level: "strong" }),
+    operations.length === 0 ? undefined : client.batch(operations, { level: "strong", urgency: PURGE_URGENCY }),
     scopes.length === 0 ? [] : client.purge(scopes, isSoft, undefined, id),
   ]);
   const failedKeys = keys.filter((_, at) => {

@@ -49,9 +49,11 @@ export class RateGate {
     }
     const shareOfBefore = 1 - (nowMs - window * WINDOW_MS) / WINDOW_MS;
     const rate = this.#countBefore * shareOfBefore + this.#countNow;
-    const refusal =
-      urgency === FINISHING_URGENCY ? undefined : shedAt(rate / this.#perSecondMax, urgency, SHED_RETRY_AFTER_MS);
+    // A caller can release locks that it does not hold, as often as it likes. So finishing requests count only up to the
+    // default share, and cannot use up the capacity for urgent requests.
+    const isFinishing = urgency === FINISHING_URGENCY;
+    const refusal = shedAt(rate / this.#perSecondMax, isFinishing ? DEFAULT_URGENCY : urgency, SHED_RETRY_AFTER_MS);
     if (refusal === undefined) this.#countNow += 1;
-    return refusal;
+    return isFinishing ? undefined : refusal;
   }
 }

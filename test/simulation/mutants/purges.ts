@@ -35,8 +35,8 @@ export const PURGES: readonly Mutant[] = [
     name: "purge-with-wrong-epoch",
     mistake: "a purge carries the edge's newest epoch instead of the one that selected its shards",
     file: "worker/shards/client/shard-requests.ts",
-    find: "...header(address, { ...route, epoch: view.epoch }),",
-    replace: "...header(address, { ...route, epoch: this.#deps.topology.view.epoch }),",
+    find: "...header(address, { ...route, epoch: view.epoch },",
+    replace: "...header(address, { ...route, epoch: this.#deps.topology.view.epoch },",
     workload: "slow_purges",
   },
   {

@@ -72,12 +72,13 @@ test("a finishing write keeps its urgency on a hot key, such as a contended lock
   expect(await put(FINISHING_URGENCY)).toMatchObject({ status: "ok" });
 });
 
-test("finishing requests count towards the rate, so new work yields to them", async () => {
+test("finishing requests count towards the rate, but a flood of them leaves capacity for urgent ones", async () => {
   const leader = await limitedLeader();
   const part = () => leader.replica.part({ ...headerFor(leader), ...PART, urgency: FINISHING_URGENCY });
   const replies = await leader.group.clock.until(Promise.all(Array.from({ length: 2 * PER_SECOND_MAX }, part)));
   expect(replies.filter(({ status }) => status !== "ok")).toEqual([]);
   expect(leader.read("k")).toMatchObject({ status: "overloaded" });
+  expect(leader.read("k", "eventual", { urgency: 0 })).toMatchObject({ status: "ok" });
 });
 
 test("an overloaded participant finishes a decided transaction", async () => {

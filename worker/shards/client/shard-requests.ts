@@ -23,6 +23,7 @@ import {
 import { SLOT_COUNT } from "../../../routing/slots.ts";
 import { movingShardsOf } from "../../../routing/topology/edge-topology.ts";
 import type { TopologyView } from "../../../routing/topology/topology-view.ts";
+import { PURGE_URGENCY } from "../../http/priority.ts";
 import type { CallContext, CallPlan } from "../call/call-plan.ts";
 import type { ReplicaOrder } from "../call/replica-order.ts";
 import { ShardCall } from "../call/shard-call.ts";
@@ -226,12 +227,13 @@ export class ShardRequests {
       // A purge can be repeated, because the shard recognizes `attempt`.
       ...writePlan(true),
       ...this.#target(shard, view),
+      urgency: PURGE_URGENCY,
       send: (address, route, remainingMs) =>
         port.purge(address, {
           // The purge carries the epoch by which its shards were chosen. Race: another request may bring a newer
           // topology while this call waits for a leader. With the newer epoch, a source shard would accept the purge of
           // a slot that it has given away, and the target shard would never get the purge.
-          ...header(address, { ...route, epoch: view.epoch }),
+          ...header(address, { ...route, epoch: view.epoch }, { urgency: PURGE_URGENCY }),
           // Race: likewise, another request may correct the guess by which the shards were chosen.
           ...defined({ guess: view.guess }),
           ...request,
@@ -243,7 +245,7 @@ export class ShardRequests {
 
   fill(options: FillOptions): Promise<FillOk | FinalRefusal> {
     const { context, port } = this.#deps;
-    const { slot, key, leaseMs, waitMs, isEarly, holder, owner } = options;
+    const { slot, key, leaseMs, waitMs, isEarly, holder, owner, urgency } = options;
     const fields = { slot, key, leaseMs, waitMs, isEarly, holder, owner };
     const call: CallPlan<FillOk | FinalRefusal> = {
       slot,
@@ -251,7 +253,8 @@ export class ShardRequests {
       // If the reply that grants the fill lease gets lost, the shard recognises `holder` and grants it again.
       isRepeatable: true,
       waitsMs: waitMs,
-      send: (address, route) => port.fill(address, defined({ ...header(address, route), ...fields })),
+      urgency,
+      send: (address, route) => port.fill(address, defined({ ...header(address, route, options), ...fields })),
     };
     if (isEarly) return ShardCall.run(context, call);
     const query = { keys: [{ slot, key }], counts: "hits", fill: defined({ leaseMs, waitMs, holder, owner }) } as const;
@@ -261,7 +264,7 @@ export class ShardRequests {
         // If the release fails, the lease ends by itself.
         .catch(() => {});
     const result = this.#strong.read<FillOk | FinalRefusal>(
-      { options: { level: "strong" }, query, release },
+      { options: { level: "strong", urgency }, query, release },
       ({ items, ...reply }) => ({ ...reply, entry: items[0]?.entry }),
       (rest) => ShardCall.run(rest, call),
     );

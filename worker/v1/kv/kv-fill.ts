@@ -6,6 +6,7 @@ import { type Parsed, parsed, problem, refused } from "../../../common/http/prob
 import { FILL_LEASE_MS_MAX } from "../../../common/keys/limits.ts";
 import type { FillOk, FillState } from "../../../durable/wire/protocol.ts";
 import { entryHeaders } from "../../http/entry-headers.ts";
+import { parseUrgency } from "../../http/priority.ts";
 import type { KvDeps, WaitUntil } from "../../router/context.ts";
 import { orThrow, problemReply, type ReplyHeaders, refusalReply } from "../../router/replies.ts";
 import { route } from "../../router/route.ts";
@@ -47,7 +48,7 @@ export async function handleFill(
   const conditions = readReadConditions(request.headers);
   const options = orThrow(parseFillHeaders(fill, request.headers));
   const { beta, ...asked } = options;
-  const fillRequest = { ...target, ...asked, isEarly: false };
+  const fillRequest = { ...target, ...asked, urgency: parseUrgency(request.headers.get("Priority")), isEarly: false };
   let answer = await deps.client.fill(fillRequest);
   if (answer.status === "ok" && beta !== undefined && isEarlyRefreshDue(answer, beta, deps.random())) {
     const early = await deps.client.fill({ ...fillRequest, waitMs: 0, isEarly: true });
