@@ -36,16 +36,13 @@ afterAll(async () => {
   await cluster?.stop();
 });
 
-/** The suites of the libraries read values that live for only a second, so a pause of the machine can fail a run. */
-const SHORT_LIFETIMES = { retry: 3 };
-
 /** More than a batch returns. */
 const LARGE = "x".repeat(1_100_000);
 
 describe("Keyv 5", () => {
   const store = () => new KeyvHalo(halo.namespace("keyv-5"));
   // Together, the parts would clear the store six times before and after each test.
-  describe("calls", SHORT_LIFETIMES, () => keyvApiTests(vitest, Keyv, store));
+  describe("calls", () => keyvApiTests(vitest, Keyv, store));
   describe("values", () => keyvValueTests(vitest, Keyv, store));
   describe("namespaces", () => keyvNamespaceTest(vitest, Keyv, store));
 
@@ -84,7 +81,7 @@ describe("BentoCache", () => {
     each: { teardown: vitest.afterEach },
   };
   const japaTest = (name: string, run: (context: object) => unknown) =>
-    test(name, SHORT_LIFETIMES, async () => void (await run({ assert, cleanup: onTestFinished })));
+    test(name, async () => void (await run({ assert, cleanup: onTestFinished })));
   registerCacheDriverTestSuite({
     test: japaTest as never,
     group: group as never,
