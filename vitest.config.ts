@@ -29,6 +29,7 @@ export default defineConfig({
     // Prints the log lines of failed tests only.
     silent: "passed-only",
     projects: [
+      // The clock comes last. Vitest reloads a setup file for each test file only if `Date.now()` has changed.
       project("unit", ["test/support/property-seed.ts", "test/support/unit-setup.ts"]),
       project("deployment"),
       project("simulation"),

@@ -24,7 +24,7 @@ export async function halo(
   const printed = { stdout: "", stderr: "" };
   const isTTY = answers !== undefined;
   const left = [...(answers ?? [])];
-  const stdin = Object.assign(new PassThrough(), { isTTY, setRawMode: () => undefined });
+  const stdin = Object.assign(new PassThrough(), { isTTY });
   const type = (answer: Answer) => stdin.write(`${typeof answer === "string" ? answer : answer()}\n`);
   const stream = (name: "stdout" | "stderr") => ({
     ...{ isTTY: isTTY && name === "stderr", columns: 120, on: () => undefined, removeListener: () => undefined },

@@ -257,7 +257,7 @@ export const CONFIGURATION_FAILURES: Readonly<Record<string, Scenario>> = {
       await start(cluster);
       cluster.deployment.releaseOf = () => THIS_RELEASE;
       cluster.deployment.deploy();
-      await recorder.findings("doctor", EXIT.unavailable);
+      await recorder.findings("doctor", EXIT.failed);
     },
   },
 };
