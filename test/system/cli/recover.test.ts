@@ -130,7 +130,7 @@ describe("it changes only the configuration of the cluster whose standbys it has
   async function recovered(configs: Readonly<Record<string, object>>, environment = {}): Promise<string[]> {
     const [before, directory] = [process.cwd(), await mkdtemp(path.join(tmpdir(), "halo-test-"))];
     const stream = new PassThrough() as never;
-    const view = { recordedAt: NOW_MS, incarnation: 1, standbys: [copy(0, 7, 0)] };
+    const view = { recordedAt: NOW_MS, incarnation: 1, homeSetting: "weur:enam", standbys: [copy(0, 7, 0)] };
     const session = {
       out: new Output({ stdout: stream, stderr: stream, isJson: true }),
       surroundings: { environment, stderr: stream },

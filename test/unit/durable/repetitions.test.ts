@@ -243,7 +243,7 @@ describe("what an edge repeats by itself gets its first answer", () => {
 
   test.each(gates.filter(({ gate }) => gate !== "no majority answers" && gate !== "all rows are purged"))(
     "the right to fill a key, when $gate",
-    async ({ close }) => {
+    async ({ close, gate }) => {
       const world = new World();
       const { key } = world;
       const leader = await world.group.lead(0, key);
@@ -253,8 +253,10 @@ describe("what an edge repeats by itself gets its first answer", () => {
         return world.group.clock.until(host.replica.fill({ v: PROTOCOL_VERSION, to, epoch: ownership.epoch, ...wish }));
       };
       expect(await ask(leader)).toMatchObject({ status: "ok", fill: { state: "granted" } });
-      // Another leader does not know of the right, and grants a new one.
-      expect(await ask(await close(world, leader))).toMatchObject({ status: "ok", fill: { state: "granted" } });
+      // Another leader does not know of the fill lease. It grants a new one, unless it sheds the request like any read.
+      const isShed = gate === "the replica takes on no more requests";
+      const expected = isShed ? { status: "overloaded" } : { status: "ok", fill: { state: "granted" } };
+      expect(await ask(await close(world, leader))).toMatchObject(expected);
     },
   );
 });
