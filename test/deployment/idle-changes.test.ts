@@ -14,8 +14,17 @@ const CHANGES: Readonly<Record<string, TopologyChange>> = {
   "a shard is removed": { kind: "resize", shards: 1 },
 };
 
-test.for(sweep(Object.entries(CHANGES)))("%s", ([, change]) =>
-  withCluster({ HALO_SHARDS: "1-4", HALO_STANDBY: "off" }, async ({ halo, operator, time }) => {
+const TIMINGS = {
+  "with the default timing": {},
+  "race: the group would quiesce before its next heartbeat": { HALO_LEASE_MS: "10000", HALO_QUIESCE_MS: "500" },
+};
+
+const VARIANTS = Object.entries(TIMINGS).flatMap(([when, timing]) =>
+  sweep(Object.entries(CHANGES)).map(([what, change]) => [what, when, change, timing] as const),
+);
+
+test.for(VARIANTS)("%s, %s", ([, , change, timing]) =>
+  withCluster({ HALO_SHARDS: "1-4", HALO_STANDBY: "off", ...timing }, async ({ halo, operator, time }) => {
     const keys = ["a", "b", "c", "d", "e", "f"];
     await halo.setMany(keys.map((key) => [key, key]));
     await operator.change({ kind: "resize", shards: 2 });

@@ -128,12 +128,14 @@ export class MembershipReconciler {
   }
 
   /**
-   * While new members answer, the group stays awake to finish the change without clients. It does not stay awake for a
-   * dead member.
+   * While a new member answers, or all listed ones do, the group stays awake to finish the change without clients. It does
+   * not stay awake for a dead member. Race: each step waits for a heartbeat, which may be due after the group quiesces.
    */
   #stayAwake(listed: readonly string[], nowMs: number): void {
     const { core } = this.#deps;
     const live = core.leaderStatus(nowMs)?.members.filter(({ id, isLive }) => isLive && listed.includes(id)) ?? [];
-    if (live.some(({ id }) => !core.status.membership.voters.includes(id))) core.noteActivity("work", nowMs);
+    const { id: self, membership } = core.status;
+    const areAllLive = live.length === listed.filter((id) => id !== self).length;
+    if (areAllLive || live.some(({ id }) => !membership.voters.includes(id))) core.noteActivity("work", nowMs);
   }
 }

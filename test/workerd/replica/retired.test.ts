@@ -48,13 +48,9 @@ test("a replaced voter is wiped, and never starts again", async () => {
   if (!changed.ok) throw new Error(changed.problem);
   await directory.publish(changed.topology, before.epoch);
 
+  await wakeSources(env, changed.topology, [number]);
   await until(
-    async () => {
-      // Race: here, a group quiesces sooner than its next heartbeat, and so may stop between two membership changes.
-      await wakeSources(env, changed.topology, [number]);
-      await healthCheck(healthCheckPorts(bindings, bindings.HALO_CLUSTER));
-      return await directory.read();
-    },
+    () => healthCheck(healthCheckPorts(bindings, bindings.HALO_CLUSTER)).then(() => directory.read()),
     ({ shards }) => shards.every(({ former }) => former === undefined),
   );
   await evictAllDurableObjects();
