@@ -161,7 +161,8 @@ export class ShardReplica {
   fill(request: FillRequest): Promise<FillReply> {
     const { damage, fillPath, quorum } = this.#parts;
     const shed = this.#admit(request, [request]);
-    if (shed !== undefined) return Promise.resolve(shed);
+    // Race: the reply that granted the fill lease was lost. If its holder were refused, no caller would load the value.
+    if (shed !== undefined && !fillPath.isHolder(request)) return Promise.resolve(shed);
     quorum.noteStrongRead();
     return damage.reading(() => fillPath.fill(request));
   }

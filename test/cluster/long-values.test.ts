@@ -52,7 +52,7 @@ test("every reply is whole, also those that were on their way when their replica
     { timeoutMs: TIMEOUT_MS },
   );
   const leader = REGIONS.find((region) => region === status.region);
-  if (leader === undefined) throw new Error("nobody leads");
+  if (leader === undefined) throw new Error("the shard has no leader");
   const whole = new Array<number>(LANES).fill(0);
   let stopsAt = Number.POSITIVE_INFINITY;
   const lanes = whole.map(async (_, lane) => {

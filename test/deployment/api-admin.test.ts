@@ -67,7 +67,7 @@ describe("the cluster", () => {
     ]);
     for (const { leader, replicas, bytes, keys } of shards) {
       expect(replicas.filter(({ role }) => role === "leader").map(({ name }) => name)).toEqual([leader]);
-      // Nobody has said where to ask.
+      // HALO_COLO_URL is not set.
       expect(replicas.map(({ colo }) => colo)).toEqual([null, null, null]);
       expect(replicas.map((replica) => [replica.keys, replica.bytes])).toEqual(replicas.map(() => [keys, bytes]));
     }

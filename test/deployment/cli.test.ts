@@ -95,7 +95,7 @@ describe("values", () => {
     expect(await haloJson(["count", "gone/"])).toEqual({ count: 0 });
   });
 
-  test("are not purged as a whole unless somebody says so", async () => {
+  test("are not purged as a whole without a confirmation", async () => {
     await halo(["set", "all", "x", "-n", "whole"]);
     const refused = await halo(["purge", "--all", "-n", "whole"]);
     expect([refused.status, refused.stderr]).toEqual([EXIT.usage, expect.stringContaining("--yes")]);

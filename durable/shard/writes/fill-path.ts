@@ -82,6 +82,12 @@ export class FillPath {
     return seen.reply;
   }
 
+  /** Whether the caller holds the key's fill lease. */
+  isHolder({ key, holder }: FillRequest): boolean {
+    const { access, fills, ports } = this.#deps;
+    return fills.find(key, access.clockAt(ports.timers.now()))?.holder === holder;
+  }
+
   #read(request: FillRequest): FillLookup | Refusal | Promise<FillLookup | Refusal> {
     const read: KeyRead = { freshness: STRONG, keys: [request], claim: { keys: [request.key], mode: "stored" } };
     return this.#deps.access.read(read, ({ clockMs }) => this.#lookUp(request, clockMs));

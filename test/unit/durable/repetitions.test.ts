@@ -259,4 +259,19 @@ describe("what an edge repeats by itself gets its first answer", () => {
       expect(await ask(await close(world, leader))).toMatchObject(expected);
     },
   );
+
+  test("race: the reply with a fill lease is lost, and its leader then sheds load", async () => {
+    const world = new World();
+    const { group, key } = world;
+    group.requestsPerSecondMax = 10;
+    await group.lead(0, key);
+    const leader = await world.redeployed();
+    const header = { v: PROTOCOL_VERSION, to: leader.name, epoch: leader.ownership.epoch, slot: slotOf(key), key };
+    const ask = (holder: string) =>
+      group.clock.until(leader.replica.fill({ ...header, leaseMs: 60_000, waitMs: 0, isEarly: false, holder }));
+    expect(await ask("first")).toMatchObject({ fill: { state: "granted" } });
+    for (let count = 0; count < 10; count++) await ask("other");
+    expect(await ask("other")).toMatchObject({ status: "overloaded" });
+    expect(await ask("first")).toMatchObject({ fill: { state: "granted" } });
+  });
 });
