@@ -7,25 +7,16 @@ import { op, text } from "../../client/index.ts";
 import { sweep } from "../support/effort.ts";
 import { dumpDatabase } from "../support/platform/database-dump.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
-import { type Release, releaseWith, THIS_RELEASE } from "../support/platform/isolate.ts";
+import { type Edit, type Release, releaseWith, THIS_RELEASE } from "../support/platform/isolate.ts";
+import { KNOWS_FIELD, NEXT_RELEASE_EDITS, PACKS } from "../support/platform/next-release.ts";
 
 const THREE = { HALO_SHARDS: "1", HALO_REPLICAS: "3", HALO_BALANCE: "round-robin" };
 const ONE = { ...THREE, HALO_REPLICAS: "1" };
 const UNAVAILABLE = { status: 503 };
 
-type Edit = readonly [string, string];
-const SUPPORTS_3: Edit = ["FORMATS = { min: 2, max: 2 }", "FORMATS = { min: 2, max: 3 }"];
-const KNOWS_FIELD: Edit = ["replacedTags: optional(TAGS)", "replacedTags: optional(TAGS), hint: optional(TAGS)"];
 const ENCODES = "function encodeBatch(batch) {";
-const PACKS = "function pack(message) {";
 
-/** Follows the rules: it knows a new format and a new field, writes neither, and adds hints to its messages. */
-const NEXT = releaseWith(
-  SUPPORTS_3,
-  KNOWS_FIELD,
-  ["v: MESSAGE_VERSION, from: this.#from", "v: MESSAGE_VERSION, hint: true, from: this.#from"],
-  [PACKS, `${PACKS} if (message.v !== undefined) message = { ...(message), hints: { hint: true } };`],
-);
+const NEXT = releaseWith(...NEXT_RELEASE_EDITS);
 
 /** Has finalized its upgrade: its objects have format 3, another checksum and another table. */
 const FINALIZED = releaseWith(

@@ -2,7 +2,7 @@
 // Date.now() does, and goes on while the process is frozen.
 
 /** Where the real time of every simulation starts, in milliseconds since the Unix epoch. */
-const START_MS = 1_700_000_000_000;
+export const START_MS = 1_700_000_000_000;
 
 export class SimClock {
   readonly #offsetMs: number;

@@ -53,16 +53,19 @@ interface Link {
   cloggedUntilMs: number;
 }
 
+/** A connection whose other end is silent for so long is taken down by the runtime. */
+export const HANG_MS_MAX = 20_000;
+
 /** A refused connection answers faster than a message travels. */
 const REFUSAL_MS = 1;
 
 export class Network {
-  readonly #loop: EventLoop;
+  readonly #loop: Pick<EventLoop, "nowMs">;
   readonly #random: SeededRandom;
   /** By sender, then by receiver. */
   readonly #links = new Map<string, Map<string, Link>>();
   readonly #config: NetworkConfig;
-  readonly #coverage: Coverage;
+  readonly #coverage: Pick<Coverage, "count">;
   /** No more random losses, delays and repeats. */
   isCalm = false;
   /** One way between two machines whose distance is known; undefined: it is drawn. */
@@ -70,7 +73,12 @@ export class Network {
   /** Draws the least time that a message takes on the platform. */
   floorMs: (from: string, to: string) => number = () => 0;
 
-  constructor(loop: EventLoop, random: SeededRandom, config: NetworkConfig, coverage: Coverage) {
+  constructor(
+    loop: Pick<EventLoop, "nowMs">,
+    random: SeededRandom,
+    config: NetworkConfig,
+    coverage: Pick<Coverage, "count">,
+  ) {
     this.#loop = loop;
     this.#random = random;
     this.#config = config;

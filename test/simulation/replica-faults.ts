@@ -48,7 +48,7 @@ export function beginFault(host: ReplicaHost, name: string, fault: ReplicaFault)
   };
 }
 
-function drawFault(kind: ReplicaFaultKind, random: SeededRandom): ReplicaFault {
+export function drawFault(kind: ReplicaFaultKind, random: SeededRandom): ReplicaFault {
   switch (kind) {
     case "read_only":
       return { storage: random.pick(["full", "full", "read_only", "broken"]) };

@@ -14,7 +14,7 @@ import {
 import { type Coverage, resetName } from "./coverage.ts";
 import type { EventLoop } from "./event-loop.ts";
 import type { Instance } from "./instance.ts";
-import type { MessageKind, Network } from "./network.ts";
+import { HANG_MS_MAX, type MessageKind, type Network } from "./network.ts";
 import { FIRST_DEPTH, type Platform } from "./platform.ts";
 import type { SeededRandom } from "./random.ts";
 import type { ReplicaFault } from "./replica-faults.ts";
@@ -70,9 +70,6 @@ export interface CallOptions<T> {
   /** The answer has passed the gate of the instance that gave it. */
   readonly onReplyLeaves?: (reply: T, by: Instance) => void;
 }
-
-/** A connection whose other end is silent for so long is taken down by the runtime. */
-export const HANG_MS_MAX = 20_000;
 
 const LOCAL_FAILURE_MS = 1;
 /** A reset in mid-call comes within this time, which is enough to store and send an entry. */

@@ -38,12 +38,14 @@ export class SqliteDisk {
     if (content !== undefined) this.#db.deserialize(content);
   }
 
-  /** Storage for a new instance. */
-  open(): SqlPort {
+  /** Storage for a new instance. `onSuperseded` is called before an access fails because a newer instance has the disk. */
+  open(onSuperseded = () => {}): SqlPort {
     this.#instance += 1;
     const instance = this.#instance;
     return this.#port(() => {
-      if (instance !== this.#instance) throw new StorageGoneError("this instance has been superseded");
+      if (instance === this.#instance) return;
+      onSuperseded();
+      throw new StorageGoneError("this instance has been superseded");
     });
   }
 

@@ -39,6 +39,12 @@ const profileSchema = z.strictObject({
   callDepthMax: count.nullable(),
   /** Calls to objects that one request may have open. A further call waits. */
   openCallsMax: count.nullable(),
+  /** Calls to objects that one invocation of a Worker may make. */
+  objectCallsMax: count,
+  /** Calls of `fetch` and the Cache API that one invocation may make. */
+  subrequestsMax: count,
+  /** The rate at which one machine sends, and at which it receives. */
+  bytesPerSecond: count.nullable(),
   /** Whether `Date.now()` never passes the earliest pending timer. */
   isClockHeldBack: z.boolean(),
   isolateMemoryBytes: count,
@@ -66,6 +72,7 @@ interface Row<T> {
 
 const date = "2026-12";
 const LIMITS_PAGE = "developers.cloudflare.com/durable-objects/platform/limits";
+const WORKERS_LIMITS_PAGE = "developers.cloudflare.com/workers/platform/limits";
 const PRICING_PAGE = "developers.cloudflare.com/durable-objects/platform/pricing";
 const LIFECYCLE_PAGE = "developers.cloudflare.com/durable-objects/concepts/durable-object-lifecycle";
 
@@ -121,14 +128,17 @@ export const PLATFORM: { readonly [Name in keyof Profile]: Row<Profile[Name]> } 
   relocateAfterMs: { paid: 300_000, source: "assumed: not published", date },
   callDepthMax: { paid: 16, source: "tldraw/tldraw#5722", date },
   openCallsMax: { paid: null, worst: 6, source: "disputed: cloudflare/cloudflare-docs#22320", date },
+  objectCallsMax: { paid: 10_000, free: 1_000, source: WORKERS_LIMITS_PAGE, date },
+  subrequestsMax: { paid: 10_000, free: 50, source: WORKERS_LIMITS_PAGE, date },
+  bytesPerSecond: { paid: 50e6, worst: 10e6, source: "assumed: not published", date },
   isClockHeldBack: { paid: true, source: "cloudflare/workerd: TimerChannel::now, IoContext::now", date },
   isolateMemoryBytes: { paid: 128 * 1024 * 1024, source: `${PRICING_PAGE}: shared by the isolate's objects`, date },
-  requestCpuMs: { paid: 30_000, free: 10, source: "developers.cloudflare.com/workers/platform/limits", date },
+  requestCpuMs: { paid: 30_000, free: 10, source: WORKERS_LIMITS_PAGE, date },
   objectStorageBytes: planLimit("objectStorageBytes", `${LIMITS_PAGE}: 1 GB on the free plan, by the FAQ`),
   accountStorageBytes: planLimit("accountStorageBytes", LIMITS_PAGE),
   rowsWrittenPerDay: planLimit("rowsWrittenPerDay", PRICING_PAGE),
   rowsReadPerDay: planLimit("rowsReadPerDay", PRICING_PAGE),
-  workerRequestsPerDay: planLimit("workerRequestsPerDay", "developers.cloudflare.com/workers/platform/limits"),
+  workerRequestsPerDay: planLimit("workerRequestsPerDay", WORKERS_LIMITS_PAGE),
   objectRequestsPerDay: planLimit("objectRequestsPerDay", PRICING_PAGE),
   objectGbSecondsPerDay: planLimit("objectGbSecondsPerDay", PRICING_PAGE),
 };
@@ -136,6 +146,10 @@ export const PLATFORM: { readonly [Name in keyof Profile]: Row<Profile[Name]> } 
 /** The messages of the errors that production throws. */
 export const PLATFORM_ERRORS = {
   callDepth: "Subrequest depth limit exceeded. This request recursed through Workers too many times.",
+  objectCalls: "Too many API requests by single Worker invocation.",
+  subrequests: "Too many subrequests.",
+  spendingLimit: "Exceeded the account's spending cap for Durable Objects",
+  accountLoad: "Your account is generating too much load on Durable Objects. Please back off and try again later.",
   databaseFull: "database or disk is full: SQLITE_FULL",
   rowsWritten: "Exceeded allowed rows written in Durable Objects free tier.",
   rowsRead: "Exceeded allowed rows read in Durable Objects free tier.",

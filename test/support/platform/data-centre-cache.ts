@@ -5,7 +5,15 @@ import type { VirtualTime } from "./virtual-time.ts";
 /** Assumed time of a lookup: the cache is on another machine of the same data centre. */
 export const CACHE_MATCH_MS = 3;
 
-export function dataCentreCaches(time: VirtualTime): object {
+export interface Caches {
+  open(name: string): Promise<{
+    match(url: string): Promise<Response | undefined>;
+    put(url: string, response: Response): Promise<void>;
+    delete(url: string): Promise<boolean>;
+  }>;
+}
+
+export function dataCentreCaches(time: VirtualTime): Caches {
   const entries = new Map<string, ArrayBuffer>();
   const open = async (name: string) => ({
     async match(url: string) {

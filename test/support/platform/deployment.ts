@@ -1,13 +1,16 @@
 // The unchanged Worker, with its Durable Object classes, on a simulated platform: one process, simulated time, real
 // SQLite. An hour of a cluster's life takes milliseconds, and a test can crash an object at any commit.
 
-import type { UnderlyingSource } from "node:stream/web";
 import { Halo } from "../../../client/index.ts";
 import type { ClientOptions } from "../../../client/options.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 import { locationOf, regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
+import { connectionLost, overloaded } from "../../simulation/call-errors.ts";
+import { HANG_MS_MAX } from "../../simulation/network.ts";
 import { dataCentreCaches } from "./data-centre-cache.ts";
-import { type ClassName, type Release, Scope, type ScopePorts, THIS_RELEASE } from "./isolate.ts";
+import { EdgeIsolate } from "./edge-isolate.ts";
+import { Infrastructure } from "./infrastructure.ts";
+import { type ClassName, type Release, type ScopePorts, THIS_RELEASE } from "./isolate.ts";
 import { type Caller, type Commit, type CrashPoint, type HostPorts, ObjectHost } from "./object-host.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
@@ -15,9 +18,6 @@ export type Variables = Readonly<Record<string, string>>;
 
 export const TOKEN = "token-of-the-simulated-platform-0123456789";
 export const ORIGIN = "https://halo.test";
-
-/** The shortest round trip to an object. */
-const CALL_MS = 12;
 
 /** The data centre of the edges in each region. */
 const EDGE_COLOS: Readonly<Record<Region, string>> = {
@@ -45,10 +45,18 @@ export interface ObjectCall {
 
 export class Deployment {
   readonly time: VirtualTime;
+  readonly infrastructure: Infrastructure;
+  /** The name of the Worker. The IDs of objects differ between Workers. */
+  name = "halo";
+  /** The servers that the Worker's `fetch` reaches, by host name. Other hosts go to the process's `fetch`. */
+  readonly servers = new Map<string, (request: Request, from: EdgeIsolate) => Promise<Response>>();
   /** Every object that was ever called, by name. In a jurisdiction, the key is like `eu/<name>`. */
   readonly objects = new Map<string, ObjectHost>();
   /** What the Worker and its objects have logged. */
   readonly log: string[] = [];
+  onLog: (line: string) => void = (line) => this.log.push(line);
+  /** Called when an object begins to start, with the time that this will take. */
+  onStart: (name: string, ms: number) => void = () => undefined;
   /** Called for each commit of an object. Says whether the object crashes there. */
   onCommit: (commit: Commit) => CrashPoint | undefined = () => undefined;
   /** Called when a call arrives at its object. The call waits for the result, and fails if that rejects. */
@@ -71,35 +79,49 @@ export class Deployment {
   edgeColoOf: (region: Region) => string | undefined = (region) => EDGE_COLOS[region];
   /** Called before each call of an edge to its own HaloEntrypoint. The call waits for the result, and fails if that rejects. */
   onBindingCall: () => unknown = () => undefined;
-  readonly #caches = new Map<Region, object>();
   #variables: Variables = {};
-  readonly #edges = new Map<string, Scope>();
+  /** The isolates that get new requests, by machine. */
+  readonly #edges = new Map<string, EdgeIsolate>();
+  /** The former isolates, whose last invocations may still run. */
+  #draining: readonly EdgeIsolate[] = [];
 
-  constructor(time: VirtualTime, variables: Variables = {}) {
+  constructor(time: VirtualTime, variables: Variables = {}, infrastructure = new Infrastructure(time)) {
     this.time = time;
+    this.infrastructure = infrastructure;
     this.deploy({ HALO_TOKEN: TOKEN, HALO_SHARDS: "2", HALO_REPLICAS: "3", HALO_HOME: "weur", ...variables });
+  }
+
+  get variables(): Variables {
+    return this.#variables;
   }
 
   get home(): Region {
     return this.#variables.HALO_HOME?.split(",")[0]?.split(":").at(-1) as Region;
   }
 
-  /** Changes variables. As on the platform, all isolates and objects restart. */
-  deploy(changed: Variables = {}): void {
-    this.#variables = { ...this.#variables, ...changed };
+  /** Changes variables, and restarts all objects. The platform may keep the edges' isolates if the code is the same. */
+  deploy(changed: Variables = {}, { keepsIsolates = false } = {}): void {
+    if (!keepsIsolates) this.endEdges();
+    this.setVariables(changed);
     for (const object of this.objects.values()) object.crash();
-    this.endEdges();
   }
 
-  /** Ends the isolates of all edges, so that the next request starts a new one. */
-  endEdges(): void {
-    for (const edge of this.#edges.values()) edge.end();
-    this.#edges.clear();
+  /** Changes variables, and restarts nothing. A gradual deployment begins or ends like this. */
+  setVariables(changed: Variables): void {
+    this.#variables = { ...this.#variables, ...changed };
+  }
+
+  /** Makes the next request to these edges start a new isolate. Running invocations go on in the old ones. */
+  endEdges(machines: readonly string[] = [...this.#edges.keys()]): void {
+    const ended = machines.flatMap((machine) => this.#edges.get(machine) ?? []);
+    this.#draining = [...this.#draining, ...ended].filter(({ invocations }) => invocations.size > 0);
+    for (const machine of machines) this.#edges.delete(machine);
   }
 
   /** Ends all isolates, and frees the databases. */
   close(): void {
     this.deploy();
+    for (const { invocations } of this.#draining) for (const invocation of invocations) invocation.end();
     for (const object of this.objects.values()) object.close();
   }
 
@@ -114,20 +136,27 @@ export class Deployment {
   }
 
   fetch(url: string, init: RequestInit, region = this.home, isolate = 0): Promise<Response> {
-    const request = Object.assign(new Request(url, init), { cf: locationOf(this.visitorsOf(region)) });
-    const { body } = init;
+    const answered = this.edge(region, isolate).fetch(this.#request(url, init, region));
+    return this.time.until(
+      answered.then((response) => {
+        this.onResponse(response);
+        return response;
+      }),
+    );
+  }
+
+  #request(input: string | Request, init: RequestInit | undefined, region: Region): Request {
+    const request = Object.assign(new Request(input, init), { cf: locationOf(this.visitorsOf(region)) });
+    const body = init?.body;
     const size = body instanceof Blob ? body.size : body instanceof Uint8Array ? body.length : undefined;
     if (size !== undefined) request.headers.set("Content-Length", String(size));
-    const { worker, waitUntil } = this.#edge(region, isolate);
-    const variables = { ...this.#variables, ...this.variablesOf("edge", region) };
-    return this.time.until(
-      worker.default.fetch(request, variables, { waitUntil }).then((response) => this.#streamed(response)),
-    );
+    return request;
   }
 
   /** Runs the Worker's cron trigger. */
   cron(): Promise<void> {
-    return this.time.until(this.#edge(this.home).worker.default.scheduled({}, this.#variables));
+    const edge = this.edge(this.home);
+    return this.time.until(edge.invoke(() => edge.worker.default.scheduled({}, this.#variables)));
   }
 
   /** Adds an object that has not been called yet, so that a test can fill its disk. */
@@ -135,41 +164,35 @@ export class Deployment {
     return this.#object(className, name, region, undefined);
   }
 
-  /** Lets time advance while the client waits for the body. */
-  #streamed(response: Response): Response {
-    this.onResponse(response);
-    const reader = response.body?.getReader();
-    if (reader === undefined) return response;
-    const source: UnderlyingSource = {
-      pull: async (controller) => {
-        const { done, value } = await this.time.until(reader.read());
-        if (done) controller.close();
-        else controller.enqueue(value);
-      },
-      cancel: (reason) => reader.cancel(reason),
-    };
-    return new Response(new ReadableStream(source, { highWaterMark: 0 }), response);
-  }
-
-  #edge(region: Region, isolate = 0): Scope {
-    const known = this.#edges.get(`${region} ${isolate}`);
+  /** The running isolate of an edge, or a new one. `isolate`: which edge in the region. */
+  edge(region: Region, isolate = 0): EdgeIsolate {
+    const machine = edgeMachine(region, isolate);
+    const known = this.#edges.get(machine);
     if (known !== undefined) return known;
-    const caller: Caller = { name: "edge", region, whenGateOpens: (send) => send(), waitFor: (reply) => reply };
-    if (!this.#caches.has(region)) this.#caches.set(region, dataCentreCaches(this.time));
-    const request = async (sent: unknown) => {
-      await this.onBindingCall();
-      return new edge.worker.HaloEntrypoint({ waitUntil: edge.waitUntil }, this.#variables).request?.(sent);
-    };
-    const edge: Scope = new Scope("edge", {
-      entrypoint: { request },
-      caches: this.hasCacheApi ? this.#caches.get(region) : undefined,
-      time: this.time,
+    const { infrastructure, time } = this;
+    if (!infrastructure.zone.has(region)) infrastructure.zone.set(region, dataCentreCaches(time));
+    let [env, base]: (Variables | undefined)[] = [];
+    const edge: EdgeIsolate = new EdgeIsolate(machine, region, {
+      infrastructure,
+      time,
+      caches: this.hasCacheApi ? infrastructure.zone.get(region) : undefined,
       release: this.releaseOf?.("edge") ?? THIS_RELEASE,
-      exports: this.#exportsFor(caller),
+      env: () => {
+        // An isolate that has been replaced keeps its last variables.
+        const isChanged = env === undefined || (base !== this.#variables && this.#edges.get(machine) === edge);
+        if (isChanged) [env, base] = [{ ...this.#variables, ...this.variablesOf("edge", region) }, this.#variables];
+        return env as Variables;
+      },
+      exportsFor: (caller) => this.#exportsFor(caller),
+      fetch: (input, init) => {
+        const server = this.servers.get(new URL(input instanceof Request ? input.url : input).host);
+        return server?.(this.#request(input, init, region), edge) ?? fetch(input, init);
+      },
+      onBindingCall: () => this.onBindingCall(),
       dataCentre: () => this.edgeColoOf(region),
-      log: (line) => this.log.push(line),
+      log: (line) => this.onLog(line),
     });
-    this.#edges.set(`${region} ${isolate}`, edge);
+    this.#edges.set(machine, edge);
     return edge;
   }
 
@@ -184,8 +207,8 @@ export class Deployment {
         return new Proxy({}, { get: (_, name: string) => (name === "then" ? undefined : method(name)) });
       };
       return {
-        idFromName: (name: string) => name,
-        get,
+        idFromName: (name: string) => ({ name, toString: () => `${this.name}/${name}` }),
+        get: (id: { readonly name: string }, options?: object) => get(id.name, options),
         getByName: get,
         jurisdiction: (to: string) => namespace(className, to),
       };
@@ -200,7 +223,9 @@ export class Deployment {
       new ObjectHost(className, name, region, {
         jurisdiction,
         time: this.time,
-        log: (line) => this.log.push(line),
+        infrastructure: this.infrastructure,
+        onStart: (ms) => this.onStart(name, ms),
+        log: (line) => this.onLog(line),
         dataCentre: () => this.dataCentres?.of(name),
         queue: this.createQueue?.(),
         env: () => ({ ...this.#variables, ...this.variablesOf(name, region) }),
@@ -219,15 +244,40 @@ export class Deployment {
     sent: readonly unknown[],
     isRetried: boolean,
   ): Promise<unknown> {
+    caller.spend?.("objectCalls");
+    const { infrastructure, time } = this;
     const args = structuredClone(sent);
-    const nearMs = CALL_MS + (this.dataCentres?.extraMs(caller.name, object.name) ?? 0);
-    const oneWayMs = Math.max(nearMs, regionRoundTripMs(caller.region, object.region)) / 2;
-    const travel = () => new Promise<void>((resolve) => this.time.after(oneWayMs, resolve));
+    const nearMs = infrastructure.drawMs("roundTrip") + (this.dataCentres?.extraMs(caller.name, object.name) ?? 0);
+    const slowdown = Math.max(caller.fault?.slowdown ?? 1, object.fault?.slowdown ?? 1);
+    const oneWayMs = (slowdown * Math.max(nearMs, regionRoundTripMs(caller.region, object.region))) / 2;
+    const sendBack = (message?: unknown) => infrastructure.send(object.name, caller.machine, oneWayMs, message);
+    const arrive = async () => {
+      await this.onCall({ from: caller.name, to: object.name, method, args, isRetried });
+      await this.#meet(object.fault?.incoming);
+      // Raft's messages may arrive twice. The platform never repeats a client's call.
+      const repeatMs = method === "receive" ? infrastructure.network.repeatDelayMs() : undefined;
+      if (repeatMs !== undefined) time.after(repeatMs, () => object.call(method, args).catch(() => undefined));
+      return object.call(method, args);
+    };
     const reply = new Promise<void>((resolve) => caller.whenGateOpens(resolve))
-      .then(travel)
-      .then(() => this.onCall({ from: caller.name, to: object.name, method, args, isRetried }))
-      .then(() => object.call(method, args))
-      .finally(travel);
+      .then(() => infrastructure.send(caller.machine, object.name, oneWayMs, args))
+      .then(() => this.#meet(caller.fault?.outgoing))
+      .then(() =>
+        arrive().then(
+          (result) => sendBack(result).then(() => result),
+          (error) => sendBack().then(() => Promise.reject(error)),
+        ),
+      );
     return caller.waitFor(reply);
   }
+
+  #meet(fault: "fail" | "hang" | "reject" | undefined): Promise<never> | undefined {
+    if (fault === "hang") return this.infrastructure.breakAfter(HANG_MS_MAX);
+    return fault && Promise.reject(fault === "fail" ? connectionLost() : overloaded());
+  }
+}
+
+/** The name of an edge in the network. */
+export function edgeMachine(region: Region, isolate: number): string {
+  return `edge:${region}:${isolate}`;
 }

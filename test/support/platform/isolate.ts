@@ -1,13 +1,18 @@
-// The isolates of the simulated platform. Each has its own module state, timers and log.
+// The isolates of the simulated platform. Each has its own module state. Timers and I/O belong to a scope.
 //
 // Each edge evaluates the Worker's bundle. All objects of a release share one evaluation, because V8 optimizes each
 // evaluation anew, and then only poorly. Their few variables with state get one value for each isolate.
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { compileFunction } from "node:vm";
+import { crc32 } from "node:zlib";
 import { build } from "esbuild";
+import type { HaloBinding } from "../../../client/transport.ts";
+import type { ReplicaTimers } from "../../../common/time/port.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { TRACE_URL } from "../../../tools/platform/imposed.ts";
+import type * as application from "./application.ts";
+import type { Caches } from "./data-centre-cache.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
 export type Methods = Readonly<Record<string, (...args: readonly unknown[]) => unknown>>;
@@ -15,6 +20,8 @@ export type ClassName = "HaloReplica" | "HaloDirectory";
 
 /** The exports of worker/index.ts. Its own types need those of workerd. */
 export type WorkerModule = Record<ClassName | "HaloEntrypoint", new (context: object, env: object) => Methods> & {
+  readonly application: typeof application;
+  readonly embedded: HaloBinding;
   readonly default: {
     fetch(request: Request, env: object, context: object): Promise<Response>;
     scheduled(controller: object, env: object): Promise<void>;
@@ -42,7 +49,10 @@ async function bundle(contents: string): Promise<string> {
 
 /** Objects get only their part of the Worker, which leaves out the module state of the edge. */
 const BUNDLES: Readonly<Record<ScopeKind, string>> = {
-  edge: await bundle('export * from "./worker/index.ts"; export { default } from "./worker/index.ts";'),
+  edge: await bundle(`
+    export * from "./worker/index.ts";
+    export { default } from "./worker/index.ts";
+    export * as application from "./test/support/platform/application.ts";`),
   object: await bundle(
     'export { ReplicaObject as HaloReplica, Directory as HaloDirectory } from "./durable/index.ts";',
   ),
@@ -57,6 +67,7 @@ const GLOBALS = [
   "caches",
   "Cloudflare",
   "fetch",
+  "Date",
   "perIsolate",
 ] as const;
 
@@ -67,7 +78,7 @@ export interface Release {
 }
 
 type Code = (...globals: unknown[]) => void;
-type Edit = readonly [text: string, replacement: string];
+export type Edit = readonly [text: string, replacement: string];
 
 /** The module state of objects. Add each new variable here, unless it only caches the result of a pure function. */
 const ISOLATE_STATE: readonly Edit[] = [
@@ -96,9 +107,17 @@ export function releaseWith(...edits: readonly Edit[]): Release {
     edge = edited(edge, ...edit) ?? missing(edit[0]);
     object = edited(object, ...edit) ?? object;
   }
-  const compile = (code: string) =>
-    compileFunction(`"use strict";${code}`, [...GLOBALS], { filename: "worker.js" }) as Code;
-  return { edge: once(() => compile(edge)), objects: once(() => evaluate(compile(object), runningScope)) };
+  return { edge: once(() => compile(edge)), objects: once(() => evaluate(compile(object), () => ({}))) };
+}
+
+/** The source of each bundle that has been compiled, by its file name. */
+export const COMPILED_BUNDLES = new Map<string, string>();
+
+function compile(code: string): Code {
+  const source = `"use strict";${code}`;
+  const filename = `${crc32(source).toString(16)}/worker.js`;
+  COMPILED_BUNDLES.set(filename, source);
+  return compileFunction(source, [...GLOBALS], { filename }) as Code;
 }
 
 /** The bundler adds digits to names that occur twice. The names in `replacement` get the same digits. */
@@ -116,7 +135,7 @@ function edited(code: string, text: string, replacement: string): string | undef
 export const THIS_RELEASE = releaseWith();
 
 /** The Cache API as on workers.dev, where it stores nothing. */
-export const CACHES = {
+export const CACHES: Caches = {
   open: async () => ({ match: async () => undefined, put: async () => {}, delete: async () => false }),
 };
 
@@ -132,6 +151,7 @@ class PlatformClass {
 
 export interface ScopePorts {
   readonly time: VirtualTime;
+  readonly clock: ReplicaTimers;
   readonly release: Release;
   /** The namespaces of the Worker's classes. */
   readonly exports: Readonly<Record<ClassName, object>>;
@@ -141,26 +161,25 @@ export interface ScopePorts {
   /** What the trace page names as the data centre. Undefined: the page does not answer. */
   readonly dataCentre?: (() => string | undefined) | undefined;
   /** The Cache API of an edge. Default: `CACHES`. */
-  readonly caches?: object | undefined;
+  readonly caches?: Caches | undefined;
+  /** Default: the process's `fetch`. */
+  readonly fetch?: (input: string | Request, init?: RequestInit) => Promise<Response>;
+  /** Called before each call of `fetch` or the Cache API, which fails if this throws. */
+  readonly onSubrequest?: () => void;
+  /** `work` never rejects. */
+  readonly onWaitUntil?: (work: Promise<unknown>) => void;
   readonly onTimerSet?: () => void;
   /** Called when a timer has fired or was cleared. */
   readonly onTimerEnded?: () => void;
 }
 
-/** The scope of the object whose code is running. */
 const running = new AsyncLocalStorage<Scope>();
-
-function runningScope(): Scope {
-  const scope = running.getStore();
-  if (scope === undefined) throw new Error("the code of an object runs outside of its events");
-  return scope;
-}
 
 /** Stands for the value that `create` has made for the running isolate. */
 function perIsolate(create: () => object): object {
   const values = new WeakMap<object, object>();
   const get = (_: object, name: string) => {
-    const { isolate } = runningScope();
+    const { isolate } = Scope.running;
     const value = values.get(isolate) ?? create();
     values.set(isolate, value);
     const member = Reflect.get(value, name);
@@ -169,31 +188,74 @@ function perIsolate(create: () => object): object {
   return new Proxy({}, { get });
 }
 
-/** Evaluates a bundle. `scope`: the one that its globals belong to at the time of their use. */
-function evaluate(code: Code, scope: () => Scope, caches: object = CACHES): WorkerModule {
-  const exports = Object.defineProperty({}, "HaloEntrypoint", { get: () => scope().ports.entrypoint });
-  for (const name of ["HaloReplica", "HaloDirectory"] as const) {
-    Object.defineProperty(exports, name, { get: () => scope().ports.exports[name] });
+/** `Date` with the clock of the running scope. */
+class ScopeDate extends Date {
+  constructor(...args: unknown[]) {
+    super(...((args.length > 0 ? args : [ScopeDate.now()]) as [number]));
   }
-  const waitUntil = (work: Promise<unknown>) => scope().waitUntil(work);
-  // Tests pass the variables with each event. Invalid ones at start-up save placing the slots of a default cluster.
-  const env = { HALO_SHARDS: "0" };
+
+  static override now(): number {
+    return Scope.running.ports.clock.now();
+  }
+
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    return value instanceof Date;
+  }
+}
+
+const scopeCaches: Caches = {
+  async open(name) {
+    const cache = await (Scope.running.ports.caches ?? CACHES).open(name);
+    return {
+      match: (url) => Scope.running.subrequest(() => cache.match(url)),
+      put: (url, response) => Scope.running.subrequest(() => cache.put(url, response)),
+      delete: (url) => Scope.running.subrequest(() => cache.delete(url)),
+    };
+  },
+};
+
+function scopeFetch(input: string | Request, init?: RequestInit): Promise<unknown> {
+  const { ports } = Scope.running;
+  return Scope.running.subrequest(async () => {
+    if (input !== TRACE_URL) return (ports.fetch ?? fetch)(input, init);
+    const dataCentre = ports.dataCentre?.();
+    return { ok: dataCentre !== undefined, text: async () => `colo=${dataCentre}\n` };
+  });
+}
+
+/** Starts an isolate of the Worker. `env` returns the current variables. */
+export function evaluateEdge(release: Release, env: () => object): WorkerModule {
+  return evaluate(release.edge(), env);
+}
+
+/** Evaluates a bundle. Its globals belong to the scope that is running at the time of their use. */
+function evaluate(code: Code, variables: () => object): WorkerModule {
+  const exports = Object.defineProperty({}, "HaloEntrypoint", { get: () => Scope.running.ports.entrypoint });
+  for (const name of ["HaloReplica", "HaloDirectory"] as const) {
+    Object.defineProperty(exports, name, { get: () => Scope.running.ports.exports[name] });
+  }
+  const waitUntil = (work: Promise<unknown>) => Scope.running.waitUntil(work);
+  const current: ProxyHandler<object> = {
+    get: (_, name) => Reflect.get(variables(), name),
+    has: (_, name) => name in variables(),
+    ownKeys: () => Reflect.ownKeys(variables()),
+    getOwnPropertyDescriptor: (_, name) => Reflect.getOwnPropertyDescriptor(variables(), name),
+  };
+  const env = new Proxy({}, current);
   const workers = { DurableObject: PlatformClass, WorkerEntrypoint: PlatformClass, exports, waitUntil, env };
-  const log = (line: string) => scope().log(line);
+  const log = (line: string) => Scope.running.log(line);
   const module = { exports: {} };
   const globals: Record<(typeof GLOBALS)[number], unknown> = {
     module,
     // The other imports are the console's files, as JSON text, and an HTTP server that is never started.
     require: (name: string) => (name === "cloudflare:workers" ? workers : name.endsWith(".txt") ? "{}" : {}),
-    setTimeout: (run: () => void, ms = 0) => scope().setTimer(ms, run),
-    clearTimeout: (timer: number) => scope().endTimer(timer),
+    setTimeout: (run: (...args: unknown[]) => void, ms = 0, ...args: unknown[]) =>
+      Scope.running.setTimer(ms, () => run(...args)),
+    clearTimeout: (timer: number) => Scope.running.endTimer(timer),
     console: { log, warn: log, error: log },
-    fetch: async (input: string, init?: RequestInit) => {
-      if (input !== TRACE_URL) return fetch(input, init);
-      const dataCentre = scope().ports.dataCentre?.();
-      return { ok: dataCentre !== undefined, text: async () => `colo=${dataCentre}\n` };
-    },
-    caches,
+    fetch: scopeFetch,
+    caches: scopeCaches,
+    Date: ScopeDate,
     perIsolate,
     Cloudflare: { compatibilityFlags: { handle_cross_request_promise_resolution: true } },
   };
@@ -208,40 +270,42 @@ interface Isolate {
   readonly release: Release;
 }
 
-/** The life of an edge, or of one instance of an object, in an isolate of its own. */
+/** No two scopes share the number of a timer, so one cannot clear another's. */
+let lastTimer = 0;
+
+/** One invocation of the Worker, or the life of one instance of an object. */
 export class Scope {
-  readonly #kind: ScopeKind;
   readonly ports: ScopePorts;
-  /** Undefined for an edge, which always has a new isolate. */
-  readonly #idleIsolates: Isolate[] | undefined;
+  readonly #idleIsolates: Isolate[];
   readonly #timers = new Map<number, () => void>();
   #isolate: Isolate | undefined;
-  #worker: WorkerModule | undefined;
-  #lastTimer = 0;
   #isEnded = false;
 
-  constructor(kind: ScopeKind, ports: ScopePorts) {
-    this.#kind = kind;
+  constructor(ports: ScopePorts) {
     this.ports = ports;
-    if (!idleIsolates.has(ports.time)) idleIsolates.set(ports.time, []);
-    this.#idleIsolates = kind === "object" ? idleIsolates.get(ports.time) : undefined;
+    this.#idleIsolates = idleIsolates.get(ports.time) ?? [];
+    idleIsolates.set(ports.time, this.#idleIsolates);
   }
 
-  /** The Worker's exports. */
-  get worker(): WorkerModule {
-    const { release, caches } = this.ports;
-    this.#worker ??= this.#kind === "edge" ? evaluate(release.edge(), () => this, caches) : release.objects();
-    return this.#worker;
+  static get running(): Scope {
+    const scope = running.getStore();
+    if (scope === undefined) throw new Error("the code of the Worker runs outside of its events");
+    return scope;
   }
 
+  get isEnded(): boolean {
+    return this.#isEnded;
+  }
+
+  /** The isolate of an object. */
   get isolate(): Isolate {
     this.#isolate ??= this.#takeIdleIsolate() ?? { release: this.ports.release };
     return this.#isolate;
   }
 
   #takeIdleIsolate(): Isolate | undefined {
-    const at = this.#idleIsolates?.findLastIndex(({ release }) => release === this.ports.release) ?? -1;
-    return at === -1 ? undefined : this.#idleIsolates?.splice(at, 1)[0];
+    const at = this.#idleIsolates.findLastIndex(({ release }) => release === this.ports.release);
+    return at === -1 ? undefined : this.#idleIsolates.splice(at, 1)[0];
   }
 
   /** Runs an event. All work that follows from it belongs to this scope. */
@@ -254,8 +318,25 @@ export class Scope {
   }
 
   readonly waitUntil = (work: Promise<unknown>): void => {
-    work.catch((error) => this.log(`uncaught in waitUntil: ${error}`));
+    const caught = work.catch((error) => this.log(`uncaught in waitUntil: ${error}`));
+    this.ports.onWaitUntil?.(caught);
   };
+
+  /** Settles like `io`, or never if this scope has ended by then. */
+  waitFor<T>(io: Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      io.then(
+        (result) => this.#isEnded || resolve(result),
+        (error) => this.#isEnded || reject(error),
+      );
+    });
+  }
+
+  async subrequest<T>(send: () => Promise<T>): Promise<T> {
+    if (this.#isEnded) return new Promise(() => undefined);
+    this.ports.onSubrequest?.();
+    return this.waitFor(send());
+  }
 
   /** The platform stops the code of a scope that has ended. Here it runs to its next await, and must have no effect. */
   log(line: string): void {
@@ -267,16 +348,16 @@ export class Scope {
     this.#isEnded = true;
     for (const cancel of this.#timers.values()) cancel();
     this.#timers.clear();
-    if (this.#isolate !== undefined) this.#idleIsolates?.push(this.#isolate);
+    if (this.#isolate !== undefined) this.#idleIsolates.push(this.#isolate);
   }
 
   setTimer(ms: number, run: () => void): number {
-    const timer = ++this.#lastTimer;
+    const timer = ++lastTimer;
     const fire = () => {
       this.endTimer(timer);
       this.run(run);
     };
-    if (!this.#isEnded) this.#timers.set(timer, this.ports.time.after(ms, fire));
+    if (!this.#isEnded) this.#timers.set(timer, this.ports.clock.after(ms, fire));
     this.ports.onTimerSet?.();
     return timer;
   }

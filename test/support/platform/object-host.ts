@@ -1,22 +1,29 @@
 // One Durable Object with the platform's rules: a cold start, the output gate, hibernation, the alarm, and crashes.
 
 import type { Region } from "../../../routing/regions/region.ts";
+import { drawResetFlags, objectReset } from "../../simulation/call-errors.ts";
+import type { ReplicaFault } from "../../simulation/replica-faults.ts";
 import { SqliteDisk } from "../sqlite-disk.ts";
+import { type Infrastructure, STEADY_PROFILE } from "./infrastructure.ts";
 import { type ClassName, type Methods, type Release, Scope, type ScopePorts } from "./isolate.ts";
 import { ALARM_KEY, createPlatformTables, lacksFormat, objectStorage, readKey, tablesOf } from "./object-storage.ts";
 
-const COLD_START_MS = 240;
-const WRITE_MS = 12;
 /** An instance without calls and timers leaves memory after this long. */
-export const HIBERNATE_AFTER_MS = 10_000;
+export const HIBERNATE_AFTER_MS = STEADY_PROFILE.hibernateAfterMs;
 /** A failed alarm is repeated this often, with a pause that doubles. */
 const ALARM_RETRIES = 6;
 const ALARM_RETRY_MS = 2_000;
 
-/** The sender of a call: an edge, or an instance of an object. */
+/** The sender of a call: an invocation of the Worker, or an instance of an object. */
 export interface Caller {
+  /** The name of the object, or `edge`. */
   readonly name: string;
+  /** Its name in the network. */
+  readonly machine: string;
   readonly region: Region;
+  readonly fault?: ReplicaFault | undefined;
+  /** Counts a call towards the caller's limit, and throws beyond it. */
+  spend?(kind: "objectCalls"): void;
   /** Runs `send` once the caller's earlier writes are durable, unless the caller has ended by then. */
   whenGateOpens(send: () => void): void;
   /** Keeps the caller in memory until the reply is there. The result never settles if the caller ends first. */
@@ -34,6 +41,9 @@ export interface Commit {
 }
 
 export interface HostPorts extends Pick<ScopePorts, "time" | "log" | "dataCentre"> {
+  readonly infrastructure: Infrastructure;
+  /** Called with the time that a start will take. */
+  readonly onStart: (ms: number) => void;
   readonly jurisdiction?: string | undefined;
   /** Absent: the object takes any number of calls. */
   readonly queue?: { enter(method: string, now: number): number } | undefined;
@@ -66,6 +76,12 @@ export class ObjectHost {
   readonly disk = new SqliteDisk();
   /** Whether calls fail, as if the object's machine were gone. */
   isDown = false;
+  /** What is wrong with its calls. Storage that refuses writes is set on `disk`. */
+  fault: ReplicaFault | undefined;
+  /** No event runs before this time. */
+  frozenUntilMs = 0;
+  /** No write becomes durable before this time. */
+  stalledUntilMs = 0;
   hibernations = 0;
   /** The calls that have arrived, including alarms. */
   calls = 0;
@@ -73,6 +89,10 @@ export class ObjectHost {
   readonly inUse = new Stopwatch();
   readonly #ports: HostPorts;
   #instance: Instance | undefined;
+  /** An instance that runs on after it was replaced. */
+  #zombie: Instance | undefined;
+  /** When the object leaves its host, so that its next start is a cold one. Undefined: it has never started. */
+  #evictedAtMs: number | undefined;
   #cancelAlarm = () => {};
   #isAlarmRunning = false;
 
@@ -113,13 +133,42 @@ export class ObjectHost {
   #deliver(method: string, args: readonly unknown[]): Promise<unknown> {
     if (this.isDown) return Promise.reject(new Error("Network connection lost."));
     this.calls++;
-    if (this.#instance?.isAlive !== true) this.#instance = new Instance(this, this.#ports);
+    const { infrastructure, time } = this.#ports;
+    const isStray = this.#zombie?.isAlive === true && method !== "alarm" && infrastructure.random.chance(0.5);
+    if (isStray) return (this.#zombie as Instance).call(method, args);
+    if (this.#instance?.isAlive !== true) this.#instance = new Instance(this, this.#ports, this.#drawStartMs());
+    this.#evictedAtMs = time.nowMs + infrastructure.profile.evictAfterMs;
     return this.#instance.call(method, args);
   }
 
-  /** Ends the running instance. Its open calls reject. */
-  crash(): void {
+  #drawStartMs(): number {
+    const { infrastructure, onStart, time } = this.#ports;
+    const kind = this.#evictedAtMs === undefined ? "create" : time.nowMs < this.#evictedAtMs ? "wake" : "coldStart";
+    const ms = infrastructure.drawMs(kind) * (this.fault?.slowdown ?? 1);
+    onStart(ms);
+    return ms;
+  }
+
+  /** Ends the running instance. Its open calls reject. The next one starts on the same host. */
+  evict(): void {
     this.#instance?.end();
+    this.#zombie?.end();
+  }
+
+  /** Like `evict`, but the next start is a cold one. */
+  crash(): void {
+    this.evict();
+    this.#evictedAtMs &&= 0;
+  }
+
+  /** Replaces the running instance. It still gets some calls, until it touches its storage or `ms` have passed. */
+  supersede(ms: number): void {
+    const zombie = this.#instance;
+    if (zombie?.isAlive !== true) return;
+    this.#zombie?.end();
+    [this.#zombie, this.#instance] = [zombie, undefined];
+    zombie.loseStorage();
+    this.#ports.time.after(ms, () => zombie.end());
   }
 
   /** Crashes the object, and keeps it down. */
@@ -158,6 +207,7 @@ export class ObjectHost {
 
 class Instance implements Caller {
   readonly name: string;
+  readonly machine: string;
   readonly region: Region;
   isAlive = true;
   readonly #host: ObjectHost;
@@ -170,28 +220,35 @@ class Instance implements Caller {
   readonly #changes: string[] = [];
   #outgoing = 0;
   #durableAtMs = 0;
+  #hasStorage = true;
   #cancelHibernation = () => {};
 
-  constructor(host: ObjectHost, ports: HostPorts) {
-    const { time, log } = ports;
-    ({ name: this.name, region: this.region } = host);
+  constructor(host: ObjectHost, ports: HostPorts, startMs: number) {
+    const { infrastructure, time, log } = ports;
+    const release = ports.release();
+    ({ name: this.name, name: this.machine, region: this.region } = host);
     this.#host = host;
     this.#ports = ports;
-    this.#scope = new Scope("object", {
+    this.#scope = new Scope({
       time,
       log,
-      release: ports.release(),
+      release,
+      clock: infrastructure.clockOf(host.name, (ms, run) => this.#after(ms, run)),
       dataCentre: ports.dataCentre,
       exports: ports.exportsFor(this),
       onTimerSet: () => this.#bill(),
       onTimerEnded: () => this.#noteActivity(),
     });
-    this.#storage = objectStorage(host.disk.open(), {
-      sync: () => new Promise((resolve) => this.whenGateOpens(resolve)),
-      onChange: (name) => this.#changes.push(name),
-    });
+    this.#storage = objectStorage(
+      host.disk.open(() => this.end()),
+      {
+        sync: () => new Promise((resolve) => this.whenGateOpens(resolve)),
+        onChange: (name) => this.#changes.push(name),
+      },
+    );
     host.disk.onTurn = () => {
-      this.#durableAtMs = time.nowMs + WRITE_MS;
+      const writeMs = infrastructure.drawMs("write") * (host.fault?.slowdown ?? 1);
+      this.#durableAtMs = Math.max(this.#durableAtMs, host.stalledUntilMs, time.nowMs + writeMs);
       queueMicrotask(() => this.#commit());
     };
     const context = {
@@ -200,22 +257,28 @@ class Instance implements Caller {
       waitUntil: this.#scope.waitUntil,
       abort: (message?: string) => this.end(message),
     };
-    this.#started = new Promise<void>((resolve) => time.after(COLD_START_MS, () => this.isAlive && resolve())).then(
-      () => this.#scope.run(() => new this.#scope.worker[host.className](context, ports.env())),
+    this.#started = new Promise<void>((resolve) => this.#after(startMs, () => this.isAlive && resolve())).then(() =>
+      this.#scope.run(() => new (release.objects()[host.className])(context, ports.env())),
     );
   }
 
+  get fault(): ReplicaFault | undefined {
+    return this.#host.fault;
+  }
+
   call(method: string, args: readonly unknown[]): Promise<unknown> {
+    const isReset = this.#ports.infrastructure.random.chance(this.fault?.resets?.share ?? 0);
     return new Promise((resolve, reject) => {
       this.#incoming.add(reject);
       this.#bill();
       const reply = (settle: () => void) =>
         this.whenGateOpens(() => {
+          if (isReset) return this.end();
           this.#incoming.delete(reject);
           this.#noteActivity();
           settle();
         });
-      this.#started
+      new Promise<Methods>((resume) => this.#whenThawed(() => resume(this.#started)))
         .then(
           (object) =>
             this.isAlive &&
@@ -244,21 +307,44 @@ class Instance implements Caller {
         this.#noteActivity();
         if (this.isAlive) resolve(reply);
       };
-      reply.then(arrived, arrived);
+      const arrives = () => this.#whenThawed(arrived);
+      reply.then(arrives, arrives);
     });
+  }
+
+  #whenThawed(run: () => void): void {
+    if (this.#host.frozenUntilMs > this.#ports.time.nowMs) this.#after(0, run);
+    else run();
+  }
+
+  /** A timer that waits for the end of a freeze. The events that have waited run in a random order. */
+  #after(ms: number, run: () => void): () => void {
+    const { infrastructure, time } = this.#ports;
+    let cancel = time.after(ms, () => {
+      const frozenMs = this.#host.frozenUntilMs - time.nowMs;
+      if (frozenMs > 0) cancel = this.#after(frozenMs + infrastructure.random.next(), run);
+      else run();
+    });
+    return () => cancel();
+  }
+
+  loseStorage(): void {
+    if (!this.#hasStorage) return;
+    this.#hasStorage = false;
+    this.#host.inUse.set(false, this.#ports.time.nowMs);
+    this.#host.disk.crash(0);
   }
 
   /** Writes that are not committed yet are lost. */
   end(message = "Durable Object reset."): void {
     if (!this.isAlive) return;
     this.isAlive = false;
-    this.#host.inUse.set(false, this.#ports.time.nowMs);
     this.#scope.end();
     this.#cancelHibernation();
-    this.#host.disk.crash(0);
-    for (const reject of this.#incoming) {
-      reject(Object.assign(new Error(message), { durableObjectReset: true }));
-    }
+    this.loseStorage();
+    const resets = this.fault?.resets;
+    const flags = resets && (resets.flags ?? drawResetFlags(this.#ports.infrastructure.random));
+    for (const reject of this.#incoming) reject(Object.assign(objectReset(flags), { message }));
   }
 
   async #alarm(object: Methods): Promise<void> {
@@ -276,7 +362,7 @@ class Instance implements Caller {
   }
 
   #commit(): void {
-    if (!this.isAlive) return;
+    if (!this.#hasStorage) return void this.end();
     const { disk } = this.#host;
     const changes = this.#changes.splice(0);
     if (lacksFormat(disk.observe())) this.#ports.log(`uncaught: ${this.name} has stored data without a format`);
@@ -291,7 +377,7 @@ class Instance implements Caller {
   }
 
   #bill(): void {
-    if (this.isAlive) this.#host.inUse.set(this.#isInUse, this.#ports.time.nowMs);
+    if (this.#hasStorage) this.#host.inUse.set(this.#isInUse, this.#ports.time.nowMs);
   }
 
   #noteActivity(): void {

@@ -1,5 +1,6 @@
 // One simulated clock for the platform, the client and the test. It only advances while the test waits for something.
 
+import { AsyncLocalStorage } from "node:async_hooks";
 import { ManualClock, settle } from "../manual-clock.ts";
 import { hasRealWork } from "../real-work.ts";
 import { seedRandomness } from "./randomness.ts";
@@ -16,6 +17,11 @@ export class VirtualTime {
 
   get nowMs(): number {
     return this.#clock.nowMs;
+  }
+
+  /** Counts the timers that have fired. */
+  get steps(): number {
+    return this.#steps;
   }
 
   /** Sets a timer of the platform, which does not make time advance. Returns a function that cancels it. */
@@ -57,7 +63,9 @@ export class VirtualTime {
     performance.now = () => this.nowMs;
     AbortSignal.timeout = (ms) => {
       const controller = new AbortController();
-      this.after(ms, () => controller.abort(new DOMException("The operation timed out.", "TimeoutError")));
+      const abort = () => controller.abort(new DOMException("The operation timed out.", "TimeoutError"));
+      // The listeners run in the invocation that has made the signal.
+      this.after(ms, AsyncLocalStorage.bind(abort));
       return controller.signal;
     };
     return () => {
