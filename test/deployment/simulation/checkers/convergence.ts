@@ -1,0 +1,159 @@
+// Convergence: after faults and load have ended, the cluster has the size that it needs, calls and rows stop, and no
+// removed object holds data.
+
+import { THRESHOLDS } from "../../../../routing/autopilot/thresholds.ts";
+import type { Region } from "../../../../routing/regions/region.ts";
+import { isReadReplica } from "../../../../routing/topology/read-replicas.ts";
+import { parseReplicaName } from "../../../../routing/topology/replica-name.ts";
+import { standbyRegionOf } from "../../../../routing/topology/standby.ts";
+import type { Topology } from "../../../../routing/topology/topology.ts";
+import type { ClusterView } from "../../../../worker/admin/admin-schemas.ts";
+import { runCron } from "../faults/operations.ts";
+import { objectsOf } from "../faults/strike.ts";
+import { LOAD_SCALE } from "../releases.ts";
+import { isChanging } from "../topologies.ts";
+import type { World } from "../world.ts";
+
+export const MINUTE_MS = 60_000;
+export const HOUR_MS = 60 * MINUTE_MS;
+export const CRON_MS = 10 * MINUTE_MS;
+
+/** Each run of the cron trigger takes one step, and some steps wait for 15 minutes. */
+const CRON_RUNS_MAX = 18;
+/** The time in which work that has begun must end, or back off. */
+const BUSY_MINUTES_MAX = 3;
+/** The calls and rows that an idle cluster may use in a minute while a fault lasts: a fifth of the free plan's. */
+const RETRIES_PER_MINUTE_MAX = 14;
+
+/** Lets time pass without clients, and returns the number of calls to objects and of written rows. */
+async function activityIn(world: World, ms: number): Promise<{ readonly calls: number; readonly rows: number }> {
+  const rowsNow = () => world.objects.reduce((sum, { rowsWritten }) => sum + rowsWritten, 0);
+  const rowsBefore = rowsNow();
+  const { onCall } = world.deployment;
+  let calls = 0;
+  world.deployment.onCall = (call) => {
+    calls++;
+    return onCall(call);
+  };
+  await world.sleep(ms);
+  world.deployment.onCall = onCall;
+  return { calls, rows: rowsNow() - rowsBefore };
+}
+
+/** Lets `ms` pass without clients, or more if work goes on. Reports work that does not end, and then returns false at once. */
+export async function idle(world: World, ms: number): Promise<boolean> {
+  const endMs = world.nowMs + ms;
+  for (let busyMinutes = 0, stepMs = MINUTE_MS; world.nowMs < endMs || busyMinutes > 0; ) {
+    const { calls, rows } = await activityIn(world, stepMs);
+    const shards = topologiesOf(world).reduce((sum, [, topology]) => sum + topology.shards.length, 0);
+    const isBusy = Math.max(calls, rows) > (shards * RETRIES_PER_MINUTE_MAX * stepMs) / MINUTE_MS;
+    busyMinutes = isBusy ? busyMinutes + 1 : 0;
+    if (busyMinutes > BUSY_MINUTES_MAX) {
+      const isMoving = topologiesOf(world).some(([, { moves, cancelled }]) => moves ?? cancelled);
+      const message = `${calls} calls and ${rows} rows in a minute without clients`;
+      world.violation("convergence", isMoving ? "moves never rest" : "never idle", message);
+      return false;
+    }
+    stepMs = isBusy ? MINUTE_MS : Math.max(MINUTE_MS, Math.min(2 * stepMs, endMs - world.nowMs));
+  }
+  return true;
+}
+
+/** Runs the cron trigger until the cluster follows its settings, and all replicas vote. Returns whether it does. */
+export async function settle(world: World): Promise<boolean> {
+  let problem: string | undefined;
+  for (let run = 0; run < CRON_RUNS_MAX; run++) {
+    await runCron(world);
+    if (!(await idle(world, CRON_MS))) return false;
+    problem = shapeProblem(world) ?? (await replicationProblem(world));
+    if (problem === undefined) return true;
+  }
+  world.violation("convergence", "does not settle", `${problem}`);
+  return false;
+}
+
+function shapeProblem(world: World): string | undefined {
+  const { HALO_SHARDS: range, HALO_REPLICAS } = world.settings;
+  for (const [home, topology] of topologiesOf(world)) {
+    const { shards, moves, cancelled } = topology;
+    if (isChanging(topology)) return `${home} has ${(moves ?? cancelled) ? "slots to move" : "objects to wipe"}`;
+    const max = hasGrownForData(world) ? shards.length : range.max;
+    if (shards.length < range.min || shards.length > max) return `${home} has ${shards.length} shards`;
+    if (shards.some(({ replicas }) => replicas.length !== HALO_REPLICAS)) return `${home} ignores HALO_REPLICAS`;
+  }
+  return undefined;
+}
+
+async function replicationProblem(world: World): Promise<string | undefined> {
+  for (const [home] of topologiesOf(world)) {
+    const { status, text } = await world.admin(home, "cluster");
+    if (status !== 200) return `${home}: ${text}`;
+    const { underReplicated } = JSON.parse(text) as ClusterView;
+    if (underReplicated.length > 0) return `${home} is under-replicated: ${JSON.stringify(underReplicated)}`;
+  }
+  return undefined;
+}
+
+/** Lets days pass after `settle`. The cron trigger runs only twice a day, which is enough for the autopilot. */
+export async function checkRest(world: World): Promise<boolean> {
+  const { min } = world.settings.HALO_SHARDS;
+  const tooLarge = () => topologiesOf(world).find(([, { shards }]) => shards.length > min && !hasGrownForData(world));
+  const wasResized = world.health.disturbances.some(({ kind }) => /resize|scale|edit|kept|rollout|recov/.test(kind));
+  const endMs = world.nowMs + THRESHOLDS.memoryMs + 4 * THRESHOLDS.shrinkEveryMs;
+  for (let run = 1; tooLarge() !== undefined && world.nowMs < endMs; run++) {
+    if (!(await idle(world, THRESHOLDS.shrinkEveryMs))) return false;
+    await runCron(world);
+    if (topologiesOf(world).some(([, topology]) => isChanging(topology)) && !(await settle(world))) return false;
+    // No load of a run lasts for more than a minute.
+    if (run === 2 && !wasResized && tooLarge() !== undefined)
+      world.violation("convergence", "a burst lasts", `${tooLarge()?.[0]} keeps its shards a day after a short load`);
+  }
+  if (tooLarge() !== undefined) world.violation("convergence", "does not shrink", `${tooLarge()?.[0]} stays large`);
+  // Read replicas end after a day without reads.
+  if (!(await idle(world, 50 * HOUR_MS))) return false;
+  const { calls, rows } = await activityIn(world, HOUR_MS);
+  if (calls + rows > 0) world.violation("convergence", "never at rest", `${calls} calls and ${rows} rows in an hour`);
+  checkObjects(world);
+  return true;
+}
+
+function checkObjects(world: World): void {
+  const { HALO_JURISDICTION, HALO_STANDBY } = world.settings;
+  const needed = topologiesOf(world).flatMap(([home, topology]) =>
+    objectsOf(world, topology).filter(({ name, region }) => {
+      const { shard, replica = 0 } = parseReplicaName(name) ?? {};
+      const { replicas = [] } = topology.shards.find((placed) => placed.shard === shard) ?? {};
+      return !isReadReplica(replica) || (home === world.homes[0] && region === standbyRegionOf(HALO_STANDBY, replicas));
+    }),
+  );
+  for (const [key, object] of world.deployment.objects) {
+    if (object.isInMemory) world.violation("convergence", "never hibernates", key);
+    if (HALO_JURISDICTION !== undefined && !key.startsWith(`${HALO_JURISDICTION}/`))
+      world.violation("safety", "outside the jurisdiction", key);
+    if (world.abandoned.includes(object) || needed.includes(object)) continue;
+    const tables = object.stored.tables.filter((table) => /log_|segment_/.test(table));
+    const kind = /:r\d:/.test(key) ? "removed voter has data" : "removed copy has data";
+    if (tables.length > 0) world.violation("convergence", kind, `${key}: ${tables}`);
+  }
+}
+
+/** Each growth for load needs a rate that is substantial for one object. */
+export function checkGrowth(world: World): void {
+  const perSecondMin = THRESHOLDS.targetCallsPerSecond / (world.isScaledDown ? LOAD_SCALE : 1) / 2;
+  for (const { event, action, reason, atMs } of world.log) {
+    const [, perSecond] = /gets (\d+) calls a second/.exec(`${reason}`) ?? [];
+    if (event === "autopilot_decision" && `${action}`.startsWith("grew") && Number(perSecond) < perSecondMin)
+      world.violation("convergence", "grows without load", `${action}: ${reason}`, { atMs });
+  }
+}
+
+function hasGrownForData({ log }: World): boolean {
+  return log.some(({ event, reason }) => event === "autopilot_decision" && /cannot be evicted/.test(`${reason}`));
+}
+
+function topologiesOf({ homes, topologies }: World): readonly (readonly [Region, Topology])[] {
+  return homes.flatMap((home) => {
+    const topology = topologies.current(home);
+    return topology === undefined ? [] : [[home, topology] as const];
+  });
+}

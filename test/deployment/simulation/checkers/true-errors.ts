@@ -1,0 +1,78 @@
+// True errors: each error that a caller gets, and each one in the log, has the cause that it names. The workloads check
+// that a refused call has changed nothing.
+
+import { LOG_EVENTS, type LogEventName } from "../../../../common/telemetry/log-events.ts";
+import { type Call, FAILURES, failureOf } from "../call.ts";
+import type { Disturbance } from "../health.ts";
+import type { World } from "../world.ts";
+
+type Kinds = readonly Disturbance["kind"][];
+
+const REFUSED_WRITES: Kinds = ["database_full", "quota", "faulty_replica", "account_limit"];
+const DAMAGE: Kinds = ["damage", "lost_copy", "repair"];
+
+/** The disturbances after which each error may be logged. `outage`: during any outage. */
+const CAUSES: Readonly<Record<LogEventName<"error"> | "unsupported_message" | "uncaught", Kinds | "outage">> = {
+  uncaught: [],
+  // Storage that throws an unknown error.
+  unexpected_error: ["faulty_replica"],
+  replica_restart: ["faulty_replica"],
+  invalid_configuration: [],
+  replica_damaged: [...DAMAGE, ...REFUSED_WRITES],
+  replica_recovers: [...DAMAGE, ...REFUSED_WRITES],
+  block_damaged: DAMAGE,
+  replica_diverged: [],
+  replicas_diverged: [],
+  unsupported_format: [],
+  unsupported_message: [],
+  replica_read_only: REFUSED_WRITES,
+  health_check_failed: "outage",
+  replica_faulty: "outage",
+  shard_cannot_commit: "outage",
+  replacement_refused: "outage",
+  recovery_blocked: "outage",
+  kv_backfill_missing: [],
+  kv_writes_missed: [],
+  crashed: [],
+  failed: [],
+};
+
+/** The events that a deployment on Cloudflare can log. */
+export const EVENT_NAMES = Object.values({ ...LOG_EVENTS, Container: {} }).flatMap((events) => Object.keys(events));
+
+export function checkErrors(world: World): void {
+  for (const call of world.calls) checkCall(world, call);
+  for (const { atMs, ...entry } of world.log) {
+    const causes: Kinds | "outage" | undefined = Reflect.get(CAUSES, entry.event);
+    if (causes === undefined) continue;
+    // A health check logs at its end what it has found at its start.
+    const isExplained =
+      causes === "outage"
+        ? world.health.during(atMs - 60_000, atMs).some(({ effect }) => effect === "outage")
+        : world.health.during(0, atMs).some(({ kind }) => causes.includes(kind));
+    if (!isExplained) world.violation("true errors", `logs ${entry.event}`, JSON.stringify(entry), { atMs });
+  }
+}
+
+function checkCall(world: World, call: Call): void {
+  const { error, hidden, expects, label, startMs, endMs } = call;
+  const report = (kind: string, { name, message }: Error) =>
+    world.violation("true errors", kind, `${label}: ${name}: ${message}`, { call });
+  for (const one of error === undefined ? hidden : [error, ...hidden]) {
+    if (!(one.name in FAILURES || expects?.includes(one.name))) report("unexpected error", one);
+  }
+  const failure = failureOf(call);
+  if (failure === undefined) return;
+  const active = world.health.during(startMs, endMs);
+  const isFull = world.health.during(0, endMs).some(({ kind }) => REFUSED_WRITES.includes(kind));
+  if (failure.name === "HaloFullError" && !isFull) report("full without a limit", failure);
+  if (call.role === "impatient" || failure !== error || failure.name === "HaloBatchError") return;
+  // If a limit of the platform is all that is wrong, no call reaches an object, and the error must say why.
+  const outages = active.filter(({ effect, machines }) => effect === "outage" && machines.length > 0);
+  if (outages.some(({ kind }) => kind !== "account_limit")) return;
+  const isAtLimit = outages.some(({ fromMs, untilMs }) => fromMs <= startMs && endMs <= untilMs);
+  if (call.exhausted === "before" && outages.length === 0 && !/subrequest/i.test(failure.message))
+    report("subrequest limit is not named", failure);
+  if (call.exhausted === undefined && isAtLimit && !/quota|spending/.test(failure.message))
+    report("account limit is not named", failure);
+}

@@ -1,0 +1,91 @@
+// Deployments, and what operators and the cron trigger do.
+
+import { regionsIn } from "../../../../routing/regions/jurisdiction.ts";
+import { STANDBY_REGIONS } from "../../../../routing/topology/standby.ts";
+import type { SettingName } from "../../../../settings/read.ts";
+import type { Variables } from "../../../support/platform/deployment.ts";
+import { releaseOf } from "../releases.ts";
+import { drawEdit, EDITABLE_SETTINGS } from "../settings.ts";
+import type { World } from "../world.ts";
+import { type Fault, namesOf, type Strike } from "./strike.ts";
+
+export const OPERATIONS = {
+  deploy: (strike) => deploy(strike, {}),
+  edit: (strike) => deploy(strike, editOf(strike)),
+  kept_isolates: (strike) => deploy(strike, editOf(strike), true),
+  scale(strike) {
+    deploy(strike, editOf(strike, strike.random.pick(["HALO_SHARDS", "HALO_REPLICAS"])));
+    return runCron(strike.world);
+  },
+  /** A gradual deployment of the next release, of edited settings, or of both. It may be rolled back. */
+  rollout(strike) {
+    const { world, random, record } = strike;
+    const { deployment, isScaledDown } = world;
+    const before = deployment.releaseOf?.("edge") ?? releaseOf(isScaledDown, false);
+    const [next, edit] = [releaseOf(isScaledDown, random.chance(0.6)), random.chance(0.6) ? editOf(strike) : {}];
+    const versions = random.fork("versions");
+    const isNew = (name: string) => versions.fork(name).chance(0.5);
+    deployment.releaseOf = (name) => (isNew(name) ? next : before);
+    deployment.variablesOf = (name, region) => (isNew(name === "edge" ? region : name) ? edit : undefined);
+    deploy(strike, {});
+    strike.hold([], JSON.stringify(edit), () => {
+      const isCompleted = random.chance(0.7) && isSafe(world, edit);
+      deployment.releaseOf = () => (isCompleted ? next : before);
+      deployment.variablesOf = () => undefined;
+      deployment.deploy(isCompleted ? edit : {});
+      record("all", "outage", isCompleted ? "completed" : "rolled back");
+    });
+  },
+  edge_restart({ world, random, record }) {
+    const { machine } = random.pick(world.edges);
+    world.deployment.endEdges([machine]);
+    record([], "delay", machine);
+  },
+  transfer({ world, random, home, shard, voters, record }) {
+    record(namesOf(voters), "delay");
+    return world.admin(home, `shards/${shard.shard}/transfer`, { to: random.pick(shard.replicas).replica });
+  },
+  replace({ world, random, home, shard, topology: { epoch }, voters, record }) {
+    const { replica, region: own } = random.pick(shard.replicas);
+    const allowed = regionsIn(world.settings.HALO_JURISDICTION).filter((one) => STANDBY_REGIONS.includes(one));
+    const region = random.chance(0.8) ? own : random.pick(allowed);
+    record(namesOf(voters), "delay");
+    return world.admin(home, "topology", { kind: "replace_replica", shard: shard.shard, replica, region, epoch });
+  },
+  resize({ world, random, home, topology: { epoch }, record }) {
+    const { min, max } = world.settings.HALO_SHARDS;
+    record([], "delay");
+    return world.admin(home, "topology", { kind: "resize", shards: min + random.below(max - min + 1), epoch });
+  },
+  cron: ({ world }) => runCron(world),
+  background_pause({ world, home, briefMs, record }) {
+    const forMs = Math.ceil(1_000 + briefMs);
+    record([], "delay", "", forMs);
+    return world.admin(home, "background", { paused: true, forMs });
+  },
+} satisfies Record<string, Fault>;
+
+/** Runs the cron trigger. It may fail only if something else has. */
+export async function runCron(world: World): Promise<void> {
+  const startMs = world.nowMs;
+  await world.deployment.cron().catch((error) => {
+    world.note("cron", `fails: ${error.message}`);
+    const isExcused = world.health.during(startMs, world.nowMs).some(({ effect }) => effect === "outage");
+    if (!isExcused) world.violation("containment", "cron fails", error.message);
+  });
+}
+
+function deploy({ world, record }: Strike, edit: Variables, keepsIsolates = false): void {
+  world.deployment.deploy(edit, { keepsIsolates });
+  record("all", "outage", JSON.stringify(edit));
+}
+
+function editOf({ world, random }: Strike, name: SettingName = random.pick(EDITABLE_SETTINGS)): Variables {
+  const edit = drawEdit(random, world.deployment.variables, name);
+  return isSafe(world, edit) ? edit : {};
+}
+
+/** If a shard kept only the replica whose data was destroyed, Halo could not keep its promises. */
+function isSafe({ health }: World, { HALO_REPLICAS }: Variables): boolean {
+  return HALO_REPLICAS !== "1" || !health.disturbances.some(({ kind }) => kind === "damage" || kind === "lost_voter");
+}

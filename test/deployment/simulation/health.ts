@@ -1,0 +1,100 @@
+// Decides what a call was entitled to, from the faults that were injected. It never looks into a replica.
+
+import { storedKey, systemKey } from "../../../common/keys/keyspace.ts";
+import type { Region } from "../../../routing/regions/region.ts";
+import { slotOf } from "../../../routing/slots.ts";
+import { parseReplicaName } from "../../../routing/topology/replica-name.ts";
+import type { Topology } from "../../../routing/topology/topology.ts";
+import type { Call } from "./call.ts";
+import type { FaultKind } from "./faults/kinds.ts";
+import { type Topologies, votersOf } from "./topologies.ts";
+
+/** How long a fault counts after its end. Elections, back-offs and circuit breakers all end within this time. */
+export const AFTERMATH_MS = 12_000;
+
+export interface Disturbance {
+  readonly kind: FaultKind | "slow_start" | "queue" | "recovery" | "recovery_in_kept_isolates" | "repair";
+  /** The names of objects and the machines of edges. */
+  readonly machines: readonly string[] | "all";
+  /** `delay`: the machines work, but a call may have to wait. `outage`: they count as failed. */
+  readonly effect: "delay" | "outage";
+  readonly fromMs: number;
+  /** Infinite while it lasts. */
+  untilMs: number;
+}
+
+/**
+ * The state of the shards that a call needs. `healthy`: nothing has disturbed them. `degraded`: each has a reachable
+ * majority. `down`: one may lack it, or the caller's own edge is cut off.
+ */
+export type Health = "healthy" | "degraded" | "down";
+
+type Subject = Pick<Call, "space" | "needs" | "of" | "edge" | "startMs" | "endMs">;
+
+export class HealthRecord {
+  readonly disturbances: Disturbance[] = [];
+  readonly #topologies: Topologies;
+  readonly #homes: readonly Region[];
+
+  constructor(topologies: Topologies, homes: readonly Region[]) {
+    this.#topologies = topologies;
+    this.#homes = homes;
+  }
+
+  /** The disturbances that count at some time between the two. */
+  during(fromMs: number, untilMs: number): readonly Disturbance[] {
+    const aftermathMs = ({ kind }: Disturbance) => (kind === "slow_start" ? AFTERMATH_MS / 2 : AFTERMATH_MS);
+    return this.disturbances.filter((one) => one.fromMs <= untilMs && one.untilMs + aftermathMs(one) >= fromMs);
+  }
+
+  of(call: Subject): Health {
+    const active = this.during(call.startMs, call.endMs);
+    const own = active.filter(({ machines }) => machines === "all" || machines.includes(call.edge));
+    const homes = call.needs === "homes" ? this.#homes : [call.space.home];
+    const ofHomes = homes.flatMap((home) => this.#ofShards(home, call, active));
+    return worstOf([...own.map(({ effect }) => (effect === "outage" ? "down" : "degraded")), ...ofHomes]);
+  }
+
+  #ofShards(home: Region, call: Subject, active: readonly Disturbance[]): readonly Health[] {
+    const topologies = this.#topologies.during(home, call.startMs - AFTERMATH_MS, call.endMs);
+    const [first] = topologies;
+    const failed = new Set(active.flatMap(({ effect, machines }) => (effect === "outage" ? machines : [])));
+    // A new cluster needs its Directory, and that of the main home.
+    if (first === undefined) return [failed.size > 0 ? "down" : "degraded"];
+    const { cluster } = first;
+    const history = this.#topologies.all.filter((one) => one.home === home && one.atMs <= call.endMs);
+    const isDirectoryDown = [...failed].some((name) => name.startsWith(`halo:${cluster}:directory`));
+    const isChanging = topologies.length > 1 || first.moves !== undefined;
+    // Without the Directory, an edge learns of a move only from the slot's former owners.
+    const known = isDirectoryDown ? history.map(({ topology }) => topology) : topologies;
+    return [...shardsOf(call, known)].map((shard) => {
+      const placements = known.flatMap(({ shards }) => shards.filter((placed) => placed.shard === shard));
+      const voters = new Set(placements.flatMap((placed) => votersOf(cluster, placed)));
+      // A group that is still growing has its former size, and nothing outside says when that has ended.
+      const sizes = history.flatMap(({ topology }) => topology.shards.filter((placed) => placed.shard === shard));
+      const size = Math.min(...sizes.map(({ replicas }) => replicas.length));
+      if (2 * [...voters].filter((name) => failed.has(name)).length >= size) return "down";
+      if (isChanging && isDirectoryDown) return "down";
+      const isOfShard = (name: string, id = parseReplicaName(name)) => id?.cluster === cluster && id.shard === shard;
+      const isTouched = active.some(({ machines }) => machines !== "all" && machines.some((name) => isOfShard(name)));
+      return isTouched || isChanging ? "degraded" : "healthy";
+    });
+  }
+}
+
+/** The owners of the call's slots, and the targets of their moves. */
+function shardsOf({ needs, of, space }: Subject, topologies: readonly Topology[]): ReadonlySet<number> {
+  if (typeof needs === "string") return new Set(topologies.flatMap(({ shards }) => shards.map(({ shard }) => shard)));
+  const keyOf = (name: string) => (of ? systemKey(of, space.namespace, name) : storedKey(space.namespace, name));
+  const own = new Set(needs.map((name) => slotOf(keyOf(name))));
+  return new Set(
+    topologies.flatMap(({ slots, moves = [], cancelled = [] }) => [
+      ...[...own].map((slot) => slots[slot] as number),
+      ...[...moves, ...cancelled].filter(({ slot }) => own.has(slot)).map(({ to }) => to),
+    ]),
+  );
+}
+
+function worstOf(states: readonly Health[]): Health {
+  return states.includes("down") ? "down" : states.includes("degraded") ? "degraded" : "healthy";
+}

@@ -1,0 +1,100 @@
+// What happens between two rounds of traffic. No interlude may lose an acknowledged write, so the workloads need not know
+// of them. Each returns false if the cluster has broken a promise after which the run cannot go on.
+
+import { variablesFor } from "../../../cli/recover.ts";
+import { homeOfObject } from "../../../routing/regions/homes.ts";
+import { standbyRegionOf } from "../../../routing/topology/standby.ts";
+import type { SeededRandom } from "../../simulation/random.ts";
+import { CRON_MS, HOUR_MS, idle, settle } from "./checkers/convergence.ts";
+import { flipBit } from "./faults/objects.ts";
+import { runCron } from "./faults/operations.ts";
+import type { Storm } from "./faults/storm.ts";
+import { namesOf } from "./faults/strike.ts";
+import { votersOf } from "./topologies.ts";
+import type { World } from "./world.ts";
+
+type Interlude = (world: World, storm: Storm, random: SeededRandom) => Promise<boolean>;
+
+export const INTERLUDES = {
+  async hibernation(world, storm, random) {
+    await world.sleep(random.pick([0, 20_000, 40_000]));
+    storm.strike();
+    return true;
+  },
+  /** The outages that last get replicas replaced. */
+  hour: (world, storm) => idleWithCron(world, storm, CRON_MS),
+  days: (world, storm) => idleWithCron(world, storm, 22 * HOUR_MS),
+
+  /** The main home is lost for good, at a time when its standbys must have everything. */
+  async recovery(world, storm, random) {
+    if (!(await catchUp(world, storm))) return false;
+    const region = standbyOf(world);
+    if (region === undefined) return true;
+    const keepsIsolates = random.chance(0.15);
+    const kind = keepsIsolates ? "recovery_in_kept_isolates" : "recovery";
+    const disturbance = world.disturb({ kind, machines: "all", effect: "outage" });
+    const old = world.objects.filter(({ name }) => homeOfObject(name) === undefined);
+    for (const object of old) if (object.region !== region || !/:r\d{3}:/.test(object.name)) object.stop();
+    const { text } = await world.admin(world.homes[0], `standbys?region=${region}`);
+    const { incarnation, homeSetting } = JSON.parse(text);
+    world.count(kind);
+    world.note("operator", `recovers in ${region}${keepsIsolates ? ", and the isolates survive" : ""}`);
+    world.deployment.deploy(variablesFor(incarnation + 1, region, [], homeSetting), { keepsIsolates });
+    await touchShards(world);
+    world.abandoned.push(...old);
+    disturbance.untilMs = world.nowMs;
+    return true;
+  },
+
+  /** The only replica of a shard is damaged, and the operator repairs it from the standby. */
+  async repair(world, storm, random) {
+    if (!(await catchUp(world, storm))) return false;
+    const topology = world.topologies.current(world.homes[0]);
+    if (topology === undefined || standbyOf(world) === undefined) return true;
+    const shard = random.pick(topology.shards);
+    const voters = world.objects.filter(({ name }) => votersOf(topology.cluster, shard).includes(name));
+    if (voters.length !== 1 || !voters.every((voter) => flipBit(voter, random, "segment_"))) return true;
+    const disturbance = world.disturb({ kind: "repair", machines: namesOf(voters), effect: "outage" });
+    world.note("fault", `damage ${namesOf(voters)}`);
+    const { status, text } = await world.admin(world.homes[0], `shards/${shard.shard}/repair`, { accept: "nothing" });
+    // The bit may have been in a page that is no longer used.
+    if (status === 200) world.count("repair");
+    else if (!text.includes("has an intact replica")) world.violation("convergence", "repair fails", text);
+    disturbance.untilMs = world.nowMs;
+    return true;
+  },
+} satisfies Record<string, Interlude>;
+
+async function idleWithCron(world: World, storm: Storm, everyMs: number): Promise<boolean> {
+  for (let run = 0; run < 4; run++) {
+    if (!(await idle(world, everyMs))) break;
+    storm.strike();
+    await runCron(world);
+  }
+  return true;
+}
+
+/** Ends the faults, and waits for longer than a standby may be behind. */
+async function catchUp(world: World, storm: Storm): Promise<boolean> {
+  await storm.heal();
+  return (await settle(world)) && (await idle(world, 2 * HOUR_MS));
+}
+
+/** The region in which each shard of the main home has an intact standby. Undefined: there is none. */
+function standbyOf({ health, homes, settings, topologies }: World) {
+  const { shards = [] } = topologies.current(homes[0]) ?? {};
+  const [region, ...others] = new Set(shards.map(({ replicas }) => standbyRegionOf(settings.HALO_STANDBY, replicas)));
+  return others.length > 0 || health.disturbances.some(({ kind }) => kind === "lost_copy") ? undefined : region;
+}
+
+/** Starts every shard of every home. */
+export async function touchShards(world: World): Promise<void> {
+  for (const home of world.homes) {
+    const space = { namespace: "unused", home };
+    await world.visit((visit) =>
+      visit.call({ label: "count", space, needs: "home", kind: "read" }, () =>
+        visit.client(space).count({ consistency: "strong" }),
+      ),
+    );
+  }
+}

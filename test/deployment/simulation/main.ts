@@ -1,0 +1,93 @@
+// `npm run sim:deployment`: searches seeds, or replays one. docs/understand/correctness.md describes the simulation.
+
+import { randomInt } from "node:crypto";
+import { writeFileSync } from "node:fs";
+import { availableParallelism } from "node:os";
+import { Command, InvalidArgumentError, Option } from "commander";
+import { combinedHash } from "../../simulation/trace.ts";
+import { EVENT_NAMES } from "./checkers/true-errors.ts";
+import type { FaultKind } from "./faults/kinds.ts";
+import { FAULT_KINDS } from "./faults/storm.ts";
+import { KNOWN_FAILURES } from "./known-failures.ts";
+import { productFiles } from "./reach.ts";
+import { failureText } from "./report.ts";
+import { search } from "./search.ts";
+import { type RunReport, simulateDeployment } from "./simulation.ts";
+import { WORKLOADS } from "./workloads/list.ts";
+
+const wholeNumber = (min: number) => (text: string) => {
+  if (/^\d{1,15}$/.test(text) && Number(text) >= min) return Number(text);
+  throw new InvalidArgumentError(`Expected a whole number of at least ${min}.`);
+};
+
+const flags = new Command("npm run sim:deployment --")
+  .description("Simulates whole deployments. With --seed alone, replays that seed and prints every event.")
+  .option("--runs <count>", "search this many seeds (default: 20)", wholeNumber(1))
+  .option("--seed <number>", "the first seed (default: a random one)", wholeNumber(0))
+  .option("--jobs <count>", "the number of threads", wholeNumber(1), availableParallelism())
+  .option("--json <file>", "write the results of the search to this file")
+  .addOption(new Option("--workload <names...>", "replace the drawn workloads").choices(Object.keys(WORKLOADS)))
+  .addOption(new Option("--fault <kinds...>", "replace the drawn faults").choices([...FAULT_KINDS, "none"]))
+  .parse()
+  .opts<{ runs?: number; seed?: number; jobs: number; json?: string; workload?: string[]; fault?: string[] }>();
+
+const options = { workloads: flags.workload, faults: flags.fault?.filter((kind) => kind !== "none") as FaultKind[] };
+
+async function replay(seed: number): Promise<number> {
+  const report = await simulateDeployment(seed, { ...options, onLine: console.log });
+  console.log(`\n${failureText(report, options) ?? `Seed ${seed} passes.\n${report.description}`}`);
+  for (const name of report.known) console.log(`Known failure: ${name}`);
+  console.log(`Trace: ${report.traceHash}`);
+  return report.failures.length;
+}
+
+async function searchFrom(firstSeed: number, runs: number): Promise<number> {
+  console.log(`Simulating seeds ${firstSeed} to ${firstSeed + runs - 1}.`);
+  const reports: RunReport[] = [];
+  const seeds = Array.from({ length: runs }, (_, at) => firstSeed + at);
+  const reached = await search(seeds, flags.jobs, options, (report) => {
+    if (report.failures.length > 0) console.log(`\n${failureText(report, options)}\n`);
+    if (reports.push(report) % 50 === 0) console.log(`${reports.length} of ${runs} runs have ended.`);
+  });
+  const results = resultsOf(
+    reports.sort((left, right) => left.seed - right.seed),
+    reached,
+  );
+  console.log(`\nProduct files never reached: ${results.unreached_files.join(", ") || "none"}`);
+  console.log(`\nLog events never reached: ${results.unreached_events.join(", ") || "none"}`);
+  console.log("\nKnown failures (runs, first seed):");
+  for (const [name, found] of Object.entries(results.known_failures)) {
+    console.log(`${String(found.length).padStart(6)} ${String(found[0] ?? "-").padStart(10)}  ${name}`);
+  }
+  console.log(`\n${runs} runs, ${results.failures} failed, in ${results.wall_seconds} s. Trace: ${results.trace_hash}`);
+  if (flags.json !== undefined) writeFileSync(flags.json, `${JSON.stringify(results, null, 2)}\n`);
+  return results.failures;
+}
+
+function resultsOf(reports: readonly RunReport[], reached: ReadonlySet<string>) {
+  const seedsWith = (has: (report: RunReport) => boolean) => reports.filter(has).map(({ seed }) => seed);
+  const failed = seedsWith(({ failures }) => failures.length > 0);
+  const counts: Record<string, number> = {};
+  for (const [name, count] of reports.flatMap((report) => Object.entries(report.counts)).sort()) {
+    counts[name] = (counts[name] ?? 0) + count;
+  }
+  const known = Object.keys(KNOWN_FAILURES).map(
+    (name) => [name, seedsWith((one) => one.known.includes(name))] as const,
+  );
+  return {
+    runs: reports.length,
+    failures: failed.length,
+    failed_seeds: failed,
+    known_failures: Object.fromEntries(known),
+    unreached_files: productFiles().filter((file) => !reached.has(file)),
+    unreached_events: EVENT_NAMES.filter((event) => counts[`event ${event}`] === undefined),
+    counts,
+    wall_seconds: Math.round(process.uptime()),
+    trace_hash: combinedHash(reports.map(({ traceHash }) => traceHash)),
+  };
+}
+
+const { seed, runs, json } = flags;
+const isReplay = seed !== undefined && runs === undefined && json === undefined;
+const failures = await (isReplay ? replay(seed) : searchFrom(seed ?? randomInt(1e9), runs ?? 20));
+process.exitCode = failures === 0 ? 0 : 1;

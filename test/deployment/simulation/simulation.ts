@@ -1,0 +1,132 @@
+// One run of the whole product: applications with the real client, the Worker's bundle, and its objects on SQLite.
+//
+//   set-up ─▶ (traffic and faults ─▶ interlude ─▶ faults end ─▶ audit) × 1 to 3 ─▶ convergence ─▶ audit ─▶ checkers
+
+import { VirtualTime } from "../../support/platform/virtual-time.ts";
+import { checkContainment } from "./checkers/containment.ts";
+import { checkGrowth, checkRest, settle } from "./checkers/convergence.ts";
+import { checkErrors } from "./checkers/true-errors.ts";
+import { drawVariant } from "./draw.ts";
+import type { FaultKind } from "./faults/kinds.ts";
+import { Storm } from "./faults/storm.ts";
+import { AFTERMATH_MS } from "./health.ts";
+import { INTERLUDES, touchShards } from "./interludes.ts";
+import { knownFailureOf } from "./known-failures.ts";
+import type { Violation } from "./violation.ts";
+import { WORKLOADS } from "./workloads/list.ts";
+import type { Workload } from "./workloads/workload.ts";
+import { World } from "./world.ts";
+
+/** The mean number of requests in a run. */
+const VISITS = 180;
+
+export interface RunOptions {
+  /** Replaces the drawn workloads. */
+  readonly workloads?: readonly string[] | undefined;
+  /** Replaces the drawn kinds of fault. */
+  readonly faults?: readonly FaultKind[] | undefined;
+  /** Gets every event. */
+  readonly onLine?: ((line: string) => void) | undefined;
+}
+
+export interface RunReport {
+  readonly seed: number;
+  /** What the seed has drawn. */
+  readonly description: string;
+  readonly traceHash: string;
+  /** The first violation of each kind, with its timeline, unless it is a known failure. */
+  readonly failures: readonly { readonly kind: string; readonly text: string }[];
+  /** The names of the known failures that have occurred. */
+  readonly known: readonly string[];
+  /** Faults, log events and the results of calls. */
+  readonly counts: Readonly<Record<string, number>>;
+}
+
+/** It controls the clocks of the process, so only one may run at a time. */
+export async function simulateDeployment(seed: number, options: RunOptions = {}): Promise<RunReport> {
+  const time = new VirtualTime();
+  const uninstall = time.install(seed);
+  const world = new World(seed, time, options.onLine);
+  try {
+    const random = world.random.fork("workloads");
+    const names = options.workloads ?? random.shuffled(Object.keys(WORKLOADS)).slice(0, 1 + random.below(3));
+    const workloads = names.flatMap((name) => WORKLOADS[name]?.(world, random.fork(name)) ?? []);
+    const storm = new Storm(world, options.faults);
+    const description = describe(world, names, storm);
+    await time
+      .until(run(world, storm, workloads))
+      .catch((error) => world.violation("simulation", "run threw", String(error?.stack ?? error)));
+    for (const workload of workloads) workload.judge();
+    for (const check of [checkContainment, checkErrors, checkGrowth]) check(world);
+    return { seed, description, ...reportOf(world) };
+  } finally {
+    for (const close of world.onClose) close();
+    world.deployment.close();
+    uninstall();
+  }
+}
+
+async function run(world: World, storm: Storm, workloads: readonly Workload[]): Promise<void> {
+  const random = world.random.fork("rounds");
+  const audit = async () => {
+    for (const workload of workloads) await world.visit((visit) => workload.audit(visit));
+  };
+  if (random.chance(0.8)) await touchShards(world).then(() => world.sleep(AFTERMATH_MS));
+  for (const workload of workloads) await world.visit(async (visit) => workload.setUp?.(visit));
+  const rounds = random.pick([1, 1, 2, 2, 3]);
+  for (let round = 0; round < rounds; round++) {
+    const ms = random.logarithmic(15_000, 90_000) / rounds;
+    await Promise.all([storm.run(ms), runTraffic(world, workloads, ms, (ms * rounds) / VISITS)]);
+    const weights = { hibernation: 8, hour: 3, days: 1, recovery: 2, repair: 2 };
+    const interlude = drawVariant<keyof typeof INTERLUDES>(random, weights);
+    world.note("interlude", interlude);
+    if (!(await INTERLUDES[interlude](world, storm, random))) return;
+    await storm.heal();
+    await world.sleep(random.pick([0, AFTERMATH_MS + 1]));
+    await audit();
+  }
+  if ((await settle(world)) && (await checkRest(world))) await audit();
+}
+
+/** Requests arrive as a Poisson process, however slowly they are answered. Waits for the last one. */
+async function runTraffic(world: World, workloads: readonly Workload[], ms: number, everyMs: number): Promise<void> {
+  const random = world.random.fork(`traffic ${world.nowMs}`);
+  const isPaused = () => world.health.disturbances.some((one) => one.kind === "pause" && one.untilMs > world.nowMs);
+  const visits: Promise<void>[] = [];
+  for (const endMs = world.nowMs + ms; world.nowMs < endMs; await world.sleep(random.exponential(everyMs))) {
+    if (isPaused()) continue;
+    const workload = random.pick(workloads);
+    visits.push(
+      world.visit((visit) => {
+        for (const observer of world.onVisit) observer(visit);
+        return workload.step(visit);
+      }, random.pick(world.edges)),
+    );
+  }
+  await Promise.all(visits);
+}
+
+function describe(world: World, workloads: readonly string[], { kinds }: Storm): string {
+  const { HALO_TOKEN: _, ...variables } = world.deployment.variables;
+  const settings = Object.entries(variables).map(([name, value]) => `${name.slice(5)}=${value.slice(0, 120)}`);
+  return [
+    `workloads: ${workloads.join(", ")}; faults: ${kinds.join(", ") || "none"}`,
+    `edges: ${world.edges.map(({ machine, connection }) => `${machine} (${connection})`).join(", ")}`,
+    `settings: ${settings.join(" ")}; clock skew: ${world.skewMs} ms${world.isScaledDown ? "; scaled down" : ""}`,
+  ].join("\n");
+}
+
+function reportOf(world: World): Omit<RunReport, "seed" | "description"> {
+  const { timeline, counts } = world;
+  for (const { event } of world.log) world.count(`event ${event}`);
+  const violations = world.violations.toSorted((left, right) => left.atMs - right.atMs);
+  const byName = Map.groupBy(violations, knownFailureOf);
+  const byKind = Map.groupBy(byName.get(undefined) ?? [], ({ checker, kind }) => `${checker}: ${kind}`);
+  const failures = [...byKind].map(([kind, all]) => {
+    const first = all[0] as Violation;
+    const title = `${kind}, at ${timeline.format(first.atMs)} s (${all.length} in all): ${first.message}`;
+    return { kind, text: [title, ...timeline.excerpt(first)].join("\n") };
+  });
+  const known = [...byName.keys()].filter((name) => name !== undefined);
+  return { traceHash: timeline.hash, failures, known, counts };
+}

@@ -1,0 +1,219 @@
+// One simulated deployment, as its seed has drawn it, with the record of everything that has happened to it.
+
+import type { Region } from "../../../routing/regions/region.ts";
+import { REGIONS } from "../../../routing/regions/region.ts";
+import type { NamespaceSettings } from "../../../settings/namespace-settings.ts";
+import { readSettings, type Settings } from "../../../settings/read.ts";
+import { profileNamed } from "../../../tools/platform/profiles.ts";
+import { SeededRandom } from "../../simulation/random.ts";
+import { DataCentres } from "../../support/platform/data-centres.ts";
+import { Deployment, edgeMachine, type ObjectCall, ORIGIN, TOKEN } from "../../support/platform/deployment.ts";
+import { Invocation } from "../../support/platform/edge-isolate.ts";
+import { Infrastructure } from "../../support/platform/infrastructure.ts";
+import type { Commit, CrashPoint, ObjectHost } from "../../support/platform/object-host.ts";
+import type { VirtualTime } from "../../support/platform/virtual-time.ts";
+import type { Call, Space } from "./call.ts";
+import { drawVariant } from "./draw.ts";
+import { type Disturbance, HealthRecord } from "./health.ts";
+import { releaseOf } from "./releases.ts";
+import { drawVariables } from "./settings.ts";
+import { Timeline } from "./timeline.ts";
+import { Topologies } from "./topologies.ts";
+import type { Checker, Violation } from "./violation.ts";
+import { type Edge, Visit } from "./visit.ts";
+
+/** A start that takes longer may make a cache fall back, because a call can wait for several starts in turn. */
+const QUICK_START_MS = 150;
+
+export type LogEntry = { readonly atMs: number; readonly event: string } & Readonly<Record<string, unknown>>;
+
+export class World {
+  readonly random: SeededRandom;
+  readonly time: VirtualTime;
+  readonly deployment: Deployment;
+  /** The main home comes first. */
+  readonly homes: readonly [Region, ...Region[]];
+  /** The first edge is in the main home, and uses `embedded`. */
+  readonly edges: readonly [Edge, ...Edge[]];
+  /** See releases.ts. */
+  readonly isScaledDown: boolean;
+  /** Each machine's clock is ahead of `nowMs` by up to this much. */
+  readonly skewMs: number;
+  readonly topologies: Topologies;
+  readonly health: HealthRecord;
+  readonly timeline: Timeline;
+  /** The objects of incarnations that a recovery has ended. They keep their data. */
+  readonly abandoned: ObjectHost[] = [];
+  readonly calls: Call[] = [];
+  readonly log: LogEntry[] = [];
+  readonly violations: Violation[] = [];
+  /** How often each fault and each noteworthy result has occurred. */
+  readonly counts: Record<string, number> = {};
+  /** Each may throw, to fail a call as it arrives at its object. */
+  readonly onCall = new Set<(call: ObjectCall) => void>();
+  readonly onCommit = new Set<(commit: Commit) => CrashPoint | undefined>();
+  /** Each is called before the handler of a visit that is part of the traffic. */
+  readonly onVisit = new Set<(visit: Visit) => void>();
+  /** Each is called at the end of the run, for example to close another deployment. */
+  readonly onClose = new Set<() => void>();
+  #visits = 0;
+
+  constructor(seed: number, time: VirtualTime, onLine?: (line: string) => void) {
+    const random = new SeededRandom(seed, "deployment");
+    const variables = drawVariables(random.fork("settings"));
+    this.random = random;
+    this.time = time;
+    this.timeline = new Timeline(time.nowMs, onLine);
+    this.isScaledDown = random.chance(0.7);
+    this.skewMs = random.pick([0, 0, 20, 200]);
+    const profile = variables.HALO_PLAN === "free" ? "free" : drawVariant(random, { paid: 9, worst: 1 });
+    const infrastructure = new Infrastructure(time, {
+      profile: profileNamed(profile),
+      network: drawNetwork(random),
+      random: random.fork("infrastructure"),
+      skewMs: this.skewMs,
+    });
+    infrastructure.network.isCalm = true;
+    this.deployment = new Deployment(time, variables, infrastructure);
+    this.deployment.hasCacheApi = random.chance(0.7);
+    this.deployment.releaseOf = () => releaseOf(this.isScaledDown, false);
+    this.deployment.servers.set(new URL(ORIGIN).host, (request, from) => from.fetch(request));
+    if (random.chance(0.3)) new DataCentres(this.deployment, seed);
+    this.homes = this.settings.HALO_HOME.map(({ home }) => home) as [Region];
+    this.edges = drawEdges(random, this.homes, profile === "free");
+    this.topologies = new Topologies(this.homes[0]);
+    this.health = new HealthRecord(this.topologies, this.homes);
+    this.#observe();
+  }
+
+  /** The true time, in milliseconds since the Unix epoch. */
+  get nowMs(): number {
+    return this.time.nowMs;
+  }
+
+  /** The current settings, except the storage budget, which may be scaled down. */
+  get settings(): Settings {
+    const read = readSettings({ ...this.deployment.variables, HALO_STORAGE_BYTES_MAX: "" });
+    if (!read.ok) throw new Error(read.problems.join("; "));
+    return read.settings;
+  }
+
+  /** Every object that was ever called. */
+  get objects(): readonly ObjectHost[] {
+    return [...this.deployment.objects.values()];
+  }
+
+  /** Gives a workload its namespace, in a drawn home. Call this before the first visit. */
+  addSpace(namespace: string, settings: Omit<NamespaceSettings, "spareBytesMax"> = {}): Space {
+    const others = JSON.parse(this.deployment.variables.HALO_NAMESPACES ?? "{}");
+    const HALO_NAMESPACES = JSON.stringify({ ...others, [namespace]: settings });
+    if (Object.keys(settings).length > 0) this.deployment.setVariables({ HALO_NAMESPACES });
+    return { namespace, home: this.random.fork(namespace).pick(this.homes) };
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => this.time.after(ms, resolve));
+  }
+
+  /** Runs a handler of the application. Resolves when its invocation has ended, with its work in `waitUntil`. */
+  visit(handler: (visit: Visit) => Promise<unknown>, edge: Edge = this.edges[0]): Promise<void> {
+    const invocation = new Invocation(this.deployment.edge(edge.region, edge.isolate));
+    const visit = new Visit(this, edge, invocation, this.random.fork(`visit ${this.#visits++}`));
+    invocation
+      .run(() => handler(visit))
+      .catch((error) => this.violation("simulation", "handler threw", String(error?.stack ?? error)))
+      .finally(() => invocation.finish());
+    return new Promise((resolve) => {
+      invocation.onEnd = resolve;
+    });
+  }
+
+  /** Sends an operator's request, which is a POST if it has a body. `path` follows `/admin/v1/`. */
+  async admin(home: Region, path: string, body?: object): Promise<{ readonly status: number; readonly text: string }> {
+    const headers = { Authorization: `Bearer ${TOKEN}`, "Content-Type": "application/json", "Halo-Home": home };
+    const init = { method: body === undefined ? "GET" : "POST", headers, body: body && JSON.stringify(body) };
+    const response = await this.deployment.fetch(`${ORIGIN}/admin/v1/${path}`, init, this.homes[0]);
+    const [{ status }, text] = [response, await response.text()];
+    if (body !== undefined || status !== 200)
+      this.note("operator", `${init.method} ${path} ${init.body ?? ""} in ${home}: ${status}`);
+    if (status === 500) this.violation("true errors", "internal error", `${path}: ${text}`);
+    return { status, text };
+  }
+
+  /** Records a disturbance that begins now. Without `lastsMs`, the caller sets its end. */
+  disturb(what: Pick<Disturbance, "kind" | "machines" | "effect">, lastsMs = Number.POSITIVE_INFINITY): Disturbance {
+    const disturbance = { ...what, fromMs: this.nowMs, untilMs: this.nowMs + lastsMs };
+    this.health.disturbances.push(disturbance);
+    return disturbance;
+  }
+
+  count(name: string): void {
+    this.counts[name] = (this.counts[name] ?? 0) + 1;
+  }
+
+  /** Adds a line to the timeline. */
+  note(who: string, text: string): void {
+    this.timeline.note(this.nowMs, who, text);
+  }
+
+  noteCall(call: Call): void {
+    this.count(`call ${call.outcome}`);
+    this.timeline.noteCall(call);
+  }
+
+  /** `kind`: a short name that is the same for all violations of one rule. `call`: the one that shows the violation. */
+  violation(checker: Checker, kind: string, message: string, where: { call?: Call; atMs?: number } = {}): void {
+    const { call } = where;
+    const atMs = where.atMs ?? Math.min(this.nowMs, call?.endMs ?? this.nowMs);
+    const kindsSince = (ms: number) => [...new Set(this.health.during(ms, atMs).map((one) => one.kind))];
+    const [during, after] = [kindsSince(call?.startMs ?? atMs), kindsSince(0)];
+    this.violations.push({ checker, kind, message, atMs, during, after, call });
+  }
+
+  #observe(): void {
+    const { deployment } = this;
+    deployment.onCall = (call) => {
+      this.timeline.noteMessage(this.nowMs, call);
+      for (const observer of this.onCall) observer(call);
+    };
+    deployment.onCommit = (commit) => {
+      const crashPoint = [...this.onCommit].map((observer) => observer(commit)).find(Boolean);
+      const topology = crashPoint === "before" ? undefined : this.topologies.observe(commit, this.nowMs);
+      if (topology !== undefined) this.timeline.noteTopology(this.nowMs, topology);
+      return crashPoint;
+    };
+    deployment.onStart = (name, ms) => {
+      if (ms > QUICK_START_MS) this.disturb({ kind: "slow_start", machines: [name], effect: "delay" }, ms);
+    };
+    deployment.onLog = (line) => {
+      const fields = line.startsWith("{") ? JSON.parse(line) : { event: "uncaught", line };
+      this.log.push({ ...fields, atMs: this.nowMs });
+      this.timeline.noteLog(this.nowMs, fields);
+    };
+  }
+}
+
+/** The losses and delays apply only during the fault `lossy`. */
+function drawNetwork(random: SeededRandom) {
+  return {
+    delayMs: [1, 50] as const,
+    jitterMs: random.pick([0, 1, 5]),
+    lossProbability: random.logarithmic(0.005, 0.15),
+    lossIsNoticedProbability: random.pick([0.5, 0.9, 1]),
+    repeatProbability: random.pick([0, 0.05]),
+    stragglerProbability: random.pick([0, 0.02, 0.1]),
+    stragglerMsMax: random.logarithmic(100, 8_000),
+  };
+}
+
+/** On the free plan, a Worker has too few subrequests to reach Halo over HTTP. */
+function drawEdges(random: SeededRandom, homes: World["homes"], isFree: boolean): World["edges"] {
+  const regions = [...homes, random.pick(REGIONS)];
+  const edge = (region: Region, isolate: number, connection: Edge["connection"]): Edge => {
+    return { region, isolate, connection, machine: edgeMachine(region, isolate) };
+  };
+  const others = Array.from({ length: random.below(4) }, (_, at) =>
+    edge(random.pick(regions), at + 1, drawVariant(random, { embedded: 2, service: 1, http: isFree ? 0 : 2 })),
+  );
+  return [edge(homes[0], 0, "embedded"), ...others];
+}
