@@ -53,13 +53,18 @@ export const INTERLUDES = {
     if (topology === undefined || standbyOf(world) === undefined) return true;
     const shard = random.pick(topology.shards);
     const voters = world.objects.filter(({ name }) => votersOf(topology.cluster, shard).includes(name));
-    if (voters.length !== 1 || !voters.every((voter) => flipBit(voter, random, "segment_"))) return true;
+    const [voter, ...others] = voters;
+    const damage = voter && others.length === 0 ? flipBit(voter, random, "segment_") : undefined;
+    if (damage === undefined) return true;
     const disturbance = world.disturb({ kind: "repair", machines: namesOf(voters), effect: "outage" });
-    world.note("fault", `damage ${namesOf(voters)}`);
+    world.note("fault", `damage ${damage.table} ${namesOf(voters)}`);
+    // An export reads most blocks, and may break off at the damaged one.
+    await world.admin(world.homes[0], "export").catch(() => undefined);
     const { status, text } = await world.admin(world.homes[0], `shards/${shard.shard}/repair`, { accept: "nothing" });
-    // The bit may have been in a page that is no longer used.
+    const isNoticed = world.log.some(({ event, atMs }) => /_damaged/.test(event) && atMs >= disturbance.fromMs);
     if (status === 200) world.count("repair");
-    else if (!text.includes("has an intact replica")) world.violation("convergence", "repair fails", text);
+    else if (isNoticed) world.violation("convergence", "repair fails", text);
+    else damage.undo();
     disturbance.untilMs = world.nowMs;
     return true;
   },

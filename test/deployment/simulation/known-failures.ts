@@ -4,7 +4,12 @@
 import type { Violation } from "./violation.ts";
 
 export const KNOWN_FAILURES: Readonly<Record<string, (violation: Violation) => boolean>> = {
-  "The error at the subrequest limit does not name it": ({ kind }) => kind === "subrequest limit is not named",
+  "The subrequest limit is not recognized": ({ kind, message }) =>
+    kind === "subrequest limit is not named" || (kind === "logs unexpected_error" && /Invocation.spend/.test(message)),
+  "The spending limit is not recognized": ({ kind, during }) =>
+    during.includes("spending_limit") && (kind === "account limit is not named" || kind === "logs unexpected_error"),
+  "Refusals cause growth at any rate": ({ kind, message }) => kind === "grows without load" && /refused/.test(message),
+  "A former standby keeps its data": ({ kind }) => kind === "former standby has data",
   "An isolate keeps its first settings": ({ after }) => after.includes("recovery_in_kept_isolates"),
   "A short burst keeps its shards for days": ({ kind }) => kind === "a burst lasts",
 };

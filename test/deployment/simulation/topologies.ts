@@ -52,5 +52,5 @@ export function votersOf(cluster: string, { shard, replicas, former = [] }: Shar
 
 /** Whether slots are moving, or a removed object has not been wiped yet. */
 export function isChanging({ moves, cancelled, retired, shards }: Topology): boolean {
-  return (moves ?? cancelled ?? retired) !== undefined || shards.some(({ former }) => former !== undefined);
+  return (moves ?? cancelled ?? retired) !== undefined || shards.some(({ former = [] }) => former.length > 0);
 }

@@ -44,6 +44,8 @@ export class World {
   readonly timeline: Timeline;
   /** The objects of incarnations that a recovery has ended. They keep their data. */
   readonly abandoned: ObjectHost[] = [];
+  /** The names of the objects to which a voter has shipped its log as to a standby. */
+  readonly standbys = new Set<string>();
   readonly calls: Call[] = [];
   readonly log: LogEntry[] = [];
   readonly violations: Violation[] = [];
@@ -174,6 +176,7 @@ export class World {
     const { deployment } = this;
     deployment.onCall = (call) => {
       this.timeline.noteMessage(this.nowMs, call);
+      if (Object(call.args[1]).ack === "durable") this.standbys.add(call.to);
       for (const observer of this.onCall) observer(call);
     };
     deployment.onCommit = (commit) => {

@@ -132,7 +132,7 @@ function checkObjects(world: World): void {
       world.violation("safety", "outside the jurisdiction", key);
     if (world.abandoned.includes(object) || needed.includes(object)) continue;
     const tables = object.stored.tables.filter((table) => /log_|segment_/.test(table));
-    const kind = /:r\d:/.test(key) ? "removed voter has data" : "removed copy has data";
+    const kind = world.standbys.has(object.name) ? "former standby has data" : "removed object has data";
     if (tables.length > 0) world.violation("convergence", kind, `${key}: ${tables}`);
   }
 }

@@ -8,7 +8,7 @@ import type { World } from "../world.ts";
 
 type Kinds = readonly Disturbance["kind"][];
 
-const REFUSED_WRITES: Kinds = ["database_full", "quota", "faulty_replica", "account_limit"];
+const REFUSED_WRITES: Kinds = ["database_full", "quota", "faulty_replica", "daily_limit"];
 const DAMAGE: Kinds = ["damage", "lost_copy", "repair"];
 
 /** The disturbances after which each error may be logged. `outage`: during any outage. */
@@ -69,7 +69,7 @@ function checkCall(world: World, call: Call): void {
   if (call.role === "impatient" || failure !== error || failure.name === "HaloBatchError") return;
   // If a limit of the platform is all that is wrong, no call reaches an object, and the error must say why.
   const outages = active.filter(({ effect, machines }) => effect === "outage" && machines.length > 0);
-  if (outages.some(({ kind }) => kind !== "account_limit")) return;
+  if (outages.some(({ kind }) => kind !== "daily_limit" && kind !== "spending_limit")) return;
   const isAtLimit = outages.some(({ fromMs, untilMs }) => fromMs <= startMs && endMs <= untilMs);
   if (call.exhausted === "before" && outages.length === 0 && !/subrequest/i.test(failure.message))
     report("subrequest limit is not named", failure);

@@ -53,15 +53,9 @@ export const NETWORK_FAULTS = {
     world.onCall.add(refuse);
     hold("all", `${share} in ${victim.region}: ${error().message}`, () => world.onCall.delete(refuse));
   },
-  account_limit({ world, random, hold }) {
-    const { objectRequests, duration, spendingLimit } = PLATFORM_ERRORS;
-    const message = world.settings.HALO_PLAN === "free" ? random.pick([objectRequests, duration]) : spendingLimit;
-    const refuse = () => {
-      throw new Error(message);
-    };
-    world.onCall.add(refuse);
-    hold("all", message, () => world.onCall.delete(refuse));
-  },
+  daily_limit: (strike) =>
+    refuseAll(strike, strike.random.pick([PLATFORM_ERRORS.objectRequests, PLATFORM_ERRORS.duration])),
+  spending_limit: (strike) => refuseAll(strike, PLATFORM_ERRORS.spendingLimit),
   /** Between an HTTP client and Halo, requests and responses are lost. */
   lost_replies({ world, random, hold }) {
     const [{ servers }, { host }] = [world.deployment, new URL(ORIGIN)];
@@ -76,6 +70,14 @@ export const NETWORK_FAULTS = {
     hold(edges, "", () => servers.set(host, (request, from) => from.fetch(request)));
   },
 } satisfies Record<string, Fault>;
+
+function refuseAll({ world, hold }: Strike, message: string): void {
+  const refuse = () => {
+    throw new Error(message);
+  };
+  world.onCall.add(refuse);
+  hold("all", message, () => world.onCall.delete(refuse));
+}
 
 /** The machines `inside` count as failed. */
 function cut(

@@ -80,7 +80,7 @@ export const OBJECT_FAULTS = {
   quota: (strike) => refuseWrites(strike, strike.world.objects, "quota"),
   damage(strike) {
     const victim = expendableVoter(strike);
-    const table = victim && flipBit(victim, strike.random, strike.random.pick(["log_", "segment_"]));
+    const table = victim && flipBit(victim, strike.random, strike.random.pick(["log_", "segment_"]))?.table;
     if (victim && table) strike.record([victim.name], "outage", table, FOR_EVER);
   },
   lost_voter: (strike) => erase(strike, expendableVoter(strike), FOR_EVER),
@@ -94,7 +94,7 @@ export const OBJECT_FAULTS = {
     const { world, random, topology } = strike;
     const [copy] = random.shuffled(objectsOf(world, topology).filter(({ name }) => /:r\d{3}:/.test(name)));
     if (copy === undefined || random.chance(0.5)) return erase(strike, copy, FOR_EVER);
-    const table = flipBit(copy, random, "segment_");
+    const table = flipBit(copy, random, "segment_")?.table;
     if (table !== undefined) strike.record([copy.name], "outage", table, FOR_EVER);
   },
 } satisfies Record<string, Fault>;
@@ -151,8 +151,8 @@ function erase({ record }: Strike, object: ObjectHost | undefined, lastsMs: numb
   record([object.name], "outage", "erased", lastsMs);
 }
 
-/** Flips one stored bit in a table whose name has the prefix. Returns that table, or undefined if there is none. */
-export function flipBit(object: ObjectHost, random: SeededRandom, prefix: string): string | undefined {
+/** Flips one stored bit in a table whose name has the prefix. Undefined: there is no such table. */
+export function flipBit(object: ObjectHost, random: SeededRandom, prefix: string) {
   const { sql } = object.disk.observe();
   const rowsOf = (table: string) => sql.exec<{ data: ArrayBuffer }>(`SELECT data FROM ${table} WHERE length(data) > 0`);
   const tables = object.stored.tables.filter((table) => table.startsWith(prefix));
@@ -161,8 +161,10 @@ export function flipBit(object: ObjectHost, random: SeededRandom, prefix: string
   const { table, data } = random.pick(cells);
   const [at, bit] = [random.below(data.byteLength), 1 << random.below(8)];
   const flipped = new Uint8Array(data).map((byte, position) => (position === at ? byte ^ bit : byte));
-  alter(object, (exec) => exec(`UPDATE ${table} SET data = ? WHERE data = ?`, flipped.buffer, data));
-  return table;
+  const replace = (from: ArrayBuffer, to: ArrayBuffer) =>
+    alter(object, (exec) => exec(`UPDATE ${table} SET data = ? WHERE data = ?`, to, from));
+  replace(data, flipped.buffer);
+  return { table, undo: () => object.stored.tables.includes(table) && replace(flipped.buffer, data) };
 }
 
 /** Changes the storage of an object while it is not running, even if that storage refuses writes. */
