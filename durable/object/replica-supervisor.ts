@@ -95,6 +95,8 @@ export class ReplicaSupervisor {
   #open: OpenReplica | undefined;
   /** Whether the object is about to restart. If so, it serves no more requests. */
   #isEnding = false;
+  /** The newest epoch for which a caller has woken this instance. */
+  #announcedEpoch = 0;
   readonly #settings: ObjectSettings;
   readonly #retirement: Retirement;
   readonly #idleExpiry: IdleExpiry;
@@ -300,6 +302,9 @@ export class ReplicaSupervisor {
 
   async topologyChanged(name: string, epoch: number): Promise<void> {
     const replica = await this.#replica(name, epoch);
+    // Race: this replica cannot get that epoch. Each call would make it campaign, and each campaign causes another call.
+    if (epoch > this.#ownership.epoch && epoch <= this.#announcedEpoch) return;
+    this.#announcedEpoch = Math.max(this.#announcedEpoch, epoch);
     replica.topologyChanged();
   }
 

@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import type { TopologyChange } from "../../routing/topology/topology-change.ts";
 import { sweep } from "../support/effort.ts";
 import { withCluster } from "../support/platform/fixture.ts";
+import { callsDuring } from "../support/platform/homes.ts";
 
 const CHANGES: Readonly<Record<string, TopologyChange>> = {
   "a follower is replaced": { kind: "replace_replica", shard: 0, replica: 2, region: "weur" },
@@ -40,3 +41,19 @@ test.for(VARIANTS)("%s, %s", ([, , change, timing]) =>
     for (const key of keys) expect(await halo.get(key)).toBe(key);
   }),
 );
+
+test("race: a replaced voter campaigns, and its peers name an epoch that it cannot get while the Directory is down", () =>
+  withCluster({ HALO_SHARDS: "1", HALO_STANDBY: "off" }, async ({ deployment, halo, operator, time }) => {
+    await halo.set("a", 1);
+    await operator.change({ kind: "replace_replica", shard: 0, replica: 2, region: "weur" });
+    await operator.untilHibernated();
+    const replaced = operator.object("halo:halo:s0:r2:g1");
+    replaced.stop();
+    await operator.change({ kind: "replace_replica", shard: 0, replica: 1, region: "weur" });
+    await operator.untilHibernated();
+    operator.object("halo:halo:directory").stop();
+    replaced.isDown = false;
+    await time.until(replaced.call("topologyChanged", [replaced.name, 2]));
+    await time.pass(60_000);
+    expect(await callsDuring({ deployment, halo, operator, time }, () => time.pass(10_000))).toHaveLength(0);
+  }));
