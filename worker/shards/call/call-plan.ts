@@ -39,6 +39,8 @@ export interface CallContext {
   maybeInstall(topology: unknown): boolean;
   /** Absent: this edge sends no health pings. */
   readonly pings?: Pick<HealthPings, "onRequest"> | undefined;
+  /** Keeps work running after its request has ended. Absent: the host never stops any. */
+  readonly background?: ((work: Promise<unknown>) => void) | undefined;
   /** Whether every call gets a reply. If so, calls in flight have no timeout. */
   readonly alwaysAnswers: boolean;
   /** The given replicas, in the order of the balance policy. */

@@ -29,8 +29,8 @@ const STRAGGLER_FACTOR = 6;
 /** Sends the request to one replica. `isPrimary`: it is the one that counts the read, and sends values of any size. */
 export type SendQuorumRead = (member: GroupMember, isPrimary: boolean) => Promise<QuorumReadReply>;
 
-/** Releases a fill lease that has arrived after the end of the read, unless the caller may use it. */
-export type ReleaseFillLease = (token: number) => void;
+/** Releases a fill lease that has arrived after the end of the read, unless the caller may use it. Never rejects. */
+export type ReleaseFillLease = (token: number) => Promise<unknown>;
 
 export type QuorumOk = Omit<FillOk, "entry"> & Pick<QuorumResult, "items">;
 
@@ -117,10 +117,12 @@ export class QuorumRead {
       this.#context.counts.quorum++;
       this.#pending.set(member, member.health.onCall(nowMs));
       const isTimed = isAwake(member, nowMs);
-      this.#call(member, nowMs, isTimed).catch((error) => {
+      const called = this.#call(member, nowMs, isTimed).catch((error) => {
         this.#outcome.reject(error);
         this.#finish(undefined);
       });
+      // Race: the request ends before a late reply brings a fill lease, which it would then never release.
+      if (this.#release !== undefined) this.#context.background?.(called);
     }
   }
 
@@ -151,7 +153,7 @@ export class QuorumRead {
     }
     // Race: the leader got the request after a hit and a delete, or after the caller's second call and its release.
     // Other callers would wait for this lease until it expires.
-    if (this.#isDone && filled?.fill?.state === "granted") this.#release?.(filled.fill.token);
+    if (this.#isDone && filled?.fill?.state === "granted") await this.#release?.(filled.fill.token);
     if (this.#isDone) return;
     this.#pending.get(member)?.();
     this.#pending.delete(member);

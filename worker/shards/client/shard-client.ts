@@ -184,6 +184,7 @@ function createCallContext(
   return {
     timers,
     times: options,
+    background: health?.background,
     now,
     random,
     counts: deps.counts ?? new CallCounts(),

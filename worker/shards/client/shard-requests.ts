@@ -258,8 +258,8 @@ export class ShardRequests {
     };
     if (isEarly) return ShardCall.run(context, call);
     const query = { keys: [{ slot, key }], counts: "hits", fill: defined({ leaseMs, waitMs, holder, owner }) } as const;
-    const release = (token: number): void =>
-      void result
+    const release = (token: number): Promise<unknown> =>
+      result
         .then((reply) => (isUnused(token, reply) ? this.write({ kind: "release_fill", slot, key, token }) : undefined))
         // If the release fails, the lease ends by itself.
         .catch(() => {});
