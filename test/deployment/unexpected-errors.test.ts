@@ -24,7 +24,7 @@ function takeErrors({ deployment: { log } }: Cluster): Record<string, unknown>[]
 }
 
 function eventOf(fields: object) {
-  const frames = expect.arrayContaining([expect.stringMatching(/\(worker\.js:\d+:\d+\)$/)]);
+  const frames = expect.arrayContaining([expect.stringMatching(/\(\w+\/worker\.js:\d+:\d+\)$/)]);
   return expect.objectContaining({
     event: "unexpected_error",
     version: VERSION,

@@ -17,7 +17,7 @@ type Interlude = (world: World, storm: Storm, random: SeededRandom) => Promise<b
 
 export const INTERLUDES = {
   async hibernation(world, storm, random) {
-    await world.sleep(random.pick([0, 20_000, 40_000]));
+    await world.sleep(random.pick([0, 20_000, 40_000, 200_000]));
     storm.strike();
     return true;
   },

@@ -87,6 +87,8 @@ function resultsOf(reports: readonly RunReport[], reached: ReadonlySet<string>) 
   };
 }
 
+// A replay is often piped into a program that stops reading early.
+process.stdout.on("error", () => process.exit());
 const { seed, runs, json } = flags;
 const isReplay = seed !== undefined && runs === undefined && json === undefined;
 const failures = await (isReplay ? replay(seed) : searchFrom(seed ?? randomInt(1e9), runs ?? 20));

@@ -33,7 +33,7 @@ const DRAWS: Readonly<Record<SettingName, Drawn | string>> = {
   HALO_SIGNING_KEY_PREVIOUS: "See HALO_SIGNING_KEY.",
   HALO_CORS_ORIGINS: among(["https://app.test"]),
   HALO_CLUSTER: fixed(among(["shop", "a-1"])),
-  HALO_SHARDS: among(["1", "2", "3", "1-2", "1-3", "2-3", "1-4"], 1),
+  HALO_SHARDS: among(["1", "2", "1-2", "1-2", "1-3", "2-3", "2-3", "1-4"], 1),
   HALO_REPLICAS: among([...REPLICA_COUNTS, 1, 3, 3, 3], 1),
   HALO_JURISDICTION: fixed(among(JURISDICTIONS, 0.4)),
   HALO_HOME: fixed({ draw: (random) => regions(random, random.pick([1, 1, 1, 1, 2, 2, 3])).join(), share: 1 }),

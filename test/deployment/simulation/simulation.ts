@@ -77,7 +77,13 @@ async function run(world: World, storm: Storm, workloads: readonly Workload[]): 
   for (let round = 0; round < rounds; round++) {
     const ms = random.logarithmic(15_000, 90_000) / rounds;
     await Promise.all([storm.run(ms), runTraffic(world, workloads, ms, (ms * rounds) / VISITS)]);
-    const weights = { hibernation: 8, hour: 3, days: 1, recovery: 2, repair: 2 };
+    const weights = {
+      hibernation: 10,
+      hour: 4,
+      days: 1,
+      recovery: 2,
+      repair: world.settings.HALO_REPLICAS === 1 ? 3 : 0,
+    };
     const interlude = drawVariant<keyof typeof INTERLUDES>(random, weights);
     world.note("interlude", interlude);
     if (!(await INTERLUDES[interlude](world, storm, random))) return;

@@ -132,13 +132,13 @@ function refuseWrites({ hold }: Strike, objects: readonly ObjectHost[], how: key
 }
 
 /** A voter whose data the shard can lose. It is the same one each time, because a shard of three tolerates one. */
-function expendableVoter({ world, home, topology, shard, voters, random }: Strike): ObjectHost | undefined {
+function expendableVoter({ world, home, topology, shard, voters, victim }: Strike): ObjectHost | undefined {
   const placements = world.topologies.all.flatMap((one) => (one.home === home ? one.topology.shards : []));
   if (world.settings.HALO_REPLICAS < 3 || placements.some(({ replicas }) => replicas.length < 3)) return undefined;
   const former = world.health.disturbances
     .flatMap(({ kind, machines }) => (kind === "damage" || kind === "lost_voter" ? machines : []))
     .find((name) => name.startsWith(`halo:${topology.cluster}:s${shard.shard}:`));
-  return former === undefined ? voters[random.below(voters.length)] : voters.find(({ name }) => name === former);
+  return voters.find(({ name }) => name === (former ?? victim.name));
 }
 
 function erase({ record }: Strike, object: ObjectHost | undefined, lastsMs: number): void {

@@ -52,10 +52,12 @@ export const OPERATIONS = {
     record(namesOf(voters), "delay");
     return world.admin(home, "topology", { kind: "replace_replica", shard: shard.shard, replica, region, epoch });
   },
-  resize({ world, random, home, topology: { epoch }, record }) {
+  resize({ world, random, home, topology: { epoch, shards }, record }) {
     const { min, max } = world.settings.HALO_SHARDS;
+    const sizes = Array.from({ length: max - min + 1 }, (_, at) => min + at).filter((size) => size !== shards.length);
+    if (sizes.length === 0) return undefined;
     record([], "delay");
-    return world.admin(home, "topology", { kind: "resize", shards: min + random.below(max - min + 1), epoch });
+    return world.admin(home, "topology", { kind: "resize", shards: random.pick(sizes), epoch });
   },
   cron: ({ world }) => runCron(world),
   background_pause({ world, home, briefMs, record }) {

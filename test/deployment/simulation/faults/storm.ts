@@ -2,6 +2,7 @@
 // at once, no shard would ever be healthy, and most promises would not apply.
 
 import type { SeededRandom } from "../../../simulation/random.ts";
+import type { ObjectHost } from "../../../support/platform/object-host.ts";
 import { drawVariant } from "../draw.ts";
 import { LOAD_SCALE } from "../releases.ts";
 import { votersOf } from "../topologies.ts";
@@ -24,11 +25,12 @@ const FAULTS: Readonly<Record<FaultKind, Fault>> = {
 
 export const FAULT_KINDS = Object.keys(FAULTS) as readonly FaultKind[];
 
-/** How often a kind is drawn. Default: 1. Changes of the topology are frequent, because they meet every feature. */
+/** How often a kind is drawn. Default: 1. */
 const WEIGHTS: Partial<Record<FaultKind, number>> = {
-  resize: 4,
-  scale: 3,
-  replace: 2,
+  route: 2,
+  lost_voter: 2,
+  lost_directory: 2,
+  new_objects_fail: 2,
   faulty_replica: 3,
   crash: 2,
   shard_outage: 2,
@@ -36,17 +38,20 @@ const WEIGHTS: Partial<Record<FaultKind, number>> = {
   early_end: 3,
   lost_replies: 2,
   error_rate: 2,
-  hot_key: 0.5,
 };
 
-/** The share of outages that last until after the next interlude. */
-const LASTING_SHARE = 0.2;
+/** The kinds that change the topology. */
+const CHANGES: readonly FaultKind[] = ["resize", "scale", "replace"];
 
 export class Storm {
   readonly kinds: readonly FaultKind[];
   readonly #world: World;
   readonly #random: SeededRandom;
   readonly #everyMs: number;
+  /** The share of outages that last until after the next interlude. */
+  readonly #lastingShare: number;
+  /** In half of the runs, all faults of a shard hit the same voter, so that the shard keeps its majority. By shard. */
+  readonly #victims: Map<string, ObjectHost> | undefined;
   /** Each ends an outage. */
   readonly #ends = new Set<() => void>();
   readonly #running: Promise<unknown>[] = [];
@@ -56,11 +61,15 @@ export class Storm {
   constructor(world: World, kinds?: readonly FaultKind[]) {
     const random = world.random.fork("storm");
     const weights = Object.fromEntries(FAULT_KINDS.map((kind) => [kind, WEIGHTS[kind] ?? 1]));
-    const drawn = Array.from({ length: random.pick([0, 1, 2, 2, 3, 3, 4, 6]) }, () => drawVariant(random, weights));
+    const drawn = Array.from({ length: random.pick([0, 1, 1, 2, 2, 2, 3, 3, 5]) }, () => drawVariant(random, weights));
+    // A change of the topology meets every feature and every other fault.
+    if (random.chance(0.4)) drawn.push(random.pick(CHANGES));
     this.kinds = kinds ?? ([...new Set(drawn)] as FaultKind[]);
     this.#world = world;
     this.#random = random;
-    this.#everyMs = random.logarithmic(2_000, 15_000);
+    this.#everyMs = random.logarithmic(3_000, 25_000);
+    this.#lastingShare = random.pick([0, 0.2, 0.8]);
+    this.#victims = random.chance(0.5) ? new Map() : undefined;
     const hasLoad = this.kinds.includes("burst") || this.kinds.includes("hot_key");
     limitCapacity(world, hasLoad && world.isScaledDown ? LOAD_SCALE : 1);
     world.onCall.add(({ from, method, args }) => {
@@ -73,18 +82,23 @@ export class Storm {
     const [world, random] = [this.#world, this.#random];
     const gapMs = () => random.exponential(random.chance(0.3) ? 500 : this.#everyMs);
     const endMs = world.nowMs + ms;
-    for (let waitMs = gapMs() / 2; world.nowMs + waitMs < endMs; waitMs = gapMs()) {
+    const others = this.kinds.filter((kind) => !CHANGES.includes(kind));
+    for (let waitMs = random.between(0, ms / 2); world.nowMs + waitMs < endMs; waitMs = gapMs()) {
       await world.sleep(waitMs);
-      this.strike();
+      const kind = this.strike();
+      if (kind === undefined || !CHANGES.includes(kind) || random.chance(0.3)) continue;
+      await world.sleep(random.logarithmic(50, 4_000));
+      this.strike(others);
     }
   }
 
-  /** Injects one fault now. */
-  strike(): void {
-    if (this.kinds.length === 0) return;
-    const kind = this.#random.pick(this.kinds);
+  /** Injects one fault now, and returns its kind. */
+  strike(kinds = this.kinds): FaultKind | undefined {
+    if (kinds.length === 0) return undefined;
+    const kind = this.#random.pick(kinds);
     const strike = this.#strikeOf(kind, this.#random.fork(`strike ${this.#running.length}`));
     this.#running.push(Promise.resolve(strike && FAULTS[kind](strike)));
+    return kind;
   }
 
   /** Ends all outages, and waits for the faults that end by themselves. */
@@ -124,9 +138,13 @@ export class Storm {
         undo();
       };
       this.#ends.add(end);
-      if (!random.chance(LASTING_SHARE)) world.time.after(briefMs, end);
+      if (!random.chance(this.#lastingShare)) world.time.after(briefMs, end);
     };
-    const victim = random.pick(random.pick(groups));
+    let victim = random.pick(random.pick(groups));
+    if (voters.includes(victim)) {
+      victim = voters.find((voter) => voter === this.#victims?.get(`${home} ${shard.shard}`)) ?? victim;
+      this.#victims?.set(`${home} ${shard.shard}`, victim);
+    }
     return { world, random, home, topology, shard, voters, victim, briefMs, record, hold };
   }
 }
