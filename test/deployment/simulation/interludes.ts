@@ -18,7 +18,8 @@ type Interlude = (world: World, storm: Storm, random: SeededRandom) => Promise<b
 export const INTERLUDES = {
   async hibernation(world, storm, random) {
     await world.sleep(random.pick([0, 20_000, 40_000, 200_000]));
-    storm.strike();
+    for (let count = 1 + random.below(3); count > 0; count--) storm.strike();
+    if (random.chance(0.3)) await runCron(world);
     return true;
   },
   /** The outages that last get replicas replaced. */

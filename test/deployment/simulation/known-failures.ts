@@ -8,6 +8,10 @@ export const KNOWN_FAILURES: Readonly<Record<string, (violation: Violation) => b
     kind === "subrequest limit is not named" || (kind === "logs unexpected_error" && /Invocation.spend/.test(message)),
   "The spending limit is not recognized": ({ kind, during }) =>
     during.includes("spending_limit") && (kind === "account limit is not named" || kind === "logs unexpected_error"),
+  "A leader that only the edges cannot reach fails their calls": ({ kind, during }) =>
+    kind === "degraded call fails" && (during.includes("route") || during.includes("clog")),
+  "A source keeps working for a target that is down": ({ kind, during }) =>
+    kind === "moves never rest" && during.some((one) => one !== "slow_start"),
   "Refusals cause growth at any rate": ({ kind, message }) => kind === "grows without load" && /refused/.test(message),
   "A former standby keeps its data": ({ kind }) => kind === "former standby has data",
   "An isolate keeps its first settings": ({ after }) => after.includes("recovery_in_kept_isolates"),

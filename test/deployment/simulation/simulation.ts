@@ -18,7 +18,9 @@ import type { Workload } from "./workloads/workload.ts";
 import { World } from "./world.ts";
 
 /** The mean number of requests in a run. */
-const VISITS = 180;
+const VISITS = 170;
+/** The same for the isolated requests at the end of a round. */
+const TRICKLE_VISITS = 10;
 
 export interface RunOptions {
   /** Replaces the drawn workloads. */
@@ -77,9 +79,12 @@ async function run(world: World, storm: Storm, workloads: readonly Workload[]): 
   for (let round = 0; round < rounds; round++) {
     const ms = random.logarithmic(15_000, 90_000) / rounds;
     await Promise.all([storm.run(ms), runTraffic(world, workloads, ms, (ms * rounds) / VISITS)]);
+    // Quiescent groups serve isolated requests on paths of their own.
+    const everyMs = random.logarithmic(1_500, 20_000);
+    if (random.chance(0.6)) await runTraffic(world, workloads, TRICKLE_VISITS * everyMs, everyMs);
     const weights = {
       hibernation: 10,
-      hour: 4,
+      hour: storm.hasOutages ? 15 : 3,
       days: 1,
       recovery: 2,
       repair: world.settings.HALO_REPLICAS === 1 ? 3 : 0,
@@ -87,6 +92,7 @@ async function run(world: World, storm: Storm, workloads: readonly Workload[]): 
     const interlude = drawVariant<keyof typeof INTERLUDES>(random, weights);
     world.note("interlude", interlude);
     if (!(await INTERLUDES[interlude](world, storm, random))) return;
+    if (random.chance(0.5)) await runTraffic(world, workloads, TRICKLE_VISITS * 100, 100);
     await storm.heal();
     await world.sleep(random.pick([0, AFTERMATH_MS + 1]));
     await audit();

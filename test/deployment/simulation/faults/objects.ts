@@ -1,5 +1,6 @@
 // Faults of objects and their storage.
 
+import { PROBE_INTERVAL_MS } from "../../../../durable/persistence/space-reserve.ts";
 import { PLATFORM_ERRORS } from "../../../../tools/platform/profiles.ts";
 import { connectionLost } from "../../../simulation/call-errors.ts";
 import type { SeededRandom } from "../../../simulation/random.ts";
@@ -120,13 +121,21 @@ function makeFaulty({ victim, hold }: Strike, fault: ReplicaFault): void {
   });
 }
 
-function refuseWrites({ hold }: Strike, objects: readonly ObjectHost[], how: keyof typeof REFUSALS): void {
+function refuseWrites(
+  { world, voters, hold }: Strike,
+  objects: readonly ObjectHost[],
+  how: keyof typeof REFUSALS,
+): void {
   const [statements, message] = REFUSALS[how];
   const refuse = (query: string) => {
     if (statements.test(query)) throw new Error(message);
   };
   for (const { disk } of objects) disk.onStatement = refuse;
-  hold(how === "quota" ? "all" : namesOf(objects), `storage: ${how}`, () => {
+  // One full voter stops the writes of its shard, as in etcd. It finds out only later that it has space again.
+  const isFull = message === PLATFORM_ERRORS.databaseFull;
+  const machines = namesOf(isFull && objects.some((object) => voters.includes(object)) ? voters : objects);
+  hold(how === "quota" ? "all" : machines, `(${how}${objects.length === 1 ? `: ${namesOf(objects)}` : ""})`, () => {
+    if (isFull) world.disturb({ kind: "database_full", machines, effect: "outage" }, PROBE_INTERVAL_MS);
     for (const { disk } of objects) if (disk.onStatement === refuse) disk.onStatement = () => {};
   });
 }

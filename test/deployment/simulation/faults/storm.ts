@@ -77,6 +77,10 @@ export class Storm {
     });
   }
 
+  get hasOutages(): boolean {
+    return this.#ends.size > 0;
+  }
+
   /** Injects faults for `ms`. Some follow each other closely, so that one meets the effects of another. */
   async run(ms: number): Promise<void> {
     const [world, random] = [this.#world, this.#random];
