@@ -16,6 +16,12 @@ export const KNOWN_FAILURES: Readonly<Record<string, (violation: Violation) => b
   "A former standby keeps its data": ({ kind }) => kind === "former standby has data",
   "An isolate keeps its first settings": ({ after }) => after.includes("recovery_in_kept_isolates"),
   "A short burst keeps its shards for days": ({ kind }) => kind === "a burst lasts",
+  "An isolate keeps its first tokens": ({ kind }) => kind === "replaced tokens apply",
+  "The Workers of a zone share near cache entries": ({ kind }) => kind === "weak read has a neighbour's value",
+  "A new isolate calls the Cache API for each parallel read": ({ kind }) => kind === "reads use up the subrequests",
+  "The console's event stream uses up the free plan": ({ kind }) => kind === "watching is expensive",
+  "The status omits the last entry after hibernation": ({ kind }) => kind === "wrong key count after hibernation",
+  "Versions start again after a restore": ({ kind }) => kind === "version falls in a new cluster",
 };
 
 export function knownFailureOf(violation: Violation): string | undefined {

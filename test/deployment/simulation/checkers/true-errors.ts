@@ -12,7 +12,9 @@ const REFUSED_WRITES: Kinds = ["database_full", "quota", "faulty_replica", "dail
 const DAMAGE: Kinds = ["damage", "lost_copy", "repair"];
 
 /** The disturbances after which each error may be logged. `outage`: during any outage. */
-const CAUSES: Readonly<Record<LogEventName<"error"> | "unsupported_message" | "uncaught", Kinds | "outage">> = {
+const CAUSES: Readonly<
+  Record<LogEventName<"error"> | "unsupported_message" | "uncaught", Kinds | "outage" | undefined>
+> = {
   uncaught: [],
   // Storage that throws an unknown error.
   unexpected_error: ["faulty_replica"],
@@ -32,7 +34,8 @@ const CAUSES: Readonly<Record<LogEventName<"error"> | "unsupported_message" | "u
   replacement_refused: "outage",
   recovery_blocked: "outage",
   kv_backfill_missing: [],
-  kv_writes_missed: [],
+  // It needs no fault, because overlapping writes of a migration cause it too.
+  kv_writes_missed: undefined,
   crashed: [],
   failed: [],
 };

@@ -1,8 +1,20 @@
 // All workloads. Each run draws a few of them.
 
+import { access } from "./access.ts";
+import { backups } from "./backups.ts";
+import { kv } from "./kv.ts";
+import { migration } from "./migration.ts";
+import { monitoring } from "./monitoring.ts";
+import { neighbour } from "./neighbour.ts";
 import { registers } from "./registers.ts";
 import type { WorkloadFactory } from "./workload.ts";
 
 export const WORKLOADS: Readonly<Record<string, WorkloadFactory>> = {
   registers,
+  kv,
+  migration,
+  backups,
+  access,
+  neighbour,
+  monitoring,
 };
