@@ -260,3 +260,13 @@ describe.each(sweep(["rowsWritten", "databaseFull"] as const))(
       }));
   },
 );
+
+test("race: a shard that is removed during a health check is not reported as faulty", () =>
+  withCluster({ HALO_SHARDS: "1-2", HALO_STANDBY: "off" }, async ({ deployment, operator, time }) => {
+    await operator.change({ kind: "resize", shards: 2 });
+    await operator.publish({ kind: "resize", shards: 1 });
+    deployment.onCall = ({ method }) => method === "health" && time.pass(8_000);
+    await deployment.cron();
+    expect((await operator.published()).shards).toHaveLength(1);
+    expect(deployment.log.filter((line) => /replica_faulty|shard_cannot_commit/.test(line))).toEqual([]);
+  }));

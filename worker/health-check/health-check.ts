@@ -129,10 +129,11 @@ async function examineShards(
       const { fault } = last?.faulty.find((before) => before.name === name) ?? {};
       return testsAllWrites || isStorageFault(fault) || activityOf(shard, answers) !== sum;
     });
-  const statuses: Examination[] = [];
+  const examinations: Examination[] = [];
   for (let at = 0; at < chosen.length; at += SHARDS_AT_ONCE) {
-    statuses.push(...(await Promise.all(chosen.slice(at, at + SHARDS_AT_ONCE).map(examineShard))));
+    examinations.push(...(await Promise.all(chosen.slice(at, at + SHARDS_AT_ONCE).map(examineShard))));
   }
+  const statuses = await withoutRemoved(ports, view.topology, examinations);
   const nowMs = ports.now();
   // For shards that this health check does not ask, the findings of earlier health checks remain valid.
   const isKept = ({ shard }: { readonly shard: number }) =>
@@ -157,6 +158,13 @@ async function examineShards(
     ]),
   };
   return { found, statuses };
+}
+
+/** Race: a resize removes a shard during its examination. Its replicas then forget each other, and look faulty. */
+async function withoutRemoved(ports: HealthCheckPorts, before: Topology, examinations: readonly Examination[]) {
+  if (!isResizing(before) || examinations.flatMap(underReplicated).length === 0) return examinations;
+  const current = new TopologyView(await ports.topology().catch(() => before));
+  return examinations.filter(({ shard }) => current.shard(shard.shard) !== undefined);
 }
 
 function hasOpenTransactions({ answers }: ShardStatuses): boolean {
