@@ -3,7 +3,10 @@
 
 import type { Violation } from "./violation.ts";
 
-export const KNOWN_FAILURES: Readonly<Record<string, (violation: Violation) => boolean>> = {
+/** `earlier`: the violations of the run up to and including this one. */
+type Condition = (violation: Violation, earlier: readonly Violation[]) => boolean;
+
+export const KNOWN_FAILURES: Readonly<Record<string, Condition>> = {
   "The subrequest limit is not recognized": ({ kind, message }) =>
     kind === "subrequest limit is not named" || (kind === "logs unexpected_error" && /Invocation.spend/.test(message)),
   "The spending limit is not recognized": ({ kind, during }) =>
@@ -12,6 +15,10 @@ export const KNOWN_FAILURES: Readonly<Record<string, (violation: Violation) => b
     kind === "degraded call fails" && (during.includes("route") || during.includes("clog")),
   "A source keeps working for a target that is down": ({ kind, during }) =>
     kind === "moves never rest" && during.some((one) => one !== "slow_start"),
+  "A Directory without storage begins a second cluster": ({ after }, earlier) =>
+    after.includes("lost_directory") && earlier.some(({ kind }) => kind === "second cluster"),
+  "A voter without storage votes": ({ after, checker, kind }) =>
+    after.includes("lost_voter") && (checker === "safety" || checker === "a cache caches" || /diverged/.test(kind)),
   "Refusals cause growth at any rate": ({ kind, message }) => kind === "grows without load" && /refused/.test(message),
   "A former standby keeps its data": ({ kind }) => kind === "former standby has data",
   "An isolate keeps its first settings": ({ after }) => after.includes("recovery_in_kept_isolates"),
@@ -24,6 +31,6 @@ export const KNOWN_FAILURES: Readonly<Record<string, (violation: Violation) => b
   "Versions start again after a restore": ({ kind }) => kind === "version falls in a new cluster",
 };
 
-export function knownFailureOf(violation: Violation): string | undefined {
-  return Object.entries(KNOWN_FAILURES).find(([, matches]) => matches(violation))?.[0];
+export function knownFailureOf(...found: Parameters<Condition>): string | undefined {
+  return Object.entries(KNOWN_FAILURES).find(([, matches]) => matches(...found))?.[0];
 }

@@ -132,7 +132,7 @@ function reportOf(world: World): Omit<RunReport, "seed" | "description"> {
   const { timeline, counts } = world;
   for (const { event } of world.log) world.count(`event ${event}`);
   const violations = world.violations.toSorted((left, right) => left.atMs - right.atMs);
-  const byName = Map.groupBy(violations, knownFailureOf);
+  const byName = Map.groupBy(violations, (one, at) => knownFailureOf(one, violations.slice(0, at + 1)));
   const byKind = Map.groupBy(byName.get(undefined) ?? [], ({ checker, kind }) => `${checker}: ${kind}`);
   const failures = [...byKind].map(([kind, all]) => {
     const first = all[0] as Violation;

@@ -2,6 +2,8 @@
 
 import type { Region } from "../../../routing/regions/region.ts";
 import { REGIONS } from "../../../routing/regions/region.ts";
+import { incarnationStartOf } from "../../../routing/topology/incarnation.ts";
+import type { Topology } from "../../../routing/topology/topology.ts";
 import type { NamespaceSettings } from "../../../settings/namespace-settings.ts";
 import { readSettings, type Settings } from "../../../settings/read.ts";
 import { profileNamed } from "../../../tools/platform/profiles.ts";
@@ -172,6 +174,14 @@ export class World {
     this.violations.push({ checker, kind, message, atMs, during, after, call });
   }
 
+  #noteTopology(topology: Topology): void {
+    const { cluster, epoch } = topology;
+    this.timeline.noteTopology(this.nowMs, topology);
+    const hadLater = this.topologies.all.some((one) => one.topology.cluster === cluster && one.topology.epoch > epoch);
+    if (hadLater && epoch === incarnationStartOf(epoch))
+      this.violation("safety", "second cluster", `${cluster} begins again with epoch ${epoch}`);
+  }
+
   #observe(): void {
     const { deployment } = this;
     deployment.onCall = (call) => {
@@ -182,7 +192,7 @@ export class World {
     deployment.onCommit = (commit) => {
       const crashPoint = [...this.onCommit].map((observer) => observer(commit)).find(Boolean);
       const topology = crashPoint === "before" ? undefined : this.topologies.observe(commit, this.nowMs);
-      if (topology !== undefined) this.timeline.noteTopology(this.nowMs, topology);
+      if (topology !== undefined) this.#noteTopology(topology);
       return crashPoint;
     };
     deployment.onStart = (name, ms) => {

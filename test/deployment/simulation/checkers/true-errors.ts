@@ -45,9 +45,6 @@ export const EVENT_NAMES = Object.values({ ...LOG_EVENTS, Container: {} }).flatM
 
 export function checkErrors(world: World): void {
   for (const call of world.calls) checkCall(world, call);
-  const [, again] = world.log.filter(({ event }) => event === "cluster_started");
-  if (again !== undefined)
-    world.violation("safety", "second cluster", "an empty cluster starts again", { atMs: again.atMs });
   for (const { atMs, ...entry } of world.log) {
     const causes: Kinds | "outage" | undefined = Reflect.get(CAUSES, entry.event);
     if (causes === undefined) continue;

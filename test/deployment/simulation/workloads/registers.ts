@@ -14,12 +14,15 @@ import type { Workload } from "./workload.ts";
 
 type Intent = Pick<ClientOperation, "op" | "key" | "value" | "expected" | "level" | "bound_ms">;
 
+/** Each write without an outcome doubles the search for a linearization. A key with this many gives way to a new one. */
+const OPEN_WRITES_MAX = 6;
+
 export const registers = (world: World, random: SeededRandom): Workload => new Registers(world, random);
 
 class Registers implements Workload {
   readonly #world: World;
   readonly #space: Space;
-  readonly #keys: readonly string[];
+  readonly #keys: string[];
   readonly #weights: Readonly<Record<ClientOperation["op"], number>>;
   readonly #history: { readonly intent: Intent; readonly call: Call<string | null> }[] = [];
   readonly #startMs: number;
@@ -35,7 +38,7 @@ class Registers implements Workload {
 
   async step(visit: Visit): Promise<unknown> {
     const { random } = visit;
-    const [op, key] = [drawVariant(random, this.#weights), random.pick(this.#keys)];
+    const [op, key] = [drawVariant(random, this.#weights), this.#drawKey(random)];
     if (op === "read") return this.#read(visit, key, drawConsistency(random));
     const read = op === "cas" ? await this.#read(visit, key, "strong") : undefined;
     if (read !== undefined && read.value === undefined) return undefined;
@@ -54,7 +57,8 @@ class Registers implements Workload {
   }
 
   async audit(visit: Visit): Promise<void> {
-    await Promise.all(this.#keys.map((key) => this.#read(visit, key, "strong")));
+    const keys = new Set(this.#history.map(({ intent }) => intent.key));
+    await Promise.all([...keys].map((key) => this.#read(visit, key, "strong")));
   }
 
   judge(): void {
@@ -66,6 +70,13 @@ class Registers implements Workload {
       const lines = [message, ...evidence.slice(-4)];
       this.#world.violation("safety", checker, lines.join("\n"), { call });
     }
+  }
+
+  #drawKey(random: SeededRandom): string {
+    const at = random.below(this.#keys.length);
+    const writes = this.#history.filter(({ intent }) => intent.key === this.#keys[at] && intent.op !== "read");
+    if (writes.filter(({ call }) => call.outcome === "unknown").length >= OPEN_WRITES_MAX) this.#keys[at] += "'";
+    return this.#keys[at] as string;
   }
 
   /** The value is undefined if the read has failed. */
