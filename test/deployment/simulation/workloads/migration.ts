@@ -55,10 +55,12 @@ class Migration implements Workload {
     for (let stages = random.pick([1, 1, 1, 2, 3]); stages > 0; stages--) await this.#completeStage();
   }
 
-  step(visit: Visit): Promise<unknown> {
+  async step(visit: Visit): Promise<unknown> {
     const { random } = visit;
     if (this.#operator.isReady && random.chance(0.4)) return this.#operator.step(visit);
-    const kind = drawVariant(random, { read: 12, put: 2, delete: 1 });
+    // A call of a migration makes many calls of Halo, so some requests make none.
+    if (random.chance(0.35)) return undefined;
+    const kind = drawVariant(random, { read: 9, put: 2, delete: 1 });
     if (kind === "read") return this.#read(visit, random.shuffled(KEYS).slice(0, random.pick([1, 1, 1, 3])));
     // The last keys change rarely, so that only the jobs move them.
     return this.#write(visit, KEYS[Math.floor(KEYS.length * random.next() ** 2.5)] as string, kind);
