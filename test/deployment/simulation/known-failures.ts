@@ -29,6 +29,11 @@ export const KNOWN_FAILURES: Readonly<Record<string, Condition>> = {
   "The console's event stream uses up the free plan": ({ kind }) => kind === "watching is expensive",
   "The status omits the last entry after hibernation": ({ kind }) => kind === "wrong key count after hibernation",
   "Versions start again after a restore": ({ kind }) => kind === "version falls in a new cluster",
+  "A filled cache never shrinks": ({ kind, message }) => kind === "does not shrink" && /with a cache/.test(message),
+  "A quota depends on the number of shards": ({ kind }) => kind === "quota depends on the shards",
+  "An expired value exists for writes": ({ kind }) => kind === "stale window affects a write",
+  "A purge through `near` covers one home": ({ kind, message }) =>
+    kind === "purge skips a home" && message.endsWith("(near)"),
 };
 
 export function knownFailureOf(...found: Parameters<Condition>): string | undefined {

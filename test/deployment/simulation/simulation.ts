@@ -51,8 +51,10 @@ export async function simulateDeployment(seed: number, options: RunOptions = {})
   const world = new World(seed, time, options.onLine);
   try {
     const random = world.random.fork("workloads");
-    const names = options.workloads ?? random.shuffled(Object.keys(WORKLOADS)).slice(0, 1 + random.below(3));
-    const workloads = names.flatMap((name) => WORKLOADS[name]?.(world, random.fork(name)) ?? []);
+    const drawn = random.shuffled(Object.keys(WORKLOADS)).slice(0, 1 + random.below(3));
+    // A small storage budget would evict the data of other workloads.
+    const names = options.workloads ?? (drawn[0] === "capacity" ? ["capacity"] : drawn);
+    const workloads = names.flatMap((name) => WORKLOADS[name]?.(world, random.fork(name), names.length === 1) ?? []);
     const storm = new Storm(world, options.faults);
     const description = describe(world, names, storm);
     await time

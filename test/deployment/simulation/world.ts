@@ -60,6 +60,8 @@ export class World {
   readonly onVisit = new Set<(visit: Visit) => void>();
   /** Each is called at the end of the run, for example to close another deployment. */
   readonly onClose = new Set<() => void>();
+  /** What a workload stores in a lowered storage budget. Undefined: the budget is ample. */
+  filledWith: "a cache" | "unevictable data" | undefined;
   #visits = 0;
 
   constructor(seed: number, time: VirtualTime, onLine?: (line: string) => void) {

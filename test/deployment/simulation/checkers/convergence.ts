@@ -77,7 +77,7 @@ function shapeProblem(world: World): string | undefined {
   for (const [home, topology] of topologiesOf(world)) {
     const { shards, moves, cancelled } = topology;
     if (isChanging(topology)) return `${home} has ${(moves ?? cancelled) ? "slots to move" : "objects to wipe"}`;
-    const max = hasGrownForData(world) ? shards.length : range.max;
+    const max = needsShardsForData(world) ? shards.length : range.max;
     if (shards.length < range.min || shards.length > max) return `${home} has ${shards.length} shards`;
     if (shards.some(({ replicas }) => replicas.length !== HALO_REPLICAS)) return `${home} ignores HALO_REPLICAS`;
   }
@@ -97,7 +97,8 @@ async function replicationProblem(world: World): Promise<string | undefined> {
 /** Lets days pass after `settle`. The cron trigger runs only twice a day, which is enough for the autopilot. */
 export async function checkRest(world: World): Promise<boolean> {
   const { min } = world.settings.HALO_SHARDS;
-  const tooLarge = () => topologiesOf(world).find(([, { shards }]) => shards.length > min && !hasGrownForData(world));
+  const tooLarge = () =>
+    topologiesOf(world).find(([, { shards }]) => shards.length > min && !needsShardsForData(world));
   const wasResized = world.health.disturbances.some(({ kind }) => /resize|scale|edit|kept|rollout|recov/.test(kind));
   const endMs = world.nowMs + THRESHOLDS.memoryMs + 4 * THRESHOLDS.shrinkEveryMs;
   for (let run = 1; tooLarge() !== undefined && world.nowMs < endMs; run++) {
@@ -108,7 +109,12 @@ export async function checkRest(world: World): Promise<boolean> {
     if (run === 2 && !wasResized && tooLarge() !== undefined)
       world.violation("convergence", "a burst lasts", `${tooLarge()?.[0]} keeps its shards a day after a short load`);
   }
-  if (tooLarge() !== undefined) world.violation("convergence", "does not shrink", `${tooLarge()?.[0]} stays large`);
+  if (tooLarge() !== undefined)
+    world.violation(
+      "convergence",
+      "does not shrink",
+      `${tooLarge()?.[0]} stays large with ${world.filledWith ?? "little data"}`,
+    );
   // Read replicas end after a day without reads.
   if (!(await idle(world, 50 * HOUR_MS))) return false;
   const { calls, rows } = await activityIn(world, HOUR_MS);
@@ -147,7 +153,8 @@ export function checkGrowth(world: World): void {
   }
 }
 
-function hasGrownForData({ log }: World): boolean {
+function needsShardsForData({ log, filledWith }: World): boolean {
+  if (filledWith === "unevictable data") return true;
   return log.some(({ event, reason }) => event === "autopilot_decision" && /cannot be evicted/.test(`${reason}`));
 }
 

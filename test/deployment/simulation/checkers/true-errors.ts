@@ -68,7 +68,8 @@ function checkCall(world: World, call: Call): void {
   if (failure === undefined) return;
   const active = world.health.during(startMs, endMs);
   const isFull = world.health.during(0, endMs).some(({ kind }) => REFUSED_WRITES.includes(kind));
-  if (failure.name === "HaloFullError" && !isFull) report("full without a limit", failure);
+  if (failure.name === "HaloFullError" && !isFull && world.filledWith !== "unevictable data")
+    report("full without a limit", failure);
   if (call.role === "impatient" || failure !== error || failure.name === "HaloBatchError") return;
   // If a limit of the platform is all that is wrong, no call reaches an object, and the error must say why.
   const outages = active.filter(({ effect, machines }) => effect === "outage" && machines.length > 0);

@@ -6,7 +6,10 @@ import { kv } from "./kv.ts";
 import { migration } from "./migration.ts";
 import { monitoring } from "./monitoring.ts";
 import { neighbour } from "./neighbour.ts";
+import { capacity } from "./capacity.ts";
 import { registers } from "./registers.ts";
+import { transactions } from "./transactions.ts";
+import { counters, values } from "./values.ts";
 import type { WorkloadFactory } from "./workload.ts";
 
 export const WORKLOADS: Readonly<Record<string, WorkloadFactory>> = {
@@ -17,4 +20,8 @@ export const WORKLOADS: Readonly<Record<string, WorkloadFactory>> = {
   access,
   neighbour,
   monitoring,
+  values,
+  counters,
+  transactions,
+  capacity,
 };

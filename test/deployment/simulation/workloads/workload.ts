@@ -16,4 +16,4 @@ export interface Workload {
 }
 
 /** Called before the deployment has started, so it may set variables. */
-export type WorkloadFactory = (world: World, random: SeededRandom) => Workload;
+export type WorkloadFactory = (world: World, random: SeededRandom, isAlone: boolean) => Workload;

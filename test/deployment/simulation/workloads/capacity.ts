@@ -1,0 +1,149 @@
+// Fills two namespaces to a drawn share of their limits, and then replaces their values. Each key is written once.
+// If it runs alone, it may also lower the storage budget. capacity/ledger.ts has the rules.
+
+import { ANONYMOUS_SHARE } from "../../../../common/keys/budget.ts";
+import type { SeededRandom } from "../../../simulation/random.ts";
+import type { CallSpec } from "../call.ts";
+import { drawOptions, drawVariant } from "../draw.ts";
+import type { Visit } from "../visit.ts";
+import type { World } from "../world.ts";
+import { bytesOf, type Item, Ledger, type Tenant } from "./capacity/ledger.ts";
+import type { Workload } from "./workload.ts";
+
+const SMALL_BUDGET_BYTES = 2 ** 19;
+const UNLIMITED = Number.POSITIVE_INFINITY;
+
+export const capacity = (world: World, random: SeededRandom, isAlone: boolean): Workload =>
+  new Capacity(world, random, isAlone);
+
+class Capacity implements Workload {
+  readonly #world: World;
+  readonly #tenants: readonly Tenant[];
+  readonly #ledger: Ledger;
+
+  constructor(world: World, random: SeededRandom, isAlone: boolean) {
+    const budgetBytes = isAlone && world.isScaledDown && random.chance(0.8) ? SMALL_BUDGET_BYTES : UNLIMITED;
+    const home = random.pick(world.homes);
+    this.#world = world;
+    this.#tenants = ["first", "second"].map((name) =>
+      drawTenant(world, random, { namespace: name, home }, budgetBytes),
+    );
+    this.#ledger = new Ledger(world, home, budgetBytes);
+    if (budgetBytes === UNLIMITED) return;
+    world.deployment.setVariables({ HALO_STORAGE_BYTES_MAX: `${budgetBytes}` });
+    const kept = this.#tenants.reduce((sum, one) => sum + (one.evictsForBudget ? 0 : one.targetBytes), 0);
+    world.filledWith = kept > budgetBytes / 2 ? "unevictable data" : "a cache";
+  }
+
+  async setUp(visit: Visit): Promise<void> {
+    for (const tenant of this.#tenants) {
+      for (let left = 12; left > 0 && this.#hasSpace(tenant); left--) await this.#put(visit, tenant);
+    }
+  }
+
+  step(visit: Visit): Promise<unknown> {
+    const { random } = visit;
+    const tenant = random.pick(this.#tenants);
+    if (random.chance(0.1)) return this.#scan(visit, tenant);
+    const stored = this.#ledger.items.filter(
+      (one) => one.tenant === tenant && one.put.outcome === "ok" && !one.removal,
+    );
+    if (stored.length === 0 || (this.#hasSpace(tenant) && random.chance(0.7))) return this.#put(visit, tenant);
+    const [item, { space }] = [random.pick(stored), tenant];
+    const [{ key }, halo] = [item, visit.client(space)];
+    if (random.chance(0.25)) {
+      const spec: CallSpec = { label: `delete ${key}`, space, needs: [key], kind: "write" };
+      return visit.call(
+        spec,
+        () => halo.delete(key),
+        (removal) => Object.assign(item, { removal }),
+      );
+    }
+    const send = async () =>
+      (await halo.get(key, visit.app.text, { consistency: "strong" })) === textOf(item) ? [key] : [];
+    return visit.call({ label: `get ${key}`, space, needs: [key], kind: "read" }, send, (call) =>
+      this.#ledger.reads.push({ call, tenant, key }),
+    );
+  }
+
+  async audit(visit: Visit): Promise<void> {
+    for (const tenant of this.#tenants) await this.#scan(visit, tenant);
+  }
+
+  judge(): void {
+    this.#ledger.judge();
+  }
+
+  /** A refused value counts too, so that a full namespace is not flooded with retries. */
+  #hasSpace(tenant: Tenant): boolean {
+    const sent = this.#ledger.items.filter((one) => one.tenant === tenant && one.size <= tenant.maxValueBytes);
+    return bytesOf(sent.filter(({ removal }) => removal?.outcome !== "ok")) < tenant.targetBytes;
+  }
+
+  #put(visit: Visit, tenant: Tenant): Promise<unknown> {
+    const { random, app } = visit;
+    const { space, valueBytes, taggedShare } = tenant;
+    const key = `${random.chance(taggedShare) ? "{t}" : ""}k${this.#ledger.items.length}`;
+    const size = random.orBoundary(Math.ceil(valueBytes * random.between(0.3, 1)), [valueBytes, valueBytes + 1]);
+    const [halo, value] = [visit.client(space), textOf({ key, size })];
+    const methods = {
+      set: () => halo.set(key, value, app.text),
+      append: () => halo.append(key, value),
+      transaction: () => halo.transaction((tx) => tx.set(key, value, app.text)),
+      async batch() {
+        const [result] = await halo.batch([app.op.set(key, value, app.text)]);
+        if (!result.ok) throw result.error;
+      },
+    };
+    const method = drawVariant(random, { set: 3, append: 1, transaction: 1, batch: 1 });
+    const expects = ["HaloFullError", ...(size > tenant.maxValueBytes ? ["HaloInvalidRequestError"] : [])];
+    const label = `${method} ${key} (${size} bytes)`;
+    const shardsMax = this.#world.settings.HALO_SHARDS.max;
+    // Only the ledger knows whether the call was entitled to succeed.
+    const spec: CallSpec = { label, space, needs: [key], kind: "write", role: "impatient", expects };
+    return visit.call<unknown>(spec, methods[method], (put) =>
+      this.#ledger.items.push({ tenant, key, size, put, shardsMax }),
+    );
+  }
+
+  #scan(visit: Visit, tenant: Tenant): Promise<unknown> {
+    const { space } = tenant;
+    const send = async () => {
+      const keys: string[] = [];
+      for await (const { key } of visit.client(space).scan({ consistency: "strong" })) keys.push(key);
+      return keys;
+    };
+    return visit.call({ label: "scan", space, needs: "home", kind: "read" }, send, (call) =>
+      this.#ledger.reads.push({ call, tenant }),
+    );
+  }
+}
+
+function drawTenant(
+  world: World,
+  random: SeededRandom,
+  { namespace: name, home }: Tenant["space"],
+  budgetBytes: number,
+): Tenant {
+  const kind = drawVariant(random, { capacity: 2, anon: 1, kv: 1 });
+  const quotaBytes = budgetBytes === UNLIMITED || random.chance(0.25) ? random.pick([40_000, 100_000]) : undefined;
+  const limitBytes = quotaBytes ?? (kind === "anon" ? budgetBytes * ANONYMOUS_SHARE : UNLIMITED);
+  const fullBytes = Math.min(limitBytes, budgetBytes);
+  const valueBytes = Math.round(fullBytes * random.pick([0.04, 0.08, 0.15]));
+  const table = { evict: [true, false], maxValueBytes: [valueBytes] };
+  const settings = drawOptions<{ evict: boolean; maxValueBytes: number }>(random, table, 0.4);
+  const { namespace } = world.addSpace(`${kind}.${name}`, { ...settings, ...(quotaBytes && { quotaBytes }) });
+  return {
+    space: { namespace, home },
+    limitBytes,
+    hasQuota: quotaBytes !== undefined,
+    maxValueBytes: settings.maxValueBytes ?? UNLIMITED,
+    evictsForQuota: settings.evict ?? kind !== "kv",
+    evictsForBudget: settings.evict ?? kind === "capacity",
+    targetBytes: fullBytes * random.pick([0.25, 0.55, 0.55, 1.1, 2]),
+    valueBytes,
+    taggedShare: random.pick([0, 0, 0.3, 1]),
+  };
+}
+
+const textOf = ({ key, size }: Pick<Item, "key" | "size">) => "".padEnd(size, key);

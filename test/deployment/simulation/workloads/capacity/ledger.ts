@@ -1,0 +1,189 @@
+// Judges what a cluster has stored, evicted and refused. Within its limits, nothing is evicted or refused, whatever the
+// number of shards. Beyond them, the limits hold, a cache still accepts writes, and unevictable data causes growth.
+
+import { storedKey } from "../../../../../common/keys/keyspace.ts";
+import type { Region } from "../../../../../routing/regions/region.ts";
+import { slotOf } from "../../../../../routing/slots.ts";
+import type { Topology } from "../../../../../routing/topology/topology.ts";
+import { type Call, type Space, settledMs } from "../../call.ts";
+import type { World } from "../../world.ts";
+
+export interface Tenant {
+  readonly space: Space;
+  /** Its quota, or its share of the budget if it is anonymous. Infinite: it has neither. */
+  readonly limitBytes: number;
+  readonly hasQuota: boolean;
+  readonly maxValueBytes: number;
+  readonly evictsForQuota: boolean;
+  readonly evictsForBudget: boolean;
+  /** How much the workload tries to store, and the size of its largest values. */
+  readonly targetBytes: number;
+  readonly valueBytes: number;
+  /** The share of its keys that have one hash tag. */
+  readonly taggedShare: number;
+}
+
+export interface Item {
+  readonly tenant: Tenant;
+  readonly key: string;
+  readonly size: number;
+  readonly put: Call;
+  readonly removal?: Call;
+  /** The maximum of HALO_SHARDS at the time of the write. */
+  readonly shardsMax: number;
+}
+
+/** A read of one key, or else a scan. Its value lists the keys that it has found. */
+interface Read {
+  readonly call: Call<readonly string[]>;
+  readonly tenant: Tenant;
+  readonly key?: string;
+}
+
+/** The limits that a write may have reached. `share`: its shard's part of the quota, or any part after a resize. */
+type Pressure = Readonly<Record<"quota" | "share" | "budget", boolean>>;
+
+/** The share of a limit that is certain to be usable. Idempotency records take an eighth, and eviction starts early. */
+const USABLE_SHARE = 0.8;
+/** Upper bound of what a row counts besides its value. */
+const ROW_BYTES = 170;
+const GROWTH_MS = 90_000;
+
+export const bytesOf = (items: readonly Item[]) => items.reduce((sum, { size }) => sum + size + ROW_BYTES, 0);
+
+export class Ledger {
+  readonly items: Item[] = [];
+  readonly reads: Read[] = [];
+  readonly #world: World;
+  readonly #home: Region;
+  readonly #budgetBytes: number;
+  readonly #pressures = new Map<Item, Pressure>();
+
+  constructor(world: World, home: Region, budgetBytes: number) {
+    this.#world = world;
+    this.#home = home;
+    this.#budgetBytes = budgetBytes;
+  }
+
+  judge(): void {
+    for (const item of this.items) {
+      const pressure = this.#pressureOf(item);
+      this.#pressures.set(item, pressure);
+      this.#judgeWrite(item, pressure);
+      this.#judgeGrowth(item);
+    }
+    for (const read of this.reads.filter(({ call }) => call.outcome === "ok")) this.#judgeRead(read);
+  }
+
+  #pressureOf(item: Item): Pressure {
+    const { put, tenant } = item;
+    const untilMs = settledMs(put);
+    const held = this.items.filter(({ put: { startMs, outcome, endMs }, removal }) => {
+      const goneMs = outcome === "refused" ? endMs : removal?.outcome === "ok" ? removal.endMs : untilMs;
+      return startMs <= untilMs && goneMs >= put.startMs;
+    });
+    const topologies = this.#world.topologies.during(this.#home, put.startMs, untilMs);
+    const [first] = topologies;
+    const beside = first === undefined || topologies.some(({ moves }) => moves) ? held : inShardOf(item, held, first);
+    // A retry is counted again while its first attempt is in flight.
+    const retried = beside.filter((one) => one.put.endMs >= put.startMs && one.put.endMs - one.put.startMs > 500);
+    const ownBytes = bytesOf([...beside, ...retried].filter((one) => one.tenant === tenant));
+    const sizes = this.#sizesUntil(untilMs);
+    const shareBytes = tenant.limitBytes / (tenant.hasQuota ? Math.max(1, ...sizes) : 1);
+    const loadBytes = ROW_BYTES * this.#world.calls.filter(({ space }) => space.namespace === "load").length;
+    // The rows of slots that have left count until they are collected.
+    const stored = sizes.length > 1 ? this.items.filter((one) => one.put.startMs <= untilMs) : beside;
+    return {
+      quota: ownBytes > USABLE_SHARE * tenant.limitBytes,
+      share: ownBytes > USABLE_SHARE * shareBytes || (sizes.length > 1 && Number.isFinite(shareBytes)),
+      budget: bytesOf(stored) + loadBytes > USABLE_SHARE * this.#budgetBytes,
+    };
+  }
+
+  #judgeWrite({ put, size, tenant }: Item, { quota, share, budget }: Pressure): void {
+    const { error, exhausted } = put;
+    if (size > tenant.maxValueBytes && put.outcome === "ok") this.#report("value above its limit", put);
+    if (size > tenant.maxValueBytes || error === undefined || exhausted !== undefined) return;
+    const isFull = /quota of the namespace|storage budget/.test(error.message);
+    if (isFull) this.#world.count("write refused for space");
+    if (!isFull && this.#world.health.of(put) !== "healthy") return;
+    if (!quota && !budget) this.#report(share ? "quota depends on the shards" : "refused within its limits", put);
+    const isCache = tenant.evictsForBudget && this.#world.filledWith !== "unevictable data";
+    if (isFull && isCache && (!share || `${this.#sizesUntil(put.endMs)}` === "1"))
+      this.#report("a full cache refuses", put);
+  }
+
+  /** A write that fills most of a shard with unevictable data, outside any hash tag, makes the cluster grow. */
+  #judgeGrowth(item: Item): void {
+    const { health, topologies } = this.#world;
+    const { startMs, endMs } = item.put;
+    const untilMs = endMs + GROWTH_MS;
+    const isKept = ({ tenant, key, put, removal }: Item) =>
+      !tenant.evictsForQuota &&
+      !tenant.space.namespace.startsWith("anon") &&
+      !key.startsWith("{") &&
+      put.outcome === "ok" &&
+      put.endMs <= endMs &&
+      (removal?.startMs ?? untilMs) >= untilMs;
+    const [first, ...later] = topologies.during(this.#home, startMs, untilMs);
+    if (!isKept(item) || first === undefined || first.moves || first.shards.length >= item.shardsMax) return;
+    if (bytesOf(inShardOf(item, this.items.filter(isKept), first)) < 0.75 * this.#budgetBytes) return;
+    if (later.some(({ shards }) => shards.length > first.shards.length)) return;
+    if (health.during(startMs - GROWTH_MS, untilMs).every(({ kind }) => kind === "slow_start"))
+      this.#report("unevictable data causes no growth", item.put);
+  }
+
+  #judgeRead({ call, tenant, key }: Read): void {
+    const covered = this.items.filter((one) => one.tenant === tenant && (key ?? one.key) === one.key);
+    const found = covered.filter((one) => call.value?.includes(one.key));
+    const isDone = (write: Call | undefined) => write?.outcome === "ok" && write.endMs < call.startMs;
+    for (const item of covered) {
+      const { put, removal } = item;
+      const mayBeDeleted = removal !== undefined && removal.outcome !== "refused" && removal.startMs <= call.endMs;
+      if (!found.includes(item) && isDone(put) && !mayBeDeleted) this.#judgeLoss(item, call);
+      if (found.includes(item) && (put.outcome === "refused" || isDone(removal)))
+        this.#world.violation("safety", "refused or deleted value exists", item.key, { call });
+    }
+    const [topology] = this.#world.topologies.during(this.#home, call.startMs, call.endMs);
+    if (topology === undefined || this.#sizesUntil(call.endMs).length > 1) return;
+    // Writes in flight may exceed a limit together, but each must have fitted beside those that had ended before it.
+    for (const item of found.filter(({ put }) => isDone(put))) {
+      const before = inShardOf(item, found, topology).filter(({ put }) => settledMs(put) < item.put.startMs);
+      const bytes = before.reduce((sum, { size }) => sum + size, item.size);
+      if (bytes > Math.min(tenant.limitBytes, this.#budgetBytes))
+        this.#report("limit is exceeded", call, `${bytes} bytes`);
+    }
+  }
+
+  #judgeLoss({ tenant, key }: Item, call: Call): void {
+    const earlier = [...this.#pressures].filter(([{ put }]) => put.startMs <= call.endMs);
+    const own = earlier.filter(([item]) => item.tenant === tenant).map(([, pressure]) => pressure);
+    const isResized = this.#sizesUntil(call.endMs).length > 1;
+    const isOverBudget =
+      earlier.some(([, { budget }]) => budget) ||
+      (isResized && bytesOf(earlier.map(([item]) => item)) > USABLE_SHARE * this.#budgetBytes);
+    const hasLimit = tenant.evictsForQuota && Number.isFinite(tenant.limitBytes);
+    if (!tenant.evictsForQuota) this.#world.violation("safety", "unevictable value is lost", key, { call });
+    else if ((tenant.evictsForBudget && isOverBudget) || own.some(({ quota }) => quota))
+      this.#world.count("value evicted");
+    else if (hasLimit && (isResized || own.some(({ share }) => share)))
+      this.#report("quota depends on the shards", call, key);
+    else this.#report("evicted within its limits", call, key);
+  }
+
+  /** The different numbers of shards that the home has had, with 0 for a resize in progress. */
+  #sizesUntil(untilMs: number): readonly number[] {
+    const published = this.#world.topologies.all.filter(({ home, atMs }) => home === this.#home && atMs <= untilMs);
+    return [...new Set(published.flatMap(({ topology: { shards, moves } }) => [shards.length, ...(moves ? [0] : [])]))];
+  }
+
+  #report(kind: string, call: Call, detail = call.error?.message ?? "succeeds"): void {
+    this.#world.violation("a cache caches", kind, `${call.label} in ${call.space.namespace}: ${detail}`, { call });
+  }
+}
+
+function inShardOf(item: Item, items: readonly Item[], { slots }: Topology): readonly Item[] {
+  const shardOf = ({ tenant, key }: Item) => slots[slotOf(storedKey(tenant.space.namespace, key))];
+  const shard = shardOf(item);
+  return items.filter((other) => shardOf(other) === shard);
+}

@@ -1,0 +1,223 @@
+// Everything that callers have done to the keys of one namespace in one home, and its comparison with the model.
+
+import type { Lifetime, PurgeScope } from "../../../../../client/index.ts";
+import type { Call, Space } from "../../call.ts";
+import type { World } from "../../world.ts";
+import {
+  type Answer,
+  afterPurge,
+  afterWrite,
+  type Context,
+  type Entry,
+  mayRead,
+  NEVER,
+  phasesOf,
+  type Span,
+  type State,
+  slidingExpiry,
+  type Write,
+} from "./model.ts";
+import { type Step, searchStates } from "./search.ts";
+
+/** One call that has sent a write. Without a result, the outcome is that of the call. */
+export interface Attempt {
+  readonly call: Call;
+  result?: Answer | "refused" | "unknown";
+}
+
+export interface WriteRecord extends Write {
+  /** The client's defaults, if they apply to the method. */
+  readonly defaults: Lifetime;
+  /** Several attempts have the same idempotency key. */
+  readonly attempts: Attempt[];
+}
+
+export interface ReadRecord {
+  readonly call: Call;
+  readonly boundMs: number;
+  readonly covers: (key: string) => boolean;
+  /** The entries that it has found. */
+  readonly found: ReadonlyMap<string, Answer>;
+  /** A listing renews no lifetime, and may include any stale entry. A `count` has its result in `call`. */
+  readonly listing?: "scan" | "count";
+  readonly maxStaleMs?: number;
+  readonly slice?: readonly number[] | undefined;
+}
+
+type CallStep = Step<State> & { readonly call: Call; readonly answer?: Answer | undefined };
+
+/** How far a clock may be from the true time without any skew, because it advances only with events. */
+const CLOCK_ERROR_MS = 50;
+/** The time in which a message or a write in the background arrives, without faults and with them. */
+const LAG_MS = { healthy: 1_500, disturbed: 30_000 };
+/** docs/use/consistency.md: a minute, and the age of an entry in the near cache. */
+const EVENTUAL_MS = 62_000;
+
+export const resultOf = ({ call, result }: Attempt) => result ?? (call.outcome === "refused" ? "refused" : "unknown");
+const isAnswered = ({ kind, outcome }: Call) => kind === "read" && outcome === "ok";
+
+export class History {
+  readonly space: Space;
+  readonly writes: WriteRecord[] = [];
+  readonly reads: ReadRecord[] = [];
+  /** The value of a call says whether all homes that it should cover have confirmed. */
+  readonly purges: { readonly call: Call<boolean>; readonly scope: PurgeScope }[] = [];
+  readonly #world: World;
+  readonly #ttlMs: number | undefined;
+  /** For each count: the keys that it may have included, and those that it may have left out. */
+  readonly #counted = new Map<ReadRecord, { readonly present: Set<string>; readonly absent: Set<string> }>();
+
+  /** `ttlMs`: the default of the namespace. */
+  constructor(world: World, space: Space, ttlMs: number | undefined) {
+    this.#world = world;
+    this.space = space;
+    this.#ttlMs = ttlMs;
+  }
+
+  get keys(): readonly string[] {
+    return [
+      ...new Set([...this.writes.map(({ key }) => key), ...this.reads.flatMap(({ found }) => [...found.keys()])]),
+    ];
+  }
+
+  judge(): void {
+    const world = this.#world;
+    for (const read of this.reads) {
+      if (read.listing === "count" && read.call.outcome === "ok")
+        this.#counted.set(read, { present: new Set(), absent: new Set() });
+    }
+    for (const { attempts } of this.writes) {
+      const answered = attempts.filter(({ result }) => typeof result === "object");
+      const answers = new Set(answered.map(({ result }) => textOf(result)));
+      if (answered.length > 1) world.count("repeated write answered");
+      if (answers.size > 1) world.violation("safety", "retry has another result", `${[...answers]}`, answered.at(-1));
+    }
+    const { keys } = this;
+    if (!keys.map((key) => this.#judgeKey(key)).every(Boolean)) return;
+    for (const [{ call, covers }, { present, absent }] of this.#counted) {
+      const [count, least] = [Number(call.value), keys.filter(covers).length - absent.size];
+      const message = `${call.label} is ${count}, but ${least} to ${present.size} keys exist`;
+      if (count < least || count > present.size) world.violation("safety", "wrong count", message, { call });
+    }
+  }
+
+  /** Returns whether the whole history of the key is explained. */
+  #judgeKey(key: string): boolean {
+    const search = (writesSeeStale: boolean) => {
+      const steps = [
+        ...this.writes.flatMap((write) => (write.key === key ? this.#writeSteps(write, writesSeeStale) : [])),
+        ...this.reads.flatMap((read) => (isAnswered(read.call) && read.covers(key) ? this.#readStep(read, key) : [])),
+        ...this.purges.flatMap(({ call, scope }) => this.#purgeSteps(call, scope, key)),
+      ];
+      return searchStates<State, CallStep>({ versionMax: 0 }, steps, textOf);
+    };
+    const promised = search(false);
+    // The second search only tells a known failure from all others.
+    const verdict = typeof promised === "string" ? promised : search(true);
+    const wrong = typeof verdict === "string" ? promised : verdict;
+    if (typeof verdict === "string") this.#world.count(`key ${verdict}`);
+    if (typeof wrong !== "string") {
+      const { call, answer } = wrong.step;
+      const kind = wrong === verdict ? `impossible result of a ${call.kind}` : "stale window affects a write";
+      const title = `${call.label} at ${Math.round(call.startMs)} has ${textOf(answer)} for ${key}, whose state is one of:`;
+      const states = [...new Set(wrong.states.map(textOf))].slice(0, 3);
+      this.#world.violation("safety", kind, [title, ...states].join("\n"), { call });
+    }
+    return verdict === "linearizable";
+  }
+
+  #writeSteps(record: WriteRecord, seesStale: boolean): CallStep[] {
+    const sent = record.attempts.filter((attempt) => resultOf(attempt) !== "refused");
+    if (sent[0] === undefined) return [];
+    const answered = sent.find(({ result }) => typeof result === "object");
+    const [{ call }, answer] = [answered ?? sent[0], answered?.result as Answer | undefined];
+    const [fromMs, untilMs] = [sent[0].call.startMs, answer ? call.endMs : NEVER];
+    const context = this.#contextOf(record.key, call, [fromMs, untilMs]);
+    const write = { ...record, options: this.#withDefaults(record, seesStale) };
+    const apply = (state: State) =>
+      phasesOf(state.entry, context, seesStale ? NEVER : 0).flatMap((phase) =>
+        afterWrite(state, phase, write, answer, context.clock),
+      );
+    return [{ call, answer, fromMs, untilMs, times: answer ? "once" : "at most once", apply }];
+  }
+
+  #withDefaults({ op, options, defaults }: WriteRecord, hasWindows: boolean): Write["options"] {
+    if (op === "touch" || options.slidingMs !== undefined) return options;
+    const ttlMs = options.ttlMs ?? (options.expiresAt === undefined ? defaults.ttlMs : undefined);
+    if ((ttlMs ?? options.expiresAt) === undefined) return { ...options, ttlMs: this.#ttlMs };
+    return { ...(hasWindows && !op.startsWith("increment") && defaults), ...options, ttlMs };
+  }
+
+  /** A read with a bound is like a strong one that has begun so much earlier. */
+  #readStep(read: ReadRecord, key: string): CallStep {
+    const { call, boundMs, listing, maxStaleMs, slice } = read;
+    const { startMs, endMs } = call;
+    const isCalm = this.#isCalm(startMs - EVENTUAL_MS, endMs);
+    const fromMs = startMs - Math.min(boundMs, isCalm ? EVENTUAL_MS : NEVER);
+    // A follower's clock is behind by the delay of the leader's last message.
+    const behindMs = this.#isCalm(startMs, endMs) ? 300 : 5_000;
+    const context = this.#contextOf(key, call, [startMs - boundMs - behindMs, endMs]);
+    const answer = read.found.get(key) ?? { exists: false };
+    const counted = this.#counted.get(read);
+    const matches = (state: State) => {
+      const phases = (listing ? [0, NEVER] : [maxStaleMs]).flatMap((ms) => phasesOf(state.entry, context, ms));
+      if (counted === undefined) return phases.some((phase) => mayRead(state, phase, answer, slice));
+      for (const phase of phases) counted[phase === "fresh" || phase === "stale" ? "present" : "absent"].add(key);
+      return false;
+    };
+    return { call, answer, fromMs, untilMs: endMs, times: counted ? "any" : "once", matches };
+  }
+
+  /** A purge that has failed may be partly applied. One that meets a moving slot may be applied in both shards. */
+  #purgeSteps(call: Call<boolean>, scope: PurgeScope, key: string): CallStep[] {
+    const { startMs, endMs, outcome } = call;
+    const step = (times: CallStep["times"], untilMs: number): CallStep => {
+      const { clock } = this.#contextOf(key, call, [startMs, untilMs]);
+      return { call, fromMs: startMs, untilMs, times, apply: (state) => [afterPurge(state, key, scope, clock)] };
+    };
+    const lateMs = endMs + (this.#isCalm(startMs, endMs) ? 0 : LAG_MS.disturbed);
+    if (call.value !== true) return [step("any", outcome === "unknown" ? NEVER : lateMs)];
+    const isMoving = this.#world.topologies.during(this.space.home, startMs, lateMs).some(({ moves }) => moves);
+    // The keys and the other scopes are separate writes.
+    return [step("once", endMs), step("any", isMoving ? lateMs : endMs)];
+  }
+
+  #contextOf(key: string, call: Call, [fromMs, untilMs]: Span): Context {
+    const clock: Span = [Math.floor(fromMs - CLOCK_ERROR_MS), Math.ceil(untilMs + this.#world.skewMs + CLOCK_ERROR_MS)];
+    const expiries = new Map<Span, Span>();
+    const expiryOf = (entry: Entry) => {
+      if (entry.slidingMs === undefined) return entry.expires;
+      const expiry = expiries.get(entry.expires) ?? this.#renewed(key, entry, call, clock);
+      expiries.set(entry.expires, expiry);
+      return expiry;
+    };
+    return { clock, expiryOf };
+  }
+
+  /** Any other read may have renewed a sliding lifetime. An undisturbed strong hit well before the expiry must have. */
+  #renewed(key: string, { expires, touched, slidingMs = 0 }: Entry, observer: Call, clock: Span): Span {
+    let [fromMs, untilMs] = expires;
+    for (const { call, covers, found, listing, boundMs } of this.reads) {
+      if (listing || !covers(key) || call.startMs > clock[1]) continue;
+      const isCalm = this.#isCalm(call.startMs, call.endMs + LAG_MS.healthy);
+      if (call === observer && isCalm) continue;
+      const doneMs = call.endMs + (isCalm ? LAG_MS.healthy : LAG_MS.disturbed);
+      const renewed = slidingExpiry([call.startMs - LAG_MS.healthy, doneMs], slidingMs);
+      if (call.startMs <= untilMs) untilMs = Math.max(untilMs, renewed[1]);
+      const isInTime = touched[1] < call.startMs && doneMs < Math.min(fromMs, clock[0]);
+      if (isCalm && isInTime && boundMs === 0 && found.has(key)) fromMs = Math.max(fromMs, renewed[0]);
+    }
+    return [fromMs, untilMs];
+  }
+
+  #isCalm(fromMs: number, untilMs: number): boolean {
+    const { health, topologies } = this.#world;
+    const isMoving = topologies.during(this.space.home, fromMs, untilMs).some(({ moves }) => moves);
+    return !isMoving && health.during(fromMs, untilMs).length === 0;
+  }
+}
+
+/** A long value is identified by its beginning. */
+function textOf(value: unknown): string {
+  return JSON.stringify(value, (_, field) => (typeof field === "string" ? field.slice(0, 200) : field));
+}
