@@ -2,11 +2,11 @@
 
 import { access } from "./access.ts";
 import { backups } from "./backups.ts";
+import { capacity } from "./capacity.ts";
 import { kv } from "./kv.ts";
 import { migration } from "./migration.ts";
 import { monitoring } from "./monitoring.ts";
 import { neighbour } from "./neighbour.ts";
-import { capacity } from "./capacity.ts";
 import { registers } from "./registers.ts";
 import { transactions } from "./transactions.ts";
 import { counters, values } from "./values.ts";

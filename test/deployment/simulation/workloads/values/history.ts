@@ -52,6 +52,7 @@ const CLOCK_ERROR_MS = 50;
 const LAG_MS = { healthy: 1_500, disturbed: 30_000 };
 /** docs/use/consistency.md: a minute, and the age of an entry in the near cache. */
 const EVENTUAL_MS = 62_000;
+const STALE_WRITE = "stale window affects a write";
 
 export const resultOf = ({ call, result }: Attempt) => result ?? (call.outcome === "refused" ? "refused" : "unknown");
 const isAnswered = ({ kind, outcome }: Call) => kind === "read" && outcome === "ok";
@@ -92,33 +93,41 @@ export class History {
       if (answered.length > 1) world.count("repeated write answered");
       if (answers.size > 1) world.violation("safety", "retry has another result", `${[...answers]}`, answered.at(-1));
     }
-    const { keys } = this;
-    if (!keys.map((key) => this.#judgeKey(key)).every(Boolean)) return;
-    for (const [{ call, covers }, { present, absent }] of this.#counted) {
-      const [count, least] = [Number(call.value), keys.filter(covers).length - absent.size];
-      const message = `${call.label} is ${count}, but ${least} to ${present.size} keys exist`;
-      if (count < least || count > present.size) world.violation("safety", "wrong count", message, { call });
+    if (!this.keys.map((key) => this.#judgeKey(key)).every(Boolean)) return;
+    for (const read of this.#counted.keys()) {
+      const problem = this.#countProblem(read);
+      if (problem === undefined) continue;
+      if (this.keys.some((key) => this.#search(key, true) === "undecided")) return;
+      world.violation("safety", this.#countProblem(read) ? "wrong count" : STALE_WRITE, problem, read);
     }
+  }
+
+  #countProblem(read: ReadRecord): string | undefined {
+    const { present, absent } = this.#counted.get(read) ?? {};
+    const [least, most] = [this.keys.filter(read.covers).length - (absent?.size ?? 0), present?.size ?? 0];
+    const count = Number(read.call.value);
+    return count < least || count > most ? `${read.call.label} is ${count}, not ${least} to ${most}` : undefined;
+  }
+
+  /** `writesSeeStale` models a known failure, to tell it from all others. */
+  #search(key: string, writesSeeStale: boolean) {
+    const steps = [
+      ...this.writes.flatMap((write) => (write.key === key ? this.#writeSteps(write, writesSeeStale) : [])),
+      ...this.reads.flatMap((read) => (isAnswered(read.call) && read.covers(key) ? this.#readStep(read, key) : [])),
+      ...this.purges.flatMap(({ call, scope }) => this.#purgeSteps(call, scope, key)),
+    ];
+    return searchStates<State, CallStep>({ versionMax: 0 }, steps, textOf);
   }
 
   /** Returns whether the whole history of the key is explained. */
   #judgeKey(key: string): boolean {
-    const search = (writesSeeStale: boolean) => {
-      const steps = [
-        ...this.writes.flatMap((write) => (write.key === key ? this.#writeSteps(write, writesSeeStale) : [])),
-        ...this.reads.flatMap((read) => (isAnswered(read.call) && read.covers(key) ? this.#readStep(read, key) : [])),
-        ...this.purges.flatMap(({ call, scope }) => this.#purgeSteps(call, scope, key)),
-      ];
-      return searchStates<State, CallStep>({ versionMax: 0 }, steps, textOf);
-    };
-    const promised = search(false);
-    // The second search only tells a known failure from all others.
-    const verdict = typeof promised === "string" ? promised : search(true);
+    const promised = this.#search(key, false);
+    const verdict = typeof promised === "string" ? promised : this.#search(key, true);
     const wrong = typeof verdict === "string" ? promised : verdict;
     if (typeof verdict === "string") this.#world.count(`key ${verdict}`);
     if (typeof wrong !== "string") {
       const { call, answer } = wrong.step;
-      const kind = wrong === verdict ? `impossible result of a ${call.kind}` : "stale window affects a write";
+      const kind = wrong === verdict ? `impossible result of a ${call.kind}` : STALE_WRITE;
       const title = `${call.label} at ${Math.round(call.startMs)} has ${textOf(answer)} for ${key}, whose state is one of:`;
       const states = [...new Set(wrong.states.map(textOf))].slice(0, 3);
       this.#world.violation("safety", kind, [title, ...states].join("\n"), { call });
