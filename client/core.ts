@@ -115,6 +115,13 @@ const TRANSFER_BYTES_PER_MS = 1_000;
 /** How long a cache call waits for the name of the nearest home. */
 const HOME_LOOKUP_MS = 250;
 
+/** The reply to a HEAD has no body that could name the problem, so the status decides. */
+const HEAD_PROBLEMS: Readonly<Record<number, Problem>> = {
+  404: { type: "/problems/not-found" },
+  503: { type: "/problems/unavailable" },
+  507: { detail: "the plan's quota or storage is used up" },
+};
+
 export type CacheOptions = Partial<Omit<FallbackPolicy, "circuit">> & Pick<Defaults, "onUnavailable">;
 
 export class Core {
@@ -355,10 +362,8 @@ export class Core {
       if (/^4(0[013]|1[345])$/.test(`${status}`)) return new Uint8Array();
       throw error;
     });
-    const error = errorOfReply(response, problemOf(body));
-    // The reply to a HEAD has no body that could name the problem, so the status decides.
-    const isMiss = error.slug === "not-found" || (call.method === "HEAD" && status === 404);
-    return call.mayMiss && isMiss ? { status, headers, body } : error;
+    const error = errorOfReply(response, (call.method === "HEAD" && HEAD_PROBLEMS[status]) || problemOf(body));
+    return call.mayMiss && error.slug === "not-found" ? { status, headers, body } : error;
   }
 }
 

@@ -351,6 +351,14 @@ describe("a client", () => {
     });
   });
 
+  test.each([
+    [503, "HaloUnavailableError", /unavailable/],
+    [507, "HaloFullError", /quota/],
+  ])("names the problem of a head with status %i, although the reply has no body", async (status, name, message) => {
+    const { halo } = connect({ fetch: async () => new Response(null, { status }), retry: { attemptsMax: 1 } });
+    await expect(halo.head("k")).rejects.toMatchObject({ name, message: expect.stringMatching(message) });
+  });
+
   test("refuses what no header could carry, before anything is sent", async () => {
     const { halo, edge } = connect();
     for (const options of [{ ifVersion: [] }, { ifNotVersion: [] }, { idempotencyKey: "Zoë" }]) {
