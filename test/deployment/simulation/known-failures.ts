@@ -7,8 +7,10 @@ import type { Violation } from "./violation.ts";
 type Condition = (violation: Violation, earlier: readonly Violation[]) => boolean;
 
 export const KNOWN_FAILURES: Readonly<Record<string, Condition>> = {
-  "The subrequest limit is not recognized": ({ kind, message }) =>
-    kind === "subrequest limit is not named" || (kind === "logs unexpected_error" && /Invocation.spend/.test(message)),
+  "The subrequest limit is not recognized": ({ kind, message, call }) =>
+    kind === "subrequest limit is not named" ||
+    (kind === "unexpected error" && call?.exhausted !== undefined && call.error?.slug === "internal") ||
+    (kind === "logs unexpected_error" && /Invocation.spend/.test(message)),
   "The spending limit is not recognized": ({ kind, during }) =>
     during.includes("spending_limit") && (kind === "account limit is not named" || kind === "logs unexpected_error"),
   "A leader that only the edges cannot reach fails their calls": ({ kind, during }) =>
