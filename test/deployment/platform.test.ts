@@ -20,6 +20,8 @@ test.for([
     const work = invocation.run(async () => {
       const own = new application.Halo({ binding: embedded });
       await own.set("first", 1);
+      // Halo's own background work keeps the invocation alive for a moment.
+      await invocation.waitFor(time.pass(500));
       await own.set("second", 2);
     });
     if (variant.usesWaitUntil) invocation.waitUntil(work);
