@@ -1,5 +1,6 @@
 // One simulated deployment, as its seed has drawn it, with the record of everything that has happened to it.
 
+import { isDeepStrictEqual } from "node:util";
 import type { Region } from "../../../routing/regions/region.ts";
 import { REGIONS } from "../../../routing/regions/region.ts";
 import { incarnationStartOf } from "../../../routing/topology/incarnation.ts";
@@ -179,8 +180,9 @@ export class World {
   #noteTopology(topology: Topology): void {
     const { cluster, epoch } = topology;
     this.timeline.noteTopology(this.nowMs, topology);
-    const hadLater = this.topologies.all.some((one) => one.topology.cluster === cluster && one.topology.epoch > epoch);
-    if (hadLater && epoch === incarnationStartOf(epoch))
+    const isOther = (one: Topology) =>
+      one.cluster === cluster && one.epoch >= epoch && !isDeepStrictEqual(one, topology);
+    if (epoch === incarnationStartOf(epoch) && this.topologies.all.some((one) => isOther(one.topology)))
       this.violation("safety", "second cluster", `${cluster} begins again with epoch ${epoch}`);
   }
 

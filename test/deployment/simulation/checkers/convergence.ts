@@ -40,15 +40,19 @@ async function activityIn(world: World, ms: number): Promise<{ readonly calls: n
   return { calls, rows: rowsNow() - rowsBefore };
 }
 
-/** Lets `ms` pass without clients, or more if work goes on. Reports work that does not end, and then returns false at once. */
+/** Lets `ms` pass without clients, or more if work goes on. Returns false as soon as it finds work that does not end. */
 export async function idle(world: World, ms: number): Promise<boolean> {
   const endMs = world.nowMs + ms;
   for (let busyMinutes = 0, stepMs = MINUTE_MS; world.nowMs < endMs || busyMinutes > 0; ) {
     const { calls, rows } = await activityIn(world, stepMs);
     const shards = topologiesOf(world).reduce((sum, [, topology]) => sum + topology.shards.length, 0);
-    const isBusy = Math.max(calls, rows) > (shards * RETRIES_PER_MINUTE_MAX * stepMs) / MINUTE_MS;
+    const allowed = (shards * RETRIES_PER_MINUTE_MAX * stepMs) / MINUTE_MS;
+    const isBusy = Math.max(calls, rows) > allowed;
     busyMinutes = isBusy ? busyMinutes + 1 : 0;
     if (busyMinutes > BUSY_MINUTES_MAX) {
+      // A failed sync of the standby is repeated as often as HALO_STANDBY_SECONDS asks for.
+      const hasOutage = world.health.during(world.nowMs, world.nowMs).some(({ effect }) => effect === "outage");
+      if (hasOutage && Math.max(calls, rows) <= (allowed * 60) / world.settings.HALO_STANDBY_SECONDS) return false;
       const isMoving = topologiesOf(world).some(([, { moves, cancelled }]) => moves ?? cancelled);
       const message = `${calls} calls and ${rows} rows in a minute without clients`;
       world.violation("convergence", isMoving ? "moves never rest" : "never idle", message);
