@@ -184,16 +184,6 @@ export const COUNTED = [
   "request shed by a replica",
   // Health.
   "replica pinged by an edge",
-  "healthCheck",
-  "sweep without a result",
-  "shard found under-replicated",
-  "replica replaced by a sweep",
-  // The autopilot.
-  "load reported to the autopilot",
-  "size reported to the autopilot",
-  "cluster grown by the autopilot",
-  "cluster shrunk by the autopilot",
-  "replica count changed by the autopilot",
   // Slots that move.
   "move of a slot planned",
   "move of a slot called off",
@@ -207,14 +197,11 @@ export const COUNTED = [
   "purge acknowledged by all shards",
   "move refused for want of room",
   "move cancelled by its source",
-  "former replica marked",
-  "object of a removed shard marked",
-  "object of a removed shard wiped",
-  "wiped object sent a router on",
   // The home.
   "standby visited",
   "home lost",
   "lost home returned",
+  "object of a lost home refused a call",
 ] as const;
 
 export type Counted = (typeof COUNTED)[number];

@@ -44,7 +44,6 @@ export function smallWorld(world: SwarmConfig, replicas: 3 | 5): SwarmConfig {
     changerCutProbability: 0,
     watchesHealth: false,
     requestsPerSecondMax: undefined,
-    healthCheck: undefined,
     hotKeyPerSecond: undefined,
     edgesStartStale: false,
     newerReplicas: [],

@@ -83,7 +83,6 @@ export function distant(world: SwarmConfig, random: SeededRandom): SwarmConfig {
     newerEdges: false,
     watchesHealth: random.chance(0.5),
     requestsPerSecondMax: undefined,
-    healthCheck: undefined,
     hotKeyPerSecond: undefined,
     edgesStartStale: false,
   };

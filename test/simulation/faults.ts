@@ -9,7 +9,7 @@ import { injectFault, possibleFaults } from "./replica-faults.ts";
 import type { ReplicaHost } from "./replica-host.ts";
 import type { Reshaping } from "./reshaping.ts";
 import { FAULT_KINDS, type FaultKind, HANDOVER_FAULT_KINDS, MEMBER_FAULT_KINDS } from "./swarm.ts";
-import { DIRECTORY, SWEEPER, type World } from "./world.ts";
+import { DIRECTORY, type World } from "./world.ts";
 
 /** Machines are told by name, replicas and edges alike. */
 export class Storm {
@@ -156,8 +156,7 @@ export class Storm {
   }
 
   #machines(): readonly string[] {
-    const machines = [...[...this.#world.hosts, ...this.#edges].map(({ name }) => name), DIRECTORY];
-    return this.#world.config.healthCheck === undefined ? machines : [...machines, SWEEPER];
+    return [...[...this.#world.hosts, ...this.#edges].map(({ name }) => name), DIRECTORY];
   }
 
   /** Two sides that do not hear each other; each edge is on one of them or, with luck, on both. */

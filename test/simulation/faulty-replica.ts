@@ -66,9 +66,7 @@ export class FaultyReplicaPhase {
     world.resumeQuiet();
     const leader = this.#leader;
     if (leader === undefined) return;
-    // The simulated health check replaces a replica within seconds, so it would also replace a leader that is busy.
-    const busy = world.config.healthCheck === undefined ? (["busy"] as const) : [];
-    const kind = world.config.onlyFault ?? random.pick([...possibleFaults(leader), ...busy]);
+    const kind = world.config.onlyFault ?? random.pick([...possibleFaults(leader), "busy" as const]);
     if (kind === "busy") return this.#demandNoElection(leader);
     if (!possibleFaults(leader).includes(kind)) return;
 

@@ -10,9 +10,9 @@ import { sweep } from "../support/effort.ts";
 import { Client } from "./clients.ts";
 import { Edge } from "./edge.ts";
 import type { Operation } from "./history.ts";
-import { Operator } from "./operator.ts";
 import type { ReplicaHost } from "./replica-host.ts";
 import { drawSwarm, type SwarmConfig } from "./swarm.ts";
+import { TopologyPublisher } from "./topology-publisher.ts";
 import { Trace } from "./trace.ts";
 import { World } from "./world.ts";
 
@@ -69,7 +69,7 @@ class Run {
       const [step] = stepsOf({ ...shard, leader: this.leader?.options.name ?? null }, regionsOfShard(home, "home", 3));
       if (step === undefined) return;
       const change = { kind: "replace_replica", shard: 0, replica: step.replica, region: step.to } as const;
-      expect(await new Operator(this.world).change(change)).toMatchObject({ status: "ok" });
+      expect(await new TopologyPublisher(this.world).change(change)).toMatchObject({ status: "ok" });
       do await this.pass(POLL_MS);
       while (this.leader?.current?.replica.status().isSettled !== true);
     }

@@ -11,13 +11,7 @@ import type { LogEntry } from "../../durable/raft/log/entry.ts";
 import type { ReadonlyRaftNode } from "../../durable/raft/raft-node.ts";
 import type { Role } from "../../durable/raft/status.ts";
 import { Ownership } from "../../durable/shard/host/ownership.ts";
-import type {
-  AutopilotPort,
-  MovePort,
-  MoveRecord,
-  ReplicaTransport,
-  ShardPort,
-} from "../../durable/shard/host/ports.ts";
+import type { MovePort, MoveRecord, ReplicaTransport, ShardPort } from "../../durable/shard/host/ports.ts";
 import { ShardReplica } from "../../durable/shard/shard-replica.ts";
 import type { Store } from "../../durable/store/store.ts";
 import { KeptStubs } from "../../durable/wire/kept-stubs.ts";
@@ -31,7 +25,6 @@ import type { SlotMove } from "../../routing/topology/topology.ts";
 import { HeldClock } from "../../tools/platform/held-clock.ts";
 import { SMALL_STORAGE } from "../support/small-storage.ts";
 import type { SqliteDisk } from "../support/sqlite-disk.ts";
-import { PILOTED_RANGE } from "./autopilot-worlds.ts";
 import type { WorkReport } from "./checkers/quiescence.ts";
 import type { DiskWrite } from "./disk.ts";
 import type { MessageKind } from "./network.ts";
@@ -184,7 +177,6 @@ export class Instance implements Caller {
         topologySuspected: () => this.watch.suspect(),
         wakeUp: (shard) => this.#wakeUp(shard),
         tellTopology: (member) => this.#tellTopology(world.member(host.options.shard, member)),
-        autopilot: this.#autopilotPort(),
         moves: this.#movePort(),
         shards: this.#shardPort(),
         scheduleStandbySync: standby === undefined ? undefined : (...reminder) => host.remind(...reminder),
@@ -284,16 +276,6 @@ export class Instance implements Caller {
     return this.watch.heard(epoch).then(() => this.#inNewEvent(run));
   }
 
-  /** Its shard was removed in `epoch`: marked for it and ended, if the Directory says so to it as well. Never says that it is wiped. */
-  retire(epoch: number): Promise<boolean> {
-    return this.watch.heard(epoch).then(() =>
-      this.#inNewEvent(() => {
-        this.host.maybeRetire(this.ownership.view, epoch);
-        return false;
-      }),
-    );
-  }
-
   receive(
     message: PeerMessage,
     epoch: number,
@@ -301,16 +283,6 @@ export class Instance implements Caller {
   ): readonly PeerMessage[] | Promise<readonly PeerMessage[]> {
     this.watch.heardFromPeer(epoch, () => this.#tellTopology(from));
     return this.replica.receive(message);
-  }
-
-  /** Whether it reaches a member of its group. */
-  reaches(member: string): Promise<boolean> {
-    return this.#transport()
-      .ping(member)
-      .then(
-        () => true,
-        () => false,
-      );
   }
 
   #wakeUp(shard: number): void {
@@ -510,19 +482,6 @@ export class Instance implements Caller {
       },
       learned: (topology) => this.#soon(() => this.watch.take(topology)),
     };
-  }
-
-  #autopilotPort(): AutopilotPort | undefined {
-    const { world } = this.host;
-    const { autopilot: thresholds } = world.config;
-    if (thresholds === undefined) return undefined;
-    const report: AutopilotPort["report"] = async (demand) => {
-      const reply = await world.askDirectory(this, () => world.onDemand?.(demand));
-      if (reply === undefined) throw new Error("the autopilot has not begun");
-      await this.#inNewEvent(() => this.watch.heard(reply.epoch));
-      return reply;
-    };
-    return { range: PILOTED_RANGE, thresholds, report };
   }
 
   #movePort(): MovePort {

@@ -51,7 +51,6 @@ export function observed(world: SwarmConfig, random: SeededRandom): SwarmConfig 
     sleeperCutProbability: 0,
     changerCutProbability: 0,
     requestsPerSecondMax: undefined,
-    healthCheck: undefined,
     hotKeyPerSecond: undefined,
     edgesStartStale: false,
   };

@@ -6,9 +6,8 @@ import { Ownership } from "../../durable/shard/host/ownership.ts";
 import type { StandbyBacklog } from "../../durable/shard/host/ports.ts";
 import { isReadReplica } from "../../routing/topology/read-replicas.ts";
 import { memberId } from "../../routing/topology/replica-name.ts";
-import { isRetired } from "../../routing/topology/retired-shards.ts";
 import { FIRST_GENERATION, generationIn, type Topology } from "../../routing/topology/topology.ts";
-import type { ReplicaView, TopologyView } from "../../routing/topology/topology-view.ts";
+import type { ReplicaView } from "../../routing/topology/topology-view.ts";
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import { SqliteDisk } from "../support/sqlite-disk.ts";
 import type { SimClock } from "./clock.ts";
@@ -49,8 +48,6 @@ export class ReplicaHost {
   readonly isFounder: boolean;
   /** Dead for good, with its disk. */
   isDestroyed = false;
-  /** Durable: its shard was removed, and it holds nothing any more. As replica-supervisor.ts keeps it. */
-  #retired: { isWiped: boolean } | undefined;
   /** Something that it had stored was altered: it may have lost what others count on. */
   hasRotted = false;
   /** Undefined: it is not half broken. */
@@ -94,12 +91,8 @@ export class ReplicaHost {
     return this.isDestroyed || this.world.loop.nowMs < this.downUntilMs;
   }
 
-  /** As for replica-supervisor.ts, also if the topology with which it starts does not know it. */
+  /** Whether a recovery has left it behind: the topology with which it starts does not know it. */
   get isRetired(): boolean {
-    return this.#retired !== undefined || this.#isLeftBehind;
-  }
-
-  get #isLeftBehind(): boolean {
     if (this.world.config.losesHome !== true) return false;
     return new Ownership(this.topology).peer(this.options.shard, this.member) === undefined;
   }
@@ -126,36 +119,8 @@ export class ReplicaHost {
 
   /** What it is to routers once it is retired. */
   get refusing(): RoutedReplica {
-    this.world.coverage.count("wiped object sent a router on");
+    this.world.coverage.count("object of a lost home refused a call");
     return refusingReplica(new Ownership(this.topology).wrongOwner());
-  }
-
-  /**
-   * Marked if the document says so; ends whatever runs, which knows nothing of that. Unlike replica-supervisor.ts, a former
-   * replica trusts the sweep, so the checker judges the sweep's decision.
-   */
-  maybeRetire(view: TopologyView, removedIn: number): void {
-    const { topology, epoch } = view;
-    const isFormer = view.shard(this.options.shard)?.former?.some(({ name }) => name === this.options.name) === true;
-    if (epoch < removedIn || !(isFormer || isRetired(topology, this.options)) || this.#retired !== undefined) return;
-    if (isFormer) this.world.checks.formerRetired(this);
-    this.#retired = { isWiped: false };
-    this.topology = topology;
-    this.world.coverage.count("object of a removed shard marked");
-    this.crash("its shard was removed");
-  }
-
-  /** Of one that is marked. Everything goes but the mark and the topology. */
-  wipe(): true {
-    if (this.#retired?.isWiped === false) {
-      this.world.checks.wiped(this);
-      this.world.coverage.count("object of a removed shard wiped");
-      this.world.note(this.name, "is wiped");
-      this.#retired = { isWiped: true };
-      this.disk = new DiskContent({ voters: [], learners: [] });
-      if (this.sqlite !== undefined) this.sqlite = new SqliteDisk();
-    }
-    return true;
   }
 
   /** It never comes back. */

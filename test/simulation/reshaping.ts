@@ -10,9 +10,9 @@ import type { Topology } from "../../routing/topology/topology.ts";
 import { changedTopology, type ReplicaChange } from "../../routing/topology/topology-change.ts";
 import { FORMER_REPLICAS_MAX } from "../../routing/topology/topology-parser.ts";
 import { TopologyView } from "../../routing/topology/topology-view.ts";
-import { OPERATOR } from "./operator.ts";
 import type { SeededRandom } from "./random.ts";
 import type { ReplicaHost } from "./replica-host.ts";
+import { PUBLISHER } from "./topology-publisher.ts";
 import type { World } from "./world.ts";
 
 const NEW_REGIONS: readonly Region[] = ["weur", "sam", "me", "afr", "apac-se"];
@@ -109,7 +109,7 @@ export class Reshaping {
     const { rpc, directory } = this.#world;
     const { epoch } = directory;
     rpc
-      .call(OPERATOR, host, {
+      .call(PUBLISHER, host, {
         label: `epoch ${epoch} is there`,
         kind: "other",
         isRepeatable: true,

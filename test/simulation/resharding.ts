@@ -5,9 +5,9 @@
 import { isResizing } from "../../routing/topology/resize.ts";
 import { withLists } from "../../routing/topology/slot-moves.ts";
 import type { SlotMove, Topology } from "../../routing/topology/topology.ts";
-import { Operator } from "./operator.ts";
 import type { SeededRandom } from "./random.ts";
 import type { Reshaping } from "./reshaping.ts";
+import { TopologyPublisher } from "./topology-publisher.ts";
 import type { World } from "./world.ts";
 
 /** Mean time between two changes, unless the world has its own. */
@@ -26,13 +26,13 @@ export class Resharding {
   readonly #world: World;
   readonly #reshaping: Reshaping;
   readonly #random: SeededRandom;
-  readonly #operator: Operator;
+  readonly #publisher: TopologyPublisher;
 
   constructor(world: World, reshaping: Reshaping, random: SeededRandom) {
     this.#world = world;
     this.#reshaping = reshaping;
     this.#random = random;
-    this.#operator = new Operator(world);
+    this.#publisher = new TopologyPublisher(world);
   }
 
   begin(): void {
@@ -53,7 +53,7 @@ export class Resharding {
 
   /** Wakes the sources of unfinished moves, as the health check does. */
   goOn(): void {
-    if (!this.isSettled) this.#operator.watchMoves();
+    if (!this.isSettled) this.#publisher.wakeSources();
   }
 
   // --- changes that an operator asks for ---
@@ -74,7 +74,7 @@ export class Resharding {
     } else {
       const counts = Array.from({ length: SHARDS_MAX }, (_, at) => at + 1).filter((count) => count !== shards.length);
       const count = this.#random.pick(counts);
-      this.#operator.change({ kind: "resize", shards: count }).then(({ status }) => {
+      this.#publisher.change({ kind: "resize", shards: count }).then(({ status }) => {
         if (status === "ok") coverage.count(count > shards.length ? "shard added" : "shard drained");
       }, checks.failed);
     }

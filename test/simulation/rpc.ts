@@ -65,7 +65,7 @@ export interface CallOptions<T> {
   /** The call has passed the caller's gate. */
   readonly onLeave?: () => void;
   readonly run: (instance: Instance) => T | Promise<T>;
-  /** What an object of a removed shard answers, in which no replica is opened; absent: nothing but that it has failed. */
+  /** What an object of a lost home answers, in which no replica is opened; absent: nothing but that it has failed. */
   readonly ifRetired?: (host: ReplicaHost) => T | Promise<T>;
   /** The answer has passed the gate of the instance that gave it. */
   readonly onReplyLeaves?: (reply: T, by: Instance) => void;

@@ -28,11 +28,6 @@ const WORKLOAD_OF: Partial<Record<Counted, WorkloadName>> = {
   "leader cut off as it changes the members": "members",
   "new leader left with half of the voters": "members",
   "quorum read of an entry that no replica has applied": "quorum",
-  "load reported to the autopilot": "autopilot",
-  "size reported to the autopilot": "autopilot",
-  "cluster grown by the autopilot": "autopilot",
-  "cluster shrunk by the autopilot": "autopilot",
-  "replica count changed by the autopilot": "autopilot",
   "write refused for the isolate's memory": "memory",
   "entry evicted from the isolate's cache": "memory",
   "request shed for the edge's memory": "memory",
@@ -43,7 +38,7 @@ const WORKLOAD_OF: Partial<Record<Counted, WorkloadName>> = {
   "chosen slots moved": "reshard",
   "move refused for want of room": "reshard",
   "move cancelled by its source": "reshard",
-  "wiped object sent a router on": "reshard",
+  "object of a lost home refused a call": "lost_home",
 };
 /** A seed stands for the same run only on the platform on which it was found. Absent: the ideal one. */
 const KEPT: readonly { seed: number; workload?: string; platform?: string }[] = sweep(seeds);

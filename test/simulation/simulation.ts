@@ -17,14 +17,12 @@ import { isExpiringKey, type Operation } from "./history.ts";
 import { demandIdleness } from "./idle.ts";
 import { loseHome } from "./lost-home.ts";
 import { demandTidiness, leapAgain } from "./old-worlds.ts";
-import { Piloting } from "./piloting.ts";
 import { QuiescentStrikes } from "./quiescent-strikes.ts";
 import type { SeededRandom } from "./random.ts";
 import type { ReplicaHost } from "./replica-host.ts";
 import { canSpare, Reshaping } from "./reshaping.ts";
 import { Resharding } from "./resharding.ts";
 import { drawSwarm, type SwarmConfig, type WorkloadName } from "./swarm.ts";
-import { Sweeping } from "./sweeping.ts";
 import { Trace } from "./trace.ts";
 import { Strikes } from "./transactions/strikes.ts";
 import { demandNoIntents } from "./transactions/workload.ts";
@@ -34,9 +32,8 @@ import { World } from "./world.ts";
 /** Within so long after everything is whole, all replicas have applied the same. */
 export const CONVERGENCE_MS_MAX = 15_000;
 /**
- * The same where shards are drained and removed, since what a storm has called off is planned and moved once more, and where
- * only the health check replaces failed replicas, one at a time. Also where slots are copied in chunks of a few rows: one with
- * many idempotency records then takes hundreds of commits.
+ * The same where shards are drained and removed, because cancelled moves are planned again. Also where slots are copied in
+ * chunks of a few rows: one with many idempotency records then takes hundreds of commits.
  */
 export const RESHAPED_MS_MAX = 40_000;
 const CONVERGENCE_STEP_MS = 250;
@@ -79,7 +76,7 @@ export interface SimulationOptions {
 export async function simulate(seed: number | string, options: SimulationOptions = {}): Promise<SimulationResult> {
   const { fault, platform, workload = fault && "faulty" } = options;
   const drawn = drawSwarm(seed, workload, platform);
-  const config = fault === undefined ? drawn : { ...drawn, onlyFault: fault, healthCheck: undefined };
+  const config = fault === undefined ? drawn : { ...drawn, onlyFault: fault };
   return new SimulationRun(config, options).run();
 }
 
@@ -94,7 +91,6 @@ class SimulationRun {
   readonly #storm: Storm;
   readonly #reshaping: Reshaping;
   readonly #resharding: Resharding;
-  readonly #sweeping: Sweeping | undefined;
   readonly #history: Operation[] = [];
   readonly #workload: Workload;
   /** Length of the last phase, in which next to nothing runs. It does not count as simulated time. */
@@ -116,8 +112,6 @@ class SimulationRun {
     this.#workload = new Workload(this.#world, this.#edges, firstNumber, random.fork("workload"));
     this.#reshaping = new Reshaping(this.#world, random.fork("reshaping"));
     this.#resharding = new Resharding(this.#world, this.#reshaping, random.fork("resharding"));
-    if (config.healthCheck !== undefined)
-      this.#sweeping = new Sweeping(this.#world, config.healthCheck, this.#reshaping, random.fork("healthCheck"));
     this.#storm = new Storm(this.#world, this.#edges, this.#reshaping);
   }
 
@@ -196,11 +190,7 @@ class SimulationRun {
     for (const client of this.#clients) client.start();
     this.#workload.start();
     this.#storm.begin();
-    const { autopilot } = this.#config;
-    if (autopilot !== undefined) {
-      new Piloting(this.#world, autopilot, this.#reshaping, this.#world.random.fork("autopilot")).begin();
-    } else if (this.#config.reshards) this.#resharding.begin();
-    this.#sweeping?.begin();
+    if (this.#config.reshards) this.#resharding.begin();
     const { ages, transactionStrikeProbability: strikes } = this.#config;
     if (strikes !== undefined) new Strikes(this.#world, this.#edges).begin(strikes);
     this.#strikeQuiescentLeaders();
@@ -262,7 +252,7 @@ class SimulationRun {
     this.#world.checks.distance.stormEnds(this.#world.calls);
     this.#calm();
     this.#giveCapacity();
-    if (this.#sweeping === undefined) this.#reshaping.replaceDestroyed();
+    this.#reshaping.replaceDestroyed();
     const away = this.#world.directory.shards.flatMap(({ shard }) => this.#minorityOf(shard, random));
     const machines = [...hosts, ...this.#edges].map(({ name }) => name);
     for (const host of away) {
@@ -350,26 +340,19 @@ class SimulationRun {
   async #demandConvergence(): Promise<void> {
     this.#healAll();
     const { loop, checks, config } = this.#world;
-    const isSlow =
-      config.reshapes || this.#sweeping !== undefined || (config.reshards && config.moveLimits !== undefined);
+    const isSlow = config.reshapes || (config.reshards && config.moveLimits !== undefined);
     const limitMs = isSlow ? RESHAPED_MS_MAX : CONVERGENCE_MS_MAX;
     const deadlineMs = loop.nowMs + limitMs;
-    // A removed shard is wiped only after the standbys' next sync.
-    const wipingMs = () => (this.#world.directory.retired === undefined ? 0 : 1_000 * (config.standby?.seconds ?? 0));
-    let extraMs = 0;
     this.#world.endQuiet();
     await loop.run(loop.nowMs + CONVERGENCE_STEP_MS);
     for (const client of this.#clients) client.isStopped = true;
     this.#workload.stop();
     let last = 0;
     const hasConverged = () => this.#shardsInUse.every((shard) => this.#hasConverged(shard));
-    const isWhole = () => this.#sweeping === undefined || this.#sweeping.isWhole;
-    while (!this.#hasFailed && !(this.#resharding.isSettled && isWhole() && hasConverged())) {
-      extraMs = Math.max(extraMs, wipingMs());
-      if (loop.nowMs >= deadlineMs + extraMs) {
+    while (!this.#hasFailed && !(this.#resharding.isSettled && hasConverged())) {
+      if (loop.nowMs >= deadlineMs) {
         const open = this.#resharding.isSettled ? "" : ", and changes of the shards are still open";
-        const missing = isWhole() ? "" : ", and the sweep finds shards that lack replicas";
-        checks.report("progress", `the replicas have not converged within ${limitMs + extraMs} ms${open}${missing}`);
+        checks.report("progress", `the replicas have not converged within ${limitMs} ms${open}`);
         return;
       }
       // A probe now and then: a leader that hears nothing from a member gives up on it and lets the group sleep.
@@ -410,7 +393,6 @@ class SimulationRun {
 
   async #demandRest(): Promise<void> {
     const { loop, checks, hosts } = this.#world;
-    if (this.#sweeping !== undefined) this.#sweeping.isStopped = true;
     // The standby's alarm may start new work up to `seconds` after the last request.
     await loop.run(loop.nowMs + REST_MS_MAX + 1_000 * (this.#config.standby?.seconds ?? 0));
     if (this.#hasFailed) return;

@@ -8,13 +8,11 @@ import type { ReplicationLimits } from "../../durable/raft/config.ts";
 import type { CheckpointLimits } from "../../durable/shard/host/checkpoint-limits.ts";
 import type { MoveLimits } from "../../durable/shard/host/move-limits.ts";
 import type { QueueLimits } from "../../durable/shard/host/queue-limits.ts";
-import type { Thresholds } from "../../routing/autopilot/thresholds.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import type { ClusterConfig } from "../../routing/topology/cluster-config.ts";
 import type { StandbyRegion } from "../../routing/topology/standby.ts";
 import type { ReadReplicaRegions } from "../../settings/cluster.ts";
 import { type Profile, profileNamed } from "../../tools/platform/profiles.ts";
-import { drawThresholds } from "./autopilot-worlds.ts";
 import {
   atBoundaries,
   crowding,
@@ -162,10 +160,8 @@ export interface SwarmConfig {
   readonly storesInSqlite?: boolean | undefined;
   /** Sizes of the adapter's tables and blocks. Absent: tiny ones. */
   readonly storageLimits?: StorageLimits | undefined;
-  /** By changes that an operator asks for, planned by the production code: the cluster grows and shrinks. */
+  /** The cluster grows and shrinks, by moves that the production code plans. */
   readonly reshapes: boolean;
-  /** The thresholds by which the autopilot changes the shards, in place of an operator. Absent: there is none. */
-  readonly autopilot?: Thresholds | undefined;
   /** What a replica may hold, until the operator gives more when the storm is over; absent: more than there ever is. */
   readonly storageBytesMax: number | undefined;
   /** That is the quota of what clients write, too: a write finds no room as soon as there is none, not once all rows were looked at. */
@@ -174,8 +170,6 @@ export interface SwarmConfig {
   readonly watchesHealth: boolean;
   /** Requests a second that a replica takes on; absent: as many as come. */
   readonly requestsPerSecondMax: number | undefined;
-  /** Somebody looks at all replicas again and again, and replaces who cannot be reached; absent: nobody does. */
-  readonly healthCheck: HealthCheckConfig | undefined;
   /** Edges keep copies of keys that are asked for so often; absent: they keep none. */
   readonly hotKeyPerSecond: number | undefined;
   /** Edges send calls of the same moment together. */
@@ -216,13 +210,6 @@ export interface SwarmConfig {
   readonly ages?: AgesConfig | undefined;
 }
 
-export interface HealthCheckConfig {
-  readonly everyMs: number;
-  readonly replaceAfterMs: number;
-  /** Mean time between two replicas that die for good. */
-  readonly destroyMs: number;
-}
-
 const REGIONS: readonly Region[] = ["weur", "enam", "apac", "oc", "wnam"];
 
 /** Two clocks at the ends of this range differ in rate by a little less than CLOCK_DRIFT_MAX allows. */
@@ -256,7 +243,6 @@ export const WORKLOADS = [
   "boundaries",
   "quorum",
   "faulty",
-  "autopilot",
   "memory",
 ] as const;
 export type WorkloadName = (typeof WORKLOADS)[number];
@@ -288,9 +274,10 @@ const DENSE: Partial<Record<WorkloadName, (world: SwarmConfig, random: SeededRan
 /**
  * Without `--workload`, every third seed stands for the next of these, in turn. So any 100 consecutive seeds include every
  * workload. Transactions and changes of the shards have the most rare paths, and come most often.
+ * The seeds in seeds.json depend on the order and the length of this list.
  */
 const ROTATION: readonly WorkloadName[] = [
-  ...WORKLOADS,
+  ...WORKLOADS.toSpliced(-1, 0, "reshard"),
   ...Array<WorkloadName>(3).fill("transactions"),
   ...Array<WorkloadName>(2).fill("reshard"),
 ];
@@ -342,7 +329,6 @@ function drawKind(seed: number | string, workload: WorkloadName | undefined): Sw
   const drawn = theme === undefined ? world : focused(world, theme, random.fork("theme"));
   const reshard = new SeededRandom(seed, "reshard");
   if (workload === "reshard") return resharding(drawn, reshard);
-  if (workload === "autopilot") return piloted(resharding(drawn, reshard), new SeededRandom(seed, "autopilot"));
   if (workload === "handover") return handingOver(world, new SeededRandom(seed, "handover"));
   if (workload === "purge") return purging(world, new SeededRandom(seed, "purge"));
   const dense = workload === undefined ? undefined : DENSE[workload];
@@ -372,12 +358,11 @@ function atHome(world: SwarmConfig): SwarmConfig {
 
 function rotting(world: SwarmConfig, random: SeededRandom, isAsked: boolean): SwarmConfig {
   const { disk, faults } = world;
-  const mayRot = faults.scale === undefined && faults.replace === undefined && world.healthCheck === undefined;
+  const mayRot = faults.scale === undefined && faults.replace === undefined;
   if (!isAsked && !(mayRot && random.chance(ROT_SHARE))) return world;
   return {
     ...world,
     faults: { ...faults, scale: undefined, replace: undefined, ...(isAsked ? { crash: 500 } : {}) },
-    healthCheck: undefined,
     disk: { ...disk, rotProbability: random.between(0.1, 0.7) },
   };
 }
@@ -418,7 +403,6 @@ function reforming(world: SwarmConfig, random: SeededRandom): SwarmConfig {
     sleeperCutProbability: 0,
     changerCutProbability: random.between(0.3, 1),
     faultMsMax: often(600, 2_500),
-    healthCheck: undefined,
   };
 }
 
@@ -428,8 +412,6 @@ const RESHAPE_SHARE = 0.5;
 const TIGHT_SHARE = 0.3;
 /** Of the worlds in which slots move: those with read replicas. */
 const READ_SHARE = 0.15;
-/** Of the worlds in which shards go: those in which somebody sweeps what is left of them, and few replicas die. */
-const WIPE_SHARE = 0.5;
 /** It takes seconds to drain a shard while everything goes wrong. */
 const RESHAPE_STORM_FACTOR = 1.5;
 
@@ -438,14 +420,12 @@ function resharding(world: SwarmConfig, random: SeededRandom): SwarmConfig {
   const shards = 2 + random.below(3);
   const keysPerShard = 1 + random.below(2);
   const reshapes = random.fork("shape").chance(RESHAPE_SHARE);
-  const [tight, wipe] = [random.fork("capacity"), random.fork("wipe")];
+  const tight = random.fork("capacity");
   const isRead = random.fork("readers").chance(READ_SHARE);
-  const healthCheck: HealthCheckConfig = { everyMs: 600, replaceAfterMs: 2_000, destroyMs: 60_000 };
   return {
     ...world,
     // A row or two, or eight.
     storageBytesMax: tight.chance(TIGHT_SHARE) ? Math.round(tight.logarithmic(150, 1_200)) : undefined,
-    healthCheck: world.healthCheck ?? (reshapes && wipe.chance(WIPE_SHARE) ? healthCheck : undefined),
     cluster: { ...world.cluster, shards, ...(isRead ? { regions: ["weur"] } : {}) },
     ...(isRead ? { readReplicas: FAR_REGIONS, edgeRegions: FAR_REGIONS } : {}),
     keysPerShard,
@@ -455,12 +435,6 @@ function resharding(world: SwarmConfig, random: SeededRandom): SwarmConfig {
     reshards: true,
     ...(reshapes ? { reshapes, stormMs: world.stormMs * RESHAPE_STORM_FACTOR } : {}),
   };
-}
-
-/** More keys, so that no slot has most of the calls. */
-function piloted(world: SwarmConfig, random: SeededRandom): SwarmConfig {
-  const stormMs = world.reshapes ? world.stormMs : world.stormMs * RESHAPE_STORM_FACTOR;
-  return { ...world, reshapes: true, stormMs, keysPerShard: 3, autopilot: drawThresholds(random) };
 }
 
 /** In half of the worlds, a few rows make several chunks. */
@@ -487,7 +461,6 @@ function movingFast(world: SwarmConfig, random: SeededRandom): SwarmConfig {
     reshards: true,
     moveEveryMs: random.logarithmic(100, 3_000),
     requestsPerSecondMax: undefined,
-    healthCheck: undefined,
     leaderCrashProbability: 0,
     muteCandidateProbability: 0,
     sleeperCutProbability: 0,
@@ -602,18 +575,11 @@ function drawWorld(seed: number | string, random: SeededRandom): SwarmConfig {
 }
 
 /** Drawn by themselves, as members are. */
-function drawHealth(random: SeededRandom): Pick<SwarmConfig, "watchesHealth" | "requestsPerSecondMax" | "healthCheck"> {
+function drawHealth(random: SeededRandom): Pick<SwarmConfig, "watchesHealth" | "requestsPerSecondMax"> {
   const watchesHealth = random.chance(0.35);
   // So few that clients run into it, and enough that what is urgent finds room.
   const requestsPerSecondMax = random.chance(0.2) ? Math.round(random.logarithmic(30, 150)) : undefined;
-  if (!random.chance(0.2)) return { watchesHealth, requestsPerSecondMax, healthCheck: undefined };
-  const everyMs = random.logarithmic(400, 1_500);
-  const healthCheck: HealthCheckConfig = {
-    everyMs,
-    replaceAfterMs: random.logarithmic(everyMs, 4_000),
-    destroyMs: random.logarithmic(2_000, 10_000),
-  };
-  return { watchesHealth, requestsPerSecondMax, healthCheck };
+  return { watchesHealth, requestsPerSecondMax };
 }
 
 /** What a theme changes in a world. */

@@ -5,11 +5,9 @@ import { DEFAULT_LIMITS, type ReplicationLimits } from "../../durable/raft/confi
 import { placedIn, replicaOf } from "../../durable/shard/host/ownership.ts";
 import type { MoveRecord } from "../../durable/shard/host/ports.ts";
 import type { StorageOptions } from "../../durable/shard/host/replica-options.ts";
-import type { DemandReply } from "../../durable/wire/autopilot-protocol.ts";
 import type { MoveReply, MoveRequest } from "../../durable/wire/move-protocol.ts";
 import type { PeerMessage } from "../../durable/wire/peer-message.ts";
 import type { MovesReply } from "../../durable/wire/topology-replies.ts";
-import type { Demand } from "../../routing/autopilot/demand.ts";
 import { BALANCE_POLICIES } from "../../routing/balancing/balance-policy.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import { slotOf } from "../../routing/slots.ts";
@@ -68,8 +66,6 @@ const LEADER_LIFE_MS = 30;
 
 /** Name of the machine that the Directory runs on. */
 export const DIRECTORY = "directory";
-/** And of the one that sweeps. */
-export const SWEEPER = "sweeper";
 
 /** The most urgent ones are left to those who probe for progress. */
 const URGENCIES = [3, 3, 5, 7];
@@ -116,8 +112,6 @@ export class World {
   readonly checks: Checks;
   /** Called before a replica's message meets the network, so a new fault applies to it too. */
   onMessage: ((by: Instance, message: PeerMessage) => void) | undefined;
-  /** Called when a replica's report reaches the Directory. Undefined: this world has no autopilot. */
-  onDemand: ((demand: Demand) => Promise<DemandReply>) | undefined;
   /** Faults are drawn only while this holds. */
   isStormy = true;
   /** No client begins an operation before. */
@@ -251,10 +245,10 @@ export class World {
 
   /** A replica or an edge asks the Directory, which can be cut off like any machine. */
   readDirectory(caller: Caller): Promise<Topology> {
-    return this.askDirectory(caller, () => this.directory);
+    return this.#askDirectory(caller, () => this.directory);
   }
 
-  askDirectory<T>(caller: Caller, answerOf: () => T): Promise<T> {
+  #askDirectory<T>(caller: Caller, answerOf: () => T): Promise<T> {
     const { loop, network } = this;
     this.checks.idle.billed(caller.name, "makes a call", "to the Directory");
     return new Promise((resolve, reject) => {
@@ -330,7 +324,7 @@ export class World {
 
   /** The leader of a shard reports what its log has decided about slots. */
   reportMoves(caller: Caller, kind: keyof MoveRecord, moves: readonly SlotMove[]): Promise<MovesReply> {
-    return this.askDirectory(caller, () => {
+    return this.#askDirectory(caller, () => {
       const [record, counted] = MOVE_REPORTS[kind];
       const next = record(this.directory, moves);
       if (!next.ok) return { status: "invalid", problem: next.problem };

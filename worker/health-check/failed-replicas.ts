@@ -21,7 +21,7 @@ import { type ReplacementPorts, type Replacer, siteOf } from "./replacement.ts";
 export const REPLACE_AFTER_MS = 900_000;
 
 export interface FailedReplicaOptions {
-  /** Default: REPLACE_AFTER_MS. The simulator shortens it. */
+  /** Default: REPLACE_AFTER_MS. Tests shorten it. */
   readonly replaceAfterMs?: number | undefined;
   /** The regions in which a new replica may be placed. Default: all. */
   readonly regions?: readonly Region[] | undefined;

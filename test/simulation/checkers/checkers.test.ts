@@ -26,7 +26,6 @@ import { LeaderLeaseChecker } from "./leader-lease.ts";
 import { LogMatchingChecker } from "./log-matching.ts";
 import { checkLogPositions } from "./log-positions.ts";
 import { PurgeChecker } from "./purges.ts";
-import { ReplacementChecker } from "./replacements.ts";
 import type { Report } from "./report.ts";
 import { StateMachineChecker } from "./state-machine.ts";
 
@@ -428,23 +427,5 @@ describe("purge never undone", () => {
     expect(afterPurge(read(2, "v1", { level: "eventual" }))).toHaveLength(1);
     expect(afterPurge(read(1, "v1", { invokedMs: 0 }), 2)).toHaveLength(1);
     expect(afterPurge(read(1, "v1", { level: "strong" }))).toHaveLength(1);
-  });
-});
-
-describe("replacement", () => {
-  const replacedAt = (nowMs: number) =>
-    reportsOf((report) => {
-      const checker = new ReplacementChecker(report);
-      checker.answered("a", 100);
-      checker.replaced("a", nowMs, 50);
-    });
-
-  it("accepts the successor of one that has not answered for so long, or never has", () => {
-    expect(replacedAt(150)).toEqual([]);
-    expect(reportsOf((report) => new ReplacementChecker(report).replaced("a", 0, 50))).toEqual([]);
-  });
-
-  it("refuses the successor of one that has answered since", () => {
-    expect(replacedAt(149)).toHaveLength(1);
   });
 });

@@ -2,8 +2,6 @@
 
 import { DEFAULT_LIMITS } from "../../../durable/raft/config.ts";
 import type { LogEntry } from "../../../durable/raft/log/entry.ts";
-import { decodeMembership, isMember } from "../../../durable/raft/log/membership.ts";
-import { placedIn } from "../../../durable/shard/host/ownership.ts";
 import type { GetOperation, KeyMutation } from "../../../durable/store/command.ts";
 import type { SlotTable } from "../../../durable/store/state/slots.ts";
 import type { PeerMessage } from "../../../durable/wire/peer-message.ts";
@@ -30,7 +28,6 @@ import { checkLogPositions } from "./log-positions.ts";
 import { PlacementChecker } from "./placement.ts";
 import { PurgeChecker } from "./purges.ts";
 import { QuorumReadChecker } from "./quorum-reads.ts";
-import { ReplacementChecker } from "./replacements.ts";
 import type { Report, Violation } from "./report.ts";
 import { checkEntrySize, checkMessageSize } from "./sizes.ts";
 import { SlotOwnershipChecker } from "./slot-ownership.ts";
@@ -41,8 +38,6 @@ export class Checks {
   readonly idle = new IdleChecker(this.reportOf("an idle cluster costs nothing"));
   readonly quorumReads = new QuorumReadChecker(this.reportOf("quorum reads show committed entries"));
   readonly violations: Violation[] = [];
-  /** Names of the former replicas that were marked to be wiped. */
-  readonly #retiredFormer = new Set<string>();
   readonly #world: World;
   /** By shard, also of those that are gone. */
   readonly #truths = new Map<number, GroundTruth>();
@@ -56,7 +51,6 @@ export class Checks {
   readonly #leases = new LeaderLeaseChecker(this.reportOf("lease exclusivity"));
   readonly #ownership = new KeyOwnershipChecker(this.reportOf("key ownership"));
   readonly #slots = new SlotOwnershipChecker(this.reportOf("one owner of a slot"));
-  readonly replacements = new ReplacementChecker(this.reportOf("replacement"));
   readonly #placement = new PlacementChecker(this.reportOf("placement"));
   readonly #expiry = new ExpiryChecker(this.reportOf("nothing expired early"));
   readonly #purges = new PurgeChecker(this.reportOf("purge never undone"));
@@ -85,7 +79,7 @@ export class Checks {
     this.#truths.set(shard, new GroundTruth(shard, registers, report, model, others, this.#shared));
   }
 
-  /** An operator's change is about to be published. */
+  /** A resize is about to be published. */
   planned(topology: Topology, count: number): void {
     this.#placement.planned(topology, count);
   }
@@ -276,33 +270,6 @@ export class Checks {
 
   get #slotTables(): ReadonlyMap<number, SlotTable> {
     return new Map([...this.#truths.values()].map(({ shard, slots }) => [shard, slots]));
-  }
-
-  /** An object is about to be wiped: nothing that lives may be in it, by the newest document or by any log. */
-  wiped({ name, options }: ReplicaHost): void {
-    const { directory, movingSlots } = this.#world;
-    const { shard } = options;
-    const listed = directory.shards.find((placement) => placement.shard === shard);
-    if (listed === undefined) this.#slots.checkWiped(shard, movingSlots, this.truthOf(shard).slots);
-    else if (!this.#retiredFormer.has(name))
-      this.report("nothing alive is wiped", `${name} is wiped, and its shard is listed`);
-  }
-
-  /** A replica of a shard that stays is about to be wiped. The committed log must have removed it. */
-  formerRetired({ name, member, options }: ReplicaHost): void {
-    const config = this.truthOf(options.shard).entries.findLast(({ entry }) => entry.kind === "config");
-    // Without such an entry, the members are those that have founded the group.
-    const hasLeft =
-      config === undefined
-        ? placedIn(member) > this.#createdIn(options.shard)
-        : !isMember(decodeMembership(config.entry.data), member);
-    if (!hasLeft) this.report("nothing alive is wiped", `${name} is wiped, and is a member by the committed log`);
-    this.#world.coverage.count("former replica marked");
-    this.#retiredFormer.add(name);
-  }
-
-  #createdIn(shard: number): number {
-    return this.#world.directory.shards.find((placement) => placement.shard === shard)?.createdIn ?? 0;
   }
 
   /** False: certainly in no log, so it never took effect. */

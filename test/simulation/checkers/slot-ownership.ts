@@ -22,12 +22,6 @@ export class SlotOwnershipChecker {
     }
   }
 
-  /** An object of the shard is about to be wiped. */
-  checkWiped(shard: number, slots: readonly number[], table: SlotTable): void {
-    const owned = slots.filter((slot) => table.isBootstrapped && table.owns(slot));
-    if (owned.length > 0) this.#report(`shard ${shard} is wiped, and owns slots ${owned.join(", ")}`);
-  }
-
   /** `tables`: by shard. A log that speaks of no slots owns what the first topology gave it. */
   check(slots: readonly number[], tables: ReadonlyMap<number, SlotTable>, first: readonly number[]): void {
     for (const slot of slots) {

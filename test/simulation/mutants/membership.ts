@@ -1,4 +1,4 @@
-// Mutants of membership changes and the replacement of replicas.
+// Mutants of membership changes.
 
 import type { Mutant } from "./mutate.ts";
 
@@ -24,12 +24,5 @@ export const MEMBERSHIP: readonly Mutant[] = [
     file: "durable/shard/host/ownership.ts",
     find: "const isBootstrap = since === createdIn;",
     replace: "const isBootstrap = since >= 0;",
-  },
-  {
-    name: "replaces-at-once",
-    mistake: "a replica is replaced after one failed health check",
-    file: "worker/health-check/failed-replicas.ts",
-    find: "atMs - sinceMs < replaceAfterMs * backoffOf(checked, lost)",
-    replace: "atMs - sinceMs > replaceAfterMs * backoffOf(checked, lost)",
   },
 ];

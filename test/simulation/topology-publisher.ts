@@ -1,17 +1,12 @@
-// The operator of a cluster, who asks for changes as worker/admin/routes/topology.ts does: the production code plans them, and the
-// Directory's own rules decide whether they may follow. Replicas are told over the network, in vain now and then.
+// Publishes topology changes, so that the checkers can watch slot moves and membership changes from inside the replicas.
+// The production code plans each change. The Directory, the autopilot and the cron trigger run in test/deployment/simulation/.
 //
 // Slots that no client uses show nothing when they move, and there are a thousand of them: their moves are recorded as done in
 // the moment in which they are planned, as if the log of their source had reported it. So plans are as large as they really
 // are, and a run moves the few slots that matter.
 
 import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
-import {
-  type ChangeConditions,
-  publishChange,
-  type TellReplica,
-  tellSources,
-} from "../../durable/wire/stubs/topology-changes.ts";
+import { publishChange, type TellReplica, tellSources } from "../../durable/wire/stubs/topology-changes.ts";
 import type { ChangeReply, PublishReply } from "../../durable/wire/topology-replies.ts";
 import { withCompleted } from "../../routing/topology/slot-moves.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
@@ -22,17 +17,10 @@ import type { Instance } from "./instance.ts";
 import type { Caller } from "./rpc.ts";
 import { DIRECTORY, type World } from "./world.ts";
 
-/** As in topology-admin.ts. */
 const TELL_DEADLINE_MS = 2_000;
 
-export interface OperatorOptions extends ChangeConditions {
-  readonly tellDeadlineMs?: number | undefined;
-  /** The Directory has taken a document of this operator. */
-  readonly onPublished?: ((topology: Topology) => void) | undefined;
-}
-
 /** Keeps nothing of its own, so its calls wait for nothing. */
-export const OPERATOR: Caller = {
+export const PUBLISHER: Caller = {
   name: DIRECTORY,
   isAlive: true,
   busyUntilMs: 0,
@@ -40,17 +28,14 @@ export const OPERATOR: Caller = {
   enter: (run) => run(),
 };
 
-export class Operator {
+export class TopologyPublisher {
   readonly #world: World;
-  readonly #options: OperatorOptions;
 
-  constructor(world: World, options: OperatorOptions = {}) {
+  constructor(world: World) {
     this.#world = world;
-    this.#options = options;
   }
 
-  /** Of the topology of this moment. */
-  change(change: TopologyChange, expectedEpoch = this.#world.directory.epoch): Promise<ChangeReply> {
+  change(change: TopologyChange): Promise<ChangeReply> {
     const ports = {
       read: async () => this.#world.directory,
       publish: async (topology: Topology, epoch: number) => {
@@ -60,22 +45,12 @@ export class Operator {
       tell: this.#tell,
       status: this.#status,
     };
-    return publishChange(ports, change, expectedEpoch, this.#options);
+    return publishChange(ports, change, this.#world.directory.epoch);
   }
 
-  /** What the autopilot needs to change the topology in the same way. */
-  get ports() {
-    return {
-      read: async () => this.#world.directory,
-      publish: async (topology: Topology, epoch: number) => this.#publish(topology, epoch),
-      tell: this.#tell,
-      status: this.#status,
-    };
-  }
-
-  /** Looks how far the moves are, and lets those go on that have fallen asleep over them. */
-  async watchMoves(topology = this.#world.directory, others?: readonly number[]): Promise<void> {
-    await tellSources(this.#tell, topology, others);
+  /** Wakes the sources of unfinished moves. */
+  async wakeSources(): Promise<void> {
+    await tellSources(this.#tell, this.#world.directory);
   }
 
   /** As directory.ts does it. */
@@ -91,7 +66,6 @@ export class Operator {
     const recorded = withCompleted(topology, this.#unusedMoves(topology));
     if (!recorded.ok) throw new Error(recorded.problem);
     this.#world.publish(recorded.topology);
-    this.#options.onPublished?.(recorded.topology);
     return { status: "ok", topology: recorded.topology };
   }
 
@@ -121,12 +95,12 @@ export class Operator {
     const host = hosts.find(({ options }) => options.name === name);
     if (host === undefined) throw new Error(`no replica ${name}`);
     return new Promise((resolve) => {
-      const cancel = loop.after(this.#options.tellDeadlineMs ?? TELL_DEADLINE_MS, () => resolve(undefined));
+      const cancel = loop.after(TELL_DEADLINE_MS, () => resolve(undefined));
       const settle = (answer: Awaited<T> | undefined): void => {
         cancel();
         resolve(answer);
       };
-      const answered = rpc.call<T>(OPERATOR, host, { label, kind: "other", isRepeatable: true, run });
+      const answered = rpc.call<T>(PUBLISHER, host, { label, kind: "other", isRepeatable: true, run });
       Promise.resolve(answered).then(settle, () => settle(undefined));
     });
   }
