@@ -5,15 +5,19 @@ import { variablesFor } from "../../../cli/recover.ts";
 import { homeOfObject } from "../../../routing/regions/homes.ts";
 import { standbyRegionOf } from "../../../routing/topology/standby.ts";
 import type { SeededRandom } from "../../simulation/random.ts";
+import { checkOnlyReplacement } from "./checkers/autopilot.ts";
 import { CRON_MS, HOUR_MS, idle, settle } from "./checkers/convergence.ts";
 import { flipBit } from "./faults/objects.ts";
 import { runCron } from "./faults/operations.ts";
 import type { Storm } from "./faults/storm.ts";
 import { namesOf } from "./faults/strike.ts";
-import { votersOf } from "./topologies.ts";
+import { listedOf, votersOf } from "./topologies.ts";
 import type { World } from "./world.ts";
 
 type Interlude = (world: World, storm: Storm, random: SeededRandom) => Promise<boolean>;
+
+/** A replacement takes three health checks. On the free plan, a shard may be examined only in every second one. */
+const REPLACEMENT_RUNS_MAX = 6;
 
 export const INTERLUDES = {
   async hibernation(world, storm, random) {
@@ -47,6 +51,39 @@ export const INTERLUDES = {
     return true;
   },
 
+  /** One voter stays down. The health check must replace it and no other, but not during a pause. */
+  async replacement(world, storm, random) {
+    if (!(await catchUp(world, storm))) return false;
+    // This health check forgets the failures that have ended.
+    await runCron(world);
+    if (!(await idle(world, CRON_MS))) return false;
+    const home = random.pick(world.homes);
+    const topology = world.topologies.current(home);
+    if (topology === undefined) return true;
+    const { shard } = random.pick(topology.shards);
+    const listed = () => listedOf(world.topologies.current(home) ?? topology, shard);
+    const voters = world.objects.filter(({ name }) => listed().includes(name));
+    if (voters.length < 3) return true;
+    const victim = random.pick(voters);
+    const isReplaced = () => !listed().includes(victim.name);
+    const disturbance = world.disturb({ kind: "crash", machines: [victim.name], effect: "outage" });
+    world.note("fault", `${victim.name} stays down`);
+    victim.stop();
+    if (random.chance(0.3)) {
+      await world.admin(home, "background", { paused: true, forMs: HOUR_MS });
+      if (!(await runCronUntil(world, 3, isReplaced))) return false;
+      world.count("pause with a failed replica");
+      if (isReplaced()) world.violation("safety", "changes during a pause", `${victim.name} is replaced`);
+      await world.admin(home, "background", { paused: false });
+    }
+    if (!(await runCronUntil(world, REPLACEMENT_RUNS_MAX, isReplaced))) return false;
+    if (!isReplaced()) world.violation("convergence", "failed replica is not replaced", victim.name);
+    checkOnlyReplacement(world, victim.name, disturbance.fromMs);
+    victim.isDown = false;
+    disturbance.untilMs = world.nowMs;
+    return true;
+  },
+
   /** The only replica of a shard is damaged, and the operator repairs it from the standby. */
   async repair(world, storm, random) {
     if (!(await catchUp(world, storm))) return false;
@@ -76,6 +113,15 @@ async function idleWithCron(world: World, storm: Storm, everyMs: number): Promis
     if (!(await idle(world, everyMs))) break;
     storm.strike();
     await runCron(world);
+  }
+  return true;
+}
+
+/** Returns false if the cluster does not become idle between two runs. */
+async function runCronUntil(world: World, runsMax: number, isDone: () => boolean): Promise<boolean> {
+  for (let run = 0; run < runsMax && !isDone(); run++) {
+    await runCron(world);
+    if (!(await idle(world, CRON_MS))) return false;
   }
   return true;
 }

@@ -3,6 +3,7 @@
 //   set-up ─▶ (traffic and faults ─▶ interlude ─▶ faults end ─▶ audit) × 1 to 3 ─▶ convergence ─▶ audit ─▶ checkers
 
 import { VirtualTime } from "../../support/platform/virtual-time.ts";
+import { checkReplacements, watchAutopilot } from "./checkers/autopilot.ts";
 import { checkContainment } from "./checkers/containment.ts";
 import { checkGrowth, checkRest, settle } from "./checkers/convergence.ts";
 import { checkErrors } from "./checkers/true-errors.ts";
@@ -56,12 +57,13 @@ export async function simulateDeployment(seed: number, options: RunOptions = {})
     const names = options.workloads ?? (drawn[0] === "capacity" ? ["capacity"] : drawn);
     const workloads = names.flatMap((name) => WORKLOADS[name]?.(world, random.fork(name), names.length === 1) ?? []);
     const storm = new Storm(world, options.faults);
+    watchAutopilot(world);
     const description = describe(world, names, storm);
     await time
       .until(run(world, storm, workloads))
       .catch((error) => world.violation("simulation", "run threw", String(error?.stack ?? error)));
     for (const workload of workloads) workload.judge();
-    for (const check of [checkContainment, checkErrors, checkGrowth]) check(world);
+    for (const check of [checkContainment, checkErrors, checkGrowth, checkReplacements]) check(world);
     return { seed, description, ...reportOf(world) };
   } finally {
     for (const close of world.onClose) close();
@@ -89,6 +91,7 @@ async function run(world: World, storm: Storm, workloads: readonly Workload[]): 
       hour: storm.hasOutages ? 15 : 3,
       days: 1,
       recovery: 2,
+      replacement: world.settings.HALO_REPLICAS === 1 ? 0 : 2,
       repair: world.settings.HALO_REPLICAS === 1 ? 3 : 0,
     };
     const interlude = drawVariant<keyof typeof INTERLUDES>(random, weights);

@@ -50,6 +50,11 @@ export function votersOf(cluster: string, { shard, replicas, former = [] }: Shar
   return [...replicas, ...former].map((placed) => replicaName({ cluster, shard, ...placed }));
 }
 
+/** The names of the replicas that the topology lists for a shard. Empty: it has no such shard. */
+export function listedOf({ cluster, shards }: Topology, shard: number): readonly string[] {
+  return shards.flatMap((placed) => (placed.shard === shard ? votersOf(cluster, { ...placed, former: [] }) : []));
+}
+
 /** Whether slots are moving, or a removed object has not been wiped yet. */
 export function isChanging({ moves, cancelled, retired, shards }: Topology): boolean {
   return (moves ?? cancelled ?? retired) !== undefined || shards.some(({ former = [] }) => former.length > 0);
