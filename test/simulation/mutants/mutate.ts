@@ -6,6 +6,7 @@ import { registerHooks } from "node:module";
 import { fileURLToPath } from "node:url";
 
 import { type Profile, type ProfileName, profileNamed } from "../../../tools/platform/profiles.ts";
+import type { PhaseFaultKind } from "../faulty-replica.ts";
 import type { WorkloadName } from "../swarm.ts";
 
 export interface Snippet {
@@ -29,14 +30,17 @@ export interface Mutant extends Snippet {
    * and writes, and so finds a mistake in the protocol sooner.
    */
   readonly platform?: ProfileName | undefined;
+  /** The only kind of faulty replica to search with, in runs without a storm. Default: all faults. */
+  readonly fault?: PhaseFaultKind | undefined;
 }
 
 /** Options of a search for the mutant. */
-export function worldsOf({ workload, platform }: Mutant): {
+export function worldsOf({ workload, fault, platform }: Mutant): {
   workload: WorkloadName | undefined;
+  fault: PhaseFaultKind | undefined;
   platform: Profile | null;
 } {
-  return { workload, platform: platform === undefined ? null : profileNamed(platform) };
+  return { workload, fault, platform: platform === undefined ? null : profileNamed(platform) };
 }
 
 const PROJECT = new URL("../../../", import.meta.url);

@@ -26,6 +26,7 @@ export const RAFT: readonly Mutant[] = [
     find: "restartPauseMs: 1_800,",
     replace: "restartPauseMs: 0,",
     workload: "readers",
+    fault: "reset",
   },
   {
     name: "votes-for-outdated-log",
