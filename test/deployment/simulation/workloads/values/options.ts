@@ -67,7 +67,7 @@ export function drawScope(random: SeededRandom, keys: readonly string[]): PurgeS
   const scopes = {
     keys: some(keys),
     tags: random.pick(TAGS),
-    prefixes: some(PREFIXES),
+    prefixes: some([...PREFIXES, ...keys]),
     all: true,
     locksAndLimits: true,
   };
