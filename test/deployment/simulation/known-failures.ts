@@ -22,6 +22,13 @@ export const KNOWN_FAILURES: Readonly<Record<string, Condition>> = {
   "A voter without storage votes": ({ after, checker, kind }) =>
     after.includes("lost_voter") && (checker === "safety" || checker === "a cache caches" || /diverged/.test(kind)),
   "Refusals cause growth at any rate": ({ kind, message }) => kind === "grows without load" && /refused/.test(message),
+  "One failed shard or caller opens the circuit for all": ({ kind, message }) =>
+    kind === "healthy call fails" && /did not wait for Halo after a recent failure/.test(message),
+  "A visitor that has left keeps its lease": ({ kind }) => kind === "waits for a visitor that has left",
+  "Callers load one after another if nothing is stored": ({ kind }) =>
+    kind === "queues after a load that stores nothing",
+  "A client from near shares no loads in an outage, and purges only one home": ({ kind, message }) =>
+    kind === "purge misses a home" || (kind === "second load in an outage" && /\(near/.test(message)),
   "A former standby keeps its data": ({ kind }) => kind === "former standby has data",
   "An isolate keeps its first settings": ({ after }) => after.includes("recovery_in_kept_isolates"),
   "A short burst keeps its shards for days": ({ kind }) => kind === "a burst lasts",

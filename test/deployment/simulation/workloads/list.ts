@@ -4,16 +4,24 @@ import { access } from "./access.ts";
 import { backups } from "./backups.ts";
 import { capacity } from "./capacity.ts";
 import { kv } from "./kv.ts";
+import { limits } from "./limits.ts";
+import { loads } from "./loads.ts";
+import { locks } from "./locks.ts";
 import { migration } from "./migration.ts";
 import { monitoring } from "./monitoring.ts";
 import { neighbour } from "./neighbour.ts";
 import { registers } from "./registers.ts";
+import { responses } from "./responses.ts";
 import { transactions } from "./transactions.ts";
 import { counters, values } from "./values.ts";
 import type { WorkloadFactory } from "./workload.ts";
 
 export const WORKLOADS: Readonly<Record<string, WorkloadFactory>> = {
   registers,
+  loads,
+  responses,
+  locks,
+  limits,
   kv,
   migration,
   backups,

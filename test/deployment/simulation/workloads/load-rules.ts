@@ -1,0 +1,267 @@
+// The rules of `getOrSet` for one key in one home (docs/use/client.md and docs/use/outages.md).
+
+import type { Filled, GetOrSetOptions, StoreOptions } from "../../../../client/index.ts";
+import type { Region } from "../../../../routing/regions/region.ts";
+import { type Call, failureOf, settledMs } from "../call.ts";
+import { boundMsOf } from "../draw.ts";
+import type { Visit } from "../visit.ts";
+import type { World } from "../world.ts";
+import { type Invalidation, isCalm, isExhausted, mayApply, SLACK_MS } from "./caches.ts";
+
+/** The documented defaults. */
+const DEFAULTS = { leaseMs: 10_000, waitMs: 5_000, fallbackAfterMs: 1_750 };
+/** The time in which `near` may ask for the name of its home, and a little more. */
+const HOME_LOOKUP_MS = 300;
+
+/** How the client names its home. */
+export type Route = "main" | "at" | "near";
+
+type Result = Partial<Omit<Filled<number | undefined>, "source">> & {
+  readonly source: Filled<number>["source"] | "failed" | "gave up";
+};
+
+export interface Read {
+  readonly key: string;
+  readonly route: Route;
+  readonly visit: Visit;
+  readonly options: GetOrSetOptions;
+  readonly call: Call<Result>;
+}
+
+/** One run of a loader or, without `read`, the value of a `set`. */
+export interface Load {
+  /** Also its value. */
+  readonly id: number;
+  readonly key: string;
+  readonly call: Call;
+  readonly read?: Read;
+  readonly options: StoreOptions;
+  /** Whether Halo had failed its caller before. */
+  readonly isFallback?: boolean;
+  readonly startMs: number;
+  result: "value" | "error" | "skip" | "nothing";
+  endMs: number;
+}
+
+export interface Change extends Invalidation {
+  readonly visit: Visit;
+  readonly isNear?: boolean;
+}
+
+interface Records {
+  readonly reads: readonly Read[];
+  readonly loads: readonly Load[];
+  /** Those of all keys and homes. */
+  readonly changes: readonly Change[];
+}
+
+const msOf = ({ options }: Read, name: keyof typeof DEFAULTS) => options[name] ?? DEFAULTS[name];
+const isHit = (result: Result | undefined) => result?.source === "cache" || result?.source === "stale";
+const isSameIsolate = (one: Visit, other: Visit) => one.invocation.isolate === other.invocation.isolate;
+/** Whether its caller still had time to wait, and so must have had the right to load. */
+const isLeading = ({ read, call, startMs }: Load) => read && startMs < call.startMs + msOf(read, "waitMs") - 10;
+const stoppedMs = ({ endMs, startMs, read }: Load) =>
+  Number.isFinite(endMs) ? endMs : (read?.visit.leftMs ?? startMs);
+
+function expiryMs({ options: { expiresAt, ttlMs, slidingMs } }: Load, storedMs: number): number {
+  return Number(expiresAt ?? storedMs + (ttlMs ?? slidingMs ?? Number.POSITIVE_INFINITY));
+}
+
+export class KeyHistory {
+  readonly #world: World;
+  readonly #reads: readonly Read[];
+  readonly #loads: readonly Load[];
+  readonly #changes: readonly Change[];
+  readonly #allChanges: readonly Change[];
+
+  constructor(world: World, key: string, home: Region, { reads, loads, changes }: Records) {
+    this.#world = world;
+    this.#reads = reads;
+    this.#loads = loads;
+    this.#changes = changes.filter(({ keys, homes }) => keys.includes(key) && homes.includes(home));
+    this.#allChanges = changes;
+  }
+
+  check(): void {
+    for (const read of this.#reads) {
+      const { call } = read;
+      if (!Number.isFinite(call.endMs)) continue;
+      const own = this.#loads.find((load) => load.read === read);
+      const waitEndMs = Math.min(own?.startMs ?? call.endMs, call.endMs);
+      this.#world.count(`getOrSet ${call.value?.source ?? "throws"}`);
+      this.#checkResult(read, own);
+      this.#checkFallback(read, waitEndMs);
+      if (own !== undefined) this.#checkSharing(read, own);
+      if (call.value === undefined || failureOf(call) !== undefined) continue;
+      this.#checkHit(read, own, waitEndMs);
+      this.#checkWait(read, waitEndMs);
+    }
+  }
+
+  #checkResult(read: Read, own: Load | undefined): void {
+    const { value: result, startMs, endMs } = read.call;
+    if (result === undefined) return;
+    if (result.source === "failed" && own?.result !== "error") this.#report(read, "fails without a failed load");
+    const mayGiveUp = read.options.onWaitTimeout === "throw" && endMs - startMs >= msOf(read, "waitMs") - 10;
+    if (result.source === "gave up" && !mayGiveUp && isCalm(this.#world, read.call))
+      this.#report(read, "gives up early");
+    if (result.value === undefined) return;
+    const load = this.#loads.find(({ id }) => id === result.value);
+    if (load?.read === read) return;
+    if (load?.result !== "value" || (load.read === undefined && load.call.outcome === "refused"))
+      this.#report(read, "value was not to be stored", `${result.value}`);
+    else this.#checkAge(read, load, own);
+  }
+
+  #checkAge(read: Read, load: Load, own: Load | undefined): void {
+    const { value: result, startMs, endMs, space } = read.call;
+    const sinceMs = startMs - boundMsOf(read.options.consistency ?? "strong");
+    const bornMs = load.read === undefined ? settledMs(load.call) : load.startMs;
+    for (const { call, tag, isSoft, isNear, visit } of this.#changes) {
+      if (call.outcome !== "ok" || call.startMs <= bornMs || call.endMs >= sinceMs) continue;
+      if ((tag && !load.options.tags?.includes(tag)) || (isSoft && result?.source === "stale")) continue;
+      // A load that is shared during an outage knows only the changes of its own isolate.
+      if (!isHit(result) && !isSameIsolate(visit, read.visit)) continue;
+      const kind = isNear && call.space.home !== space.home ? "purge misses a home" : "invalidated value";
+      this.#report(read, kind, `${load.id} after ${call.label}`);
+    }
+    if (!isHit(result) || load.options.slidingMs !== undefined) return;
+    const { staleWhileRevalidateMs = 0, staleIfErrorMs = 0 } = load.options;
+    // The window for errors also covers a wait for another caller's loader.
+    const hasFailed = own === undefined ? this.#rivals(read, endMs).length > 0 : own.result === "error";
+    const staleMs = result?.source === "cache" ? 0 : Math.max(staleWhileRevalidateMs, hasFailed ? staleIfErrorMs : 0);
+    const storedMs = this.#storedMs(load);
+    if (startMs > Math.max(storedMs, expiryMs(load, storedMs)) + staleMs + this.#world.skewMs + 1)
+      this.#report(read, "expired value", `${load.id} as ${result?.source}`);
+  }
+
+  /** A value that must be in the cache is served, in each of its windows. */
+  #checkHit(read: Read, own: Load | undefined, waitEndMs: number): void {
+    const { call, options } = read;
+    const others = this.#loads.filter((load) => load.read !== read && load.startMs <= waitEndMs);
+    const last = others.findLast((load) => this.#storedMs(load) < call.startMs);
+    if (last === undefined || this.#mayChange(last.call.startMs, waitEndMs, last)) return;
+    const mayReplace = ({ id, result, endMs }: Load) =>
+      id > last.id && endMs <= waitEndMs && /value|nothing/.test(result);
+    if (others.some(mayReplace)) return;
+    const overMs = waitEndMs + this.#world.skewMs + 1 - expiryMs(last, last.endMs);
+    const { staleWhileRevalidateMs = 0, staleIfErrorMs = 0 } = last.options;
+    const expect = (what: string, isServed: boolean) => {
+      this.#world.count(`getOrSet is owed a ${what}`);
+      if (!isServed) this.#report(read, `${what} is not served`, `${last.id}`);
+    };
+    // A caller that adopts an abandoned lease loads, whatever is stored.
+    if (overMs < -30_000 * (options.earlyRefresh ?? 0))
+      expect("fresh value", (own === undefined && call.value?.source === "cache") || this.#mayAdopt(read, last));
+    else if (overMs < staleWhileRevalidateMs && options.waitUntil) expect("stale value", isHit(call.value));
+    else if (overMs < Math.max(staleWhileRevalidateMs, staleIfErrorMs) && own?.result === "error")
+      expect("value for errors", isHit(call.value));
+  }
+
+  #mayAdopt(read: Read, { endMs }: Load): boolean {
+    const isEarly = ({ options, call }: Read) => options.earlyRefresh && failureOf(call) && call.endMs >= endMs;
+    return this.#rivals(read, read.call.startMs).some(isEarly);
+  }
+
+  #checkSharing(read: Read, own: Load): void {
+    if (!isLeading(own)) return;
+    for (const other of this.#loads) {
+      const { read: rival, call } = other;
+      if (rival === undefined || other.id >= own.id || stoppedMs(other) <= own.startMs || !isLeading(other)) continue;
+      const fromMs = Math.min(call.startMs, read.call.startMs);
+      // A load that stores nothing may release all its waiting callers together.
+      const releases = ({ result, endMs }: Load) =>
+        result !== "error" && endMs >= fromMs - SLACK_MS && endMs <= own.startMs;
+      if (this.#loads.some(releases)) continue;
+      if (own.isFallback && other.isFallback) {
+        const isShared = isSameIsolate(read.visit, rival.visit) && read.route === rival.route;
+        const isRevoked = this.#allChanges.some((change) => mayApply(change.call, fromMs, own.startMs));
+        if (isShared && !isRevoked && other.startMs < call.endMs && own.startMs < read.call.endMs)
+          this.#report(read, "second load in an outage", `${own.id} beside ${other.id}`);
+      } else if (own.startMs < call.startMs + msOf(rival, "leaseMs") && this.#isOrderly(read, own.startMs)) {
+        const hasLease = own.startMs < read.call.startMs + msOf(read, "leaseMs");
+        if (hasLease && !this.#mayChange(fromMs, own.startMs))
+          this.#report(read, "second load", `${own.id} beside ${other.id}`);
+      }
+    }
+  }
+
+  /** A caller waits only while a loader runs, and for a second one only if the first has failed. */
+  #checkWait(read: Read, waitEndMs: number): void {
+    const { startMs } = read.call;
+    if (waitEndMs - startMs < SLACK_MS || !this.#isOrderly(read, waitEndMs)) return;
+    this.#world.count("getOrSet waits");
+    const others = this.#loads.filter((load) => load.read && load.read !== read && load.startMs <= waitEndMs);
+    if (others.every((load) => stoppedMs(load) < waitEndMs - SLACK_MS)) {
+      const hasLeft = ({ call, visit }: Read) => (visit.leftMs ?? Number.POSITIVE_INFINITY) < call.endMs;
+      const isLeft = this.#rivals(read, waitEndMs).some(hasLeft);
+      this.#report(read, isLeft ? "waits for a visitor that has left" : "waits without a load");
+    }
+    const first = others.find((load) => isLeading(load) && load.result !== "error" && load.endMs > startMs);
+    if (first === undefined || first.endMs > waitEndMs - SLACK_MS || this.#mayChange(first.call.startMs, waitEndMs))
+      return;
+    if (first.result !== "value") this.#report(read, "queues after a load that stores nothing", `${first.id}`);
+    else if (this.#storedMs(first) < waitEndMs && expiryMs(first, first.endMs) > waitEndMs)
+      this.#report(read, "waits for a stored value", `${first.id}`);
+  }
+
+  #checkFallback(read: Read, waitEndMs: number): void {
+    const { call, options } = read;
+    if (options.onUnavailable === "throw") return;
+    if (call.error !== undefined && call.error.name !== "Aborted")
+      this.#report(read, "cache throws", call.error.message);
+    const replyMs = msOf(read, "fallbackAfterMs") + HOME_LOOKUP_MS;
+    // A caller may wait for a lease, and then for the load of its isolate.
+    const allowedMs = this.#rivals(read, waitEndMs).length === 0 ? replyMs : 2 * (replyMs + msOf(read, "waitMs"));
+    if (waitEndMs - call.startMs > allowedMs) this.#report(read, "falls back late");
+  }
+
+  /** The other callers whose lease may be in force during the wait. */
+  #rivals(read: Read, untilMs: number): readonly Read[] {
+    return this.#reads.filter((other) => {
+      const { call } = other;
+      const askedMs = Math.min(call.endMs, call.startMs + msOf(other, "waitMs"));
+      const lateMs = call.outcome === "ok" && failureOf(call) === undefined ? SLACK_MS : 20_000;
+      return (
+        other !== read && call.startMs <= untilMs && askedMs + lateMs + msOf(other, "leaseMs") >= read.call.startMs
+      );
+    });
+  }
+
+  /** Whether no failure can have lost a lease, or left one behind. */
+  #isOrderly(read: Read, untilMs: number): boolean {
+    return [read, ...this.#rivals(read, untilMs)].every(
+      ({ call, visit }) =>
+        call.role !== "impatient" &&
+        !failureOf(call) &&
+        !isExhausted(visit) &&
+        isCalm(this.#world, call, call.startMs, untilMs),
+    );
+  }
+
+  #mayChange(fromMs: number, untilMs: number, load?: Load): boolean {
+    return this.#changes.some(({ call, tag }) => {
+      const isSpared = load && tag && !load.options.tags?.includes(tag) && this.#confirmedMs(load) < call.startMs;
+      return call !== load?.call && !isSpared && mayApply(call, fromMs, untilMs);
+    });
+  }
+
+  /** When a reply first showed that the value was stored. */
+  #confirmedMs({ id, read, call }: Load): number {
+    const shown = this.#reads.filter(({ call: { value } }) => value?.value === id && value.version !== undefined);
+    return Math.min(...shown.map((one) => one.call.endMs), ...(!read && call.outcome === "ok" ? [call.endMs] : []));
+  }
+
+  /** The time by which the value must have been stored. Infinite: it may never have been. */
+  #storedMs(load: Load): number {
+    const { read, call, result } = load;
+    const [confirmedMs, dueMs] = [this.#confirmedMs(load), load.endMs + SLACK_MS];
+    if (read === undefined || result !== "value" || confirmedMs <= dueMs || !isLeading(load)) return confirmedMs;
+    const hasLease = call.outcome === "ok" && dueMs < call.startMs + msOf(read, "leaseMs");
+    return hasLease && !this.#mayChange(call.startMs, dueMs) && this.#isOrderly(read, dueMs) ? dueMs : confirmedMs;
+  }
+
+  #report({ call }: Read, kind: string, detail = ""): void {
+    this.#world.violation("a cache caches", kind, `${call.label} ${detail}`, { call });
+  }
+}

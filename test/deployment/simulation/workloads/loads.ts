@@ -1,0 +1,216 @@
+// `getOrSet` in front of an origin that numbers its answers, with every kind of invalidation. load-rules.ts judges it.
+
+import type { GetOrSetOptions, LoadContext, PurgeScope, StoreOptions } from "../../../../client/index.ts";
+import { locationOf } from "../../../../routing/regions/region-distance.ts";
+import type { SeededRandom } from "../../../simulation/random.ts";
+import { type Call, type CallError, type CallSpec, failureOf, type Space } from "../call.ts";
+import { drawConsistency, drawOptions, drawVariant, type OptionTable } from "../draw.ts";
+import type { Visit } from "../visit.ts";
+import type { World } from "../world.ts";
+import { abortAfter, checkCircuit, namedError, stampede } from "./caches.ts";
+import { type Change, KeyHistory, type Load, type Read, type Route } from "./load-rules.ts";
+import type { Workload } from "./workload.ts";
+
+const TAGS = ["red", "blue"];
+/** `#drawOptions` sets those with an empty list. */
+const OPTIONS: OptionTable<Omit<GetOrSetOptions, keyof StoreOptions>> = {
+  leaseMs: [1_000, 4_000, 15_000],
+  waitMs: [0, 300, 9_000],
+  onWaitTimeout: ["load", "throw"],
+  earlyRefresh: [0.5, 2],
+  fallbackAfterMs: [3_000],
+  onUnavailable: ["fallback", "throw"],
+  onRefreshError: [() => undefined],
+  consistency: [],
+  deadlineMs: [],
+  signal: [],
+  waitUntil: [],
+  // The visit's client has it.
+  onError: [],
+};
+
+export const loads = (world: World, random: SeededRandom): Workload => new Loads(world, random);
+
+class Loads implements Workload {
+  readonly #world: World;
+  readonly #space: Space;
+  readonly #keys: readonly string[];
+  readonly #routes: Readonly<Record<Route, number>>;
+  readonly #results: Readonly<Record<Load["result"], number>>;
+  readonly #impatientShare: number;
+  readonly #changeShare: number;
+  readonly #reads: Read[] = [];
+  readonly #loads: Load[] = [];
+  readonly #changes: Change[] = [];
+
+  constructor(world: World, random: SeededRandom) {
+    const rare = () => random.pick([0, 1, 3]);
+    this.#world = world;
+    this.#space = world.addSpace("loads");
+    this.#keys = random.shuffled(["a/1", "a/é 2", "b/{t}3", "b/4?", "c/5"]).slice(0, 2 + random.below(3));
+    this.#routes = { main: rare(), at: 1, near: rare() };
+    this.#results = { value: 6, error: 1 + rare(), skip: rare(), nothing: rare() };
+    this.#impatientShare = random.pick([0, 0, 0.03]);
+    this.#changeShare = random.pick([0.05, 0.15, 0.25]);
+  }
+
+  step(visit: Visit): Promise<unknown> {
+    const { random } = visit;
+    const [key, route] = [random.pick(this.#keys), drawVariant(random, this.#routes)];
+    const { homes } = this.#world;
+    const home = route === "main" ? homes[0] : random.pick([this.#space.home, ...homes]);
+    const space = { ...this.#space, home };
+    if (random.chance(this.#changeShare)) return this.#change(visit, key, space, route);
+    const read = (one: Visit) => this.#read(one, key, space, route);
+    return random.chance(0.15) ? stampede(this.#world, visit, read) : read(visit);
+  }
+
+  async audit(visit: Visit): Promise<void> {
+    for (const key of this.#keys) await this.#read(visit, key, this.#space, "at");
+  }
+
+  judge(): void {
+    for (const home of this.#world.homes) {
+      for (const key of this.#keys) {
+        const isOwn = (one: Read | Load) => one.key === key && one.call.space.home === home;
+        const records = { reads: this.#reads.filter(isOwn), loads: this.#loads.filter(isOwn), changes: this.#changes };
+        new KeyHistory(this.#world, key, home, records).check();
+      }
+    }
+    checkCircuit(
+      this.#world,
+      this.#reads.map(({ call }) => call),
+    );
+  }
+
+  #client(visit: Visit, { namespace, home }: Space, route: Route, defaults = {}) {
+    const halo = visit.rootClient({ namespace, ...defaults });
+    if (route !== "near") return route === "at" ? halo.at(home) : halo;
+    // The visitors come from different towns.
+    const place = locationOf(home);
+    return halo.near({ cf: { ...place, latitude: `${Number(place.latitude) + visit.random.below(20) / 100}` } });
+  }
+
+  /** Sets every option that the lifetime allows, so the result replaces earlier options completely. */
+  #drawStoreOptions(random: SeededRandom): StoreOptions {
+    const ms = random.pick([700, 2_500, 2_500, 8_000, 100_000, 1e9]);
+    const windows = {
+      staleWhileRevalidateMs: random.pick([0, 0, 1_500, 30_000]),
+      staleIfErrorMs: random.pick([0, 4_000, 60_000]),
+    };
+    const labels = { tags: TAGS.filter(() => random.chance(0.6)), metadata: "loaded" };
+    type Kind = Exclude<keyof StoreOptions, keyof typeof windows | keyof typeof labels>;
+    const kind = drawVariant<Kind>(random, { ttlMs: 6, expiresAt: 1, slidingMs: 1 });
+    const time = kind === "expiresAt" ? Math.ceil(this.#world.nowMs) + ms : ms;
+    return { ...labels, ...(kind !== "slidingMs" && windows), [kind]: time };
+  }
+
+  #drawOptions(visit: Visit) {
+    const { random } = visit;
+    const impatience = {
+      ...drawOptions(random, { deadlineMs: [20, 200], fallbackAfterMs: [30, 300] }, this.#impatientShare),
+      ...(random.chance(this.#impatientShare) && { signal: abortAfter(visit, random.logarithmic(5, 2_000)) }),
+    };
+    const options: GetOrSetOptions = {
+      ...drawOptions(random, OPTIONS, 0.15),
+      ...this.#drawStoreOptions(random),
+      ...(random.chance(0.6) && { waitUntil: visit.invocation.waitUntil }),
+      consistency: random.chance(0.7) ? "strong" : drawConsistency(random),
+      ...impatience,
+    };
+    const role = options.onUnavailable === "throw" ? "store" : "cache";
+    return { options, role: Object.keys(impatience).length > 0 ? "impatient" : role } as const;
+  }
+
+  #read(visit: Visit, key: string, space: Space, route: Route): Promise<unknown> {
+    const { options, role } = this.#drawOptions(visit);
+    const { signal, tags, metadata, expiresAt, slidingMs, ...defaults } = options;
+    const usesDefaults = visit.random.chance(0.3);
+    const halo = this.#client(visit, space, route, usesDefaults ? defaults : {});
+    const given = usesDefaults ? { signal, tags, metadata, expiresAt, slidingMs } : options;
+    const label = `getOrSet ${key} (${route}${options.waitUntil ? ", waitUntil" : ""})`;
+    // A loader that finds nothing is reported as an invalid value.
+    const expects = ["Aborted", "HaloInvalidRequestError"];
+    let read: Read;
+    const explain = (error: CallError) => {
+      if (error.name === "OriginError" || error.slug === "loader-timeout") return { source: "failed" } as const;
+      if (error.slug === "fill-wait-timeout") return { source: "gave up" } as const;
+      throw error;
+    };
+    return visit.call<NonNullable<Read["call"]["value"]>>(
+      { label, space, needs: [key], kind: "write", role, expects },
+      () => halo.getOrSetEntry(key, (context) => this.#load(read, context), given).catch(explain),
+      (call) => {
+        read = { key, route, visit, options, call };
+        this.#reads.push(read);
+      },
+    );
+  }
+
+  async #load(read: Read, { signal, setOptions, skip }: LoadContext): Promise<number | undefined> {
+    const { key, call, visit } = read;
+    const [world, { random }] = [this.#world, visit];
+    const changed = random.chance(0.2) ? this.#drawStoreOptions(random) : undefined;
+    const load: Load = {
+      id: this.#loads.length,
+      key,
+      call,
+      read,
+      options: changed ?? read.options,
+      isFallback: failureOf(call) !== undefined,
+      result: drawVariant(random, this.#results),
+      startMs: world.nowMs,
+      endMs: Number.POSITIVE_INFINITY,
+    };
+    this.#loads.push(load);
+    signal.addEventListener("abort", () => {
+      if (load.endMs > world.nowMs) Object.assign(load, { result: "error", endMs: world.nowMs });
+    });
+    const ms = random.pick([1, 20, 20, 200, 500, 500, 2_500, 6_000]);
+    world.note(call.edge, `load ${load.id} of ${key}: ${load.result} in ${ms} ms, ${JSON.stringify(load.options)}`);
+    await visit.sleep(ms);
+    load.endMs = Math.min(load.endMs, world.nowMs);
+    if (load.result === "error") throw namedError("OriginError");
+    if (changed !== undefined) setOptions(changed);
+    if (load.result === "skip") skip();
+    return load.result === "nothing" ? undefined : load.id;
+  }
+
+  #change(visit: Visit, key: string, space: Space, route: Route): Promise<unknown> {
+    const { random } = visit;
+    type Kind = Exclude<keyof PurgeScope, "soft" | "locksAndLimits"> | "set" | "delete";
+    const kind = drawVariant<Kind>(random, { set: 2, delete: 3, keys: 2, tags: 3, prefixes: 2, all: 1 });
+    const halo = this.#client(visit, space, route);
+    if (kind === "set" || kind === "delete") {
+      const [id, options] = [this.#loads.length, this.#drawStoreOptions(random)];
+      const spec: CallSpec = {
+        label: `${kind} ${key} ${kind === "set" ? id : ""}`,
+        space,
+        needs: [key],
+        kind: "write",
+      };
+      const send = async () => await (kind === "set" ? halo.set(key, id, options) : halo.delete(key));
+      return visit.call(spec, send, (call: Call) => {
+        const { startMs } = call;
+        this.#changes.push({ call, visit, homes: [space.home], keys: [key] });
+        if (kind === "set") this.#loads.push({ id, key, call, options, result: "value", startMs, endMs: startMs });
+      });
+    }
+    const [prefix, tag] = [key.slice(0, 2), kind === "tags" ? random.pick(TAGS) : undefined];
+    const [scope, keys] = {
+      keys: [[key], [key]] as const,
+      tags: [[tag], this.#keys] as const,
+      prefixes: [[prefix], this.#keys.filter((one) => one.startsWith(prefix))] as const,
+      all: [true, this.#keys] as const,
+    }[kind];
+    const isSoft = random.chance(0.3);
+    const purge = { [kind]: scope, ...(isSoft && { soft: true }) };
+    const homes = route === "at" ? [space.home] : this.#world.homes;
+    const label = `purge ${JSON.stringify(purge)} (${route})`;
+    return visit.call(
+      { label, space, needs: route === "at" ? "home" : "homes", kind: "write" },
+      () => halo.purge(purge),
+      (call) => this.#changes.push({ call, visit, homes, keys, tag, isSoft, isNear: route === "near" }),
+    );
+  }
+}

@@ -1,0 +1,97 @@
+// An origin with a few pages, whose caching headers are drawn for each run. It numbers and records its answers.
+
+import type { SeededRandom } from "../../../simulation/random.ts";
+import { drawVariant } from "../draw.ts";
+import type { World } from "../world.ts";
+
+export const SITE = "https://origin.test";
+/** A body of this size is stored apart from its headers. */
+const LARGE_BYTES = 132_000;
+
+export interface Page {
+  /** With its query. */
+  readonly path: string;
+  readonly tag: string;
+  /** The directives of Cache-Control, with their seconds. */
+  readonly directives: Readonly<Record<string, number | true>>;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly hasValidator: boolean;
+  readonly bytes: number;
+  version: number;
+}
+
+export interface Answer {
+  readonly id: number;
+  readonly page: Page;
+  readonly request: Request;
+  readonly body: string;
+  readonly result: "ok" | "error" | "down";
+  readonly startMs: number;
+  readonly endMs: number;
+}
+
+export class Origin {
+  readonly pages: readonly Page[];
+  readonly answers: Answer[] = [];
+  readonly #world: World;
+  readonly #random: SeededRandom;
+  readonly #results: Readonly<Record<Answer["result"], number>>;
+
+  constructor(world: World, random: SeededRandom) {
+    this.#world = world;
+    this.#random = random;
+    this.#results = { ok: 12, error: random.pick([0, 2]), down: random.pick([0, 2]) };
+    this.pages = ["/a?m=1&n=1", "/a?m=1&n=2", "/b/%C3%A9?m=1&n=1", "/c?m=1&n=1"].map((path) => drawPage(random, path));
+  }
+
+  async fetch(request: Request): Promise<Response> {
+    const [world, random, { pathname, searchParams }] = [this.#world, this.#random, new URL(request.url)];
+    const page = this.pages.find(({ path }) => path === `${pathname}?m=1&n=${searchParams.get("n")}`);
+    // A write to another URL names the page that it has changed.
+    if (page === undefined) return new Response(null, { status: 201, headers: [...searchParams] });
+    if (request.method !== "GET" && request.method !== "HEAD") return new Response(null, { status: 204 });
+    const [id, ms, result] = [
+      this.answers.length,
+      random.pick([5, 5, 50, 400, 2_500]),
+      drawVariant(random, this.#results),
+    ];
+    const etag = `"${page.version}-${request.headers.get("accept-language")}"`;
+    const body = `${page.path} ${etag}`.padEnd(page.bytes, ".");
+    this.answers.push({ id, page, request, body, result, startMs: world.nowMs, endMs: world.nowMs + ms });
+    const directives = Object.entries(page.directives).map((pair) => (pair[1] === true ? pair[0] : pair.join("=")));
+    world.note("origin", `answer ${id} for ${page.path}: ${result} in ${ms} ms, ${directives}`);
+    await new Promise((resolve, reject) => {
+      void world.sleep(ms).then(resolve);
+      request.signal.addEventListener("abort", () => reject(request.signal.reason));
+    });
+    if (result === "down") throw Object.assign(new Error("the origin is down"), { name: "OriginError" });
+    if (result === "error") return new Response("failed", { status: random.pick([500, 502, 503, 504]) });
+    const headers = {
+      ...page.headers,
+      ...(page.hasValidator && { etag }),
+      "cache-control": directives.join(", "),
+      answer: `${id}`,
+    };
+    const status = request.headers.get("if-none-match") === etag ? 304 : 200;
+    return new Response(status === 304 || request.method === "HEAD" ? null : body, { status, headers });
+  }
+}
+
+function drawPage(random: SeededRandom, path: string): Page {
+  const tag = random.pick(["red", "blue"]);
+  const restrictions = ["private", "no-store", "no-cache", "must-revalidate", "proxy-revalidate"];
+  const directives = {
+    ...(random.chance(0.85) && { [random.pick(["max-age", "max-age", "s-maxage"])]: random.pick([2, 8, 600]) }),
+    ...(random.chance(0.4) && { "stale-while-revalidate": random.pick([2, 60]) }),
+    ...(random.chance(0.4) && { "stale-if-error": random.pick([3, 60]) }),
+    ...(random.chance(0.3) && { public: true as const }),
+    ...(random.chance(0.25) && { [random.pick(restrictions)]: true as const }),
+  };
+  const headers = {
+    [random.pick(["cache-tag", "surrogate-key"])]: tag,
+    ...(random.chance(0.4) && { vary: random.chance(0.1) ? "*" : "Accept-Language" }),
+    ...(random.chance(0.06) && { "set-cookie": "session=1" }),
+  };
+  const bytes = random.chance(0.05) ? LARGE_BYTES : 0;
+  return { path, tag, directives, headers, hasValidator: random.chance(0.5), bytes, version: 0 };
+}

@@ -1,0 +1,235 @@
+// The rules of the response cache for one page (docs/use/responses.md).
+
+import type { ResponsePolicy } from "../../../../common/http/response-policy.ts";
+import { type Call, failureOf } from "../call.ts";
+import type { Visit } from "../visit.ts";
+import type { World } from "../world.ts";
+import { type Invalidation, isCalm, isExhausted, mayApply, SLACK_MS } from "./caches.ts";
+import type { Answer, Page } from "./response-origin.ts";
+
+/** The fill lease of a response, and the time in which its caller may get it. */
+const LEASE_MS = 40_000;
+/** How stale the proxy's reads may be. Only a purge waits that long. */
+const PROXY_BOUND_MS = 700;
+/** The default stale window if the origin does not answer. */
+const IF_DOWN_MS = 3_600_000;
+
+export type Front = "fetch" | "hono" | "proxy";
+
+export interface Reply {
+  /** That of the origin's answer. Undefined: the reply is an error. */
+  readonly id: number | undefined;
+  /** Its Cache-Status. */
+  readonly note: string;
+  readonly status: number;
+  readonly isIntact: boolean;
+}
+
+export interface Fetch {
+  readonly page: Page;
+  readonly path: string;
+  readonly method: string;
+  readonly headers: Readonly<Record<string, string | undefined>>;
+  readonly visit: Visit;
+  readonly hasWaitUntil: boolean;
+  readonly call: Call<Reply>;
+}
+
+interface Records {
+  readonly fetches: readonly Fetch[];
+  readonly answers: readonly Answer[];
+  readonly changes: readonly Invalidation[];
+}
+
+const noteOf = ({ call }: Fetch) => call.value?.note ?? "";
+const isHit = (fetch: Fetch) => /\bhit\b/.test(noteOf(fetch));
+const isFallback = (fetch: Fetch) => failureOf(fetch.call) !== undefined || noteOf(fetch).includes("detail=halo-");
+const hasLeft = ({ call, visit }: Fetch) => (visit.leftMs ?? Number.POSITIVE_INFINITY) < call.endMs;
+/** Whether the request has nothing that the cache would ignore, or that could keep a response out of it. */
+const isPlain = ({ method, path, page, headers }: Fetch) =>
+  method === "GET" && path === page.path && Object.keys(headers).length === 1;
+const isSame = ({ call }: Fetch, other: Fetch) =>
+  call.label === other.call.label && call.space.home === other.call.space.home;
+
+/** The page's lifetime and stale windows. The origin's headers take precedence over the policy. */
+function timesOf({ directives }: Page, policy: ResponsePolicy) {
+  const msOf = (name: string) => (name in directives ? Number(directives[name]) * 1_000 : undefined);
+  const freshMs = "no-cache" in directives ? 0 : (msOf("s-maxage") ?? msOf("max-age") ?? policy.ttlMs ?? 0);
+  const isNeverStale = ["no-cache", "must-revalidate", "proxy-revalidate"].some((name) => name in directives);
+  const windowOf = (name: string, usualMs = 0) =>
+    isNeverStale ? 0 : (msOf(name) ?? ("s-maxage" in directives || freshMs === 0 ? 0 : usualMs));
+  return {
+    freshMs,
+    revalidateMs: windowOf("stale-while-revalidate", policy.staleWhileRevalidateMs),
+    errorMs: windowOf("stale-if-error", policy.staleIfErrorMs),
+    downMs: windowOf("stale-if-error", policy.staleIfErrorMs ?? IF_DOWN_MS),
+  };
+}
+
+export class PageHistory {
+  readonly #world: World;
+  readonly #front: Front;
+  readonly #policy: ResponsePolicy;
+  readonly #times: ReturnType<typeof timesOf>;
+  readonly #isPrivate: boolean;
+  readonly #fetches: readonly Fetch[];
+  readonly #answers: readonly Answer[];
+  readonly #changes: readonly Invalidation[];
+
+  constructor(world: World, page: Page, front: Front, policy: ResponsePolicy, { fetches, answers, changes }: Records) {
+    const { directives, headers, path } = page;
+    const isBypassed = front === "proxy" && path.startsWith("/c");
+    this.#world = world;
+    this.#front = front;
+    this.#policy = policy;
+    this.#times = timesOf(page, policy);
+    this.#isPrivate =
+      isBypassed ||
+      "private" in directives ||
+      "no-store" in directives ||
+      "set-cookie" in headers ||
+      headers.vary === "*";
+    this.#fetches = fetches.filter((one) => one.page === page);
+    this.#answers = answers.filter((one) => one.page === page);
+    this.#changes = changes.filter(({ keys }) => keys.includes(path));
+  }
+
+  check(): void {
+    for (const fetch of this.#fetches) {
+      const { value, startMs, endMs } = fetch.call;
+      if (!Number.isFinite(endMs) || isExhausted(fetch.visit)) continue;
+      const answer = this.#answerOf(fetch);
+      this.#world.count(`response ${isHit(fetch) ? "hit" : "miss"}`);
+      if (
+        answer === undefined &&
+        !this.#answers.some((one) => this.#hasFailed(one) && one.endMs >= startMs && one.startMs <= endMs)
+      )
+        this.#report(fetch, "fails without a failed load");
+      if (value?.status === 200 && !(answer && value.isIntact)) this.#report(fetch, "wrong body");
+      if (answer !== undefined && (isHit(fetch) || answer.startMs < startMs)) {
+        this.#checkVariant(fetch, answer);
+        this.#checkAge(fetch, answer);
+      }
+      if (isPlain(fetch) && !this.#isPrivate) this.#checkHit(fetch);
+      this.#checkWait(fetch, answer);
+    }
+  }
+
+  #checkVariant(fetch: Fetch, { request, page }: Answer): void {
+    const { ignoreHeaders, trustHeaders, keyHeaders } = this.#policy;
+    const isPublic = ["public", "s-maxage", "must-revalidate"].some((name) => name in page.directives);
+    const isPersonal = (fetch.headers.cookie && !ignoreHeaders) || (request.headers.has("authorization") && !isPublic);
+    if (this.#isPrivate || isPersonal || fetch.headers["cache-control"])
+      this.#report(fetch, "response was not to be reused");
+    // The origin has seen either this visitor's value or, of an ignored header or parameter, none.
+    const isIgnored = {
+      cookie: true,
+      authorization: false,
+      referer: !keyHeaders && this.#front !== "fetch",
+      "accept-language": false,
+    };
+    for (const [name, mayLack] of Object.entries(isIgnored)) {
+      const seen = request.headers.get(name) ?? undefined;
+      if (name === "accept-language" && trustHeaders && !page.headers.vary) continue;
+      if (seen !== fetch.headers[name] && !(mayLack && seen === undefined)) this.#report(fetch, "wrong variant", name);
+    }
+    for (const pair of new URL(request.url).searchParams)
+      if (!fetch.path.includes(pair.join("="))) this.#report(fetch, "wrong variant", pair[0]);
+  }
+
+  #checkAge(fetch: Fetch, answer: Answer): void {
+    const { startMs, endMs } = fetch.call;
+    const failures = this.#answers.filter((one) => one.id > answer.id && one.startMs <= endMs && this.#hasFailed(one));
+    for (const { call, isSoft } of this.#changes) {
+      const boundMs = this.#front === "proxy" && call.role === "cache" ? PROXY_BOUND_MS : 0;
+      if (call.outcome !== "ok" || call.startMs <= answer.startMs || call.endMs + boundMs >= startMs) continue;
+      if (!isSoft || /ttl=[1-9]/.test(noteOf(fetch)))
+        this.#report(fetch, "invalidated response", `after ${call.label}`);
+    }
+    const { freshMs, revalidateMs, errorMs, downMs } = this.#times;
+    const windows = failures.map((one) => (one.result === "error" && !this.#timesOut(one) ? errorMs : downMs));
+    // The age counts from the write, and each further write rounds it down to whole seconds.
+    const writeMs = isCalm(this.#world, fetch.call, answer.startMs) ? SLACK_MS : LEASE_MS;
+    if (startMs > answer.endMs + freshMs + Math.max(revalidateMs, ...windows) + writeMs * (1 + failures.length))
+      this.#report(fetch, "expired response");
+  }
+
+  /** The response that an identical request has got, or is loading, serves this one too. */
+  #checkHit(fetch: Fetch): void {
+    const { call } = fetch;
+    const earlier = this.#fetches.findLast((one) => {
+      const answer = one !== fetch && isSame(one, fetch) && !noteOf(one).includes("detail=") && this.#answerOf(one);
+      return answer && answer.startMs < call.startMs && one.call.startMs < call.startMs;
+    });
+    const answer = earlier && this.#answerOf(earlier);
+    if (answer === undefined) return;
+    // A fresh hit shows that the response has survived everything before it.
+    const seenMs = earlier && /hit; ttl=[1-9]/.test(noteOf(earlier)) ? earlier.call.startMs : answer.startMs;
+    const fromMs = seenMs - 2 * SLACK_MS;
+    const rivals = this.#rivals(fetch, fromMs);
+    if (!rivals.every(isPlain) || rivals.some(hasLeft) || !this.#isOrderly(fetch, fromMs)) return;
+    if (this.#changes.some((one) => mayApply(one.call, fromMs, call.endMs))) return;
+    // The failure of another request may have left a hit-for-pass marker.
+    const isAlone = this.#rivals(fetch, call.startMs - SLACK_MS).length === 1;
+    const failures = this.#answers.filter((one) => one.endMs >= fromMs && this.#hasFailed(one));
+    if (failures.some(({ startMs }) => startMs < (isAlone ? call.startMs : call.endMs))) return;
+    const { freshMs, revalidateMs, errorMs } = this.#times;
+    const overMs = call.endMs + this.#world.skewMs + 1_000 - answer.startMs - freshMs;
+    const expect = (what: string, isServed: boolean) => {
+      this.#world.count(`request is owed a ${what}`);
+      if (!isServed) this.#report(fetch, `${what} is not served`, `${answer.id}`);
+    };
+    if (overMs < 0) expect("fresh response", isHit(fetch));
+    else if (overMs < revalidateMs && fetch.hasWaitUntil && this.#front !== "hono")
+      expect("stale response", isHit(fetch));
+    else if (overMs < errorMs) expect("response for errors", call.value?.status === 200);
+  }
+
+  #checkWait(fetch: Fetch, answer: Answer | undefined): void {
+    const { startMs, endMs } = fetch.call;
+    if (answer === undefined || endMs - startMs < SLACK_MS) return;
+    const during = this.#answers.filter((one) => one.endMs > startMs && one.startMs < endMs);
+    const idleMs = during.reduce((left, one) => left - (one.endMs - one.startMs), endMs - startMs);
+    const rivals = this.#rivals(fetch, startMs - LEASE_MS);
+    // A request looks up the URL and its variant, and may move a stale variant in between.
+    const fallbackMs = 3 * Math.max(SLACK_MS, this.#world.settings.HALO_ORIGIN_FALLBACK_MS);
+    if (noteOf(fetch).includes("detail=halo-") && rivals.length === 1 && idleMs > fallbackMs)
+      this.#report(fetch, "falls back late");
+    if (idleMs > SLACK_MS * (1 + during.length) && this.#isOrderly(fetch, startMs - LEASE_MS))
+      this.#report(fetch, rivals.some(hasLeft) ? "waits for a visitor that has left" : "waits without a load");
+  }
+
+  /** The requests in the same home from that time until the end of this one, which is among them. */
+  #rivals({ call }: Fetch, fromMs: number): readonly Fetch[] {
+    return this.#fetches.filter(({ call: { space, startMs, endMs } }) => {
+      return (
+        space.home === call.space.home && startMs <= call.endMs && Math.min(endMs, startMs + 2 * LEASE_MS) >= fromMs
+      );
+    });
+  }
+
+  #isOrderly(fetch: Fetch, fromMs: number): boolean {
+    return this.#rivals(fetch, fromMs).every(
+      (one) =>
+        !isFallback(one) &&
+        !isExhausted(one.visit) &&
+        isCalm(this.#world, one.call, one.call.startMs, fetch.call.endMs),
+    );
+  }
+
+  #answerOf({ call }: Fetch): Answer | undefined {
+    return this.#answers.find(({ id }) => id === call.value?.id);
+  }
+
+  #hasFailed(answer: Answer): boolean {
+    return answer.result !== "ok" || this.#timesOut(answer);
+  }
+
+  #timesOut({ startMs, endMs }: Answer): boolean {
+    return endMs - startMs > Number(this.#world.deployment.variables.HALO_ORIGIN_TIMEOUT_MS || 20_000);
+  }
+
+  #report({ call }: Fetch, kind: string, detail = ""): void {
+    this.#world.violation("a cache caches", kind, `${call.label}: ${JSON.stringify(call.value)} ${detail}`, { call });
+  }
+}
