@@ -63,6 +63,9 @@ const GLOBALS = [
   "require",
   "setTimeout",
   "clearTimeout",
+  "setInterval",
+  "clearInterval",
+  "performance",
   "console",
   "caches",
   "Cloudflare",
@@ -252,6 +255,10 @@ function evaluate(code: Code, variables: () => object): WorkerModule {
     setTimeout: (run: (...args: unknown[]) => void, ms = 0, ...args: unknown[]) =>
       Scope.running.setTimer(ms, () => run(...args)),
     clearTimeout: (timer: number) => Scope.running.endTimer(timer),
+    setInterval: (run: () => void, ms: number) => Scope.running.setInterval(ms, run),
+    clearInterval: (timer: number) => Scope.running.endTimer(timer),
+    // In workerd, both clocks are the same, and count whole milliseconds.
+    performance: { now: () => ScopeDate.now() },
     console: { log, warn: log, error: log },
     fetch: scopeFetch,
     caches: scopeCaches,
@@ -351,8 +358,16 @@ export class Scope {
     if (this.#isolate !== undefined) this.#idleIsolates.push(this.#isolate);
   }
 
-  setTimer(ms: number, run: () => void): number {
-    const timer = ++lastTimer;
+  setInterval(ms: number, run: () => void): number {
+    const tick = () => {
+      this.setTimer(ms, tick, timer);
+      run();
+    };
+    const timer = this.setTimer(ms, tick);
+    return timer;
+  }
+
+  setTimer(ms: number, run: () => void, timer = ++lastTimer): number {
     const fire = () => {
       this.endTimer(timer);
       this.run(run);
