@@ -300,7 +300,8 @@ async function keepRenewed(lease: LockLease, controller: AbortController, stop: 
   const { ttlMs } = lease;
   while (!stop.aborted) {
     try {
-      await sleep(Math.min(ttlMs / CHECKS_PER_TTL, lease.leftMs), stop);
+      // Workers round a delay down, and a timer of 0 ms does not advance their clock.
+      await sleep(Math.ceil(Math.min(ttlMs / CHECKS_PER_TTL, lease.leftMs)), stop);
       const { leftMs } = lease;
       if (leftMs <= 0) throw lost();
       if (leftMs <= (ttlMs * 2) / 3) await lease.renew({ deadlineMs: Math.min(leftMs, ttlMs / 4), signal: stop });

@@ -321,6 +321,20 @@ describe("the holder of a lock", () => {
   });
 });
 
+test("the last fraction of a lease sets no timer of 0 ms, during which the clock of a Worker stands still", async () => {
+  const edge = new TestEdge();
+  const fetch: typeof edge.fetch = (url, init) =>
+    init.method === "PUT" ? new Promise(() => {}) : edge.fetch(url, init);
+  const timers = vi.spyOn(globalThis, "setTimeout");
+  const working = clientOf(edge, { fetch }).withLock("job", () => later(500, undefined), { ttlMs: 250 });
+  const failed = expect(working).rejects.toThrow(HaloLockLostError);
+  await vi.advanceTimersByTimeAsync(1_000);
+  await failed;
+  const delays = timers.mock.calls.map(([, ms = 0]) => ms);
+  timers.mockRestore();
+  expect(delays.filter((ms) => ms > 0 && ms < 1)).toEqual([]);
+});
+
 test("a rate limit returns what is left and when to retry", async () => {
   const { halo } = connect();
   const limit = { limit: 2, windowMs: 60_000 } as const;
