@@ -23,7 +23,6 @@ import {
 } from "./key-sync.ts";
 import { Migration } from "./migration.ts";
 import type { Side } from "./pending-writes.ts";
-import { recordFinish } from "./read-gate.ts";
 import { KVStore, TooLarge } from "./store.ts";
 import type { KVListKey, KVListResult, KVMigration } from "./types.ts";
 
@@ -216,10 +215,7 @@ async function hasMissedWrites({ pending }: Migration): Promise<boolean> {
  * ```
  */
 export async function finishKVMigration(halo: Halo): Promise<void> {
-  const records = new KVStore(halo, KV_MIGRATION_NAMESPACE);
-  await inOwnHome(records).purge({ prefixes: [recordsPrefixOf(halo)] });
-  // The purge comes first, because it frees space on a full shard.
-  await recordFinish(records, new KVStore(halo).name);
+  await inOwnHome(new KVStore(halo, KV_MIGRATION_NAMESPACE)).purge({ prefixes: [recordsPrefixOf(halo)] });
 }
 
 /** Returns whether `finishKVMigration` has anything to remove. */

@@ -25,8 +25,6 @@ export const KV_CHECK_MS = 120_000;
 /** How long other requests wait for a check before one of them starts another. Its request may be gone. */
 const CHECK_WAIT_MS = 2_000;
 const POLL_MS = 10;
-/** The metadata of a backfill record since which Halo may have been used alone. KV may then lack any key. */
-const HALO_ONLY = "halo-only";
 
 export type GateState = "open" | "backfill-missing" | "writes-missed";
 
@@ -49,18 +47,10 @@ const checksByBinding = new WeakMap<KVMethods, Map<string, Checks>>();
 
 const isFresh = ({ startedAt }: { readonly startedAt: number }, ms: number) => Date.now() - startedAt < ms;
 
-/** It lacks the prefix of the markers, so it outlives `kv finish`. */
-const backfillKeyOf = (namespace: string) => `${namespace}:backfilled`;
-
-/** Notes in the backfill record, if there is one, that KV no longer gets the writes. */
-export async function recordFinish(records: KVStore, namespace: string): Promise<void> {
-  const record = { key: backfillKeyOf(namespace), value: new Uint8Array(), expiry: {}, metadata: HALO_ONLY };
-  await records.write(record, { ifExists: true });
-}
-
 export class ReadGate {
   readonly #records: KVStore;
   readonly #namespace: string;
+  /** It lacks the prefix of the markers, so it outlives `kv finish`. */
   readonly #backfillKey: string;
   readonly #kvCheckKey: string;
   readonly #kv: KVMethods;
@@ -70,7 +60,7 @@ export class ReadGate {
   constructor(records: KVStore, namespace: string, kv: KVMethods, pending: PendingWrites) {
     this.#records = records;
     this.#namespace = namespace;
-    this.#backfillKey = backfillKeyOf(namespace);
+    this.#backfillKey = `${namespace}:backfilled`;
     this.#kvCheckKey = `${namespace}/kv-check`;
     this.#kv = kv;
     this.#pending = pending;
@@ -148,15 +138,14 @@ export class ReadGate {
 
   async #check(isFirst: boolean): Promise<GateState> {
     const startedAt = Date.now();
-    const [backfill, hasMissed, kvCheck] = await Promise.all([
-      this.#records.head(this.#backfillKey),
+    const [isBackfilled, hasMissed, kvCheck] = await Promise.all([
+      this.isBackfilled(),
       this.#pending.hasMissed("halo"),
       this.#records.get<Check<boolean>>(this.#kvCheckKey, json),
     ]);
     let result: GateState = "backfill-missing";
-    const isKVComplete = backfill !== undefined && backfill.metadata !== HALO_ONLY;
-    if (backfill !== undefined || (isFirst && (await this.#recordIfKVIsEmpty())))
-      result = hasMissed || (await this.#hasMissedInKV(kvCheck, isKVComplete)) ? "writes-missed" : "open";
+    if (isBackfilled || (isFirst && (await this.#recordIfKVIsEmpty())))
+      result = hasMissed || (await this.#hasMissedInKV(kvCheck)) ? "writes-missed" : "open";
     const { last } = this.#checks;
     // Race: a later check has ended first.
     if (last !== undefined && last.startedAt > startedAt) return last.result;
@@ -165,12 +154,11 @@ export class ReadGate {
     return result;
   }
 
-  async #hasMissedInKV(last: Check<boolean> | undefined, isKVComplete: boolean): Promise<boolean> {
+  async #hasMissedInKV(last: Check<boolean> | undefined): Promise<boolean> {
     if (last !== undefined && isFresh(last, KV_CHECK_MS)) return last.result;
     const startedAt = Date.now();
     // While KV fails, its last result stands. Otherwise, an outage of KV would send the reads back to KV.
-    // Without a last result, KV is the safer store only if it has all the keys.
-    const result = await this.#pending.hasMissed("kv").catch(() => last?.result ?? isKVComplete);
+    const result = await this.#pending.hasMissed("kv").catch(() => last?.result ?? true);
     // Reads have to work on a full shard too. The next check then lists KV again.
     await this.#records.set(this.#kvCheckKey, { result, startedAt }, json).catch(() => undefined);
     return result;
@@ -181,7 +169,7 @@ export class ReadGate {
     const { keys, list_complete } = await this.#kv.list({ limit: 1 });
     // Race: another isolate has found KV empty, and then mirrored a write. It wrote the record before that.
     if (keys.length > 0 || !list_complete) return await this.isBackfilled();
-    await this.#records.set(this.#backfillKey, "", text, { metadata: HALO_ONLY });
+    await this.#records.set(this.#backfillKey, "", text);
     return true;
   }
 

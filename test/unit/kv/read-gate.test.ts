@@ -199,19 +199,3 @@ describe("the record and the markers stay", () => {
     },
   );
 });
-
-test.each(["has finished a migration", "has started on Halo"])(
-  "if an application %s, a failed listing does not send its reads to a new, empty KV namespace",
-  async (history) => {
-    const { halo, hooks, onlyHalo, recordBackfill, newIsolate } = await worldOf();
-    const failListing = () => hooks.once("before KV list", () => Promise.reject(new Error("KV GET failed: 500")));
-    await onlyHalo.put("a", "only in Halo");
-    if (history === "has started on Halo") hooks.once("after KV list", failListing);
-    else {
-      await recordBackfill();
-      await finishKVMigration(halo);
-      failListing();
-    }
-    expect(await newIsolate().get("a")).toBe("only in Halo");
-  },
-);
