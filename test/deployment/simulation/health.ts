@@ -13,7 +13,14 @@ import { type Topologies, votersOf } from "./topologies.ts";
 export const AFTERMATH_MS = 12_000;
 
 export interface Disturbance {
-  readonly kind: FaultKind | "slow_start" | "queue" | "recovery" | "recovery_in_kept_isolates" | "repair";
+  readonly kind:
+    | FaultKind
+    | "slow_start"
+    | "queue"
+    | "broken_storage"
+    | "recovery"
+    | "recovery_in_kept_isolates"
+    | "repair";
   /** The names of objects and the machines of edges. */
   readonly machines: readonly string[] | "all";
   /** `delay`: the machines work, but a call may have to wait. `outage`: they count as failed. */
@@ -22,6 +29,8 @@ export interface Disturbance {
   /** Infinite while it lasts. */
   untilMs: number;
 }
+
+export const LOST_DATA: readonly Disturbance["kind"][] = ["damage", "lost_voter", "lost_copy"];
 
 /**
  * The state of the shards that a call needs. `healthy`: nothing has disturbed them. `degraded`: each has a reachable
@@ -33,6 +42,8 @@ type Subject = Pick<Call, "space" | "needs" | "of" | "edge" | "startMs" | "endMs
 
 export class HealthRecord {
   readonly disturbances: Disturbance[] = [];
+  /** The times at which every listed replica was known to vote. */
+  readonly settledAtMs: number[] = [];
   readonly #topologies: Topologies;
   readonly #homes: readonly Region[];
 
@@ -45,6 +56,28 @@ export class HealthRecord {
   during(fromMs: number, untilMs: number): readonly Disturbance[] {
     const aftermathMs = ({ kind }: Disturbance) => (kind === "slow_start" ? AFTERMATH_MS / 2 : AFTERMATH_MS);
     return this.disturbances.filter((one) => one.fromMs <= untilMs && one.untilMs + aftermathMs(one) >= fromMs);
+  }
+
+  /** Whether a machine fails at some time between the two. Lost data does not count, because its record has no end. */
+  hasOutage(fromMs: number, untilMs: number): boolean {
+    return this.during(fromMs, untilMs).some(
+      ({ kind, effect, machines }) => effect === "outage" && machines.length > 0 && !LOST_DATA.includes(kind),
+    );
+  }
+
+  /** The disturbances between the two times that concern a present or former shard of the call, or no object at all. */
+  concerning(call: Subject, fromMs: number, untilMs: number): readonly Disturbance[] {
+    const homes = call.needs === "homes" ? this.#homes : [call.space.home];
+    const prefixes = this.#topologies.all
+      .filter(({ home }) => homes.includes(home))
+      .flatMap(({ topology }) => {
+        const shards = [...shardsOf(call, [topology])].map((shard) => `s${shard}:`);
+        return ["directory", ...shards].map((part) => `halo:${topology.cluster}:${part}`);
+      });
+    const isOwn = (name: string) => prefixes.some((prefix) => name.startsWith(prefix));
+    return this.during(fromMs, untilMs).filter(
+      ({ machines }) => machines === "all" || machines.length === 0 || machines.some(isOwn),
+    );
   }
 
   of(call: Subject): Health {
@@ -67,11 +100,13 @@ export class HealthRecord {
     const isChanging = topologies.length > 1 || first.moves !== undefined;
     // Without the Directory, an edge learns of a move only from the slot's former owners.
     const known = isDirectoryDown ? history.map(({ topology }) => topology) : topologies;
+    const settledMs = this.settledAtMs.findLast((atMs) => atMs <= call.startMs) ?? 0;
+    const unsettled = this.#topologies.during(home, Math.max(settledMs, history[0]?.atMs ?? 0), call.endMs);
     return [...shardsOf(call, known)].map((shard) => {
       const placements = known.flatMap(({ shards }) => shards.filter((placed) => placed.shard === shard));
       const voters = new Set(placements.flatMap((placed) => votersOf(cluster, placed)));
-      // A group that is still growing has its former size, and nothing outside says when that has ended.
-      const sizes = history.flatMap(({ topology }) => topology.shards.filter((placed) => placed.shard === shard));
+      // A group that is still growing has its former size.
+      const sizes = [...unsettled, ...known].flatMap(({ shards }) => shards.filter((placed) => placed.shard === shard));
       const size = Math.min(...sizes.map(({ replicas }) => replicas.length));
       if (2 * [...voters].filter((name) => failed.has(name)).length >= size) return "down";
       if (isChanging && isDirectoryDown) return "down";

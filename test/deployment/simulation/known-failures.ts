@@ -6,7 +6,24 @@ import type { Violation } from "./violation.ts";
 /** `earlier`: the violations of the run up to and including this one. */
 type Condition = (violation: Violation, earlier: readonly Violation[]) => boolean;
 
+const ofKind =
+  (...kinds: readonly string[]): Condition =>
+  ({ kind }) =>
+    kinds.includes(kind);
+
 export const KNOWN_FAILURES: Readonly<Record<string, Condition>> = {
+  // Loading and values.
+  "A visitor that has left keeps its lease": ofKind("waits for a visitor that has left"),
+  "Callers load one after another if nothing is stored": ofKind("queues after a load that stores nothing"),
+  "An expired value exists for writes": ofKind("stale window affects a write"),
+  "A client from near shares no loads in an outage": ({ kind, message }) =>
+    kind === "second load in an outage" && message.includes("(near"),
+  "A client from near purges only one home": ({ kind, message }) =>
+    kind === "purge misses a home" || (kind === "purge skips a home" && message.endsWith("(near)")),
+
+  // Containment.
+  "One failed shard or caller opens the circuit for all": ({ kind, message }) =>
+    kind === "healthy call fails" && /did not wait for Halo after a recent failure/.test(message),
   "The subrequest limit is not recognized": ({ kind, message, call }) =>
     kind === "subrequest limit is not named" ||
     (kind === "unexpected error" && call?.exhausted !== undefined && call.error?.slug === "internal") ||
@@ -14,37 +31,36 @@ export const KNOWN_FAILURES: Readonly<Record<string, Condition>> = {
   "The spending limit is not recognized": ({ kind, during }) =>
     during.includes("spending_limit") && (kind === "account limit is not named" || kind === "logs unexpected_error"),
   "A leader that only the edges cannot reach fails their calls": ({ kind, during }) =>
-    kind === "degraded call fails" && (during.includes("route") || during.includes("clog")),
+    kind === "degraded call fails" && during.includes("edge_route"),
+  "A hot key fails the calls for other keys": ({ kind, during }) =>
+    kind.endsWith("call fails") && during.includes("hot_key"),
+
+  // Isolates and monitoring.
+  "The Workers of a zone share near cache entries": ofKind("weak read has a neighbour's value"),
+  "A new isolate calls the Cache API for each parallel read": ofKind("reads use up the subrequests"),
+  "The console's event stream uses up the free plan": ofKind("watching is expensive"),
+  "The status omits the last entry after hibernation": ofKind("wrong key count after hibernation"),
+
+  // The autopilot and backups.
+  "A quota depends on the number of shards": ofKind("quota depends on the shards"),
+  "Refusals cause growth at any rate": ({ kind, message }) => kind === "grows without load" && /refused/.test(message),
+  "A short burst keeps its shards for days": ofKind("a burst lasts"),
+  "A filled cache never shrinks": ({ kind, message }) => kind === "does not shrink" && /with a cache/.test(message),
   "A source keeps working for a target that is down": ({ kind, during }) =>
     kind === "moves never rest" && during.some((one) => one !== "slow_start"),
+  "A former standby keeps its data": ofKind("former standby has data"),
+  "Versions start again after a restore": ofKind("version falls in a new cluster"),
+
+  // These lose or cut off data, so they explain many kinds of later violation.
+  "An isolate keeps its first settings": ({ kind, checker, after }) =>
+    kind === "replaced tokens apply" || (after.includes("recovery_in_kept_isolates") && checker !== "safety"),
   "A Directory without storage begins a second cluster": ({ after }, earlier) =>
     after.includes("lost_directory") && earlier.some(({ kind }) => kind === "second cluster"),
   "A voter without storage votes": ({ after, checker, kind }) =>
     after.includes("lost_voter") && (checker === "safety" || checker === "a cache caches" || /diverged/.test(kind)),
-  "Refusals cause growth at any rate": ({ kind, message }) => kind === "grows without load" && /refused/.test(message),
-  "One failed shard or caller opens the circuit for all": ({ kind, message }) =>
-    kind === "healthy call fails" && /did not wait for Halo after a recent failure/.test(message),
-  "A visitor that has left keeps its lease": ({ kind }) => kind === "waits for a visitor that has left",
-  "Callers load one after another if nothing is stored": ({ kind }) =>
-    kind === "queues after a load that stores nothing",
-  "A client from near shares no loads in an outage, and purges only one home": ({ kind, message }) =>
-    kind === "purge misses a home" || (kind === "second load in an outage" && /\(near/.test(message)),
-  "A former standby keeps its data": ({ kind }) => kind === "former standby has data",
-  "An isolate keeps its first settings": ({ after }) => after.includes("recovery_in_kept_isolates"),
-  "A short burst keeps its shards for days": ({ kind }) => kind === "a burst lasts",
-  "An isolate keeps its first tokens": ({ kind }) => kind === "replaced tokens apply",
-  "The Workers of a zone share near cache entries": ({ kind }) => kind === "weak read has a neighbour's value",
-  "A new isolate calls the Cache API for each parallel read": ({ kind }) => kind === "reads use up the subrequests",
-  "The console's event stream uses up the free plan": ({ kind }) => kind === "watching is expensive",
-  "The status omits the last entry after hibernation": ({ kind }) => kind === "wrong key count after hibernation",
-  "Versions start again after a restore": ({ kind }) => kind === "version falls in a new cluster",
-  "A filled cache never shrinks": ({ kind, message }) => kind === "does not shrink" && /with a cache/.test(message),
-  "A quota depends on the number of shards": ({ kind }) => kind === "quota depends on the shards",
-  "An expired value exists for writes": ({ kind }) => kind === "stale window affects a write",
-  "A purge through `near` covers one home": ({ kind, message }) =>
-    kind === "purge skips a home" && message.endsWith("(near)"),
 };
 
-export function knownFailureOf(...found: Parameters<Condition>): string | undefined {
-  return Object.entries(KNOWN_FAILURES).find(([, matches]) => matches(...found))?.[0];
+export function knownFailureOf(violation: Violation, earlier: readonly Violation[]): string | undefined {
+  if (violation.checker === "simulation") return undefined;
+  return Object.entries(KNOWN_FAILURES).find(([, matches]) => matches(violation, earlier))?.[0];
 }

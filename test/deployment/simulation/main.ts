@@ -55,6 +55,7 @@ async function searchFrom(firstSeed: number, runs: number): Promise<number> {
   );
   console.log(`\nProduct files never reached: ${results.unreached_files.join(", ") || "none"}`);
   console.log(`\nLog events never reached: ${results.unreached_events.join(", ") || "none"}`);
+  console.log(`\nFaults never injected: ${results.unreached_faults.join(", ") || "none"}`);
   console.log("\nKnown failures (runs, first seed):");
   for (const [name, found] of Object.entries(results.known_failures)) {
     console.log(`${String(found.length).padStart(6)} ${String(found[0] ?? "-").padStart(10)}  ${name}`);
@@ -81,6 +82,7 @@ function resultsOf(reports: readonly RunReport[], reached: ReadonlySet<string>) 
     known_failures: Object.fromEntries(known),
     unreached_files: productFiles().filter((file) => !reached.has(file)),
     unreached_events: EVENT_NAMES.filter((event) => counts[`event ${event}`] === undefined),
+    unreached_faults: FAULT_KINDS.filter((kind) => counts[`fault ${kind}`] === undefined),
     counts,
     wall_seconds: Math.round(process.uptime()),
     trace_hash: combinedHash(reports.map(({ traceHash }) => traceHash)),

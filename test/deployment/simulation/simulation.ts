@@ -59,11 +59,9 @@ export async function simulateDeployment(seed: number, options: RunOptions = {})
     const storm = new Storm(world, options.faults);
     watchAutopilot(world);
     const description = describe(world, names, storm);
-    await time
-      .until(run(world, storm, workloads))
-      .catch((error) => world.violation("simulation", "run threw", String(error?.stack ?? error)));
-    for (const workload of workloads) workload.judge();
-    for (const check of [checkContainment, checkErrors, checkGrowth, checkReplacements]) check(world);
+    await runAndJudge(world, storm, workloads).catch((error) =>
+      world.violation("simulation", "run threw", String(error?.stack ?? error)),
+    );
     return { seed, description, ...reportOf(world) };
   } finally {
     for (const close of world.onClose) close();
@@ -72,7 +70,16 @@ export async function simulateDeployment(seed: number, options: RunOptions = {})
   }
 }
 
-async function run(world: World, storm: Storm, workloads: readonly Workload[]): Promise<void> {
+async function runAndJudge(world: World, storm: Storm, workloads: readonly Workload[]): Promise<void> {
+  const isComplete = await world.time.until(run(world, storm, workloads));
+  if (!isComplete && !world.violations.some(({ checker }) => checker === "convergence"))
+    world.violation("convergence", "never idle", "the run has ended before its last audit");
+  for (const workload of workloads) workload.judge();
+  for (const check of [checkContainment, checkErrors, checkGrowth, checkReplacements]) check(world);
+}
+
+/** Returns false if the run could not go on, because the cluster did not converge. */
+async function run(world: World, storm: Storm, workloads: readonly Workload[]): Promise<boolean> {
   const random = world.random.fork("rounds");
   const audit = async () => {
     for (const workload of workloads) await world.visit((visit) => workload.audit(visit));
@@ -96,13 +103,15 @@ async function run(world: World, storm: Storm, workloads: readonly Workload[]): 
     };
     const interlude = drawVariant<keyof typeof INTERLUDES>(random, weights);
     world.note("interlude", interlude);
-    if (!(await INTERLUDES[interlude](world, storm, random))) return;
+    if (!(await INTERLUDES[interlude](world, storm, random))) return false;
     if (random.chance(0.5)) await runTraffic(world, workloads, TRICKLE_VISITS * 100, 100);
     await storm.heal();
     await world.sleep(random.pick([0, AFTERMATH_MS + 1]));
     await audit();
   }
-  if ((await settle(world)) && (await checkRest(world))) await audit();
+  if (!(await settle(world)) || !(await checkRest(world))) return false;
+  await audit();
+  return true;
 }
 
 /** Requests arrive as a Poisson process, however slowly they are answered. Waits for the last one. */

@@ -12,7 +12,7 @@ export interface Violation {
   readonly kind: string;
   readonly message: string;
   readonly atMs: number;
-  /** The kinds of disturbance at that time. */
+  /** The kinds of disturbance at that time. With a call, only those that concern its shards. */
   readonly during: readonly Disturbance["kind"][];
   /** The kinds of disturbance from the start of the run until that time. */
   readonly after: readonly Disturbance["kind"][];

@@ -13,6 +13,7 @@ import { DataCentres } from "../../support/platform/data-centres.ts";
 import { Deployment, edgeMachine, type ObjectCall, ORIGIN, TOKEN } from "../../support/platform/deployment.ts";
 import { Invocation } from "../../support/platform/edge-isolate.ts";
 import { Infrastructure } from "../../support/platform/infrastructure.ts";
+import { Scope } from "../../support/platform/isolate.ts";
 import type { Commit, CrashPoint, ObjectHost } from "../../support/platform/object-host.ts";
 import type { VirtualTime } from "../../support/platform/virtual-time.ts";
 import type { Call, Space } from "./call.ts";
@@ -84,7 +85,7 @@ export class World {
     this.deployment = new Deployment(time, variables, infrastructure);
     this.deployment.hasCacheApi = random.chance(0.7);
     this.deployment.releaseOf = () => releaseOf(this.isScaledDown, false);
-    this.deployment.servers.set(new URL(ORIGIN).host, (request, from) => from.fetch(request));
+    this.deployment.servers.set(new URL(ORIGIN).host, (request, from) => from.fetch(request, Scope.running));
     if (random.chance(0.3)) new DataCentres(this.deployment, seed);
     this.homes = this.settings.HALO_HOME.map(({ home }) => home) as [Region];
     this.edges = drawEdges(random, this.homes, profile === "free");
@@ -172,7 +173,8 @@ export class World {
   violation(checker: Checker, kind: string, message: string, where: { call?: Call; atMs?: number } = {}): void {
     const { call } = where;
     const atMs = where.atMs ?? Math.min(this.nowMs, call?.endMs ?? this.nowMs);
-    const kindsSince = (ms: number) => [...new Set(this.health.during(ms, atMs).map((one) => one.kind))];
+    const since = (ms: number) => (call ? this.health.concerning(call, ms, atMs) : this.health.during(ms, atMs));
+    const kindsSince = (ms: number) => [...new Set(since(ms).map((one) => one.kind))];
     const [during, after] = [kindsSince(call?.startMs ?? atMs), kindsSince(0)];
     this.violations.push({ checker, kind, message, atMs, during, after, call });
   }

@@ -52,6 +52,8 @@ export class Deployment {
   readonly servers = new Map<string, (request: Request, from: EdgeIsolate) => Promise<Response>>();
   /** Every object that was ever called, by name. In a jurisdiction, the key is like `eu/<name>`. */
   readonly objects = new Map<string, ObjectHost>();
+  /** Counts the calls to objects, including those that never arrive. */
+  sentCalls = 0;
   /** What the Worker and its objects have logged. */
   readonly log: string[] = [];
   onLog: (line: string) => void = (line) => this.log.push(line);
@@ -64,11 +66,11 @@ export class Deployment {
   /** Called with each response of an edge. */
   onResponse: (response: Response) => void = () => undefined;
   /** The code with which the named object, or the `edge`, starts. Undefined: this release. */
-  releaseOf: ((name: string) => Release) | undefined;
+  releaseOf: ((name: string, edgeMachine?: string) => Release) | undefined;
   /** Where objects run (data-centres.ts). Undefined: objects cannot find that out, so placement is skipped. */
   dataCentres: { of(name: string): string; extraMs(from: string, to: string): number } | undefined;
   /** Creates the queue of each object (capacity.ts). Undefined: objects take any number of calls. */
-  createQueue: (() => HostPorts["queue"]) | undefined;
+  createQueue: ((name: string) => HostPorts["queue"]) | undefined;
   /** The variables that differ for the named object, or the `edge`, as during a gradual deployment. */
   variablesOf: (name: string, region: Region) => Variables | undefined = () => undefined;
   /** The region of the visitors of an edge. With Smart Placement, it differs from that of the edge. */
@@ -176,7 +178,7 @@ export class Deployment {
       infrastructure,
       time,
       caches: this.hasCacheApi ? infrastructure.zone.get(region) : undefined,
-      release: this.releaseOf?.("edge") ?? THIS_RELEASE,
+      release: this.releaseOf?.("edge", machine) ?? THIS_RELEASE,
       env: () => {
         // An isolate that has been replaced keeps its last variables.
         const isChanged = env === undefined || (base !== this.#variables && this.#edges.get(machine) === edge);
@@ -227,7 +229,7 @@ export class Deployment {
         onStart: (ms) => this.onStart(name, ms),
         log: (line) => this.onLog(line),
         dataCentre: () => this.dataCentres?.of(name),
-        queue: this.createQueue?.(),
+        queue: this.createQueue?.(name),
         env: () => ({ ...this.#variables, ...this.variablesOf(name, region) }),
         release: () => this.releaseOf?.(name) ?? THIS_RELEASE,
         exportsFor: (caller) => this.#exportsFor(caller),
@@ -245,6 +247,7 @@ export class Deployment {
     isRetried: boolean,
   ): Promise<unknown> {
     caller.spend?.("objectCalls");
+    this.sentCalls++;
     const { infrastructure, time } = this;
     const args = structuredClone(sent);
     const nearMs = infrastructure.drawMs("roundTrip") + (this.dataCentres?.extraMs(caller.name, object.name) ?? 0);

@@ -30,7 +30,7 @@ export class EdgeIsolate {
   readonly worker: WorkerModule;
   /** The invocations that have not ended. */
   readonly invocations = new Set<Invocation>();
-  /** The binding to the Worker's own HaloEntrypoint. Each call is an invocation of its own. */
+  /** The binding to the Worker's own HaloEntrypoint. Each call is an invocation of its own, which ends with its caller. */
   readonly entrypoint = {
     request: (sent: unknown) => Scope.running.waitFor(this.#answerBinding(sent)),
   };
@@ -50,9 +50,10 @@ export class EdgeIsolate {
     return invocation.run(() => handler(invocation)).finally(() => invocation.finish());
   }
 
-  /** Runs the Worker's `fetch`. Its invocation lasts until the body has been read. */
-  async fetch(request: Request): Promise<Response> {
+  /** Runs the Worker's `fetch`. Its invocation lasts until the body has been read, or its `caller` has ended. */
+  async fetch(request: Request, caller?: Scope): Promise<Response> {
     const invocation = new Invocation(this);
+    caller?.onEnd.push(() => invocation.finish());
     const { waitUntil } = invocation;
     const response = await invocation.run(() => this.worker.default.fetch(request, this.ports.env(), { waitUntil }));
     return new Response(this.#streamed(invocation, response.body), response);
@@ -60,7 +61,9 @@ export class EdgeIsolate {
 
   async #answerBinding(sent: unknown): Promise<unknown> {
     await this.ports.onBindingCall();
+    if (Scope.running.isEnded) return undefined;
     const invocation = new Invocation(this);
+    Scope.running.onEnd.push(() => invocation.finish());
     const entrypoint = new this.worker.HaloEntrypoint({ waitUntil: invocation.waitUntil }, this.ports.env());
     const reply = (await invocation.run(() => entrypoint.request?.(sent))) as { readonly body: unknown };
     const stream = this.#streamed(invocation, reply.body instanceof ReadableStream ? reply.body : null);
@@ -147,6 +150,7 @@ export class Invocation implements Caller {
 
   /** The response is complete, or the visitor has left. */
   finish(): void {
+    if (this.#scope.isEnded) return;
     this.#cancelDeadline ??= this.isolate.ports.time.after(WAIT_UNTIL_MS_MAX, () => this.end());
     this.#endIfIdle();
   }

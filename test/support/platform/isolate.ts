@@ -283,6 +283,8 @@ let lastTimer = 0;
 /** One invocation of the Worker, or the life of one instance of an object. */
 export class Scope {
   readonly ports: ScopePorts;
+  /** Each is called when this scope ends. */
+  readonly onEnd: (() => void)[] = [];
   readonly #idleIsolates: Isolate[];
   readonly #timers = new Map<number, () => void>();
   #isolate: Isolate | undefined;
@@ -355,6 +357,7 @@ export class Scope {
     this.#isEnded = true;
     for (const cancel of this.#timers.values()) cancel();
     this.#timers.clear();
+    for (const listener of this.onEnd) listener();
     if (this.#isolate !== undefined) this.#idleIsolates.push(this.#isolate);
   }
 

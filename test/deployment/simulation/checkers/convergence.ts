@@ -28,16 +28,9 @@ const RETRIES_PER_MINUTE_MAX = 14;
 /** Lets time pass without clients, and returns the number of calls to objects and of written rows. */
 async function activityIn(world: World, ms: number): Promise<{ readonly calls: number; readonly rows: number }> {
   const rowsNow = () => world.objects.reduce((sum, { rowsWritten }) => sum + rowsWritten, 0);
-  const rowsBefore = rowsNow();
-  const { onCall } = world.deployment;
-  let calls = 0;
-  world.deployment.onCall = (call) => {
-    calls++;
-    return onCall(call);
-  };
+  const [rowsBefore, callsBefore] = [rowsNow(), world.deployment.sentCalls];
   await world.sleep(ms);
-  world.deployment.onCall = onCall;
-  return { calls, rows: rowsNow() - rowsBefore };
+  return { calls: world.deployment.sentCalls - callsBefore, rows: rowsNow() - rowsBefore };
 }
 
 /** Lets `ms` pass without clients, or more if work goes on. Returns false as soon as it finds work that does not end. */
@@ -51,7 +44,7 @@ export async function idle(world: World, ms: number): Promise<boolean> {
     busyMinutes = isBusy ? busyMinutes + 1 : 0;
     if (busyMinutes > BUSY_MINUTES_MAX) {
       // A failed sync of the standby is repeated as often as HALO_STANDBY_SECONDS asks for.
-      const hasOutage = world.health.during(world.nowMs, world.nowMs).some(({ effect }) => effect === "outage");
+      const hasOutage = world.health.hasOutage(world.nowMs, world.nowMs);
       if (hasOutage && Math.max(calls, rows) <= (allowed * 60) / world.settings.HALO_STANDBY_SECONDS) return false;
       const isMoving = topologiesOf(world).some(([, { moves, cancelled }]) => moves ?? cancelled);
       const message = `${calls} calls and ${rows} rows in a minute without clients`;
@@ -70,7 +63,9 @@ export async function settle(world: World): Promise<boolean> {
     await runCron(world);
     if (!(await idle(world, CRON_MS))) return false;
     problem = shapeProblem(world) ?? (await replicationProblem(world));
-    if (problem === undefined) return true;
+    if (problem !== undefined) continue;
+    world.health.settledAtMs.push(world.nowMs);
+    return true;
   }
   world.violation("convergence", "does not settle", `${problem}`);
   return false;

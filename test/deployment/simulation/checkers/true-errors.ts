@@ -3,12 +3,12 @@
 
 import { LOG_EVENTS, type LogEventName } from "../../../../common/telemetry/log-events.ts";
 import { type Call, FAILURES, failureOf } from "../call.ts";
-import type { Disturbance } from "../health.ts";
+import { type Disturbance, LOST_DATA } from "../health.ts";
 import type { World } from "../world.ts";
 
 type Kinds = readonly Disturbance["kind"][];
 
-const REFUSED_WRITES: Kinds = ["database_full", "quota", "faulty_replica", "daily_limit"];
+const REFUSED_WRITES: Kinds = ["database_full", "quota", "daily_limit"];
 const DAMAGE: Kinds = ["damage", "lost_copy", "repair"];
 
 /** The disturbances after which each error may be logged. `outage`: during any outage. */
@@ -16,9 +16,8 @@ const CAUSES: Readonly<
   Record<LogEventName<"error"> | "unsupported_message" | "uncaught", Kinds | "outage" | undefined>
 > = {
   uncaught: [],
-  // Storage that throws an unknown error.
-  unexpected_error: ["faulty_replica"],
-  replica_restart: ["faulty_replica"],
+  unexpected_error: ["broken_storage"],
+  replica_restart: ["broken_storage"],
   invalid_configuration: [],
   replica_damaged: [...DAMAGE, ...REFUSED_WRITES],
   replica_recovers: [...DAMAGE, ...REFUSED_WRITES],
@@ -48,11 +47,13 @@ export function checkErrors(world: World): void {
   for (const { atMs, ...entry } of world.log) {
     const causes: Kinds | "outage" | undefined = Reflect.get(CAUSES, entry.event);
     if (causes === undefined) continue;
+    const fromMs = causes.includes("broken_storage") ? atMs : 0;
+    const hasHad = (kinds: Kinds) => world.health.during(fromMs, atMs).some(({ kind }) => kinds.includes(kind));
     // A health check logs at its end what it has found at its start.
     const isExplained =
       causes === "outage"
-        ? world.health.during(atMs - 60_000, atMs).some(({ effect }) => effect === "outage")
-        : world.health.during(0, atMs).some(({ kind }) => causes.includes(kind));
+        ? world.health.hasOutage(atMs - 60_000, atMs) || (entry.event === "replica_faulty" && hasHad(LOST_DATA))
+        : hasHad(causes);
     if (!isExplained) world.violation("true errors", `logs ${entry.event}`, JSON.stringify(entry), { atMs });
   }
 }

@@ -5,7 +5,7 @@ import { CallQueue, OBJECT_CALLS_PER_SECOND } from "../../../support/platform/ca
 import { LOAD_SCALE } from "../releases.ts";
 import type { Visit } from "../visit.ts";
 import type { World } from "../world.ts";
-import type { Fault, Strike } from "./strike.ts";
+import { type Fault, namesOf, type Strike } from "./strike.ts";
 
 /** An object whose queue is longer than this counts as overloaded. */
 const QUEUE_MS_MAX = 200;
@@ -56,16 +56,19 @@ async function flood(strike: Strike, share: number, lastsMs: number, keyOf: (vis
 
 /** Gives each object its capacity, and records when one is overloaded by anything but a hot key. */
 export function limitCapacity(world: World, scale: number): void {
-  world.deployment.createQueue = () => {
+  // An overloaded leader stays the leader, so its followers cannot serve in its place.
+  const groupOf = (name: string) =>
+    namesOf(world.objects).filter((one) => one.split(/:r\d+:/)[0] === name.split(/:r\d+:/)[0]);
+  world.deployment.createQueue = (name) => {
     const queue = new CallQueue(scale);
     const enter = (method: string, nowMs: number) => {
       const waitMs = queue.enter(method, nowMs);
       if (waitMs <= QUEUE_MS_MAX) return waitMs;
       const active = world.health.during(nowMs, nowMs);
-      const known = active.find(({ kind }) => kind === "queue");
+      const known = active.find(({ kind, machines }) => kind === "queue" && machines.includes(name));
       const isHotKey = active.some(({ kind }) => kind === "hot_key");
       if (known !== undefined) known.untilMs = Math.max(known.untilMs, nowMs + waitMs);
-      else if (!isHotKey) world.disturb({ kind: "queue", machines: "all", effect: "outage" }, waitMs);
+      else if (!isHotKey) world.disturb({ kind: "queue", machines: groupOf(name), effect: "outage" }, waitMs);
       return waitMs;
     };
     return { enter };

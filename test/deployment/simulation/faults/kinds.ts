@@ -8,6 +8,7 @@ export type FaultKind =
   | "shard_outage"
   | "new_objects_fail"
   | "route"
+  | "edge_route"
   | "lossy"
   | "error_rate"
   | "lost_replies"

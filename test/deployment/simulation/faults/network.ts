@@ -4,6 +4,7 @@ import { PLATFORM_ERRORS } from "../../../../tools/platform/profiles.ts";
 import { connectionLost, overloaded } from "../../../simulation/call-errors.ts";
 import type { CutMode } from "../../../simulation/network.ts";
 import { type ObjectCall, ORIGIN } from "../../../support/platform/deployment.ts";
+import { Scope } from "../../../support/platform/isolate.ts";
 import { drawVariant } from "../draw.ts";
 import type { World } from "../world.ts";
 import { type Fault, namesOf, type Strike } from "./strike.ts";
@@ -23,20 +24,22 @@ export const NETWORK_FAULTS = {
   },
   /** Only the edges still reach the object. */
   estrange: (strike) => cut(strike, [strike.victim.name], namesOf(strike.world.objects), "both"),
-  /** One machine, or all edges, cannot reach the object. */
   route(strike) {
+    const { world, random, victim, voters } = strike;
+    const other = random.pick([...voters, ...voters, ...world.objects]);
+    cut(strike, [victim.name], [other.name], random.pick(["both", "outgoing", "incoming"]));
+  },
+  /** One edge, or all of them, cannot reach the object. */
+  edge_route(strike) {
     const { world, random, victim } = strike;
-    const others = random.pick([edgesOf(world), [random.pick(edgesOf(world))], [random.pick(machinesOf(world))]]);
-    cut(strike, [victim.name], others, random.pick(["both", "outgoing", "incoming"]));
+    const edge = random.pick(edgesOf(world));
+    if (random.chance(0.2)) return clog(strike, edge);
+    cut(strike, [victim.name], random.pick([edgesOf(world), [edge]]), random.pick(["both", "outgoing", "incoming"]));
   },
-  clog({ world, random, victim, voters, briefMs, record }) {
-    const other = random.pick([...namesOf(voters), ...edgesOf(world)]);
-    const [from, to] = random.chance(0.5) ? [victim.name, other] : [other, victim.name];
-    world.deployment.infrastructure.network.clog(from, to, world.nowMs + briefMs);
-    record([victim.name], "outage", `${from} > ${to}`, briefMs);
-  },
+  clog: (strike) => clog(strike, strike.random.pick([strike.victim, ...strike.voters]).name),
   lossy({ world, hold }) {
     const { network } = world.deployment.infrastructure;
+    if (!network.isCalm) return;
     network.isCalm = false;
     hold("all", "", () => {
       network.isCalm = true;
@@ -46,12 +49,15 @@ export const NETWORK_FAULTS = {
   error_rate({ world, random, victim, hold }) {
     const accountLoad = () => Object.assign(new Error(PLATFORM_ERRORS.accountLoad), { overloaded: true });
     const [error, share] = [random.pick([connectionLost, overloaded, accountLoad]), random.pick([0.05, 0.1, 0.3])];
+    const inRegion = () => namesOf(world.objects.filter(({ region }) => region === victim.region));
+    const failing = inRegion();
     const refuse = ({ to }: ObjectCall) => {
-      const isInRegion = () => world.objects.find(({ name }) => name === to)?.region === victim.region;
-      if (random.chance(share) && isInRegion()) throw error();
+      if (!random.chance(share) || !inRegion().includes(to)) return;
+      if (!failing.includes(to)) failing.push(to);
+      throw error();
     };
     world.onCall.add(refuse);
-    hold("all", `${share} in ${victim.region}: ${error().message}`, () => world.onCall.delete(refuse));
+    hold(failing, `${share} in ${victim.region}: ${error().message}`, () => world.onCall.delete(refuse));
   },
   daily_limit: (strike) =>
     refuseAll(strike, strike.random.pick([PLATFORM_ERRORS.objectRequests, PLATFORM_ERRORS.duration])),
@@ -61,15 +67,21 @@ export const NETWORK_FAULTS = {
     const [{ servers }, { host }] = [world.deployment, new URL(ORIGIN)];
     servers.set(host, async (request, from) => {
       const lost = drawVariant(random, { nothing: 5, request: 1, response: 3 });
-      const response = lost === "request" ? undefined : await from.fetch(request);
+      const response = lost === "request" ? undefined : await from.fetch(request, Scope.running);
       if (response !== undefined && lost === "nothing") return response;
       await response?.body?.cancel();
       throw connectionLost();
     });
     const edges = world.edges.filter(({ connection }) => connection === "http").map(({ machine }) => machine);
-    hold(edges, "", () => servers.set(host, (request, from) => from.fetch(request)));
+    hold(edges, "", () => servers.set(host, (request, from) => from.fetch(request, Scope.running)));
   },
 } satisfies Record<string, Fault>;
+
+function clog({ world, random, victim, briefMs, record }: Strike, other: string): void {
+  const [from, to] = random.chance(0.5) ? [victim.name, other] : [other, victim.name];
+  world.deployment.infrastructure.network.clog(from, to, world.nowMs + briefMs);
+  record([victim.name], "outage", `clogged ${from} > ${to}`, briefMs);
+}
 
 function refuseAll({ world, hold }: Strike, message: string): void {
   const refuse = () => {

@@ -115,9 +115,10 @@ function stall({ world, random, victim, briefMs, record }: Strike): void {
 }
 
 function makeFaulty({ victim, hold }: Strike, fault: ReplicaFault): void {
+  if (victim.fault !== undefined) return;
   victim.fault = fault;
   hold([victim.name], JSON.stringify(fault), () => {
-    if (victim.fault === fault) victim.fault = undefined;
+    victim.fault = undefined;
   });
 }
 
@@ -134,8 +135,10 @@ function refuseWrites(
   // One full voter stops the writes of its shard, as in etcd. It finds out only later that it has space again.
   const isFull = message === PLATFORM_ERRORS.databaseFull;
   const machines = namesOf(isFull && objects.some((object) => voters.includes(object)) ? voters : objects);
+  const kind = isFull ? "database_full" : how === "quota" ? how : "broken_storage";
+  const disturbance = world.disturb({ kind, machines, effect: "outage" });
   hold(how === "quota" ? "all" : machines, `(${how}${objects.length === 1 ? `: ${namesOf(objects)}` : ""})`, () => {
-    if (isFull) world.disturb({ kind: "database_full", machines, effect: "outage" }, PROBE_INTERVAL_MS);
+    disturbance.untilMs = world.nowMs + (isFull ? PROBE_INTERVAL_MS : 0);
     for (const { disk } of objects) if (disk.onStatement === refuse) disk.onStatement = () => {};
   });
 }

@@ -25,7 +25,7 @@ export const OPERATIONS = {
     const [next, edit] = [releaseOf(isScaledDown, random.chance(0.6)), random.chance(0.6) ? editOf(strike) : {}];
     const versions = random.fork("versions");
     const isNew = (name: string) => versions.fork(name).chance(0.5);
-    deployment.releaseOf = (name) => (isNew(name) ? next : before);
+    deployment.releaseOf = (name, machine = name) => (isNew(machine) ? next : before);
     deployment.variablesOf = (name, region) => (isNew(name === "edge" ? region : name) ? edit : undefined);
     deploy(strike, {});
     strike.hold([], JSON.stringify(edit), () => {
@@ -59,7 +59,10 @@ export const OPERATIONS = {
     record([], "delay");
     return world.admin(home, "topology", { kind: "resize", shards: random.pick(sizes), epoch });
   },
-  cron: ({ world }) => runCron(world),
+  cron({ world }) {
+    world.count("fault cron");
+    return runCron(world);
+  },
   background_pause({ world, home, briefMs, record }) {
     const forMs = Math.ceil(1_000 + briefMs);
     record([], "delay", "", forMs);
@@ -72,8 +75,7 @@ export async function runCron(world: World): Promise<void> {
   const startMs = world.nowMs;
   await world.deployment.cron().catch((error) => {
     world.note("cron", `fails: ${error.message}`);
-    const isExcused = world.health.during(startMs, world.nowMs).some(({ effect }) => effect === "outage");
-    if (!isExcused) world.violation("containment", "cron fails", error.message);
+    if (!world.health.hasOutage(startMs, world.nowMs)) world.violation("containment", "cron fails", error.message);
   });
 }
 

@@ -27,7 +27,7 @@ export const FAULT_KINDS = Object.keys(FAULTS) as readonly FaultKind[];
 
 /** How often a kind is drawn. Default: 1. */
 const WEIGHTS: Partial<Record<FaultKind, number>> = {
-  route: 2,
+  edge_route: 2,
   lost_voter: 2,
   lost_directory: 2,
   new_objects_fail: 2,
