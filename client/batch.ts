@@ -16,6 +16,8 @@ const OPERATIONS_MAX = 1_000;
 const BODY_BYTES_MAX = 8 * 1_048_576;
 /** Bytes of the JSON around the operations of a request. */
 const FRAME_BYTES = 20;
+/** The result of an operation has no Retry-After header. This is what the edge asks of a single call. */
+const ITEM_RETRY_AFTER_MS = 1_000;
 
 interface Pending {
   readonly operation: Operation<unknown>;
@@ -52,7 +54,7 @@ export async function sendBatch(
     let retryAfterMs: number | undefined;
     for (const part of partsOf(pending)) {
       const found = await settled(sendPart(core, part, options, endMs));
-      if (found instanceof HaloError) retryAfterMs = found.retryAfterMs;
+      if (found instanceof HaloError) retryAfterMs = found.retryAfterMs ?? retryAfterMs;
       else isAnswered = true;
       part.forEach((item, index) => {
         const result = found instanceof HaloError ? undefined : found[index];
@@ -63,6 +65,7 @@ export async function sendBatch(
         const { error, mayRepeat } = item.classify(result?.error ?? (found as HaloError));
         results[item.at] = { ok: false, error };
         if (mayRepeat) again.push(item);
+        if (mayRepeat && result) retryAfterMs ??= ITEM_RETRY_AFTER_MS;
       });
     }
     const isAgain = again.length > 0 && (await core.pause(attempt, endMs, retryAfterMs, options.signal));
