@@ -270,3 +270,12 @@ test("race: a shard that is removed during a health check is not reported as fau
     expect((await operator.published()).shards).toHaveLength(1);
     expect(deployment.log.filter((line) => /replica_faulty|shard_cannot_commit/.test(line))).toEqual([]);
   }));
+
+test("race: while its only replica is being replaced, a shard can still commit", () =>
+  withCluster({ HALO_SHARDS: "1", HALO_REPLICAS: "1" }, async ({ deployment, halo, operator, time }) => {
+    await halo.set("a", 1);
+    deployment.onCall = ({ method }) => method === "receive" && time.pass(10_000);
+    await operator.publish({ kind: "replace_replica", shard: 0, replica: 0, region: "weur" });
+    await deployment.cron();
+    expect(deployment.log.filter((line) => line.includes("shard_cannot_commit"))).toEqual([]);
+  }));

@@ -41,10 +41,13 @@ export async function examine(
 ): Promise<Examination> {
   const listed = await ask(ports, shard.replicas);
   const answers = new Map(listed.map(({ replica, status }) => [replica.name, status]));
-  const voters = newestStatus(answers)?.voters ?? [];
-  // While members change, replicas that the topology no longer lists may still vote.
-  const former = (shard.former ?? []).filter((replica) => voters.includes(memberId(replica)));
+  const known = newestStatus(answers)?.voters ?? [];
+  // While members change, replicas that the topology no longer lists may still vote. Race: all listed ones are new,
+  // and know no voters yet.
+  const former = (shard.former ?? []).filter((replica) => known.length === 0 || known.includes(memberId(replica)));
   const answering = [...listed, ...(await ask(ports, former))];
+  const all = new Map(answering.map(({ replica, status }) => [replica.name, status]));
+  const voters = known.length > 0 ? known : (newestStatus(all)?.voters ?? []);
   const unreached = await testCalls(ports, answering);
   const members = await Promise.all(
     answering.map(async ({ replica, status }, at) => {
