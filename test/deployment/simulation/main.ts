@@ -15,6 +15,8 @@ import { search } from "./search.ts";
 import { type RunReport, simulateDeployment } from "./simulation.ts";
 import { WORKLOADS } from "./workloads/list.ts";
 
+const LISTED_MAX = 100;
+
 const wholeNumber = (min: number) => (text: string) => {
   if (/^\d{1,15}$/.test(text) && Number(text) >= min) return Number(text);
   throw new InvalidArgumentError(`Expected a whole number of at least ${min}.`);
@@ -28,6 +30,7 @@ const flags = new Command("npm run sim:deployment --")
   .option("--json <file>", "write the results of the search to this file")
   .addOption(new Option("--workload <names...>", "replace the drawn workloads").choices(Object.keys(WORKLOADS)))
   .addOption(new Option("--fault <kinds...>", "replace the drawn faults").choices([...FAULT_KINDS, "none"]))
+  .addHelpText("after", "\nThe folders workloads/ and faults/ in test/deployment/simulation/ define these names.")
   .parse()
   .opts<{ runs?: number; seed?: number; jobs: number; json?: string; workload?: string[]; fault?: string[] }>();
 
@@ -47,22 +50,34 @@ async function searchFrom(firstSeed: number, runs: number): Promise<number> {
   const seeds = Array.from({ length: runs }, (_, at) => firstSeed + at);
   const reached = await search(seeds, flags.jobs, options, (report) => {
     if (report.failures.length > 0) console.log(`\n${failureText(report, options)}\n`);
-    if (reports.push(report) % 50 === 0) console.log(`${reports.length} of ${runs} runs have ended.`);
+    if (reports.push(report) % 10 === 0) console.log(`${reports.length} of ${runs} runs have ended.`);
   });
   const results = resultsOf(
     reports.sort((left, right) => left.seed - right.seed),
     reached,
   );
-  console.log(`\nProduct files never reached: ${results.unreached_files.join(", ") || "none"}`);
-  console.log(`\nLog events never reached: ${results.unreached_events.join(", ") || "none"}`);
-  console.log(`\nFaults never injected: ${results.unreached_faults.join(", ") || "none"}`);
-  console.log("\nKnown failures (runs, first seed):");
-  for (const [name, found] of Object.entries(results.known_failures)) {
-    console.log(`${String(found.length).padStart(6)} ${String(found[0] ?? "-").padStart(10)}  ${name}`);
-  }
-  console.log(`\n${runs} runs, ${results.failures} failed, in ${results.wall_seconds} s. Trace: ${results.trace_hash}`);
+  printResults(results);
   if (flags.json !== undefined) writeFileSync(flags.json, `${JSON.stringify(results, null, 2)}\n`);
   return results.failures;
+}
+
+function printResults(results: ReturnType<typeof resultsOf>): void {
+  const list = (title: string, names: readonly string[]) => {
+    const shown = names.length > LISTED_MAX ? "too many to print; use more runs, or --json" : names.join(", ");
+    console.log(`\n${title} (${names.length}): ${shown}`);
+  };
+  list("Product files never reached", results.unreached_files);
+  list("Log events never reached", results.unreached_events);
+  list("Faults never injected", results.unreached_faults);
+  console.log("\nKnown failures (runs, first seed):");
+  for (const [name, [first, ...others]] of Object.entries(results.known_failures)) {
+    if (first !== undefined)
+      console.log(`${String(1 + others.length).padStart(6)} ${String(first).padStart(10)}  ${name}`);
+  }
+  const { runs, failures, failed_seeds, wall_seconds } = results;
+  console.log(
+    `\n${runs} runs in ${wall_seconds} s, ${failures} failed${failures > 0 ? `: ${failed_seeds.join(", ")}` : ""}`,
+  );
 }
 
 function resultsOf(reports: readonly RunReport[], reached: ReadonlySet<string>) {

@@ -6,13 +6,16 @@ import type { RunOptions, RunReport } from "./simulation.ts";
 const TIMELINES_MAX = 2;
 
 /** Names the seed, the command that replays it, and its violations. Undefined: the run has passed. */
-export function failureText({ seed, description, failures }: RunReport, options: RunOptions = {}): string | undefined {
+export function failureText(
+  { seed, description, failures, traceHash }: RunReport,
+  options: RunOptions = {},
+): string | undefined {
   if (failures.length === 0) return undefined;
   const workloads = options.workloads ? ` --workload ${options.workloads.join(" ")}` : "";
   const faults = options.faults ? ` --fault ${options.faults.join(" ") || "none"}` : "";
   return [
     `Seed ${seed} fails. To replay it: npm run sim:deployment -- --seed ${seed}${workloads}${faults}`,
-    description,
+    `${description}\ntrace: ${traceHash}`,
     ...failures.map(({ text }, at) => `✗ ${at < TIMELINES_MAX ? text : text.split("\n")[0]}`),
   ].join("\n");
 }

@@ -51,7 +51,8 @@ export class Timeline {
     const { edge, space, label, startMs, endMs, error, hidden, value } = call;
     this.#trace.note(endMs, edge, label, call.outcome, error?.slug);
     const text = () => {
-      const result = error?.message ?? inspect(value, { breakLength: 1e6, compact: true, maxStringLength: 40 });
+      const result =
+        error?.message ?? inspect(value, { breakLength: 1e6, compact: true, maxStringLength: LINE_CHARS_MAX });
       const hid = hidden.length > 0 ? ` (hid ${hidden.map(({ slug }) => slug).join()})` : "";
       return `${space.home}/${space.namespace}: ${label}, since ${this.format(startMs)}${hid}: ${result}`;
     };

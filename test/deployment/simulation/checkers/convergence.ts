@@ -63,12 +63,23 @@ export async function settle(world: World): Promise<boolean> {
     await runCron(world);
     if (!(await idle(world, CRON_MS))) return false;
     problem = shapeProblem(world) ?? (await replicationProblem(world));
+    if (problem?.includes("under-replicated")) await writeToAllShards(world);
     if (problem !== undefined) continue;
     world.health.settledAtMs.push(world.nowMs);
     return true;
   }
   world.violation("convergence", "does not settle", `${problem}`);
   return false;
+}
+
+/** A replica of an idle shard may catch up only with the next write (docs/operate/damage.md). */
+function writeToAllShards(world: World): Promise<void> {
+  const space = { namespace: "unused", home: world.homes[0] };
+  return world.visit((visit) =>
+    visit.call({ label: "purge", space, needs: "homes", kind: "write" }, () =>
+      visit.rootClient({ namespace: space.namespace }).purge({ all: true }),
+    ),
+  );
 }
 
 function shapeProblem(world: World): string | undefined {

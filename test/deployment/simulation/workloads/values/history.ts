@@ -128,7 +128,7 @@ export class History {
     if (typeof wrong !== "string") {
       const { call, answer } = wrong.step;
       const kind = wrong === verdict ? `impossible result of a ${call.kind}` : STALE_WRITE;
-      const title = `${call.label} at ${Math.round(call.startMs)} has ${textOf(answer)} for ${key}, whose state is one of:`;
+      const title = `${call.label} (Unix time ${Math.round(call.startMs)} ms) has returned ${textOf(answer)} for the key "${key}", which follows from none of its possible states:`;
       const states = [...new Set(wrong.states.map(textOf))].slice(0, 3);
       this.#world.violation("safety", kind, [title, ...states].join("\n"), { call });
     }
