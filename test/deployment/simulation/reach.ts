@@ -10,15 +10,18 @@ const PRODUCT = "{client,common,durable,routing,settings,worker}/**/*.ts";
 /** A file without such a line has only types and constants. */
 const DECLARES_CODE = /^(export )?(async )?(function|class)\b/m;
 
-/** Call this before the first run. Returns a function that lists the files that were reached since. */
+/**
+ * Call this before the first run. Returns a function that lists the files that were reached since. Call that regularly,
+ * because V8 does not inline a function until it has reported its coverage.
+ */
 export async function watchFiles(): Promise<() => Promise<readonly string[]>> {
   const session = new Session();
   session.connect();
   await session.post("Profiler.enable");
   await session.post("Profiler.startPreciseCoverage", { callCount: false, detailed: false });
+  const reached = new Set<string | undefined>();
   return async () => {
     const { result } = await session.post("Profiler.takePreciseCoverage");
-    const reached = new Set<string | undefined>();
     for (const { url, functions } of result) {
       // The bundler begins the code of each file with a comment that names it.
       const files = [...(COMPILED_BUNDLES.get(url) ?? "").matchAll(/^\/\/ (\S+)$/gm)];

@@ -37,8 +37,7 @@ export async function search(
 if (workerData?.searchOptions !== undefined) {
   const reachedFiles = await watchFiles();
   parentPort?.on("message", async (task: number | "files") => {
-    parentPort?.postMessage(
-      await (task === "files" ? reachedFiles() : simulateDeployment(task, workerData.searchOptions)),
-    );
+    const files = await reachedFiles();
+    parentPort?.postMessage(task === "files" ? files : await simulateDeployment(task, workerData.searchOptions));
   });
 }
