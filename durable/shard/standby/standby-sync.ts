@@ -151,8 +151,8 @@ export class StandbySync {
     // A removed voter may never learn whether its last entries were committed, so it would retry until it is wiped. The
     // change of members has set an alarm at the leader.
     if (this.#isRemoved) return;
-    // Race: the group may have removed this voter without telling it. Its sync then waits in vain for a leader.
-    if (this.#deps.core.status.leader === undefined) this.#deps.ports.topologySuspected?.();
+    // Race: this voter, or its whole shard, may have been removed without its knowledge. Every later sync would fail too.
+    this.#deps.ports.topologySuspected?.();
     const excess = (this.#nowMs - backlog.sinceMs) / this.#behindMsMax - 1;
     this.#schedule(backlog, Math.min(Math.max(excess, RETRY_AT), LEADER_SYNCS_AT) * this.#behindMsMax);
   }
