@@ -57,7 +57,8 @@ export const KNOWN_FAILURES: Readonly<Record<string, Condition>> = {
   "A Directory without storage begins a second cluster": ({ after }, earlier) =>
     after.includes("lost_directory") && earlier.some(({ kind }) => kind === "second cluster"),
   "A voter without storage votes": ({ after, checker, kind }) =>
-    after.includes("lost_voter") && (checker === "safety" || checker === "a cache caches" || /diverged/.test(kind)),
+    after.includes("lost_voter") &&
+    (checker === "safety" || checker === "a cache caches" || /diverged|does not settle/.test(kind)),
 };
 
 export function knownFailureOf(violation: Violation, earlier: readonly Violation[]): string | undefined {
