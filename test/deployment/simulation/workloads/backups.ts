@@ -150,7 +150,7 @@ class Backups implements Workload {
         value !== null &&
         (write.mode === "if-absent" ||
           (value.options.sourceVersion ?? -1) >= (own.value?.options.sourceVersion ?? NEVER));
-      const isSkipped = before.every((value) => stays(value) && !mayBeAbsent(value, own.settledMs));
+      const isSkipped = before.every((value) => stays(value) && !mayBeStale(value, own.settledMs));
       const isStored = !before.some(stays) && !mayBeAbsent(own.value, own.settledMs);
       if (isSkipped) timed.delete(write);
       else if (isStored) timed.set(write, { ...own, visibleMs: own.settledMs });
@@ -289,15 +289,16 @@ function drawSetOptions(random: SeededRandom, nowMs: number): Options {
   const { ttlMs, expiresAt, slidingMs, staleWhileRevalidateMs, staleIfErrorMs, ...others } = drawOptions<Options>(
     random,
     {
-      ttlMs: [10_000, DAY_MS, 90 * DAY_MS],
+      ttlMs: [500, 10_000, DAY_MS, 90 * DAY_MS],
       expiresAt: [nowMs + 30 * DAY_MS],
       slidingMs: [DAY_MS, 90 * DAY_MS],
-      staleWhileRevalidateMs: [60_000, DAY_MS],
-      staleIfErrorMs: [3_600_000],
+      staleWhileRevalidateMs: [1_000, DAY_MS],
+      staleIfErrorMs: [1_000, 3_600_000],
       tags: [["x"], ["x", "y"]],
       metadata: ["plain", '{"city":"São Paulo"}'],
       sourceVersion: [0, 1, 2, 3],
     },
+    random.pick([0.3, 0.9]),
   );
   if ((ttlMs ?? expiresAt) === undefined) return { ...others, slidingMs };
   return { ...others, ...(ttlMs === undefined ? { expiresAt } : { ttlMs }), staleWhileRevalidateMs, staleIfErrorMs };
@@ -336,7 +337,13 @@ function freshUntilMs({ ttlMs, expiresAt, slidingMs }: Options, writtenMs: numbe
   return Number(expiresAt ?? writtenMs + (ttlMs ?? slidingMs ?? NEVER));
 }
 
+/** A backup keeps a stale value until its longer stale window ends. */
 function mayBeAbsent(value: Value | null, atMs: number): boolean {
+  const { staleWhileRevalidateMs = 0, staleIfErrorMs = 0 } = value?.options ?? {};
+  return mayBeStale(value, atMs - Math.max(staleWhileRevalidateMs, staleIfErrorMs));
+}
+
+function mayBeStale(value: Value | null, atMs: number): boolean {
   return value === null || atMs > freshUntilMs(value.options, value.call.startMs) - EXPIRY_SLACK_MS;
 }
 

@@ -114,7 +114,7 @@ export class KeyHistory {
   }
 
   #checkAge(read: Read, load: Load, own: Load | undefined): void {
-    const { value: result, startMs, endMs, space } = read.call;
+    const { value: result, startMs, space } = read.call;
     const sinceMs = startMs - boundMsOf(read.options.consistency ?? "strong");
     const bornMs = load.read === undefined ? settledMs(load.call) : load.startMs;
     for (const { call, tag, isSoft, isNear, visit } of this.#changes) {
@@ -127,12 +127,18 @@ export class KeyHistory {
     }
     if (!isHit(result) || load.options.slidingMs !== undefined) return;
     const { staleWhileRevalidateMs = 0, staleIfErrorMs = 0 } = load.options;
-    // The window for errors also covers a wait for another caller's loader.
-    const hasFailed = own === undefined ? this.#rivals(read, endMs).length > 0 : own.result === "error";
+    const hasFailed = own === undefined ? this.#hasWaitedInVain(read) : own.result === "error";
     const staleMs = result?.source === "cache" ? 0 : Math.max(staleWhileRevalidateMs, hasFailed ? staleIfErrorMs : 0);
     const storedMs = this.#storedMs(load);
     if (startMs > Math.max(storedMs, expiryMs(load, storedMs)) + staleMs + this.#world.skewMs + 1)
       this.#report(read, "expired value", `${load.id} as ${result?.source}`);
+  }
+
+  /** The window for errors also covers a wait for another caller's loader, once that wait has run out or failed. */
+  #hasWaitedInVain(read: Read): boolean {
+    const { startMs, endMs } = read.call;
+    if (this.#rivals(read, endMs).length === 0) return false;
+    return endMs - startMs >= msOf(read, "waitMs") - 10 || !this.#isOrderly(read, endMs);
   }
 
   /** A value that must be in the cache is served, in each of its windows. */

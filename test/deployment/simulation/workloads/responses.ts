@@ -86,18 +86,13 @@ class Responses implements Workload {
 
   #get(visit: Visit, page: Page, home: Region): Promise<unknown> {
     const { random } = visit;
-    const { ignoreParams, ignoreTrackingParams, sortParams } = this.#policy;
     const personal = { cookie: ["u=1", "u=2"], authorization: ["Basic a", "Basic b"], referer: ["https://a.test/"] };
     const headers = {
       "accept-language": random.pick(["en", "en", "de"]),
       ...drawOptions<Record<string, string>>(random, personal, this.#variety),
       ...(random.chance(this.#variety / 2) && { "cache-control": random.pick(["no-cache", "no-store"]) }),
     };
-    const extras = [ignoreParams && "&ref=", ignoreTrackingParams && "&utm_source="]
-      .filter((name) => name && random.chance(this.#variety))
-      .map((name) => `${name}${random.below(2)}`);
-    const isReversed = sortParams && random.chance(this.#variety);
-    const path = (isReversed ? page.path.replace(/(m=1)&(.*)/, "$2&$1") : page.path) + extras.join("");
+    const path = this.#drawPath(random, page, this.#variety);
     const method = random.chance(this.#variety / 2) ? "HEAD" : "GET";
     const hasWaitUntil = this.#front !== "fetch" || random.chance(0.6);
     return visit.call(
@@ -107,11 +102,22 @@ class Responses implements Workload {
     );
   }
 
+  /** One of the URLs that the policy treats as the page's. `share`: the probability of each difference. */
+  #drawPath(random: SeededRandom, { path }: Page, share: number): string {
+    const { ignoreParams, ignoreTrackingParams, sortParams } = this.#policy;
+    const extras = [ignoreParams && "&ref=", ignoreTrackingParams && "&utm_source="]
+      .filter((name) => name && random.chance(share))
+      .map((name) => `${name}${random.below(2)}`);
+    const isReversed = sortParams && random.chance(share);
+    return (isReversed ? path.replace(/(m=1)&(.*)/, "$2&$1") : path) + extras.join("");
+  }
+
   async #write(visit: Visit, page: Page, home: Region): Promise<void> {
     const { random } = visit;
     const method = random.pick(["POST", "PUT", "PATCH", "DELETE"]);
-    const form = `/form?${random.pick(["location", "content-location"])}=${encodeURIComponent(page.path)}`;
-    const path = random.pick([page.path, form]);
+    const changed = this.#drawPath(random, page, 0.6);
+    const form = `/form?${random.pick(["location", "content-location"])}=${encodeURIComponent(changed)}`;
+    const path = random.pick([changed, form]);
     const call = await visit.call(
       this.#specOf(`${method} ${path}`, home, "homes"),
       () => this.#send(visit, home, path, { method }, random.chance(0.6)),

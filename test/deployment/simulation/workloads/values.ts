@@ -141,10 +141,11 @@ class Values implements Workload {
       setStream: ifSet / 2,
       setMany: ifSet / 2,
       batch: ifOperation,
-      transaction: ifOperation,
+      onSuccess: ifOperation,
+      onFailure: ifOperation,
     };
     const method = drawVariant<WriteMethod>(random, weights);
-    const isMixed = method === "batch" || method === "transaction";
+    const isMixed = method === "batch" || method === "onSuccess" || method === "onFailure";
     const isRepeatable = method !== "batch" && method !== "setMany" && random.chance(0.4);
     const own = isRepeatable ? { idempotencyKey: `own-${this.#serial}` } : {};
     const first = this.#draw(visit, history, op, keys[0] as string, isMixed ? {} : this.#defaults, (drawn) => {

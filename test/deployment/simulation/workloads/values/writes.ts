@@ -6,8 +6,11 @@ import type { Visit } from "../../visit.ts";
 import type { Attempt, History, WriteRecord } from "./history.ts";
 import type { Answer, Write } from "./model.ts";
 
-/** `previous`: `getAndSet` or `getAndDelete`. The first three send one write. */
-export type WriteMethod = "plain" | "previous" | "setStream" | "setMany" | "batch" | "transaction";
+/**
+ * `previous`: `getAndSet` or `getAndDelete`. `onSuccess` and `onFailure`: that branch of a transaction. The first three
+ * send one write.
+ */
+export type WriteMethod = "plain" | "previous" | "setStream" | "setMany" | "batch" | "onSuccess" | "onFailure";
 
 type Result = NonNullable<Attempt["result"]>;
 
@@ -30,10 +33,12 @@ export async function sendWrites(visit: Visit, history: History, method: WriteMe
       const items = await halo.batch(writes.map((write) => operationOf(visit, write)));
       results = items.map(resultOfItem);
       for (const item of items) if (!item.ok && !ANSWERS.includes(item.error.name)) throw item.error;
-    } else if (method === "transaction") {
-      const onSuccess = writes.map((write) => operationOf(visit, write));
+    } else if (method === "onSuccess" || method === "onFailure") {
+      const compare = method === "onSuccess" ? [] : [{ key: first.key, ifVersion: 2 ** 52 }];
+      const operations = writes.map((write) => operationOf(visit, write));
+      const branches = method === "onSuccess" ? { onSuccess: operations } : { onSuccess: [], onFailure: operations };
       const { idempotencyKey } = first.options;
-      results = (await halo.transaction({ onSuccess }, { idempotencyKey })).results.map(answerOf);
+      results = (await halo.transaction({ compare, ...branches }, { idempotencyKey })).results.map(answerOf);
     } else if (method === "setMany") {
       const entries = writes.map(({ key, value }) => [key, value] as const);
       results = (await halo.setMany(entries, visit.app.text, first.options)).map(answerOf);
