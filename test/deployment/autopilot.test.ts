@@ -3,6 +3,7 @@
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { haloKV } from "../../client/kv/index.ts";
 import { THRESHOLDS } from "../../routing/autopilot/thresholds.ts";
+import { sweep } from "../support/effort.ts";
 import { limitCapacity } from "../support/platform/capacity.ts";
 import type { Variables } from "../support/platform/deployment.ts";
 import { type Cluster, Platform } from "../support/platform/fixture.ts";
@@ -246,6 +247,16 @@ describe("the cron trigger", () => {
       if (replicas === 3) await cluster.operator.transferLeadership(0, 2);
     }
     expect(await cluster.halo.getMany(keys)).toEqual([4, 4, 4, 4]);
+  });
+
+  test.for(sweep([4, 5]))("waits between two halvings of %i shards", async (shards) => {
+    const cluster = deploy({ HALO_SHARDS: `1-${shards}` });
+    await cluster.operator.change({ kind: "resize", shards });
+    await cluster.time.pass(2 * THRESHOLDS.memoryMs);
+    for (const left of [2, 1]) {
+      await runCron(cluster, 3, THRESHOLDS.shrinkEveryMs / 2.5);
+      expect(await shapeOf(cluster)).toHaveLength(left);
+    }
   });
 
   test("remembers an operator's resize, and then halves the cluster unless a shard is silent", async () => {

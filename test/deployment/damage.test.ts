@@ -9,6 +9,7 @@ import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import { shardRepairReplySchema } from "../../worker/admin/shard-repair-schemas.ts";
 import { sweep } from "../support/effort.ts";
 import { cellsOf, damage, damageEverywhere, latin1 } from "../support/platform/damage.ts";
+import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import type { ObjectHost } from "../support/platform/object-host.ts";
 
@@ -261,6 +262,26 @@ describe("the only replica", () => {
       expect(await repair(cluster, "unreadable")).toMatchObject(result);
       expect([await read(cluster, keyOf(7)), await read(cluster, "after")]).toEqual(values);
     }),
+  );
+
+  test.for(sweep([{ prefixes: ["page"] }, { keys: ["page"] }, { all: true }, { all: true, soft: true }] as const))(
+    "refuses a value that was loaded before the purge %j, which a repair has lost",
+    (scope) =>
+      withDamage(ONE, async (cluster) => {
+        const send = (method: string, headers: Record<string, string>) =>
+          cluster.deployment.fetch(`${ORIGIN}/v1/kv/page`, {
+            method,
+            headers: { Authorization: `Bearer ${TOKEN}`, ...headers },
+          });
+        const [object] = (await voters(cluster)) as [ObjectHost];
+        const { headers } = await send("GET", { "Halo-Fill": "lease=60000" });
+        await put(cluster, "other", "unreadable");
+        await cluster.halo.purge(scope);
+        damage(object, "unreadable", "log_");
+        expect(await read(cluster, "other")).toMatch(/^failed/);
+        await repair(cluster, "unreadable");
+        expect((await send("PUT", { "Halo-Fill-Token": `${headers.get("Halo-Fill-Token")}` })).status).toBe(409);
+      }),
   );
 
   test("stops if its log needs a damaged block, and a repair keeps the rest", () =>

@@ -79,13 +79,18 @@ test.for(sweep(SCOPES))("a purge of %j must be repeated after a gradual deployme
   }),
 );
 
-test.for(sweep(["oc", undefined] as const))(
-  "a purge names the lost home %s, covers the others, and can be repeated",
-  (lost) =>
+test.for(sweep([500, 0].flatMap((delayMs) => (["oc", undefined] as const).map((lost) => [lost, delayMs] as const))))(
+  "a purge names the lost home %s, covers the others that take %i ms, and can be repeated",
+  ([lost, delayMs]) =>
     withCluster({ ...FOUR_HOMES, HALO_HOME: "weur,enam,oc" }, async (cluster) => {
       await writeNames(cluster, USED);
       cluster.deployment.endEdges();
       const restore = lose(cluster, lost);
+      const { deployment, time } = cluster;
+      const { onCall } = deployment;
+      deployment.onCall = (call) =>
+        onCall(call) ??
+        (call.from === "edge" ? new Promise<void>((resolve) => time.after(delayMs, resolve)) : undefined);
       const request = { body: BY_TAG, headers: { "Idempotency-Key": "the-same-purge" } };
       const { json } = await send(cluster, "/v1/purge", request);
       expect(json).toMatchObject({ type: "/problems/purge-incomplete", failedHomes: [lost ?? "weur"] });

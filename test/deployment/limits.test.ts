@@ -88,6 +88,24 @@ test.each(sweep([ONE, THREE]))(
     }),
 );
 
+test.for(sweep(["rowsWritten", "databaseFull"] as const))("the Directory serves only what it has stored: %s", (limit) =>
+  withCluster({ ...ONE, HALO_SHARDS: "1-2" }, async (cluster) => {
+    const { halo, operator } = cluster;
+    await halo.set("key", "value");
+    for (const shards of [2, 1]) {
+      const before = await operator.published();
+      beforeStatements(cluster, ({ className }, query) => {
+        if (className === "HaloDirectory" && query.startsWith("INSERT")) throw new Error(PLATFORM_ERRORS[limit]);
+      });
+      await expect(operator.publish({ kind: "resize", shards })).rejects.toThrow();
+      expect((await operator.published()).epoch).toBe(before.epoch);
+      beforeStatements(cluster, () => {});
+      await operator.change({ kind: "resize", shards });
+    }
+    expect(await halo.get("key")).toBe("value");
+  }),
+);
+
 describe("when the day's rows are used up", () => {
   const before: Readonly<Record<string, (cluster: Cluster) => unknown>> = {
     "still runs": () => {},

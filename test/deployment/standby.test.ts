@@ -48,18 +48,23 @@ test.for(
   }),
 );
 
-test("a write arrives within a minute if it falls between the last sync of a leader and the alarm of a follower", () =>
-  withCluster(VARIABLES, async (cluster) => {
-    const { halo, time } = cluster;
-    const leader = await begin(cluster);
-    await halo.set("a", "v", text);
-    await time.pass(53_000);
-    await halo.set("b", "v", text);
-    expect(await keysAtStandby(cluster)).toBe(2);
-    leader.stop();
-    await time.pass(MINUTE_MS);
-    expect(await keysAtStandby(cluster)).toBe(3);
-  }));
+// The leader syncs after 50 s, and the alarms of the followers come after 55 s. One write sets an alarm at one follower,
+// and a burst at both.
+test.for(sweep([53_000, 48_000, 56_000].flatMap((ms) => [20, 1].map((writes) => [ms, writes] as const))))(
+  "a write that comes %i ms after %i others arrives within a minute, although its leader is lost",
+  ([afterMs, writes]) =>
+    withCluster(VARIABLES, async (cluster) => {
+      const { halo, time } = cluster;
+      const leader = await begin(cluster);
+      for (let write = 0; write < writes; write++) await halo.set("a", "v", text);
+      await time.pass(afterMs);
+      await halo.set("b", "v", text);
+      expect(await keysAtStandby(cluster)).toBe(afterMs < 50_000 ? 1 : 2);
+      leader.stop();
+      await time.pass(MINUTE_MS);
+      expect(await keysAtStandby(cluster)).toBe(3);
+    }),
+);
 
 test.for(
   sweep([

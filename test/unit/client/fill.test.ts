@@ -471,6 +471,21 @@ describe("a stale value", () => {
     expect(errors).toMatchObject([{ message: "down" }]);
   });
 
+  test.for([
+    [100, "new"],
+    [2_000, "new"],
+    [7_000, "old"],
+  ] as const)("past its window is returned only if the wait for a load of %i ms runs out", async ([loadMs, value]) => {
+    const { halo, edge } = await stale();
+    await vi.advanceTimersByTimeAsync(20_000);
+    const load = () => new Promise<string>((resolve) => setTimeout(resolve, loadMs, "new"));
+    const holder = halo.getOrSet("k", load, text, FRESH);
+    await vi.advanceTimersByTimeAsync(10);
+    const waiter = clientOf(edge).getOrSet("k", () => "own", text, FRESH);
+    await vi.advanceTimersByTimeAsync(8_000);
+    expect([await holder, await waiter]).toEqual(["new", value]);
+  });
+
   test("past its window is returned only if loading fails, and not after stale-if-error", async () => {
     const { halo } = await stale();
     await vi.advanceTimersByTimeAsync(20_000);

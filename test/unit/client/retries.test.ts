@@ -129,12 +129,19 @@ describe("a change with an unknown outcome", () => {
     expect(await outcomeOf(halo.incrementEntry("n"))).toMatchObject({ value: 1n });
   });
 
-  test("stays unknown when a later attempt certainly did nothing", async () => {
-    const { halo, edge } = connect({ retry: { attemptsMax: 2 } });
-    edge.failNext("lost", UNAVAILABLE);
-    expect(await outcomeOf(halo.incrementEntry("n"))).toBeInstanceOf(HaloUnknownOutcomeError);
-    edge.failNext("lost", { status: 401, slug: "unauthorized" });
-    expect(await outcomeOf(halo.incrementEntry("n"))).toBeInstanceOf(HaloUnknownOutcomeError);
+  test.each<Failure>([
+    UNAVAILABLE,
+    { status: 429, slug: "overloaded" },
+    { status: 401, slug: "unauthorized" },
+    { status: 500, slug: "misconfigured" },
+    { status: 507, slug: "plan-quota-exceeded" },
+    { status: 507, slug: "storage-full" },
+  ])("stays unknown when a later attempt certainly did nothing: %j", async (refusal) => {
+    for (const first of ["lost", "hang", UNKNOWN_BUT_DONE] as const) {
+      const { halo, edge } = connect({ retry: { attemptsMax: 2 } });
+      edge.failNext(first, refusal);
+      expect(await outcomeOf(halo.incrementEntry("n"))).toBeInstanceOf(HaloUnknownOutcomeError);
+    }
   });
 
   test("is settled by a reply under its idempotency key", async () => {

@@ -62,6 +62,24 @@ describe("a write", () => {
     expect((await onlyHalo.list()).keys).toEqual([{ name: "a", expiration }]);
   });
 
+  test.for([
+    ["readsKV", "later"],
+    ["readsKV", null],
+    ["readsHalo", "later"],
+    ["readsHalo", null],
+  ] as const)("that catches up does not replace a later one (%s, %s)", async ([phase, value]) => {
+    const world = await backfilled();
+    expect(await world.answersFromHalo()).toBe(true);
+    world.faults.unavailable();
+    world.hooks.once("after pause", () => {
+      world.faults.clear();
+      return value === null ? world[phase].delete("a") : world[phase].put("a", value);
+    });
+    await world.readsKV.put("a", "earlier");
+    await world.idle();
+    expect(await world.onlyHalo.get("a")).toBe(value);
+  });
+
   test("that KV refuses leaves no record", async () => {
     const { kv, readsKV, idle, answersFromHalo } = await backfilled();
     await kv.put("a", "old");
@@ -81,6 +99,22 @@ describe("a write", () => {
 });
 
 describe("a missed write", () => {
+  test.for([
+    ["a", "new"],
+    ["a", null],
+    ["ab", "new"],
+    ["ab", null],
+  ] as const)("is repaired among keys that are prefixes of each other (%s, %s)", async ([key, value]) => {
+    const { readsKV, onlyHalo, idle, missed, run } = await backfilled();
+    const keys = ["a", "ab", "abc"];
+    for (const one of keys) await readsKV.put(one, one);
+    await idle();
+    pass(3_600);
+    await missed(() => (value === null ? readsKV.delete(key) : readsKV.put(key, value)));
+    expect(await run(REPAIR)).toEqual({ repaired: 1 });
+    for (const one of keys) expect(await onlyHalo.get(one)).toBe(one === key ? value : one);
+  });
+
   test("is hidden from listings, keeps the reads on KV, and is repaired with its metadata and expiry", async () => {
     const { kv, readsKV, readsHalo, onlyHalo, missed, run, answersFromHalo } = await backfilled();
     const [long, options] = ["k".repeat(512), { expiration: now() + 9_000, metadata: 1 }];

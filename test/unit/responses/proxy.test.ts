@@ -57,10 +57,13 @@ test("race: after a change through this edge, a follower's old response is not s
   expect([await text(), await text()]).toEqual(["2", "2"]);
 });
 
-test("race: a purge of the proxy's responses is acknowledged after the bound of its reads", async () => {
+const SCOPES = [{ tags: ["a"] }, { prefixes: ["a"] }, { all: true }];
+const PURGES = SCOPES.flatMap((scope) => [false, true].map((soft) => JSON.stringify({ ...scope, soft })));
+
+test.for(PURGES)("race: the purge %s is acknowledged after the bound of the proxy's reads", async (body) => {
   const { port, call, clock, audited } = proxyEdge();
   port.onPurge = () => ({ status: "ok", outcomes: [{ kind: "purged", revision: 1 }], from: from(0) });
-  const purge = (namespace: string) => call("POST", "/v1/purge", { "Halo-Namespace": namespace }, '{"tags": ["a"]}');
+  const purge = (namespace: string) => call("POST", "/v1/purge", { "Halo-Namespace": namespace }, body);
   expect((await purge("values")).status).toBe(200);
   const acknowledged = vi.fn();
   const purged = purge("proxy").then(acknowledged);

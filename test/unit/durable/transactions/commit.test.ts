@@ -90,6 +90,17 @@ describe("a transaction", () => {
     expect(await shards.values(a, b)).toEqual([undefined, undefined]);
   });
 
+  test.for(["onSuccess", "onFailure"] as const)("gives the keys of %s the default lifetime", async (branch) => {
+    const { shards, clock, a, b, c } = await scene({ ttlMs: 60_000 });
+    for (const keys of [[a], [b, c]] as const) {
+      const compare = branch === "onSuccess" ? [] : [{ ...target(keys[0]), ifMatch: "any" as const }];
+      await shards.run({ compare, [branch]: keys.map((key) => add(key)) });
+    }
+    expect(await shards.values(a, b, c)).toEqual(["1", "1", "1"]);
+    await clock.pass(60_000);
+    expect(await shards.values(a, b, c)).toEqual([undefined, undefined, undefined]);
+  });
+
   test("may have 16 shards, and is refused with the first key of the 17th", async () => {
     const shards = new Shards(TRANSACTION_SHARDS_MAX + 1);
     const onSuccess = shards.groups.map(({ shard }) => add(shards.keyIn(shard)));

@@ -310,7 +310,7 @@ describe("a scan", () => {
       const leaving = rows.filter(({ slot }, row) => planned.slots[slot] === 0 && row % 2 === 0);
       const moves = leaving.map(({ slot }, row) => ({ slot, shard: 1 + (row % 2), epoch: 1 }));
       const movedTo = new Map(moves.map(({ slot, shard }) => [slot, shard]));
-      const moving = () => {
+      const moving = (othersLimit: number) => {
         const { client, port } = setUp(planned);
         const sent: ScanItem[] = [];
         let calls = 0;
@@ -319,7 +319,8 @@ describe("a scan", () => {
           const gone = shard === 0 && calls++ >= at ? moves.filter(({ slot }) => wanted.includes(slot)) : [];
           const isCovered = (slot: number) => wanted.includes(slot) && !(gone.length > 0 && movedTo.has(slot));
           const slots = planned.slots.map((_, slot) => (isCovered(slot) ? shard : -1));
-          const page = served({ ...planned, slots }, shard, { ...request, what: "keys", limit: shard === 0 ? 2 : 60 });
+          const limit = shard === 0 ? 2 : othersLimit;
+          const page = served({ ...planned, slots }, shard, { ...request, what: "keys", limit });
           if (page.status !== "ok") return page;
           sent.push(...page.items);
           return gone.length === 0 ? page : { ...page, moved: gone };
@@ -327,8 +328,8 @@ describe("a scan", () => {
         return { client, sent };
       };
       const query = { ...STRONG, namespace: "", prefix: "" };
-      expect(await moving().client.count(query)).toBe(rows.length);
-      const { client, sent } = moving();
+      for (const limit of [1, 2, 3, 60]) expect(await moving(limit).client.count(query)).toBe(rows.length);
+      const { client, sent } = moving(60);
       const page = await client.scan({ ...query, limit: 100, withValues: false });
       if (page.status !== "ok") throw new Error(page.status);
       expect(page.items.length).toBeGreaterThan(20);
