@@ -54,8 +54,8 @@ export const KNOWN_FAILURES: Readonly<Record<string, Condition>> = {
   // These lose or cut off data, so they explain many kinds of later violation.
   "An isolate keeps its first settings": ({ kind, checker, after }) =>
     kind === "replaced tokens apply" || (after.includes("recovery_in_kept_isolates") && checker !== "safety"),
-  "A Directory without storage begins a second cluster": ({ after }, earlier) =>
-    after.includes("lost_directory") && earlier.some(({ kind }) => kind === "second cluster"),
+  "A Directory without storage begins a second cluster, or uses an epoch twice": ({ after }, earlier) =>
+    after.includes("lost_directory") && earlier.some(({ kind }) => kind === "topology forks"),
   "A voter without storage votes": ({ after, checker, kind }) =>
     after.includes("lost_voter") &&
     (checker === "safety" || checker === "a cache caches" || /diverged|does not settle/.test(kind)),

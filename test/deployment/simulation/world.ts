@@ -1,6 +1,7 @@
 // One simulated deployment, as its seed has drawn it, with the record of everything that has happened to it.
 
 import { isDeepStrictEqual } from "node:util";
+import { STORAGE_BYTES_MIN } from "../../../common/keys/budget.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 import { REGIONS } from "../../../routing/regions/region.ts";
 import { incarnationStartOf } from "../../../routing/topology/incarnation.ts";
@@ -99,9 +100,11 @@ export class World {
     return this.time.nowMs;
   }
 
-  /** The current settings, except the storage budget, which may be scaled down. */
+  /** The current settings, with the smallest real storage budget in place of one that is scaled down. */
   get settings(): Settings {
-    const read = readSettings({ ...this.deployment.variables, HALO_STORAGE_BYTES_MAX: "" });
+    const { variables } = this.deployment;
+    const isScaled = Number(variables.HALO_STORAGE_BYTES_MAX) < STORAGE_BYTES_MIN;
+    const read = readSettings({ ...variables, ...(isScaled && { HALO_STORAGE_BYTES_MAX: `${STORAGE_BYTES_MIN}` }) });
     if (!read.ok) throw new Error(read.problems.join("; "));
     return read.settings;
   }
@@ -182,10 +185,11 @@ export class World {
   #noteTopology(topology: Topology): void {
     const { cluster, epoch } = topology;
     this.timeline.noteTopology(this.nowMs, topology);
-    const isOther = (one: Topology) =>
-      one.cluster === cluster && one.epoch >= epoch && !isDeepStrictEqual(one, topology);
-    if (epoch === incarnationStartOf(epoch) && this.topologies.all.some((one) => isOther(one.topology)))
-      this.violation("safety", "second cluster", `${cluster} begins again with epoch ${epoch}`);
+    const earlier = this.topologies.all.map((one) => one.topology).filter((one) => one.cluster === cluster);
+    if (epoch === incarnationStartOf(epoch) && earlier.some((one) => one.epoch > epoch))
+      this.violation("safety", "topology forks", `${cluster} begins again with epoch ${epoch}`);
+    if (earlier.some((one) => one.epoch === epoch && !isDeepStrictEqual(one, topology)))
+      this.violation("safety", "topology forks", `${cluster} has two topologies with epoch ${epoch}`);
   }
 
   #observe(): void {
