@@ -22,8 +22,10 @@ export const CRON_MS = 10 * MINUTE_MS;
 const CRON_RUNS_MAX = 18;
 /** The time in which work that has begun must end, or back off. */
 const BUSY_MINUTES_MAX = 3;
-/** The calls and rows that an idle cluster may use in a minute while a fault lasts: a fifth of the free plan's. */
+/** The calls and rows that an idle shard may use in a minute while a fault lasts: a fifth of the free plan's. */
 const RETRIES_PER_MINUTE_MAX = 14;
+/** A new standby that cannot reach the Directory asks up to 16 objects for the topology, at each attempt to sync it. */
+const SEARCH_FACTOR = 3;
 
 /** Lets time pass without clients, and returns the number of calls to objects and of written rows. */
 async function activityIn(world: World, ms: number): Promise<{ readonly calls: number; readonly rows: number }> {
@@ -45,7 +47,8 @@ export async function idle(world: World, ms: number): Promise<boolean> {
     if (busyMinutes > BUSY_MINUTES_MAX) {
       // A failed sync of the standby is repeated as often as HALO_STANDBY_SECONDS asks for.
       const hasOutage = world.health.hasOutage(world.nowMs, world.nowMs);
-      if (hasOutage && Math.max(calls, rows) <= (allowed * 60) / world.settings.HALO_STANDBY_SECONDS) return false;
+      const syncs = Math.max(1, 60 / world.settings.HALO_STANDBY_SECONDS);
+      if (hasOutage && rows <= allowed * syncs && calls <= allowed * Math.max(syncs, SEARCH_FACTOR)) return false;
       const isMoving = topologiesOf(world).some(([, { moves, cancelled }]) => moves ?? cancelled);
       const message = `${calls} calls and ${rows} rows in a minute without clients`;
       world.violation("convergence", isMoving ? "moves never rest" : "never idle", message);
