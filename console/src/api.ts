@@ -7,6 +7,9 @@ import { signal } from "@preact/signals";
 /** The timeout of a request. It is longer than every deadline of the API, so no reply comes later. */
 const TIMEOUT_MS = 30_000;
 
+/** Counts the requests of this page that may have changed the cluster. */
+export const adminChanges = signal(0);
+
 export class ApiError extends Error {
   /** The HTTP status. 0: there was no reply. */
   readonly status: number;
@@ -75,6 +78,7 @@ export async function call(
     if (options.signal?.aborted) throw error;
     throw new ApiError(0, "no-reply", "The cluster cannot be reached.");
   }
+  if (response.ok && method !== "GET" && path.startsWith("/admin/")) adminChanges.value += 1;
   if (response.ok) return response;
   const problem = await problemOf(response);
   if (response.status === 401 && options.token === undefined) signOut("The token is no longer valid.");

@@ -4,6 +4,7 @@ import { computed, effect, signal } from "@preact/signals";
 import type { ClusterView } from "../../worker/admin/admin-schemas.ts";
 import type { HomesView } from "../../worker/admin/home-schemas.ts";
 import { callJson, linkedHome, token } from "./api.ts";
+import { slowdown } from "./live.ts";
 import { troubleOf } from "./trouble.ts";
 
 /** Each round calls every replica of the other homes. */
@@ -34,7 +35,7 @@ export function startHomes(): void {
     const round = async () => {
       // A failed round keeps the last findings. The header shows that the cluster cannot be reached.
       if (!document.hidden || homes.peek().length === 0) await refresh(shown, ended.signal).catch(() => undefined);
-      if (!ended.signal.aborted && homes.peek().length !== 1) timer = setTimeout(round, EVERY_MS);
+      if (!ended.signal.aborted && homes.peek().length !== 1) timer = setTimeout(round, EVERY_MS * slowdown.peek());
     };
     void round();
     return () => {

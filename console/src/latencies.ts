@@ -5,7 +5,7 @@
 import { effect, signal } from "@preact/signals";
 import { call, linkedHome, token } from "./api.ts";
 import { between, type Histogram, histograms, quantile, readSamples, type Series } from "./histograms.ts";
-import { staleMs } from "./live.ts";
+import { poll } from "./live.ts";
 
 const EVERY_MS = 3_000;
 const POINTS_MAX = 100;
@@ -43,10 +43,8 @@ type Reading = Readonly<Record<"commits" | "reads" | "writes", Series>>;
 export function watchLatencies(): () => void {
   const ended = new AbortController();
   let before: Reading | undefined;
-  let isReading = false;
   const read = async () => {
-    if (isReading || document.hidden || staleMs.value !== undefined || token.value === undefined) return;
-    isReading = true;
+    if (token.value === undefined) return;
     try {
       const text = await (await call("/metrics", { signal: ended.signal })).text();
       const after = readingOf(text);
@@ -55,16 +53,10 @@ export function watchLatencies(): () => void {
     } catch {
       // The chart gets a gap here. Other parts of the page show the error.
       before = undefined;
-    } finally {
-      isReading = false;
     }
   };
-  const timer = setInterval(() => void read(), EVERY_MS);
-  void read();
-  return () => {
-    clearInterval(timer);
-    ended.abort();
-  };
+  poll(read, EVERY_MS, ended.signal);
+  return () => ended.abort();
 }
 
 function readingOf(text: string): Reading {

@@ -1,16 +1,16 @@
 // Keeps the current state of the selected home for the whole page, from one stream of events. The stream is reopened when
-// it ends, and closed while the page is hidden. A view that is older than STALE_MS counts as stale, whatever the reason.
+// it ends, and closed while the page is hidden. A view that is overdue counts as stale, whatever the reason.
 
 import { computed, effect, signal } from "@preact/signals";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import type { ClusterChange, ClusterView, SlotsView } from "../../worker/admin/admin-schemas.ts";
-import { ApiError, call, callJson, linkedHome, messageOf, token } from "./api.ts";
+import { ApiError, adminChanges, call, callJson, linkedHome, messageOf, token } from "./api.ts";
 import { type Sample, sampleBetween } from "./rates.ts";
 
 const INTERVAL_MS = 1_000;
 /**
- * A view that is older than this counts as stale. A view waits up to one second for replicas that do not answer. The
- * rest is for a slow network.
+ * A view that is older than this, plus the plan's interval, counts as stale. A view waits up to one second for replicas
+ * that do not answer. The rest is for a slow network.
  */
 const STALE_MS = 5_000;
 /** After this long without data, a connection counts as dead. The server sends a heartbeat more often. */
@@ -36,9 +36,16 @@ export const linkProblem = signal<string | undefined>(undefined);
 const seenMs = signal(0);
 const nowMs = signal(Date.now());
 
+/** The time between two views on the free plan, whose calls are limited. 0 on the paid plan. */
+const planIntervalMs = computed(() => view.value?.planIntervalMs ?? 0);
+/** The factor for all polling intervals. Polls slow down twice as much as the stream, so that they add few calls. */
+export const slowdown = computed(() => Math.max(1, (2 * planIntervalMs.value) / INTERVAL_MS));
+/** A new value reopens the stream, so that a slow one shows the operator's own change at once. */
+const reopenings = computed(() => (planIntervalMs.value > 0 ? adminChanges.value : 0));
+
 export const staleMs = computed(() => {
   const age = nowMs.value - seenMs.value;
-  return view.value !== undefined && age > STALE_MS ? age : undefined;
+  return view.value !== undefined && age > STALE_MS + planIntervalMs.value ? age : undefined;
 });
 
 /** The number of slots to move when the current moves were first seen. It is the total of the progress bar. */
@@ -66,10 +73,31 @@ export function startLive(): void {
       link.value = "paused";
       return;
     }
+    void reopenings.value;
     const ended = new AbortController();
     void watch(ended.signal);
     return () => ended.abort();
   });
+}
+
+/**
+ * Calls `read` at once, and then every `everyMs` times `slowdown`, until `ended`. Skips a turn while the last read still
+ * runs, the page is hidden, or the cluster is unreachable. `read` must not reject.
+ */
+export function poll(read: () => Promise<void>, everyMs: number, ended: AbortSignal): void {
+  let isReading = false;
+  let turns = Number.POSITIVE_INFINITY;
+  const turn = async () => {
+    turns += 1;
+    if (turns < slowdown.value || isReading || document.hidden || staleMs.value !== undefined) return;
+    turns = 0;
+    isReading = true;
+    await read();
+    isReading = false;
+  };
+  const timer = setInterval(() => void turn(), everyMs);
+  ended.addEventListener("abort", () => clearInterval(timer));
+  void turn();
 }
 
 function forget(): void {
@@ -156,7 +184,8 @@ function takeView(next: ClusterView): void {
   link.value = "live";
   linkProblem.value = undefined;
   // After a long gap there is no sample, because its rate would be an average over the whole gap.
-  if (last !== undefined && next.recordedAt > last.recordedAt && next.recordedAt - last.recordedAt < 4 * STALE_MS) {
+  const gapMsMax = 4 * STALE_MS + (last?.planIntervalMs ?? 0);
+  if (last !== undefined && next.recordedAt > last.recordedAt && next.recordedAt - last.recordedAt < gapMsMax) {
     samples.value = [...samples.value, sampleBetween(last, next)].slice(-SAMPLES_MAX);
   }
   movesAtStart.value = slotsToMove.value === 0 ? 0 : Math.max(movesAtStart.value, slotsToMove.value);

@@ -135,6 +135,9 @@ export const clusterViewSchema = named("ClusterView", () =>
     version: z.string(),
     epoch: z.int(),
     recordedAt: time,
+    planIntervalMs: z
+      .optional(z.int())
+      .check(z.describe("Only in event streams on the free plan: the longest time until the next view.")),
     defaults: z.object({ consistency: z.string(), balance: z.string() }),
     shardRange: z
       .optional(z.object({ min: z.int(), max: z.int() }))

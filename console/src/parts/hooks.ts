@@ -2,7 +2,7 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { type Call, callJson, messageOf } from "../api.ts";
-import { staleMs } from "../live.ts";
+import { poll } from "../live.ts";
 
 export interface Action {
   readonly isBusy: boolean;
@@ -40,33 +40,21 @@ interface PollOptions extends Pick<Call, "home"> {
   readonly revision?: number;
 }
 
-/**
- * Reads `path` at once, and then every `everyMs`. Skips a turn while the last request still runs, or while the cluster
- * is unreachable.
- */
+/** Reads `path` at once, and then as often as `poll` allows. */
 export function usePolled<T>(path: string, everyMs: number, { revision = 0, home }: PollOptions = {}): Polled<T> {
   const [polled, setPolled] = useState<Polled<T>>({ state: "loading" });
   useEffect(() => {
     const ended = new AbortController();
-    let isReading = false;
     const read = async () => {
-      if (isReading || document.hidden || staleMs.value !== undefined) return;
-      isReading = true;
       try {
         setPolled({ state: "here", data: await callJson<T>(path, { signal: ended.signal, home }) });
       } catch (error) {
         if (ended.signal.aborted) return;
         setPolled({ state: "failed", problem: messageOf(error) });
-      } finally {
-        isReading = false;
       }
     };
-    const timer = setInterval(() => void read(), everyMs);
-    void read();
-    return () => {
-      clearInterval(timer);
-      ended.abort();
-    };
+    poll(read, everyMs, ended.signal);
+    return () => ended.abort();
   }, [path, everyMs, revision, home]);
   return polled;
 }

@@ -19,6 +19,8 @@ export const STREAM_MS_MAX = 5 * 60_000;
 export const STREAM_CALLS_MAX = 900;
 /** Calls for one view in addition to those to the replicas: for the topology and for the health. */
 const DIRECTORY_CALLS = 2;
+/** The time that a stream waits for each of its calls on the free plan: 14,400 a day, of the account's 100,000. */
+const FREE_PLAN_MS_PER_CALL = 6_000;
 /**
  * The longest silence in a stream. After that, a comment shows that the stream is alive, because proxies close silent
  * connections.
@@ -121,16 +123,22 @@ class Watch {
     if (this.#isCancelled) return "";
     const nowMs = this.#deps.now();
     if (nowMs < this.#nextMs) return ": still here\n\n";
+    const view = withPlanInterval(await readClusterView(this.#deps), this.#deps);
     // The next view is due one interval after this one, so a slow client skips views instead of getting all of them
     // late.
-    this.#nextMs = nowMs + this.#intervalMs;
-    const view = await readClusterView(this.#deps);
+    this.#nextMs = nowMs + this.#intervalAfter(view, nowMs);
     this.#calls += callsOf(view);
     const last = this.#last;
     this.#last = view;
     if (last === undefined) return `retry: ${this.#retryMs()}\n\n${event("cluster", view)}`;
     const changes = changesBetween(last, view).map((change) => event("change", change));
     return [...changes, event("cluster", view)].join("");
+  }
+
+  /** A stream that is opened to follow a change starts fast. Its interval doubles, because the change may be stuck. */
+  #intervalAfter({ planIntervalMs = 0, moves, underReplicated }: ClusterView, nowMs: number): number {
+    const isChanging = moves.pending.length + moves.cancelled.length + underReplicated.length > 0;
+    return Math.max(this.#intervalMs, isChanging ? Math.min(planIntervalMs, nowMs - this.#startMs) : planIntervalMs);
   }
 
   #isOver(nowMs: number): boolean {
@@ -153,6 +161,10 @@ class Watch {
   #retryMs(): number {
     return Math.round(RETRY_MS * (1 + this.#deps.random() / 2));
   }
+}
+
+function withPlanInterval(view: ClusterView, { settings }: EdgeDeps): ClusterView {
+  return settings.HALO_PLAN === "free" ? { ...view, planIntervalMs: callsOf(view) * FREE_PLAN_MS_PER_CALL } : view;
 }
 
 function callsOf({ shards }: ClusterView): number {

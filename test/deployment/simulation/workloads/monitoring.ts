@@ -26,7 +26,7 @@ const HIBERNATION_MS = 45_000;
 /** A view waits for a few rounds of calls, each with a deadline. */
 const VIEW_MS_MAX = 40_000;
 const WATCH_MS = 300_000;
-/** For each replica. With one replica, that is a quarter of the free plan's calls. */
+/** For each replica on the free plan. With one replica, that is a quarter of the plan's calls. */
 const WATCH_CALLS_PER_DAY_MAX = 25_000;
 
 interface View {
@@ -62,7 +62,7 @@ class Monitoring implements Workload {
   constructor(world: World, random: SeededRandom) {
     this.#world = world;
     this.#space = world.addSpace("monitoring", { evict: false });
-    this.#watchesLeft = random.chance(0.25) ? 1 : 0;
+    this.#watchesLeft = world.settings.HALO_PLAN === "free" && random.chance(0.5) ? 1 : 0;
   }
 
   step(visit: Visit): Promise<unknown> {
