@@ -3,11 +3,11 @@
 
 import { type DurableObject, WorkerEntrypoint, waitUntil, env as workerEnv } from "cloudflare:workers";
 import type { HaloBinding, HaloRequest, HaloResponse } from "../client/transport.ts";
-import { Directory, ReplicaObject } from "../durable/index.ts";
+import { ReplicaObject } from "../durable/index.ts";
 import { createApp } from "./app.ts";
 import { type Application, serve } from "./edge.ts";
 import { answerBinding } from "./entrypoint.ts";
-import { runHealthCheck } from "./health-check/run.ts";
+import { DirectoryAndRunner, runCron } from "./health-check/runner.ts";
 import { unbatched } from "./router/context.ts";
 import { CLIENT_ROUTES } from "./v1/routes.ts";
 
@@ -34,7 +34,7 @@ export type HaloReplica = DurableObject<object>;
  * export { HaloDirectory, HaloEntrypoint, HaloReplica } from "halo-cache/worker";
  * ```
  */
-export const HaloDirectory: ObjectClass = Directory;
+export const HaloDirectory: ObjectClass = DirectoryAndRunner;
 export type HaloDirectory = DurableObject<object>;
 
 /**
@@ -50,7 +50,7 @@ export type HaloDirectory = DurableObject<object>;
  * ```
  */
 export function scheduled(_controller: ScheduledController, env: object, _context?: unknown): Promise<void> {
-  return runHealthCheck(env);
+  return runCron(env);
 }
 
 /** Service bindings reach only the routes for clients. */

@@ -3,7 +3,7 @@
 import { known } from "../client/known.ts";
 import type { HaloConsole } from "./console.ts";
 import { serve } from "./edge.ts";
-import { runHealthCheck } from "./health-check/run.ts";
+import { runCron } from "./health-check/runner.ts";
 import { createHttpApp } from "./http-app.ts";
 import type { HaloProxy } from "./proxy.ts";
 import { mountedAt } from "./router/base-path.ts";
@@ -71,7 +71,7 @@ export function createHandler(options: HandlerOptions = {}) {
 
     /** Runs the health check. Call it from a cron trigger. */
     async scheduled(_controller: ScheduledController, env: object, _context?: HandlerContext): Promise<void> {
-      await runHealthCheck(env);
+      await runCron(env);
     },
   };
 }

@@ -125,6 +125,12 @@ const HEALTH_CHECK = {
     effect: "No replica of that home is replaced in this run. The other homes are checked.",
     action: "Run `npx halo-cache doctor` if it recurs.",
   },
+  health_check_retried: {
+    level: "warn",
+    meaning: "The object that runs the health check has failed, or has reached no Directory. `runner` names it.",
+    effect: "A second object tries, and then the cron trigger itself, which may exceed the free plan's CPU time.",
+    action: "Run `npx halo-cache doctor` if it recurs.",
+  },
   replica_faulty: {
     level: "error",
     meaning: "A replica answers, but cannot do its work. `fault` [says why](cluster.md#faults).",

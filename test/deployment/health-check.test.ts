@@ -8,6 +8,7 @@ import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import { clusterViewSchema } from "../../worker/admin/admin-schemas.ts";
 import { REPLACE_AFTER_MS } from "../../worker/health-check/failed-replicas.ts";
 import { sweep } from "../support/effort.ts";
+import { isRunner } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import type { ObjectHost } from "../support/platform/object-host.ts";
 
@@ -31,7 +32,7 @@ function refuseWrites(objects: Iterable<ObjectHost>, message: string): void {
 
 function failCalls({ deployment }: Cluster, fails: (from: string, to: string, method: string) => boolean): void {
   deployment.onCall = ({ from, to, method }) => {
-    if (from !== "edge" && fails(from, to, method)) throw new Error(PLATFORM_ERRORS.connectionLost);
+    if (from !== "edge" && !isRunner(from) && fails(from, to, method)) throw new Error(PLATFORM_ERRORS.connectionLost);
   };
 }
 
@@ -96,7 +97,7 @@ test("a health check of an idle cluster makes three calls per replica, and no re
   withChecked(THREE, async (cluster) => {
     const calls: string[] = [];
     const writes: string[] = [];
-    cluster.deployment.onCall = ({ to, method }) => to.endsWith("directory") || calls.push(method);
+    cluster.deployment.onCall = ({ to, method }) => to.endsWith("directory") || isRunner(to) || calls.push(method);
     for (const { disk } of voters(cluster)) {
       disk.onStatement = (query) => void (/^(INSERT|UPDATE|DELETE)/.test(query) && writes.push(query));
     }

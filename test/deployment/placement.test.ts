@@ -5,6 +5,7 @@ import type { Profile } from "../../tools/platform/profiles.ts";
 import { PLACEMENT_ATTEMPTS_MAX, PLACEMENT_RETRY_MS } from "../../worker/health-check/placement.ts";
 import { limitCapacity } from "../support/platform/capacity.ts";
 import { DataCentres } from "../support/platform/data-centres.ts";
+import { isRunner } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { runTraffic } from "../support/platform/traffic.ts";
 
@@ -198,7 +199,7 @@ describe("the health check", () => {
     withVoters({ voters: ["IAD EWR ATL", "IAD EWR ATL"] }, async (cluster) => {
       const [hanging, hidden] = ["halo:halo:s0:r2:g1", "halo:halo:s1:r2:g1"];
       cluster.deployment.onCall = ({ from, to }) =>
-        to === hanging || (to === hidden && from === "edge") ? new Promise(() => undefined) : undefined;
+        to === hanging || (to === hidden && isRunner(from)) ? new Promise(() => undefined) : undefined;
       await healthChecks(cluster, 4);
       const voters = (await votersOf(cluster)).flat();
       expect([voters.includes(hanging), voters.includes(hidden)]).toEqual([false, true]);
@@ -208,7 +209,7 @@ describe("the health check", () => {
     withVoters({ voters: ["IAD EWR ATL"] }, async (cluster) => {
       const { deployment, halo, time } = cluster;
       deployment.onCall = ({ from, to, method }) => {
-        const isOfHealthCheck = from === "edge" ? /status|topologyChanged/.test(method) : method === "ping";
+        const isOfHealthCheck = isRunner(from) ? /status|topologyChanged/.test(method) : method === "ping";
         return to === "halo:halo:s0:r0:g1" && isOfHealthCheck ? time.pass(5_000) : undefined;
       };
       for (let run = 0; run < 3; run++) {
@@ -241,7 +242,7 @@ describe("the health check", () => {
       new DataCentres(deployment, 1, { ...EVEN, IAD: 6 });
       let calls = 0;
       deployment.onCall = ({ from }) => {
-        if (from === "edge") calls++;
+        if (isRunner(from)) calls++;
       };
       await deployment.cron();
       expect(calls).toBeLessThanOrEqual(1_000);

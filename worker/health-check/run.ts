@@ -1,5 +1,5 @@
-// The cron trigger's handler: in each listed home, it runs the health check, and then lets the autopilot review the
-// size of the cluster.
+// The cron trigger's work (runner.ts): in each listed home, it runs the health check, and then lets the autopilot review
+// the size of the cluster.
 
 import { ExpectedError } from "../../common/expected-error.ts";
 import { reported } from "../../common/telemetry/error-log.ts";
@@ -22,24 +22,32 @@ import { healthCheckPorts } from "./ports.ts";
 /** How long a silent Directory delays the homes after it. A recovery waits up to 30 s for a standby. */
 const DIRECTORY_MS_MAX = 40_000;
 /** The time for all homes together. The platform ends a cron invocation after 15 minutes. */
-const ALL_HOMES_MS_MAX = 840_000;
+export const ALL_HOMES_MS_MAX = 840_000;
 
-/** Examines the replicas, logs what is wrong, replaces failed ones, and moves apart voters that share a data centre. */
-export async function runHealthCheck(env: Variables): Promise<void> {
+/**
+ * Examines the replicas, logs what is wrong, replaces failed ones, and moves apart voters that share a data centre.
+ * `onBegun` is called when a Directory has answered.
+ */
+export async function runHealthCheck(env: Variables, withinMs = ALL_HOMES_MS_MAX, onBegun = () => {}): Promise<void> {
   try {
-    await checkHomes(env);
+    await checkHomes(env, withinMs, onBegun);
   } catch (error) {
     throw reported(error, { operation: "healthCheck" });
   }
 }
 
-/** Checks one home after the other, because an isolate has few connections. Throws the first failure at the end. */
-async function checkHomes(env: Variables): Promise<void> {
+/** Throws if a setting is invalid. */
+export function validSettings(env: Variables): Settings {
   const read = readSettings(env);
   if (!read.ok) throw new ExpectedError(read.problems.join("; "));
-  const { settings } = read;
+  return read.settings;
+}
+
+/** Checks one home after the other, because an isolate has few connections. Throws the first failure at the end. */
+async function checkHomes(env: Variables, withinMs: number, onBegun: () => void): Promise<void> {
+  const settings = validSettings(env);
   const timers = createTimers();
-  const endsAt = timers.now() + ALL_HOMES_MS_MAX;
+  const endsAt = timers.now() + withinMs;
   const main = readTopology(env, settings);
   const mainHome = (await main.catch(() => undefined))?.mainHome;
   const problem = mainHomeProblem(settings.HALO_HOME, mainHome);
@@ -53,7 +61,9 @@ async function checkHomes(env: Variables): Promise<void> {
     const budget = shareOfHome(settings.HALO_PLAN, index, homes.length, first);
     if (budget.examined === 0) continue;
     const own = settingsOfHome(settings, home);
-    const checked = checkAndLog(env, own, home === undefined ? main : readTopology(env, own), budget);
+    const topology = home === undefined ? main : readTopology(env, own);
+    topology.then(onBegun, () => undefined);
+    const checked = checkAndLog(env, own, topology, budget);
     if (others.length === 0) return checked;
     // A check that overruns its share of the remaining time goes on beside the next one.
     const shareMs = (endsAt - timers.now()) / (homes.length - index);

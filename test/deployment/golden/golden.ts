@@ -5,7 +5,7 @@ import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";
 import { Halo, op, text } from "../../../client/index.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 import { type DatabaseDump, dumpDatabase, restoreDatabase } from "../../support/platform/database-dump.ts";
-import { ORIGIN, TOKEN, type Variables } from "../../support/platform/deployment.ts";
+import { isRunner, ORIGIN, TOKEN, type Variables } from "../../support/platform/deployment.ts";
 import type { Cluster } from "../../support/platform/fixture.ts";
 import type { ClassName } from "../../support/platform/isolate.ts";
 import { FEATURES, lifetimes } from "../features.ts";
@@ -99,7 +99,8 @@ export async function recordCluster(cluster: Cluster): Promise<Golden> {
   await transact(halo.namespace(OPEN_TRANSACTION));
   await time.pass(100);
   deployment.deploy();
-  const objects = [...deployment.objects.values()].map(({ className, name, region, disk }) => {
+  const stateful = [...deployment.objects.values()].filter(({ name }) => !isRunner(name));
+  const objects = stateful.map(({ className, name, region, disk }) => {
     return { className, name, region, database: dumpDatabase(disk.observe()) };
   });
   return { variables: VARIABLES, atMs: time.nowMs, objects, versionInOtherHome, exported, values };

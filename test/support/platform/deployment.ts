@@ -280,6 +280,11 @@ export class Deployment {
   }
 }
 
+/** Whether the named object runs health checks for the cron trigger. */
+export function isRunner(name: string): boolean {
+  return name.startsWith("halo:health-check:");
+}
+
 /** The name of an edge in the network. */
 export function edgeMachine(region: Region, isolate: number): string {
   return `edge:${region}:${isolate}`;

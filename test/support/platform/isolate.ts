@@ -53,9 +53,9 @@ const BUNDLES: Readonly<Record<ScopeKind, string>> = {
     export * from "./worker/index.ts";
     export { default } from "./worker/index.ts";
     export * as application from "./test/support/platform/application.ts";`),
-  object: await bundle(
-    'export { ReplicaObject as HaloReplica, Directory as HaloDirectory } from "./durable/index.ts";',
-  ),
+  object: await bundle(`
+    export { ReplicaObject as HaloReplica } from "./durable/index.ts";
+    export { DirectoryAndRunner as HaloDirectory } from "./worker/health-check/runner.ts";`),
 };
 
 const GLOBALS = [

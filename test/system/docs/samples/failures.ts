@@ -6,6 +6,7 @@ import { op, text } from "../../../../client/index.ts";
 import { PLATFORM_ERRORS } from "../../../../tools/platform/profiles.ts";
 import { damageEverywhere } from "../../../support/platform/damage.ts";
 import { DataCentres } from "../../../support/platform/data-centres.ts";
+import { isRunner } from "../../../support/platform/deployment.ts";
 import type { Cluster } from "../../../support/platform/fixture.ts";
 import { releaseWith, THIS_RELEASE } from "../../../support/platform/isolate.ts";
 import type { ObjectHost } from "../../../support/platform/object-host.ts";
@@ -29,7 +30,7 @@ function refuseWrites({ disk }: ObjectHost, message: string): void {
 
 function cutCalls({ deployment }: Cluster, isCut: (from: string, to: string) => boolean): void {
   deployment.onCall = ({ from, to }) => {
-    if (from !== "edge" && isCut(from, to)) throw new Error(PLATFORM_ERRORS.connectionLost);
+    if (from !== "edge" && !isRunner(from) && isCut(from, to)) throw new Error(PLATFORM_ERRORS.connectionLost);
   };
 }
 

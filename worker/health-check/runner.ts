@@ -1,0 +1,74 @@
+// Runs the health check inside an object, because the free plan gives a cron invocation only 10 ms of CPU time. A runner
+// has the class of the Directory, so that a Worker needs no third class. It is no cluster's Directory, and stores nothing.
+//
+// Invariant: the health check depends on no single runner. The cron trigger tries two, and then does the work itself.
+
+import { ExpectedError } from "../../common/expected-error.ts";
+import { reported } from "../../common/telemetry/error-log.ts";
+import { log } from "../../common/telemetry/log.ts";
+import { inTime } from "../../common/time/in-time.ts";
+import { createTimers } from "../../common/time/timers.ts";
+import { Directory } from "../../durable/index.ts";
+import { directoryNamespace } from "../../durable/wire/stubs/namespaces.ts";
+import type { Variables } from "../../settings/read.ts";
+import { ALL_HOMES_MS_MAX, runHealthCheck, validSettings } from "./run.ts";
+
+/** How long the cron trigger waits for a runner to start. A new object of a large Worker takes more than a second. */
+const START_MS_MAX = 5_000;
+/** The time for a runner's reply, after the time for its work. */
+const REPLY_MS_MAX = 5_000;
+
+export class DirectoryAndRunner extends Directory {
+  /** A health check may take minutes, so only this call shows early that the object hangs. */
+  async ping(): Promise<true> {
+    return true;
+  }
+
+  /**
+   * Returns the message of the first failure, or null. Rejects if no Directory has answered: the cause may be this
+   * object's own calls, and another runner should try.
+   */
+  async runHealthCheck(withinMs: number): Promise<string | null> {
+    let hasBegun = false;
+    try {
+      await runHealthCheck(this.env, withinMs, () => {
+        hasBegun = true;
+      });
+      return null;
+    } catch (error) {
+      if (hasBegun && error instanceof Error) return error.message;
+      throw error;
+    }
+  }
+}
+
+/** The handler of the cron trigger. */
+export async function runCron(env: Variables): Promise<void> {
+  try {
+    await delegate(env);
+  } catch (error) {
+    throw reported(error, { operation: "healthCheck" });
+  }
+}
+
+async function delegate(env: Variables): Promise<void> {
+  const [main, other = main] = validSettings(env).HALO_HOME;
+  const timers = createTimers();
+  const endsAt = timers.now() + ALL_HOMES_MS_MAX;
+  const leftMs = () => endsAt - timers.now();
+  for (const [index, { region }] of [main, other].entries()) {
+    // An object stays in its first region. With the region in the name, a recovery also gets new runners.
+    const name = `halo:health-check:${region}:${index}`;
+    const options = { locationHint: region, retry: { maxRetries: 0 } };
+    const runner = directoryNamespace(env).getByName(name, options) as unknown as DirectoryAndRunner;
+    if (await inTime(runner.ping(), START_MS_MAX, timers)) {
+      // Race: the reply is lost, and the next runner begins while this one still works. Health checks may overlap.
+      const failure = await inTime(runner.runHealthCheck(leftMs()), leftMs() + REPLY_MS_MAX, timers);
+      if (failure === null) return;
+      if (failure !== undefined) throw new ExpectedError(failure);
+    }
+    log.warn("health_check_retried", { runner: name });
+    if (leftMs() <= 0) throw new ExpectedError("the health check did not end in time");
+  }
+  await runHealthCheck(env, leftMs());
+}
