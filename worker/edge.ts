@@ -1,14 +1,14 @@
-// Builds the edge from the Worker's environment, once per isolate, and connects it to the platform. If a setting is
-// invalid, the whole deployment refuses requests and names the setting.
+// Builds the edge from the Worker's environment, again whenever its settings change, and connects it to the platform.
+// If a setting is invalid, the whole deployment refuses requests and names the setting.
 
-import { exports, env as startupEnv, waitUntil } from "cloudflare:workers";
+import { exports, env as importedEnv, waitUntil } from "cloudflare:workers";
 import type { HaloBinding } from "../client/transport.ts";
 import { isolateId } from "../common/isolate.ts";
 import { isolateBudget } from "../common/memory-budget.ts";
 import { errorLog, logIfUnexpected } from "../common/telemetry/error-log.ts";
 import { log } from "../common/telemetry/log.ts";
 import { disposed } from "../durable/wire/disposed.ts";
-import { createDirectoryClient, type DirectoryClient, directoryId } from "../durable/wire/stubs/directory-client.ts";
+import { cacheSecret, createDirectoryClient, type DirectoryClient } from "../durable/wire/stubs/directory-client.ts";
 import { type HaloEnv, isOnCloudflare, missingClasses, stubOf } from "../durable/wire/stubs/namespaces.ts";
 import { sendProbe } from "../durable/wire/stubs/probe.ts";
 import { readStandbys } from "../durable/wire/stubs/standbys.ts";
@@ -20,7 +20,8 @@ import type { Region } from "../routing/regions/region.ts";
 import { bootstrapTopologyOf, guessedView } from "../routing/topology/bootstrap-topology.ts";
 import { settingsOfHome } from "../settings/homes.ts";
 import { type Namespaces, NO_NAMESPACES } from "../settings/namespace-settings.ts";
-import { readSettings, SETTING_NAMES, type Settings, type Variables } from "../settings/read.ts";
+import { readSettings, type Settings, type Variables } from "../settings/read.ts";
+import { bySettings, hasSettings, settingsKey, snapshotOf } from "./current-variables.ts";
 import { IsolateRegion } from "./isolate-region.ts";
 import { dataCentreCache } from "./near-cache/data-centre.ts";
 import { type EdgeConfig, edgeConfigOf } from "./router/config.ts";
@@ -77,14 +78,16 @@ const region = new IsolateRegion({
   background: inBackground,
 });
 
-/** The edge of this isolate. The first request sets it, because the classes cannot be checked at start-up. */
-let edge: Edge | undefined;
+/** The environment from which the newest edge was built. */
+let latestEnv: Env = snapshotOf({ ...importedEnv });
+/** The binding of the latest request. A deployment may add, replace or remove it without changing a setting. */
+let analytics: Analytics | undefined;
 
-// A request may have only 10 ms of CPU, and start-up a second. So start-up builds the services. The first request
-// reports invalid settings.
-const startupVariables: Env = { ...startupEnv };
-const startupSettings = readSettings(startupVariables);
-const startupServices = startupSettings.ok ? servicesOf(startupVariables, startupSettings.settings) : undefined;
+// A request may have only 10 ms of CPU, and start-up a second. So start-up builds the services, and the first request
+// takes them. That request also reports invalid settings, and checks the classes, which start-up cannot.
+let prepared = prepare(latestEnv);
+
+const edgeOf = bySettings(createEdge);
 
 export interface Application {
   fetch(request: Request, services: EdgeServices, context: ExecutionContext): Response | Promise<Response>;
@@ -109,12 +112,14 @@ function inBackground(work: Promise<unknown>): void {
   waitUntil(work.catch((error) => logIfUnexpected(error, { operation: "background" })));
 }
 
-async function respond(app: Application, request: Request, env: Env, context: ExecutionContext): Promise<Response> {
-  edge ??= createEdge(env);
-  const current = edge;
+async function respond(app: Application, request: Request, given: Env, context: ExecutionContext): Promise<Response> {
+  // Inside the application's own `withEnv`, the import may lack all settings. The defaults would be another cluster.
+  const env = given === importedEnv && !hasSettings(given) ? latestEnv : given;
+  analytics = env.HALO_ANALYTICS;
+  const current = edgeOf(env);
   if (typeof current !== "function") {
     region.learn(env);
-    if (current.topologyCache?.isLoaded === false) current.topology.installCached(await current.topologyCache.load());
+    if (current.topologyCache?.isLoaded === false) await current.loadTopology?.();
     return app.fetch(request, current, context);
   }
   const refusal = await current(request);
@@ -122,16 +127,20 @@ async function respond(app: Application, request: Request, env: Env, context: Ex
   return refusal;
 }
 
-/** Whether `env` has the variables and bindings of start-up. A Worker may pass others to Halo's handler. */
-function isAsAtStartup(env: Env): boolean {
-  const names = [...SETTING_NAMES, ...Object.keys(env), ...Object.keys(startupVariables)];
-  return names.every(
-    (name) => !name.startsWith("HALO_") || Reflect.get(env, name) === Reflect.get(startupVariables, name),
-  );
+function prepare(env: Env): { readonly env: Env; readonly services: IsolateServices } | undefined {
+  const read = readSettings(env);
+  return read.ok ? { env, services: servicesOf(env, read.settings) } : undefined;
 }
 
 function createEdge(env: Env): Edge {
-  if (startupServices !== undefined && isAsAtStartup(env) && missingClasses(env).length === 0) return startupServices;
+  const startup = prepared;
+  prepared = undefined;
+  latestEnv = env;
+  if (startup !== undefined && settingsKey(startup.env) === settingsKey(env) && missingClasses(env).length === 0) {
+    // The request may have bindings that start-up has not seen.
+    Object.assign(startup.env, env);
+    return startup.services;
+  }
   const read = readSettings(env);
   const problems = [...missingClasses(env), ...(read.ok ? [] : read.problems)];
   if (!read.ok || problems.length > 0) {
@@ -157,10 +166,9 @@ function depsOf(env: Env, settings: Settings, mainHome: Home): ServiceDeps & Pic
   const config = edgeConfigOf(settings);
   const from = () => region.known ?? firstRegionOf(config);
   const balancers = new Balancers({ from, weights: settings.HALO_REGION_WEIGHTS });
+  const openCache = cacheOf(env, settings);
   const topologyCache =
-    settings.HALO_JURISDICTION === undefined
-      ? new TopologyCache(() => directoryId(env, config.cluster.cluster), timers)
-      : undefined;
+    openCache && new TopologyCache({ openCache, timers, now: () => Date.now(), background: inBackground });
   const topology = new TopologyHolder(guessedView(bootstrapTopologyOf(config.cluster), mainHome), (installed) => {
     if (topologyCache !== undefined) inBackground(topologyCache.save(installed));
   });
@@ -176,9 +184,7 @@ function depsOf(env: Env, settings: Settings, mainHome: Home): ServiceDeps & Pic
   return {
     config,
     topologyCache,
-    async loadTopology() {
-      if (topologyCache?.isLoaded === false) topology.installCached(await topologyCache.load());
-    },
+    loadTopology: async () => topologyCache?.load((document) => topology.installCached(document)),
     budget: isolateBudget,
     port,
     replicas: port,
@@ -195,11 +201,7 @@ function depsOf(env: Env, settings: Settings, mainHome: Home): ServiceDeps & Pic
     random: () => Math.random(),
     region: () => region.known,
     findTopology: () => keptAlive(findTopology()),
-    // The Cache API stores values in the data centre of the request, which may be outside the jurisdiction.
-    nearCache: {
-      shared: settings.HALO_JURISDICTION === undefined ? dataCentreCache(config.cluster.cluster) : undefined,
-      background: inBackground,
-    },
+    nearCache: { shared: openCache && dataCentreCache(openCache), background: inBackground },
     health: {
       ping: (address) => port.ping(address),
       background: inBackground,
@@ -215,10 +217,24 @@ function depsOf(env: Env, settings: Settings, mainHome: Home): ServiceDeps & Pic
     telemetry: {
       isolate: isolateId,
       log: log.info,
-      analytics: env.HALO_ANALYTICS,
+      analytics: () => analytics,
     },
     onAudit: (event) => log.info("audit", event),
     onInternalError: (error, context) => errorLog.record(error, context),
+  };
+}
+
+/**
+ * Halo's only way to the Cache API. All Workers of a zone share that API, but none can list its caches, so a secret name
+ * keeps them out. Undefined in a jurisdiction, because the data centre of a request may be outside it.
+ */
+function cacheOf(env: Env, { HALO_CLUSTER, HALO_JURISDICTION }: Settings): (() => Promise<Cache>) | undefined {
+  if (HALO_JURISDICTION !== undefined) return undefined;
+  let name: string | undefined;
+  return () => {
+    // The namespaces do not exist at start-up.
+    name ??= `halo-${cacheSecret(env, HALO_CLUSTER)}`;
+    return caches.open(name);
   };
 }
 

@@ -12,12 +12,21 @@ import { Halo } from "../client/halo.ts";
 import { KV_METHODS, Namespace } from "../client/kv/namespace.ts";
 import type { KVMethods } from "../client/kv/types.ts";
 import type { KVReplacement } from "../settings/kv-replacements.ts";
-import { readSetting, type Settings, type Variables } from "../settings/read.ts";
+import { readSetting, type Settings, textOf, type Variables } from "../settings/read.ts";
 import { embeddedUnbatched } from "./core.ts";
+import { hasSettings } from "./current-variables.ts";
 
 type Env = Variables & Readonly<Record<string, unknown>>;
 type Method = (...args: readonly unknown[]) => Promise<unknown>;
 type Methods = Record<string, Method | undefined>;
+
+interface Registration {
+  readonly name: string;
+  /** The text of HALO_KV from which `replacement` was read. */
+  readonly setting: string;
+  /** Undefined: HALO_KV does not list the binding. */
+  readonly replacement: KVReplacement | undefined;
+}
 
 /**
  * Where the prototype keeps the runtime's own methods. Development servers and test runners load this module again in the
@@ -27,13 +36,14 @@ const ORIGINAL = Symbol.for("halo-cache.kv.original");
 
 /** The runtime's own methods of KV bindings. Undefined: they are not replaced. */
 let original: Methods | undefined;
-/** For each KV binding that was seen: the function that opens its replacement, or undefined if it has none. */
-const replacements = new WeakMap<object, (() => Namespace) | undefined>();
+/** Each KV binding that was seen, also in an earlier `env`, from which a module may have stored it. */
+const registrations = new WeakMap<object, Registration>();
 /** Each binding has one view, because a migration remembers its state by that object. */
 const originalViews = new WeakMap<object, KVMethods>();
 
 /** Runs at start-up. Throws if HALO_KV is invalid or lists something else than a KV binding, so the deployment fails. */
 export function replaceKVBindings(): void {
+  // Any KV binding will do, because a later deployment may list it without restarting this isolate.
   const [binding] = register({ ...currentEnv });
   if (binding === undefined || original !== undefined) return;
   const prototype: Methods & { [ORIGINAL]?: Methods } = Object.getPrototypeOf(binding);
@@ -42,8 +52,8 @@ export function replaceKVBindings(): void {
   for (const name of KV_METHODS) {
     const own = original[name] ?? (() => Promise.reject(new TypeError(`KV ${name}() needs a binding in HALO_KV.`)));
     prototype[name] = function (this: object, ...args) {
-      if (!replacements.has(this)) register({ ...currentEnv });
-      const namespace = replacements.get(this)?.();
+      const replacement = replacementOf(this);
+      const namespace = replacement && open(this, replacement);
       return Reflect.apply(namespace?.[name] ?? own, namespace ?? this, args);
     };
   }
@@ -69,17 +79,30 @@ export function assertDeployed(env: object, name: string, { namespace, home, rea
     );
 }
 
-/** Records all KV bindings of `env`, and returns those that HALO_KV lists. */
+/** What the current HALO_KV says about the binding. */
+function replacementOf(binding: object): KVReplacement | undefined {
+  const env = currentEnv as Env;
+  const known = registrations.get(binding);
+  if (known === undefined) register({ ...env });
+  // An `env` without any setting comes from the application's own `withEnv`, and says nothing about the deployment.
+  else if (known.setting !== textOf(env.HALO_KV) && hasSettings(env))
+    registrations.set(binding, registrationOf(env, known.name));
+  return registrations.get(binding)?.replacement;
+}
+
+/** Records all KV bindings of `env`, and returns them. */
 function register(env: Env): readonly object[] {
-  const listed = Array.from(listedIn(env), ([name, replacement]) => {
-    const binding = env[name];
-    if (!isKVBinding(binding)) throw new TypeError(`HALO_KV lists ${name}: expected a KV binding with that name`);
-    replacements.set(binding, () => open(binding, replacement));
-    return binding;
-  });
-  for (const binding of Object.values(env).filter(isKVBinding))
-    if (!replacements.has(binding)) replacements.set(binding, undefined);
-  return listed;
+  const listed = listedIn(env);
+  for (const name of listed.keys())
+    if (!isKVBinding(env[name])) throw new TypeError(`HALO_KV lists ${name}: expected a KV binding with that name`);
+  for (const [name, binding] of Object.entries(env))
+    if (isKVBinding(binding) && (listed.has(name) || !registrations.has(binding)))
+      registrations.set(binding, registrationOf(env, name));
+  return Object.values(env).filter(isKVBinding);
+}
+
+function registrationOf(env: Env, name: string): Registration {
+  return { name, setting: textOf(env.HALO_KV), replacement: listedIn(env).get(name) };
 }
 
 function listedIn({ HALO_KV }: Env): ReadonlyMap<string, KVReplacement> {

@@ -59,6 +59,17 @@ test.each([
   expect(await get("/source")).toEqual(source);
 });
 
+test("a stored binding follows HALO_KV in an isolate that survives deployments", TIMEOUT, async () => {
+  const get = await start({});
+  expect(await get("/redeployed")).toBe("written");
+  await expect
+    .poll(() => get("/keys"), { timeout: 30_000 })
+    .toEqual({
+      halo: ["2 migrating", "3 listed", "4 hidden"],
+      kv: ["1 unlisted", "2 migrating", "5 removed"],
+    });
+});
+
 test("a second copy of the module still tells Workers KV from Halo", TIMEOUT, async () => {
   const get = await start({ SESSIONS: { namespace } });
   expect([await get("/reload"), await get("/keys")]).toEqual([

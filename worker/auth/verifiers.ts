@@ -1,4 +1,4 @@
-// The checks for the credentials that a deployment accepts. They cache verified tokens, so each isolate has one set.
+// The checks for the credentials that a deployment accepts. They cache verified tokens, and are replaced with the settings.
 
 import type { ClusterConfig } from "../../routing/topology/cluster-config.ts";
 import type { SigningKey } from "../../settings/access.ts";

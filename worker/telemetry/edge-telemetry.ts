@@ -45,7 +45,7 @@ export interface TelemetryExport {
   /** Returns the id of this isolate, for labels. Called only in requests, because start-up has no random bytes. */
   readonly isolate: () => string;
   readonly log: Log<"info">;
-  readonly analytics?: Analytics | undefined;
+  readonly analytics?: () => Analytics | undefined;
 }
 
 /** For an edge that sends its telemetry nowhere. */
@@ -164,7 +164,7 @@ export class EdgeTelemetry {
     this.metrics.noteRequest(operation, level, role, status, ms);
     const blobs = [operation, level, role, `${status}`];
     if (this.#home !== undefined) blobs.push(this.#home);
-    this.#deps.analytics?.writeDataPoint({ indexes: [operation], blobs, doubles: [ms, 1] });
+    this.#deps.analytics?.()?.writeDataPoint({ indexes: [operation], blobs, doubles: [ms, 1] });
     const isSlow = this.slowLog.isSlow(ms) && !UNTIMED.has(operation);
     if (isSlow) this.#noteSlow(seen, response, nowMs, ms);
     return ms;

@@ -38,8 +38,16 @@ export function createDirectoryClient(env: HaloEnv, cluster: string): DirectoryC
   };
 }
 
+/**
+ * A secret that differs for each Worker, cluster, home and incarnation. Calls nothing. An id is a keyed hash of its name,
+ * so computing it takes a binding to Halo's objects. No object has this id, so no log or error shows it.
+ */
+export function cacheSecret(env: HaloEnv, cluster: string): string {
+  return String(directoryNamespace(env).idFromName(`${currentName(env, cluster)}:cache`));
+}
+
 /** The id of the Directory's object. Calls nothing. */
-export function directoryId(env: HaloEnv, cluster: string): string {
+function directoryId(env: HaloEnv, cluster: string): string {
   return String(directoryNamespace(env).idFromName(currentName(env, cluster)));
 }
 

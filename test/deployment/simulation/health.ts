@@ -13,14 +13,7 @@ import { type Topologies, votersOf } from "./topologies.ts";
 export const AFTERMATH_MS = 12_000;
 
 export interface Disturbance {
-  readonly kind:
-    | FaultKind
-    | "slow_start"
-    | "queue"
-    | "broken_storage"
-    | "recovery"
-    | "recovery_in_kept_isolates"
-    | "repair";
+  readonly kind: FaultKind | "slow_start" | "queue" | "broken_storage" | "recovery" | "repair";
   /** The names of objects and the machines of edges. */
   readonly machines: readonly string[] | "all";
   /** `delay`: the machines work, but a call may have to wait. `outage`: they count as failed. */

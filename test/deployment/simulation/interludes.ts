@@ -35,9 +35,8 @@ export const INTERLUDES = {
     if (!(await catchUp(world, storm))) return false;
     const region = standbyOf(world);
     if (region === undefined) return true;
-    const keepsIsolates = random.chance(0.15);
-    const kind = keepsIsolates ? "recovery_in_kept_isolates" : "recovery";
-    const disturbance = world.disturb({ kind, machines: "all", effect: "outage" });
+    const keepsIsolates = random.chance(0.5);
+    const disturbance = world.disturb({ kind: "recovery", machines: "all", effect: "outage" });
     const old = world.objects.filter(({ name }) => homeOfObject(name) === undefined);
     for (const object of old) if (object.region !== region || !/:r\d{3}:/.test(object.name)) object.stop();
     const { text } = await world.admin(world.homes[0], `standbys?region=${region}`);

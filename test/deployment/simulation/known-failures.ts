@@ -36,9 +36,6 @@ export const KNOWN_FAILURES: Readonly<Record<string, Condition>> = {
     kind.endsWith("call fails") && during.includes("hot_key"),
 
   // Isolates and monitoring.
-  "The Workers of a zone share near cache entries": ofKind("weak read has a neighbour's value"),
-  "A new isolate calls the Cache API for each parallel read": ofKind("reads use up the subrequests"),
-  "The console's event stream uses up the free plan": ofKind("watching is expensive"),
   "The status omits the last entry after hibernation": ofKind("wrong key count after hibernation"),
 
   // The autopilot and backups.
@@ -52,8 +49,6 @@ export const KNOWN_FAILURES: Readonly<Record<string, Condition>> = {
   "Versions start again after a restore": ofKind("version falls in a new cluster"),
 
   // These lose or cut off data, so they explain many kinds of later violation.
-  "An isolate keeps its first settings": ({ kind, checker, after }) =>
-    kind === "replaced tokens apply" || (after.includes("recovery_in_kept_isolates") && checker !== "safety"),
   "A Directory without storage begins a second cluster, or uses an epoch twice": ({ after }, earlier) =>
     after.includes("lost_directory") && earlier.some(({ kind }) => kind === "topology forks"),
   "A voter without storage votes": ({ after, checker, kind }) =>

@@ -1,6 +1,6 @@
 // An application that knows only Workers KV, except for one line. Each place where code can get the binding writes a key.
 
-import { DurableObject, env as imported, WorkerEntrypoint, WorkflowEntrypoint } from "cloudflare:workers";
+import { DurableObject, env as imported, WorkerEntrypoint, WorkflowEntrypoint, withEnv } from "cloudflare:workers";
 import { Hono } from "hono";
 import type { HaloKVNamespace } from "../../../../client/kv/index.ts";
 // @ts-expect-error The query makes the bundler load a second copy of the module, as a development server does.
@@ -93,6 +93,15 @@ const app = new Hono<{ Bindings: Env }>()
     await copy.workersKVOf(env, "SESSIONS").put("only in KV", "1");
     await env.SESSIONS.put("only in Halo", "1");
     return json("reloaded");
+  })
+  .get("/redeployed", async ({ env, json }) => {
+    const put = (key: string, current: object) => withEnv(current, () => storedBinding.put(key, "1"));
+    await put("1 unlisted", env);
+    await put("2 migrating", { ...env, HALO_KV: { SESSIONS: { namespace: "kv.sessions", read: "kv" } } });
+    await put("3 listed", { ...env, HALO_KV: { SESSIONS: { namespace: "kv.sessions" } } });
+    await put("4 hidden", {});
+    await put("5 removed", env);
+    return json("written");
   })
   .get("/keys", async ({ env, json }) => json({ halo: await namesIn(env.HALO), kv: await namesIn(env.PLAIN) }))
   .get("/source", async ({ env, executionCtx, json }) => {

@@ -46,8 +46,6 @@ class Access implements Workload {
   readonly #refused: string[] = [];
   readonly #replies: HttpCall[] = [];
   #tokens: Tokens;
-  /** The earlier tokens with which a running isolate may have started. */
-  #outdated: readonly Tokens[] = [];
   #rotationsLeft: number;
 
   constructor(world: World, random: SeededRandom) {
@@ -80,9 +78,8 @@ class Access implements Workload {
     if (verdict !== "served") this.#refused.push(value);
     this.#replies.push(call);
     world.count(`access ${verdict}`);
-    const explains = (deployed: Tokens) => this.#verdicts(deployed.get(token), attempt).includes(verdict);
-    if (explains(tokens)) return;
-    const kind = this.#outdated.some(explains) ? "replaced tokens apply" : `request is wrongly ${verdict}`;
+    if (this.#verdicts(tokens.get(token), attempt).includes(verdict)) return;
+    const kind = `request is wrongly ${verdict}`;
     world.violation("safety", kind, JSON.stringify([attempt, tokens.get(token), call.value]), { call });
   }
 
@@ -115,7 +112,6 @@ class Access implements Workload {
   #rotate(random: SeededRandom): void {
     const world = this.#world;
     const keepsIsolates = random.chance(0.4);
-    this.#outdated = keepsIsolates ? [...this.#outdated, this.#tokens] : [];
     this.#tokens = drawTokens(world, random);
     world.note("operator", `replaces the tokens${keepsIsolates ? ", and the isolates survive" : ""}`);
     world.deployment.deploy(variablesOf(this.#tokens), { keepsIsolates });

@@ -66,10 +66,10 @@ class KV implements Workload {
   step(visit: Visit): Promise<unknown> {
     const { random, invocation, edge } = visit;
     // Applications often read their configuration in the first request of an isolate.
-    const isBurst =
-      edge.connection === "embedded" && random.chance(this.#isolates.has(invocation.isolate) ? 0.005 : 0.5);
+    const isFirst = !this.#isolates.has(invocation.isolate);
+    const isBurst = edge.connection === "embedded" && random.chance(isFirst ? 0.5 : 0.005);
     this.#isolates.add(invocation.isolate);
-    if (isBurst && this.#burstsLeft-- > 0) return this.#readInParallel(visit);
+    if (isBurst && this.#burstsLeft-- > 0) return this.#readInParallel(visit, isFirst);
     const key = random.pick(this.#keys);
     const keys = random.chance(0.7) ? key : [...random.shuffled(this.#keys).slice(0, 3), key];
     const methods: Record<keyof HaloKVNamespace, () => Promise<unknown>> = {
@@ -144,13 +144,14 @@ class KV implements Workload {
     return Promise.all(Array.from({ length: random.pick([1, 1, 2]) }, operation));
   }
 
-  async #readInParallel(visit: Visit): Promise<void> {
+  async #readInParallel(visit: Visit, isFirst: boolean): Promise<void> {
     const { left } = visit.invocation;
     const before = left.subrequests;
     await Promise.all(Array.from({ length: PARALLEL_READS }, (_, at) => this.#get(visit, "get", KEYS[at] ?? `k${at}`)));
     const used = before - left.subrequests;
     this.#world.count("kv parallel reads");
-    if (used <= SUBREQUESTS_MAX) return;
+    // Later, each key may be hot. The near cache then looks it up in the Cache API, and stores it there.
+    if (used <= SUBREQUESTS_MAX + (isFirst ? 0 : 2 * KEYS.length)) return;
     this.#world.violation("containment", "reads use up the subrequests", `${PARALLEL_READS} reads take ${used}`);
   }
 

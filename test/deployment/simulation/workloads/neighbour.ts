@@ -71,8 +71,7 @@ class Neighbour implements Workload {
       this.#client(visit, side).get(key, { consistency }),
     );
     if (call.value === undefined || call.value === side) return;
-    const kind = `${consistency === "strong" ? "strong" : "weak"} read has a neighbour's value`;
-    this.#world.violation("safety", kind, `${side} reads ${call.value}`, { call });
+    this.#world.violation("safety", "read has a neighbour's value", `${side} reads ${call.value}`, { call });
   }
 
   /** The world's faults do not concern the neighbour, so `judge` checks its calls. */

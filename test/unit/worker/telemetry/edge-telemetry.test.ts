@@ -14,7 +14,7 @@ function edge(variables: Record<string, string> = {}) {
     telemetry: {
       isolate: () => "an-isolate",
       log: (event, fields) => lines.push({ event, ...fields }),
-      analytics: { writeDataPoint: (point) => points.push(point) },
+      analytics: () => ({ writeDataPoint: (point) => points.push(point) }),
     },
   });
   world.port.onRead = () => readOk(from(0));

@@ -1,0 +1,73 @@
+// An isolate outlives its settings, and shares the Cache API with the other Workers of its zone.
+
+import { expect, test } from "vitest";
+import { Deployment, ORIGIN, TOKEN } from "../support/platform/deployment.ts";
+import { withCluster } from "../support/platform/fixture.ts";
+import { Infrastructure } from "../support/platform/infrastructure.ts";
+
+const ONE = { HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_STANDBY: "off" };
+const KEEP = { keepsIsolates: true };
+
+test("a replaced token is refused, and a corrected setting opens the edge again", () =>
+  withCluster(ONE, async ({ deployment }) => {
+    const next = `${TOKEN}-next`;
+    const statusOf = async (token: string) =>
+      (await deployment.fetch(`${ORIGIN}/v1/whoami`, { headers: { Authorization: `Bearer ${token}` } })).status;
+    expect(await statusOf(TOKEN)).toBe(200);
+    deployment.deploy({ HALO_TOKEN: next, HALO_PLAN: "wrong" }, KEEP);
+    expect(await statusOf(next)).toBeGreaterThanOrEqual(500);
+    expect(deployment.log.splice(0)).toContainEqual(expect.stringContaining("invalid_configuration"));
+    deployment.deploy({ HALO_PLAN: "paid" }, KEEP);
+    expect([await statusOf(TOKEN), await statusOf(next)]).toEqual([401, 200]);
+  }));
+
+test.for(["embedded", "entrypoint"])("a client at module scope follows a recovery (%s)", (kind) =>
+  withCluster({ ...ONE, HALO_STANDBY: "enam" }, async ({ deployment, time }) => {
+    const edge = deployment.edge("weur");
+    const run = <T>(work: () => Promise<T>) => time.until(edge.invoke(work));
+    const binding = kind === "embedded" ? edge.worker.embedded : (edge.entrypoint as typeof edge.worker.embedded);
+    const halo = await run(async () => new edge.worker.application.Halo({ binding }));
+    await run(() => halo.set("k", 1));
+    await time.pass(120_000);
+    for (const object of deployment.objects.values()) if (object.region === "weur") object.stop();
+    deployment.deploy({ HALO_HOME: "enam", HALO_INCARNATION: "2:enam", HALO_STANDBY: "wnam" }, KEEP);
+    expect(await run(() => halo.get("k"))).toBe(1);
+  }),
+);
+
+test("two Workers of a zone with equal settings never read each other's hot values", () =>
+  withCluster({ ...ONE, HALO_HOT_KEY_PER_SECOND: "1" }, async ({ deployment, time }) => {
+    const { zone } = deployment.infrastructure;
+    const staging = new Deployment(time, deployment.variables, new Infrastructure(time, { zone }));
+    staging.name = "staging";
+    for (const each of [deployment, staging]) {
+      each.hasCacheApi = true;
+      await each.client().set("config", each.name);
+    }
+    for (let round = 0; round < 40; round++) {
+      for (const each of [deployment, staging])
+        expect(await each.client({ consistency: "eventual" }).get("config")).toBe(each.name);
+      await time.pass(100);
+    }
+    staging.close();
+  }));
+
+test.for([false, true])("parallel first reads share one lookup (race: its request is killed: %s)", (isKilled) =>
+  withCluster(ONE, async ({ deployment, halo, time }) => {
+    deployment.hasCacheApi = true;
+    await halo.set("k", 1);
+    deployment.endEdges();
+    const edge = deployment.edge("weur");
+    const get = () => edge.worker.embedded.request({ method: "GET", path: "/v1/kv/k", headers: {} });
+    if (isKilled) {
+      void edge.invoke(get);
+      for (const invocation of edge.invocations) invocation.end();
+    }
+    const used = edge.invoke(async ({ left }) => {
+      const before = left.subrequests;
+      for (const { status } of await Promise.all(Array.from({ length: 60 }, get))) expect(status).toBe(200);
+      return before - left.subrequests;
+    });
+    expect(await time.until(used)).toBeLessThanOrEqual(3);
+  }),
+);

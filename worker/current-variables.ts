@@ -1,0 +1,42 @@
+// Keeps what an isolate builds from its settings in step with them. A deployment that changes only variables or secrets
+// may keep running isolates, and their `env` may be a new object or the same one. So only the values count.
+//
+// Invariant: a request is served with the values that its own `env` had when it arrived. Platform-free.
+
+import { LruCache } from "../common/lru-cache.ts";
+import { SETTING_NAMES, type Variables } from "../settings/read.ts";
+
+/**
+ * How many sets of values an isolate keeps. Race: requests from before a deployment overlap with later ones. A Worker
+ * may also pass other variables to Halo's handler than `embedded` sees. Neither may cause a rebuild for each request.
+ */
+export const VARIABLE_SETS_MAX = 3;
+
+/** Equal for two environments if their settings are equal. It contains secrets. */
+export function settingsKey(env: Variables): string {
+  return JSON.stringify(SETTING_NAMES.map((name) => env[name]));
+}
+
+export function hasSettings(env: Variables): boolean {
+  return SETTING_NAMES.some((name) => env[name] !== undefined);
+}
+
+/** A copy that later changes of `env` do not reach. It includes settings that `env` inherits. */
+export function snapshotOf<Env extends Variables>(env: Env): Env {
+  return { ...env, ...Object.fromEntries(SETTING_NAMES.map((name) => [name, env[name]])) };
+}
+
+/** Returns a function that calls `build` only for settings that it has not seen recently. */
+export function bySettings<Env extends Variables, Built extends object>(
+  build: (snapshot: Env) => Built,
+): (env: Env) => Built {
+  const recent = new LruCache<string, Built>(VARIABLE_SETS_MAX);
+  return (env) => {
+    const key = settingsKey(env);
+    const known = recent.get(key);
+    if (known !== undefined) return known;
+    const built = build(snapshotOf(env));
+    recent.set(key, built);
+    return built;
+  };
+}
