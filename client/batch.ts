@@ -62,10 +62,12 @@ export async function sendBatch(
           results[item.at] = result;
           return;
         }
-        const { error, mayRepeat } = item.classify(result?.error ?? (found as HaloError));
+        const failure = result?.error ?? (found as HaloError);
+        const { error, mayRepeat } = item.classify(failure);
         results[item.at] = { ok: false, error };
-        if (mayRepeat) again.push(item);
-        if (mayRepeat && result) retryAfterMs ??= ITEM_RETRY_AFTER_MS;
+        if (!mayRepeat || core.fallsBackAfter(failure)) return;
+        again.push(item);
+        if (result) retryAfterMs ??= ITEM_RETRY_AFTER_MS;
       });
     }
     const isAgain = again.length > 0 && (await core.pause(attempt, endMs, retryAfterMs, options.signal));

@@ -1,20 +1,11 @@
-// A circuit breaker for the calls that use Halo as a cache (fallback.ts).
+// What the clients of an isolate share for each namespace: a circuit breaker (edge-circuit.ts), and some state of each home.
 //
-//   closed ─▶ a call fails, and no other was answered while it ran ─▶ open: calls do not wait for Halo
-//   open   ─▶ `OPEN_MS` pass, or a late reply arrives ──────────────▶ one call at a time probes Halo
-//   open   ─▶ any call is answered in time ─────────────────────────▶ closed
-//
-// Applications create a client for each request, so circuits belong to the isolate. They hold only plain data and no
-// timer, because Workers may cancel a request at any point.
-//
-// Each namespace has a circuit for each home, so the outage of one home does not affect the calls to another.
+// Applications create a client for each request, so this state belongs to the isolate. It is plain data without a timer,
+// because Workers may cancel a request at any point.
 
 import { LruCache } from "../common/lru-cache.ts";
-import type { HaloError } from "./errors.ts";
-import { nowMs } from "./retry.ts";
+import { EdgeCircuit } from "./edge-circuit.ts";
 
-/** How long calls skip Halo after a failure. */
-export const OPEN_MS = 5_000;
 /** The most namespaces of one binding or `fetch`. The least recently used one is forgotten, which closes its circuits. */
 const NAMESPACES_MAX = 1_000;
 /** The most homes and locations of visitors that one namespace remembers. */
@@ -29,9 +20,6 @@ export class Circuit {
   readonly id = ++circuitCount;
   /** The number of acknowledged requests that may have changed many keys (shared-loads.ts). */
   generation = 0;
-  #answers = 0;
-  #open: { readonly cause: HaloError; untilMs: number } | undefined;
-  #probeEndMs = 0;
   #holders: LruCache<string, string> | undefined;
 
   /** The selector of the home for which the circuit was created. Empty: requests that name no home. */
@@ -39,45 +27,6 @@ export class Circuit {
 
   constructor(home = "") {
     this.home = home;
-  }
-
-  get isOpen(): boolean {
-    return this.#open !== undefined;
-  }
-
-  /** The number of calls that were answered in time. */
-  get answers(): number {
-    return this.#answers;
-  }
-
-  /**
-   * Returns the failure that has opened the circuit, or undefined if the caller may wait for Halo. A probe's turn ends
-   * after `waitMs`, even if its request is cancelled.
-   */
-  enter(waitMs: number): HaloError | undefined {
-    if (this.#open === undefined) return undefined;
-    if (nowMs() < Math.max(this.#open.untilMs, this.#probeEndMs)) return this.#open.cause;
-    this.#probeEndMs = nowMs() + waitMs;
-    return undefined;
-  }
-
-  answered(): void {
-    this.#answers++;
-    this.#open = undefined;
-    this.#probeEndMs = 0;
-  }
-
-  /** A late reply ends a cold start. It does not close the circuit, because Halo may be that slow for every call. */
-  answeredLate(): void {
-    if (this.#open !== undefined) this.#open.untilMs = 0;
-  }
-
-  /**
-   * `answersBefore`: the value of `answers` when the call began. While other calls succeed, only a part of Halo has
-   * failed, and opening the circuit would send the hits of all healthy shards to the origin.
-   */
-  failed(cause: HaloError, answersBefore: number): void {
-    if (this.#answers === answersBefore) this.#open = { cause, untilMs: nowMs() + OPEN_MS };
   }
 
   /**
@@ -100,6 +49,7 @@ export class Circuit {
 
 /** The circuits of one namespace, by the selector of their home (home.ts). All selectors of a home lead to its circuit. */
 export class HomeCircuits extends LruCache<string, Circuit> {
+  readonly edge = new EdgeCircuit();
   /** Whether the deployment has several homes, by its last reply. Undefined: there has been none. */
   hasSeveralHomes: boolean | undefined;
 

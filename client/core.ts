@@ -2,23 +2,32 @@
 // It does not know what the requests mean.
 
 import { LARGE_VALUE_BYTES_MAX } from "../common/keys/limits.ts";
+import { platformLimitOf } from "../common/platform-limits.ts";
 import type { CallOptions, Consistency, ReadOptions, WriteOptions } from "./call-options.ts";
 import type { Circuit, HomeCircuits } from "./circuit.ts";
 import type { Defaults } from "./defaults.ts";
 import {
   errorOfReply,
   HaloError,
+  HaloFullError,
   HaloNetworkError,
   HaloTimeoutError,
   HaloUnavailableError,
   invalid,
   type Problem,
-  settled,
 } from "./errors.ts";
-import { type CacheCall, type CacheResult, callCache, type FallbackPolicy, report, type Wait } from "./fallback.ts";
+import {
+  type CacheCall,
+  type CacheResult,
+  callCache,
+  type FallbackPolicy,
+  isShardDown,
+  report,
+  type Wait,
+} from "./fallback.ts";
 import { defined } from "./given.ts";
 import { type Headers, pathOf } from "./headers.ts";
-import { type HomeChoice, isNearest } from "./home.ts";
+import type { HomeChoice } from "./home.ts";
 import { parseBody } from "./json.ts";
 import { known, type Names } from "./known.ts";
 import {
@@ -112,17 +121,17 @@ const UPLOAD_BYTES_PER_MS = 100;
 /** A body of at least this size extends the short waits of caches and stores, by a second for each megabyte. */
 const LARGE_BODY_BYTES = 100_000;
 const TRANSFER_BYTES_PER_MS = 1_000;
-/** How long a cache call waits for the name of the nearest home. */
-const HOME_LOOKUP_MS = 250;
+/** The edge answers this without any Durable Object. */
+const PING: Call = { method: "GET", path: "/v1/whoami", kind: "read" };
 
 /** The reply to a HEAD has no body that could name the problem, so the status decides. */
 const HEAD_PROBLEMS: Readonly<Record<number, Problem>> = {
   404: { type: "/problems/not-found" },
   503: { type: "/problems/unavailable" },
-  507: { detail: "the plan's quota or storage is used up" },
+  507: { detail: "the storage, a daily quota, the subrequests or the spending limit is used up" },
 };
 
-export type CacheOptions = Partial<Omit<FallbackPolicy, "circuit">> & Pick<Defaults, "onUnavailable">;
+export type CacheOptions = Partial<Omit<FallbackPolicy, "edge">> & Pick<Defaults, "onUnavailable">;
 
 export class Core {
   readonly options: CoreOptions;
@@ -167,12 +176,10 @@ export class Core {
   async asCache<T>(call: CacheCall, task: (core: Core) => Promise<T>, options?: CacheOptions): Promise<CacheResult<T>> {
     const policy = { ...this.options, ...(options && defined(options)) };
     if (policy.onUnavailable === "throw") return { ok: true, value: await task(this.asStore()) };
-    const { home, isOpen } = this.circuit;
-    // A home has failed, and this is the first visitor from its location. The edge knows at once whether that home is the
-    // nearest one. Otherwise, a visitor from each location would wait for the failed home.
-    if (isNearest(home) && !isOpen && [...this.circuits.values()].some((other) => other.isOpen))
-      await settled(this.homeName({ deadlineMs: HOME_LOOKUP_MS, signal: policy.signal }));
-    return await callCache({ ...policy, circuit: this.circuit }, call, (wait) => task(this.with({ wait })));
+    const ping = (deadlineMs: number) =>
+      this.with({ home: undefined, wait: undefined, attemptMs: deadlineMs }).sendOnce(PING, {}, nowMs() + deadlineMs);
+    const edge = { circuit: this.circuits.edge, ping };
+    return await callCache({ ...policy, edge }, call, (wait) => task(this.with({ wait })));
   }
 
   /** Calls `known` for a small adapter, which would otherwise bundle it with the error classes. */
@@ -210,6 +217,7 @@ export class Core {
       // body.
       if (
         !mayRepeat ||
+        this.fallsBackAfter(outcome) ||
         call.body instanceof ReadableStream ||
         !(await this.pause(attempt, endMs, outcome.retryAfterMs, options.signal))
       )
@@ -231,6 +239,11 @@ export class Core {
   /** Returns the deadline of the call, on the clock of `nowMs`. */
   endMsOf(options: CallOptions): number {
     return nowMs() + (options.deadlineMs ?? this.options.deadlineMs);
+  }
+
+  /** Whether a cache falls back instead of repeating a request that has failed with this error. */
+  fallsBackAfter(error: HaloError): boolean {
+    return this.options.wait?.fallbackAfterMs !== undefined && isShardDown(error);
   }
 
   /** Backs off before the next attempt. Returns false if the attempts, the deadline or the retry budget are used up. */
@@ -264,6 +277,7 @@ export class Core {
       ...call.headers,
       "Halo-Home": this.#selector,
       "Halo-Namespace": namespace,
+      "Halo-Fallback-After": this.options.wait?.fallbackAfterMs,
       "Halo-Consistency":
         typeof consistency === "object"
           ? `bounded=${Math.floor(known(consistency, { boundedMs: true }).boundedMs)}`
@@ -328,9 +342,7 @@ export class Core {
       if (signal?.aborted) throw signal.reason;
       if (tooLarge) return tooLarge;
       if (cause instanceof HaloError) return cause;
-      const slug = wasNeverSent(cause) ? "unreachable" : "network";
-      const detail = `no reply to ${method}: ${(cause as Partial<Error> | undefined)?.message ?? cause}`;
-      return new HaloNetworkError({ slug, detail, cause });
+      return transportError(method, cause);
     }
   }
 
@@ -365,6 +377,13 @@ export class Core {
     const error = errorOfReply(response, (call.method === "HEAD" && HEAD_PROBLEMS[status]) || problemOf(body));
     return call.mayMiss && error.slug === "not-found" ? { status, headers, body } : error;
   }
+}
+
+function transportError(method: string, cause: unknown): HaloError {
+  const limit = platformLimitOf(cause);
+  if (limit !== undefined) return new HaloFullError({ slug: "platform-limit", detail: limit, cause });
+  const detail = `no reply to ${method}: ${(cause as Partial<Error> | undefined)?.message ?? cause}`;
+  return new HaloNetworkError({ slug: wasNeverSent(cause) ? "unreachable" : "network", detail, cause });
 }
 
 /** Whether the connection could not be established. Only Node reports this. */

@@ -121,8 +121,9 @@ export class HaloConflictError extends HaloError {
 }
 
 /**
- * The namespace or the database is full (slug `storage-full`), or the plan's daily quota is used up (slug
- * `plan-quota-exceeded`; it resets after `retryAfterMs`). Nothing was changed.
+ * The namespace or the database is full (slug `storage-full`), the plan's daily quota is used up (slug
+ * `plan-quota-exceeded`; it resets after `retryAfterMs`), or Cloudflare's subrequest limit or spending limit is reached
+ * (slug `platform-limit`). Nothing was changed.
  */
 export class HaloFullError extends HaloError {
   override readonly name = "HaloFullError";

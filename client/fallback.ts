@@ -6,7 +6,7 @@
 // The end of the wait does not cancel the call. After a cold start, its late reply still lets the value be stored.
 
 import { log } from "../common/telemetry/log.ts";
-import type { Circuit } from "./circuit.ts";
+import { type EdgeCircuit, isBroken, isFromEdge, type Ping } from "./edge-circuit.ts";
 import {
   HaloBatchError,
   type HaloError,
@@ -21,10 +21,15 @@ import { nowMs, withDeadline } from "./retry.ts";
 
 /** Longer than the start of a new Durable Object, which takes about 1.3 s. */
 export const FALLBACK_AFTER_MS = 1_750;
+/** The last part of the wait, in which the client pings the edge, and the share of the wait that the ping may take. */
+const PING_SHARES = { start: 0.3, timeout: 0.28 };
+/** A longer wait counts as unlimited. */
+const WAIT_MS_MAX = 3_600_000;
 const CIRCUIT_OPEN = "circuit-open";
 
 export interface FallbackPolicy {
-  readonly circuit: Circuit;
+  /** Absent: the caller runs inside the edge. */
+  readonly edge?: { readonly circuit: EdgeCircuit; readonly ping: Ping } | undefined;
   readonly fallbackAfterMs: number;
   readonly onError?: ((error: HaloError) => void) | undefined;
   readonly waitUntil?: ((work: Promise<void>) => void) | undefined;
@@ -43,6 +48,8 @@ export interface CacheCall {
 
 /** The caller's wait, as the requests of one call see it. */
 export interface Wait {
+  /** Lets the edge refuse at once for a shard that is down. Absent: the requests wait for the shard. */
+  readonly fallbackAfterMs?: number | undefined;
   /** The latest time at which a retry may begin, on the clock of `nowMs`. */
   retryEndMs: number;
   /** Restarts the wait, because Halo has answered or a large body needs `transferMs` more. */
@@ -64,11 +71,11 @@ export async function callCache<T>(
   { ifOpen, waitMs = 0, retriesLate }: CacheCall,
   task: (wait: Wait) => Promise<T>,
 ): Promise<CacheResult<T>> {
-  const { circuit, fallbackAfterMs, signal } = policy;
+  const { edge, fallbackAfterMs, signal } = policy;
   signal?.throwIfAborted();
   const ms = Math.max(fallbackAfterMs, waitMs + fallbackAfterMs / 2);
-  const wait: Wait = { retryEndMs: retriesLate ? Number.POSITIVE_INFINITY : 0, restart() {} };
-  const cause = ifOpen === "wait" ? undefined : circuit.enter(ms);
+  const unawaited: Wait = { retryEndMs: retriesLate ? Number.POSITIVE_INFINITY : 0, restart() {} };
+  const cause = ifOpen === "wait" ? undefined : edge?.circuit.enter(ms);
   if (cause !== undefined) {
     const detail = `did not wait for Halo after a recent failure: ${cause.message}`;
     const error = new (ifOpen === "skip" ? HaloUnavailableError : HaloTimeoutError)({
@@ -76,9 +83,11 @@ export async function callCache<T>(
       detail,
       cause,
     });
-    return outage(policy, error, ifOpen === "send" ? task(wait) : undefined);
+    return outage(policy, error, ifOpen === "send" ? task(unawaited) : undefined);
   }
-  const { answers } = circuit;
+  const failsFast = ifOpen !== "wait" && ms <= WAIT_MS_MAX;
+  const wait: Wait = { ...unawaited, fallbackAfterMs: failsFast ? Math.ceil(fallbackAfterMs) : undefined };
+  const watch = watchEdge(policy, ms);
   let running: Promise<T> | undefined;
   let timeout: HaloError | undefined;
   const timeOut = () => {
@@ -92,23 +101,58 @@ export async function callCache<T>(
       };
       wait.retryEndMs ||= nowMs() + ms;
       running = task(wait);
-      return running;
+      return running.catch(watch.onError);
     });
-    circuit.answered();
+    edge?.circuit.answered();
     return { ok: true, value };
   } catch (error) {
     if (signal?.aborted || !isOutage(error)) throw error;
-    // A full store refuses writes at once, and still answers reads.
-    if (!error.slug.endsWith("-full")) circuit.failed(error, answers);
+    if (isFromEdge(error)) edge?.circuit.answered();
+    // The caller goes on, but an invalidation or a loaded value still waits for its shard.
+    if (failsFast && retriesLate && isShardDown(error)) return outage(policy, error, task(unawaited));
     return outage(policy, error, error === timeout ? running : undefined);
+  } finally {
+    watch.end();
   }
+}
+
+/** Whether the edge has given up on a shard. A caller with a fallback does not wait for a retry then. */
+export function isShardDown({ slug }: HaloError): boolean {
+  return slug === "unavailable" || slug === "purge-incomplete";
+}
+
+/** Has the edge pinged once if a call that waits for `ms` gets no answer. The result is known before the wait ends. */
+function watchEdge({ edge, fallbackAfterMs, waitUntil }: FallbackPolicy, ms: number) {
+  const answers = edge?.circuit.answers ?? 0;
+  let isWatching = edge !== undefined && ms <= WAIT_MS_MAX;
+  const end = () => {
+    isWatching = false;
+    if (timer !== undefined) clearTimeout(timer);
+  };
+  const check = async () => {
+    if (!isWatching || edge === undefined) return;
+    end();
+    const checked = edge.circuit.check(edge.ping, answers, Math.round(PING_SHARES.timeout * fallbackAfterMs));
+    waitUntil?.(checked);
+    await checked;
+  };
+  // A ping only informs other calls, so its failure must not fail this one.
+  const ping = () => check().catch(() => undefined);
+  const timer = isWatching ? setTimeout(ping, ms - PING_SHARES.start * fallbackAfterMs) : undefined;
+  const onError = async (error: unknown): Promise<never> => {
+    // Without `waitUntil`, the end of the request would cancel the ping. A caller whose deadline has passed cannot wait.
+    if (isOutage(error) && isBroken(error)) await ping();
+    else if (isOutage(error) && !isFromEdge(error) && !(error instanceof HaloFullError)) void ping();
+    throw error;
+  };
+  return { end, onError };
 }
 
 function outage<T>(policy: FallbackPolicy, error: HaloError, running: Promise<T> | undefined): Outage<T> {
   report(policy, error);
   const late = running?.then(
     (value) => {
-      policy.circuit.answeredLate();
+      policy.edge?.circuit.answeredLate();
       return value;
     },
     (lateError) => {
@@ -128,7 +172,7 @@ export function report({ onError = warn }: Pick<FallbackPolicy, "onError">, erro
   );
 }
 
-/** Logs the failure that opens a circuit, but not every call that skips Halo afterwards. */
+/** Logs the failures of calls, but not every call that skips Halo afterwards. */
 function warn(error: HaloError): void {
   if (error.slug !== CIRCUIT_OPEN) log.warn("cache_fallback", { message: error.message });
 }

@@ -5,9 +5,9 @@
 // This file is long because it is the reference of the whole interface: most of it is docstrings. A method of more than
 // a few lines calls a function in values.ts, many.ts, fill.ts, transaction.ts or lock.ts.
 
-import { OPEN_MS } from "./circuit.ts";
 import { bytes, type Codec, type CodecAndOptions, codecAndOptions, encodeWith, type Json } from "./codec.ts";
 import { type CallOptions, Core, callOf, type ReadOptions, type WriteOptions } from "./core.ts";
+import { OPEN_MS } from "./edge-circuit.ts";
 import { decoded, type Entry, type EntryInfo, type FoundEntry, infoOf } from "./entry.ts";
 import { HaloError, HaloPreconditionFailedError, invalid, notHalo, retryAfterMsOf, settled } from "./errors.ts";
 import type { LimitFallbackOptions } from "./fallback-options.ts";

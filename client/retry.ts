@@ -4,6 +4,7 @@
 import { LruCache } from "../common/lru-cache.ts";
 import {
   type HaloError,
+  HaloFullError,
   HaloNetworkError,
   HaloServerError,
   HaloTimeoutError,
@@ -49,7 +50,7 @@ export function failureClassifier(isRead: boolean, isRepeatable: boolean): (foun
     // After these errors, the server has done nothing, and a later attempt may succeed.
     const isSafe = found instanceof HaloUnavailableError || slug === "unreachable";
     // A replica without space or quota may still hold an earlier attempt, and store it later.
-    const isNothingDone = isSafe || ["misconfigured", "plan-quota-exceeded", "storage-full"].includes(slug);
+    const isNothingDone = isSafe || slug === "misconfigured" || found instanceof HaloFullError;
     const isUnclear = !isNothingDone && UNCLEAR.some((family) => found instanceof family);
     isOpen ||= isUnclear && !isRead;
     // Whether the reply settles the outcome of all attempts under this idempotency key.

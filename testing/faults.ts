@@ -146,7 +146,9 @@ export class Faults implements TestFaults {
   }
 }
 
-function isMet({ key, home, on }: FaultOptions, request: HaloRequest, homes: readonly string[]): boolean {
+function isMet({ key, home, on, times }: FaultOptions, request: HaloRequest, homes: readonly string[]): boolean {
+  // The ping of a client's circuit breaker fails only if the whole edge does.
+  if (request.path === "/v1/whoami") return (key ?? home ?? on ?? times) === undefined;
   // The edge answers /v1/home without calling that home.
   if (home !== undefined && (!homes.includes(home) || request.path === "/v1/home")) return false;
   if (on !== undefined && on !== (isRead(request) ? "read" : "write")) return false;

@@ -5,6 +5,7 @@ import type { MiddlewareHandler } from "hono";
 import { HonoBase } from "hono/hono-base";
 import { TrieRouter } from "hono/router/trie-router";
 import { problem } from "../common/http/problem.ts";
+import { platformLimitOf } from "../common/platform-limits.ts";
 import { authorize, type Identify, rateLimit, requireBinding } from "./middleware/access.ts";
 import { countHomes, selectHome } from "./middleware/home.ts";
 import { lifecycle, reserveMemory } from "./middleware/lifecycle.ts";
@@ -37,6 +38,8 @@ export function createApp(
   app.notFound(() => problemReply(problem("unknown-path", "expected one of the paths in /openapi.json")));
   app.onError((error, c) => {
     if (error instanceof ProblemError) return error.getResponse();
+    const limit = platformLimitOf(error);
+    if (limit !== undefined) return problemReply(problem("platform-limit", limit));
     return internalErrorReply(recordError(c, error));
   });
   return app;

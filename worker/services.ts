@@ -16,6 +16,7 @@ import type { EdgeConfig } from "./router/config.ts";
 import type { AdminDeps, EdgeServices } from "./router/context.ts";
 import { OpenStreams } from "./router/open-streams.ts";
 import type { ShardClientDeps, ShardClientOptions } from "./shards/client/shard-client.ts";
+import { ShardCircuits } from "./shards/shard-circuits.ts";
 import { type EdgeState, EdgeTelemetry, NO_EXPORT, type TelemetryExport } from "./telemetry/edge-telemetry.ts";
 
 export interface ServiceDeps extends Omit<ShardClientDeps, "options">, AdminDeps {
@@ -96,6 +97,7 @@ function servicesOfHome(
   return {
     ...deps,
     unguarded,
+    circuits: new ShardCircuits(unguarded, deps),
     telemetry,
     cluster: config.cluster.cluster,
     settings,

@@ -3,12 +3,8 @@
 
 import type { CacheOptions, Core } from "../core.ts";
 import { HaloError } from "../errors.ts";
-import { callCache } from "../fallback.ts";
 import { jsonBody } from "../json.ts";
 import { StoreOutage } from "./store.ts";
-
-/** Purges have a circuit of their own. They fail while any home is down, which must not affect the caller's home. */
-const ALL_HOMES = "all";
 
 /** Call it after a request to the client's own home, whose reply says whether there are others. */
 function hasOtherHomes(core: Core): boolean {
@@ -29,11 +25,13 @@ export async function invalidateInAllHomes(
   waitUntil: CacheOptions["waitUntil"],
 ): Promise<void> {
   if (!hasOtherHomes(core)) return;
-  const policy = { ...core.options, waitUntil, circuit: core.circuits.of(ALL_HOMES) };
+  const policy = { waitUntil, onUnavailable: "fallback" } as const;
   const call = { ifOpen: waitUntil === undefined ? "wait" : "send", retriesLate: true } as const;
-  const result = await callCache(policy, call, (wait) => purgeInAllHomes(core.with({ wait }), keys)).catch((error) => {
-    if (error instanceof HaloError) core.report(error);
-    throw error;
-  });
+  const result = await core
+    .asCache(call, (cache) => purgeInAllHomes(cache, keys), policy)
+    .catch((error) => {
+      if (error instanceof HaloError) core.report(error);
+      throw error;
+    });
   if (!result.ok) throw new StoreOutage(result.error, result.late !== undefined);
 }

@@ -51,6 +51,7 @@ export const PROBLEMS = {
   "table-full": { status: 429, title: "Too many pending purges or fills" },
   "storage-full": { status: 507, title: "Storage full" },
   "plan-quota-exceeded": { status: 507, title: "Daily quota of the plan used up" },
+  "platform-limit": { status: 507, title: "Subrequest limit or spending limit reached" },
   "repair-refused": { status: 409, title: "Shard was not repaired" },
   "epoch-conflict": { status: 409, title: "Topology has changed" },
   "moves-pending": { status: 409, title: "Slot moves in progress" },

@@ -1,6 +1,7 @@
 // What may be said about an error. Its message never is: it can quote a key, a value or a token.
 
 import { ExpectedError } from "../expected-error.ts";
+import { platformLimitOf } from "../platform-limits.ts";
 
 export const FRAMES_MAX = 16;
 const FRAME_CHARACTERS_MAX = 300;
@@ -57,7 +58,8 @@ export function isExpected(error: unknown): boolean {
   if (explained.has(error)) return true;
   const { durableObjectReset, overloaded, remote, retryable }: Record<string, unknown> = Object(error);
   if (durableObjectReset === true || overloaded === true || remote === true || retryable === true) return true;
-  return error.name === "Error" && PLATFORM_MESSAGES.some((pattern) => pattern.test(error.message));
+  if (error.name !== "Error") return false;
+  return platformLimitOf(error) !== undefined || PLATFORM_MESSAGES.some((pattern) => pattern.test(error.message));
 }
 
 /**

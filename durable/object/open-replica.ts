@@ -21,6 +21,7 @@ import { pack, unpack } from "../wire/codec.ts";
 import { KeptStubs } from "../wire/kept-stubs.ts";
 import { createDirectoryClient } from "../wire/stubs/directory-client.ts";
 import { type HaloEnv, stubOf } from "../wire/stubs/namespaces.ts";
+import { Forwarder } from "./forwarder.ts";
 import { replicaSettings } from "./replica-settings.ts";
 import { type ReplicaStubs, RpcTransport } from "./rpc-transport.ts";
 import type { TopologyWatch } from "./topology-watch.ts";
@@ -56,6 +57,7 @@ export interface OpenReplica {
   readonly name: string;
   readonly replica: ShardReplica;
   readonly transport: RpcTransport;
+  readonly forwarder: Forwarder;
   readonly storage: SqlReplicaStorage;
   readonly isReadReplica: boolean;
   readonly hasServerTiming: boolean;
@@ -112,7 +114,16 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
     },
   );
   const hasServerTiming = settings.HALO_SERVER_TIMING === "on";
-  return { name, replica, transport, storage, isReadReplica: isReadReplica(identity.replica), hasServerTiming };
+  const forwarder = new Forwarder(timers);
+  return {
+    name,
+    replica,
+    transport,
+    forwarder,
+    storage,
+    isReadReplica: isReadReplica(identity.replica),
+    hasServerTiming,
+  };
 }
 
 function openStorage(host: ReplicaHost, name: string, identity: ReplicaIdentity): SqlReplicaStorage {

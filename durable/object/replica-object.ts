@@ -145,6 +145,10 @@ export class ReplicaObject extends DurableObject<Variables> implements ReplicaRp
     return this.#enter(args[0]).reaches(...args);
   }
 
+  async forward(...args: Args<"forward">) {
+    return this.#enter(args[0]).forward(...args);
+  }
+
   async ping(...args: Args<"ping">) {
     return this.#enter(args[0]).ping(...args);
   }

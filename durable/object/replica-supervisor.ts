@@ -30,6 +30,7 @@ import type { StandbyBacklog } from "../shard/host/ports.ts";
 import type { ShardReplica } from "../shard/shard-replica.ts";
 import { standbyPart } from "../shard/standby/takeover.ts";
 import { MalformedBytesError } from "../store/schema/framing.ts";
+import type { Packed } from "../wire/codec.ts";
 import { COLO_WAIT_MS, PING_DEADLINE_MS } from "../wire/health-protocol.ts";
 import { limitRefusal } from "../wire/limit-refusal.ts";
 import type { MoveReply, MoveRequest } from "../wire/move-protocol.ts";
@@ -290,6 +291,13 @@ export class ReplicaSupervisor {
     await this.#replica(name);
     const ping = this.#open?.transport.ping(member);
     return ping !== undefined && (await inTime(ping, PING_DEADLINE_MS, this.#timers)) !== undefined;
+  }
+
+  async forward(name: string, member: string, call: EdgeCall, packed: Packed): Promise<Packed> {
+    await this.#replica(name);
+    if (this.#open === undefined) throw new ExpectedError("this replica is restarting");
+    const { forwarder, transport } = this.#open;
+    return forwarder.forward(packed, () => transport.forward(member, call, packed));
   }
 
   async ping(name: string, from?: string): Promise<Pong> {

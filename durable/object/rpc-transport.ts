@@ -3,8 +3,10 @@
 import { ExpectedError } from "../../common/expected-error.ts";
 import type { ReplicaView } from "../../routing/topology/topology-view.ts";
 import type { ReplicaTransport } from "../shard/host/ports.ts";
+import type { Packed } from "../wire/codec.ts";
 import type { KeptStubs } from "../wire/kept-stubs.ts";
 import type { PeerMessage, Pong, SnapshotPart, SnapshotPartReply } from "../wire/peer-message.ts";
+import type { EdgeCall } from "../wire/protocol.ts";
 import type { ReplicaRpc } from "../wire/stubs/replica-rpc.ts";
 
 export type ReplicaStubs = KeptStubs<ReplicaView, ReplicaRpc>;
@@ -42,6 +44,10 @@ export class RpcTransport implements ReplicaTransport {
   /** Tells a peer with an older topology the current epoch. Only a hint: if it gets lost, a later message repeats it. */
   tellEpoch(to: string): void {
     this.#call(to, (stub, name) => stub.topologyChanged(name, this.#epoch())).catch(() => undefined);
+  }
+
+  forward(to: string, call: EdgeCall, packed: Packed): Promise<Packed> {
+    return this.#call(to, (stub) => stub.ask(call, packed));
   }
 
   ping(to: string): Promise<Pong> {

@@ -210,11 +210,13 @@ export type Refusal =
    * The write needs more space than the namespace's quota or the shard's budget has left, and nothing can be evicted.
    * `isTable`: the caller has used up its share of one of the shard's tables (purges, fills). Its share is freed when
    * its own rows there expire. `resetsInMs`: the plan's daily quota is used up, and resets after this time.
+   * `isPlatformLimit`: the platform has refused the edge's call (platform-limits.ts). Replicas never send it.
    */
   | {
       readonly status: "full";
       readonly reason: string;
       readonly isTable?: true | undefined;
+      readonly isPlatformLimit?: true | undefined;
       readonly resetsInMs?: number | undefined;
     }
   /** The request is wrong: it names another replica, or is too large. */

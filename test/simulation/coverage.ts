@@ -184,6 +184,7 @@ export const COUNTED = [
   "request shed by a replica",
   // Health.
   "replica pinged by an edge",
+  "call forwarded by a follower",
   // Slots that move.
   "move of a slot planned",
   "move of a slot called off",

@@ -24,7 +24,7 @@ import type { Instance } from "./instance.ts";
 import { EdgeMemory } from "./memory.ts";
 import type { SeededRandom } from "./random.ts";
 import type { ReplicaHost } from "./replica-host.ts";
-import type { Caller } from "./rpc.ts";
+import type { Caller, CallOptions } from "./rpc.ts";
 import { edgeName, type World } from "./world.ts";
 
 /** Of the isolates; a request may name any. */
@@ -239,8 +239,8 @@ export class Edge {
     };
   }
 
-  #quorumRead(caller: EdgeInstance, host: ReplicaHost, request: QuorumReadRequest): Promise<QuorumReadReply> {
-    const { checks, coverage, rpc } = this.#world;
+  #quorumRead(caller: EdgeInstance, address: ReplicaAddress, request: QuorumReadRequest): Promise<QuorumReadReply> {
+    const { checks, coverage } = this.#world;
     const answer = (instance: Instance): QuorumReadReply | Promise<QuorumReadReply> => {
       const reply = instance.replica.quorumRead(request);
       // Only an answer waits for a fill. The replica has made it in this turn.
@@ -253,8 +253,8 @@ export class Edge {
       if (reply.result?.isPending === true) coverage.count("quorum answer with an uncommitted change");
       return this.#ignoresLeases ? { ...reply, askLeaderMs: 0 } : reply;
     };
-    return this.#unlessOverloaded(host, () =>
-      rpc.call(caller, host, {
+    return this.#unlessOverloaded(this.#hostOf(address), () =>
+      this.#call(caller, address, {
         label: `quorum read ${request.keys[0]?.key}`,
         kind: "read",
         isRepeatable: true,
@@ -314,6 +314,16 @@ export class Edge {
     );
   }
 
+  #call<T>(caller: EdgeInstance, address: ReplicaAddress, options: CallOptions<T>): Promise<T> {
+    const { coverage, rpc } = this.#world;
+    const host = this.#hostOf(address);
+    if (address.via === undefined) return rpc.call(caller, host, options);
+    coverage.count("call forwarded by a follower");
+    const { label, kind, isRepeatable } = options;
+    const run = (follower: Instance) => follower.forward(host, options);
+    return rpc.call(caller, this.#hostOf(address.via), { label: `forward ${label}`, kind, isRepeatable, run });
+  }
+
   #port(caller: EdgeInstance, timers: Timers, now: () => number): ReplicaPort {
     const world = this.#world;
     const { rpc, checks } = world;
@@ -325,7 +335,7 @@ export class Edge {
         const host = hostOf(address);
         const alone = () =>
           this.#unlessOverloaded(host, () =>
-            rpc.call(caller, host, {
+            this.#call(caller, address, {
               label: `read ${request.level} ${request.key}`,
               kind: "read",
               isRepeatable: true,
@@ -340,17 +350,17 @@ export class Edge {
             }),
           );
         const batcher = gatherers?.of(host);
-        if (batcher === undefined) return alone();
+        if (batcher === undefined || address.via !== undefined) return alone();
         return batcher.call(request, alone, (requests) => this.#readTogether(caller, host, requests));
       },
-      quorumRead: (address, request) => this.#quorumRead(caller, hostOf(address), request),
+      quorumRead: (address, request) => this.#quorumRead(caller, address, request),
       write: (address, request) => {
         const host = hostOf(address);
         const id = request.mutation.idempotency?.id;
         if (id !== undefined && written.has(id)) this.#world.coverage.count("idempotent write sent again");
         if (id !== undefined) written.add(id);
         return this.#unlessOverloaded(host, () =>
-          rpc.call(caller, host, {
+          this.#call(caller, address, {
             label: `${request.mutation.kind} ${request.mutation.key}`,
             kind: "write",
             isRepeatable: false,
@@ -366,8 +376,8 @@ export class Edge {
       },
       batch: (address, wanted) => {
         const request = { ...wanted, replyBytesMax: this.#replyBytesMax(wanted.replyBytesMax) };
-        return this.#unlessOverloaded(hostOf(address), (host) =>
-          rpc.call(caller, host, {
+        return this.#unlessOverloaded(hostOf(address), () =>
+          this.#call(caller, address, {
             label: `batch of ${request.operations.length}`,
             kind: "other",
             isRepeatable: false,
@@ -382,8 +392,8 @@ export class Edge {
         );
       },
       fill: (address, request) =>
-        this.#unlessOverloaded(hostOf(address), (host) =>
-          rpc.call(caller, host, {
+        this.#unlessOverloaded(hostOf(address), () =>
+          this.#call(caller, address, {
             label: `fill ${request.key}`,
             kind: "other",
             isRepeatable: false,
@@ -392,8 +402,8 @@ export class Edge {
           }),
         ),
       scan: (address, request) =>
-        this.#unlessOverloaded(hostOf(address), (host) =>
-          rpc.call(caller, host, {
+        this.#unlessOverloaded(hostOf(address), () =>
+          this.#call(caller, address, {
             label: `scan ${request.prefix}`,
             kind: "other",
             isRepeatable: true,
@@ -407,8 +417,8 @@ export class Edge {
           }),
         ),
       purge: (address, request) =>
-        this.#unlessOverloaded(hostOf(address), (host) =>
-          rpc.call(caller, host, {
+        this.#unlessOverloaded(hostOf(address), () =>
+          this.#call(caller, address, {
             label: `purge of ${request.scopes.length}`,
             kind: "purge",
             isRepeatable: true,
@@ -417,7 +427,7 @@ export class Edge {
           }),
         ),
       part: (address, request) =>
-        rpc.call(caller, hostOf(address), {
+        this.#call(caller, address, {
           label: `part ${request.part} of ${request.key}`,
           kind: "other",
           isRepeatable: true,
@@ -467,9 +477,9 @@ export class Edge {
     return answer instanceof Promise ? answer.then((reply) => count(reply, true)) : count(answer, false);
   }
 
-  #unlessOverloaded<T>(host: ReplicaHost, call: (host: ReplicaHost) => Promise<T>): Promise<T> {
+  #unlessOverloaded<T>(host: ReplicaHost, call: () => Promise<T>): Promise<T> {
     const untilMs = this.overloadedUntil.get(host) ?? 0;
-    if (this.#world.loop.nowMs >= untilMs || this.#random.chance(0.3)) return call(host);
+    if (this.#world.loop.nowMs >= untilMs || this.#random.chance(0.3)) return call();
     this.#world.coverage.count("call shed as overloaded");
     return Promise.reject(overloaded());
   }

@@ -29,7 +29,7 @@ export class Storm {
 
   begin(): void {
     const kinds = [...FAULT_KINDS, ...MEMBER_FAULT_KINDS, ...HANDOVER_FAULT_KINDS, ...PLATFORM_FAULT_KINDS];
-    for (const kind of [...kinds, "faulty_replica" as const]) {
+    for (const kind of [...kinds, "faulty_replica", "edge_route"] as const) {
       const everyMs = this.#world.config.faults[kind];
       if (everyMs !== undefined) this.#schedule(kind, everyMs);
     }
@@ -107,6 +107,9 @@ export class Storm {
         coverage.count("silence of all clients");
         this.#world.clientsSilentUntilMs = this.#world.loop.nowMs + lastsMs;
         break;
+      case "edge_route":
+        this.#cutEdges(host, lastsMs);
+        break;
       case "faulty_replica":
         this.#makeFaulty(host, lastsMs);
         break;
@@ -139,6 +142,13 @@ export class Storm {
         reachLimit(world, world.hosts, "rowsWritten", lastsMs);
         break;
     }
+  }
+
+  /** The other replicas still reach the host. The edges lose their requests, its replies, or both. */
+  #cutEdges({ name }: ReplicaHost, lastsMs: number): void {
+    const edges = this.#edges.map((edge) => edge.name);
+    const mode = this.#random.pick<CutMode>(["silent", "refusing"]);
+    this.#cut([name], edges, lastsMs, mode, this.#random.chance(0.5) ? this.#random.chance(0.5) : undefined);
   }
 
   /** Rows are damaged by bit-rot.ts alone, which keeps to one replica of a shard. */

@@ -9,7 +9,8 @@ const SHARE = 0.25;
 
 export function maybeWithFaultyReplicas(world: SwarmConfig, random: SeededRandom): SwarmConfig {
   if (!random.chance(SHARE)) return world;
-  return { ...world, faults: { ...world.faults, faulty_replica: random.logarithmic(500, 5_000) } };
+  const everyMs = random.logarithmic(500, 5_000);
+  return { ...world, faults: { ...world.faults, faulty_replica: everyMs, edge_route: 2 * everyMs } };
 }
 
 /** `--workload faulty`: one group, mostly in one region, in which little else goes wrong. */
@@ -24,6 +25,7 @@ export function withFaultyReplicas(world: SwarmConfig, random: SeededRandom): Sw
     network: { ...small.network, delayMs: [0.2, random.logarithmic(1, 30)] },
     faults: {
       faulty_replica: random.logarithmic(500, 2_000),
+      edge_route: 4_000,
       evict: random.chance(0.3) ? random.logarithmic(1_000, 5_000) : undefined,
     },
     faultMsMax: random.logarithmic(500, 4_000),

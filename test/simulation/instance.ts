@@ -270,6 +270,10 @@ export class Instance implements Caller {
     return this.atEpoch(request.epoch, () => this.replica.write(request));
   }
 
+  forward<T>(leader: ReplicaHost, options: CallOptions<T>): Promise<T> {
+    return this.#call(leader, options);
+  }
+
   /** As soon as it routes by this epoch. */
   atEpoch<T>(epoch: number, run: () => T | Promise<T>): T | Promise<T> {
     if (epoch <= this.ownership.epoch) return run();

@@ -67,7 +67,8 @@ export type FaultKind =
   | (typeof MEMBER_FAULT_KINDS)[number]
   | (typeof HANDOVER_FAULT_KINDS)[number]
   | (typeof PLATFORM_FAULT_KINDS)[number]
-  | "faulty_replica";
+  | "faulty_replica"
+  | "edge_route";
 
 /**
  * Some mistakes need several rare things at once. So half of all worlds have a theme that brings those together that one part

@@ -44,9 +44,9 @@ export const CLIENT_EXPLANATIONS: Readonly<Record<string, ClientExplanation>> = 
   "circuit-open": {
     errorClass: "HaloUnavailableError",
     meaning:
-      "A call has failed in the last five seconds, so a cache has [continued without Halo](../use/outages.md) at once. The error goes to `onError`.",
+      "The edge has not answered in the last five seconds, so a cache has [continued without Halo](../use/outages.md) at once. The error goes to `onError`.",
     change: "No, for a read. A write is still sent and may be applied, so its error is a `HaloTimeoutError`.",
-    action: "Look at the error before it, which opened the circuit. The circuit closes when a call succeeds again.",
+    action: "Look at its `cause`, which opened the circuit. The circuit closes when the edge answers again.",
   },
   "malformed-reply": {
     errorClass: "HaloServerError",

@@ -65,6 +65,14 @@ const CAPACITY = {
     action:
       "Wait until 00:00 UTC, or upgrade the plan. `Retry-After` has the remaining time. See [The daily quota is used up](runbooks.md#the-daily-quota-is-used-up).",
   },
+  "platform-limit": {
+    meaning:
+      "Cloudflare refuses calls, because this invocation of the Worker has used up its subrequests, or because the account has reached its spending limit for Durable Objects. `detail` says which. The client does not retry.",
+    change:
+      "No, for a single write. A purge, an import or an administrative change keeps the part that it has finished.",
+    action:
+      "Make fewer calls in one invocation, for example with `getMany` and `setMany`, or raise the [spending limit](cost.md).",
+  },
   "table-full": {
     meaning:
       "A shard keeps a limited number of fill leases, recent purges and namespaces, and the caller has reached one of these limits.",

@@ -5,6 +5,7 @@
 // any home can confirm it, so the other homes work while the main home is down. Platform-free.
 
 import { type Parsed, type Problem, parsed, problem } from "../../common/http/problem.ts";
+import { platformLimitOf } from "../../common/platform-limits.ts";
 import { inTime } from "../../common/time/in-time.ts";
 import type { Home, HomeList } from "../../routing/regions/homes.ts";
 import { mainHomeProblem } from "../../routing/topology/main-home.ts";
@@ -81,8 +82,9 @@ export class Homes<Cluster extends HomeCluster> {
    * answers. Makes no call once this isolate has read the name.
    */
   async check(homes = this.names): Promise<Problem | undefined> {
-    if (this.#stored === undefined) await this.#readName(homes);
+    const limit = this.#stored === undefined ? await this.#readName(homes) : undefined;
     if (this.#stored === undefined) {
+      if (limit !== undefined) return problem("platform-limit", `${limit}; nothing was changed`);
       return problem("unavailable", "the main home does not answer, and any other requested home is down or new");
     }
     const contradiction = mainHomeProblem(this.list, this.#stored);
@@ -97,24 +99,30 @@ export class Homes<Cluster extends HomeCluster> {
 
   /**
    * Each request asks by itself until one has an answer, because I/O belongs to one request. Race: while the Directory
-   * hangs, only the first request asks the replicas, so the others watch for its answer.
+   * hangs, only the first request asks the replicas, so the others watch for its answer. Returns the limit of the
+   * platform that has refused the calls, if there is one.
    */
-  async #readName(homes: readonly Home[]): Promise<void> {
+  async #readName(homes: readonly Home[]): Promise<string | undefined> {
     const clusters = await Promise.all(homes.map((home) => this.#loaded(home)));
     // The Cache API may outlive a cluster, so only a new answer can refuse the list.
     const confirms = (cluster: Cluster) => cluster.findTopology === undefined || mainHomeIn(cluster) === this.first;
     if ([...this.opened.values()].some(confirms)) this.#stored ??= this.first;
-    if (this.#stored !== undefined) return;
+    if (this.#stored !== undefined) return undefined;
     const answers = clusters.map(async (cluster) => {
       cluster.topology.maybeInstall(await cluster.findTopology?.());
       this.#stored ??= mainHomeIn(cluster);
       return true;
     });
-    const asked = Promise.any(answers).catch(() => false);
+    let limit: string | undefined;
+    const asked = Promise.any(answers).catch(({ errors }: AggregateError) => {
+      limit = errors.map(platformLimitOf).find(Boolean);
+      return false;
+    });
     let isAnswered: boolean | undefined;
     while (isAnswered === undefined && this.#stored === undefined) {
       isAnswered = await inTime(asked, POLL_MS, this.#deps.timers);
     }
+    return limit;
   }
 
   async #loaded(home: Home): Promise<Cluster> {

@@ -3,6 +3,7 @@
 import { createMiddleware } from "hono/factory";
 import { isExpected } from "../../common/telemetry/error-details.ts";
 import { requestClient } from "../client-stack/client-stack.ts";
+import { fallbackMsOf } from "../http/fallback.ts";
 import { RequestMemory } from "../memory/request-memory.ts";
 import { releasing } from "../memory/streams.ts";
 import type { EdgeEnv } from "../router/context.ts";
@@ -25,7 +26,8 @@ export const reserveMemory = createMiddleware<EdgeEnv>(async (c, next) => {
   const { access } = c.var;
   const { principal } = access;
   const memory = new RequestMemory(c.env, principal.id);
-  c.set("deps", { ...c.env, principal, memory, client: requestClient(c.env.unguarded, access, memory) });
+  const shared = c.env.circuits.guard(c.env.unguarded, fallbackMsOf(c.req.raw.headers));
+  c.set("deps", { ...c.env, principal, memory, client: requestClient(shared, access, memory) });
   const response = await releasing(memory, async () => {
     await next();
     // An error response contains none of the values for which the handler reserved memory.

@@ -205,7 +205,7 @@ function targetOf(key: string): KeyTarget {
 function accepted<Result extends { readonly status: string }>(result: Result): Extract<Result, { status: "ok" }> {
   if (result.status === "ok") return result as Extract<Result, { status: "ok" }>;
   const [slug, detail] = [result.status, `the shard has answered ${result.status}`];
-  // Other refusals, such as a lack of memory, are immediate and concern one request. They must not open the circuit.
+  // Other refusals, such as a lack of memory, are immediate and concern one request. They are no outage.
   throw slug === "unavailable"
     ? new HaloUnavailableError({ slug, detail })
     : Object.assign(new Error(detail), { slug });

@@ -1,30 +1,23 @@
 // Gives each request of the proxy its store of responses: in the main home or, with HALO_ORIGIN_NEAR, in the visitor's.
 //
-// Invariant: a failed home delays only its own visitors. Each home has its own circuit, and so have the invalidations,
-// which reach all homes.
+// Invariant: a failed shard delays only the requests that need it (../shards/shard-circuits.ts).
 
-import { HomeCircuits } from "../../client/circuit.ts";
 import { HaloUnavailableError } from "../../client/errors.ts";
-import { type CacheCall, callCache } from "../../client/fallback.ts";
+import { type CacheCall, callCache, type Wait } from "../../client/fallback.ts";
 import { ignore } from "../../client/responses/exchange.ts";
 import { fallbackStore, type StoreCaller } from "../../client/responses/fallback-store.ts";
 import type { Store } from "../../client/responses/store.ts";
 import { VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
 import type { Home } from "../../routing/regions/homes.ts";
-import { REGIONS } from "../../routing/regions/region.ts";
 import { type Geolocation, nearestOf } from "../../routing/regions/region-distance.ts";
 import { requestClient } from "../client-stack/client-stack.ts";
 import type { RequestMemory } from "../memory/request-memory.ts";
 import type { EdgeServices, WaitUntil } from "../router/context.ts";
 import { SeenKeys, ShardStore } from "./shard-store.ts";
 
-const ALL_HOMES = "all";
-
 export class ProxyStores {
   readonly #main: EdgeServices;
   readonly #seen = new SeenKeys();
-  /** One for each home, one for visitors without a location, and one for invalidations. */
-  readonly #circuits = new HomeCircuits(REGIONS.length + 2);
 
   constructor(main: EdgeServices) {
     this.#main = main;
@@ -51,40 +44,32 @@ export class ProxyStores {
 
   /** Limits the wait for the home and its shards. */
   #inHome(home: Home | undefined, memory: RequestMemory, waitUntil: WaitUntil): Store {
-    const ofMain = this.#shardStore(this.#main, memory);
-    let resolved: ShardStore | undefined;
-    const resolve = async (named: Home) => {
-      const services = await this.#main.homes.resolve(named);
-      if (!services.ok) throw unavailable();
-      resolved ??= this.#shardStore(services.value, memory);
-      return resolved;
+    const run = async <T>(task: (store: ShardStore) => Promise<T>, wait: Wait) => {
+      const services = home === undefined ? undefined : await this.#main.homes.resolve(home);
+      if (services?.ok === false) throw unavailable();
+      return await task(this.#shardStore(services?.value ?? this.#main, memory, wait));
     };
     const call = <T>(how: CacheCall, task: (store: ShardStore) => Promise<T>, isUnbounded?: boolean) =>
-      this.#call(
-        home,
-        how,
-        waitUntil,
-        () => (home === undefined ? task(ofMain) : resolve(home).then(task)),
-        isUnbounded,
-      );
+      this.#call(how, waitUntil, (wait) => run(task, wait), isUnbounded);
     const admits = async (key: string, bytes: number) => {
       if (bytes <= VALUE_BYTES_MAX) return true;
       const result = await call({ ifOpen: "skip" }, (store) => store.admits(key));
       return result.ok && result.value;
     };
     // The memory belongs to the request, so it is the same in every home.
-    return { ...fallbackStore(call satisfies StoreCaller, true), admits, bodyMemory: () => ofMain.bodyMemory() };
+    const bodyMemory = () => this.#shardStore(this.#main, memory).bodyMemory();
+    return { ...fallbackStore(call satisfies StoreCaller, true), admits, bodyMemory };
   }
 
   /** Rejects unless every listed home has confirmed in time. The deletions go on in the background. */
   async #deleteInAllHomes(keys: readonly string[], memory: RequestMemory, waitUntil: WaitUntil): Promise<void> {
     if (this.#main.homes.list.length === 1) return;
-    const deleteIn = (services: EdgeServices) => {
-      const store = this.#shardStore(services, memory);
+    const deleteIn = (services: EdgeServices, wait: Wait) => {
+      const store = this.#shardStore(services, memory, wait);
       return Promise.allSettled(keys.map((key) => store.delete(key)));
     };
-    const result = await this.#call(ALL_HOMES, { ifOpen: "send" }, waitUntil, async () => {
-      const byHome = await this.#main.homes.inEach(deleteIn);
+    const result = await this.#call({ ifOpen: "send", retriesLate: true }, waitUntil, async (wait) => {
+      const byHome = await this.#main.homes.inEach((services) => deleteIn(services, wait));
       if (!byHome.ok) throw unavailable();
       const outcomes = [...byHome.value.values()].flat();
       if (outcomes.some(({ status }) => status === "rejected")) throw unavailable();
@@ -93,19 +78,14 @@ export class ProxyStores {
   }
 
   /** Cache-Status reports each failure, so there is no error callback. */
-  #call<T>(
-    home: string | undefined,
-    how: CacheCall,
-    waitUntil: WaitUntil,
-    task: () => Promise<T>,
-    isUnbounded = false,
-  ) {
+  #call<T>(how: CacheCall, waitUntil: WaitUntil, task: (wait: Wait) => Promise<T>, isUnbounded = false) {
     const fallbackAfterMs = isUnbounded ? Number.POSITIVE_INFINITY : this.#main.settings.HALO_ORIGIN_FALLBACK_MS;
-    return callCache({ circuit: this.#circuits.of(home), fallbackAfterMs, waitUntil, onError: ignore }, how, task);
+    return callCache({ fallbackAfterMs, waitUntil, onError: ignore }, how, task);
   }
 
-  #shardStore(services: EdgeServices, memory: RequestMemory): ShardStore {
-    const client = requestClient(services.unguarded, "unrestricted", memory);
+  #shardStore(services: EdgeServices, memory: RequestMemory, wait?: Wait): ShardStore {
+    const shared = services.circuits.guard(services.unguarded, wait?.fallbackAfterMs);
+    const client = requestClient(shared, "unrestricted", memory);
     return new ShardStore({ ...services, memory, client }, this.#seen);
   }
 }

@@ -22,6 +22,7 @@ import type { Homes } from "../homes/homes.ts";
 import type { RequestMemory } from "../memory/request-memory.ts";
 import type { ShardClient } from "../shards/operations.ts";
 import type { AdminPort, ReplicaAddress, ReplicaPort, Timers } from "../shards/ports.ts";
+import type { ShardCircuits } from "../shards/shard-circuits.ts";
 import type { TopologyHolder } from "../shards/topology-holder.ts";
 import type { EdgeTelemetry, RequestNote } from "../telemetry/edge-telemetry.ts";
 import type { EdgeConfig } from "./config.ts";
@@ -100,6 +101,7 @@ export interface EdgeDeps extends KvDeps, AdminDeps {
 /** What all requests of an isolate to one home share. */
 export interface EdgeServices extends Omit<Shared<EdgeDeps>, "principal"> {
   readonly config: EdgeConfig;
+  readonly circuits: ShardCircuits;
   readonly homes: Homes<EdgeServices>;
   /** Installs the topology from the Cache API, unless that has been tried. Absent: there is no cache. */
   readonly loadTopology?: (() => Promise<void>) | undefined;

@@ -98,8 +98,10 @@ export function problemOfRefusal(refusal: FinalRefusal): Problem {
 export function problemOfFull({
   reason,
   isTable,
+  isPlatformLimit,
   resetsInMs,
 }: Omit<Extract<FinalRefusal, { status: "full" }>, "status">) {
+  if (isPlatformLimit === true) return problem("platform-limit", `${reason}; nothing was changed`);
   const ofStorage = resetsInMs === undefined ? "storage-full" : "plan-quota-exceeded";
   return problem(isTable === true ? "table-full" : ofStorage, `${reason}; nothing was changed`);
 }

@@ -9,6 +9,8 @@ export const HEADERS = {
   "Halo-Consistency": "Requests strong, bounded=<ms> or eventual. A response states the level that was met.",
   "Halo-Balance": "Chooses among eligible replicas: nearest, round-robin, weighted-round-robin or p2c.",
   Priority: "Sets the urgency from u=0 to u=7 (default 3). An overloaded shard sheds u=7 first (RFC 9218).",
+  "Halo-Fallback-After":
+    "States after how many milliseconds the caller falls back. Keys of a shard that is known to be down then fail at once.",
   "If-Match": "Requires one of these versions, or any value with *.",
   "If-None-Match": "Requires a version other than these, or a missing key with *.",
   "If-Unmodified-Since": "Requires that the value has not changed since this date. If-Match overrides it.",
@@ -70,7 +72,7 @@ export const NUMERIC_HEADERS: ReadonlySet<HeaderName> = new Set([
 
 /** Headers of every reply. */
 export const EVERY_REPLY: readonly HeaderName[] = ["Cache-Control", "Server-Timing"];
-export const NAMESPACE = ["Halo-Namespace"] as const;
+export const NAMESPACE = ["Halo-Namespace", "Halo-Fallback-After"] as const;
 export const MANY = [...NAMESPACE, "Halo-Consistency", "Halo-Balance", "Priority"] as const;
 export const READ = [
   ...MANY,

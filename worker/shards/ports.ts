@@ -31,6 +31,8 @@ export interface ReplicaAddress {
   readonly region: Region;
   /** Name of the Durable Object, from `replicaName()`. */
   readonly name: string;
+  /** The follower that forwards the call to this replica (call/leader-route.ts). Absent: the call is direct. */
+  readonly via?: ReplicaAddress | undefined;
 }
 
 /**

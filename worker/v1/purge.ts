@@ -16,6 +16,7 @@ import { REGIONS } from "../../routing/regions/region.ts";
 import { FORBIDDEN } from "../auth/audit.ts";
 import { keyRefusal, purgeRefusal } from "../auth/guarded-client.ts";
 import { requestClient } from "../client-stack/client-stack.ts";
+import { fallbackMsOf } from "../http/fallback.ts";
 import { HOME_HEADER } from "../http/home.ts";
 import { KEY_BYTES_MAX } from "../http/key.ts";
 import { targetIn } from "../http/key-target.ts";
@@ -88,6 +89,8 @@ const purgeReplySchema = named("PurgeReply", () =>
 type ShardReport = z.infer<typeof purgeReplySchema>["shards"][number];
 
 interface Purged {
+  /** For each key and shard: the limit of the platform that has refused its call, if any. */
+  readonly limits: readonly (string | undefined)[];
   readonly shards: readonly ShardReport[];
   readonly failedKeys: readonly string[];
   /** The homes that have not confirmed everything. Absent: the purge covers one home. */
@@ -113,7 +116,7 @@ export const purgeRoutes = [
     headers: [...NAMESPACE, "Idempotency-Key"],
     body: { schema: purgeSchema, bytesMax: JSON_BODY_BYTES_MAX },
     responses: { 200: { description: "Every shard has applied the purge.", body: purgeReplySchema } },
-    problems: ["purge-incomplete", "table-full", "storage-full", "plan-quota-exceeded"],
+    problems: ["purge-incomplete", "table-full", "storage-full", "plan-quota-exceeded", "platform-limit"],
     handler: (c) => handlePurge(c, c.req.valid("json")),
   }),
 ];
@@ -148,7 +151,8 @@ async function handlePurge(c: EdgeContext, body: z.infer<typeof purgeSchema>): P
   }
   const id = orThrow(await requestIdOf(headers, [deps.principal.id, namespace, body]));
   const purgeWith = (client: ShardClient) => purgeAll(client, id, namespace, keys, scopes, soft === true);
-  const purgeIn = ({ unguarded }: EdgeServices) => purgeWith(requestClient(unguarded, c.var.access, deps.memory));
+  const purgeIn = ({ circuits, unguarded }: EdgeServices) =>
+    purgeWith(requestClient(circuits.guard(unguarded, fallbackMsOf(headers)), c.var.access, deps.memory));
   const purge = headers.has(HOME_HEADER)
     ? purgeWith(deps.client)
     : c.env.homes.inEach(purgeIn).then(orThrow).then(merged);
@@ -167,11 +171,12 @@ function merged(byHome: ReadonlyMap<Home, Purged>): Purged {
   return {
     shards: all.flatMap(([home, { shards }]) => shards.map((report) => ({ home, ...report }))),
     failedKeys: [...new Set(all.flatMap(([, { failedKeys }]) => failedKeys))],
+    limits: all.flatMap(([, { limits }]) => limits),
     failedHomes: all.filter(([, purged]) => !isWhole(purged)).map(([home]) => home),
   };
 }
 
-function incompleteReply({ shards, failedKeys, failedHomes }: Purged): Response {
+function incompleteReply({ shards, failedKeys, failedHomes, limits }: Purged): Response {
   const failed = shards.filter(({ status }) => status !== "done");
   const where = failedHomes === undefined ? "" : ` in ${failedHomes.join(", ")}`;
   if (failedKeys.length === 0 && failed.every(({ status }) => status === "table-full")) {
@@ -191,7 +196,12 @@ function incompleteReply({ shards, failedKeys, failedHomes }: Purged): Response 
   }
   const detail = `not every shard${where} has confirmed; what is marked as done is done. Send the purge again`;
   const members = { shards, failedHomes, keys: failedKeys.length === 0 ? undefined : failedKeys };
-  return problemReply(problem("purge-incomplete", detail), { "Retry-After": "1" }, members);
+  const platformLimit = limits.find(Boolean);
+  // If a part may be purged, the outcome stays unknown.
+  if (platformLimit !== undefined && limits.every(Boolean))
+    return problemReply(problem("platform-limit", `${platformLimit}; nothing was changed`), {}, members);
+  const explained = platformLimit === undefined ? detail : `${platformLimit}, so ${detail}`;
+  return problemReply(problem("purge-incomplete", explained), { "Retry-After": "1" }, members);
 }
 
 async function purgeAll(
@@ -222,7 +232,10 @@ async function purgeAll(
   const onlyKeys = (byKey?.from ?? [])
     .filter(({ shard }) => !known.has(shard))
     .map(({ shard }) => ({ shard, status: "done" }));
-  return { shards: [...reports, ...onlyKeys].sort((left, right) => left.shard - right.shard), failedKeys };
+  const limits = [...(byKey?.items ?? []), ...purged.map(({ result }) => result)].map((result) =>
+    "isPlatformLimit" in result ? result.reason : undefined,
+  );
+  return { limits, shards: [...reports, ...onlyKeys].sort((left, right) => left.shard - right.shard), failedKeys };
 }
 
 function reportOf({ shard, result }: ShardPurge): ShardReport {

@@ -1,6 +1,7 @@
 // Finds a published topology: at the Directory, or, while that does not answer, at replicas with fixed names.
 
 import { ExpectedError } from "../../../common/expected-error.ts";
+import { platformLimitOf } from "../../../common/platform-limits.ts";
 import { inTime } from "../../../common/time/in-time.ts";
 import type { ReplicaTimers } from "../../../common/time/port.ts";
 import { incarnationStartOf } from "../../../routing/topology/incarnation.ts";
@@ -79,9 +80,10 @@ export class TopologySearch {
       failure = error;
     });
     const aloneMs = DIRECTORY_ALONE_MS[shard === undefined ? "edge" : "object"];
-    const found =
-      (await inTime(read, aloneMs, this.#timers)) ??
-      (await inTime(Promise.any([read, ...this.#askReplicas(known, shard)]), SEARCH_MS_MAX, this.#timers));
+    let found = await inTime(read, aloneMs, this.#timers);
+    // A caller at its limit reaches no replica either, and its search would pause those of other callers.
+    if (platformLimitOf(failure) !== undefined) throw failure;
+    found ??= await inTime(Promise.any([read, ...this.#askReplicas(known, shard)]), SEARCH_MS_MAX, this.#timers);
     if (found === undefined) throw failure;
     return found;
   }

@@ -22,16 +22,6 @@ export const KNOWN_FAILURES: Readonly<Record<string, Condition>> = {
     kind === "purge misses a home" || (kind === "purge skips a home" && message.endsWith("(near)")),
 
   // Containment.
-  "One failed shard or caller opens the circuit for all": ({ kind, message }) =>
-    kind === "healthy call fails" && /did not wait for Halo after a recent failure/.test(message),
-  "The subrequest limit is not recognized": ({ kind, message, call }) =>
-    kind === "subrequest limit is not named" ||
-    (kind === "unexpected error" && call?.exhausted !== undefined && call.error?.slug === "internal") ||
-    (kind === "logs unexpected_error" && /Invocation.spend/.test(message)),
-  "The spending limit is not recognized": ({ kind, during }) =>
-    during.includes("spending_limit") && (kind === "account limit is not named" || kind === "logs unexpected_error"),
-  "A leader that only the edges cannot reach fails their calls": ({ kind, during }) =>
-    kind === "degraded call fails" && during.includes("edge_route"),
   "A hot key fails the calls for other keys": ({ kind, during }) =>
     kind.endsWith("call fails") && during.includes("hot_key"),
 

@@ -155,16 +155,14 @@ describe("adapters", () => {
 });
 
 describe("while a home is down", () => {
-  test("its visitors skip it, wherever they are, and the other homes still serve hits", async () => {
+  test("its visitors fall back after one request, wherever they are, and the other homes still serve hits", async () => {
     const { client, sent } = recorded();
     await client.near(PARIS).getOrSet("k", () => "cached");
     halo.faults.unavailable({ home: "oc" });
-    // The first call learns the home of this location, and the second opens its circuit.
-    for (let call = 0; call < 2; call++) await client.near(SYDNEY).getOrSet("k", () => "loaded");
     sent.length = 0;
     expect(await client.near(PERTH).getOrSet("k", () => "loaded")).toBe("loaded");
     expect(await client.at("oc").getOrSet("k", () => "loaded")).toBe("loaded");
-    expect(sent).toEqual(["GET /v1/home nearest=-31.95,115.86"]);
+    expect(sent).toEqual(["GET /v1/kv/k nearest=-31.95,115.86", "GET /v1/kv/k oc"]);
     expect(await client.near(PARIS).getOrSet("k", () => "loaded")).toBe("cached");
   });
 

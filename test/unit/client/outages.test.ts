@@ -2,7 +2,7 @@
 // has a new client.
 
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import { OPEN_MS } from "../../../client/circuit.ts";
+import { OPEN_MS } from "../../../client/edge-circuit.ts";
 import { FALLBACK_AFTER_MS } from "../../../client/fallback.ts";
 import {
   bytes,
@@ -52,15 +52,12 @@ function isolate() {
   return world;
 }
 
-const FAILURES: Failure[] = [
-  "hang",
-  "refused",
-  "lost",
+const FAILURES: Failure[] = ["hang", "refused", "lost", { status: 502 }];
+const REFUSALS: Failure[] = [
   { status: 503, slug: "unavailable", retryAfter: 1 },
   { status: 429, slug: "overloaded", retryAfter: 1 },
   { status: 500, slug: "misconfigured" },
   { status: 507, slug: "plan-quota-exceeded" },
-  { status: 502 },
 ];
 
 describe("getOrSet", () => {
@@ -72,9 +69,35 @@ describe("getOrSet", () => {
     expect(first.ms).toBeLessThan(2_000);
     const { sent } = world;
     expect(await timed(world.get("b", () => 2))).toMatchObject({ result: { value: 2 }, ms: 0 });
-    expect(world.errors).toMatchObject([{}, { slug: "circuit-open", cause: world.errors[0] }]);
+    expect(world.errors).toMatchObject([{}, { slug: "circuit-open", cause: { slug: world.errors[0]?.slug } }]);
     await pass(20_000);
     expect(world.sent).toBe(sent);
+  });
+
+  test.each(REFUSALS)("loads within the wait, and keeps using an edge that answers: %j", async (failure) => {
+    const world = isolate();
+    world.failWith(failure);
+    const first = await timed(world.get("a", () => 1));
+    expect(first.result).toMatchObject({ value: 1, source: "unstored", storeError: world.errors[0] });
+    expect(first.ms).toBeLessThan(2_000);
+    world.before = () => undefined;
+    expect((await timed(world.get("b", () => 2))).result).toMatchObject({ source: "loaded" });
+  });
+
+  test.each([{ deadlineMs: 30 }, { fallbackAfterMs: 30 }])("with %j does not affect other calls", async (options) => {
+    const world = isolate();
+    world.before = () => later(80, 0);
+    expect((await timed(world.get("a", () => 1, options))).result).toMatchObject({ source: "unstored" });
+    expect((await timed(world.get("b", () => 2))).result).toMatchObject({ source: "loaded" });
+  });
+
+  test("without subrequests makes one attempt, and does not affect other calls", async () => {
+    const world = isolate();
+    world.before = () => Promise.reject(new Error("Too many subrequests."));
+    await timed(world.get("a", () => 1));
+    expect([world.sent, world.errors]).toMatchObject([1, [{ slug: "platform-limit" }]]);
+    world.before = () => undefined;
+    expect((await timed(world.get("b", () => 2))).result).toMatchObject({ source: "loaded" });
   });
 
   test("lets one call probe Halo after a while, and uses Halo again once it answers", async () => {
@@ -85,7 +108,7 @@ describe("getOrSet", () => {
     const probe = world.get("a", () => 1);
     expect((await timed(world.get("b", () => 1))).ms).toBe(0);
     await timed(probe);
-    expect(world.sent).toBe(2);
+    expect(world.edge.requests).toEqual(["GET /v1/kv/a", "GET /v1/whoami", "GET /v1/kv/a", "GET /v1/whoami"]);
     world.before = () => undefined;
     await pass(OPEN_MS);
     for (const key of "ab") expect((await timed(world.get(key, () => 1))).result).toMatchObject({ source: "loaded" });
@@ -107,9 +130,8 @@ describe("getOrSet", () => {
   test("keeps using Halo while only some keys fail", async () => {
     const world = isolate();
     world.before = (_, url) => (url.endsWith("/bad") ? NEVER : undefined);
-    const bad = world.get("bad", () => 1);
     await timed(world.get("good", () => 1));
-    await timed(bad);
+    await timed(world.get("bad", () => 1));
     expect((await timed(world.get("good", () => 2))).result).toMatchObject({ value: 1, source: "cache" });
   });
 
@@ -121,7 +143,7 @@ describe("getOrSet", () => {
     let requests = 0;
     const fetch: Fetch = (url, init) => (requests++ === 0 ? world.edge.fetch(url, init) : NEVER);
     const { result, ms } = await timed(world.halo({ fetch, waitMs: 3_000 }).getOrSet("a", () => 2));
-    expect([result, requests, ms < 4_000]).toEqual([2, 2, true]);
+    expect([result, requests, ms < 4_000]).toEqual([2, 3, true]);
   });
 
   test("hides no error of the caller or the loader, and survives a callback that throws", async () => {
@@ -194,7 +216,7 @@ describe("a cold start", () => {
     coldFor(world, 3_000);
     await timed(world.get("a", () => Promise.reject(new Error("down"))));
     await pass(2_000);
-    expect(world.edge.requests).toEqual(["GET /v1/kv/a", "DELETE /v1/fills/a"]);
+    expect(world.edge.requests).toEqual(["GET /v1/kv/a", "GET /v1/whoami", "DELETE /v1/fills/a"]);
   });
 
   test("race: the next call takes over a lease whose reply never arrived", async () => {

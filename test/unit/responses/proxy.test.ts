@@ -159,10 +159,11 @@ test("a large upload gets time for its length before the origin counts as silent
   expect(sent[0]?.signal.aborted).toBe(true);
 });
 
-test("while the shard hangs, one request waits briefly, and the next goes to the origin at once", async () => {
-  const { port, text, reads } = proxyEdge({ HALO_ORIGIN_FALLBACK_MS: "100" });
+test("while the shard hangs, one request waits briefly, and later ones go to the origin at once", async () => {
+  const { clock, port, text, reads } = proxyEdge({ HALO_ORIGIN_FALLBACK_MS: "100" });
   port.onFill = () => new Promise<never>(() => undefined);
   expect(await text()).toBe("origin");
+  await clock.pass(4_000);
   const before = reads();
   expect([await text(), reads()]).toEqual(["origin", before]);
 });

@@ -78,6 +78,7 @@ export const backupRoutes = [
       "import-incomplete",
       "storage-full",
       "plan-quota-exceeded",
+      "platform-limit",
       "overloaded",
     ],
     async handler(c) {
@@ -138,7 +139,7 @@ function fileOf(reader: BodyReader) {
 /** The reply to an import that stopped early. It says what was stored and where to resume. */
 function incomplete({ slug, detail }: Problem, progress: ImportReply, resume: string | undefined): Response {
   const members = { ...progress, resume: resume ?? null };
-  if (OF_THE_FILE.has(slug) || slug === "storage-full" || slug === "plan-quota-exceeded")
+  if (OF_THE_FILE.has(slug) || ["storage-full", "plan-quota-exceeded", "platform-limit"].includes(slug))
     return problemReply(problem(slug, detail), {}, members);
   const found = problem("import-incomplete", `${slug}: ${detail}`);
   return problemReply(found, { "Retry-After": "5" }, members);

@@ -8,7 +8,7 @@ import type { RequestBudget } from "../../../routing/balancing/request-budget.ts
 import { type CallWindow, OVERDUE_MS } from "../../../routing/health/call-window.ts";
 import { ROUND_TRIP_MARGIN } from "../../../routing/regions/region-distance.ts";
 import { quorumSize } from "../../../routing/topology/quorum.ts";
-import type { Redirect } from "../operations.ts";
+import type { ReplicaAddress } from "../ports.ts";
 import type { CallContext, CallPlan, CallResult } from "./call-plan.ts";
 import type { GroupMember } from "./group-member.ts";
 import type { ShardGroup } from "./shard-group.ts";
@@ -17,6 +17,7 @@ export interface Attempt {
   /** The group that `member` belongs to. The call may have gone on to another shard before the answer arrives. */
   readonly group: ShardGroup;
   readonly member: GroupMember;
+  readonly address: ReplicaAddress;
   readonly startedMs: number;
   /** If there is no answer by this time, the replica may be down. */
   silentAtMs: number;
@@ -267,6 +268,7 @@ export class CallRound<Result extends CallResult> {
     return {
       group,
       member,
+      address: group.routeTo(member, nowMs),
       startedMs: nowMs,
       silentAtMs: nowMs + timeoutMs + expectedMs,
       silenceMs: timeoutMs + expectedMs,
@@ -362,36 +364,4 @@ export function isWrite(plan: Pick<CallPlan<CallResult>, "unknown">): boolean {
 
 export function estimatorOf(plan: Pick<CallPlan<CallResult>, "unknown">, member: GroupMember): LatencyEstimator {
   return isWrite(plan) ? member.writeLatency : member.health.latency;
-}
-
-/** Notes what the reply shows about the replica and its group, whether or not the call still waits for it. */
-export function learnFromReply<Result extends CallResult>(
-  plan: CallPlan<Result>,
-  { group, member, startedMs, term, isTimed, mayStart, provesLeader, window }: Attempt,
-  reply: Result | Redirect,
-  nowMs: number,
-): void {
-  member.health.onReply();
-  window?.onEnd(startedMs, nowMs);
-  const { boundMs } = plan;
-  if (boundMs !== undefined && reply.status === "not_leader") member.lag.onRefused(boundMs, nowMs);
-  if (reply.status !== "ok") {
-    // A refused bounded read shows only that the replica lags, which `lag` has recorded.
-    if (boundMs === undefined && member === group.near?.member) group.near.onRefused(nowMs);
-    return;
-  }
-  const { from } = reply;
-  group.servedMs = nowMs;
-  // If the answer had to wait for an election, its latency says nothing about how long answers take.
-  const hadElection = term > 0 && from.term > term;
-  estimatorOf(plan, member).onReply(isTimed && !hadElection ? nowMs - startedMs : undefined, nowMs, mayStart);
-  if (from.role === "leader") group.confirmLeader(member, from.term, nowMs);
-  else group.confirmFollower(member);
-  if (from.role !== "leader" && boundMs !== undefined) member.lag.onServed(boundMs);
-  if ("hasReadReplica" in reply) group.near?.begin();
-  if (isTimed && member === group.near?.member) group.near.onServed(startedMs, nowMs);
-  if (provesLeader && from.role === "leader") member.ledMs = nowMs;
-  // Race: a follower answers a retry with its current term. The leader of that term may have another, uncommitted entry
-  // at the follower's commit index (Raft, figure 8). Reads would take that entry for committed.
-  if (isWrite(plan) && from.role === "leader") group.noteAcknowledged(from);
 }

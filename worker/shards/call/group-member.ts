@@ -8,10 +8,12 @@ import { ReplicaHealth } from "../../../routing/health/replica-health.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 import { majorityRoundTripMs, regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
 import type { ReplicaAddress } from "../ports.ts";
+import { LeaderRoute } from "./leader-route.ts";
 
 export interface GroupMember {
   readonly address: ReplicaAddress;
   readonly health: ReplicaHealth;
+  readonly route: LeaderRoute;
   /** Sets the timeout of writes. They include a commit by a majority, so they are no samples of `health.latency`. */
   readonly writeLatency: LatencyEstimator;
   /** Limits the calls that need the leader. */
@@ -46,6 +48,7 @@ export function createMember(address: ReplicaAddress, voters: readonly Region[],
   return {
     address,
     health: new ReplicaHealth(new LatencyEstimator(edge.silenceMsMin, roundTripMs)),
+    route: new LeaderRoute(),
     writeLatency: new LatencyEstimator(edge.silenceMsMin, roundTripMs + majorityMs),
     window: new CallWindow(edge.silenceMsMin + roundTripMs + majorityMs),
     refusals: new RefusalCount(),

@@ -65,7 +65,9 @@ export class HealthPings {
     const due = group.members.filter((member) => {
       const { health } = member;
       const mustStart = wakes && member !== group.leader && nowMs - member.heardMs >= HIBERNATE_AFTER_MS;
-      if (health.state(nowMs) === "closed") return isAllDue || mustStart;
+      // Only a ping shows that the direct route to the leader works again.
+      const isForwarded = group.routeTo(member, nowMs).via !== undefined;
+      if (health.state(nowMs) === "closed" && !isForwarded) return isAllDue || mustStart;
       return (
         health.isAllowed(nowMs) && nowMs >= Math.max(schedule.endedMs, health.failedMs) + PING_UNHEALTHY_INTERVAL_MS
       );
@@ -95,7 +97,7 @@ export class HealthPings {
   #ping(group: ShardGroup, member: GroupMember, startedMs: number): Promise<void> {
     const { ping, timers, now } = this.#deps;
     const { promise, resolve } = Promise.withResolvers<void>();
-    const fail = (kind: FailureKind) => group.onFailure(member, { kind, startedMs }, now());
+    const fail = (kind: FailureKind) => group.onFailure(member, { kind, startedMs, isPing: true }, now());
     const release = member.health.onCall(startedMs);
     const cancelTimeout = timers.after(PING_TIMEOUT_MS, () => {
       fail("silent");
@@ -103,12 +105,15 @@ export class HealthPings {
     });
     const mayStart = group.mayHaveHibernated(startedMs);
     const onReply = () => {
+      member.route.onReached(now());
       member.health.onReply();
       member.health.latency.onReply(now() - startedMs, now(), mayStart);
     };
     const onError = (error: unknown) => {
       // The platform sheds a ping if the object is busy, which is no sign that the object is down.
-      if (classifyTransportError(error).kind !== "overloaded" && !member.health.excuseError()) fail("refused");
+      const { kind } = classifyTransportError(error);
+      if (kind === "overloaded" || kind === "limit") return;
+      if (member.route.via(now()) !== undefined || !member.health.excuseError()) fail("refused");
     };
     void ping(member.address).then(onReply, onError).then(resolve);
     return promise.then(() => {

@@ -14,6 +14,7 @@ import {
 } from "../../../durable/wire/quorum-read.ts";
 import { ROUND_TRIP_MARGIN } from "../../../routing/regions/region-distance.ts";
 import { quorumSize } from "../../../routing/topology/quorum.ts";
+import type { ReplicaAddress } from "../ports.ts";
 import type { CallContext } from "./call-plan.ts";
 import { ELECTION_ROUNDS, HEDGE_AFTER_MS_MIN } from "./call-round.ts";
 import type { GroupMember } from "./group-member.ts";
@@ -27,7 +28,7 @@ export const QUORUM_READS_MAX = 16;
 const STRAGGLER_FACTOR = 6;
 
 /** Sends the request to one replica. `isPrimary`: it is the one that counts the read, and sends values of any size. */
-export type SendQuorumRead = (member: GroupMember, isPrimary: boolean) => Promise<QuorumReadReply>;
+export type SendQuorumRead = (address: ReplicaAddress, isPrimary: boolean) => Promise<QuorumReadReply>;
 
 /** Releases a fill lease that has arrived after the end of the read, unless the caller may use it. Never rejects. */
 export type ReleaseFillLease = (token: number) => Promise<unknown>;
@@ -129,24 +130,19 @@ export class QuorumRead {
   /** `isTimed`: whether the latency is a fair sample, because the object need not start. */
   async #call(member: GroupMember, sentMs: number, isTimed: boolean, mayRepeat = true): Promise<void> {
     const context = this.#context;
+    const address = this.#group.routeTo(member, sentMs);
     let reply: QuorumReadReply | undefined;
     try {
-      reply = await this.#send(member, member === this.#primary);
+      reply = await this.#send(address, member === this.#primary);
     } catch (error) {
-      member.heardMs = Number.NEGATIVE_INFINITY;
-      context.onCallError(error, "call.quorumRead", this.#group.view.shard);
-      const { kind } = classifyTransportError(error);
-      context.counts[kind === "overloaded" ? kind : "refused"]++;
-      if (kind === "overloaded" || kind === "quota")
-        this.#group.askLeaderUntil(sentMs + context.times.overloadedRetryAfterMs);
-      else if (!member.health.excuseError())
-        this.#group.onFailure(member, { kind: "refused", startedMs: sentMs }, context.now());
+      const isExcused = this.#onError(member, error, sentMs);
       // Asks the same replica again: only the primary sends large values, and a spare one may lack the last write.
-      else if (mayRepeat && !this.#isDone) return this.#call(member, context.now(), false, false);
+      if (isExcused && mayRepeat && !this.#isDone) return this.#call(member, context.now(), false, false);
     }
     const nowMs = context.now();
     const filled = reply?.status === "ok" ? reply.filled : undefined;
     if (reply !== undefined) {
+      if (address.via === undefined) member.route.onReached(nowMs);
       member.health.onReply();
       member.health.latency.onReply(isTimed && filled === undefined ? nowMs - sentMs : undefined, nowMs);
       this.#learn(member, reply, sentMs, nowMs);
@@ -168,6 +164,21 @@ export class QuorumRead {
     if (reply?.status === "wrong_owner" && context.groupOfShard(this.#group.view.shard) !== this.#group) {
       this.#finish(undefined);
     } else this.#proceed(reply?.status === "ok", nowMs);
+  }
+
+  /** Notes what the error shows about the replica. Returns whether the call may be repeated. */
+  #onError(member: GroupMember, error: unknown, sentMs: number): boolean {
+    const context = this.#context;
+    context.onCallError(error, "call.quorumRead", this.#group.view.shard);
+    const { kind } = classifyTransportError(error);
+    context.counts[kind === "overloaded" ? kind : "refused"]++;
+    if (kind === "limit") return false;
+    member.heardMs = Number.NEGATIVE_INFINITY;
+    if (kind === "overloaded" || kind === "quota")
+      this.#group.askLeaderUntil(sentMs + context.times.overloadedRetryAfterMs);
+    else if (member.health.excuseError()) return true;
+    else this.#group.onFailure(member, { kind: "refused", startedMs: sentMs }, context.now());
+    return false;
   }
 
   /** Notes what the reply shows about the group, even if the read has ended. */

@@ -9,6 +9,7 @@
 // What can be decided without that state is in call-round.ts (whom to ask) and shard-group.ts (what the edge knows).
 
 import { QUOTA_REASON, quotaResetsInMs } from "../../../common/plan-limits.ts";
+import { platformLimitOf } from "../../../common/platform-limits.ts";
 import { errorReference } from "../../../common/telemetry/error-details.ts";
 import type { Refusal } from "../../../durable/wire/protocol.ts";
 import type { RequestBudget } from "../../../routing/balancing/request-budget.ts";
@@ -16,17 +17,9 @@ import type { FailureKind } from "../../../routing/health/replica-health.ts";
 import type { FinalRefusal, Redirect } from "../operations.ts";
 import { Attempts } from "./attempts.ts";
 import type { CallContext, CallPlan, CallResult } from "./call-plan.ts";
-import {
-  type Attempt,
-  CallRound,
-  currentGroup,
-  estimatorOf,
-  isHedged,
-  isWrite,
-  learnFromReply,
-  NEVER,
-} from "./call-round.ts";
+import { type Attempt, CallRound, currentGroup, estimatorOf, isHedged, isWrite, NEVER } from "./call-round.ts";
 import type { GroupMember } from "./group-member.ts";
+import { learnFromReply } from "./learn-from-reply.ts";
 import { classifyTransportError } from "./transport-errors.ts";
 
 const BROKEN_REASON = "the connection to the replica broke";
@@ -157,7 +150,7 @@ export class ShardCall<Result extends CallResult> {
     const route = { epoch: attempt.group.epoch, suspectedTerm: attempt.suspectedTerm, refusals };
     let reply: Promise<Result | Redirect>;
     try {
-      reply = this.#plan.send(member.address, route, remainingMs);
+      reply = this.#plan.send(attempt.address, route, remainingMs);
     } catch (error) {
       this.#onError(attempt, error);
       return;
@@ -297,6 +290,7 @@ export class ShardCall<Result extends CallResult> {
 
   #onError(attempt: Attempt, error: unknown): void {
     const { kind, maybeDelivered } = classifyTransportError(error);
+    const limit = platformLimitOf(error);
     const { counts, now, times } = this.#context;
     const { member } = attempt;
     const nowMs = now();
@@ -318,11 +312,21 @@ export class ShardCall<Result extends CallResult> {
     // Each call has a new stub.
     if ((isExcused || isBystander) && this.#hasTime(nowMs) && this.#round.mayRepeat(attempt, nowMs))
       this.#send(member, nowMs);
+    else if (limit !== undefined) this.#onLimit(limit, nowMs);
     else if (kind === "quota") this.#onQuota(nowMs);
     else if (this.#isOutcomeUnknown && !this.#plan.isRepeatable) this.#finish(this.#unknownOutcome(BROKEN_REASON));
     else if (kind === "overloaded") this.#onOverloaded(times.overloadedRetryAfterMs, member);
     else if (maybeDelivered) this.#onUnknownOutcome(BROKEN_REASON);
     else this.#retry(nowMs);
+  }
+
+  /** No further call can leave. Race: only a hedge has met the limit, and the first attempt may still be answered. */
+  #onLimit(reason: string, nowMs: number): void {
+    this.#lastReason = reason;
+    this.#hedgeAtMs = NEVER;
+    if (!this.#attempts.isEmpty) this.#arm(nowMs);
+    else if (this.#mayBeApplied) this.#finish(this.#unknownOutcome(reason));
+    else this.#finish({ status: "full", reason, isPlatformLimit: true });
   }
 
   /** The quota is the account's, so no other replica can answer either. */

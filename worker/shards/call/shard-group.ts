@@ -32,6 +32,7 @@ export interface GroupContext extends MemberContext {
 export interface FailedCall {
   readonly kind: FailureKind;
   readonly startedMs: number;
+  readonly isPing?: boolean;
 }
 
 /** The part of a refusal that says which replica leads. */
@@ -167,6 +168,12 @@ export class ShardGroup {
     return fresh.length === 1 ? undefined : fresh;
   }
 
+  /** Returns the address for a call to the replica. It names a follower if only that reaches the leader. */
+  routeTo(member: GroupMember, nowMs: number): ReplicaAddress {
+    const via = member === this.#leader ? member.route.via(nowMs) : undefined;
+    return via === undefined || this.memberNamed(via.name) === undefined ? member.address : { ...member.address, via };
+  }
+
   /** Whether the edge expects the replica to answer. */
   isTrusted(member: GroupMember, nowMs: number): boolean {
     const isShedding = member !== this.#leader && nowMs < (member.shedding?.untilMs ?? nowMs);
@@ -211,7 +218,10 @@ export class ShardGroup {
       if (this.#leader === undefined) this.#leaderTerm = term;
       return;
     }
-    if (isConfirmed) this.#confirmedMs = nowMs;
+    if (isConfirmed) {
+      this.#confirmedMs = nowMs;
+      hinted.route.onConfirmed(by.address, nowMs);
+    }
     // The hinted replica has reached a follower or won an election since its breaker opened, so it is up.
     if (isConfirmed || (term > this.#leaderTerm && this.#leaderTerm > 0)) hinted.health.reset();
     this.#follow(hinted, term, nowMs);
@@ -223,7 +233,8 @@ export class ShardGroup {
   }
 
   /** Notes that a replica did not answer. If it was the leader, the next request asks a follower, which checks it. */
-  onFailure(member: GroupMember, { kind, startedMs }: FailedCall, nowMs: number): void {
+  onFailure(member: GroupMember, { kind, startedMs, isPing = false }: FailedCall, nowMs: number): void {
+    if (!member.route.onFailure(startedMs, nowMs, isPing && member === this.#leader)) return;
     member.health.onFailure(kind, startedMs, nowMs);
     // Race: the replica was still a follower when the edge asked it. It was silent because it held the call during the
     // election, which it has won.
@@ -236,6 +247,7 @@ export class ShardGroup {
    * the leader loses its requests. If this edge is its only client, it would fall silent and be replaced.
    */
   onShed(member: GroupMember, nowMs: number): void {
+    member.route.onReached(nowMs);
     if (this.members.length > 1 && nowMs - Math.max(this.#confirmedMs, member.ledMs) >= CONFIRMED_MS)
       this.#suspect(member);
   }

@@ -1,19 +1,20 @@
 // Pure. What the error of a call to a Durable Object says about the object, and about whether the call was carried out.
 // Clients never see the error itself: its message can hold names and paths.
 //
-// The invariant: an error proves that a call never ran only if its message is in NEVER_RAN. The flags prove nothing. The
-// runtime also sets `overloaded` when it resets an object in mid-call for its memory or for a storage timeout (workerd,
-// io/worker.c++ and io/actor-cache.c++).
+// The invariant: an error proves that a call never ran only if its message is in NEVER_RAN, or names a limit of the
+// platform. The flags prove nothing. The runtime also sets `overloaded` when it resets an object in mid-call for its
+// memory or for a storage timeout (workerd, io/worker.c++ and io/actor-cache.c++).
 
 import { isQuotaError } from "../../../common/plan-limits.ts";
+import { platformLimitOf } from "../../../common/platform-limits.ts";
 
 /**
  * How a call to a Durable Object failed. `overloaded`: the object must not be called again soon. `quota`: the account has
  * used up a daily quota of the free plan. `refused`: the connection or the object broke. `failed`: the object's own code
- * threw. In Halo, that means a broken invariant and a restart.
+ * threw. In Halo, that means a broken invariant and a restart. `limit`: see platform-limits.ts.
  */
 export interface TransportFailure {
-  readonly kind: "overloaded" | "quota" | "refused" | "failed";
+  readonly kind: "overloaded" | "quota" | "limit" | "refused" | "failed";
   /** Whether the object may have received the call. A write may then have been applied. */
   readonly maybeDelivered: boolean;
 }
@@ -42,6 +43,7 @@ export function classifyTransportError(error: unknown): TransportFailure {
   const { message, durableObjectReset, overloaded, remote, retryable }: Record<string, unknown> = Object(error);
   const text = typeof message === "string" ? message : "";
   const isReset = durableObjectReset === true;
+  if (platformLimitOf(error) !== undefined) return { kind: "limit", maybeDelivered: isReset || remote === true };
   // An error with `remote` may have come from a call that the object itself made.
   const isTurnedAway = remote !== true && NEVER_RAN.some((pattern) => pattern.test(text));
   const maybeDelivered = isReset || !(isTurnedAway || NEVER_CONNECTED.test(text));

@@ -69,7 +69,7 @@ export class QuorumFirst {
     return await QuorumRead.run(
       context,
       group,
-      async ({ address }, isPrimary) =>
+      async (address, isPrimary) =>
         send(address, {
           ...header(address, { epoch: group.epoch }, options),
           ...query,

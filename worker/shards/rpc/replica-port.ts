@@ -14,6 +14,7 @@ import {
 } from "../../../durable/wire/protocol.ts";
 import { type HaloEnv, replicaNamespace } from "../../../durable/wire/stubs/namespaces.ts";
 import type { ReplicaRpc } from "../../../durable/wire/stubs/replica-rpc.ts";
+import { memberId } from "../../../routing/topology/replica-name.ts";
 import type { HealthPorts } from "../call/health-pings.ts";
 import type { AdminPort, ReplicaAddress, ReplicaPort } from "../ports.ts";
 import type { TopologyHolder } from "../topology-holder.ts";
@@ -63,7 +64,11 @@ export function createReplicaPort(
   ): Promise<Reply> => {
     const guess = request.guess ?? (isGuessConfirmed ? undefined : topology?.view.guess);
     const packed = pack(guess === undefined ? request : { ...request, guess });
-    const reply = unpack<Reply & Correction>(await stubOf(address).ask(call, packed));
+    const { via } = address;
+    const sent = via
+      ? stubOf(via).forward(via.name, memberId(address), call, packed)
+      : stubOf(address).ask(call, packed);
+    const reply = unpack<Reply & Correction>(await sent);
     if (reply.topology !== undefined) topology?.maybeInstall(reply.topology);
     else isGuessConfirmed ||= guess !== undefined && reply.status === "ok";
     return reply;
@@ -77,7 +82,7 @@ export function createReplicaPort(
   return {
     read(address, request, isUnbatched) {
       const readAlone = () => ask<ReadReply>(address, "read", request);
-      if (platform === undefined || isUnbatched) return readAlone();
+      if (platform === undefined || isUnbatched || address.via !== undefined) return readAlone();
       const batcher = batchers.get(address.name) ?? new RequestBatcher(platform);
       batchers.set(address.name, batcher);
       return batcher.call(request, readAlone, (requests) => readBatch(address, requests));

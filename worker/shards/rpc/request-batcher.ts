@@ -9,6 +9,7 @@
 // disconnects. The platform may still kill it. So no request joins a batch that is overdue, and each request that has
 // joined fails after JOIN_TIMEOUT_MS. That timer also keeps the runtime from ending the request as hung.
 
+import { platformLimitOf } from "../../../common/platform-limits.ts";
 import { InFlight } from "../../../routing/health/in-flight.ts";
 import type { Timers } from "../ports.ts";
 
@@ -92,7 +93,9 @@ export class RequestBatcher<Request, Reply> {
       if (replies.includes(undefined)) this.#pausedUntilMs = this.#platform.now() + PAUSE_MS;
       for (const [at, { resolve }] of entries.entries()) resolve(replies[at]);
     } catch (error) {
-      for (const { reject } of entries) reject(error);
+      // Race: the sender has no subrequests left. The other requests have their own.
+      if (platformLimitOf(error) !== undefined) for (const { resolve } of entries) resolve(undefined);
+      else for (const { reject } of entries) reject(error);
     }
   }
 

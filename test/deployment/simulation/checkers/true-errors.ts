@@ -69,7 +69,10 @@ function checkCall(world: World, call: Call): void {
   if (failure === undefined) return;
   const active = world.health.during(startMs, endMs);
   const isFull = world.health.during(0, endMs).some(({ kind }) => REFUSED_WRITES.includes(kind));
-  if (failure.name === "HaloFullError" && !isFull && world.filledWith !== "unevictable data")
+  const isLimited =
+    (call.exhausted !== undefined && /subrequest/.test(failure.message)) ||
+    (active.some(({ kind }) => kind === "spending_limit") && /spending/.test(failure.message));
+  if (failure.name === "HaloFullError" && !isFull && !isLimited && world.filledWith !== "unevictable data")
     report("full without a limit", failure);
   if (call.role === "impatient" || failure !== error || failure.name === "HaloBatchError") return;
   // If a limit of the platform is all that is wrong, no call reaches an object, and the error must say why.

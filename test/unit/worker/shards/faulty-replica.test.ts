@@ -1,6 +1,6 @@
 // No single faulty replica makes the edge fail a request, and a leader that is only busy gets few checks.
 
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import type { KeyMutation } from "../../../../durable/store/command.ts";
 import type { WriteReply } from "../../../../durable/wire/protocol.ts";
 import { CONFIRMED_MS } from "../../../../worker/shards/call/shard-group.ts";
@@ -155,5 +155,67 @@ describe("an exhausted quota", () => {
     expect(await client.read(STRONG)).toMatchObject({ status: "ok" });
     port.onRead = () => quotaError("rows read");
     expect(await client.read(STRONG)).toMatchObject({ status: "full" });
+  });
+});
+
+describe("a caller without subrequests", () => {
+  const exhausted = () => new Error("Too many subrequests.");
+
+  it("is refused after one call, and changes no replica's health", async () => {
+    const { client, port } = await setUp();
+    port.onWrite = exhausted;
+    for (const mutation of [REPEATABLE, ONCE, ONCE])
+      expect(await client.write(mutation)).toMatchObject({ status: "full", isPlatformLimit: true });
+    expect(port.asked("write")).toEqual([0, 0, 0]);
+    expect(client.breakers().filter(({ state }) => state !== "closed")).toEqual([]);
+  });
+
+  it("race: still gets the answer to its last call", async () => {
+    const { clock, port, write } = await setUp();
+    const late = () => new Promise<WriteReply>((resolve) => clock.after(800, () => resolve(stored(from(0)))));
+    port.onWrite = () => (port.calls.length === 1 ? late() : exhausted());
+    expect([await write(), port.calls.length]).toEqual(["ok", 2]);
+  });
+
+  it("race: has an unknown outcome if its last call was lost", async () => {
+    const { port, write } = await setUp();
+    port.onWrite = () => (port.calls.length === 1 ? connectionLost() : exhausted());
+    expect(await write()).toBe("unknown");
+  });
+});
+
+describe("a leader that only its followers reach", () => {
+  const cutOff = async (direct: () => Error | "silence") => {
+    const world = await setUp();
+    const forwarded = vi.fn((): WriteReply | Error => stored(from(0)));
+    world.port.onWrite = ({ replica, via }) => (replica !== 0 ? notLeader(0) : via ? forwarded() : direct());
+    return { ...world, forwarded };
+  };
+
+  it("race: stays the leader while older direct calls time out", async () => {
+    const { client, clock, port, write } = await cutOff(() => "silence");
+    void client.write(ONCE);
+    await clock.pass(200);
+    void client.write(ONCE);
+    await clock.pass(100);
+    expect(await write()).toBe("ok");
+    await clock.pass(2_000);
+    expect([await write(ONCE), port.checks.length]).toEqual(["ok", 1]);
+  });
+
+  it("gets a write without an idempotency key once, and a lost reply leaves its outcome unknown", async () => {
+    const { forwarded, write } = await cutOff(connectionLost);
+    expect(await write()).toBe("ok");
+    forwarded.mockClear().mockImplementation(connectionLost);
+    expect([await write(ONCE), forwarded.mock.calls.length]).toEqual(["unknown", 1]);
+  });
+
+  it("gets no forwarded calls while the platform sheds the direct ones", async () => {
+    const { clock, forwarded, write } = await cutOff(shedByPlatform);
+    for (let second = 0; second < 5; second++) {
+      expect(await write()).toBe("overloaded");
+      await clock.pass(1_000);
+    }
+    expect(forwarded).not.toHaveBeenCalled();
   });
 });

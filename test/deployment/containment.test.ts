@@ -1,0 +1,107 @@
+// A failed shard, a broken route or the limit of one caller affects only the calls that it concerns.
+
+import { describe, expect, test } from "vitest";
+import { slotOf } from "../../routing/slots.ts";
+import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
+import { sweep } from "../support/effort.ts";
+import { type Cluster, withCluster } from "../support/platform/fixture.ts";
+import { callsDuring } from "../support/platform/homes.ts";
+
+const ONE_SHARD = { HALO_SHARDS: "1", HALO_STANDBY: "off" };
+const TWO_SHARDS = { ...ONE_SHARD, HALO_SHARDS: "2" };
+const FAULTS = {
+  fail: () => Promise.reject(new Error(PLATFORM_ERRORS.connectionLost)),
+  hang: () => new Promise(() => undefined),
+};
+const KINDS = ["hang", "fail"] as const;
+
+async function timed<T>(work: () => Promise<T>) {
+  const startedMs = Date.now();
+  return { result: await work(), ms: Date.now() - startedMs };
+}
+
+describe("a shard that is down", () => {
+  /** Stores a key in each shard, and then lets one call find out that the first shard is down. */
+  async function loseShard({ deployment, operator }: Cluster, kind: keyof typeof FAULTS) {
+    const halo = deployment.client({ onError() {} });
+    const owners = await operator.slots();
+    const keyIn = (shard: number) => [..."abcdefghijklmnop"].find((key) => owners[slotOf(key)] === shard) as string;
+    const [lost, healthy] = [keyIn(0), keyIn(1)];
+    for (const key of [lost, healthy]) await halo.set(key, "cached");
+    deployment.onCall = ({ to }) => (to.includes(":s0:") ? FAULTS[kind]() : undefined);
+    const get = (key: string, fallbackAfterMs?: number) => halo.getOrSet(key, () => "loaded", { fallbackAfterMs });
+    expect(await get(lost)).toBe("loaded");
+    return { halo, lost, healthy, get };
+  }
+
+  test.for(sweep(KINDS))("delays one call of a cache, and none for other shards, while its calls %s", (kind) =>
+    withCluster(TWO_SHARDS, async (cluster) => {
+      const { lost, healthy, get } = await loseShard(cluster, kind);
+      for (let count = 0; count < 30; count++) {
+        const { result, ms } = await timed(() => get(lost));
+        expect([result, ms < 100, await get(healthy)]).toEqual(["loaded", true, "cached"]);
+        await cluster.time.pass(500);
+      }
+      cluster.deployment.onCall = () => undefined;
+      await cluster.time.pass(3_000);
+      expect(await get(lost)).toBe("cached");
+    }),
+  );
+
+  test("is still awaited by calls without a fallback, and by patient ones", () =>
+    withCluster(TWO_SHARDS, async (cluster) => {
+      const { lost, get } = await loseShard(cluster, "fail");
+      const calls = [cluster.deployment.client({ retry: { attemptsMax: 1 } }).get(lost), get(lost, 30_000)];
+      await cluster.time.pass(1_000);
+      cluster.deployment.onCall = () => undefined;
+      expect(await Promise.all(calls)).toEqual(["cached", "cached"]);
+    }));
+});
+
+test.for(sweep(KINDS))("a follower forwards calls while those from edges to the leader %s", (kind) =>
+  withCluster(ONE_SHARD, async (cluster) => {
+    const { deployment, halo, operator, time } = cluster;
+    await halo.set("first", 1);
+    const [shard] = await operator.shards();
+    deployment.onCall = ({ from, to }) => (from === "edge" && to === shard?.leader ? FAULTS[kind]() : undefined);
+    const client = deployment.client({ deadlineMs: 4_000 });
+    for (let count = 1; count <= 10; count++) {
+      const { result, ms } = await timed(() => client.increment("count"));
+      expect([Number(result), count === 1 || ms < 500]).toEqual([count, true]);
+      expect(await client.getOrSetEntry(`page ${count}`, () => 1)).toMatchObject({ source: "loaded" });
+      await time.pass(500);
+    }
+    deployment.onCall = () => undefined;
+    await time.pass(3_000);
+    await client.set("last", 1);
+    await time.pass(500);
+    const calls = await callsDuring(cluster, () => client.set("last", 2));
+    expect(calls.filter(({ method }) => method === "forward")).toEqual([]);
+  }),
+);
+
+test.for([
+  ["Too many API requests by single Worker invocation.", /subrequests/],
+  [PLATFORM_ERRORS.spendingLimit, /spending limit/],
+] as const)("every call fails at once and names the limit: %s", ([message, name]) =>
+  withCluster(ONE_SHARD, async ({ deployment, halo }) => {
+    await halo.set("k", "cached");
+    deployment.onCall = ({ from }) => (from === "edge" ? Promise.reject(new Error(message)) : undefined);
+    const calls: (() => Promise<unknown>)[] = [
+      () => halo.set("k", "new"),
+      () => halo.get("k"),
+      () => halo.has("k"),
+      () => halo.getMany(["k"]),
+      () => halo.purge({ keys: ["k"], tags: ["t"] }),
+      () => halo.withLock("l", () => 1),
+    ];
+    for (const call of calls) {
+      const { result, ms } = await timed(() => call().catch((error) => error));
+      expect([result, ms < 200]).toMatchObject([{ status: 507, detail: expect.stringMatching(name) }, true]);
+    }
+    const cache = deployment.client({ onError() {} });
+    expect(await cache.getOrSet("k", () => "loaded")).toBe("loaded");
+    deployment.onCall = () => undefined;
+    expect(await cache.getOrSet("k", () => "loaded")).toBe("cached");
+  }),
+);

@@ -1,0 +1,59 @@
+// The edge refuses callers with a fallback only while a probe shows that their shard is down.
+
+import { expect, test } from "vitest";
+import { buildTopology } from "../../../../routing/topology/topology.ts";
+import { createShardClient } from "../../../../worker/shards/client/shard-client.ts";
+import { PROBE_MS, ShardCircuits, SLOW_MS } from "../../../../worker/shards/shard-circuits.ts";
+import { target } from "../../../simulation/transactions/requests.ts";
+import { CLUSTER, createWorld, from, readOk, type ScriptedPort } from "../fake-world.ts";
+
+const OK = readOk(from(0));
+
+/** Makes a slow read of shard 0. The reads of all other keys get the result of `onRead`. */
+async function afterSlowRead(onRead: ScriptedPort["onRead"]) {
+  const world = createWorld(buildTopology({ ...CLUSTER, shards: 2 }));
+  const plain = createShardClient(world);
+  const client = new ShardCircuits(plain, world).guard(plain, 1_750);
+  const targets = [..."abcdefghijklmnop"].map((key) => target(key));
+  const keyIn = (shard: number, at = 0) =>
+    targets.filter(({ slot }) => world.topology.view.ownerOf(slot).shard === shard)[at] ?? expect.unreachable();
+  const slow = keyIn(0, 1);
+  world.port.onRead = (address, request) => (request.key === slow.key ? "silence" : onRead(address, request));
+  void client.read({ ...slow, level: "strong" });
+  await world.clock.pass(SLOW_MS + PROBE_MS);
+  const status = async (level: "strong" | "eventual" = "strong") => {
+    world.port.onRead = () => OK;
+    return (await client.read({ ...keyIn(0), level })).status;
+  };
+  return { ...world, client, keyIn, status };
+}
+
+test("a slow key does not open the circuit", async () => {
+  const { status } = await afterSlowRead(() => OK);
+  expect(await status()).toBe("ok");
+});
+
+test("a probe without subrequests does not open the circuit", async () => {
+  const { status } = await afterSlowRead(() => new Error("Too many subrequests."));
+  expect(await status()).toBe("ok");
+});
+
+test("a silent shard is refused only at the level that has failed", async () => {
+  const { status } = await afterSlowRead(() => "silence");
+  expect([await status(), await status("eventual")]).toEqual(["unavailable", "ok"]);
+});
+
+test("race: a shard that has returned after the last probe serves the next call", async () => {
+  const { clock, status } = await afterSlowRead(() => "silence");
+  await clock.pass(7_000);
+  expect(await status()).toBe("ok");
+});
+
+test("a batch still serves the keys of other shards", async () => {
+  const { client, keyIn, port } = await afterSlowRead(() => "silence");
+  const by = from(0, "leader", 1, 1, 1);
+  port.onBatch = () => ({ status: "ok", items: [{ kind: "entry" }], level: "strong", clockMs: 0, from: by });
+  const gets = [0, 1].map((shard) => ({ kind: "get", ...keyIn(shard) }) as const);
+  const { items } = await client.batch(gets, { level: "strong" });
+  expect(items).toMatchObject([{ status: "unavailable" }, { kind: "entry" }]);
+});

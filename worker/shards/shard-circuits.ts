@@ -1,0 +1,164 @@
+// A circuit breaker for each shard. It refuses calls at once while their shard is down, but only those of callers that
+// have a fallback (docs/use/outages.md). All other calls wait until their deadline, because the shard may return by then.
+//
+//   closed ─▶ a call is slow, and the shard serves no other ─▶ a probe reads from the shard
+//          ─▶ the probe is slow too ─────────────────────────▶ open: refused calls keep one probe running
+//   open   ─▶ the shard answers, or `OPEN_MS` pass without a probe ─▶ closed
+//
+// Invariant: only a probe opens a circuit. A caller's own call may be slow for its size, or for a locked key.
+//
+// Each consistency level has its own circuit, because a shard without a majority still serves weaker reads.
+
+import { DEFAULT_NAMESPACE, systemKey } from "../../common/keys/keyspace.ts";
+import { LruCache } from "../../common/lru-cache.ts";
+import { inTime } from "../../common/time/in-time.ts";
+import type { Freshness } from "../../durable/wire/protocol.ts";
+import { SLOT_COUNT, slotOf } from "../../routing/slots.ts";
+import type { ShardClientDeps } from "./client/shard-client.ts";
+import type { BatchAnswer, BatchOperation, FinalRefusal, ShardCallOptions, ShardClient } from "./operations.ts";
+
+/** A call is slow after this time, and its probe after `PROBE_MS`. Together they end before a cache's default wait. */
+export const SLOW_MS = 1_000;
+export const PROBE_MS = 500;
+/** How long a failed probe keeps the circuit open, and the longest time between the starts of two probes. */
+const OPEN_MS = 5_000;
+/** The least recently used circuit is forgotten, which closes it. */
+const CIRCUITS_MAX = 1_024;
+/** How many names are tried to find a key of the shard. Even a shard with one slot very probably has one of them. */
+const PROBE_NAMES_MAX = 8 * SLOT_COUNT;
+
+const STRONG: Freshness = { level: "strong" };
+const DOWN: FinalRefusal = { status: "unavailable", reason: "the shard has stopped answering", term: 0 };
+
+/** It holds no timer or promise, because Workers may cancel the request that probes. */
+interface Circuit {
+  readonly shard: number;
+  readonly freshness: Freshness;
+  /** Counts the shard's answers. */
+  answers: number;
+  /** No other probe starts before this time. */
+  probingUntilMs: number;
+  /** Undefined: the circuit is closed. */
+  open: { readonly silentSinceMs: number; untilMs: number } | undefined;
+}
+
+type Deps = Pick<ShardClientDeps, "topology" | "timers" | "now" | "health" | "alwaysAnswers">;
+
+export class ShardCircuits {
+  readonly #prober: Pick<ShardClient, "read">;
+  readonly #deps: Deps;
+  readonly #circuits = new LruCache<string, Circuit>(CIRCUITS_MAX);
+
+  constructor(prober: Pick<ShardClient, "read">, deps: Deps) {
+    this.#prober = prober;
+    this.#deps = deps;
+  }
+
+  /** Returns the client for a caller that falls back after `fallbackMs`. Undefined: the caller has no fallback. */
+  guard(client: ShardClient, fallbackMs: number | undefined): ShardClient {
+    if (fallbackMs === undefined || this.#deps.alwaysAnswers === true) return client;
+    const run = async <R extends { readonly status: string }>(circuit: Circuit, call: () => Promise<R>, waitMs = 0) => {
+      if (circuit.open !== undefined && (await this.#refuses(circuit, fallbackMs))) return DOWN;
+      const result = await call().finally(this.#watch([circuit], waitMs));
+      if (result.status === "ok") close(circuit);
+      return result;
+    };
+    return {
+      ...client,
+      read: (read) => run(this.#circuitOf(read.slot, read), () => client.read(read)),
+      write: (mutation, options) => run(this.#circuitOf(mutation.slot, STRONG), () => client.write(mutation, options)),
+      fill: (fill) => run(this.#circuitOf(fill.slot, STRONG), () => client.fill(fill), fill.waitMs),
+      batch: (operations, options) => this.#batch(client, operations, options, fallbackMs),
+    };
+  }
+
+  /** Sends the operations whose shards are up, and refuses the others. */
+  async #batch(
+    client: ShardClient,
+    operations: readonly BatchOperation[],
+    options: ShardCallOptions,
+    fallbackMs: number,
+  ): Promise<BatchAnswer> {
+    const freshness = operations.every(({ kind }) => kind === "get") ? options : STRONG;
+    const circuits = operations.map(({ slot }) => this.#circuitOf(slot, freshness));
+    const up = new Set(circuits);
+    await Promise.all([...up].map(async (one) => (await this.#refuses(one, fallbackMs)) && up.delete(one)));
+    if (up.size === 0) return { items: operations.map(() => DOWN), from: [], level: undefined, clockMs: 0 };
+    const isSent = circuits.map((circuit) => up.has(circuit));
+    const sent = operations.filter((_, at) => isSent[at]);
+    const answer = await client.batch(sent, options).finally(this.#watch([...up], 0));
+    for (const circuit of up) if (answer.from.some(({ shard }) => shard === circuit.shard)) close(circuit);
+    let next = 0;
+    return { ...answer, items: isSent.map((wasSent) => (wasSent ? answer.items[next++] : undefined) ?? DOWN) };
+  }
+
+  #circuitOf(slot: number, { level, boundMs }: Freshness): Circuit {
+    const { shard } = this.#deps.topology.view.ownerOf(slot);
+    const name = `${shard} ${level} ${boundMs}`;
+    let circuit = this.#circuits.get(name);
+    if (circuit === undefined) {
+      circuit = { shard, freshness: { level, boundMs }, answers: 0, probingUntilMs: 0, open: undefined };
+      this.#circuits.set(name, circuit);
+    }
+    return circuit;
+  }
+
+  /** Probes the shards if the call is slow. `waitMs`: how long a shard may hold it. Returns the function that ends this. */
+  #watch(circuits: readonly Circuit[], waitMs: number): () => void {
+    const before = circuits.map(({ answers }) => answers);
+    return this.#deps.timers.after(Math.max(SLOW_MS, waitMs + SLOW_MS / 2), () => {
+      for (const [at, circuit] of circuits.entries()) if (circuit.answers === before[at]) this.#probe(circuit);
+    });
+  }
+
+  async #refuses(circuit: Circuit, fallbackMs: number): Promise<boolean> {
+    const nowMs = this.#deps.now();
+    if (nowMs >= (circuit.open?.untilMs ?? nowMs)) circuit.open = undefined;
+    // A patient caller outlasts an outage that has been short so far.
+    if (circuit.open === undefined || nowMs - circuit.open.silentSinceMs < fallbackMs / 2) return false;
+    // Race: the shard has returned while no probe was running. This caller then waits for the new one.
+    const isOutdated = nowMs >= circuit.probingUntilMs + SLOW_MS;
+    const probed = this.#probe(circuit);
+    if (isOutdated) await probed;
+    return circuit.open !== undefined;
+  }
+
+  /** Starts a probe, unless one is running. Resolves when it has ended or counts as slow. Never rejects. */
+  #probe(circuit: Circuit): Promise<void> | undefined {
+    const { now, timers, health } = this.#deps;
+    const startedMs = now();
+    const key = startedMs < circuit.probingUntilMs ? undefined : this.#keyIn(circuit.shard);
+    if (key === undefined) return undefined;
+    circuit.probingUntilMs = startedMs + OPEN_MS;
+    const { answers } = circuit;
+    const fail = () => {
+      // Race: the shard has answered another call since the probe began.
+      if (circuit.answers !== answers) return;
+      const silentSinceMs = circuit.open?.silentSinceMs ?? startedMs - SLOW_MS;
+      circuit.open = { silentSinceMs, untilMs: now() + OPEN_MS };
+    };
+    const read = { ...circuit.freshness, slot: slotOf(key), key, omitValue: true, isUnbatched: true } as const;
+    const ended = this.#prober.read(read).then((result) => {
+      circuit.probingUntilMs = Math.max(now(), startedMs + PROBE_MS);
+      if (result.status === "unavailable") fail();
+      // The probe uses the subrequests of its caller, whose limit says nothing about the shard.
+      else if (result.status !== "full" || result.isPlatformLimit !== true) close(circuit);
+    });
+    health?.background(ended);
+    return inTime(ended, PROBE_MS, timers, fail);
+  }
+
+  /** The key is that of a lock, so no transaction holds it, and no hit ratio counts it. */
+  #keyIn(shard: number): string | undefined {
+    for (let number = 0; number < PROBE_NAMES_MAX; number++) {
+      const key = systemKey("lock", DEFAULT_NAMESPACE, `probe ${number}`);
+      if (this.#deps.topology.view.ownerOf(slotOf(key)).shard === shard) return key;
+    }
+    return undefined;
+  }
+}
+
+function close(circuit: Circuit): void {
+  circuit.answers++;
+  circuit.open = undefined;
+}
