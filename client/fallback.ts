@@ -109,7 +109,7 @@ export async function callCache<T>(
     if (signal?.aborted || !isOutage(error)) throw error;
     if (isFromEdge(error)) edge?.circuit.answered();
     // The caller goes on, but an invalidation or a loaded value still waits for its shard.
-    if (failsFast && retriesLate && isShardDown(error)) return outage(policy, error, task(unawaited));
+    if (failsFast && retriesLate && isShardDown(error)) return outage(policy, sentAgain(error), task(unawaited));
     return outage(policy, error, error === timeout ? running : undefined);
   } finally {
     watch.end();
@@ -119,6 +119,13 @@ export async function callCache<T>(
 /** Whether the edge has given up on a shard. A caller with a fallback does not wait for a retry then. */
 export function isShardDown({ slug }: HaloError): boolean {
   return slug === "unavailable" || slug === "purge-incomplete";
+}
+
+/** The refusal says that nothing was changed, which is not true of the next attempt. */
+function sentAgain(cause: HaloError): HaloError {
+  if (cause instanceof HaloUnknownOutcomeError) return cause;
+  const detail = "the shard is unavailable, so the write is sent again in the background";
+  return new HaloUnknownOutcomeError({ slug: "unknown-outcome", status: cause.status, detail, cause });
 }
 
 /** Has the edge pinged once if a call that waits for `ms` gets no answer. The result is known before the wait ends. */

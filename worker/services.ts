@@ -16,7 +16,7 @@ import type { EdgeConfig } from "./router/config.ts";
 import type { AdminDeps, EdgeServices } from "./router/context.ts";
 import { OpenStreams } from "./router/open-streams.ts";
 import type { ShardClientDeps, ShardClientOptions } from "./shards/client/shard-client.ts";
-import { ShardCircuits } from "./shards/shard-circuits.ts";
+import { ShardCircuits } from "./shards/client/shard-circuits.ts";
 import { type EdgeState, EdgeTelemetry, NO_EXPORT, type TelemetryExport } from "./telemetry/edge-telemetry.ts";
 
 export interface ServiceDeps extends Omit<ShardClientDeps, "options">, AdminDeps {
@@ -62,6 +62,7 @@ export function createServices(deps: ServiceDeps): EdgeServices {
       return { ...ofHome, ...ofIsolate, audit: auditInHome };
     },
     timers,
+    now,
   });
   // All homes share these.
   const ofIsolate = {

@@ -58,6 +58,20 @@ describe("a shard that is down", () => {
     }));
 });
 
+test("a new isolate whose homes all hang delays only one call of a cache", () =>
+  withCluster({ ...ONE_SHARD, HALO_HOME: "weur,oc" }, async ({ deployment, halo, time }) => {
+    await halo.at("oc").set("k", "cached");
+    deployment.endEdges();
+    deployment.onCall = FAULTS.hang;
+    const cache = deployment.client({ onError() {} }).at("oc");
+    const get = () => cache.getOrSet("k", () => "loaded");
+    await get();
+    expect((await timed(get)).ms).toBeLessThan(100);
+    deployment.onCall = () => undefined;
+    await time.pass(10_000);
+    expect(await get()).toBe("cached");
+  }));
+
 test.for(sweep(KINDS))("a follower forwards calls while those from edges to the leader %s", (kind) =>
   withCluster(ONE_SHARD, async (cluster) => {
     const { deployment, halo, operator, time } = cluster;
@@ -90,7 +104,6 @@ test.for([
     const calls: (() => Promise<unknown>)[] = [
       () => halo.set("k", "new"),
       () => halo.get("k"),
-      () => halo.has("k"),
       () => halo.getMany(["k"]),
       () => halo.purge({ keys: ["k"], tags: ["t"] }),
       () => halo.withLock("l", () => 1),

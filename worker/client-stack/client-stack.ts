@@ -2,7 +2,7 @@
 //
 //   for each request   1. memory budget    memory/budgeted-client.ts
 //                      2. permissions      auth/guarded-client.ts
-//                         shard circuits   shards/shard-circuits.ts, for callers with a fallback
+//                         shard circuits   shards/client/shard-circuits.ts, for callers with a fallback
 //   for the isolate    3. limit refusals   limit-refusals.ts
 //                      4. near cache       near-cache/near-client.ts
 //                         shard client     shards/client/shard-client.ts

@@ -14,6 +14,10 @@ import type { TopologyHolder } from "../shards/topology-holder.ts";
 
 /** How often a request that waits for a topology checks whether another request has got one. */
 const POLL_MS = 50;
+/** Callers with a fallback do not wait for a home whose topology has been overdue within this time. */
+const SILENCE_COUNTS_MS = 2_000;
+const OVERDUE_MS = 1_500;
+const NO_ANSWER = problem("unavailable", "the main home does not answer, and any other requested home is down or new");
 
 /** What this module needs of the services of one home. */
 interface HomeCluster {
@@ -29,6 +33,7 @@ interface HomesDeps<Cluster> {
   /** Returns the services of a listed home. It runs at most once for each home, and calls no object. */
   readonly open: (home: Home) => Cluster;
   readonly timers: Timers;
+  now(): number;
 }
 
 export class Homes<Cluster extends HomeCluster> {
@@ -40,6 +45,8 @@ export class Homes<Cluster extends HomeCluster> {
   readonly #opened = new Map<Home, Cluster>();
   /** The stored name of the main home. Undefined: this isolate has not read it yet. */
   #stored: Home | undefined;
+  /** For each home, since and until when requests have waited in vain for its topology. */
+  readonly #silences = new Map<Home, { readonly sinceMs: number; readonly untilMs: number }>();
 
   constructor(deps: HomesDeps<Cluster>) {
     this.#deps = deps;
@@ -59,6 +66,26 @@ export class Homes<Cluster extends HomeCluster> {
     if (home !== this.first) await this.check([home]);
     const failure = await this.check([this.first]);
     return failure === undefined ? parsed(await this.#loaded(home)) : { ok: false, problem: failure };
+  }
+
+  /** Like `resolve`, for a caller that falls back after `fallbackMs`. A silent home is asked in the background instead. */
+  async resolveFor(
+    home: Home,
+    fallbackMs: number | undefined,
+    waitUntil: (work: Promise<unknown>) => void,
+  ): Promise<Parsed<Cluster>> {
+    const resolved = this.resolve(home);
+    if (this.#stored !== undefined || fallbackMs === undefined) return resolved;
+    const nowMs = this.#deps.now();
+    if (nowMs - this.#silentSinceMs(home, nowMs) < Math.max(OVERDUE_MS, fallbackMs / 2)) return resolved;
+    waitUntil(resolved);
+    return { ok: false, problem: NO_ANSWER };
+  }
+
+  #silentSinceMs(home: Home, nowMs: number): number {
+    const silence = this.#silences.get(home);
+    const counts = silence !== undefined && nowMs < silence.untilMs + SILENCE_COUNTS_MS;
+    return counts ? silence.sinceMs : nowMs;
   }
 
   /** Returns the result of `work` in each listed home, or the problem of `check`. */
@@ -85,7 +112,7 @@ export class Homes<Cluster extends HomeCluster> {
     const limit = this.#stored === undefined ? await this.#readName(homes) : undefined;
     if (this.#stored === undefined) {
       if (limit !== undefined) return problem("platform-limit", `${limit}; nothing was changed`);
-      return problem("unavailable", "the main home does not answer, and any other requested home is down or new");
+      return NO_ANSWER;
     }
     const contradiction = mainHomeProblem(this.list, this.#stored);
     return contradiction === undefined ? undefined : problem("misconfigured", contradiction);
@@ -121,6 +148,9 @@ export class Homes<Cluster extends HomeCluster> {
     let isAnswered: boolean | undefined;
     while (isAnswered === undefined && this.#stored === undefined) {
       isAnswered = await inTime(asked, POLL_MS, this.#deps.timers);
+      const untilMs = this.#deps.now();
+      if (isAnswered === undefined)
+        for (const home of homes) this.#silences.set(home, { sinceMs: this.#silentSinceMs(home, untilMs), untilMs });
     }
     return limit;
   }

@@ -1,4 +1,4 @@
-// Pure. The header with which a caller says that it has a fallback (../shards/shard-circuits.ts).
+// Pure. The header with which a caller says that it has a fallback (../shards/client/shard-circuits.ts).
 
 /** Returns how many milliseconds the caller waits. The header is a hint, so an invalid value counts as none. */
 export function fallbackMsOf(headers: { get(name: string): string | null }): number | undefined {

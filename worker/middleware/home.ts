@@ -4,6 +4,7 @@
 import { createMiddleware } from "hono/factory";
 import { problem } from "../../common/http/problem.ts";
 import type { Geolocation } from "../../routing/regions/region-distance.ts";
+import { fallbackMsOf } from "../http/fallback.ts";
 import { HOME_HEADER, MAIN_HOME, parseHome } from "../http/home.ts";
 import { type EdgeEnv, unbatched } from "../router/context.ts";
 import { orThrow, problemReply } from "../router/replies.ts";
@@ -22,7 +23,7 @@ export const selectHome = (route: Route) =>
     if (allowed !== undefined && route.needsNoHome !== true && !allowed.includes(home)) return forbidden(allowed);
     // The reply names the home, so a name that follows from the order of the list is always checked.
     if (named === undefined || route.needsNoHome !== true) {
-      const found = await homes.resolve(home);
+      const found = await homes.resolveFor(home, fallbackMsOf(raw.headers), c.var.waitUntil);
       if (!found.ok) return problemReply(found.problem, { [HOME_HEADER]: home });
       c.env = isUnbatched === true ? unbatched(found.value) : found.value;
     }

@@ -1,6 +1,6 @@
 // Gives each request of the proxy its store of responses: in the main home or, with HALO_ORIGIN_NEAR, in the visitor's.
 //
-// Invariant: a failed shard delays only the requests that need it (../shards/shard-circuits.ts).
+// Invariant: a failed shard delays only the requests that need it (../shards/client/shard-circuits.ts).
 
 import { HaloUnavailableError } from "../../client/errors.ts";
 import { type CacheCall, callCache, type Wait } from "../../client/fallback.ts";
@@ -45,7 +45,7 @@ export class ProxyStores {
   /** Limits the wait for the home and its shards. */
   #inHome(home: Home | undefined, memory: RequestMemory, waitUntil: WaitUntil): Store {
     const run = async <T>(task: (store: ShardStore) => Promise<T>, wait: Wait) => {
-      const services = home === undefined ? undefined : await this.#main.homes.resolve(home);
+      const services = home && (await this.#main.homes.resolveFor(home, wait.fallbackAfterMs, waitUntil));
       if (services?.ok === false) throw unavailable();
       return await task(this.#shardStore(services?.value ?? this.#main, memory, wait));
     };

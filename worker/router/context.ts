@@ -22,7 +22,7 @@ import type { Homes } from "../homes/homes.ts";
 import type { RequestMemory } from "../memory/request-memory.ts";
 import type { ShardClient } from "../shards/operations.ts";
 import type { AdminPort, ReplicaAddress, ReplicaPort, Timers } from "../shards/ports.ts";
-import type { ShardCircuits } from "../shards/shard-circuits.ts";
+import type { ShardCircuits } from "../shards/client/shard-circuits.ts";
 import type { TopologyHolder } from "../shards/topology-holder.ts";
 import type { EdgeTelemetry, RequestNote } from "../telemetry/edge-telemetry.ts";
 import type { EdgeConfig } from "./config.ts";
