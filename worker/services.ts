@@ -15,8 +15,8 @@ import type { NearClientDeps } from "./near-cache/near-client.ts";
 import type { EdgeConfig } from "./router/config.ts";
 import type { AdminDeps, EdgeServices } from "./router/context.ts";
 import { OpenStreams } from "./router/open-streams.ts";
-import type { ShardClientDeps, ShardClientOptions } from "./shards/client/shard-client.ts";
 import { ShardCircuits } from "./shards/client/shard-circuits.ts";
+import type { ShardClientDeps, ShardClientOptions } from "./shards/client/shard-client.ts";
 import { type EdgeState, EdgeTelemetry, NO_EXPORT, type TelemetryExport } from "./telemetry/edge-telemetry.ts";
 
 export interface ServiceDeps extends Omit<ShardClientDeps, "options">, AdminDeps {

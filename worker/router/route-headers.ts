@@ -72,7 +72,7 @@ export const NUMERIC_HEADERS: ReadonlySet<HeaderName> = new Set([
 
 /** Headers of every reply. */
 export const EVERY_REPLY: readonly HeaderName[] = ["Cache-Control", "Server-Timing"];
-export const NAMESPACE = ["Halo-Namespace", "Halo-Fallback-After"] as const;
+export const NAMESPACE = ["Halo-Namespace"] as const;
 export const MANY = [...NAMESPACE, "Halo-Consistency", "Halo-Balance", "Priority"] as const;
 export const READ = [
   ...MANY,

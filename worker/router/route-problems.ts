@@ -1,6 +1,6 @@
 // Problems that several routes share. openapi.ts adds those that follow from a route's path, headers, query and body.
 
-export const SHARD_PROBLEMS = ["unavailable", "overloaded", "refused-by-replica", "platform-limit"] as const;
+export const SHARD_PROBLEMS = ["unavailable", "overloaded", "refused-by-replica"] as const;
 export const WRITE_PROBLEMS = [
   ...SHARD_PROBLEMS,
   "idempotency-conflict",

@@ -116,7 +116,7 @@ export const purgeRoutes = [
     headers: [...NAMESPACE, "Idempotency-Key"],
     body: { schema: purgeSchema, bytesMax: JSON_BODY_BYTES_MAX },
     responses: { 200: { description: "Every shard has applied the purge.", body: purgeReplySchema } },
-    problems: ["purge-incomplete", "table-full", "storage-full", "plan-quota-exceeded", "platform-limit"],
+    problems: ["purge-incomplete", "table-full", "storage-full", "plan-quota-exceeded"],
     handler: (c) => handlePurge(c, c.req.valid("json")),
   }),
 ];

@@ -25,6 +25,7 @@ const COMMON_PROBLEMS: readonly ProblemSlug[] = [
   "malformed-home",
   "unknown-home",
   "unavailable",
+  "platform-limit",
   "internal",
 ];
 const KEY_PROBLEMS = ["malformed-key", "key-too-long", "unexpected-query"] as const;
@@ -143,7 +144,7 @@ function pathItem(path: string, routes: readonly Route[]): object {
 function operationObject(operation: Operation): object {
   const { id, summary, headers = [], query, body, responses } = operation;
   const parameters = [
-    ...["Halo-Home" as const, ...headers].map((name) => ({
+    ...["Halo-Home" as const, "Halo-Fallback-After" as const, ...headers].map((name) => ({
       name,
       in: "header",
       description: HEADERS[name],

@@ -78,7 +78,6 @@ export const backupRoutes = [
       "import-incomplete",
       "storage-full",
       "plan-quota-exceeded",
-      "platform-limit",
       "overloaded",
     ],
     async handler(c) {

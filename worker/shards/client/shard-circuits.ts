@@ -14,8 +14,8 @@ import { LruCache } from "../../../common/lru-cache.ts";
 import { inTime } from "../../../common/time/in-time.ts";
 import type { Freshness } from "../../../durable/wire/protocol.ts";
 import { SLOT_COUNT, slotOf } from "../../../routing/slots.ts";
-import type { ShardClientDeps } from "./shard-client.ts";
 import type { BatchAnswer, BatchOperation, FinalRefusal, ShardCallOptions, ShardClient } from "../operations.ts";
+import type { ShardClientDeps } from "./shard-client.ts";
 
 /** A call is slow after this time, and its probe after `PROBE_MS`. Together they end before a cache's default wait. */
 export const SLOW_MS = 1_000;

@@ -2,8 +2,8 @@
 
 import { expect, test } from "vitest";
 import { buildTopology } from "../../../../routing/topology/topology.ts";
-import { createShardClient } from "../../../../worker/shards/client/shard-client.ts";
 import { PROBE_MS, ShardCircuits, SLOW_MS } from "../../../../worker/shards/client/shard-circuits.ts";
+import { createShardClient } from "../../../../worker/shards/client/shard-client.ts";
 import { target } from "../../../simulation/transactions/requests.ts";
 import { CLUSTER, createWorld, from, readOk, type ScriptedPort } from "../fake-world.ts";
 
