@@ -41,7 +41,7 @@ export const INTERLUDES = {
     for (const object of old) if (object.region !== region || !/:r\d{3}:/.test(object.name)) object.stop();
     const { text } = await world.admin(world.homes[0], `standbys?region=${region}`);
     const { incarnation, homeSetting } = JSON.parse(text);
-    world.count(kind);
+    world.count("recovery");
     world.note("operator", `recovers in ${region}${keepsIsolates ? ", and the isolates survive" : ""}`);
     world.deployment.deploy(variablesFor(incarnation + 1, region, [], homeSetting), { keepsIsolates });
     await touchShards(world);
