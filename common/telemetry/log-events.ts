@@ -30,6 +30,13 @@ const REPLICAS = {
     action:
       "If the same replica logs it again, [replace the replica](cluster.md#replace-a-replica). If it is the shard's only one, see [Damaged data](damage.md#with-one-replica).",
   },
+  replica_erased: {
+    level: "error",
+    meaning: "A voter has started with empty storage, although it has run before.",
+    effect: "It refuses all requests and never votes again. Other replicas serve the shard meanwhile.",
+    action:
+      "The health check replaces it. If it is the shard's only replica, see [Damaged data](damage.md#if-a-replica-has-lost-its-storage).",
+  },
   replica_recovers: {
     level: "error",
     meaning: "A replica has found damage in its storage, has quarantined its data, and waits for a leader.",

@@ -44,7 +44,9 @@ import { readStandbys } from "../wire/stubs/standbys.ts";
 import { placementSearchPortsOn, statusOn, tellOn } from "../wire/stubs/topology-admin.ts";
 import { survivingTopology, TopologySearch } from "../wire/stubs/topology-search.ts";
 import type { MovesReply, PublishReply } from "../wire/topology-replies.ts";
+import type { RegistrationAnswer, VoterIdentity } from "../wire/voter-registration.ts";
 import { Autopilot, type AutopilotPorts } from "./autopilot.ts";
+import { markVotersUnknown, recordVoter } from "./voter-registry.ts";
 
 /** Keys in the object's key-value storage. itty-durable stores the document under a key of its own. */
 const HEALTH_CHECK_KEY = "healthCheck";
@@ -238,6 +240,13 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
     return (await this.#call("publish", [document, expectedEpoch])) as PublishReply;
   }
 
+  /** Records the storage ID of a voter that starts for the first time. */
+  async registerVoter(voter: VoterIdentity): Promise<RegistrationAnswer> {
+    await this.read();
+    // Race: another epoch may have been published while that call loaded the document.
+    return recordVoter(this.#storage, this.#gate.enter().read(), voter);
+  }
+
   /** See `Autopilot.report`. */
   async reportDemand(demand: Demand): Promise<DemandReply> {
     return this.#autopilot.report(demand);
@@ -366,6 +375,7 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
     const first = buildTopology(this.#config);
     this.#surviving ??= survivingTopology(this.env, this.#timers, first);
     const surviving = await this.#surviving;
+    if (surviving !== undefined) markVotersUnknown(this.#storage, surviving);
     await this.#call("begin", [surviving ?? (await this.#firstTopology(first))]);
     if (kv.get(BEGUN_KEY) !== undefined) return;
     putWithFormat(this.#storage, BEGUN_KEY, true);

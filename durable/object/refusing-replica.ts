@@ -7,6 +7,7 @@ import { isQuotaError, QUOTA_REASON, quotaResetsInMs } from "../../common/plan-l
 import type { ShardReplica } from "../shard/shard-replica.ts";
 import type { EdgeCall, Refusal } from "../wire/protocol.ts";
 import { NoTopologyError } from "./topology-gate.ts";
+import { UnregisteredError } from "./voter-gate.ts";
 
 /** The calls that edges and other shards make. */
 export type RoutedReplica = Pick<ShardReplica, EdgeCall | "readTogether" | "transact">;
@@ -15,7 +16,8 @@ export type RoutedReplica = Pick<ShardReplica, EdgeCall | "readTogether" | "tran
 export function refusalFor(error: unknown, nowMs: number): Refusal | undefined {
   if (error instanceof UnsupportedFormatError)
     return { status: "unavailable", reason: error.message, term: 0, isUnsupported: true };
-  if (error instanceof NoTopologyError) return { status: "unavailable", reason: error.message, term: 0 };
+  if (error instanceof NoTopologyError || error instanceof UnregisteredError)
+    return { status: "unavailable", reason: error.message, term: 0 };
   const isQuota = error instanceof Error && isQuotaError(error.message);
   return isQuota ? { status: "full", reason: QUOTA_REASON, resetsInMs: quotaResetsInMs(nowMs) } : undefined;
 }

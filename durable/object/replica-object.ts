@@ -177,6 +177,14 @@ export class ReplicaObject extends DurableObject<Variables> implements ReplicaRp
     return this.#enter(name).storedTopology();
   }
 
+  async registerVoter(name: string, ...args: Args<"registerVoter">) {
+    return this.#enter(name).registerVoter(...args);
+  }
+
+  async hasVoter(...args: Args<"hasVoter">) {
+    return this.#enter(args[0]).hasVoter(...args);
+  }
+
   async storedStandby(...args: Args<"storedStandby">) {
     return this.#enter(args[0]).storedStandby(...args);
   }

@@ -3,6 +3,7 @@
 
 import { ExpectedError } from "../../common/expected-error.ts";
 import { FORMATS, UnsupportedFormatError } from "../../common/format.ts";
+import { invariant } from "../../common/invariant.ts";
 import { isolateSeenFrom } from "../../common/isolate.ts";
 import { isExpected, markExplained } from "../../common/telemetry/error-details.ts";
 import { errorLog, logIfUnexpected, redacted } from "../../common/telemetry/error-log.ts";
@@ -56,6 +57,7 @@ import { statusOn } from "../wire/stubs/topology-admin.ts";
 import { TopologySearch } from "../wire/stubs/topology-search.ts";
 import { TRACE_URL } from "../wire/stubs/trace.ts";
 import type { StepRequest } from "../wire/transaction-step.ts";
+import type { RegistrationAnswer, VoterIdentity } from "../wire/voter-registration.ts";
 import { replicaErrorContext } from "./error-context.ts";
 import { IdleExpiry } from "./idle-expiry.ts";
 import { ObservedColo } from "./observed-colo.ts";
@@ -68,6 +70,7 @@ import { ShardRepairer } from "./shard-repairer.ts";
 import { type ScheduledSync, StandbyAlarm } from "./standby-alarm.ts";
 import { TopologyGate } from "./topology-gate.ts";
 import { TopologyWatch } from "./topology-watch.ts";
+import { VoterGate } from "./voter-gate.ts";
 
 /** Key in the object's key-value storage: the newest topology that this object has seen. Absent in a new object. */
 const TOPOLOGY_KEY = "topology";
@@ -105,6 +108,7 @@ export class ReplicaSupervisor {
   readonly #standbyHolder: StandbyHolder;
   readonly #repairer: ShardRepairer;
   readonly #gate: TopologyGate;
+  readonly #voterGate: VoterGate;
   readonly #ownership: Ownership;
   readonly #topology: TopologyWatch;
   readonly #colo: ObservedColo;
@@ -134,6 +138,13 @@ export class ReplicaSupervisor {
       ownership: this.#ownership,
       find: (name) => search.find(this.#ownership.view, parseReplicaName(name)?.shard),
       store,
+    });
+    this.#voterGate = new VoterGate({
+      env,
+      storage: ctx.storage,
+      directory,
+      retirement: this.#retirement,
+      timers: this.#timers,
     });
     this.#standbyHolder = new StandbyHolder({
       env,
@@ -344,6 +355,16 @@ export class ReplicaSupervisor {
     return this.ctx.storage.kv.get<Topology>(TOPOLOGY_KEY) ?? null;
   }
 
+  registerVoter(voter: VoterIdentity): RegistrationAnswer {
+    return this.#voterGate.record(voter);
+  }
+
+  async hasVoter(name: string, member: string): Promise<boolean> {
+    this.#retirement.assertNotRetired();
+    // Race: new replicas ask each other, so the answer must not wait for this one's own registration.
+    return this.#voterGate.isOpen && (await this.#replica(name)).status().voters.includes(member);
+  }
+
   async storedStandby(name: string): Promise<StoredStandby> {
     return this.#standbyHolder.status(name, this.#open, this.storedTopology());
   }
@@ -436,24 +457,24 @@ export class ReplicaSupervisor {
     // Race: the call may wait for the Directory, and go on in the callback of the timer that ends that wait.
     this.#timers.noteArrival();
     if (this.#open === undefined) await this.#standbyAlarm.load();
-    if (this.#retirement.isRetired) throw new ExpectedError("this replica was removed, alone or with its shard");
+    this.#retirement.assertNotRetired();
     if (!this.#gate.isOpen) await this.#gate.pass(name);
+    const isUnplaced = this.#open === undefined && this.#placementOf(name) === undefined;
+    // A stored topology does not list replicas that were added later. So the object asks the Directory first.
+    if (epoch > this.#ownership.epoch || isUnplaced) await this.#topology.refresh();
+    if (this.#open === undefined && !this.#voterGate.isOpen) await this.#register(name);
     const takingOver = this.#open === undefined ? this.#standbyHolder.takingOver(name) : undefined;
     if (takingOver !== undefined) {
       // The caller may give up before a large standby has arrived.
       this.#inBackground(takingOver);
       return takingOver.then(() => this.#replica(name, epoch));
     }
-    const isUnplaced = this.#open === undefined && this.#placementOf(name) === undefined;
-
-    // A stored topology does not list replicas that were added later. So the object asks the Directory first.
-    if (epoch > this.#ownership.epoch || isUnplaced) await this.#topology.refresh();
     return this.#opened(name);
   }
 
   #opened(name: string): ShardReplica {
     // Race: the shard may have been removed while the Directory was asked.
-    if (this.#retirement.isRetired) throw new ExpectedError("this replica was removed, alone or with its shard");
+    this.#retirement.assertNotRetired();
     if (this.#isEnding) throw new ExpectedError("this replica has found its storage damaged and is about to restart");
     try {
       this.#open ??= this.#start(name);
@@ -480,14 +501,28 @@ export class ReplicaSupervisor {
     return replicaErrorContext(operation, this.name);
   }
 
-  #start(name: string): OpenReplica {
+  /** Throws unless this object has that name, and the topology lists it. */
+  #locate(name: string) {
     if (this.ctx.id.name !== undefined && this.ctx.id.name !== name) {
       throw new ExpectedError(`this object is ${this.ctx.id.name}, not ${name}`);
     }
     const identity = parseReplicaName(name);
     if (identity === undefined) throw new ExpectedError(`${name} is not the name of a replica`);
     const placement = this.#placementOf(name);
-    if (placement === undefined) throw new ExpectedError(`${name} is not part of the topology`);
+    const shard = this.#ownership.view.shard(identity.shard);
+    if (placement === undefined || shard === undefined) throw new ExpectedError(`${name} is not part of the topology`);
+    return { identity, placement, shard };
+  }
+
+  /** A read replica promises its group nothing, so it may start empty at any time. */
+  async #register(name: string): Promise<void> {
+    const { placement, shard } = this.#locate(name);
+    if (!isReadReplica(placement.replica)) await this.#voterGate.pass(shard, placement);
+  }
+
+  #start(name: string): OpenReplica {
+    const { identity, placement } = this.#locate(name);
+    invariant(isReadReplica(identity.replica) || this.#voterGate.isOpen, "only a registered voter runs");
     this.#repairer.assertNoRepair();
     storeFormat(this.ctx.storage);
     if (isReadReplica(identity.replica)) {

@@ -1,5 +1,6 @@
 // The end of an object that was removed, alone or with its shard: it deletes its data and remembers that it must not serve again.
 
+import { ExpectedError } from "../../common/expected-error.ts";
 import { putWithFormat } from "../persistence/stored-format.ts";
 
 /** Key in the object's key-value storage. Present once the object was removed. */
@@ -30,6 +31,10 @@ export class Retirement {
 
   get isWiped(): boolean {
     return this.#record?.isWiped === true;
+  }
+
+  assertNotRetired(): void {
+    if (this.isRetired) throw new ExpectedError("this replica was removed, alone or with its shard");
   }
 
   /** Stores the retirement record. From now on, no instance of this object opens a replica. */

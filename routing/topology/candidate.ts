@@ -32,7 +32,8 @@ export function isCandidateIn(generation: number, epoch: number): boolean {
   return Number.isInteger(generation) && generation >= FIRST_CANDIDATE && earliestEpochOf(generation) <= epoch;
 }
 
-function earliestEpochOf(generation: number): number {
+/** The first epoch whose topology can list an object with this generation. */
+export function earliestEpochOf(generation: number): number {
   if (generation < FIRST_CANDIDATE) return generation - FIRST_GENERATION;
   return Math.floor((generation - FIRST_CANDIDATE) / CANDIDATES_MAX) + 1;
 }

@@ -24,6 +24,7 @@ export function createDirectoryClient(env: HaloEnv, cluster: string): DirectoryC
   return {
     read: async () => disposed(await stub().read()),
     publish: async (topology, expectedEpoch) => disposed(await stub().publish(topology, expectedEpoch)),
+    registerVoter: async (voter) => stub().registerVoter(voter),
     noteHealthCheck: async (record) => disposed(await stub().noteHealthCheck(record)),
     reportDemand: async (demand) => disposed(await stub().reportDemand(demand)),
     reviewSize: async (callers) => disposed(await stub().reviewSize(callers)),

@@ -8,11 +8,13 @@ import type { DemandReply } from "../autopilot-protocol.ts";
 import type { Decision } from "../decision-log.ts";
 import type { HealthCheckRecord, HealthView } from "../health-protocol.ts";
 import type { MovesReply, PublishReply } from "../topology-replies.ts";
+import type { RegistrationAnswer, VoterIdentity } from "../voter-registration.ts";
 
 export interface DirectoryRpc extends Rpc.DurableObjectBranded {
   read(): Promise<Topology>;
   exchangeClusterName(cluster: string): Promise<string | null>;
   publish(document: unknown, expectedEpoch: number): Promise<PublishReply>;
+  registerVoter(voter: VoterIdentity): Promise<RegistrationAnswer>;
   health(): Promise<HealthView>;
   pauseBackground(forMs: number): Promise<number>;
   noteHealthCheck(record: HealthCheckRecord): Promise<void>;

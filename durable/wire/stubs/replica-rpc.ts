@@ -11,6 +11,7 @@ import type { ProbeReply, ProbeRequest } from "../probe.ts";
 import type { EdgeCall, ReadReplicaReport, ReplicaStatus, StatusRequest } from "../protocol.ts";
 import type { ShardRepairReply, ShardRepairRequest } from "../shard-repair.ts";
 import type { StoredStandby } from "../status.ts";
+import type { RegistrationAnswer, VoterIdentity } from "../voter-registration.ts";
 
 /**
  * The reply to `retire`. `wiped`: the object holds no data any more. `ending`: the object is about to restart; ask
@@ -74,6 +75,10 @@ export interface ReplicaRpc extends Rpc.DurableObjectBranded {
   readStandby(name: string, after: SnapshotCursor | undefined): Promise<StandbyPart>;
   /** The newest topology that this object has stored. Null: it has none. Starts no replica, and writes nothing. */
   storedTopology(name: string): Promise<Topology | null>;
+  /** Records the storage ID of another initial voter, unless this object has one for it. Starts no replica. */
+  registerVoter(name: string, voter: VoterIdentity): Promise<RegistrationAnswer>;
+  /** Whether this replica's log lists `member` as a voter. */
+  hasVoter(name: string, member: string): Promise<boolean>;
   /** What this read replica has stored. */
   storedStandby(name: string): Promise<StoredStandby>;
   /**

@@ -37,6 +37,8 @@ export class HealthRecord {
   readonly disturbances: Disturbance[] = [];
   /** The times at which every listed replica was known to vote. */
   readonly settledAtMs: number[] = [];
+  /** When each voter stored the outcome of its registration. */
+  readonly registeredAtMs = new Map<string, number>();
   readonly #topologies: Topologies;
   readonly #homes: readonly Region[];
 
@@ -90,6 +92,8 @@ export class HealthRecord {
     const { cluster } = first;
     const history = this.#topologies.all.filter((one) => one.home === home && one.atMs <= call.endMs);
     const isDirectoryDown = [...failed].some((name) => name.startsWith(`halo:${cluster}:directory`));
+    const lacksRecords = isDirectoryDown || this.during(0, call.endMs).some(({ kind }) => kind === "lost_directory");
+    const isUnregistered = (name: string) => (this.registeredAtMs.get(name) ?? call.startMs) >= call.startMs;
     const isChanging = topologies.length > 1 || first.moves !== undefined;
     // Without the Directory, an edge learns of a move only from the slot's former owners.
     const known = isDirectoryDown ? history.map(({ topology }) => topology) : topologies;
@@ -101,11 +105,15 @@ export class HealthRecord {
       // A group that is still growing has its former size.
       const sizes = [...unsettled, ...known].flatMap(({ shards }) => shards.filter((placed) => placed.shard === shard));
       const size = Math.min(...sizes.map(({ replicas }) => replicas.length));
-      if (2 * [...voters].filter((name) => failed.has(name)).length >= size) return "down";
+      const lost = [...voters].filter((name) => failed.has(name));
+      // Without the Directory's records, only the complete first group of a shard registers its voters.
+      const isFirstGroup = size > 1 && placements.every(({ since, createdIn }) => since === createdIn);
+      const waiting = lacksRecords && !(isFirstGroup && lost.length === 0) ? [...voters].filter(isUnregistered) : [];
+      if (2 * new Set([...lost, ...waiting]).size >= size) return "down";
       if (isChanging && isDirectoryDown) return "down";
       const isOfShard = (name: string, id = parseReplicaName(name)) => id?.cluster === cluster && id.shard === shard;
       const isTouched = active.some(({ machines }) => machines !== "all" && machines.some((name) => isOfShard(name)));
-      return isTouched || isChanging ? "degraded" : "healthy";
+      return isTouched || isChanging || waiting.length > 0 ? "degraded" : "healthy";
     });
   }
 }

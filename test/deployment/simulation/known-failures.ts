@@ -41,9 +41,6 @@ export const KNOWN_FAILURES: Readonly<Record<string, Condition>> = {
   // These lose or cut off data, so they explain many kinds of later violation.
   "A Directory without storage begins a second cluster, or uses an epoch twice": ({ after }, earlier) =>
     after.includes("lost_directory") && earlier.some(({ kind }) => kind === "topology forks"),
-  "A voter without storage votes": ({ after, checker, kind }) =>
-    after.includes("lost_voter") &&
-    (checker === "safety" || checker === "a cache caches" || /diverged|does not settle/.test(kind)),
 };
 
 export function knownFailureOf(violation: Violation, earlier: readonly Violation[]): string | undefined {

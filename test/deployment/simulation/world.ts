@@ -92,6 +92,10 @@ export class World {
     this.edges = drawEdges(random, this.homes, profile === "free");
     this.topologies = new Topologies(this.homes[0]);
     this.health = new HealthRecord(this.topologies, this.homes);
+    this.onCommit.add(({ object, changes }) => {
+      if (changes.includes("registration")) this.health.registeredAtMs.set(object.name, this.nowMs);
+      return undefined;
+    });
     this.#observe();
   }
 

@@ -241,6 +241,7 @@ describe("the guard", () => {
       "pauseBackground",
       "publish",
       "read",
+      "registerVoter",
       "reportDemand",
       "reviewSize",
       "settleCancelled",

@@ -21,6 +21,7 @@ const CAUSES: Readonly<
   invalid_configuration: [],
   replica_damaged: [...DAMAGE, ...REFUSED_WRITES],
   replica_recovers: [...DAMAGE, ...REFUSED_WRITES],
+  replica_erased: ["lost_voter"],
   block_damaged: DAMAGE,
   replica_diverged: [],
   replicas_diverged: [],

@@ -1,0 +1,42 @@
+// The Directory's record of each voter's storage ID (wire/voter-registration.ts). It has entries only for replicas that
+// the topology lists, so it is no larger than that.
+
+import { ExpectedError } from "../../common/expected-error.ts";
+import type { Topology } from "../../routing/topology/topology.ts";
+import { TopologyView } from "../../routing/topology/topology-view.ts";
+import { putWithFormat } from "../persistence/stored-format.ts";
+import type { RegistrationAnswer, VoterIdentity } from "../wire/voter-registration.ts";
+
+const STORAGE_IDS_KEY = "storage_ids";
+
+/** By replica name. Null: the voter may have registered before the Directory lost its storage. */
+type StorageIds = Readonly<Record<string, string | null>>;
+
+/** `topology` must be the current one, because the records of replicas that it lacks are deleted. */
+export function recordVoter(
+  storage: DurableObjectStorage,
+  topology: Topology,
+  { name, storageId }: VoterIdentity,
+): RegistrationAnswer {
+  const placed = placedIn(topology);
+  if (!placed.has(name)) throw new ExpectedError(`${name} is not part of the topology`);
+  const stored = storage.kv.get<StorageIds>(STORAGE_IDS_KEY) ?? {};
+  const known = stored[name];
+  if (known === null) return "unknown";
+  if (known !== undefined) return known === storageId ? "accepted" : "conflict";
+  const kept = Object.entries(stored).filter(([other]) => placed.has(other));
+  putWithFormat(storage, STORAGE_IDS_KEY, Object.fromEntries([...kept, [name, storageId]]));
+  return "accepted";
+}
+
+/** Called before a Directory that has lost its storage continues with the topology of its replicas. */
+export function markVotersUnknown(storage: DurableObjectStorage, surviving: Topology): void {
+  const unknown = Object.fromEntries([...placedIn(surviving)].map((name) => [name, null]));
+  // Race: a concurrent first call has finished, and a new voter has registered since.
+  putWithFormat(storage, STORAGE_IDS_KEY, { ...unknown, ...storage.kv.get<StorageIds>(STORAGE_IDS_KEY) });
+}
+
+function placedIn(topology: Topology): ReadonlySet<string> {
+  const placed = new TopologyView(topology).shards.flatMap(({ replicas, former = [] }) => [...replicas, ...former]);
+  return new Set(placed.map(({ name }) => name));
+}

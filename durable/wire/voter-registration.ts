@@ -1,0 +1,57 @@
+// Pure. Decides whether an object with empty storage is a new voter, or one that has lost its storage.
+//
+// Invariant: at most one storage ID of each voter is ever admitted, because any two sets of answers that admit a voter
+// share a registrar. "Voters without storage" in docs/understand/replication.md has the argument.
+
+import { earliestEpochOf } from "../../routing/topology/candidate.ts";
+import type { ReplicaPlacement, ShardPlacement } from "../../routing/topology/topology.ts";
+
+export interface VoterIdentity {
+  /** The name of the voter's object. */
+  readonly name: string;
+  /** Random. The object stores it before it sends it. */
+  readonly storageId: string;
+}
+
+/**
+ * `accepted`: the registrar knows no other storage of this voter. `conflict`: it does. `unknown`: it is a Directory that
+ * has lost its records.
+ */
+export type RegistrationAnswer = "accepted" | "conflict" | "unknown";
+
+export type RegistrationOutcome = "registered" | "erased";
+
+/** Undefined stands for a registrar that has not answered. */
+export interface RegistrationAnswers {
+  readonly directory: RegistrationAnswer | undefined;
+  /** For an initial voter: those of the other initial voters. Otherwise: those of all other replicas of the shard. */
+  readonly peers: readonly (RegistrationAnswer | undefined)[];
+}
+
+type ShardEpochs = Pick<ShardPlacement, "createdIn" | "since">;
+type Voter = Pick<ReplicaPlacement, "generation">;
+
+/** Whether the shard was created with this replica. */
+export function isInitialVoter({ createdIn = 0 }: ShardEpochs, { generation }: Voter): boolean {
+  return earliestEpochOf(generation) <= createdIn;
+}
+
+/** Undefined: the answers prove nothing yet. */
+export function registrationOutcome(
+  shard: ShardEpochs,
+  voter: Voter,
+  answers: RegistrationAnswers,
+): RegistrationOutcome | undefined {
+  if (answers.directory === "conflict" || answers.peers.includes("conflict")) return "erased";
+  return isAdmitted(shard, voter, answers) ? "registered" : undefined;
+}
+
+function isAdmitted(shard: ShardEpochs, voter: Voter, { directory, peers }: RegistrationAnswers): boolean {
+  const accepted = peers.filter((answer) => answer === "accepted").length;
+  const isUnanimous = accepted === peers.length;
+  if (!isInitialVoter(shard, voter)) return directory === "accepted" || (directory === "unknown" && isUnanimous);
+  // After a change of replicas, the peers that have the record may be gone.
+  const hasAllPeers = (shard.since ?? 0) === (shard.createdIn ?? 0);
+  if (peers.length === 0) return hasAllPeers && directory !== undefined;
+  return (directory === "accepted" && 2 * accepted >= peers.length) || (hasAllPeers && isUnanimous);
+}
