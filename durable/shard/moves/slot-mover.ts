@@ -99,8 +99,11 @@ export class SlotMover {
   readonly #transfers = new Map<number, SlotTransfer>();
   readonly #budget: ChunkBudget;
   readonly #reports: MoveReports;
-  /** By slot: when a failed task may be tried again. */
-  readonly #notBeforeMs = new Map<number, number>();
+  /**
+   * By slot and kind: when a failed task may be tried again. Race: an attempt fails, and its slot is frozen or decided
+   * all the same. Writers then wait for a task of another kind, which the attempt's pause must not delay.
+   */
+  readonly #notBeforeMs = new Map<number, Partial<Record<MoveTask["kind"], number>>>();
   /** By slot: number of freezes that have failed. */
   readonly #failedFreezes = new Map<number, number>();
   /** By slot: why its rows could not be read at the last attempt. */
@@ -193,9 +196,7 @@ export class SlotMover {
     const isPaused = this.#deps.background.isPaused(nowMs);
     for (const task of this.#tasks()) {
       const { slot } = task.move;
-      // Only the next attempt to give a damaged slot has to wait. Cancelling its move does not wait.
-      const mayWait = task.kind === "give" || !this.#damaged.has(slot);
-      const isWaiting = mayWait && (this.#notBeforeMs.get(slot) ?? nowMs) > nowMs;
+      const isWaiting = (this.#notBeforeMs.get(slot)?.[task.kind] ?? nowMs) > nowMs;
       if (this.#running.has(slot) || this.#reports.has(slot) || isWaiting) continue;
       if (task.kind === "give" ? isPaused || isUnderWay || given >= MOVES_AT_ONCE : settling >= SETTLED_AT_ONCE)
         continue;
@@ -208,7 +209,6 @@ export class SlotMover {
 
   #start(port: MovePort, task: MoveTask): void {
     const leadership = this.#leadership;
-    const { slot } = task.move;
     // Starts the task after this turn. The task's steps run turns of their own, and turns do not nest.
     Promise.resolve()
       .then(() => this.#run(port, task, leadership))
@@ -221,7 +221,6 @@ export class SlotMover {
         },
       )
       .catch(this.#deps.ports.restart);
-    this.#notBeforeMs.delete(slot);
   }
 
   #ended({ kind, move }: MoveTask, leadership: number, error: MoveInterrupted | UnreadableError | undefined): void {
@@ -241,14 +240,17 @@ export class SlotMover {
     if (error instanceof NoCapacity) this.#reports.add("cancelMoves", move);
     // A damaged slot stays here until the shard is repaired, and the status says so.
     if (error instanceof UnreadableError) this.#damaged.set(slot, error.message);
-    else this.#damaged.delete(slot);
-    if (error === undefined) this.#failedFreezes.delete(slot);
-    else {
+    else if (kind !== "thaw") this.#damaged.delete(slot);
+    if (error !== undefined) {
       telemetry.count("migrations_aborted");
-      const doublings = Math.min(this.#failedFreezes.get(slot) ?? 0, RETRY_DOUBLINGS_MAX);
+      const doublings = kind === "give" ? Math.min(this.#failedFreezes.get(slot) ?? 0, RETRY_DOUBLINGS_MAX) : 0;
       const retryMs = error instanceof UnreadableError ? DAMAGED_RETRY_MS : RETRY_MS * 2 ** doublings;
-      this.#notBeforeMs.set(slot, nowMs + retryMs);
+      this.#notBeforeMs.set(slot, { ...this.#notBeforeMs.get(slot), [kind]: nowMs + retryMs });
       this.#checkAfter(retryMs);
+    } else if (kind !== "thaw") {
+      // A thaw only cleans up after an attempt, so the next attempt still backs off.
+      this.#failedFreezes.delete(slot);
+      this.#notBeforeMs.delete(slot);
     }
     // Runs a turn at once, in which writers that waited for the slot continue, and other tasks may start.
     this.#lastCheckMs = Number.NEGATIVE_INFINITY;
