@@ -296,8 +296,8 @@ export class CommitPipeline {
     // The end of this turn calls `proposeBatches`. Garbage collection and membership changes propose entries there too,
     // so that one append to each follower carries all of them.
     // Steps that are submitted together share an entry, and so do the writes that have waited for an election.
-    const { lastIndex, leadership } = core.status;
-    if (step !== undefined || lastIndex < (leadership?.startIndex ?? 0)) this.#turnSoon();
+    const { commitIndex, leadership } = core.status;
+    if (step !== undefined || commitIndex < (leadership?.startIndex ?? 0)) this.#turnSoon();
     else driver.turn();
     return results;
   }
