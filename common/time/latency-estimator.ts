@@ -26,8 +26,15 @@ export const RECENT_MS = 500;
  */
 export const STALE_MS = 10_000;
 
+/**
+ * The most that a stale sample with the start of an object adds to the initial timeout: about the 99th percentile of a
+ * cold start. The creation of an object takes seconds, and says nothing about its next start.
+ */
+export const START_MS_MAX = 700;
+
 export class LatencyEstimator {
   readonly #timeoutMsMin: number;
+  readonly #startTimeoutMsMax: number;
   #meanMs: number;
   #deviationMs: number;
   #sampledMs = Number.NEGATIVE_INFINITY;
@@ -41,6 +48,7 @@ export class LatencyEstimator {
     this.#timeoutMsMin = timeoutMsMin;
     this.#meanMs = initialMs;
     this.#deviationMs = initialMs / 2;
+    this.#startTimeoutMsMax = initialMs + TIMEOUT_DEVIATIONS * this.#deviationMs + START_MS_MAX;
   }
 
   get meanMs(): number {
@@ -78,7 +86,9 @@ export class LatencyEstimator {
 
   /** The timeout for a call that begins now. `marginMs`: the minimum allowance above the mean (G in the RFC). */
   timeoutMs(nowMs: number, marginMs = 0): number {
-    const timeoutMs = Math.max(this.#timeoutMsMin, this.#boundMs(nowMs, TIMEOUT_DEVIATIONS, marginMs)) * this.#backoff;
+    const limitMs = this.#isProvisional && this.isStale(nowMs) ? this.#startTimeoutMsMax : TIMEOUT_MS_MAX;
+    const boundMs = Math.min(this.#boundMs(nowMs, TIMEOUT_DEVIATIONS, marginMs), limitMs);
+    const timeoutMs = Math.max(this.#timeoutMsMin, boundMs) * this.#backoff;
     return Math.min(timeoutMs, Math.max(TIMEOUT_MS_MAX, this.#timeoutMsMin));
   }
 

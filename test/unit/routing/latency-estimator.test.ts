@@ -1,6 +1,12 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { LatencyEstimator, RECENT_MS, STALE_MS, TIMEOUT_MS_MAX } from "../../../common/time/latency-estimator.ts";
+import {
+  LatencyEstimator,
+  RECENT_MS,
+  STALE_MS,
+  START_MS_MAX,
+  TIMEOUT_MS_MAX,
+} from "../../../common/time/latency-estimator.ts";
 
 const LEAST_MS = 250;
 
@@ -19,6 +25,14 @@ describe("the timeout", () => {
     expect(new LatencyEstimator(LEAST_MS, 200).timeoutMs(0)).toBe(600);
     const { estimator, nowMs } = answered([300], 200);
     expect(estimator.timeoutMs(nowMs)).toBe(900);
+  });
+
+  test("allows for one cold start, but not for the creation of the object, once that sample is stale", () => {
+    const estimator = new LatencyEstimator(LEAST_MS, 20);
+    estimator.onReply(1_500, 0, true);
+    expect(estimator.timeoutMs(STALE_MS)).toBe(TIMEOUT_MS_MAX);
+    expect(estimator.timeoutMs(STALE_MS + 1)).toBe(3 * 20 + START_MS_MAX);
+    expect(answered([1_500]).estimator.timeoutMs(STALE_MS + 1)).toBe(TIMEOUT_MS_MAX);
   });
 
   test("follows mean and deviation as RFC 6298, 2.3, does", () => {
