@@ -3,7 +3,8 @@
 //
 // There is no limit until a call is overdue while the replica has answered no call promptly. So a request that waits for
 // a lock does not count. The window then shrinks to WINDOW_MIN. In each round trip, prompt answers double it, and slower
-// ones add one.
+// ones add one. The limit ends with the backlog. Otherwise one slow answer, such as a cold start, would split a much later
+// burst into small batches, each of which costs a whole commit.
 
 import { InFlight } from "./in-flight.ts";
 
@@ -32,6 +33,11 @@ export class CallWindow {
   /** Counts a call. Returns the function to call once the caller no longer waits for the reply. */
   begin(nowMs: number): () => void {
     return this.#inFlight.begin(nowMs);
+  }
+
+  /** Called when a request begins. `backlog`: the shard's other requests in progress, sent or held back. */
+  onRequest(backlog: number): void {
+    if (backlog < WINDOW_MIN) this.#size = Number.POSITIVE_INFINITY;
   }
 
   /** Called when a call that began at `startedMs` gets its reply, or expires. */

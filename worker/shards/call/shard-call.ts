@@ -67,10 +67,16 @@ export class ShardCall<Result extends CallResult> {
     const call = new ShardCall(context, plan, nowMs);
     if (isHedged(plan, context)) context.hedges.noteRequest();
     const { group } = call.#round;
+    // A request that waits on purpose is no sign of overload.
+    const end = (plan.waitsMs ?? 0) > 0 ? undefined : group.beginRequest(nowMs);
     call.#proceed(nowMs);
     // The pings leave after the request, so that the request wakes a quiescent group.
     context.pings?.onRequest(group, nowMs, isWrite(plan));
-    return await call.#result.promise;
+    try {
+      return await call.#result.promise;
+    } finally {
+      end?.();
+    }
   }
 
   /**

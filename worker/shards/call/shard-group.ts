@@ -52,6 +52,7 @@ export class ShardGroup {
   readonly members: readonly GroupMember[];
   /** When a replica last served a request of this edge. */
   servedMs = Number.NEGATIVE_INFINITY;
+  readonly #requests: InFlight;
   readonly quorumReads = new InFlight(AWAKE_MS);
   /** Until then, strong reads go to the leader alone, because it has a leader lease or should get one. */
   askLeaderUntilMs = Number.NEGATIVE_INFINITY;
@@ -84,6 +85,7 @@ export class ShardGroup {
     const regions = view.replicas.map(({ region }) => region);
     this.view = view;
     this.epoch = epoch;
+    this.#requests = previous === undefined ? new InFlight(AWAKE_MS) : previous.#requests;
     this.edgeRegion = edge.region;
     // A member's timeouts follow from the edge's region, so members start anew when the edge has learned it.
     const reusable = previous?.edgeRegion === edge.region ? previous : undefined;
@@ -123,6 +125,13 @@ export class ShardGroup {
 
   get leaderTerm(): number {
     return this.#leaderTerm;
+  }
+
+  /** Counts a request as part of the backlog. Returns the function that ends it. */
+  beginRequest(nowMs: number): () => void {
+    const backlog = this.#requests.count(nowMs);
+    for (const { window } of this.members) window.onRequest(backlog);
+    return this.#requests.begin(nowMs);
   }
 
   askLeaderUntil(untilMs: number): void {

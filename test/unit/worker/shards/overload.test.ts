@@ -88,6 +88,20 @@ it("holds no call back because others wait for a lock", async () => {
   expect(port.asked("read")).toHaveLength(10 * WINDOW_MIN);
 });
 
+it.for([
+  { end: "late answers", pauseMs: 1.5 * OVERDUE_MS },
+  { end: "failures", pauseMs: 6 * OVERDUE_MS },
+])("holds no call back after a backlog has ended with $end", async ({ pauseMs }) => {
+  const { clock, port, occupy, read } = setUp(1);
+  const burst = () => Promise.all(Array.from({ length: 10 * WINDOW_MIN }, () => read()));
+  occupy(pauseMs);
+  void burst();
+  await clock.pass(pauseMs + OVERDUE_MS);
+  port.calls.length = 0;
+  void burst();
+  expect(port.asked("read")).toHaveLength(10 * WINDOW_MIN);
+});
+
 it("sends a shedding leader only the requests that finish accepted work", async () => {
   const world = createWorld();
   const client = createShardClient(world);
