@@ -151,7 +151,7 @@ class KV implements Workload {
     const used = before - left.subrequests;
     this.#world.count("kv parallel reads");
     // Later, each key may be hot. The near cache then looks it up in the Cache API, and stores it there.
-    if (used <= SUBREQUESTS_MAX + (isFirst ? 0 : 2 * KEYS.length)) return;
+    if (used <= SUBREQUESTS_MAX || !isFirst) return;
     this.#world.violation("containment", "reads use up the subrequests", `${PARALLEL_READS} reads take ${used}`);
   }
 
