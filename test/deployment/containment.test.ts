@@ -97,6 +97,7 @@ test.for(sweep(KINDS))("a follower forwards calls while those from edges to the 
 test.for([
   ["Too many API requests by single Worker invocation.", /subrequests/],
   [PLATFORM_ERRORS.spendingLimit, /spending limit/],
+  [PLATFORM_ERRORS.objectRequests, /quota/],
 ] as const)("every call fails at once and names the limit: %s", ([message, name]) =>
   withCluster(ONE_SHARD, async ({ deployment, halo }) => {
     await halo.set("k", "cached");

@@ -92,7 +92,7 @@ interface Purged {
   /** For each key and shard: the limit of the platform that has refused its call, if any. */
   readonly limits: readonly (string | undefined)[];
   readonly shards: readonly ShardReport[];
-  readonly failedKeys: readonly string[];
+  readonly failedKeys: readonly (Pick<ShardReport, "status" | "detail"> & { readonly key: string })[];
   /** The homes that have not confirmed everything. Absent: the purge covers one home. */
   readonly failedHomes?: readonly Home[];
 }
@@ -170,32 +170,30 @@ function merged(byHome: ReadonlyMap<Home, Purged>): Purged {
   if (all.length === 1 && all[0] !== undefined) return all[0][1];
   return {
     shards: all.flatMap(([home, { shards }]) => shards.map((report) => ({ home, ...report }))),
-    failedKeys: [...new Set(all.flatMap(([, { failedKeys }]) => failedKeys))],
+    failedKeys: all.flatMap(([, { failedKeys }]) => failedKeys),
     limits: all.flatMap(([, { limits }]) => limits),
     failedHomes: all.filter(([, purged]) => !isWhole(purged)).map(([home]) => home),
   };
 }
 
 function incompleteReply({ shards, failedKeys, failedHomes, limits }: Purged): Response {
-  const failed = shards.filter(({ status }) => status !== "done");
+  const failed = [...shards.filter(({ status }) => status !== "done"), ...failedKeys];
+  const keys = [...new Set(failedKeys.map(({ key }) => key))];
+  const members = { shards, failedHomes, keys: keys.length === 0 ? undefined : keys };
   const where = failedHomes === undefined ? "" : ` in ${failedHomes.join(", ")}`;
-  if (failedKeys.length === 0 && failed.every(({ status }) => status === "table-full")) {
+  if (failed.every(({ status }) => status === "table-full")) {
     const full = problem(
       "table-full",
       `${failed[0]?.detail}${where}; what is marked as done is done. Send the purge again later`,
     );
-    return problemReply(full, { "Retry-After": String(TABLE_RETRY_AFTER_SECONDS) }, { shards, failedHomes });
+    return problemReply(full, { "Retry-After": String(TABLE_RETRY_AFTER_SECONDS) }, members);
   }
   const limit = (["storage-full", "plan-quota-exceeded"] as const).find((slug) => slug === failed[0]?.status);
-  if (limit !== undefined && failedKeys.length === 0 && failed.every(({ status }) => status === limit)) {
-    return problemReply(
-      problem(limit, `${failed[0]?.detail} in the shards${where} that are not marked as done`),
-      {},
-      { shards, failedHomes },
-    );
+  if (limit !== undefined && failed.every(({ status }) => status === limit)) {
+    const parts = `the listed keys and to the shards${where} that are not marked as done`;
+    return problemReply(problem(limit, `${failed[0]?.detail}. This applies to ${parts}`), {}, members);
   }
   const detail = `not every shard${where} has confirmed; what is marked as done is done. Send the purge again`;
-  const members = { shards, failedHomes, keys: failedKeys.length === 0 ? undefined : failedKeys };
   const platformLimit = limits.find(Boolean);
   // If a part may be purged, the outcome stays unknown.
   if (platformLimit !== undefined && limits.every(Boolean))
@@ -221,11 +219,12 @@ async function purgeAll(
     operations.length === 0 ? undefined : client.batch(operations, { level: "strong", urgency: PURGE_URGENCY }),
     scopes.length === 0 ? [] : client.purge(scopes, isSoft, undefined, id),
   ]);
-  const failedKeys = keys.filter((_, at) => {
+  const failedKeys = keys.flatMap((key, at) => {
     const item = byKey?.items[at];
-    const problem = item === undefined ? undefined : resultOfItem(item).problem;
+    if (item === undefined) return [];
+    const { problem: status, detail } = resultOfItem(item);
     // A missing key needs no purge. If a caller was loading it, the purge has ended that caller's fill lease.
-    return problem !== undefined && problem !== "not-found";
+    return status === undefined || status === "not-found" ? [] : [{ key, status, detail }];
   });
   const reports = purged.map(reportOf);
   const known = new Set(reports.map(({ shard }) => shard));
