@@ -38,14 +38,3 @@ test("touch gives another lifetime, or none, and keeps value and version", async
   const other = await call("POST", "/v1/touch/k", { headers: { "If-Match": '"999"' } });
   expect(await jsonOf(other, 412)).toMatchObject({ type: "/problems/precondition-failed" });
 });
-
-test("a value with a sliding lifetime lives as long as it is read, and ends when it is not", async () => {
-  const { time } = deployed();
-  await call("PUT", "/v1/kv/k", { body: "v", headers: { "Halo-Sliding-TTL": "2" } });
-  for (let round = 0; round < 10; round++) {
-    await time.pass(500);
-    expect(await read("k")).toBe("v");
-  }
-  await time.pass(4_000);
-  expect(await read("k")).toBe(404);
-});

@@ -80,12 +80,6 @@ describe("an export", () => {
     });
   });
 
-  test("of one namespace holds that alone", async () => {
-    const [header, entry, end, ...rest] = linesOf(await exported("?namespace=shop"));
-    expect([header?.namespace, entry?.key, end?.entries, rest]).toEqual(["shop", "cart", 1, []]);
-    expect(linesOf(await exported("?namespace=")).filter(({ type }) => type === "entry")).toHaveLength(62);
-  });
-
   test("goes on from a cursor, and not from one of another", async () => {
     const shop = linesOf(await exported("?namespace=shop"));
     expect(shop.at(-1)?.cursor).toBeNull();

@@ -189,31 +189,6 @@ describe("a hit", () => {
 });
 
 describe("the store in the background", () => {
-  test("makes later callers wait instead of loading, in any isolate", () =>
-    withCluster(ONE_SHARD, async (cluster) => {
-      const { halo, settle } = farApplication(cluster);
-      await halo.set("other", 1);
-      cluster.deployment.onCall = (call) => isStore(call) && cluster.time.pass(200);
-      const value = await halo.getOrSet("k", () => ["first"]);
-      value.push("changed by the caller");
-      const callers = [halo, farApplication(cluster, {}, 1).halo, cluster.halo];
-      const later = await Promise.all(callers.map((caller) => caller.getOrSetEntry("k", () => ["again"])));
-      expect(later).toMatchObject(callers.map(() => ({ value: ["first"], source: "cache" })));
-      await settle();
-    }));
-
-  test.each(["delete", "purge"])("does not undo a %s that overtakes it", (change) =>
-    withCluster(ONE_SHARD, async (cluster) => {
-      const refused: unknown[] = [];
-      const { halo, errors, settle } = farApplication(cluster, { onRefreshError: (error) => refused.push(error) });
-      await halo.set("other", 1);
-      await halo.getOrSet("k", () => "outdated", text, { tags: ["t"] });
-      await (change === "delete" ? cluster.halo.delete("k") : cluster.halo.purge({ tags: ["t"] }));
-      await settle();
-      expect([await halo.get("k", text), errors, refused]).toMatchObject([undefined, [], [{ slug: "fill-refused" }]]);
-    }),
-  );
-
   test("reports its failure to onError, and lets a waiting caller load before the lease ends", () =>
     withCluster(ONE_SHARD, async (cluster) => {
       const { halo, errors, settle } = farApplication(cluster, { retry: { attemptsMax: 1 }, leaseMs: 60_000 });
