@@ -6,8 +6,8 @@ import { UnsupportedFormatError } from "../../common/format.ts";
 import { isQuotaError, QUOTA_REASON, quotaResetsInMs } from "../../common/plan-limits.ts";
 import type { ShardReplica } from "../shard/shard-replica.ts";
 import type { EdgeCall, Refusal } from "../wire/protocol.ts";
+import { UnregisteredError } from "../wire/voter-registration.ts";
 import { NoTopologyError } from "./topology-gate.ts";
-import { UnregisteredError } from "./voter-gate.ts";
 
 /** The calls that edges and other shards make. */
 export type RoutedReplica = Pick<ShardReplica, EdgeCall | "readTogether" | "transact">;

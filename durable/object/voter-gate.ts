@@ -1,7 +1,6 @@
 // Ties a voter's identity to its storage. An object runs a member of a Raft group only after it has registered a random
 // storage ID by the rules of wire/voter-registration.ts. It stores the outcome, and never asks again.
 
-import { ExpectedError } from "../../common/expected-error.ts";
 import { log } from "../../common/telemetry/log.ts";
 import { inTime } from "../../common/time/in-time.ts";
 import type { ReplicaTimers } from "../../common/time/port.ts";
@@ -15,6 +14,7 @@ import {
   type RegistrationAnswer,
   type RegistrationOutcome,
   registrationOutcome,
+  UnregisteredError,
   type VoterIdentity,
 } from "../wire/voter-registration.ts";
 import type { Retirement } from "./retirement.ts";
@@ -30,9 +30,6 @@ const ROUND_MS = 1_000;
 
 /** Stands for the Directory among the names of registrars. */
 const DIRECTORY = "directory";
-
-/** The object may not run its replica. The call has had no effect. */
-export class UnregisteredError extends ExpectedError {}
 
 interface GateParts {
   readonly env: HaloEnv;

@@ -3,8 +3,12 @@
 // Invariant: at most one storage ID of each voter is ever admitted, because any two sets of answers that admit a voter
 // share a registrar. "Voters without storage" in docs/understand/replication.md has the argument.
 
+import { ExpectedError } from "../../common/expected-error.ts";
 import { earliestEpochOf } from "../../routing/topology/candidate.ts";
 import type { ReplicaPlacement, ShardPlacement } from "../../routing/topology/topology.ts";
+
+/** The object may not run its replica. The call has had no effect. */
+export class UnregisteredError extends ExpectedError {}
 
 export interface VoterIdentity {
   /** The name of the voter's object. */
