@@ -119,7 +119,7 @@ export interface WriteRequest extends RequestHeader {
   readonly mutation: KeyMutation;
   /**
    * Milliseconds after which the replica stops waiting. It then replies `unavailable` if it has not proposed the write,
-   * and `unknown` if the write may still be committed.
+   * and `unknown` if the write may still be committed. With an idempotency key, a leader waits longer for that commit.
    */
   readonly deadlineMs: number;
 }

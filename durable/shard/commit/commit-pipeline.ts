@@ -192,7 +192,7 @@ export class CommitPipeline {
   }
 
   expire(nowMs: number): void {
-    this.#queue.expire(nowMs);
+    this.#queue.expire(nowMs, { leads: this.#deps.core.status.role === "leader" });
     this.#moving.expire(nowMs);
   }
 

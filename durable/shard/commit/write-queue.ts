@@ -3,6 +3,7 @@
 
 import { ENTRY_READ_BYTES_MAX } from "../../../common/keys/limits.ts";
 import type { Mutation, Outcome } from "../../store/command.ts";
+import { isKeyMutation } from "../../store/commands/table.ts";
 import { DEFAULT_QUEUE_LIMITS, type QueueLimits } from "../host/queue-limits.ts";
 import type { PendingWrite } from "../mechanisms/pending-write.ts";
 
@@ -22,6 +23,12 @@ export const SMALL_WRITE_BYTES_MAX = 64 * 1024;
  * values would block all other writes, even the one that ends an upload by naming its parts.
  */
 const LARGE_WRITES_SHARE = 2 / 3;
+
+/**
+ * How long after its deadline a leader still waits for the commit of a write with an idempotency key. The edge accepts a
+ * late result for about this long. After `unknown` it would repeat the write, which makes a slow shard slower.
+ */
+export const LATE_COMMIT_MS = 4_000;
 
 export class WriteQueue {
   readonly limits: QueueLimits;
@@ -142,7 +149,7 @@ export class WriteQueue {
     for (const write of refused) write.settle({ status: "not_applied", reason });
   }
 
-  expire(nowMs: number): void {
+  expire(nowMs: number, { leads = false } = {}): void {
     const expired = this.#waiting.filter((write) => write.deadlineMs <= nowMs);
     if (expired.length > 0) this.#waiting = this.#waiting.filter((write) => write.deadlineMs > nowMs);
     for (const write of expired) {
@@ -150,7 +157,10 @@ export class WriteQueue {
       write.settle({ status: "not_applied", reason: "the deadline passed before the write was proposed" });
     }
     for (const batch of this.#proposed.values()) {
-      const late = batch.writes.filter((write) => write.deadlineMs <= nowMs);
+      const late = batch.writes.filter(({ deadlineMs, mutation }) => {
+        const mayBeLate = leads && isKeyMutation(mutation) && mutation.idempotency !== undefined;
+        return deadlineMs + (mayBeLate ? LATE_COMMIT_MS : 0) <= nowMs;
+      });
       // Only the first result counts. So if a write was answered with `unknown`, the later outcome of its batch is
       // ignored.
       for (const write of late) write.settle({ status: "unknown", reason: "no majority answered before the deadline" });
