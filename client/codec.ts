@@ -101,6 +101,35 @@ export const text: Codec<string> = {
 // biome-ignore lint/suspicious/noExplicitAny: like the result of JSON.parse
 export type Json = any;
 
+/**
+ * The type of a value after JSON has stored it. A `Date` becomes a string, and methods are lost.
+ *
+ * @example
+ * ```ts
+ * import type { AsJson } from "halo-cache";
+ *
+ * const order: AsJson<{ placedAt: Date }> = await halo.getOrSet("order:7", () => ({ placedAt: new Date() }));
+ * ```
+ */
+export type AsJson<T> = unknown extends T
+  ? T
+  : T extends PlainJson | undefined
+    ? T
+    : T extends { toJSON(): infer Written }
+      ? AsJson<Written>
+      : T extends readonly unknown[]
+        ? { [Index in keyof T]: AsJson<Exclude<T[Index], undefined>> | (undefined extends T[Index] ? null : never) }
+        : {
+            [Name in keyof T as unknown extends T[Name]
+              ? Name
+              : T[Name] extends (...given: never) => unknown
+                ? never
+                : Name]: AsJson<T[Name]>;
+          };
+
+/** The values that JSON returns unchanged. */
+type PlainJson = string | number | boolean | null | readonly PlainJson[] | { readonly [name: string]: PlainJson };
+
 function notJson(value: unknown): TypeError {
   const advice = value instanceof Response ? "read its body first, or use halo-cache/http" : "give a codec";
   return new TypeError(`JSON cannot represent ${shown(value)}: ${advice}`);

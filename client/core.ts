@@ -27,7 +27,7 @@ import {
 } from "./fallback.ts";
 import { defined } from "./given.ts";
 import { type Headers, pathOf } from "./headers.ts";
-import type { HomeChoice } from "./home.ts";
+import { type HomeChoice, isNearest } from "./home.ts";
 import { parseBody } from "./json.ts";
 import { known, type Names } from "./known.ts";
 import {
@@ -55,6 +55,8 @@ export type { CallOptions, Consistency, ReadOptions, WriteOptions };
 
 export interface CoreOptions extends Defaults {
   readonly transport: Transport;
+  /** The default of `waitUntil`, if the binding supplies one. */
+  readonly bindingWaitUntil?: Defaults["waitUntil"];
   readonly namespace?: string | undefined;
   /** Absent: requests name no home, so they go to the main home, and purges to all homes. */
   readonly home?: HomeChoice | undefined;
@@ -121,6 +123,9 @@ const UPLOAD_BYTES_PER_MS = 100;
 /** A body of at least this size extends the short waits of caches and stores, by a second for each megabyte. */
 const LARGE_BODY_BYTES = 100_000;
 const TRANSFER_BYTES_PER_MS = 1_000;
+/** How long a shared load waits for the name of the nearest home. */
+const HOME_LOOKUP_MS = 250;
+const HOME: Call = { method: "GET", path: "/v1/home", kind: "read" };
 /** The edge answers this without any Durable Object. */
 const PING: Call = { method: "GET", path: "/v1/whoami", kind: "read" };
 
@@ -146,8 +151,7 @@ export class Core {
 
   /** Returns the name of the home. Asks the edge unless a reply has stated it. */
   async homeName(options: CallOptions): Promise<string> {
-    const call = { method: "GET", path: "/v1/home", kind: "read" } as const;
-    return this.options.home?.name ?? (await this.json<{ readonly home: string }>(call, options)).home;
+    return this.options.home?.name ?? (await this.json<{ readonly home: string }>(HOME, options)).home;
   }
 
   /** The circuits of this namespace in all homes. */
@@ -157,6 +161,17 @@ export class Core {
 
   get circuit(): Circuit {
     return this.circuits.of(this.#selector);
+  }
+
+  /**
+   * Returns the circuit of the home itself. Race: a failed home sends no reply that names it, so each location of a
+   * visitor still has a circuit of its own. If the edge is down too, locations share one only if there is one home.
+   */
+  async sharedCircuit(signal: AbortSignal | undefined): Promise<Circuit> {
+    const { circuits } = this;
+    if (isNearest(this.circuit.home) && !circuits.edge.isOpen)
+      await this.sendOnce(HOME, { signal }, nowMs() + HOME_LOOKUP_MS);
+    return isNearest(this.circuit.home) && circuits.hasSeveralHomes === false ? circuits.of() : this.circuit;
   }
 
   get #selector(): string | undefined {

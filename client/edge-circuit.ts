@@ -43,6 +43,10 @@ export class EdgeCircuit {
     return undefined;
   }
 
+  get isOpen(): boolean {
+    return this.#open !== undefined;
+  }
+
   answered(): void {
     this.#answers++;
     this.#open = undefined;

@@ -27,7 +27,7 @@ export interface LoadContext {
    */
   readonly setOptions: (options: StoreOptions) => void;
   /**
-   * Keeps the value out of the cache. The call still returns what the loader returns.
+   * Keeps the value out of the cache, and leaves a stale value there. The call still returns the loader's result.
    *
    * @example
    * ```ts
@@ -43,21 +43,24 @@ export interface LoadContext {
 /** How `getOrSet` stores a value. */
 export interface StoreOptions extends Lifetime, Pick<SetOptions, "tags" | "metadata"> {}
 
-/** Produces the value of a key that is missing or stale. */
+/** Produces the value of a key that is missing or stale. `undefined` means that there is none. */
 export type Loader<T> = (context: LoadContext) => T | Promise<T>;
 
 /** The options of {@link Halo.getOrSet}. Most of them can also be set on the client. */
 export interface GetOrSetOptions extends ReadOptions, StoreOptions, FallbackOptions {
   /** Milliseconds that the loader may take. After that, another caller may load. Default: 10,000; at most 60,000. */
   readonly leaseMs?: number | undefined;
-  /** Milliseconds to wait for another caller's loader. Default: 5,000; at most 30,000. */
+  /**
+   * Milliseconds to wait for another caller's loader, up to 120,000. Default: as long as its lease lasts, or 1,000 if a
+   * value within `staleIfErrorMs` can be returned instead.
+   */
   readonly waitMs?: number | undefined;
   /** What to do if the wait ends without a value: `load` without storing (default), or `throw` a `HaloTimeoutError`. */
   readonly onWaitTimeout?: "load" | "throw" | undefined;
   /**
-   * Keeps work running after the call has returned: storing a loaded value, a refresh, or a request that Halo answers
-   * late. In Workers: `(promise) => ctx.waitUntil(promise)`. Absent: the call waits for the store and the refresh. A
-   * call with `onUnavailable: "throw"` always waits for the store of a missing value.
+   * Keeps the call running if its visitor leaves, and lets it store and refresh after it has returned. In Workers:
+   * `(promise) => ctx.waitUntil(promise)`. Absent: the call waits for the store. It also waits for a refresh, unless the
+   * binding is `embedded`, which supplies its own. With `onUnavailable: "throw"`, a miss always waits for the store.
    */
   readonly waitUntil?: ((refresh: Promise<void>) => void) | undefined;
   /**
@@ -85,8 +88,8 @@ export interface Filled<T> {
   /** Version of the entry that was read or stored. Undefined: the value was not stored, or not yet. */
   readonly version: number | undefined;
   /**
-   * Why the loaded value was not stored, or why Halo did not confirm that in time. Undefined if the loader skipped it,
-   * or if another caller has the lease.
+   * Why the loaded value was not stored, or why Halo did not confirm that in time. Undefined if the loader skipped it
+   * or found nothing, or if another caller has the lease.
    */
   readonly storeError?: HaloError | undefined;
 }

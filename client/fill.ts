@@ -2,10 +2,11 @@
 // "Stampede protection").
 //
 //   GET Halo-Fill: lease ─▶ fresh ───────────────────────▶ return it
-//                        ─▶ stale, held ─────────────────▶ return it stale: another caller is loading
+//                        ─▶ stale, held or backoff ──────▶ return it stale: another caller is loading, or loads fail
 //                        ─▶ stale or early, granted ─────▶ return it and load in `waitUntil`; without one, load first
 //                        ─▶ miss, granted ───────────────▶ load and return it; PUT with the token in `waitUntil`, or else first
 //                        ─▶ miss, held (wait has ended) ─▶ load without storing, or throw
+//                        ─▶ miss, pass ──────────────────▶ load without storing: the last load has stored nothing
 //                        ─▶ no reply in time ────────────▶ load without storing; the isolate's callers share the load
 //
 // A value that cannot be decoded counts as a miss. A caller without the lease deletes this value first, so that one
@@ -15,6 +16,8 @@
 //
 // Invariant: a value is stored only if its loader began after the lease was granted. Only then does a purge during the
 // load revoke the lease. So if a lease arrives after the fallback has begun, the loader runs again in the background.
+//
+// Invariant: each returned value has passed through the codec, so a miss returns what a hit would.
 
 import { type Codec, encodeWith, tryDecode } from "./codec.ts";
 import { type Core, callOf } from "./core.ts";
@@ -24,17 +27,18 @@ import { type CacheResult, type Outage, report } from "./fallback.ts";
 import type { Filled, GetOrSetOptions, Loader, StoreOptions } from "./fill-options.ts";
 import { withDefaults, writeHeaders } from "./headers.ts";
 import { known, STORE } from "./known.ts";
-import { onAbort, withDeadline } from "./retry.ts";
-import { type Shared, SharedLoad } from "./shared-loads.ts";
+import { keptAlive, LeaseWait, RELEASE_MS, STALE_WAIT_MS, unlessAborted, within } from "./leases.ts";
+import { withDeadline } from "./retry.ts";
+import { SharedLoad } from "./shared-loads.ts";
 import type { Bytes } from "./transport.ts";
-
-/** Deadline of the request with which the client releases its own lease. */
-const RELEASE_MS = 1_000;
 
 /** Halo's reply to a request for the value or its lease. */
 interface Lookup<T> {
   readonly found: FoundEntry<T> | undefined;
   readonly token: string | undefined;
+  /** The value of Halo-Fill, and when that state ends. */
+  readonly state: string | undefined;
+  readonly untilMs: number;
   /** Whether the value is too old for staleWhileRevalidate. It is returned only if loading fails. */
   readonly isOnlyForErrors: boolean;
 }
@@ -42,13 +46,10 @@ interface Lookup<T> {
 /** The result of one run of the loader. */
 interface Loaded<T> {
   readonly value: T;
-  /** Undefined: the loader has called `skip`. */
-  readonly storeOptions: StoreOptions | undefined;
-}
-
-interface Encoded {
-  readonly body: Bytes;
+  /** The encoded value. Undefined: the loader has found nothing. */
+  readonly body: Bytes | undefined;
   readonly storeOptions: StoreOptions;
+  readonly isSkipped: boolean;
 }
 
 /** `answer`: the caller waits for the work. `refresh`: the call has already returned. */
@@ -62,7 +63,9 @@ export async function fill<T>(
   codec: Codec<T>,
   options: GetOrSetOptions,
 ): Promise<Filled<T>> {
-  return await new Fill(core, key, loader, codec, options).run();
+  const call = new Fill(core, key, loader, codec, options);
+  // Race: the visitor leaves while the lease is on its way, or while the loader runs.
+  return await keptAlive(options.waitUntil ?? core.options.waitUntil, () => call.run());
 }
 
 class Fill<T> {
@@ -72,7 +75,6 @@ class Fill<T> {
   readonly #codec: Codec<T>;
   readonly #options: GetOrSetOptions;
   readonly #leaseMs: number;
-  readonly #waitMs: number;
   /** The Idempotency-Key that identifies this caller as the holder of the lease. Undefined: none was sent. */
   #holder: string | undefined;
   readonly #sharedLoad: SharedLoad;
@@ -89,30 +91,39 @@ class Fill<T> {
     // Checks the options before the load. An error after the load would lose the value.
     writeHeaders(this.#options);
     this.#leaseMs = Math.ceil(this.#options.leaseMs ?? 0);
-    this.#waitMs = Math.ceil(this.#options.waitMs ?? 0);
-    this.#sharedLoad = new SharedLoad(core.circuit, key);
+    this.#sharedLoad = new SharedLoad(core, key);
   }
 
   async run(): Promise<Filled<T>> {
-    const { signal, waitUntil, onRefreshError } = this.#options;
+    const { signal, waitUntil, waitMs = 0 } = this.#options;
     const asked = await this.#lookUp();
-    const cached = this.#cached;
-    const token = asked.ok ? asked.value.token : undefined;
-    if (asked.ok && cached !== undefined) {
-      if (token === undefined) return fromCache(cached);
+    if (this.#cached === undefined) return await this.#answer(asked, signal);
+    const cached = fromCache(this.#cached);
+    if (asked.ok && asked.value.state !== "pass") {
+      if (asked.value.token === undefined) return cached;
       if (waitUntil !== undefined && !asked.value.isOnlyForErrors) {
-        await handOver(this.#refresh(token), waitUntil);
-        return fromCache(cached);
+        waitUntil(this.#refresh(asked.value));
+        return cached;
       }
     }
-    try {
-      if (!asked.ok) return await this.#fallBack(asked);
-      return token === undefined ? await this.#loadAfterWait() : await this.#loadAndStore(token, "answer");
-    } catch (error) {
-      if (signal?.aborted || cached === undefined) throw error;
-      onRefreshError?.(error);
-      return fromCache(cached);
-    }
+    // With `waitUntil`, the load may outlast the call, whose signal often ends with the reply.
+    const loadSignal = waitUntil === undefined ? signal : undefined;
+    const answered = this.#answer(asked, loadSignal).catch((error) => {
+      if (loadSignal?.aborted) throw error;
+      this.#reportRefresh(error);
+      return cached;
+    });
+    if (waitUntil === undefined) return await answered;
+    waitUntil(answered.then(() => undefined));
+    return (await within(answered, Math.max(waitMs, STALE_WAIT_MS), signal)) ?? cached;
+  }
+
+  /** Runs the loader for this caller, or shares the load of another during an outage. */
+  async #answer(asked: CacheResult<Lookup<T>>, signal: AbortSignal | undefined): Promise<Filled<T>> {
+    if (!asked.ok) return await this.#fallBack(asked, signal);
+    if (asked.value.token !== undefined) return await this.#loadAndStore(asked.value, "answer", signal);
+    if (asked.value.state !== "pass") this.#endWait();
+    return unstored((await this.#load(signal)).value, undefined);
   }
 
   /**
@@ -120,13 +131,13 @@ class Fill<T> {
    * could not be told from an outage.
    */
   async #lookUp(): Promise<CacheResult<Lookup<T>>> {
-    const briefMs = Math.min(this.#waitMs, Math.floor((this.#options.fallbackAfterMs ?? 0) / 3));
-    let asked = await this.#ask(briefMs);
+    const wait = new LeaseWait(Math.floor((this.#options.fallbackAfterMs ?? 0) / 3), this.#options.waitMs);
+    let asked = await this.#ask(wait.nextMs);
     if (asked.ok && asked.value.token === undefined && asked.value.found?.error !== undefined)
-      asked = await this.#ask(briefMs, asked.value.found.version);
-    if (!asked.ok || asked.value.token !== undefined || briefMs === this.#waitMs) return asked;
-    const isHeld = asked.value.found === undefined || asked.value.isOnlyForErrors;
-    return isHeld ? await this.#ask(this.#waitMs - briefMs) : asked;
+      asked = await this.#ask(wait.nextMs, asked.value.found.version);
+    while (asked.ok && mustWait(asked.value) && wait.continues(asked.value.untilMs, this.#cached !== undefined))
+      asked = await this.#ask(wait.nextMs);
+    return asked;
   }
 
   /** `undecodable`: the version of a value to delete first. */
@@ -138,10 +149,7 @@ class Fill<T> {
       "Halo-Fill-Early": options.earlyRefresh,
     };
     const call = callOf("GET", "/v1/kv/", key, { kind: "read", waitMs, mayMiss: true });
-    // The request follows the caller's signal only while the caller waits. That signal often ends with the reply.
-    const controller = options.signal && new AbortController();
-    const unlisten = onAbort(options.signal, (reason) => controller?.abort(reason));
-    const sent = { ...options, signal: controller?.signal };
+    const sent = { ...options, signal: undefined };
     const lookUp = async (core: Core): Promise<Lookup<T>> => {
       // Race: if another client has just replaced the value, the condition fails, and the GET returns the new value.
       if (undecodable !== undefined)
@@ -150,53 +158,58 @@ class Fill<T> {
         );
       this.#holder ??= core.circuit.adoptLease(key) ?? core.newKey();
       const reply = await core.send({ ...call, headers: { ...headers, "Idempotency-Key": this.#holder } }, sent);
-      const { "halo-fill-token": token, "halo-stale": stale } = reply.headers;
-      return { found: entryOf(key, this.#codec, reply), token, isOnlyForErrors: stale === "accepted" };
+      const { "halo-fill": state, "halo-fill-token": token, "halo-fill-until": until } = reply.headers;
+      const isOnlyForErrors = reply.headers["halo-stale"] === "accepted";
+      return { found: entryOf(key, this.#codec, reply), token, state, untilMs: Number(until), isOnlyForErrors };
     };
-    const asked = await this.#core.asCache({ ifOpen: "skip", waitMs }, lookUp, options).finally(unlisten);
+    let running: Promise<Lookup<T>> | undefined;
+    const start = (core: Core) => {
+      running = lookUp(core);
+      return running;
+    };
+    const asked = await unlessAborted(
+      options.signal,
+      () => this.#core.asCache({ ifOpen: "skip", waitMs }, start, options),
+      async () => await this.#release((await running)?.token),
+      options.waitUntil,
+    );
     if (asked.ok) this.#cached = asked.value.found?.error === undefined ? asked.value.found : undefined;
     return asked;
   }
 
   /** Loads without Halo. */
-  async #fallBack({ error, late }: Outage<Lookup<T>>): Promise<Filled<T>> {
-    const { signal, waitUntil } = this.#options;
+  async #fallBack({ error, late }: Outage<Lookup<T>>, signal: AbortSignal | undefined): Promise<Filled<T>> {
+    const { waitUntil, waitMs } = this.#options;
     // Without `waitUntil`, the end of the request may cancel the wait for a late lease.
     if (late === undefined || waitUntil === undefined) this.#core.circuit.abandonLease(this.#key, this.#holder);
     const load = () => this.#load(signal);
-    const loading = this.#sharedLoad.run(this.#waitMs, signal, load, (loaded) => this.#share(loaded));
+    const { contentType } = this.#codec;
+    const share = ({ body, isSkipped }: Loaded<T>) => (isSkipped ? undefined : body && { bytes: body, contentType });
+    const loading = this.#sharedLoad.run(waitMs, signal, load, share);
     const stored = late?.then(async (lookup) => {
       if (lookup?.token === undefined) return;
-      // A loader that has just failed or skipped its value does not run again.
-      const isLoaded = await loading.then(
-        (got) => !(got !== undefined && "own" in got && got.own.storeOptions === undefined),
-        () => false,
+      // A loader that has just failed, or has nothing to write, does not run again.
+      const result = await loading.then(
+        (got) => (got !== undefined && "own" in got && !needsWrite(got.own, lookup) ? "unstored" : undefined),
+        () => "failed" as const,
       );
-      await (isLoaded ? this.#refresh(lookup.token) : this.#release(lookup.token));
+      await (result === undefined ? this.#refresh(lookup) : this.#release(lookup.token, result));
     });
     if (stored !== undefined) waitUntil?.(stored);
     const got = await loading;
-    if (got === undefined) return { ...(await this.#loadAfterWait()), storeError: error };
+    if (got === undefined) {
+      this.#endWait();
+      return unstored((await load()).value, error);
+    }
     if ("own" in got) return unstored(got.own.value, error);
     // The other caller may have used another codec.
     const decoded = tryDecode(this.#codec, got.bytes.slice(), got.contentType, this.#key);
     return unstored(decoded.error === undefined ? decoded.value : (await load()).value, error);
   }
 
-  /** Returns the value as the cache would have stored it, or undefined if it would not have. */
-  #share({ value, storeOptions }: Loaded<T>): Shared | undefined {
-    try {
-      return storeOptions && { bytes: encodeWith(this.#codec, value), contentType: this.#codec.contentType };
-    } catch {
-      return undefined;
-    }
-  }
-
-  /** Handles the end of the wait for another caller's loader. */
-  async #loadAfterWait(): Promise<Filled<T>> {
-    const { onWaitTimeout, signal } = this.#options;
-    if (onWaitTimeout === "throw") throw timeout("fill-wait", "another caller's loader took longer than waitMs");
-    return unstored((await this.#load(signal)).value, undefined);
+  /** Throws if the caller must not load after it has waited in vain for another caller's loader. */
+  #endWait(): void {
+    if (this.#options.onWaitTimeout === "throw") throw timeout("fill-wait", "another caller's loader took too long");
   }
 
   /**
@@ -220,75 +233,81 @@ class Fill<T> {
       () => timeout("loader", `the loader took longer than leaseMs, ${this.#leaseMs}`),
       async (signal) => await loader({ key: this.#key, signal, setOptions, skip }),
     );
-    return { value, storeOptions: isSkipped ? undefined : storeOptions };
+    if (value === undefined) return { value, body: undefined, storeOptions, isSkipped };
+    const body = encodeWith(this.#codec, value);
+    // Decodes a copy, because the caller may change the value before it is stored.
+    const decoded = tryDecode(this.#codec, body.slice(), this.#codec.contentType, this.#key);
+    if (decoded.error !== undefined) throw decoded.error;
+    return { value: decoded.value, body, storeOptions, isSkipped };
   }
 
   /** Loads and stores the value after the call has returned. It ignores the caller's signal, and never rejects. */
-  #refresh(token: string): Promise<void> {
-    return this.#reported(this.#loadAndStore(token, "refresh"));
+  #refresh(lease: Lookup<T>): Promise<void> {
+    return this.#reported(this.#loadAndStore(lease, "refresh"));
   }
 
   /** Passes the failure of work that continues after the call to `onRefreshError`. */
-  async #reported(work: Promise<Filled<T>>): Promise<void> {
-    const onError = this.#options.onRefreshError;
-    const error = await work.then(
-      ({ storeError }) => storeError,
-      (thrown) => thrown,
+  #reported(work: Promise<Filled<T>>): Promise<void> {
+    return work.then(
+      ({ storeError }) => storeError && this.#reportRefresh(storeError),
+      (error) => this.#reportRefresh(error),
     );
-    if (error !== undefined && onError !== undefined) report({ onError }, error);
+  }
+
+  #reportRefresh(error: HaloError): void {
+    const onError = this.#options.onRefreshError;
+    if (onError !== undefined) report({ onError }, error);
   }
 
   /** Loads and stores the value. If Halo does not store it, the value is still returned. */
-  async #loadAndStore(token: string, purpose: Purpose): Promise<Filled<T>> {
+  async #loadAndStore(lease: Lookup<T>, purpose: Purpose, signal?: AbortSignal): Promise<Filled<T>> {
     const { waitUntil, onUnavailable } = this.#options;
-    const signal = purpose === "answer" ? this.#options.signal : undefined;
-    const { value, storeOptions } = await this.#load(signal).catch(async (error) => {
-      await this.#release(token, !signal?.aborted);
+    const { token } = lease;
+    const loaded = await this.#load(signal).catch(async (error) => {
+      await this.#release(token, signal?.aborted ? undefined : "failed", !signal?.aborted);
       throw error;
     });
-    // Encodes before the call returns, because the caller may then change the value.
-    const encode = async () => storeOptions && { body: encodeWith(this.#codec, value), storeOptions };
-    const encoded = await settled(encode());
-    // With "throw", only the result can report a failed store.
-    const mustWait = purpose === "refresh" || onUnavailable === "throw";
-    if (waitUntil === undefined || mustWait || encoded === undefined || encoded instanceof HaloError)
-      return await this.#store(token, value, encoded, purpose);
-    await handOver(this.#reported(this.#store(token, value, encoded, "refresh")), waitUntil);
-    return { value, source: "loaded", version: undefined };
+    if (!needsWrite(loaded, lease)) {
+      await this.#release(token, "unstored");
+      return unstored(loaded.value, undefined);
+    }
+    // With "throw", only the result can report a failed store. And a read may miss a write in the background, so the
+    // application must ask for that with a `waitUntil` of its own.
+    const isAwaited = onUnavailable === "throw" || waitUntil === this.#core.options.bindingWaitUntil;
+    if (waitUntil === undefined || isAwaited || purpose === "refresh" || loaded.body === undefined)
+      return await this.#store(token, loaded, purpose);
+    waitUntil(this.#reported(this.#store(token, loaded, "refresh")));
+    return { value: loaded.value, source: "loaded", version: undefined };
   }
 
-  /** Stores the value, or else releases the lease. `encoded` is undefined if the loader has called `skip`. */
-  async #store(
-    token: string,
-    value: T,
-    encoded: Encoded | HaloError | undefined,
-    purpose: Purpose,
-  ): Promise<Filled<T>> {
-    const stored =
-      encoded instanceof HaloError ? encoded : encoded && (await settled(this.#put(token, encoded, purpose)));
-    if (stored === undefined || stored instanceof HaloError) {
-      // After `HaloFillRefusedError`, there is no lease to release.
-      if (stored instanceof HaloFillRefusedError) return unstored(value, stored);
-      // The codec would refuse such a value in every call, so the key would never be cached. `undefined` only means
-      // that the loader has found nothing.
-      const isMistake = stored?.slug === "unencodable" && value !== undefined && purpose === "answer";
-      if (stored !== undefined && !isMistake && this.#options.onUnavailable !== "throw") report(this.#options, stored);
-      await this.#release(token);
-      if (isMistake) throw stored;
+  /** Writes the result of the load, or else releases the lease. */
+  async #store(token: string | undefined, loaded: Loaded<T>, purpose: Purpose): Promise<Filled<T>> {
+    const { value, body } = loaded;
+    const stored = await settled(this.#write(token, loaded, purpose));
+    // After `HaloFillRefusedError`, there is no lease to release.
+    if (stored instanceof HaloFillRefusedError) return unstored(value, stored);
+    if (stored instanceof HaloError) {
+      if (this.#options.onUnavailable !== "throw") report(this.#options, stored);
+      await this.#release(token, "unstored");
       return unstored(value, stored);
     }
-    if (stored.ok) return { value, source: "loaded", version: numberOf(stored.value.headers.etag) };
+    if (stored.ok) return { value, source: body ? "loaded" : "unstored", version: numberOf(stored.value.headers.etag) };
     if (stored.late === undefined || this.#options.waitUntil === undefined)
       this.#core.circuit.abandonLease(this.#key, this.#holder);
     // Race: a release could overtake a write that is still running, and Halo would then refuse the value.
-    if (stored.late === undefined) await this.#release(token, false);
+    const released = Promise.resolve(stored.late).then(async (reply) => {
+      if (reply === undefined) await this.#release(token, "unstored");
+    });
+    this.#options.waitUntil?.(released);
     return unstored(value, stored.error);
   }
 
-  async #put(token: string, { body, storeOptions }: Encoded, purpose: Purpose) {
-    const [codec, options] = [this.#codec, this.#options];
-    const headers = { ...writeHeaders(storeOptions), "Content-Type": codec.contentType, "Halo-Fill-Token": token };
-    const call = callOf("PUT", "/v1/kv/", this.#key, { headers, body });
+  /** Stores the value, or deletes the old one if the loader has found nothing. */
+  async #write(token: string | undefined, { body, storeOptions }: Loaded<T>, purpose: Purpose) {
+    const options = this.#options;
+    const ofValue = body && { ...writeHeaders(storeOptions), "Content-Type": this.#codec.contentType };
+    const headers = { ...ofValue, "Halo-Fill-Token": token };
+    const call = callOf(body ? "PUT" : "DELETE", "/v1/kv/", this.#key, { headers, body });
     const isAwaited = purpose === "answer";
     return await this.#core.asCache(
       { ifOpen: isAwaited ? "send" : "wait", retriesLate: true },
@@ -297,11 +316,12 @@ class Fill<T> {
     );
   }
 
-  /** Releases the lease, so that the next caller can load at once. If that fails, the lease ends by itself. */
-  async #release(token: string, mayWait = true): Promise<void> {
+  /** Releases the lease, if there is one, so that no caller waits for it. If that fails, the lease ends by itself. */
+  async #release(token: string | undefined, result?: "failed" | "unstored", mayWait = true): Promise<void> {
+    if (token === undefined) return;
     const { waitUntil } = this.#options;
     const call = callOf("DELETE", "/v1/fills/", this.#key, {
-      headers: { "Halo-Fill-Token": token },
+      headers: { "Halo-Fill-Token": token, "Halo-Fill-Result": result },
       kind: "repeatable",
     });
     const released = settled(this.#core.send(call, { deadlineMs: RELEASE_MS }));
@@ -322,15 +342,11 @@ function unstored<T>(value: T, storeError: HaloError | undefined): Filled<T> {
   return { value, source: "unstored", version: undefined, storeError };
 }
 
-/**
- * Passes work that holds a fill lease to `waitUntil`. If that throws, as an unbound `ctx.waitUntil` does, the work ends
- * first. Otherwise the failed request would cancel it, and other callers would wait for its lease.
- */
-async function handOver(work: Promise<void>, waitUntil: (work: Promise<void>) => void): Promise<void> {
-  try {
-    waitUntil(work);
-  } catch (error) {
-    await work;
-    throw error;
-  }
+function mustWait<T>({ state, found, isOnlyForErrors }: Lookup<T>): boolean {
+  return state === "held" && (found === undefined || isOnlyForErrors);
+}
+
+/** Whether there is a value to store, or an old one to delete. */
+function needsWrite<T>({ body, isSkipped }: Loaded<T>, { found }: Lookup<T>): boolean {
+  return !isSkipped && (body ?? found) !== undefined;
 }

@@ -5,7 +5,15 @@
 // This file is long because it is the reference of the whole interface: most of it is docstrings. A method of more than
 // a few lines calls a function in values.ts, many.ts, fill.ts, transaction.ts or lock.ts.
 
-import { bytes, type Codec, type CodecAndOptions, codecAndOptions, encodeWith, type Json } from "./codec.ts";
+import {
+  type AsJson,
+  bytes,
+  type Codec,
+  type CodecAndOptions,
+  codecAndOptions,
+  encodeWith,
+  type Json,
+} from "./codec.ts";
 import { type CallOptions, Core, callOf, type ReadOptions, type WriteOptions } from "./core.ts";
 import { OPEN_MS } from "./edge-circuit.ts";
 import { decoded, type Entry, type EntryInfo, type FoundEntry, infoOf } from "./entry.ts";
@@ -376,7 +384,11 @@ export class Halo {
    *
    * One caller gets a fill lease and loads, while other callers of the key wait for its result. If the key is written,
    * deleted or purged during the load, the result is returned but not stored. The loader can call `setOptions` to
-   * change how its result is stored, or `skip` to keep it out of the cache.
+   * change how its result is stored, or `skip` to keep it out of the cache. A result of `undefined` is not stored, and
+   * removes a stale value.
+   *
+   * A miss returns what a hit would: the result after the codec has encoded and decoded it. With JSON, a `Date` is
+   * therefore a string. The type assumes JSON unless the call has a codec.
    *
    * If Halo is unavailable, the call runs the loader after `fallbackAfterMs`, and passes Halo's error to `onError`.
    *
@@ -400,8 +412,20 @@ export class Halo {
    * );
    * ```
    */
+  getOrSet<T>(key: string, loader: Loader<T>, options?: GetOrSetOptions): Promise<AsJson<T>>;
+  /**
+   * Like the call without a codec, but stores the value with `codec`, which also checks each loaded value.
+   *
+   * @throws {HaloDecodeError} If the codec cannot decode the loader's result, which is then not stored.
+   * @throws The errors of the call without a codec.
+   * @example
+   * ```ts
+   * const page = await halo.getOrSet("page:home", () => "<h1>Hello</h1>", text, { ttlMs: 60_000 });
+   * ```
+   */
+  getOrSet<T>(key: string, loader: Loader<T>, codec: Codec<T> | undefined, options?: GetOrSetOptions): Promise<T>;
   async getOrSet<T>(key: string, loader: Loader<T>, ...rest: CodecAndOptions<T, GetOrSetOptions>): Promise<T> {
-    return (await this.getOrSetEntry(key, loader, ...rest)).value;
+    return (await this.getOrSetEntry(key, loader, ...(rest as [Codec<T>]))).value;
   }
 
   /**
@@ -416,10 +440,27 @@ export class Halo {
    * @throws {HaloError} If Halo is unavailable and `onUnavailable` is `"throw"`.
    * @example
    * ```ts
-   * const { value, source } = await halo.getOrSetEntry("page:home", () => "<h1>Hello</h1>", text);
+   * const { value, source } = await halo.getOrSetEntry("user:7", () => ({ name: "Ada" }));
    * console.log(source); // loaded
    * ```
    */
+  getOrSetEntry<T>(key: string, loader: Loader<T>, options?: GetOrSetOptions): Promise<Filled<AsJson<T>>>;
+  /**
+   * Like the call without a codec, but stores the value with `codec`, which also checks each loaded value.
+   *
+   * @throws {HaloDecodeError} If the codec cannot decode the loader's result, which is then not stored.
+   * @throws The errors of the call without a codec.
+   * @example
+   * ```ts
+   * const { value, source } = await halo.getOrSetEntry("page:home", () => "<h1>Hello</h1>", text);
+   * ```
+   */
+  getOrSetEntry<T>(
+    key: string,
+    loader: Loader<T>,
+    codec: Codec<T> | undefined,
+    options?: GetOrSetOptions,
+  ): Promise<Filled<T>>;
   async getOrSetEntry<T>(
     key: string,
     loader: Loader<T>,

@@ -2,7 +2,7 @@
 
 export { addressKey } from "./address.ts";
 export type { CallOptions, Consistency, ReadOptions, WriteOptions } from "./call-options.ts";
-export { bytes, type Codec, type CodecAndOptions, type Json, json, text } from "./codec.ts";
+export { type AsJson, bytes, type Codec, type CodecAndOptions, type Json, json, text } from "./codec.ts";
 export type { Defaults } from "./defaults.ts";
 export type { Entry, EntryInfo, FoundEntry, UndecodedEntry } from "./entry.ts";
 export {

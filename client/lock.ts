@@ -5,6 +5,7 @@ import { type Call, type CallOptions, type Core, callOf } from "./core.ts";
 import { HaloError, HaloLockHeldError, HaloLockLostError, HaloUnknownOutcomeError, settled } from "./errors.ts";
 import { jsonBody, parseBody } from "./json.ts";
 import { CALL, known } from "./known.ts";
+import { keepAlive, keptAlive } from "./leases.ts";
 import { nowMs, onAbort, sleep, withDeadline } from "./retry.ts";
 
 /** The options for acquiring a lock. */
@@ -49,6 +50,8 @@ const CLOCK_DRIFT = 0.01;
 const POLL_MS_MAX = 1_000;
 /** The deadline of each request that frees a lock whose caller has stopped waiting. */
 const ABANDON_MS = 10_000;
+/** The longest time for which a lease keeps its request alive without a renewal. Workers allow 30 seconds. */
+const KEEP_ALIVE_MS_MAX = 25_000;
 
 /** A named lock with a lease and a fencing token, from {@link Halo.lock}. Locks are never evicted. */
 export class HaloLock {
@@ -66,8 +69,8 @@ export class HaloLock {
    * Acquires the lock, and returns its lease. The lease ends after `ttlMs` unless you renew it. Waiting callers poll,
    * so they do not get the lock in the order of their arrival.
    *
-   * If the call is aborted or times out, the client releases the lock in the background, in its `waitUntil` if it has
-   * one.
+   * If the call is aborted or times out, the client releases the lock in the background. The client's `waitUntil`
+   * keeps the request alive while it holds the lock, so that your code can release it after the visitor has left.
    *
    * @throws {HaloLockHeldError} If another caller still holds the lock after `waitMs`.
    * @throws {HaloLockLostError} If the reply took longer than the lease, and the lock has been lost.
@@ -87,23 +90,27 @@ export class HaloLock {
     const ttlMs = Math.ceil(givenMs);
     const endMs = nowMs() + waitMs;
     for (;;) {
-      const asked = readClocks();
-      const found = await settled(this.#request(ttlMs, limits));
-      if (!(found instanceof HaloError)) {
-        const lease = createLease(this.#core, this.name, found.token, ttlMs, asked);
-        // The reply took longer than the lease, so the lock may be lost. In that case, the renewal throws.
-        if (lease.leftMs <= 0)
-          await lease.renew(limits).catch((error) => {
-            if (!(error instanceof HaloLockLostError)) this.#abandon(Promise.resolve(found));
-            throw error;
-          });
-        return lease;
-      }
+      // Race: the visitor leaves while the lock is on its way. The pauses are not kept alive, so it stops asking there.
+      const found = await settled(keptAlive(this.#core.options.waitUntil, () => this.#tryAcquire(ttlMs, limits)));
+      if (!(found instanceof HaloError)) return found;
       const leftMs = endMs - nowMs();
       if (!(found instanceof HaloLockHeldError) || leftMs <= 0) throw found;
       const pauseMs = Math.min(found.retryAfterMs ?? POLL_MS_MAX, POLL_MS_MAX) * (0.5 + Math.random() / 2);
       await sleep(Math.min(pauseMs, leftMs), options.signal);
     }
+  }
+
+  async #tryAcquire(ttlMs: number, limits: CallOptions): Promise<LockLease> {
+    const asked = readClocks();
+    const found = await this.#request(ttlMs, limits);
+    const lease = createLease(this.#core, this.name, found.token, ttlMs, asked);
+    // The reply took longer than the lease, so the lock may be lost. In that case, the renewal throws.
+    if (lease.leftMs <= 0)
+      await lease.renew(limits).catch((error) => {
+        if (!(error instanceof HaloLockLostError)) this.#abandon(Promise.resolve(found));
+        throw error;
+      });
+    return lease;
   }
 
   /**
@@ -174,6 +181,7 @@ export class HaloLock {
    */
   async run<T>(work: (held: Held) => T | Promise<T>, options: LockOptions = {}): Promise<T> {
     const lease = await this.acquire(options);
+    const finish = keepAlive(this.#core.options.waitUntil);
     const controller = new AbortController();
     const end = onAbort(options.signal, (reason) => controller.abort(reason));
     const stop = new AbortController();
@@ -190,6 +198,7 @@ export class HaloLock {
       await renewing;
       // If the release fails, the lease ends by itself.
       await lease.release().catch(() => undefined);
+      finish();
     }
   }
 }
@@ -256,6 +265,7 @@ function createLease(
     const [wallMs, steadyMs] = readClocks();
     return ttlMs * (1 - CLOCK_DRIFT) - Math.max(wallMs - last[0], steadyMs - last[1]);
   };
+  let letGo = keepAliveFor(core, leaseLeftMs());
   return {
     token,
     ttlMs,
@@ -279,6 +289,8 @@ function createLease(
       last = renewed;
       // Race: the lock may have been released or found lost during the renewal.
       if (this.leftMs <= 0) throw lost();
+      letGo();
+      letGo = keepAliveFor(core, this.leftMs);
     },
 
     async release(options = {}) {
@@ -286,13 +298,20 @@ function createLease(
       isHeld = false;
       const call = releaseCall(name, token);
       // The shard's lease ends later than this one, so the request is worth sending even if the caller does not wait.
-      const found = await settled(
-        withDeadline(Math.max(0, leaseLeftMs()), undefined, lost, () => core.send(call, options)),
-      );
+      const sent = keptAlive(core.options.waitUntil, () => core.send(call, options));
+      letGo();
+      const found = await settled(withDeadline(Math.max(0, leaseLeftMs()), undefined, lost, () => sent));
       if (found instanceof HaloError && !(found instanceof HaloLockLostError)) throw found;
       return !(found instanceof HaloError);
     },
   };
+}
+
+/** Keeps the request alive for `ms`, or until the returned function is called. */
+function keepAliveFor({ options }: Core, ms: number): () => void {
+  const stop = new AbortController();
+  options.waitUntil?.(sleep(Math.max(0, Math.min(ms, KEEP_ALIVE_MS_MAX)), stop.signal).catch(() => undefined));
+  return () => stop.abort();
 }
 
 /** Renews the lease until `stop` aborts. Aborts `controller` when the lock is lost or the lease ends. */

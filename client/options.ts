@@ -8,7 +8,14 @@ import { FALLBACK_AFTER_MS } from "./fallback.ts";
 import { defined } from "./given.ts";
 import { DEFAULTS as DEFAULT_NAMES, known, knownFallback } from "./known.ts";
 import { RETRY_DEFAULTS, type RetryOptions, retryBudgets } from "./retry.ts";
-import { bindingTransport, type Fetch, type HaloBinding, httpTransport, type Transport } from "./transport.ts";
+import {
+  bindingTransport,
+  type Fetch,
+  type HaloBinding,
+  httpTransport,
+  type Transport,
+  WAIT_UNTIL,
+} from "./transport.ts";
 
 /** The options of a client that do not depend on how it reaches Halo. */
 export interface ClientOptions extends Defaults {
@@ -69,7 +76,6 @@ const DEFAULTS = {
   fallbackAfterMs: FALLBACK_AFTER_MS,
   attemptMs: 6_000,
   leaseMs: 10_000,
-  waitMs: 5_000,
   idempotency: true,
 };
 /** The default deadline of sessions, locks, rate limits and the KV interface. It outlasts a failover or a cold start. */
@@ -91,8 +97,11 @@ const NAMES = {
 export function createCore(given: HaloOptions): Core {
   // The core does not get the token, because `console.log(halo)` prints the core.
   const { transport, binding, url, token, fetch, retry, ...options } = known<AnyOptions>(given ?? {}, NAMES);
+  const bindingWaitUntil = Object(binding)[WAIT_UNTIL];
   return new Core({
     ...DEFAULTS,
+    waitUntil: bindingWaitUntil,
+    bindingWaitUntil,
     ...defined(knownFallback(options)),
     storeDeadlineMs: options.deadlineMs === undefined ? STORE_DEADLINE_MS : undefined,
     transport: binding ? bindingTransport(checkedBinding(binding)) : (transport ?? httpOf(url, token, fetch)),

@@ -1,5 +1,5 @@
 // Lets the callers of one isolate share a load while Halo cannot grant fill leases. It behaves like a lease: one caller
-// loads, and if it fails, the next one does.
+// loads, and if it fails, the next one does. If that fails too, or a load has nothing to share, all load together.
 //
 // Invariant: only bytes pass from one caller to another. Workers cannot use the streams of another request, and callers
 // must not get the same mutable object.
@@ -12,7 +12,8 @@
 import { LruCache } from "../common/lru-cache.ts";
 import type { Circuit } from "./circuit.ts";
 import { pathOf } from "./headers.ts";
-import { nowMs, onAbort } from "./retry.ts";
+import { AWAITED_LOADS_MAX, within } from "./leases.ts";
+import { nowMs } from "./retry.ts";
 import type { Bytes } from "./transport.ts";
 
 const HEARTBEAT_MS = 200;
@@ -32,8 +33,8 @@ interface Load {
   heartbeatMs: number;
   /** The position of the load's end in the order of `events`. Absent: it is running. */
   endEvent?: number;
-  /** Absent: the load has failed, or its value is not for other callers. */
-  result?: Shared | undefined;
+  /** Absent: the load is running or has failed. `unshared`: it has no value for other callers. */
+  result?: Shared | "unshared";
 }
 
 const loads = /* @__PURE__ */ new LruCache<string, Load>(LOADS_BYTES_MAX);
@@ -57,13 +58,20 @@ export function revokeLoads(circuits: Iterable<Circuit>, path: string): void {
   }
 }
 
+interface Home {
+  /** Returns the circuit that all callers of the home have in common. */
+  sharedCircuit(signal: AbortSignal | undefined): Promise<Circuit>;
+}
+
 /** One caller's part in the loads of a key. Create it when the call begins. */
 export class SharedLoad {
-  readonly #name: string;
+  readonly #home: Home;
+  readonly #encodedKey: string;
   readonly #startEvent = ++events;
 
-  constructor(circuit: Circuit, key: string) {
-    this.#name = nameOf(circuit, pathOf("", key));
+  constructor(home: Home, key: string) {
+    this.#home = home;
+    this.#encodedKey = pathOf("", key);
   }
 
   /**
@@ -71,55 +79,46 @@ export class SharedLoad {
    * of its value. Undefined: another caller was still loading after `waitMs`.
    */
   async run<T>(
-    waitMs: number,
+    waitMs: number | undefined,
     signal: AbortSignal | undefined,
     load: () => Promise<T>,
     share: (value: T) => Shared | undefined,
   ): Promise<{ readonly own: T } | Shared | undefined> {
-    const endMs = nowMs() + waitMs;
-    for (;;) {
-      const other = loads.get(this.#name);
+    const name = nameOf(await this.#home.sharedCircuit(signal), this.#encodedKey);
+    const endMs = nowMs() + (waitMs ?? Number.POSITIVE_INFINITY);
+    const awaited = new Set<Load>();
+    for (let other = loads.get(name); ; ) {
       // Race: concurrent callers give up on Halo at different times, and a short load may have ended in between.
-      if (other?.result !== undefined && (other.endEvent ?? 0) > this.#startEvent) return other.result;
+      if (other?.result !== undefined && (other.endEvent ?? 0) > this.#startEvent)
+        return other.result === "unshared" ? { own: await load() } : other.result;
       if (other === undefined || other.endEvent !== undefined || nowMs() - other.heartbeatMs >= ABANDONED_MS)
-        return { own: await this.#lead(load, share) };
+        return { own: await this.#lead(name, load, share) };
+      if (awaited.add(other).size > AWAITED_LOADS_MAX) return { own: await load() };
       if (nowMs() >= endMs) return undefined;
-      await untilEnd(other, Math.min(HEARTBEAT_MS, endMs - nowMs()), signal);
+      // Waits with a timer of this request. Workers fail a request that waits only for the promise of another.
+      await within(other.ended, Math.min(HEARTBEAT_MS, endMs - nowMs()), signal);
       // The table does not keep a result that is too large for it.
-      if (other.result !== undefined) return other.result;
+      if (other.result === undefined) other = loads.get(name);
     }
   }
 
-  async #lead<T>(load: () => Promise<T>, share: (value: T) => Shared | undefined): Promise<T> {
-    const name = this.#name;
+  async #lead<T>(name: string, load: () => Promise<T>, share: (value: T) => Shared | undefined): Promise<T> {
     let end = () => {};
     const own: Load = { ended: new Promise((resolve) => (end = resolve)), heartbeatMs: nowMs() };
-    const size = 2 * name.length + LOAD_OVERHEAD_BYTES;
+    let size = 2 * name.length + LOAD_OVERHEAD_BYTES;
     loads.set(name, own, size);
     const heartbeat = setInterval(() => (own.heartbeatMs = nowMs()), HEARTBEAT_MS);
     try {
       const value = await load();
-      own.result = share(value);
+      const shared = share(value);
+      own.result = shared ?? "unshared";
+      size += shared?.bytes.length ?? 0;
       return value;
     } finally {
       clearInterval(heartbeat);
       own.endEvent = ++events;
-      if (loads.peek(name) === own) loads.set(name, own, size + (own.result?.bytes.length ?? 0));
+      if (loads.peek(name) === own) loads.set(name, own, size);
       end();
     }
   }
-}
-
-/** Waits with a timer of this request. Workers fail a request that waits only for the promise of another. */
-function untilEnd({ ended }: Load, ms: number, signal: AbortSignal | undefined): Promise<void> {
-  let stop = () => {};
-  return new Promise<void>((resolve, reject) => {
-    const timer = setTimeout(resolve, ms);
-    const unlisten = onAbort(signal, reject);
-    stop = () => {
-      clearTimeout(timer);
-      unlisten();
-    };
-    void ended.then(resolve);
-  }).finally(() => stop());
 }

@@ -49,6 +49,9 @@ export interface HaloBinding {
   request(request: HaloRequest): Promise<HaloResponse>;
 }
 
+/** The key under which `embedded` offers `waitUntil`. It is a symbol, because a service has a method of every name. */
+export const WAIT_UNTIL = /* @__PURE__ */ Symbol.for("halo-cache.waitUntil");
+
 /** Sends a request. Rejects if there is no response. Even then, the request may have been executed. */
 export type Transport = (request: HaloRequest, signal: AbortSignal) => Promise<HaloResponse>;
 

@@ -2,7 +2,7 @@
 // Nothing here may import handler.ts, or every bundle would contain the admin routes and the JWT library.
 
 import { type DurableObject, WorkerEntrypoint, waitUntil, env as workerEnv } from "cloudflare:workers";
-import type { HaloBinding, HaloRequest, HaloResponse } from "../client/transport.ts";
+import { type HaloBinding, type HaloRequest, type HaloResponse, WAIT_UNTIL } from "../client/transport.ts";
 import { ReplicaObject } from "../durable/index.ts";
 import { createApp } from "./app.ts";
 import { type Application, serve } from "./edge.ts";
@@ -94,7 +94,7 @@ export class HaloEntrypoint extends WorkerEntrypoint<object> implements HaloBind
 /**
  * The binding for the Worker that exports Halo's classes. It has the permissions of `HaloEntrypoint`, but calls Halo
  * without RPC. It belongs to no request, so a client may be created at the top level; each call, with its background
- * work, runs in the request that makes it.
+ * work, runs in the request that makes it. It also supplies the client's `waitUntil`.
  *
  * In a Durable Object, use `ctx.exports.HaloEntrypoint`. Concurrent requests share reads, so the object's input and
  * output gates would delay them, and a read inside `blockConcurrencyWhile` can time out.
@@ -107,9 +107,13 @@ export class HaloEntrypoint extends WorkerEntrypoint<object> implements HaloBind
  * const halo = new Halo({ binding: embedded });
  * ```
  */
-export const embedded: HaloBinding = {
+export const embedded: HaloBinding = /* @__PURE__ */ withWaitUntil({
   request: (request) => callEdge(request, workerEnv, { waitUntil }),
-};
+});
+
+function withWaitUntil(binding: HaloBinding): HaloBinding {
+  return Object.assign(binding, { [WAIT_UNTIL]: (work: Promise<void>) => waitUntil(work) });
+}
 
 const unbatchedApp: Application = {
   fetch: (request, services, context) => bindingApp.fetch(request, unbatched(services), context),

@@ -2,12 +2,13 @@
 
 import { type BytesReply, type CacheOptions, type Call, type Core, callOf } from "../core.ts";
 import { infoOf } from "../entry.ts";
-import { HaloError, HaloFillRefusedError, HaloPreconditionFailedError, numberOf } from "../errors.ts";
+import { HaloError, HaloFillRefusedError, HaloPreconditionFailedError, numberOf, settled } from "../errors.ts";
 import { type Headers, writeHeaders } from "../headers.ts";
+import { RELEASE_MS, unlessAborted } from "../leases.ts";
 import { fallbackStore, type StoreCaller } from "./fallback-store.ts";
 import { invalidateInAllHomes } from "./other-homes.ts";
 import { decodeRecord } from "./record.ts";
-import { FILL_LEASE_MS, type Lookup, type Store } from "./store.ts";
+import { FILL_LEASE_MS, type Lookup, type Store, StoreOutage } from "./store.ts";
 
 const KEYS = "/v1/kv/";
 const HOWEVER_STALE = { "Cache-Control": "max-stale" };
@@ -36,18 +37,28 @@ export function fetchStore(core: Core, signal: AbortSignal, waitUntil: CacheOpti
     if (!result.ok && (waitUntil === undefined || result.late === undefined)) abandon();
     return result;
   };
-  return Object.assign(fallbackStore(caller, waitUntil !== undefined), {
+  const store = fallbackStore(caller, waitUntil !== undefined);
+  const { fill } = store;
+  return Object.assign(store, {
+    fill(key: string, waitMs: number) {
+      const release = (asked: Promise<Lookup>) =>
+        asked.then(
+          async ({ token }) => void (token !== undefined && (await store.release(key, token))),
+          async (error) => void (error instanceof StoreOutage && (await error.wasLeasedLate)),
+        );
+      return unlessAborted(signal, () => fill(key, waitMs), release, waitUntil);
+    },
     deleteInOtherHomes: (keys: readonly string[]) => invalidateInAllHomes(core, keys, waitUntil),
   });
 }
 
-/** `signal` aborts only reads. Writes continue, because other callers wait for them. */
+/** `signal` aborts only plain reads. Writes and requests for a lease continue, because other callers wait for them. */
 export function clientStore(core: Core, signal?: AbortSignal, holderOf = (_key: string) => core.newKey()): Store {
   // Ignores the deployment's default level, because only strong reads never return a purged response.
   const { consistency = "strong" } = core.options;
   const get = async (key: string, headers: Headers, waitMs?: number) => {
     const call = callOf("GET", KEYS, key, { headers, waitMs, kind: "read", mayMiss: true });
-    return lookupOf(await core.send(call, { consistency, signal }));
+    return lookupOf(await core.send(call, { consistency, signal: waitMs === undefined ? signal : undefined }));
   };
   const change = (method: Call["method"], path: string, key: string, more: Partial<Call>) =>
     core.send(callOf(method, path, key, { kind: "repeatable", mayMiss: true, ...more }), {}).then(
@@ -83,7 +94,13 @@ export function clientStore(core: Core, signal?: AbortSignal, holderOf = (_key: 
         staleIfErrorMs: ifError && ifError * 1_000,
       };
       const headers = { ...writeHeaders({ ...lifetime, tags, ifVersion: version }), "Halo-Fill-Token": token };
-      return change("PUT", KEYS, key, { headers, body, kind: "keyed" });
+      return change("PUT", KEYS, key, { headers, body, kind: "keyed" }).catch(async (error) => {
+        // After a 503, the edge has kept the lease for a retry.
+        const unstored = { "Halo-Fill-Token": token, "Halo-Fill-Result": "unstored" };
+        const release = callOf("DELETE", "/v1/fills/", key, { headers: unstored, kind: "repeatable" });
+        if (token !== undefined) await settled(core.send(release, { deadlineMs: RELEASE_MS }));
+        throw error;
+      });
     },
     async release(key, token) {
       await change("DELETE", "/v1/fills/", key, { headers: { "Halo-Fill-Token": token } });
@@ -99,9 +116,13 @@ export function clientStore(core: Core, signal?: AbortSignal, holderOf = (_key: 
 
 function lookupOf(reply: BytesReply): Lookup {
   const { status, headers, body } = reply;
-  const token = numberOf(headers["halo-fill-token"]);
-  if (status !== 200) return { value: undefined, token };
+  const lease = {
+    token: numberOf(headers["halo-fill-token"]),
+    state: headers["halo-fill"],
+    untilMs: numberOf(headers["halo-fill-until"]),
+  };
+  if (status !== 200) return { value: undefined, ...lease };
   const { version, ageMs = 0 } = infoOf(reply);
   const residentSeconds = Math.floor(ageMs / 1_000);
-  return { value: { record: decodeRecord(body), version, residentSeconds, stale: headers["halo-stale"] }, token };
+  return { value: { record: decodeRecord(body), version, residentSeconds, stale: headers["halo-stale"] }, ...lease };
 }

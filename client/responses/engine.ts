@@ -4,17 +4,18 @@
 //           ─▶ find ─▶ fresh ────────────────────▶ reply
 //                   ─▶ stale, but may be served ─▶ reply; the fill lease holder loads in the background
 //                   ─▶ marker ───────────────────▶ origin, without waiting for other callers
-//                   ─▶ missing or stale ─────────▶ load.ts
+//                   ─▶ missing or stale ─────────▶ load.ts; stale-if-error also covers a slow load
 //                   ─▶ Halo fails or is slow ────▶ origin; a late fill lease loads in the background
 
+import { keptAlive, STALE_WAIT_MS, within } from "../leases.ts";
 import { type Entry, findEntry, NEVER_FRESH } from "./entry.ts";
 import { type Exchange, ignore, inBackground, sendUnshared, verdictOn } from "./exchange.ts";
 import { Load, UNFORESEEN } from "./load.ts";
-import { keyOf } from "./record.ts";
+import { keyOf, type StoredResponse } from "./record.ts";
 import { discard, headOf, ownReply, relayed, storedReply } from "./reply.ts";
 import { bypassReason } from "./rules/forwarding.ts";
 import { cacheUrl } from "./rules/query.ts";
-import { mayReuse, ttlSeconds } from "./rules/reuse.ts";
+import { mayReplaceFailure, mayReuse, ttlSeconds } from "./rules/reuse.ts";
 import { isNeverFresh } from "./rules/storing.ts";
 import { StoreOutage } from "./store.ts";
 
@@ -29,7 +30,9 @@ export async function respond(exchange: Exchange): Promise<Response> {
   const reason = directives.has("no-store") ? "no-store" : bypassReason(fields, policy);
   if (reason !== undefined) return await bypass(exchange, reason);
   // Race: a large body may be evicted after its record was read. The first attempt then removes the record.
-  return (await attempt(exchange)) ?? (await attempt(exchange)) ?? (await bypass(exchange, "halo-unavailable"));
+  const attempts = async () => (await attempt(exchange)) ?? (await attempt(exchange));
+  // Race: the visitor leaves while the fill lease is on its way, or during the load that other callers wait for.
+  return (await keptAlive(policy.waitUntil, attempts)) ?? (await bypass(exchange, "halo-unavailable"));
 }
 
 /** Forwards the request to the origin without storing the response. */
@@ -43,7 +46,9 @@ async function attempt(exchange: Exchange): Promise<Response | undefined> {
   const isCacheOnly = exchange.directives.has("only-if-cached");
   let entry: Entry;
   try {
-    entry = await findEntry(exchange.store, exchange, isCacheOnly ? "read" : "fill");
+    entry = await findEntry(exchange.store, exchange, isCacheOnly ? "read" : "fill", (stale) =>
+      isUsable(exchange, stale),
+    );
     const { response } = entry;
     if (response !== undefined && isHit(exchange, entry)) {
       const reply = await storedReply(exchange.store, exchange, response, `hit; ttl=${ttlSeconds(response)}`);
@@ -68,10 +73,36 @@ async function attempt(exchange: Exchange): Promise<Response | undefined> {
   const pass = entry.place.value?.record.pass;
   if (pass !== undefined && !(entry.hasFillLease && UNFORESEEN.includes(pass)))
     return await passMarker(exchange, entry, pass);
-  const loaded = new Load(exchange, entry, "answer").run();
-  // Other callers wait for this load, so it must go on if this caller disconnects.
-  void inBackground(exchange, loaded);
-  return await loaded;
+  return await loadOrServeStale(exchange, entry);
+}
+
+/** Loads the response. A caller that may get the stale one waits only briefly, for its own load or another's. */
+async function loadOrServeStale(exchange: Exchange, entry: Entry): Promise<Response> {
+  const { response, place } = entry;
+  const load = new Load(exchange, entry, "answer");
+  if (response === undefined || !isUsable(exchange, response)) return await load.run();
+  const note = `hit; ttl=${ttlSeconds(response)}; detail=origin-slow`;
+  const serveStale = () => storedReply(exchange.store, exchange, response, note).catch(ignore);
+  if (place.state === "held" || place.state === "backoff") return (await serveStale()) ?? (await load.run());
+  const loaded = load.run();
+  if (!entry.hasFillLease || !canRefreshLater(exchange)) return await loaded;
+  const reply = await within(loaded, STALE_WAIT_MS, undefined);
+  const stale = reply === undefined ? await serveStale() : undefined;
+  if (stale === undefined) return await loaded;
+  load.purpose = "refresh";
+  void inBackground(exchange, loaded.then(discard));
+  return stale;
+}
+
+/** Whether stale-if-error covers the response, and the request does not ask for a newer one. */
+function isUsable({ directives }: Exchange, stale: StoredResponse): boolean {
+  return (
+    mayReplaceFailure(stale, directives, stale.ifErrorSeconds) && mayReuse(stale, directives, stale.ifErrorSeconds)
+  );
+}
+
+function canRefreshLater({ policy }: Exchange): boolean {
+  return policy.waitUntil !== undefined && policy.fetchesOnce !== true;
 }
 
 /**
@@ -79,10 +110,10 @@ async function attempt(exchange: Exchange): Promise<Response | undefined> {
  * because the caller's own response may be personal, or older than a purge.
  */
 async function loadLate(exchange: Exchange, bypassed: Promise<Response>, wasLeased: Promise<boolean>): Promise<void> {
-  const { method, policy, store } = exchange;
+  const { method, store } = exchange;
   // The lease is released even if the origin fails.
   const response = await bypassed.catch(ignore);
-  const mayAskAgain = method === "GET" && policy.waitUntil !== undefined && policy.fetchesOnce !== true;
+  const mayAskAgain = method === "GET" && canRefreshLater(exchange);
   if (!(await wasLeased) || response === undefined || !mayAskAgain) return;
   if (typeof verdictOn(exchange, response, headOf(response), Date.now()) === "string") return;
   const entry = await findEntry(store, exchange, "fill");
@@ -90,10 +121,9 @@ async function loadLate(exchange: Exchange, bypassed: Promise<Response>, wasLeas
 }
 
 function isHit(exchange: Exchange, entry: Entry): boolean {
-  const { waitUntil, fetchesOnce } = exchange.policy;
   if (entry.response === undefined || isUnwantedRedirect(exchange, entry)) return false;
   // This caller must refresh the response, and cannot do that after its reply.
-  if (entry.hasFillLease && (waitUntil === undefined || fetchesOnce === true)) return false;
+  if (entry.hasFillLease && !canRefreshLater(exchange)) return false;
   return mayReuse(entry.response, exchange.directives, entry.staleSeconds);
 }
 

@@ -3,6 +3,7 @@
 // Invariant: a fetched response is stored only under a fill lease that was granted before the fetch began. The shard
 // rejects the write if the key or one of its tags was purged in between.
 
+import { LeaseWait } from "../leases.ts";
 import {
   type CacheRecord,
   encodeRecord,
@@ -27,7 +28,7 @@ import {
 import { checksumsOf, differsParameter } from "./rules/miss-cause.ts";
 import { ttlSeconds } from "./rules/reuse.ts";
 import { isNeverFresh, STALE_SECONDS, type Storable } from "./rules/storing.ts";
-import { FILL_LEASE_MS, type Lookup, type Retention, type Store } from "./store.ts";
+import { FILL_LEASE_MS, type Lookup, type Retention, type Store, type StoredValue } from "./store.ts";
 
 /** The lifetime of a hit-for-pass marker, which turns off request collapsing after an uncacheable response. */
 export const PASS_SECONDS = 120;
@@ -35,6 +36,8 @@ export const PASS_SECONDS = 120;
 export const RETRY_SECONDS = 5;
 /** How long a body outlives its response, for callers that are still reading it. */
 const REPLACED_BODY_SECONDS = 60;
+/** The lifetime of a moved stale variant: the shortest possible, because the shard grants no lease during it. */
+const MOVED_SECONDS = 0.001;
 /** The lifetime of an index without a variant of its own: 30 days. */
 const INDEX_SECONDS = 30 * 86_400;
 /** The maximum lifetime and the maximum stale window in the store: one year. */
@@ -58,13 +61,21 @@ interface KeyedLookup extends Lookup {
   readonly request: OriginRequest;
 }
 
+/** Whether the caller may get this stale response instead of waiting for a slow origin. */
+type IsUsable = (stale: StoredResponse) => boolean;
+
 /** Finds the entry. Takes one call for the first variant of a URL, and two for the others. */
-export async function findEntry(store: Store, selector: Selector, how: "read" | "fill"): Promise<Entry> {
-  const find = (key: string) => (how === "read" ? store.read(key) : fillOrWait(store, key));
+export async function findEntry(
+  store: Store,
+  selector: Selector,
+  how: "read" | "fill",
+  isUsable?: IsUsable,
+): Promise<Entry> {
+  const find = (key: string) => (how === "read" ? store.read(key) : fillOrWait(store, key, isUsable));
   const urlKey = await keyOf(selector.url);
-  const { value, token } = await find(urlKey);
+  const { value, token, state } = await find(urlKey);
   const index = value?.record.index;
-  const place = { value, token, urlKey, key: urlKey, index };
+  const place = { value, token, state, urlKey, key: urlKey, index };
   const shared = sharedRequest(selector, index?.vary);
   if (index === undefined) return new Entry(store, selector, { ...place, request: exactRequest(selector) ?? shared });
   const requestOf = (of: Selector) =>
@@ -88,16 +99,27 @@ export async function findEntry(store: Store, selector: Selector, how: "read" | 
   return other;
 }
 
-/** Waits for another caller's load for up to a lease. If its body arrives slowly, returns a marker instead. */
-async function fillOrWait(store: Store, key: string): Promise<Lookup> {
-  for (let waitedMs = 0, waitMs = FIRST_WAIT_MS; ; waitMs = Math.min(2 * waitMs, FILL_LEASE_MS - waitedMs)) {
-    const lookup = await store.fill(key, waitMs);
-    const isWaiting = lookup.token === undefined && (lookup.value === undefined || lookup.value.stale === "accepted");
-    waitedMs += waitMs;
-    if (!isWaiting || waitedMs >= FILL_LEASE_MS) return lookup;
+/** Waits for another caller's load. If its body arrives slowly, returns a marker instead. */
+async function fillOrWait(store: Store, key: string, isUsable: IsUsable | undefined): Promise<Lookup> {
+  for (const wait = new LeaseWait(FIRST_WAIT_MS); ; ) {
+    const lookup = await store.fill(key, wait.nextMs);
+    const { value, state, untilMs = 0 } = lookup;
+    if (state !== "held" || (value !== undefined && value.stale !== "accepted")) return lookup;
+    const stale = responseOf(value);
+    if (!wait.continues(untilMs, stale !== undefined && isUsable?.(stale) === true)) return lookup;
     const flag = await store.read(streamingKey(key));
     if (flag.value !== undefined) return flag;
   }
+}
+
+/** Returns the stored response with its current age. */
+function responseOf(value: StoredValue | undefined): StoredResponse | undefined {
+  const stored = value?.record.response;
+  if (value === undefined || stored === undefined) return undefined;
+  const ageSeconds = stored.ageSeconds + value.residentSeconds;
+  // A soft purge ends the lifetime early.
+  const lifetimeSeconds = value.stale ? Math.min(stored.lifetimeSeconds, ageSeconds) : stored.lifetimeSeconds;
+  return { ...stored, ageSeconds, lifetimeSeconds };
 }
 
 export class Entry {
@@ -111,15 +133,9 @@ export class Entry {
     this.#store = store;
     this.#selector = selector;
     this.place = place;
-    const { value } = place;
-    const stored = value?.record.response;
-    if (value === undefined || stored === undefined) return;
+    const stored = responseOf(place.value);
     // The writer of the record may be permitted to access fewer keys than this reader.
-    if (typeof stored.body === "string" && !stored.body.startsWith(`${place.urlKey} `)) return;
-    const ageSeconds = stored.ageSeconds + value.residentSeconds;
-    // A soft purge ends the lifetime early.
-    const lifetimeSeconds = value.stale ? Math.min(stored.lifetimeSeconds, ageSeconds) : stored.lifetimeSeconds;
-    this.response = { ...stored, ageSeconds, lifetimeSeconds };
+    if (typeof stored?.body !== "string" || stored.body.startsWith(`${place.urlKey} `)) this.response = stored;
   }
 
   get hasFillLease(): boolean {
@@ -234,7 +250,7 @@ export class Entry {
     if (isMoved && index.first !== undefined) {
       // Race: a purge may reach the shard of the variant key before this write. The index keeps the tags, so the purge
       // also removes the index, and the moved variant becomes unreachable.
-      const retention = { ...retentionOf(stale), ttlSeconds: 1 };
+      const retention = { ...retentionOf(stale, 0), ttlSeconds: MOVED_SECONDS };
       await this.#store.put(variantKey(urlKey, index, index.first), encodeRecord({ response: stale }), retention);
     }
     const record: CacheRecord = { index: { ...index, first: undefined, isFirstExact: undefined } };
@@ -304,13 +320,13 @@ function variantOf(
 }
 
 /** Computes lifetimes such that the stored value goes stale when one caller should revalidate it for all. */
-function retentionOf(response: StoredResponse): Retention & { readonly staleIfErrorSeconds: number } {
+function retentionOf(response: StoredResponse, pause?: number): Retention & { readonly staleIfErrorSeconds: number } {
   const { whileRevalidateSeconds, ifErrorSeconds, graceSeconds, tags } = response;
   const ttl = ttlSeconds(response);
   const left = (staleSeconds: number) => Math.min(Math.max(0, staleSeconds + Math.min(ttl, 0)), RETENTION_SECONDS_MAX);
   const servedSeconds = Math.max(left(whileRevalidateSeconds), Math.min(left(graceSeconds ?? 0), PASS_SECONDS));
   // If each caller must validate the response, waiting for another caller gains nothing.
-  const pauseSeconds = graceSeconds !== undefined ? RETRY_SECONDS : servedSeconds > 0 ? 1 : PASS_SECONDS;
+  const pauseSeconds = pause ?? (graceSeconds !== undefined ? RETRY_SECONDS : servedSeconds > 0 ? 1 : PASS_SECONDS);
   return {
     ttlSeconds: ttl > 0 ? Math.min(ttl, RETENTION_SECONDS_MAX) : pauseSeconds,
     staleWhileRevalidateSeconds: ttl > 0 ? servedSeconds : Math.max(0, servedSeconds - pauseSeconds),

@@ -36,29 +36,35 @@ export class Load {
   readonly #exchange: Exchange;
   readonly #entry: Entry;
   readonly #requestMs = Date.now();
-  /** Whether a second origin request is possible, and a caller would receive its response. */
-  readonly #mayAskAgain: boolean;
+  /** `refresh`: the caller has already received the stale response. */
+  purpose: "answer" | "refresh";
   /** The caller's range, if the origin gets it. It does as long as the URL is not known to be cacheable. */
   readonly #range: Fields;
-  /**
-   * The request that a stored response answers. Race: a refresh may end after its caller's reply, so nothing would release
-   * the memory of a body that it opens. It therefore asks only for the head.
-   */
-  readonly #answered: Pick<Exchange, "method" | "fields">;
   /** The parameters of Cache-Status so far. */
   #note: string;
 
-  /** `purpose` is `refresh` if the caller has already received the stale response. */
   constructor(exchange: Exchange, entry: Entry, purpose: "answer" | "refresh") {
     this.#exchange = exchange;
     this.#entry = entry;
-    this.#mayAskAgain = purpose === "answer" && exchange.policy.fetchesOnce !== true;
-    this.#answered = purpose === "answer" ? exchange : { method: "HEAD", fields: exchange.fields };
+    this.purpose = purpose;
     const isRangeSent = entry.place.index === undefined && exchange.fields.has("range");
     this.#range = new Map(isRangeSent ? [...exchange.fields].filter(([name]) => RANGE_FIELDS.includes(name)) : []);
     const { response, isFirst } = entry;
     if (response === undefined) this.#note = isFirst ? "fwd=uri-miss" : `fwd=vary-miss${entry.missCause}`;
     else this.#note = ttlSeconds(response) > 0 ? "fwd=request" : "fwd=stale";
+  }
+
+  /** Whether a second origin request is possible, and a caller would receive its response. */
+  get #mayAskAgain(): boolean {
+    return this.purpose === "answer" && this.#exchange.policy.fetchesOnce !== true;
+  }
+
+  /**
+   * The request that a stored response answers. Race: a refresh may end after its caller's reply, so nothing would release
+   * the memory of a body that it opens. It therefore asks only for the head.
+   */
+  get #answered(): Pick<Exchange, "method" | "fields"> {
+    return this.purpose === "answer" ? this.#exchange : { method: "HEAD", fields: this.#exchange.fields };
   }
 
   async run(): Promise<Response> {

@@ -25,10 +25,13 @@ export interface Lookup {
   readonly value: StoredValue | undefined;
   /** The fill lease token. Undefined: this caller does not hold the lease. */
   readonly token?: number | undefined;
+  /** The state of the fill lease, as in the header Halo-Fill, and when that state ends. */
+  readonly state?: string | undefined;
+  readonly untilMs?: number | undefined;
 }
 
 export interface Retention {
-  /** Seconds before the shard grants the next fill lease. At least 1. */
+  /** Seconds before the shard grants the next fill lease. Above 0. */
   readonly ttlSeconds: number;
   readonly staleWhileRevalidateSeconds?: number | undefined;
   readonly staleIfErrorSeconds?: number | undefined;

@@ -335,7 +335,13 @@ export type FillState =
   /** The caller should load the value and write it with `token`, before `untilMs`. */
   | { readonly state: "granted"; readonly token: number; readonly untilMs: number }
   /** Another caller may load the value until `untilMs`. */
-  | { readonly state: "held"; readonly untilMs: number };
+  | { readonly state: "held"; readonly untilMs: number }
+  /** Like `held`, but the last load has stored nothing. The caller should load for itself instead of waiting. */
+  | { readonly state: "pass"; readonly untilMs: number }
+  /** Refreshes have failed, and none begins before `untilMs`. The caller should use the entry. */
+  | { readonly state: "backoff"; readonly untilMs: number }
+  /** The lease for which the caller has waited ended by `untilMs`. The edge asks again, so no client sees this. */
+  | { readonly state: "free"; readonly untilMs: number };
 
 export type FillReply = FillOk | Refusal;
 

@@ -93,8 +93,8 @@ export const CLIENT_EXPLANATIONS: Readonly<Record<string, ClientExplanation>> = 
   },
   "fill-wait-timeout": {
     errorClass: "HaloTimeoutError",
-    meaning: 'Another caller was still loading the key after `waitMs`, and the call has `onWaitTimeout: "throw"`.',
-    action: "Raise `waitMs`, up to 30,000, or remove `onWaitTimeout`, so that the call runs its own loader.",
+    meaning: 'Another caller was still loading the key when the wait ended, and the call has `onWaitTimeout: "throw"`.',
+    action: "Raise `waitMs`, or remove `onWaitTimeout`, so that the call runs its own loader.",
   },
   "transaction-conflict": {
     errorClass: "HaloConflictError",

@@ -11,12 +11,17 @@ interface Limited {
 }
 
 export class TokenLimits {
-  /** By token id, so the number of tokens in the deployment bounds its size. */
+  /** By use and token id, so the number of tokens in the deployment bounds its size. */
   readonly #buckets = new Map<string, { tokens: number; atMs: number }>();
 
   /** Counts one request, and returns its refusal. Undefined: the request may pass. */
-  take({ principal: { id }, ratePerSecond }: ScopedToken, nowMs: number): Limited | undefined {
+  take(
+    { principal, ratePerSecond }: ScopedToken,
+    nowMs: number,
+    use: "requests" | "releases" = "requests",
+  ): Limited | undefined {
     if (ratePerSecond === undefined) return undefined;
+    const id = `${use} ${principal.id}`;
     // Even with a rate below one a second, the bucket must be able to hold one request.
     const burst = Math.max(1, ratePerSecond);
     const bucket = this.#buckets.get(id) ?? { tokens: burst, atMs: nowMs };

@@ -116,7 +116,12 @@ export class ShardStore implements Store {
       const size = 2 * (key.length + (record === undefined ? 0 : entry.size)) + SEEN_OVERHEAD_BYTES;
       this.#seen.set(this.#seenKey(key), { read, record, version: entry.version, untilMs }, size);
     }
-    return { value, token: fill?.state === "granted" ? fill.token : undefined };
+    return {
+      value,
+      token: fill?.state === "granted" ? fill.token : undefined,
+      state: fill?.state,
+      untilMs: fill?.untilMs,
+    };
   }
 
   async open(key: string, range: ByteRange) {
@@ -153,7 +158,8 @@ export class ShardStore implements Store {
         ifMatch: version === undefined ? undefined : [version],
       });
     } finally {
-      if (outcome !== "stored" && token !== undefined) await this.release(key, token);
+      if (outcome !== "stored" && token !== undefined)
+        await this.#write(key, { kind: "release_fill", ...target, token, result: "unstored" });
     }
     if (outcome === "fill_refused" || outcome === "precondition_failed") return false;
     if (outcome !== "stored") throw new Error(`the shard has answered ${outcome}`);

@@ -10,6 +10,7 @@ import type { KeyMutation, Outcome, ReleaseFillMutation } from "../../store/comm
 import { fillRevision, fillToken, isOfTerm } from "../../store/model/fill-token.ts";
 import { Shares } from "../../store/state/shares.ts";
 import type { Store } from "../../store/store.ts";
+import { extended, type Streak } from "./fill-backoff.ts";
 
 /** Maximum number of fill leases. FILL_NAMES_CHARS_MAX limits the characters in their keys, holders and tags. */
 export const FILL_LEASES_MAX = 8_192;
@@ -29,6 +30,12 @@ export interface FillLease {
   readonly untilMs: number;
 }
 
+/** The last lease of a key. It stays after its end, until the table needs the space. */
+interface LastLease extends FillLease {
+  isReleased?: boolean;
+  streak: Streak | undefined;
+}
+
 interface FillLeasesDeps {
   readonly core: { readonly status: { readonly term: number } };
   readonly store: Store;
@@ -36,7 +43,7 @@ interface FillLeasesDeps {
 
 export class FillLeases {
   readonly #deps: FillLeasesDeps;
-  #fillLeases = new Map<string, FillLease>();
+  #fillLeases = new Map<string, LastLease>();
   #shares = new Shares(FILL_LEASES_MAX, FILL_NAMES_CHARS_MAX);
   #term = 0;
   #serial = 0;
@@ -46,10 +53,21 @@ export class FillLeases {
   }
 
   /** The valid fill lease of this key. A lease is invalid once it has expired or its value would be refused. */
-  find(key: string, clockMs: number): FillLease | undefined {
+  find(key: string, clockMs: number): LastLease | undefined {
     this.#forgetOtherTerms();
     const lease = this.#fillLeases.get(key);
     return lease !== undefined && this.#isInForce(lease, clockMs) ? lease : undefined;
+  }
+
+  /** The loads of this key that have stored nothing since it last changed. */
+  streakOf(key: string, clockMs: number): Streak | undefined {
+    this.#forgetOtherTerms();
+    const last = this.#fillLeases.get(key);
+    if (last === undefined) return undefined;
+    const { streak, isReleased, untilMs } = last;
+    // A load that deletes the value changes the key itself.
+    if (!this.#isUnchanged(last)) return streak?.result === "deleted" ? streak : undefined;
+    return isReleased !== true && clockMs >= untilMs ? extended(streak, "failed", untilMs) : streak;
   }
 
   /**
@@ -57,13 +75,14 @@ export class FillLeases {
    * in this turn that this replica leads.
    */
   grant(request: Omit<FillLease, "token">, clockMs: number): FillLease | undefined {
-    this.#forgetOtherTerms();
+    const streak = this.streakOf(request.key, clockMs);
     const before = this.#fillLeases.get(request.key);
     if (before !== undefined) this.#delete(before);
     if (!this.#hasCapacity(request, clockMs)) return undefined;
     this.#serial += 1;
     const { core, store } = this.#deps;
-    const lease = { ...request, token: fillToken({ revision: store.revision, term: core.status.term }, this.#serial) };
+    const token = fillToken({ revision: store.revision, term: core.status.term }, this.#serial);
+    const lease = { ...request, token, streak };
     this.#fillLeases.set(lease.key, lease);
     this.#shares.take(lease.owner, charsOf(lease));
     return lease;
@@ -75,15 +94,22 @@ export class FillLeases {
    */
   admit(mutation: KeyMutation, clockMs: number): { readonly mutation: KeyMutation } | { readonly outcome: Outcome } {
     if (mutation.kind === "release_fill") return this.#release(mutation, clockMs);
-    if (mutation.kind !== "put" || mutation.fillToken === undefined) return { mutation };
+    if ((mutation.kind !== "put" && mutation.kind !== "delete") || mutation.fillToken === undefined)
+      return { mutation };
     const { slot, key, fillToken: token } = mutation;
     const { core, store } = this.#deps;
     const lease = this.find(key, clockMs);
-    if (lease?.token === token) return { mutation: { ...mutation, replacedTags: lease.tags } };
+    const admitted = (replacedTags?: readonly string[]) => ({
+      mutation: mutation.kind === "put" ? { ...mutation, replacedTags } : mutation,
+    });
+    if (lease?.token === token) {
+      if (mutation.kind === "delete") lease.streak = extended(lease.streak, "deleted", clockMs);
+      return admitted(lease.tags);
+    }
     const isForeign = lease === undefined && !isOfTerm(token, core.status.term);
     // Race: the value may have been stored already, and only the reply was lost. Then the log has the first outcome.
     const isRepeated = store.answerBefore(mutation) !== undefined;
-    if (isForeign || isRepeated) return { mutation: { ...mutation, replacedTags: undefined } };
+    if (isForeign || isRepeated) return admitted();
     return { outcome: { kind: "fill_refused", version: store.read(slot, key, clockMs)?.version } };
   }
 
@@ -91,7 +117,10 @@ export class FillLeases {
   #release(mutation: ReleaseFillMutation, clockMs: number): { mutation: KeyMutation } | { outcome: Outcome } {
     const lease = this.find(mutation.key, clockMs);
     const existed = lease?.token === mutation.token;
-    if (lease !== undefined && existed) this.#delete(lease);
+    if (lease !== undefined && existed) {
+      lease.isReleased = true;
+      if (mutation.result !== undefined) lease.streak = extended(lease.streak, mutation.result, clockMs);
+    }
     return mutation.idempotency === undefined ? { outcome: { kind: "fill_released", existed } } : { mutation };
   }
 
@@ -106,9 +135,13 @@ export class FillLeases {
     return oldest;
   }
 
-  #isInForce({ slot, key, tags, token, untilMs }: FillLease, clockMs: number): boolean {
+  #isInForce(lease: LastLease, clockMs: number): boolean {
+    return lease.isReleased !== true && clockMs < lease.untilMs && this.#isUnchanged(lease);
+  }
+
+  #isUnchanged({ slot, key, tags, token }: FillLease): boolean {
     const { shardMetadata, revision } = this.#deps.store;
-    return clockMs < untilMs && shardMetadata.isFillValid({ slot, key }, tags, fillRevision(token, revision));
+    return shardMetadata.isFillValid({ slot, key }, tags, fillRevision(token, revision));
   }
 
   #hasCapacity(request: Omit<FillLease, "token">, clockMs: number): boolean {

@@ -1,5 +1,8 @@
 // Fills at the leader: a caller that misses a value either gets a fill lease or waits for the caller that holds it. The
 // leases are in the leader's memory (fill-leases.ts). Platform-free.
+//
+// Invariant: a request that has waited gets no lease. Race: its caller has left meanwhile, which the shard cannot see,
+// and all others would wait for that lease to expire. A caller that is still there asks again.
 
 import { parseKey } from "../../../common/keys/keyspace.ts";
 import { FILL_LEASE_MS_MAX } from "../../../common/keys/limits.ts";
@@ -10,6 +13,7 @@ import type { FillOk, FillReply, FillRequest, ReadOk, Refusal } from "../../wire
 import { type KeyAccess, type KeyRead, STRONG } from "../access/key-access.ts";
 import type { CommitPipeline } from "../commit/commit-pipeline.ts";
 import type { Ports } from "../host/replica-options.ts";
+import { backoffEndMs, isPassing } from "../mechanisms/fill-backoff.ts";
 import type { FillLease } from "../mechanisms/fill-leases.ts";
 import type { Services } from "../mechanisms/services.ts";
 import type { ReadMeter } from "../reads/read-meter.ts";
@@ -60,13 +64,13 @@ export class FillPath {
     if (refusal !== undefined) return refusal;
     const { timers } = this.#deps.ports;
     const deadlineMs = timers.now() + waitMs;
-    for (let isCounted = isEarly; ; isCounted = true) {
-      const seen = await this.#read(request);
+    for (let hasWaited = false; ; hasWaited = true) {
+      const seen = await this.#read(request, hasWaited);
       if (seen.status !== "ok") return seen;
       const { reply, mustWait, watched } = seen;
       // Waiting for another caller's value counts as a miss, even if the value comes.
-      if (!isCounted) meter.noteResult(key, isHit(reply), timers.now());
-      if (!mustWait || reply.fill === undefined) return reply;
+      if (!isEarly && !hasWaited) meter.noteResult(key, isHit(reply), timers.now());
+      if (!mustWait || waitMs === 0 || reply.fill === undefined) return reply;
       const heldMs = Math.max(1, reply.fill.untilMs - access.clockAt(timers.now()));
       const remainingMs = Math.min(deadlineMs - timers.now(), heldMs);
       if (!(await commits.watch.wait(key, watched, remainingMs, timers, owner))) return reply;
@@ -88,9 +92,9 @@ export class FillPath {
     return fills.find(key, access.clockAt(ports.timers.now()))?.holder === holder;
   }
 
-  #read(request: FillRequest): FillLookup | Refusal | Promise<FillLookup | Refusal> {
+  #read(request: FillRequest, hasWaited = false): FillLookup | Refusal | Promise<FillLookup | Refusal> {
     const read: KeyRead = { freshness: STRONG, keys: [request], claim: { keys: [request.key], mode: "stored" } };
-    return this.#deps.access.read(read, ({ clockMs }) => this.#lookUp(request, clockMs));
+    return this.#deps.access.read(read, ({ clockMs }) => this.#lookUp(request, clockMs, hasWaited));
   }
 
   /**
@@ -98,7 +102,7 @@ export class FillPath {
    * happen in the turn in which this replica is known to lead. So the lease is newer than every change acknowledged
    * before.
    */
-  #lookUp(request: FillRequest, clockMs: number): FillLookup | Refusal {
+  #lookUp(request: FillRequest, clockMs: number, hasWaited: boolean): FillLookup | Refusal {
     const { access, commits, fills, meter, ports, store } = this.#deps;
     const { slot, key, isEarly, holder, leaseMs, owner } = request;
     const nowMs = ports.timers.now();
@@ -119,12 +123,20 @@ export class FillPath {
     // The caller already holds the lease. It asks again because the reply was lost.
     if (lease?.holder === holder) return done(granted(lease));
     if (isFresh && !isEarly) return done();
+    const streak = fills.streakOf(key, leaseClockMs);
+    const retryMs = backoffEndMs(streak, found?.stale === "accepted");
+    if (found !== undefined && leaseClockMs < retryMs) return done({ state: "backoff", untilMs: retryMs });
     if (lease !== undefined) {
+      const { untilMs } = lease;
       // A caller that has a fresh value, or one that may be served while another caller loads the next, does not wait. A
       // value that is too old for that is only for callers whose loading fails.
-      const mustWait = !isFresh && found?.stale !== "revalidate";
-      return done({ state: "held", untilMs: lease.untilMs }, mustWait);
+      if (isFresh || found?.stale === "revalidate") return done({ state: "held", untilMs });
+      if (found !== undefined && retryMs > 0) return done({ state: "backoff", untilMs });
+      return isPassing(streak, leaseClockMs)
+        ? done({ state: "pass", untilMs })
+        : done({ state: "held", untilMs }, true);
     }
+    if (hasWaited) return done({ state: "free", untilMs: leaseClockMs });
     const tags = entry?.extras?.tags ?? [];
     const own = fills.grant({ slot, key, holder, owner, tags, untilMs: leaseClockMs + leaseMs }, leaseClockMs);
     return own === undefined ? NO_MORE_FILLS : done(granted(own));

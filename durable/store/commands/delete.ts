@@ -1,11 +1,16 @@
 // Pure. Deletes an entry.
 
-import { flag } from "../schema/fields.ts";
+import { fillRevision } from "../model/fill-token.ts";
+import { count, flag, optional } from "../schema/fields.ts";
 import type { Workspace } from "../state/workspace.ts";
 import { type Command, ITS_KEY, type KeyedMutation, NONE, type Result } from "./command.ts";
-import { bytesOf, refusalOf, returned, targetOf } from "./target.ts";
+import { aliveAt, bytesOf, refusalOf, returned, targetOf } from "./target.ts";
 
-const fields = { returnPrevious: flag };
+const fields = {
+  returnPrevious: flag,
+  /** Token of the fill lease whose load has found nothing. The delete fails if the key has changed since the grant. */
+  fillToken: optional(count(1)),
+};
 
 export type DeleteMutation = KeyedMutation<"delete", typeof fields>;
 
@@ -26,6 +31,13 @@ function apply(work: Workspace, mutation: DeleteMutation): Result<"deleted"> {
   const { present, current } = targetOf(work, mutation);
   const refusal = refusalOf(work, mutation, current);
   if (refusal !== undefined) return refusal;
+  if (mutation.fillToken !== undefined) {
+    const since = fillRevision(mutation.fillToken, work.revision);
+    // Only the tags of a live entry count, because the result must not depend on garbage collection.
+    const alive = present && aliveAt(work, present, work.clockMs);
+    if (!work.shardMetadata.isFillValid(mutation, alive?.extras?.tags ?? [], since))
+      return { kind: "fill_refused", version: current?.version };
+  }
   const previous = returned(work, mutation.returnPrevious, current);
   if (previous === "too_large") return { kind: "too_large", bytes: bytesOf(current) };
   // Records the change even if there is no entry, so that a fill that started before the delete is rejected.

@@ -2,11 +2,15 @@
 // changes nothing. It reaches the log only if it has an idempotency key, so that its outcome is stored.
 
 import { fillRevision } from "../model/fill-token.ts";
-import { count } from "../schema/fields.ts";
+import { count, oneOf, optional } from "../schema/fields.ts";
 import type { Workspace } from "../state/workspace.ts";
 import { type Command, type KeyedMutation, NEVER, NONE, type Result } from "./command.ts";
 
-const fields = { token: count(1) };
+const fields = {
+  token: count(1),
+  /** Why the load has stored nothing (fill-backoff.ts). Absent: the caller has not used its lease. */
+  result: optional(oneOf("failed", "unstored")),
+};
 
 /** Ends the fill lease with this token, so that another caller can load the value. */
 export type ReleaseFillMutation = KeyedMutation<"release_fill", typeof fields>;

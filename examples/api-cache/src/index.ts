@@ -8,7 +8,7 @@ type Rates = Record<string, number>;
 
 /** A fixed list, so that visitors cannot create keys or upstream requests at will. */
 const CURRENCIES = ["EUR", "GBP", "JPY", "USD"];
-/** Shorter than the fill lease of 10 s, and than the 5 s for which other callers wait. */
+/** Shorter than the fill lease of 10 s. */
 const UPSTREAM_TIMEOUT_MS = 4_000;
 
 const halo = new Halo({ binding: embedded, namespace: "rates", consistency: "eventual" });

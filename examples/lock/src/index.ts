@@ -48,8 +48,7 @@ app.get("/rates", async (c) => {
 app.use("/admin/*", (c, next) => bearerAuth<App>({ token: c.env.ADMIN_TOKEN })(c, next));
 
 app.post("/admin/import", async (c) => {
-  // With `waitUntil`, the client can release a lock that Halo grants after the call has timed out.
-  const halo = new Halo({ binding: embedded, namespace: "jobs", waitUntil: (work) => c.executionCtx.waitUntil(work) });
+  const halo = new Halo({ binding: embedded, namespace: "jobs" });
   const isWritten = await halo.withLock("import-rates", (held) => importRates(c.env, held), { ttlMs: LEASE_MS });
   return isWritten ? c.text("Imported.") : c.text(LOST, 409);
 });

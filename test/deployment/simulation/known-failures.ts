@@ -13,11 +13,7 @@ const ofKind =
 
 export const KNOWN_FAILURES: Readonly<Record<string, Condition>> = {
   // Loading and values.
-  "A visitor that has left keeps its lease": ofKind("waits for a visitor that has left"),
-  "Callers load one after another if nothing is stored": ofKind("queues after a load that stores nothing"),
   "An expired value exists for writes": ofKind("stale window affects a write"),
-  "A client from near shares no loads in an outage": ({ kind, message }) =>
-    kind === "second load in an outage" && message.includes("(near"),
   "A client from near purges only one home": ({ kind, message }) =>
     kind === "purge misses a home" || (kind === "purge skips a home" && message.endsWith("(near)")),
 

@@ -76,7 +76,7 @@ const PUT: Choices<Omit<OptionsOf<"put">, "parts" | "fillToken" | "replacedTags"
   returnPrevious: FLAG,
 };
 const APPEND: Choices<OptionsOf<"append">> = { value: VALUES.slice(0, -1), contentType: CONTENT_TYPES };
-const DELETE: Choices<OptionsOf<"delete">> = { returnPrevious: FLAG };
+const DELETE: Choices<Omit<OptionsOf<"delete">, "fillToken">> = { returnPrevious: FLAG };
 const TOUCH: Choices<OptionsOf<"touch">> = { isAccess: [undefined, ...FLAG], softens: [undefined, ...FLAG] };
 const INCREMENT: Choices<OptionsOf<"increment">> = {
   by: INTEGERS,

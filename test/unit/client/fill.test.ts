@@ -226,15 +226,30 @@ describe("a miss", () => {
     expect(edge.seen).toEqual([]);
   });
 
-  test("ends its lease before it reports a waitUntil that throws, on a miss and on a stale value", async () => {
-    const edge = new TestEdge();
-    const options = { ...FRESH, waitUntil: () => fail("Illegal invocation") };
-    for (const value of ["missed", "refreshed"]) {
-      const slow = clientOf(edge, { fetch: (url, init) => later(50, url).then(() => edge.fetch(url, init)) });
-      const seen = slow.getOrSet("k", () => value, text, options).catch(() => edge.text("k"));
-      await vi.advanceTimersByTimeAsync(FRESH.ttlMs + 1_000);
-      expect(await seen).toBe(value);
-    }
+  test("reports a waitUntil that throws before it asks for a lease", async () => {
+    const { halo, edge } = connect();
+    const waitUntil = () => fail("Illegal invocation");
+    await expect(halo.getOrSet("k", () => "v", { waitUntil })).rejects.toThrow("Illegal invocation");
+    expect(edge.requests).toEqual([]);
+  });
+
+  test("returns what a hit returns, also if the value is skipped or Halo is down", async () => {
+    const { halo, edge } = connect({ retry: { attemptsMax: 1 }, onError() {} });
+    const row = { at: new Date(0), list: [new Date(0)] };
+    const missed = await halo.getOrSet("k", () => row);
+    expectTypeOf(missed).toEqualTypeOf<{ at: string; list: string[] }>();
+    const skipped = await halo.getOrSet("skipped", ({ skip }) => skip() ?? row);
+    const hit = await halo.get("k");
+    edge.failNext("refused");
+    expect([missed, skipped, await halo.getOrSet("down", () => row)]).toEqual([hit, hit, hit]);
+  });
+
+  test("passes the codec's check, and is not stored if that fails", async () => {
+    const { halo, edge } = connect();
+    const named = json((parsed) => ({ name: Object(parsed).name || fail("no name") }));
+    expect(await halo.getOrSet("k", () => ({ name: "Ada", password: "secret" }), named)).toEqual({ name: "Ada" });
+    await expect(halo.getOrSet("j", () => ({ name: "" }), named)).rejects.toMatchObject({ slug: "undecodable" });
+    expect(await edge.text("j")).toBeUndefined();
   });
 
   test("releases its lease even if the caller has aborted, and after the reply if there is waitUntil", async () => {
@@ -254,7 +269,8 @@ describe("a miss", () => {
       await vi.advanceTimersByTimeAsync(0);
       expect(edge.requests.at(-1)).toBe("DELETE /v1/fills/k");
     }
-    expect(behind).toHaveLength(1);
+    // The call itself, and the release.
+    expect(behind).toHaveLength(2);
   });
 
   test("rejects soon with the loader's error even if the lease cannot be released", async () => {
@@ -320,19 +336,19 @@ describe("a loader", () => {
     expect(await edge.text("k")).toBeUndefined();
   });
 
-  test.each<[string, unknown, StoreOptions]>([
-    ["undefined", undefined, {}],
-    ["with a lifetime that has ended", "v", { ttlMs: -5_000 }],
-  ])("whose value cannot be stored (%s) still serves it, and nothing is sent", async (_, value, options) => {
-    const { halo, edge } = connect();
-    const filled = await halo.getOrSetEntry("k", ({ setOptions }) => {
-      setOptions(options);
-      return value;
-    });
-    expect(filled).toMatchObject({ source: "unstored", storeError: expect.any(HaloInvalidRequestError) });
-    expect(filled.value).toBe(value);
-    expect(edge.requests).toEqual(["GET /v1/kv/k", "DELETE /v1/fills/k"]);
-  });
+  test.each<[string, unknown, StoreOptions]>([["with a lifetime that has ended", "v", { ttlMs: -5_000 }]])(
+    "whose value cannot be stored (%s) still serves it, and nothing is sent",
+    async (_, value, options) => {
+      const { halo, edge } = connect();
+      const filled = await halo.getOrSetEntry("k", ({ setOptions }) => {
+        setOptions(options);
+        return value;
+      });
+      expect(filled).toMatchObject({ source: "unstored", storeError: expect.any(HaloInvalidRequestError) });
+      expect(filled.value).toBe(value);
+      expect(edge.requests).toEqual(["GET /v1/kv/k", "DELETE /v1/fills/k"]);
+    },
+  );
 
   test.each<[string, unknown]>([
     ["halo-cache/http", new Response("hello")],
@@ -420,7 +436,8 @@ describe("a stale value", () => {
       value: "old",
       source: "stale",
     });
-    expect(behind).toHaveLength(1);
+    // The two calls, and one refresh.
+    expect(behind).toHaveLength(3);
     await vi.advanceTimersByTimeAsync(100);
     await Promise.all(behind);
     expect(await edge.text("k")).toBe("new");
@@ -473,8 +490,8 @@ describe("a stale value", () => {
 
   test.for([
     [100, "new"],
-    [2_000, "new"],
-    [7_000, "old"],
+    [900, "new"],
+    [1_100, "old"],
   ] as const)("past its window is returned only if the wait for a load of %i ms runs out", async ([loadMs, value]) => {
     const { halo, edge } = await stale();
     await vi.advanceTimersByTimeAsync(20_000);

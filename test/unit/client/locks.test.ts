@@ -46,7 +46,7 @@ describe("an acquisition that its caller has given up leaves no lock", () => {
     const failed = lock.acquire({ ttlMs: 600_000, signal: controller.signal }).catch((error) => error);
     await vi.advanceTimersByTimeAsync(200);
     controller.abort("gone");
-    expect([await failed, background.length]).toEqual(["gone", 1]);
+    expect([await failed, background.length]).toEqual(["gone", 2]);
     await vi.advanceTimersByTimeAsync(8_000);
     expect(await lock.inspect()).toBeUndefined();
   });

@@ -60,7 +60,9 @@ test("a caller gets a load of its key that overlaps its call and began after the
         .getOrSet(key, async () => {
           own = { key, version: 0, suspected: 0, ...counts.get(key), isRunning: true };
           const isCurrent = (load: Load) => load.key === key && load.suspected === own?.suspected;
-          if (own.suspected === 0 && loads.some((load) => load.isRunning && isCurrent(load)))
+          // After two failed loads, the waiting callers load together.
+          const awaited = loads.filter((load) => load.key === key && !load.isRunning && !ended.includes(load));
+          if (own.suspected === 0 && awaited.length < 2 && loads.some((load) => load.isRunning && isCurrent(load)))
             problems.push("two loads run");
           const number = await later(loadMs, loads.push(own) - 1);
           own.isRunning = false;

@@ -197,7 +197,7 @@ describe("a fill", () => {
     expect([granted.length, served.length]).toEqual([1, 999]);
   });
 
-  test("passes the right on to a waiting caller when it ends", async () => {
+  test("lets waiting callers ask again when the lease ends, because they may have left", async () => {
     const group = new ShardGroup();
     const leader = await group.lead(0);
     const first = tokenOf(await group.clock.until(fill(leader, "k", { leaseMs: 300 })));
@@ -205,7 +205,7 @@ describe("a fill", () => {
       Promise.all([1, 2, 3].map(() => fill(leader, "k", { leaseMs: 60_000, waitMs: 1_000 }))),
     );
     const states = replies.map((reply) => (reply.status === "ok" ? reply.fill?.state : reply.status));
-    expect(states.sort()).toEqual(["granted", "held", "held"]);
+    expect(states).toEqual(["free", "free", "free"]);
     const late = await group.clock.until(leader.put("k", "late", { fillToken: first }));
     expect(late).toMatchObject({ outcome: { kind: "fill_refused" } });
   });
@@ -261,7 +261,8 @@ describe("a fill", () => {
     const startedMs = group.clock.nowMs;
     const mutation = { kind: "release_fill", slot: slotOf("k"), key: "k", token } as const;
     const released = leader.replica.write({ ...header(leader), slot: slotOf("k"), mutation, deadlineMs: 2_000 });
-    expect(tokenOf(await group.clock.until(waiting))).toBeGreaterThan(token);
+    expect(await group.clock.until(waiting)).toMatchObject({ fill: { state: "free" } });
+    expect(tokenOf(await group.clock.until(fill(leader, "k")))).toBeGreaterThan(token);
     expect(group.clock.nowMs - startedMs).toBeLessThan(1_000);
     expect(await released).toMatchObject({ outcome: { kind: "fill_released", existed: true } });
   });

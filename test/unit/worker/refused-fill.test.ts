@@ -64,6 +64,8 @@ describe("a PUT that fills", () => {
     const put = () => call("PUT", "/v1/kv/k", { ...FILL, ...bearer(token.token) }, "v");
     expect([(await put()).status, released]).toEqual([201, []]);
     expect([(await put()).status, released]).toEqual([429, [{ key: "k", token: 7 }]]);
+    // These releases have the same rate limit, so made-up fill tokens cannot flood the shard.
+    expect([(await put()).status, released.length]).toEqual([429, 1]);
   });
 
   test("keeps its fill if the client may repeat it, or if it was stored", async () => {

@@ -45,6 +45,9 @@ import type { TopologyHolder } from "../topology-holder.ts";
 import { QuorumFirst } from "./quorum-first.ts";
 import { header } from "./request-header.ts";
 
+/** The most leases of other callers that one fill waits for. */
+const FILL_WAITS_MAX = 4;
+
 export interface ShardRequestDeps {
   readonly context: CallContext;
   readonly port: ReplicaPort;
@@ -246,17 +249,25 @@ export class ShardRequests {
   fill(options: FillOptions): Promise<FillOk | FinalRefusal> {
     const { context, port } = this.#deps;
     const { slot, key, leaseMs, waitMs, isEarly, holder, owner, urgency } = options;
-    const fields = { slot, key, leaseMs, waitMs, isEarly, holder, owner };
-    const call: CallPlan<FillOk | FinalRefusal> = {
-      slot,
-      order: leaderOnly,
-      // If the reply that grants the fill lease gets lost, the shard recognises `holder` and grants it again.
-      isRepeatable: true,
-      waitsMs: waitMs,
-      urgency,
-      send: (address, route) => port.fill(address, defined({ ...header(address, route, options), ...fields })),
+    const fields = { slot, key, leaseMs, isEarly, holder, owner };
+    const endMs = context.now() + waitMs;
+    const askLeader = async (within: CallContext, ms = waitMs, waits = 1): Promise<FillOk | FinalRefusal> => {
+      const reply = await ShardCall.run<FillOk | FinalRefusal>(within, {
+        slot,
+        order: leaderOnly,
+        // If the reply that grants the fill lease gets lost, the shard recognises `holder` and grants it again.
+        isRepeatable: true,
+        waitsMs: ms,
+        urgency,
+        send: (address, route) =>
+          port.fill(address, defined({ ...header(address, route, options), ...fields, waitMs: ms })),
+      });
+      if (reply.status !== "ok" || reply.fill?.state !== "free") return reply;
+      // Asking again shows the shard that this request has not ended. A call that does not wait is the last.
+      const leftMs = waits < FILL_WAITS_MAX ? Math.min(ms, Math.max(0, Math.ceil(endMs - context.now()))) : 0;
+      return await askLeader(context, leftMs, waits + 1);
     };
-    if (isEarly) return ShardCall.run(context, call);
+    if (isEarly) return askLeader(context);
     const query = { keys: [{ slot, key }], counts: "hits", fill: defined({ leaseMs, waitMs, holder, owner }) } as const;
     const release = (token: number): Promise<unknown> =>
       result
@@ -266,7 +277,7 @@ export class ShardRequests {
     const result = this.#strong.read<FillOk | FinalRefusal>(
       { options: { level: "strong", urgency }, query, release },
       ({ items, ...reply }) => ({ ...reply, entry: items[0]?.entry }),
-      (rest) => ShardCall.run(rest, call),
+      askLeader,
     );
     return result;
   }

@@ -82,7 +82,7 @@ export const fillRoutes = [
     id: "releaseFill",
     summary: "Releases a fill lease, so that the next caller can load the value immediately.",
     scope: "write",
-    headers: [...WRITE, "Halo-Fill-Token"],
+    headers: [...WRITE, "Halo-Fill-Token", "Halo-Fill-Result"],
     responses: {
       204: {
         description: "The fill lease was released. Halo-Existed says whether it was still held.",
@@ -94,7 +94,8 @@ export const fillRoutes = [
       const target = orThrow(readTarget(c.req.raw));
       const token = orThrow(parseFillToken(c.req.raw.headers.get("Halo-Fill-Token")));
       if (token === undefined) return problemReply(problem("malformed-fill", "Halo-Fill-Token: expected the token"));
-      const mutation = { kind: "release_fill", ...target, token } as const;
+      const result = orThrow(parseFillResult(c.req.raw.headers.get("Halo-Fill-Result")));
+      const mutation = { kind: "release_fill", ...target, token, ...(result && { result }) } as const;
       return change(c, mutation, ({ outcome }, headers) => {
         return new Response(null, { status: 204, headers: { ...headers, "Halo-Existed": String(outcome.existed) } });
       });
@@ -109,6 +110,11 @@ export function parseFillToken(header: string | null): Parsed<number | undefined
   if (header === null) return parsed(undefined);
   if (TOKEN.test(header) && Number.isSafeInteger(Number(header))) return parsed(Number(header));
   return refused("malformed-fill", "Halo-Fill-Token: expected the token of an earlier reply");
+}
+
+function parseFillResult(header: string | null): Parsed<"failed" | "unstored" | undefined> {
+  if (header === null || header === "failed" || header === "unstored") return parsed(header ?? undefined);
+  return refused("malformed-fill", "Halo-Fill-Result: expected failed or unstored");
 }
 
 function parseFillHeaders(fill: string, headers: Headers): Parsed<FillHeaders> {

@@ -66,7 +66,7 @@ export const deleteValue = route({
   id: "deleteValue",
   summary: "Deletes a value.",
   scope: "write",
-  headers: HEADERS,
+  headers: [...HEADERS, "Halo-Fill-Token"],
   responses: {
     200: {
       description: "The value was deleted. The body is the previous value, as requested by Halo-Return.",
@@ -78,7 +78,8 @@ export const deleteValue = route({
       headers: [...SERVED_BY_HEADERS, "Halo-Existed"],
     },
   },
-  problems: [...WRITE_PROBLEMS, "value-too-large"],
+  problems: [...WRITE_PROBLEMS, "value-too-large", "fill-refused"],
+  middleware: [releaseRefusedFill],
   handler: handleWrite,
 });
 
@@ -106,14 +107,14 @@ async function mutationOf(deps: KvDeps, target: KeyTarget, request: Request): Pr
   const { headers, method } = request;
   const conditions = readConditions(headers);
   const returnsPrevious = orThrow(parseReturn(headers.get("Halo-Return")));
-  const shared = { ...target, ...conditions, ...(returnsPrevious ? { returnPrevious: true } : {}) };
+  const fill = defined({ fillToken: orThrow(parseFillToken(headers.get("Halo-Fill-Token"))) });
+  const shared = { ...target, ...conditions, ...fill, ...(returnsPrevious ? { returnPrevious: true } : {}) };
   if (method === "DELETE") return withIdempotency({ kind: "delete", ...shared }, headers);
   const options = defined({
     contentType: orThrow(parseContentType(headers)),
     ...readLifetime(headers),
     tags: orThrow(parseTags(headers.get("Cache-Tag"))),
     metadata: orThrow(parseMetadata(headers.get("Halo-Metadata"))),
-    fillToken: orThrow(parseFillToken(headers.get("Halo-Fill-Token"))),
   });
   // Reads the body last. If the value is large, its first parts are stored while the body still arrives.
   const { digest, ...value } = orThrow(await receiveValue(deps, target, request));

@@ -14,7 +14,7 @@ import { parseFillToken } from "./kv-fill.ts";
 
 type Writer = Pick<ShardClient, "write">;
 
-/** Releases the lease of a PUT that was refused, by the handler or by the token's rate limit. */
+/** Releases the lease of a PUT or DELETE that was refused, by the handler or by the token's rate limit. */
 export const releaseRefusedFill = createMiddleware<EdgeEnv>(async (c, next) => {
   await next();
   const token = parseFillToken(c.req.raw.headers.get("Halo-Fill-Token"));
@@ -22,6 +22,9 @@ export const releaseRefusedFill = createMiddleware<EdgeEnv>(async (c, next) => {
   // An unexpected query may be the reason for the refusal, so the target is read in spite of it.
   const target = readTarget(c.req.raw, "with a query");
   if (!target.ok) return;
+  // Without a limit of their own, made-up fill tokens would reach the shard at any rate.
+  const scoped = c.var.caller.token;
+  if (c.res.status === 429 && scoped && c.env.limits.take(scoped, c.env.now(), "releases") !== undefined) return;
   await release(requestClient(c.env.unguarded, c.var.access), c.var.waitUntil, target.value, token.value);
 });
 
@@ -54,7 +57,7 @@ function isObject(value: unknown): value is Record<string, unknown> {
 
 async function release(client: Writer, waitUntil: WaitUntil, target: KeyTarget, token: number): Promise<void> {
   // The result is ignored: the caller gets the refusal, and an unreleased lease ends by itself.
-  const released = client.write({ kind: "release_fill", ...target, token });
+  const released = client.write({ kind: "release_fill", ...target, token, result: "unstored" });
   waitUntil(released);
   await released;
 }

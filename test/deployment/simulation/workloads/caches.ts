@@ -35,6 +35,11 @@ export function isExhausted({ invocation }: Visit): boolean {
   return Math.min(...Object.values(invocation.left)) < 0;
 }
 
+/** Whether the platform may have stopped the request's work by this time. `waitUntil` delays that by 30 seconds. */
+export function isCancelled({ leftMs }: Visit, hasWaitUntil: boolean, atMs: number): boolean {
+  return leftMs !== undefined && leftMs + (hasWaitUntil ? 30_000 : 0) <= atMs;
+}
+
 /** Runs the handler in this request, and at about the same time in a few others. */
 export function stampede(world: World, visit: Visit, handler: (visit: Visit) => Promise<unknown>): Promise<unknown> {
   const { random } = visit;

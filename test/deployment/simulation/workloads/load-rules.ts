@@ -6,10 +6,16 @@ import { type Call, failureOf, settledMs } from "../call.ts";
 import { boundMsOf } from "../draw.ts";
 import type { Visit } from "../visit.ts";
 import type { World } from "../world.ts";
-import { type Invalidation, isCalm, isExhausted, mayApply, SLACK_MS } from "./caches.ts";
+import { type Invalidation, isCalm, isCancelled, isExhausted, mayApply, SLACK_MS } from "./caches.ts";
 
-/** The documented defaults. */
-const DEFAULTS = { leaseMs: 10_000, waitMs: 5_000, fallbackAfterMs: 1_750 };
+/** The documented defaults. The wait follows the leases, so `waitMs` is its minimum: that for three revoked leases. */
+const DEFAULTS = { leaseMs: 10_000, waitMs: 4_000, fallbackAfterMs: 1_750 };
+/** The longest default wait: two of the workload's longest leases, and the request that then finds a third. */
+const WAIT_MS_MAX = 70_000;
+const STALE_WAIT_MS = 1_000;
+/** How long callers do not wait after a load that stores nothing, and the longest backoff. */
+const PASS_MS = 2_000;
+const BACKOFF_MS = 10_000;
 /** The time in which `near` may ask for the name of its home, and a little more. */
 const HOME_LOOKUP_MS = 300;
 
@@ -58,8 +64,12 @@ interface Records {
 const msOf = ({ options }: Read, name: keyof typeof DEFAULTS) => options[name] ?? DEFAULTS[name];
 const isHit = (result: Result | undefined) => result?.source === "cache" || result?.source === "stale";
 const isSameIsolate = (one: Visit, other: Visit) => one.invocation.isolate === other.invocation.isolate;
-/** Whether its caller still had time to wait, and so must have had the right to load. */
-const isLeading = ({ read, call, startMs }: Load) => read && startMs < call.startMs + msOf(read, "waitMs") - 10;
+const longestWaitMs = ({ options }: Read) => options.waitMs ?? WAIT_MS_MAX;
+const hasWaitUntil = ({ options, visit }: Read) =>
+  options.waitUntil !== undefined || visit.edge.connection === "embedded";
+/** A client from `near` learns its home from the edge, so it needs a subrequest and a working connection. */
+const knowsHome = ({ route, visit }: Read) =>
+  route !== "near" || (visit.edge.connection === "embedded" && !isExhausted(visit));
 const stoppedMs = ({ endMs, startMs, read }: Load) =>
   Number.isFinite(endMs) ? endMs : (read?.visit.leftMs ?? startMs);
 
@@ -73,6 +83,7 @@ export class KeyHistory {
   readonly #loads: readonly Load[];
   readonly #changes: readonly Change[];
   readonly #allChanges: readonly Change[];
+  readonly #storedTimes = new Map<Load, number>();
 
   constructor(world: World, key: string, home: Region, { reads, loads, changes }: Records) {
     this.#world = world;
@@ -127,18 +138,51 @@ export class KeyHistory {
     }
     if (!isHit(result) || load.options.slidingMs !== undefined) return;
     const { staleWhileRevalidateMs = 0, staleIfErrorMs = 0 } = load.options;
-    const hasFailed = own === undefined ? this.#hasWaitedInVain(read) : own.result === "error";
+    const isSlow = hasWaitUntil(read) && read.call.endMs - startMs >= STALE_WAIT_MS - 10;
+    const hasFailed = own === undefined ? this.#hasWaitedInVain(read) : own.result === "error" || isSlow;
     const staleMs = result?.source === "cache" ? 0 : Math.max(staleWhileRevalidateMs, hasFailed ? staleIfErrorMs : 0);
     const storedMs = this.#storedMs(load);
     if (startMs > Math.max(storedMs, expiryMs(load, storedMs)) + staleMs + this.#world.skewMs + 1)
       this.#report(read, "expired value", `${load.id} as ${result?.source}`);
   }
 
-  /** The window for errors also covers a wait for another caller's loader, once that wait has run out or failed. */
+  /** The window for errors also covers a wait for another caller's loader, once it has run out, and a backoff. */
   #hasWaitedInVain(read: Read): boolean {
     const { startMs, endMs } = read.call;
-    if (this.#rivals(read, endMs).length === 0) return false;
-    return endMs - startMs >= msOf(read, "waitMs") - 10 || !this.#isOrderly(read, endMs);
+    const hasRivals = this.#rivals(read, endMs).length > 0;
+    if (this.#mayHaveFailedTwice(hasRivals ? 0 : startMs - BACKOFF_MS, endMs)) return true;
+    if (!hasRivals) return false;
+    return endMs - startMs >= (read.options.waitMs ?? STALE_WAIT_MS) - 10 || !this.#isOrderly(read, endMs);
+  }
+
+  /** Whether two leases may have failed or expired by `untilMs`, one of them after `fromMs`. */
+  #mayHaveFailedTwice(fromMs: number, untilMs: number): boolean {
+    const endsMs = this.#reads.flatMap((read) => {
+      const { call, visit } = read;
+      if (call.startMs > untilMs) return [];
+      const load = this.#loads.findLast((one) => one.read === read);
+      const leaseEndMs = Math.min(call.endMs, untilMs) + msOf(read, "leaseMs") + SLACK_MS;
+      const isLost = failureOf(call) || isExhausted(visit) || !isCalm(this.#world, call, call.startMs, leaseEndMs);
+      // Its retries may have got several leases.
+      if (isLost || call.role === "impatient") return [leaseEndMs, leaseEndMs + 20_000];
+      if (isCancelled(visit, hasWaitUntil(read), leaseEndMs)) return [leaseEndMs];
+      const hasFailed =
+        load && (load.result === "error" || load.endMs - load.startMs > msOf(read, "leaseMs") - SLACK_MS);
+      return hasFailed ? [load.endMs + SLACK_MS] : [];
+    });
+    return endsMs.length >= 2 && endsMs.some((endMs) => endMs + this.#world.skewMs >= fromMs);
+  }
+
+  /** Whether its caller must have had the right to load: it still had time to wait, and was not told to pass. */
+  #isLeading({ read, call, startMs }: Load): boolean {
+    if (read === undefined || startMs >= call.startMs + msOf(read, "waitMs") - 10) return false;
+    const fromMs = call.startMs - PASS_MS - this.#world.skewMs;
+    const mayRelease = (load: Load) =>
+      load.result !== "error" &&
+      load.endMs <= startMs &&
+      load.endMs + SLACK_MS >= fromMs &&
+      !Number.isFinite(this.#confirmedMs(load));
+    return !this.#loads.some(mayRelease) && !this.#mayHaveFailedTwice(fromMs, startMs);
   }
 
   /** A value that must be in the cache is served, in each of its windows. */
@@ -159,7 +203,7 @@ export class KeyHistory {
     // A caller that adopts an abandoned lease loads, whatever is stored.
     if (overMs < -30_000 * (options.earlyRefresh ?? 0))
       expect("fresh value", (own === undefined && call.value?.source === "cache") || this.#mayAdopt(read, last));
-    else if (overMs < staleWhileRevalidateMs && options.waitUntil) expect("stale value", isHit(call.value));
+    else if (overMs < staleWhileRevalidateMs && hasWaitUntil(read)) expect("stale value", isHit(call.value));
     else if (overMs < Math.max(staleWhileRevalidateMs, staleIfErrorMs) && own?.result === "error")
       expect("value for errors", isHit(call.value));
   }
@@ -170,6 +214,7 @@ export class KeyHistory {
   }
 
   #checkSharing(read: Read, own: Load): void {
+    const isLeading = (load: Load) => (load.isFallback ? this.#leadsInOutage(load) : this.#isLeading(load));
     if (!isLeading(own)) return;
     for (const other of this.#loads) {
       const { read: rival, call } = other;
@@ -180,7 +225,8 @@ export class KeyHistory {
         result !== "error" && endMs >= fromMs - SLACK_MS && endMs <= own.startMs;
       if (this.#loads.some(releases)) continue;
       if (own.isFallback && other.isFallback) {
-        const isShared = isSameIsolate(read.visit, rival.visit) && read.route === rival.route;
+        const isShared =
+          isSameIsolate(read.visit, rival.visit) && read.route === rival.route && [read, rival].every(knowsHome);
         const isRevoked = this.#allChanges.some((change) => mayApply(change.call, fromMs, own.startMs));
         if (isShared && !isRevoked && other.startMs < call.endMs && own.startMs < read.call.endMs)
           this.#report(read, "second load in an outage", `${own.id} beside ${other.id}`);
@@ -192,20 +238,30 @@ export class KeyHistory {
     }
   }
 
+  /** Whether its caller still had time to wait, and has not waited for two other loads. */
+  #leadsInOutage({ read, call, startMs, id }: Load): boolean {
+    const isAwaited = (load: Load) =>
+      load.id < id && stoppedMs(load) >= call.startMs - SLACK_MS && stoppedMs(load) <= startMs;
+    return (
+      read !== undefined &&
+      startMs < call.startMs + longestWaitMs(read) - 10 &&
+      this.#loads.filter(isAwaited).length < 2
+    );
+  }
+
   /** A caller waits only while a loader runs, and for a second one only if the first has failed. */
   #checkWait(read: Read, waitEndMs: number): void {
     const { startMs } = read.call;
     if (waitEndMs - startMs < SLACK_MS || !this.#isOrderly(read, waitEndMs)) return;
+    if (this.#rivals(read, waitEndMs).some((one) => isCancelled(one.visit, hasWaitUntil(one), waitEndMs))) return;
     this.#world.count("getOrSet waits");
     const others = this.#loads.filter((load) => load.read && load.read !== read && load.startMs <= waitEndMs);
-    if (others.every((load) => stoppedMs(load) < waitEndMs - SLACK_MS)) {
-      const hasLeft = ({ call, visit }: Read) => (visit.leftMs ?? Number.POSITIVE_INFINITY) < call.endMs;
-      const isLeft = this.#rivals(read, waitEndMs).some(hasLeft);
-      this.#report(read, isLeft ? "waits for a visitor that has left" : "waits without a load");
-    }
-    const first = others.find((load) => isLeading(load) && load.result !== "error" && load.endMs > startMs);
+    if (others.every((load) => stoppedMs(load) < waitEndMs - SLACK_MS)) this.#report(read, "waits without a load");
+    const first = others.find((load) => load.result !== "error" && load.endMs > startMs && this.#isLeading(load));
     if (first === undefined || first.endMs > waitEndMs - SLACK_MS || this.#mayChange(first.call.startMs, waitEndMs))
       return;
+    // The release of a lease that has expired tells the shard nothing.
+    if (first.read && first.endMs - first.startMs > msOf(first.read, "leaseMs") - SLACK_MS) return;
     if (first.result !== "value") this.#report(read, "queues after a load that stores nothing", `${first.id}`);
     else if (this.#storedMs(first) < waitEndMs && expiryMs(first, first.endMs) > waitEndMs)
       this.#report(read, "waits for a stored value", `${first.id}`);
@@ -218,7 +274,7 @@ export class KeyHistory {
       this.#report(read, "cache throws", call.error.message);
     const replyMs = msOf(read, "fallbackAfterMs") + HOME_LOOKUP_MS;
     // A caller may wait for a lease, and then for the load of its isolate.
-    const allowedMs = this.#rivals(read, waitEndMs).length === 0 ? replyMs : 2 * (replyMs + msOf(read, "waitMs"));
+    const allowedMs = this.#rivals(read, waitEndMs).length === 0 ? replyMs : 2 * (replyMs + longestWaitMs(read));
     if (waitEndMs - call.startMs > allowedMs) this.#report(read, "falls back late");
   }
 
@@ -226,7 +282,7 @@ export class KeyHistory {
   #rivals(read: Read, untilMs: number): readonly Read[] {
     return this.#reads.filter((other) => {
       const { call } = other;
-      const askedMs = Math.min(call.endMs, call.startMs + msOf(other, "waitMs"));
+      const askedMs = Math.min(call.endMs, call.startMs + longestWaitMs(other));
       const lateMs = call.outcome === "ok" && failureOf(call) === undefined ? SLACK_MS : 20_000;
       return (
         other !== read && call.startMs <= untilMs && askedMs + lateMs + msOf(other, "leaseMs") >= read.call.startMs
@@ -260,9 +316,15 @@ export class KeyHistory {
 
   /** The time by which the value must have been stored. Infinite: it may never have been. */
   #storedMs(load: Load): number {
+    const storedMs = this.#storedTimes.get(load) ?? this.#deriveStoredMs(load);
+    this.#storedTimes.set(load, storedMs);
+    return storedMs;
+  }
+
+  #deriveStoredMs(load: Load): number {
     const { read, call, result } = load;
     const [confirmedMs, dueMs] = [this.#confirmedMs(load), load.endMs + SLACK_MS];
-    if (read === undefined || result !== "value" || confirmedMs <= dueMs || !isLeading(load)) return confirmedMs;
+    if (read === undefined || result !== "value" || confirmedMs <= dueMs || !this.#isLeading(load)) return confirmedMs;
     const hasLease = call.outcome === "ok" && dueMs < call.startMs + msOf(read, "leaseMs");
     return hasLease && !this.#mayChange(call.startMs, dueMs) && this.#isOrderly(read, dueMs) ? dueMs : confirmedMs;
   }

@@ -129,8 +129,7 @@ class Loads implements Workload {
     const halo = this.#client(visit, space, route, usesDefaults ? defaults : {});
     const given = usesDefaults ? { signal, tags, metadata, expiresAt, slidingMs } : options;
     const label = `getOrSet ${key} (${route}${options.waitUntil ? ", waitUntil" : ""})`;
-    // A loader that finds nothing is reported as an invalid value.
-    const expects = ["Aborted", "HaloInvalidRequestError"];
+    const expects = ["Aborted"];
     let read: Read;
     const explain = (error: CallError) => {
       if (error.name === "OriginError" || error.slug === "loader-timeout") return { source: "failed" } as const;

@@ -166,11 +166,8 @@ class Locks implements Workload {
     if (call.endMs < call.startMs + waitMs - 10) report("lock is refused before waitMs");
     const fromMs = call.startMs + (isCalm(this.#world, call) ? Math.max(0, waitMs - SLACK_MS / 2) : 0);
     const holders = others.filter((other) => this.#mayHold(other, fromMs, call.endMs));
-    const hasLeft = ({ held, visit, calls }: Attempt) =>
-      !held && !Number.isFinite(calls[0]?.endMs) && (visit.leftMs ?? fromMs) < fromMs - SLACK_MS;
     this.#world.count("lock refused");
     if (holders.length === 0) report("free lock is refused");
-    else if (holders.every(hasLeft) && isCalm(this.#world, call)) report("waits for a visitor that has left");
   }
 
   #mayHold({ calls, options, visit, held, isReleased }: Attempt, fromMs: number, untilMs: number): boolean {
@@ -187,7 +184,8 @@ class Locks implements Workload {
     if (this.#purges.some((one) => one.outcome === "ok" && one.startMs > endMs + SLACK_MS && one.endMs < fromMs))
       return false;
     // The client releases the lock after the work, and after a call that has given up.
-    const isFreed = hasReturned && !isExhausted(visit) && (isReleased || held === undefined);
+    // A visitor that leaves while it waits gets no lock.
+    const isFreed = !isExhausted(visit) && (held === undefined || (hasReturned && isReleased));
     return endMs + (isFreed ? SLACK_MS : ttlMs + (last.outcome === "ok" ? 0 : SLACK_MS)) >= fromMs;
   }
 

@@ -4,7 +4,7 @@ import type { ResponsePolicy } from "../../../../common/http/response-policy.ts"
 import { type Call, failureOf } from "../call.ts";
 import type { Visit } from "../visit.ts";
 import type { World } from "../world.ts";
-import { type Invalidation, isCalm, isExhausted, mayApply, SLACK_MS } from "./caches.ts";
+import { type Invalidation, isCalm, isCancelled, isExhausted, mayApply, SLACK_MS } from "./caches.ts";
 import type { Answer, Page } from "./response-origin.ts";
 
 /** The fill lease of a response, and the time in which its caller may get it. */
@@ -148,6 +148,12 @@ export class PageHistory {
     }
     const { freshMs, revalidateMs, errorMs, downMs } = this.#times;
     const windows = failures.map((one) => (one.result === "error" && !this.#timesOut(one) ? errorMs : downMs));
+    // The window for errors also covers a load that has taken a second, and the backoff after lost leases.
+    if (
+      noteOf(fetch).includes("origin-slow") &&
+      (endMs - startMs >= 990 || this.#rivals(fetch, startMs - 3 * LEASE_MS).length > 2)
+    )
+      windows.push(errorMs);
     // The age counts from the write, and each further write rounds it down to whole seconds.
     const writeMs = isCalm(this.#world, fetch.call, answer.startMs) ? SLACK_MS : LEASE_MS;
     if (startMs > answer.endMs + freshMs + Math.max(revalidateMs, ...windows) + writeMs * (1 + failures.length))
@@ -195,8 +201,9 @@ export class PageHistory {
     const fallbackMs = 3 * Math.max(SLACK_MS, this.#world.settings.HALO_ORIGIN_FALLBACK_MS);
     if (noteOf(fetch).includes("detail=halo-") && rivals.length === 1 && idleMs > fallbackMs)
       this.#report(fetch, "falls back late");
+    if (rivals.some(({ visit, hasWaitUntil }) => isCancelled(visit, hasWaitUntil, endMs))) return;
     if (idleMs > SLACK_MS * (1 + during.length) && this.#isOrderly(fetch, startMs - LEASE_MS))
-      this.#report(fetch, rivals.some(hasLeft) ? "waits for a visitor that has left" : "waits without a load");
+      this.#report(fetch, "waits without a load");
   }
 
   /** The requests in the same home from that time until the end of this one, which is among them. */

@@ -98,7 +98,16 @@ class Responses implements Workload {
     return visit.call(
       this.#specOf(`${method} ${path} ${Object.values(headers)}`, home, "home"),
       () => this.#send(visit, home, path, { method, headers }, hasWaitUntil),
-      (call) => this.#fetches.push({ page, path, method, headers, visit, hasWaitUntil, call }),
+      (call) =>
+        this.#fetches.push({
+          page,
+          path,
+          method,
+          headers,
+          visit,
+          hasWaitUntil: hasWaitUntil || visit.edge.connection === "embedded",
+          call,
+        }),
     );
   }
 

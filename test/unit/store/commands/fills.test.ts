@@ -125,6 +125,15 @@ describe("a loaded value", () => {
   });
 });
 
+it("a load that has found nothing deletes the value, unless a write or purge reaches the log first", () => {
+  for (const change of [put("a", "new"), purge(tag("t"), true), undefined]) {
+    shard.do(put("a", "old", { tags: ["t"], ttlMs: 1_000, staleWhileRevalidateMs: 1_000 }));
+    const fillToken = tokenNow(shard);
+    if (change !== undefined) shard.do(change);
+    expect(shard.do({ ...remove("a"), fillToken })).toMatchObject({ kind: change ? "fill_refused" : "deleted" });
+  }
+});
+
 it("the release of a right changes nothing, and says whether a value could still be stored", () => {
   const token = tokenNow(shard);
   expect(shard.do(releaseFill("a", token))).toEqual({ kind: "fill_released", existed: true });
