@@ -100,7 +100,10 @@ export class CallRound<Result extends CallResult> {
   /** Begins the call's next round. `inFlight`: attempts of earlier rounds. Their replicas are not asked again in it. */
   next(group: ShardGroup, inFlight: readonly Attempt[]): CallRound<Result> {
     const round = new CallRound(this.#context, this.#plan, group);
-    round.#asked.push(...inFlight.map(({ member }) => member));
+    // A direct call that hangs does not hold up a forwarded one.
+    const nowMs = this.#context.now();
+    const awaited = inFlight.filter(({ member, address }) => address.via ?? !group.routeTo(member, nowMs).via);
+    round.#asked.push(...awaited.map(({ member }) => member));
     round.#pauses = this.#pauses;
     if (group.view.shard === this.group.view.shard) round.#askedTerm = this.#askedTerm;
     return round;

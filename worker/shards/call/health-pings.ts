@@ -105,7 +105,7 @@ export class HealthPings {
     });
     const mayStart = group.mayHaveHibernated(startedMs);
     const onReply = () => {
-      member.route.onReached(now());
+      member.route.onReached();
       member.health.onReply();
       member.health.latency.onReply(now() - startedMs, now(), mayStart);
     };

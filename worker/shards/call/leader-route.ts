@@ -1,33 +1,40 @@
 // Pure. Decides whether this edge calls a leader directly, or lets a follower forward its calls.
 //
-//   direct    ─▶ a call fails, the leader is not heard for a while, and a follower confirms it ─▶ forwarded by that follower
-//   forwarded ─▶ a direct call or ping reaches the leader, or a forwarded call fails ───────────▶ direct
+//   direct    ─▶ calls fail for a while, and a follower confirms the leader ──────────▶ forwarded by that follower
+//   forwarded ─▶ a direct call or ping reaches the leader, or a forwarded call fails ─▶ direct
 //
 // Invariant: an overloaded leader is called directly. Its late replies and its shed calls show that the route works.
 
 import type { ReplicaAddress } from "../ports.ts";
 
-/** A leader that was reached within this time only loses some calls. A second hop would lose more. */
+/**
+ * How long a confirmed leader must stay out of reach. Race: a leader that was silent while it started is confirmed just
+ * before it answers. And if only some calls are lost, a second hop would lose more.
+ */
 export const UNREACHED_MS = 500;
 /** How long calls are forwarded after the last failure of the direct route. */
-export const FORWARD_MS = 30_000;
+const FORWARD_MS = 30_000;
+
+interface Failures {
+  lastMs: number;
+  /** When a follower first confirmed the leader. Absent: none has. */
+  confirmedMs?: number;
+  forwarding?: { readonly via: ReplicaAddress; readonly sinceMs: number } | undefined;
+}
 
 export class LeaderRoute {
-  #reachedMs = Number.NEGATIVE_INFINITY;
-  /** When a call last failed. Undefined: the replica was reached since. */
-  #failedMs: number | undefined;
-  #forwarding: { readonly via: ReplicaAddress; readonly sinceMs: number } | undefined;
+  /** Undefined: no call has failed since the replica was last reached. */
+  #failures: Failures | undefined;
 
   /** Returns the follower that forwards calls, or undefined if they go directly. */
   via(nowMs: number): ReplicaAddress | undefined {
-    return this.#failedMs !== undefined && nowMs < this.#failedMs + FORWARD_MS ? this.#forwarding?.via : undefined;
+    const failures = this.#failures;
+    return failures !== undefined && nowMs < failures.lastMs + FORWARD_MS ? failures.forwarding?.via : undefined;
   }
 
-  /** Called when a direct call is answered, even late, and when any call is shed. */
-  onReached(nowMs: number): void {
-    this.#reachedMs = nowMs;
-    this.#failedMs = undefined;
-    this.#forwarding = undefined;
+  /** Called when a direct call is answered, even late, and when a call is shed. */
+  onReached(): void {
+    this.#failures = undefined;
   }
 
   /**
@@ -35,15 +42,19 @@ export class LeaderRoute {
    * forwarding are still timing out.
    */
   onFailure(startedMs: number, nowMs: number, isPing: boolean): boolean {
-    const isBypassed = this.via(nowMs) !== undefined && (isPing || startedMs < (this.#forwarding?.sinceMs ?? 0));
-    this.#failedMs = nowMs;
-    if (!isBypassed) this.#forwarding = undefined;
+    this.#failures ??= { lastMs: nowMs };
+    const failures = this.#failures;
+    const isBypassed = this.via(nowMs) !== undefined && (isPing || startedMs < (failures.forwarding?.sinceMs ?? 0));
+    failures.lastMs = nowMs;
+    if (!isBypassed) failures.forwarding = undefined;
     return !isBypassed;
   }
 
   /** Called when `follower` has checked that the replica leads. */
   onConfirmed(follower: ReplicaAddress, nowMs: number): void {
-    if (this.#failedMs !== undefined && nowMs >= this.#reachedMs + UNREACHED_MS)
-      this.#forwarding ??= { via: follower, sinceMs: nowMs };
+    const failures = this.#failures;
+    if (failures === undefined) return;
+    failures.confirmedMs ??= nowMs;
+    if (nowMs >= failures.confirmedMs + UNREACHED_MS) failures.forwarding ??= { via: follower, sinceMs: nowMs };
   }
 }

@@ -12,7 +12,7 @@ export function learnFromReply<Result extends CallResult>(
   nowMs: number,
 ): void {
   member.health.onReply();
-  if (address.via === undefined) member.route.onReached(nowMs);
+  if (address.via === undefined) member.route.onReached();
   window?.onEnd(startedMs, nowMs);
   const { boundMs } = plan;
   if (boundMs !== undefined && reply.status === "not_leader") member.lag.onRefused(boundMs, nowMs);

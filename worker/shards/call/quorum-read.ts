@@ -142,7 +142,7 @@ export class QuorumRead {
     const nowMs = context.now();
     const filled = reply?.status === "ok" ? reply.filled : undefined;
     if (reply !== undefined) {
-      if (address.via === undefined) member.route.onReached(nowMs);
+      if (address.via === undefined) member.route.onReached();
       member.health.onReply();
       member.health.latency.onReply(isTimed && filled === undefined ? nowMs - sentMs : undefined, nowMs);
       this.#learn(member, reply, sentMs, nowMs);

@@ -256,7 +256,7 @@ export class ShardGroup {
    * the leader loses its requests. If this edge is its only client, it would fall silent and be replaced.
    */
   onShed(member: GroupMember, nowMs: number): void {
-    member.route.onReached(nowMs);
+    member.route.onReached();
     if (this.members.length > 1 && nowMs - Math.max(this.#confirmedMs, member.ledMs) >= CONFIRMED_MS)
       this.#suspect(member);
   }

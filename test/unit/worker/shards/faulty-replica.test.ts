@@ -3,6 +3,7 @@
 import { describe, expect, it, vi } from "vitest";
 import type { KeyMutation } from "../../../../durable/store/command.ts";
 import type { WriteReply } from "../../../../durable/wire/protocol.ts";
+import { LeaderRoute, UNREACHED_MS } from "../../../../worker/shards/call/leader-route.ts";
 import { CONFIRMED_MS } from "../../../../worker/shards/call/shard-group.ts";
 import { createShardClient, SHARD_CLIENT_DEFAULTS } from "../../../../worker/shards/client/shard-client.ts";
 import { target } from "../../../simulation/transactions/requests.ts";
@@ -192,15 +193,16 @@ describe("a leader that only its followers reach", () => {
     return { ...world, forwarded };
   };
 
-  it("race: stays the leader while older direct calls time out", async () => {
-    const { client, clock, port, write } = await cutOff(() => "silence");
-    void client.write(ONCE);
-    await clock.pass(200);
-    void client.write(ONCE);
-    await clock.pass(100);
-    expect(await write()).toBe("ok");
-    await clock.pass(2_000);
-    expect([await write(ONCE), port.checks.length]).toEqual(["ok", 1]);
+  it("race: stays behind its follower while pings and older direct calls time out", () => {
+    const route = new LeaderRoute();
+    const follower = { shard: 0, replica: 1, generation: 0, region: "weur", name: "follower" } as const;
+    const silent = (startedMs: number, nowMs: number, isPing = false) => route.onFailure(startedMs, nowMs, isPing);
+    silent(0, 0);
+    route.onConfirmed(follower, UNREACHED_MS);
+    expect(route.via(UNREACHED_MS), "it may only have started slowly").toBeUndefined();
+    route.onConfirmed(follower, 1_000);
+    expect([silent(0, 2_000), silent(1_000, 2_000, true), route.via(2_000)]).toEqual([false, false, follower]);
+    expect([silent(1_000, 2_000), route.via(2_000)]).toEqual([true, undefined]);
   });
 
   it("gets a write without an idempotency key once, and a lost reply leaves its outcome unknown", async () => {
