@@ -62,10 +62,9 @@ export async function sendBatch(
           results[item.at] = result;
           return;
         }
-        const failure = result?.error ?? (found as HaloError);
-        const { error, mayRepeat } = item.classify(failure);
+        const { error, mayRepeat } = item.classify(result?.error ?? (found as HaloError));
         results[item.at] = { ok: false, error };
-        if (!mayRepeat || core.fallsBackAfter(failure)) return;
+        if (!mayRepeat || core.fallsBackAfter(error)) return;
         again.push(item);
         if (result) retryAfterMs ??= ITEM_RETRY_AFTER_MS;
       });

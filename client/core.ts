@@ -219,7 +219,7 @@ export class Core {
   async send(call: Call, options: ReadOptions & WriteOptions): Promise<Reply> {
     const waitMs = call.waitMs ?? 0;
     const endMs = this.endMsOf(options) + waitMs;
-    const headers = this.#headersOf(call, options);
+    let headers = this.#headersOf(call, options);
     const classify = failureClassifier(
       call.kind === "read",
       call.kind === "repeatable" || "Idempotency-Key" in headers,
@@ -232,11 +232,13 @@ export class Core {
       // body.
       if (
         !mayRepeat ||
-        this.fallsBackAfter(outcome) ||
+        this.fallsBackAfter(error) ||
         call.body instanceof ReadableStream ||
         !(await this.pause(attempt, endMs, outcome.retryAfterMs, options.signal))
       )
         throw error;
+      // The caller's wait may have ended, which changes a header.
+      headers = this.#headersOf(call, { ...options, idempotencyKey: headers["Idempotency-Key"] });
     }
   }
 

@@ -13,7 +13,7 @@ import { nowMs } from "./retry.ts";
 
 /** How long calls skip Halo after a failure. */
 export const OPEN_MS = 5_000;
-/** The least time that the edge has for a ping before the circuit opens. */
+/** The least time that the edge has for a ping before the circuit opens, and the least time between two pings. */
 const PING_MS_MIN = 500;
 /** A ping that is answered within this many times as long closes the circuit again. */
 const PING_LATE_FACTOR = 3;
@@ -25,7 +25,8 @@ export class EdgeCircuit {
   #answers = 0;
   #open: { readonly cause: HaloError; untilMs: number } | undefined;
   #probeEndMs = 0;
-  #pingEndMs = 0;
+  #nextPingMs = 0;
+  #nextLogMs = 0;
 
   /** The number of calls that were answered in time. */
   get answers(): number {
@@ -47,6 +48,13 @@ export class EdgeCircuit {
     return this.#open !== undefined;
   }
 
+  /** Returns true once in `OPEN_MS`. A failed shard leaves the circuit closed, and would log a line for every call. */
+  mayLog(): boolean {
+    if (nowMs() < this.#nextLogMs) return false;
+    this.#nextLogMs = nowMs() + OPEN_MS;
+    return true;
+  }
+
   answered(): void {
     this.#answers++;
     this.#open = undefined;
@@ -63,9 +71,9 @@ export class EdgeCircuit {
    * when the unanswered call began.
    */
   async check(ping: Ping, answersBefore: number, withinMs: number): Promise<void> {
-    if (this.#answers !== answersBefore || nowMs() < this.#pingEndMs) return;
+    if (this.#answers !== answersBefore || nowMs() < this.#nextPingMs) return;
     const ms = Math.max(PING_MS_MIN, withinMs);
-    this.#pingEndMs = nowMs() + ms;
+    this.#nextPingMs = nowMs() + PING_MS_MIN;
     const fail = (cause: HaloError) => {
       if (this.#answers === answersBefore) this.#open = { cause, untilMs: nowMs() + OPEN_MS };
     };

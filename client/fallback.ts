@@ -49,7 +49,7 @@ export interface CacheCall {
 /** The caller's wait, as the requests of one call see it. */
 export interface Wait {
   /** Lets the edge refuse at once for a shard that is down. Absent: the requests wait for the shard. */
-  readonly fallbackAfterMs?: number | undefined;
+  fallbackAfterMs?: number | undefined;
   /** The latest time at which a retry may begin, on the clock of `nowMs`. */
   retryEndMs: number;
   /** Restarts the wait, because Halo has answered or a large body needs `transferMs` more. */
@@ -108,11 +108,13 @@ export async function callCache<T>(
   } catch (error) {
     if (signal?.aborted || !isOutage(error)) throw error;
     if (isFromEdge(error)) edge?.circuit.answered();
-    // The caller goes on, but an invalidation or a loaded value still waits for its shard.
-    if (failsFast && retriesLate && isShardDown(error)) return outage(policy, sentAgain(error), task(unawaited));
+    // The caller goes on, but a write still waits for its shard, because it may replace an outdated value.
+    if (failsFast && ifOpen === "send" && isShardDown(error)) return outage(policy, sentAgain(error), task(unawaited));
     return outage(policy, error, error === timeout ? running : undefined);
   } finally {
     watch.end();
+    // Race: the edge gives up on the shard after the caller has gone on. The retries of a write must then continue.
+    wait.fallbackAfterMs = undefined;
   }
 }
 
@@ -156,7 +158,8 @@ function watchEdge({ edge, fallbackAfterMs, waitUntil }: FallbackPolicy, ms: num
 }
 
 function outage<T>(policy: FallbackPolicy, error: HaloError, running: Promise<T> | undefined): Outage<T> {
-  report(policy, error);
+  if (policy.onError !== undefined || (error.slug !== CIRCUIT_OPEN && policy.edge?.circuit.mayLog()))
+    report(policy, error);
   const late = running?.then(
     (value) => {
       policy.edge?.circuit.answeredLate();
@@ -179,9 +182,8 @@ export function report({ onError = warn }: Pick<FallbackPolicy, "onError">, erro
   );
 }
 
-/** Logs the failures of calls, but not every call that skips Halo afterwards. */
 function warn(error: HaloError): void {
-  if (error.slug !== CIRCUIT_OPEN) log.warn("cache_fallback", { message: error.message });
+  log.warn("cache_fallback", { message: error.message });
 }
 
 const OUTAGES = [

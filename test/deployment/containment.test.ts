@@ -58,6 +58,22 @@ describe("a shard that is down", () => {
     }));
 });
 
+test("a visitor that floods its rate limit does not hide that the shard is down", () =>
+  withCluster(ONE_SHARD, async ({ deployment, time }) => {
+    const halo = deployment.client({ onError() {} });
+    const hit = () => halo.rateLimit("ada", { limit: 1, windowMs: 3_600_000 }, { onUnavailable: "refuse" });
+    const get = () => halo.getOrSet("k", () => "loaded");
+    await hit();
+    await hit();
+    deployment.onCall = FAULTS.hang;
+    const first = get();
+    await time.pass(500);
+    await hit();
+    await first;
+    expect((await timed(get)).ms).toBeLessThan(100);
+    deployment.onCall = () => undefined;
+  }));
+
 test("a new isolate whose homes all hang delays only one call of a cache", () =>
   withCluster({ ...ONE_SHARD, HALO_HOME: "weur,oc" }, async ({ deployment, halo, time }) => {
     await halo.at("oc").set("k", "cached");

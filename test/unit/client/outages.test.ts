@@ -91,6 +91,14 @@ describe("getOrSet", () => {
     expect((await timed(world.get("b", () => 2))).result).toMatchObject({ source: "loaded" });
   });
 
+  test("race: the ping of a patient caller does not keep the circuit closed for others", async () => {
+    const world = isolate();
+    world.failWith("hang");
+    await timed(world.get("a", () => 1, { fallbackAfterMs: 60_000, deadlineMs: 100 }));
+    await timed(world.get("b", () => 1));
+    expect((await timed(world.get("c", () => 1))).ms).toBe(0);
+  });
+
   test("without subrequests makes one attempt, and does not affect other calls", async () => {
     const world = isolate();
     world.before = () => Promise.reject(new Error("Too many subrequests."));

@@ -42,6 +42,7 @@ interface Circuit {
   open: { readonly silentSinceMs: number; untilMs: number } | undefined;
 }
 
+type Result = Awaited<ReturnType<ShardClient["read" | "write" | "fill"]>>;
 type Deps = Pick<ShardClientDeps, "topology" | "timers" | "now" | "health" | "alwaysAnswers">;
 
 export class ShardCircuits {
@@ -57,10 +58,10 @@ export class ShardCircuits {
   /** Returns the client for a caller that falls back after `fallbackMs`. Undefined: the caller has no fallback. */
   guard(client: ShardClient, fallbackMs: number | undefined): ShardClient {
     if (fallbackMs === undefined || this.#deps.alwaysAnswers === true) return client;
-    const run = async <R extends { readonly status: string }>(circuit: Circuit, call: () => Promise<R>, waitMs = 0) => {
+    const run = async <R extends Result>(circuit: Circuit, call: () => Promise<R>, waitMs = 0) => {
       if (circuit.open !== undefined && (await this.#refuses(circuit, fallbackMs))) return DOWN;
       const result = await call().finally(this.#watch([circuit], waitMs));
-      if (result.status === "ok") close(circuit);
+      if (isFromShard(result)) close(circuit);
       return result;
     };
     return {
@@ -156,6 +157,12 @@ export class ShardCircuits {
     }
     return undefined;
   }
+}
+
+/** The isolate repeats the refusals of rate limits from memory, so they do not show that the shard is up. */
+function isFromShard(result: Result): boolean {
+  if (result.status !== "ok") return false;
+  return !("outcome" in result) || result.outcome.kind !== "limited" || result.outcome.isAllowed;
 }
 
 function close(circuit: Circuit): void {
