@@ -4,7 +4,6 @@
 import { LARGE_VALUE_BYTES_MAX } from "../common/keys/limits.ts";
 import { platformLimitOf } from "../common/platform-limits.ts";
 import type { CallOptions, Consistency, ReadOptions, WriteOptions } from "./call-options.ts";
-import type { Circuit, HomeCircuits } from "./circuit.ts";
 import type { Defaults } from "./defaults.ts";
 import {
   errorOfReply,
@@ -28,6 +27,7 @@ import {
 import { defined } from "./given.ts";
 import { type Headers, pathOf } from "./headers.ts";
 import { type HomeChoice, isNearest } from "./home.ts";
+import type { HomeState, NamespaceState } from "./isolate-state.ts";
 import { parseBody } from "./json.ts";
 import { known, type Names } from "./known.ts";
 import {
@@ -66,7 +66,7 @@ export interface CoreOptions extends Defaults {
   /** The deadline for `asStore`. Undefined: the application has chosen a deadline for all calls. */
   readonly storeDeadlineMs: number | undefined;
   readonly fallbackAfterMs: number;
-  readonly circuitsOf: (namespace: string | undefined) => HomeCircuits;
+  readonly stateOf: (namespace: string | undefined) => NamespaceState;
   /** The wait of the cache call to which the requests belong. */
   readonly wait?: Wait | undefined;
   readonly attemptMs: number;
@@ -154,24 +154,24 @@ export class Core {
     return this.options.home?.name ?? (await this.json<{ readonly home: string }>(HOME, options)).home;
   }
 
-  /** The circuits of this namespace in all homes. */
-  get circuits(): HomeCircuits {
-    return this.options.circuitsOf(this.options.namespace);
+  /** The state of this namespace in all homes. */
+  get state(): NamespaceState {
+    return this.options.stateOf(this.options.namespace);
   }
 
-  get circuit(): Circuit {
-    return this.circuits.of(this.#selector);
+  get homeState(): HomeState {
+    return this.state.of(this.#selector);
   }
 
   /**
-   * Returns the circuit of the home itself. Race: a failed home sends no reply that names it, so each location of a
-   * visitor still has a circuit of its own. If the edge is down too, locations share one only if there is one home.
+   * Returns the state of the home itself. Race: a failed home sends no reply that names it, so each location of a
+   * visitor still has a state of its own. If the edge is down too, locations share one only if there is one home.
    */
-  async sharedCircuit(signal: AbortSignal | undefined): Promise<Circuit> {
-    const { circuits } = this;
-    if (isNearest(this.circuit.home) && !circuits.edge.isOpen)
+  async sharedState(signal: AbortSignal | undefined): Promise<HomeState> {
+    const { state } = this;
+    if (isNearest(this.homeState.home) && !state.edge.isOpen)
       await this.sendOnce(HOME, { signal }, nowMs() + HOME_LOOKUP_MS);
-    return isNearest(this.circuit.home) && circuits.hasSeveralHomes === false ? circuits.of() : this.circuit;
+    return isNearest(this.homeState.home) && state.hasSeveralHomes === false ? state.of() : this.homeState;
   }
 
   get #selector(): string | undefined {
@@ -193,7 +193,7 @@ export class Core {
     if (policy.onUnavailable === "throw") return { ok: true, value: await task(this.asStore()) };
     const ping = (deadlineMs: number) =>
       this.with({ home: undefined, wait: undefined, attemptMs: deadlineMs }).sendOnce(PING, {}, nowMs() + deadlineMs);
-    const edge = { circuit: this.circuits.edge, ping };
+    const edge = { circuit: this.state.edge, ping };
     return await callCache({ ...policy, edge }, call, (wait) => task(this.with({ wait })));
   }
 
@@ -271,7 +271,7 @@ export class Core {
     signal: AbortSignal | undefined,
   ): Promise<boolean> {
     const { retry, budgetOf, wait } = this.options;
-    const budget = budgetOf(this.circuit.home);
+    const budget = budgetOf(this.homeState.home);
     const { attemptsMax, backoffMs, backoffMsMax } = retry;
     // Jitter is added to the server's Retry-After, so that rejected clients do not all retry at the same time.
     const ms = (retryAfterMs ?? 0) + Math.random() * Math.min(backoffMsMax, backoffMs * 2 ** (attempt - 1));
@@ -342,13 +342,13 @@ export class Core {
           const body = isStream ? byteStream(source, bytesMax, refuse) : source;
           this.#allowTransfer(byteLength, restart);
           const response = await this.options.transport({ method, path, headers, body }, attemptSignal);
-          const { circuits } = this;
+          const { state } = this;
           // The edge states this even if the home is down. A failure without the header may come from the platform.
-          if ("halo-homes" in response.headers) circuits.hasSeveralHomes = true;
+          if ("halo-homes" in response.headers) state.hasSeveralHomes = true;
           if (response.status < 300 || response.status === 404) {
             this.options.wait?.restart(0);
-            circuits.hasSeveralHomes = "halo-homes" in response.headers;
-            if (call.kind !== "read") revokeLoads(circuits.values(), path);
+            state.hasSeveralHomes = "halo-homes" in response.headers;
+            if (call.kind !== "read") revokeLoads(state.values(), path);
           }
           if (method !== "HEAD") this.#allowTransfer(Number(response.headers["content-length"]), restart);
           return this.#take(call, response);
@@ -377,11 +377,11 @@ export class Core {
     const { status, headers } = response;
     if (home && !home.name && headers["halo-home"]) {
       home.name = headers["halo-home"];
-      this.circuits.set(home.selector, this.circuit);
+      this.state.set(home.selector, this.homeState);
     }
     if (headers["halo-clock"]) onClock?.(Number(headers["halo-clock"]));
     if (status >= 200 && status < 300) {
-      const budget = budgetOf(this.circuit.home);
+      const budget = budgetOf(this.homeState.home);
       budget.retries = Math.min(RETRIES_MAX, budget.retries + RETRIES_PER_SUCCESS);
       return call.isStreamed ? response : { status, headers, body: await readBytes(response.body) };
     }

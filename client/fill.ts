@@ -156,7 +156,7 @@ class Fill<T> {
         await settled(
           core.send(callOf("DELETE", "/v1/kv/", key, { headers: writeHeaders({ ifVersion: undecodable }) }), sent),
         );
-      this.#holder ??= core.circuit.adoptLease(key) ?? core.newKey();
+      this.#holder ??= core.homeState.adoptLease(key) ?? core.newKey();
       const reply = await core.send({ ...call, headers: { ...headers, "Idempotency-Key": this.#holder } }, sent);
       const { "halo-fill": state, "halo-fill-token": token, "halo-fill-until": until } = reply.headers;
       const isOnlyForErrors = reply.headers["halo-stale"] === "accepted";
@@ -181,7 +181,7 @@ class Fill<T> {
   async #fallBack({ error, late }: Outage<Lookup<T>>, signal: AbortSignal | undefined): Promise<Filled<T>> {
     const { waitUntil, waitMs } = this.#options;
     // Without `waitUntil`, the end of the request may cancel the wait for a late lease.
-    if (late === undefined || waitUntil === undefined) this.#core.circuit.abandonLease(this.#key, this.#holder);
+    if (late === undefined || waitUntil === undefined) this.#core.homeState.abandonLease(this.#key, this.#holder);
     const load = () => this.#load(signal);
     const { contentType } = this.#codec;
     const share = ({ body, isSkipped }: Loaded<T>) => (isSkipped ? undefined : body && { bytes: body, contentType });
@@ -293,7 +293,7 @@ class Fill<T> {
     }
     if (stored.ok) return { value, source: body ? "loaded" : "unstored", version: numberOf(stored.value.headers.etag) };
     if (stored.late === undefined || this.#options.waitUntil === undefined)
-      this.#core.circuit.abandonLease(this.#key, this.#holder);
+      this.#core.homeState.abandonLease(this.#key, this.#holder);
     // Race: a release could overtake a write that is still running, and Halo would then refuse the value.
     const released = Promise.resolve(stored.late).then(async (reply) => {
       if (reply === undefined) await this.#release(token, "unstored");

@@ -1,11 +1,11 @@
 // The options of a client, and their defaults.
 
-import { circuitsOf } from "./circuit.ts";
 import { Core } from "./core.ts";
 import type { Defaults } from "./defaults.ts";
 import { invalid } from "./errors.ts";
 import { FALLBACK_AFTER_MS } from "./fallback.ts";
 import { defined } from "./given.ts";
+import { stateOf } from "./isolate-state.ts";
 import { DEFAULTS as DEFAULT_NAMES, known, knownFallback } from "./known.ts";
 import { RETRY_DEFAULTS, type RetryOptions, retryBudgets } from "./retry.ts";
 import {
@@ -105,7 +105,7 @@ export function createCore(given: HaloOptions): Core {
     ...defined(knownFallback(options)),
     storeDeadlineMs: options.deadlineMs === undefined ? STORE_DEADLINE_MS : undefined,
     transport: binding ? bindingTransport(checkedBinding(binding)) : (transport ?? httpOf(url, token, fetch)),
-    circuitsOf: circuitsOf(Object(binding ?? transport ?? fetch ?? globalThis.fetch), `${url} ${token}`),
+    stateOf: stateOf(Object(binding ?? transport ?? fetch ?? globalThis.fetch), `${url} ${token}`),
     retry: { ...RETRY_DEFAULTS, ...known(retry ?? {}, { attemptsMax: true, backoffMs: true, backoffMsMax: true }) },
     budgetOf: retryBudgets(),
   });

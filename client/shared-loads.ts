@@ -10,8 +10,8 @@
 // caller therefore counts heartbeats, and a waiting caller takes over when they stop.
 
 import { LruCache } from "../common/lru-cache.ts";
-import type { Circuit } from "./circuit.ts";
 import { pathOf } from "./headers.ts";
+import type { HomeState } from "./isolate-state.ts";
 import { AWAITED_LOADS_MAX, within } from "./leases.ts";
 import { nowMs } from "./retry.ts";
 import type { Bytes } from "./transport.ts";
@@ -41,26 +41,26 @@ const loads = /* @__PURE__ */ new LruCache<string, Load>(LOADS_BYTES_MAX);
 /** Orders calls and the ends of loads. The clock cannot, because it stands still while a Worker computes. */
 let events = 0;
 
-/** The circuit identifies the home, the namespace, the token and the deployment. */
-function nameOf({ id, generation }: Circuit, encodedKey: string): string {
+/** The state identifies the home, the namespace, the token and the deployment. */
+function nameOf({ id, generation }: HomeState, encodedKey: string): string {
   return `${id} ${generation} ${encodedKey}`;
 }
 
 /**
  * Called when Halo has acknowledged a write to `path`. Later callers do not share the loads that it may have outdated.
- * This covers the `circuits` of all homes, because a purge reaches them all, and the main home has two circuits.
+ * This covers the `states` of all homes, because a purge reaches them all, and the main home has two states.
  */
-export function revokeLoads(circuits: Iterable<Circuit>, path: string): void {
+export function revokeLoads(states: Iterable<HomeState>, path: string): void {
   const encodedKey = /^\/v1\/(?:kv|counters|append)\/(.+)/.exec(path)?.[1];
-  for (const circuit of circuits) {
-    if (encodedKey !== undefined) loads.delete(nameOf(circuit, encodedKey));
-    else if (/^\/v1\/(purge|batch|transactions)$/.test(path)) circuit.generation++;
+  for (const state of states) {
+    if (encodedKey !== undefined) loads.delete(nameOf(state, encodedKey));
+    else if (/^\/v1\/(purge|batch|transactions)$/.test(path)) state.generation++;
   }
 }
 
 interface Home {
-  /** Returns the circuit that all callers of the home have in common. */
-  sharedCircuit(signal: AbortSignal | undefined): Promise<Circuit>;
+  /** Returns the state that all callers of the home have in common. */
+  sharedState(signal: AbortSignal | undefined): Promise<HomeState>;
 }
 
 /** One caller's part in the loads of a key. Create it when the call begins. */
@@ -84,7 +84,7 @@ export class SharedLoad {
     load: () => Promise<T>,
     share: (value: T) => Shared | undefined,
   ): Promise<{ readonly own: T } | Shared | undefined> {
-    const name = nameOf(await this.#home.sharedCircuit(signal), this.#encodedKey);
+    const name = nameOf(await this.#home.sharedState(signal), this.#encodedKey);
     const endMs = nowMs() + (waitMs ?? Number.POSITIVE_INFINITY);
     const awaited = new Set<Load>();
     for (let other = loads.get(name); ; ) {

@@ -1,8 +1,8 @@
 // A regular client that is connected to an in-memory cluster.
 
-import { resetCircuits } from "../client/circuit.ts";
 import { utf8 } from "../client/codec.ts";
 import { Halo } from "../client/halo.ts";
+import { resetState } from "../client/isolate-state.ts";
 import type { ClientOptions } from "../client/options.ts";
 import type { HaloBinding, HaloRequest, HaloResponse } from "../client/transport.ts";
 import { PROBLEM_CONTENT_TYPE, PROBLEMS, type Problem, problem, problemBody } from "../common/http/problem.ts";
@@ -78,7 +78,7 @@ export function createTestHalo({ homes: listed, ...options }: TestOptions = {}):
   const list = settings.HALO_HOME;
   const faults = new Faults(
     list.map(({ home }) => home),
-    () => resetCircuits(binding),
+    () => resetState(binding),
   );
   let current = emptyCluster(settings);
   const binding: HaloBinding = {

@@ -18,8 +18,8 @@ export function fetchStore(core: Core, signal: AbortSignal, waitUntil: CacheOpti
   const caller: StoreCaller = async (call, task, isUnbounded) => {
     let abandon = () => {};
     const holderOf = (key: string) => {
-      const holder = core.circuit.adoptLease(key) ?? core.newKey();
-      abandon = () => core.circuit.abandonLease(key, holder);
+      const holder = core.homeState.adoptLease(key) ?? core.newKey();
+      abandon = () => core.homeState.abandonLease(key, holder);
       return holder;
     };
     const fallbackAfterMs = isUnbounded ? Number.POSITIVE_INFINITY : undefined;

@@ -8,7 +8,7 @@ import { StoreOutage } from "./store.ts";
 
 /** Call it after a request to the client's own home, whose reply says whether there are others. */
 function hasOtherHomes(core: Core): boolean {
-  return core.circuits.hasSeveralHomes ?? core.options.home !== undefined;
+  return core.state.hasSeveralHomes ?? core.options.home !== undefined;
 }
 
 /** Purges the keys in all homes. With one home, it sends nothing. */

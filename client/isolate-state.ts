@@ -6,23 +6,23 @@
 import { LruCache } from "../common/lru-cache.ts";
 import { EdgeCircuit } from "./edge-circuit.ts";
 
-/** The most namespaces of one binding or `fetch`. The least recently used one is forgotten, which closes its circuits. */
+/** The most namespaces of one binding or `fetch`. The least recently used one is forgotten, which closes its circuit. */
 const NAMESPACES_MAX = 1_000;
 /** The most homes and locations of visitors that one namespace remembers. */
 const SELECTORS_MAX = 256;
-/** The most abandoned fill leases that one circuit remembers. */
+/** The most abandoned fill leases that are remembered for one home. */
 const HOLDERS_MAX = 100;
 
-let circuitCount = 0;
+let stateCount = 0;
 
-export class Circuit {
+export class HomeState {
   /** Unique in the isolate. */
-  readonly id = ++circuitCount;
+  readonly id = ++stateCount;
   /** The number of acknowledged requests that may have changed many keys (shared-loads.ts). */
   generation = 0;
   #holders: LruCache<string, string> | undefined;
 
-  /** The selector of the home for which the circuit was created. Empty: requests that name no home. */
+  /** The selector of the home for which the state was created. Empty: requests that name no home. */
   readonly home: string;
 
   constructor(home = "") {
@@ -47,40 +47,40 @@ export class Circuit {
   }
 }
 
-/** The circuits of one namespace, by the selector of their home (home.ts). All selectors of a home lead to its circuit. */
-export class HomeCircuits extends LruCache<string, Circuit> {
+/** The state of one namespace, and of each home by its selector (home.ts). All selectors of a home share one state. */
+export class NamespaceState extends LruCache<string, HomeState> {
   readonly edge = new EdgeCircuit();
   /** Whether the deployment has several homes, by its last reply. Undefined: there has been none. */
   hasSeveralHomes: boolean | undefined;
 
-  of(selector = ""): Circuit {
-    const circuit = this.get(selector) ?? new Circuit(selector);
-    if (this.peek(selector) === undefined) this.set(selector, circuit);
-    return circuit;
+  of(selector = ""): HomeState {
+    const state = this.get(selector) ?? new HomeState(selector);
+    if (this.peek(selector) === undefined) this.set(selector, state);
+    return state;
   }
 }
 
-const circuits = new WeakMap<object, LruCache<string, HomeCircuits>>();
+const states = new WeakMap<object, LruCache<string, NamespaceState>>();
 
 /**
- * Returns a function that finds the circuits of a namespace. `connection` is the binding, transport or `fetch`; Workers
+ * Returns a function that finds the state of a namespace. `connection` is the binding, transport or `fetch`; Workers
  * pass the same binding object to every request. `account` tells apart the URLs and tokens that share a `fetch`.
  */
-export function circuitsOf(connection: object, account: string): (namespace: string | undefined) => HomeCircuits {
+export function stateOf(connection: object, account: string): (namespace: string | undefined) => NamespaceState {
   return (namespace = "") => {
-    const known = circuits.get(connection) ?? new LruCache<string, HomeCircuits>(NAMESPACES_MAX);
-    circuits.set(connection, known);
+    const known = states.get(connection) ?? new LruCache<string, NamespaceState>(NAMESPACES_MAX);
+    states.set(connection, known);
     const name = `${account}\n${namespace}`;
     let homes = known.get(name);
     if (homes === undefined) {
-      homes = new HomeCircuits(SELECTORS_MAX);
+      homes = new NamespaceState(SELECTORS_MAX);
       known.set(name, homes);
     }
     return homes;
   };
 }
 
-/** Closes all circuits of a connection. */
-export function resetCircuits(connection: object): void {
-  circuits.delete(connection);
+/** Forgets the state of a connection, which closes its circuits. */
+export function resetState(connection: object): void {
+  states.delete(connection);
 }
