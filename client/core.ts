@@ -237,8 +237,8 @@ export class Core {
         !(await this.pause(attempt, endMs, outcome.retryAfterMs, options.signal))
       )
         throw error;
-      // The caller's wait may have ended, which changes a header.
-      headers = this.#headersOf(call, { ...options, idempotencyKey: headers["Idempotency-Key"] });
+      // A retry waits for its shard. Early refusals would use up the attempts of a write.
+      headers = defined<Headers>({ ...headers, "Halo-Fallback-After": undefined }) as Record<string, string>;
     }
   }
 

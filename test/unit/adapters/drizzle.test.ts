@@ -336,7 +336,7 @@ test("without Halo, queries use the database, and mutations report that they cou
   const { ask, set, errors } = database();
   halo.faults.unavailable();
   expect(await ask()).toBe("0 loaded");
-  expect(errors).toMatchObject([{ slug: "unavailable" }, { slug: "unavailable" }]);
+  expect(errors).toMatchObject([{ slug: "unavailable" }, { slug: "unknown-outcome" }]);
   await expect(set(1)).rejects.toMatchObject({ cause: expect.any(HaloUnavailableError) });
 });
 
