@@ -70,9 +70,7 @@ export class Load {
   async run(): Promise<Response> {
     const [exchange, entry] = [this.#exchange, this.#entry];
     try {
-      return await this.#answer(
-        await sendShared(exchange, entry.place.request, (await this.#conditions()) ?? this.#range),
-      );
+      return await this.#answer(await sendShared(exchange, entry.place.request, this.#conditions ?? this.#range));
     } catch (error) {
       // An abort by the caller does not mean that the origin has failed.
       const isAborted = exchange.signal?.aborted === true;
@@ -83,14 +81,11 @@ export class Load {
     }
   }
 
-  async #conditions() {
+  get #conditions() {
     const { response } = this.#entry;
-    const { store, policy } = this.#exchange;
-    if (typeof response?.body !== "string" || policy.fetchesOnce !== true) return response && conditionsFor(response);
-    // If the large body is gone, a 304 is useless, and this origin cannot be asked again.
-    const probe = await store.open(response.body, { first: 0, last: 0 }).catch(ignore);
-    if (probe instanceof ReadableStream) await probe.cancel();
-    return probe && conditionsFor(response);
+    // Race: a large body is stored apart, and may be gone or unreachable when the 304 arrives.
+    const mayNeedSecondRequest = typeof response?.body === "string";
+    return mayNeedSecondRequest && this.#exchange.policy.fetchesOnce ? undefined : response && conditionsFor(response);
   }
 
   async #answer(response: Response): Promise<Response> {

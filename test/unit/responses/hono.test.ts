@@ -168,3 +168,19 @@ test("a user that Proxy-Authorization names gets its own response", async () => 
   for (const user of ["a", "b"])
     expect(await (await app.request("/", { headers: { "Proxy-Authorization": user } })).text()).toBe(user);
 });
+
+test("race: a large stale body that is lost while the handler runs fails no request", async () => {
+  const { app, halo } = shop();
+  const body = "x".repeat(200_000);
+  let isStale = false;
+  app.get("/api/large/page", async (c) => {
+    if (isStale) await halo.purge({ all: true });
+    c.header("ETag", '"1"');
+    return c.req.header("If-None-Match") === undefined ? c.text(body) : c.body(null, 304);
+  });
+  await (await app.request("/api/large/page")).text();
+  halo.clock.advance(60_000);
+  isStale = true;
+  const response = await app.request("/api/large/page");
+  expect([response.status, (await response.text()).length]).toEqual([200, body.length]);
+});
