@@ -365,7 +365,7 @@ export const namespacesSchema = named("Namespaces", () =>
   z.object({
     namespaces: z
       .array(z.object({ namespace: z.string(), keys: z.int(), bytes: z.int() }))
-      .check(z.describe("The largest first. Expired and purged entries count until their space is reclaimed.")),
+      .check(z.describe("The largest first. Expired, purged and moved entries count until their space is reclaimed.")),
     shards: z
       .array(z.object({ shard: shardNumber, usedBytes: z.int(), budgetBytes: z.int() }))
       .check(z.describe("How much of its storage budget each shard uses.")),

@@ -105,6 +105,9 @@ class Monitoring implements Workload {
   #checkCount(call: Call, shown: number, count: number, hasHibernated: boolean): void {
     const world = this.#world;
     const hasOthers = world.calls.some(({ space }) => ![this.#space.namespace, "unused"].includes(space.namespace));
+    // The old copies of moved keys count until their space is reclaimed (docs/operate/cluster.md).
+    const hasMoved = world.topologies.all.some(({ home, topology }) => home === this.#space.home && topology.moves);
+    if (shown > count && hasMoved) return;
     world.count("key count is compared");
     if (shown === count || (shown > count && hasOthers && !call.label.includes("namespaces"))) return;
     const kind =
