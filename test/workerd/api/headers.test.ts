@@ -1,13 +1,11 @@
 // What the headers of a value mean from end to end: through the Worker, on real objects.
 
-import { reset } from "cloudflare:test";
 import { afterEach, describe, expect, test } from "vitest";
 import { ignore, jsonOf } from "../../support/http-api.ts";
+import { resetCluster } from "../replica/cluster.ts";
 import { batch, call, read } from "./edge.ts";
 
-afterEach(async () => {
-  await reset();
-});
+afterEach(resetCluster);
 
 async function put(key: string, headers: Record<string, string>, body = "v"): Promise<number> {
   const reply = await call("PUT", `/v1/kv/${key}`, { body, headers });

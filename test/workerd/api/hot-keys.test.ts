@@ -1,15 +1,12 @@
 // The near cache with the runtime's Cache API, and with concurrent requests that share a fetch. These tests run with the
 // lowest HALO_HOT_KEY_PER_SECOND, which any machine reaches.
 
-import { reset } from "cloudflare:test";
 import { afterEach, describe, expect, test } from "vitest";
 import { ignore } from "../../support/http-api.ts";
-import { until } from "../replica/cluster.ts";
+import { resetCluster, until } from "../replica/cluster.ts";
 import { call } from "./edge.ts";
 
-afterEach(async () => {
-  await reset();
-});
+afterEach(resetCluster);
 
 interface Seen {
   readonly status: number;

@@ -1,15 +1,13 @@
 // Large values and their parts: through the Worker, on real objects.
 
-import { reset } from "cloudflare:test";
 import { afterEach, describe, expect, test } from "vitest";
 import { ignore, jsonOf } from "../../support/http-api.ts";
+import { resetCluster } from "../replica/cluster.ts";
 import { call, read } from "./edge.ts";
 
 const MIB = 1024 * 1024;
 
-afterEach(async () => {
-  await reset();
-});
+afterEach(resetCluster);
 
 /** Bytes that tell where they are. */
 function pattern(bytes: number): Uint8Array<ArrayBuffer> {

@@ -1,5 +1,6 @@
 // The objects behind the Worker under test.
 
+import { reset } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import type { ReplicaObject } from "../../../durable/object/replica-object.ts";
 import { pack, unpack } from "../../../durable/wire/codec.ts";
@@ -9,6 +10,7 @@ import {
   type ReadRequest,
   type ReplicaStatus,
 } from "../../../durable/wire/protocol.ts";
+import { createDirectoryClient } from "../../../durable/wire/stubs/directory-client.ts";
 import { replicaNamespace } from "../../../durable/wire/stubs/namespaces.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { buildTopology } from "../../../routing/topology/topology.ts";
@@ -29,6 +31,19 @@ export function shardOf(key: string): ShardView {
 
 export function stubOf(name: string): DurableObjectStub<ReplicaObject> {
   return replicaNamespace(env, { name, region: "weur", replica: 0 }).getByName(name);
+}
+
+/**
+ * Erases the Directory and all voters. `reset` skips objects that hibernate, and their records would then keep the
+ * erased voters from starting. So this wakes them first.
+ */
+export async function resetCluster(): Promise<void> {
+  const { topology, shards } = topologyView();
+  await Promise.allSettled([
+    createDirectoryClient(env, topology.cluster).health(),
+    ...shards.flatMap(({ replicas }) => replicas).map(async ({ name }) => stubOf(name).storedTopology(name)),
+  ]);
+  await reset();
 }
 
 export async function statusOf(name: string): Promise<ReplicaStatus> {

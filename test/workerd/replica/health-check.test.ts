@@ -1,18 +1,15 @@
 // The parts of the health check that depend on the runtime: SQLite's rollback, and the kind of its namespaces.
 
-import { reset } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterEach, expect, onTestFinished, test, vi } from "vitest";
 import { isOnCloudflare } from "../../../durable/wire/stubs/namespaces.ts";
 import { healthCheck } from "../../../worker/health-check/health-check.ts";
 import { healthCheckPorts } from "../../../worker/health-check/ports.ts";
-import { shardOf, statusOf, until } from "./cluster.ts";
+import { resetCluster, shardOf, statusOf, until } from "./cluster.ts";
 
 const bindings = env as unknown as { readonly HALO_CLUSTER: string };
 
-afterEach(async () => {
-  await reset();
-});
+afterEach(resetCluster);
 
 test("a write test succeeds on the real storage, and is rolled back", async () => {
   const [replica] = shardOf("{tested}").replicas;

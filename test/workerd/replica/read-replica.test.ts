@@ -1,20 +1,18 @@
 // A read replica as a real object: its first call creates it, and it deletes itself once nobody reads there.
 
-import { reset, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
+import { runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { afterEach, expect, test } from "vitest";
 import { UNREAD_MS } from "../../../durable/object/idle-expiry.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { readReplicaIn } from "../../../routing/topology/read-replicas.ts";
-import { put, readFrom, shardOf, stubOf, topologyView, until } from "./cluster.ts";
+import { put, readFrom, resetCluster, shardOf, stubOf, topologyView, until } from "./cluster.ts";
 
 const KEY = "read/far-away";
 const { shard } = shardOf(KEY);
 const { name } = readReplicaIn("oc", { cluster: topologyView().topology.cluster, shard });
 
-afterEach(async () => {
-  await reset();
-});
+afterEach(resetCluster);
 
 function read() {
   const request = { v: PROTOCOL_VERSION, to: name, epoch: 0, slot: slotOf(KEY), key: KEY, level: "eventual" } as const;

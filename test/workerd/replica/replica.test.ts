@@ -1,13 +1,11 @@
 // Replicas in real Durable Objects: the limits of a row, eviction and abort.
 
-import { abortAllDurableObjects, evictAllDurableObjects, reset, runInDurableObject, SELF } from "cloudflare:test";
+import { abortAllDurableObjects, evictAllDurableObjects, runInDurableObject, SELF } from "cloudflare:test";
 import { afterEach, describe, expect, test } from "vitest";
 import { call, read } from "../api/edge.ts";
-import { leaderOf, put, shardOf, stubOf } from "./cluster.ts";
+import { leaderOf, put, resetCluster, shardOf, stubOf } from "./cluster.ts";
 
-afterEach(async () => {
-  await reset();
-});
+afterEach(resetCluster);
 
 describe("a write", () => {
   test("keeps bytes, content type and size as they were sent", async () => {
@@ -35,6 +33,14 @@ describe("a restarted group", () => {
     for (let i = 0; i < 20; i++) await put(`{evicted}/${i}`, `value ${i}`);
     await evictAllDurableObjects();
     for (let i = 0; i < 20; i++) expect(await read(`{evicted}/${i}`)).toBe(`value ${i}`);
+  });
+
+  test("starts empty after a reset that finds the Directory asleep", async () => {
+    await put("erased", "before");
+    await abortAllDurableObjects();
+    for (const { name } of shardOf("erased").replicas) await stubOf(name).storedTopology(name);
+    await resetCluster();
+    expect((await put("erased", "after")).status).toBe(201);
   });
 
   test("starts a new term and accepts writes when all objects are reset at once", async () => {
