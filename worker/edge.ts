@@ -78,7 +78,7 @@ const region = new IsolateRegion({
   background: inBackground,
 });
 
-/** The environment from which the newest edge was built. */
+/** The environment of the edge that has served the latest request. */
 let latestEnv: Env = snapshotOf({ ...importedEnv });
 /** The binding of the latest request. A deployment may add, replace or remove it without changing a setting. */
 let analytics: Analytics | undefined;
@@ -87,7 +87,7 @@ let analytics: Analytics | undefined;
 // takes them. That request also reports invalid settings, and checks the classes, which start-up cannot.
 let prepared = prepare(latestEnv);
 
-const edgeOf = bySettings(createEdge);
+const edgeOf = bySettings((snapshot: Env) => ({ snapshot, current: createEdge(snapshot) }));
 
 export interface Application {
   fetch(request: Request, services: EdgeServices, context: ExecutionContext): Response | Promise<Response>;
@@ -116,7 +116,8 @@ async function respond(app: Application, request: Request, given: Env, context: 
   // Inside the application's own `withEnv`, the import may lack all settings. The defaults would be another cluster.
   const env = given === importedEnv && !hasSettings(given) ? latestEnv : given;
   analytics = env.HALO_ANALYTICS;
-  const current = edgeOf(env);
+  const { snapshot, current } = edgeOf(env);
+  latestEnv = snapshot;
   if (typeof current !== "function") {
     region.learn(env);
     if (current.topologyCache?.isLoaded === false) await current.loadTopology?.();
@@ -135,7 +136,6 @@ function prepare(env: Env): { readonly env: Env; readonly services: IsolateServi
 function createEdge(env: Env): Edge {
   const startup = prepared;
   prepared = undefined;
-  latestEnv = env;
   if (startup !== undefined && settingsKey(startup.env) === settingsKey(env) && missingClasses(env).length === 0) {
     // The request may have bindings that start-up has not seen.
     Object.assign(startup.env, env);

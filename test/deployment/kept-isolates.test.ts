@@ -35,6 +35,21 @@ test.for(["embedded", "entrypoint"])("a client at module scope follows a recover
   }),
 );
 
+test("after a rollback, a call inside the application's own `withEnv` uses the restored settings", () =>
+  withCluster(ONE, async ({ deployment, halo, time }) => {
+    await halo.set("k", 1);
+    const edge = deployment.edge("weur");
+    const get = () => edge.worker.embedded.request({ method: "GET", path: "/v1/kv/k", headers: {} });
+    const statuses: number[] = [];
+    for (const HALO_CLUSTER of ["halo", "other", "halo"]) {
+      deployment.deploy({ HALO_CLUSTER }, KEEP);
+      statuses.push((await time.until(edge.invoke(get))).status);
+    }
+    deployment.setVariables(Object.fromEntries(Object.keys(deployment.variables).map((name) => [name, undefined])));
+    statuses.push((await time.until(edge.invoke(get))).status);
+    expect(statuses).toEqual([200, 404, 200, 200]);
+  }));
+
 test("two Workers of a zone with equal settings never read each other's hot values", () =>
   withCluster({ ...ONE, HALO_HOT_KEY_PER_SECOND: "1" }, async ({ deployment, time }) => {
     const { zone } = deployment.infrastructure;
