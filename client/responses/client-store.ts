@@ -102,8 +102,8 @@ export function clientStore(core: Core, signal?: AbortSignal, holderOf = (_key: 
         throw error;
       });
     },
-    async release(key, token) {
-      await change("DELETE", "/v1/fills/", key, { headers: { "Halo-Fill-Token": token } });
+    async release(key, token, result) {
+      await change("DELETE", "/v1/fills/", key, { headers: { "Halo-Fill-Token": token, "Halo-Fill-Result": result } });
     },
     async touch(key, ttlSeconds) {
       await change("POST", "/v1/touch/", key, { headers: writeHeaders({ ttlMs: ttlSeconds * 1_000 }), kind: "keyed" });

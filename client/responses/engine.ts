@@ -44,7 +44,7 @@ export async function bypass(exchange: Exchange, reason: string): Promise<Respon
 /** Undefined: the stored response has lost its body. */
 async function attempt(exchange: Exchange): Promise<Response | undefined> {
   const isCacheOnly = exchange.directives.has("only-if-cached");
-  let entry: Entry;
+  let entry: Entry | undefined;
   try {
     entry = await findEntry(exchange.store, exchange, isCacheOnly ? "read" : "fill", (stale) =>
       isUsable(exchange, stale),
@@ -58,6 +58,8 @@ async function attempt(exchange: Exchange): Promise<Response | undefined> {
       return reply;
     }
   } catch (error) {
+    // Race: the caller aborts, or Halo fails, while the holder of the lease opens a stale large body.
+    if (entry !== undefined) void inBackground(exchange, entry.release());
     exchange.signal?.throwIfAborted();
     const { slug = "" } = Object(error) as { readonly slug?: string };
     const bypassed = bypass(exchange, `halo-${/^[a-z-]+$/.test(slug) ? slug : "unavailable"}`);

@@ -28,7 +28,7 @@ import {
 import { checksumsOf, differsParameter } from "./rules/miss-cause.ts";
 import { ttlSeconds } from "./rules/reuse.ts";
 import { isNeverFresh, STALE_SECONDS, type Storable } from "./rules/storing.ts";
-import { FILL_LEASE_MS, type Lookup, type Retention, type Store, type StoredValue } from "./store.ts";
+import { FILL_LEASE_MS, type Lookup, type Retention, type Store, type StoredValue, StoreOutage } from "./store.ts";
 
 /** The lifetime of a hit-for-pass marker, which turns off request collapsing after an uncacheable response. */
 export const PASS_SECONDS = 120;
@@ -184,7 +184,7 @@ export class Entry {
     if (this.fits(response, isStrict)) return await this.#write(key, response, this.isFirst ? index : undefined);
     if (this.hasFillLease && !this.isFirst) {
       // The fill lease is not for the index key, so only the next caller can store a response there.
-      await this.#store.delete(urlKey);
+      await this.#orRelease(this.#store.delete(urlKey));
       return await this.markPass("vary");
     }
     const { request } = this.place;
@@ -251,7 +251,8 @@ export class Entry {
       // Race: a purge may reach the shard of the variant key before this write. The index keeps the tags, so the purge
       // also removes the index, and the moved variant becomes unreachable.
       const retention = { ...retentionOf(stale, 0), ttlSeconds: MOVED_SECONDS };
-      await this.#store.put(variantKey(urlKey, index, index.first), encodeRecord({ response: stale }), retention);
+      const key = variantKey(urlKey, index, index.first);
+      await this.#orRelease(this.#store.put(key, encodeRecord({ response: stale }), retention));
     }
     const record: CacheRecord = { index: { ...index, first: undefined, isFirstExact: undefined } };
     const retention = { ttlSeconds: INDEX_SECONDS, tags: isMoved ? stale.tags : undefined };
@@ -270,7 +271,19 @@ export class Entry {
   /** Removes the version that this caller has read, but no newer one. The next caller then gets the fill lease. */
   async remove(): Promise<void> {
     const { key, value } = this.place;
-    if (value !== undefined) await this.#store.delete(key, value.version);
+    if (value !== undefined) await this.#orRelease(this.#store.delete(key, value.version));
+  }
+
+  /** Awaits a write without the fill token. If it fails, no later write ends the lease, so this releases it. */
+  async #orRelease(write: Promise<unknown>): Promise<void> {
+    const { key, token } = this.place;
+    await write.catch(async (error) => {
+      if (token === undefined) throw error;
+      const released = this.#store.release(key, token, "unstored").catch(() => undefined);
+      // A caller does not wait twice for a slow store.
+      if (!(error instanceof StoreOutage && error.isPending)) await released;
+      throw error;
+    });
   }
 
   #newIndex(response: Storable, isStrict: boolean): VariantIndex {
@@ -292,10 +305,10 @@ export class Entry {
     const retention = retentionOf(response);
     const keptSeconds = retention.ttlSeconds + retention.staleIfErrorSeconds;
     let { body } = response;
-    if (typeof body === "string") await this.#store.touch(body, keptSeconds);
+    if (typeof body === "string") await this.#orRelease(this.#store.touch(body, keptSeconds));
     else if (body.byteLength > INLINE_BYTES_MAX) {
       const bodyKey = `${this.place.urlKey} ${crypto.randomUUID()}`;
-      await this.#store.put(bodyKey, body, { ttlSeconds: keptSeconds, tags: response.tags });
+      await this.#orRelease(this.#store.put(bodyKey, body, { ttlSeconds: keptSeconds, tags: response.tags }));
       body = bodyKey;
     }
     const record = encodeRecord({ index, response: { ...response, body } });

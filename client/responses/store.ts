@@ -79,7 +79,8 @@ export interface Store {
   open(key: string, range: ByteRange): Promise<Bytes | ByteStream | undefined>;
   /** Returns false if the guard fails, for example after a purge. The fill lease ends in either case. */
   put(key: string, bytes: Bytes, retention: Retention, guard?: Guard): Promise<boolean>;
-  release(key: string, token: number): Promise<void>;
+  /** `unstored`: the waiting callers load together, because the next holder could store nothing either. */
+  release(key: string, token: number, result?: "unstored"): Promise<void>;
   touch(key: string, ttlSeconds: number): Promise<void>;
   /** `version`: removes only this version. */
   delete(key: string, version?: number): Promise<void>;

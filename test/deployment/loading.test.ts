@@ -3,6 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { httpCache } from "../../client/adapters/http.ts";
 import { Halo, type LoadContext } from "../../client/index.ts";
+import { INLINE_BYTES_MAX } from "../../client/responses/record.ts";
 import { BACKOFF_MS_MAX, PASS_MS } from "../../durable/shard/mechanisms/fill-backoff.ts";
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import { Invocation } from "../support/platform/edge-isolate.ts";
@@ -12,6 +13,7 @@ import { lose } from "../support/platform/homes.ts";
 const ONE = { HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_STANDBY: "off" };
 const PAGE = "https://site.test/";
 const LOAD_MS = 500;
+const LARGE = "x".repeat(INLINE_BYTES_MAX + 1);
 const AT_ONCE = { waitMs: 0, onWaitTimeout: "throw" } as const;
 const waitUntil = () => undefined;
 const fail = () => Promise.reject(new Error("the origin is down"));
@@ -32,6 +34,13 @@ function visit({ deployment, time }: Cluster, handler: (halo: Halo, work: () => 
   const work = () => invocation.waitFor(time.pass(LOAD_MS)).then(() => "first");
   void invocation.run(() => handler(new application.Halo({ binding: embedded }), work));
   return invocation;
+}
+
+function refuseWrites({ objects }: Cluster["deployment"]): void {
+  for (const { disk } of objects.values())
+    disk.onStatement = (query) => {
+      if (/^(INSERT|UPDATE|REPLACE)/.test(query)) throw new Error(PLATFORM_ERRORS.rowsWritten);
+    };
 }
 
 async function msOf(work: Promise<unknown>): Promise<number> {
@@ -88,6 +97,28 @@ describe("no lease stays with", () => {
       expect(await halo.getOrSetEntry("k", () => "next", AT_ONCE)).toMatchObject({ source: "loaded" });
       expect(await msOf(httpCache(halo).fetch(PAGE, { fetch }))).toBeLessThan(LOAD_MS);
     }));
+
+  test("a caller that aborts while it opens a stale large body", () =>
+    inWarmCluster(async ({ deployment, halo, time }) => {
+      let loads = 0;
+      const fetch = () => page(`${++loads}${LARGE}`, "max-age=1, stale-while-revalidate=600");
+      const read = async () => (await httpCache(halo).fetch(PAGE, { fetch })).text();
+      await read();
+      await time.pass(2_000);
+      const controller = new AbortController();
+      const invocation = new Invocation(deployment.edge("oc", 0));
+      const leaving = new Halo({
+        waitUntil,
+        transport(request) {
+          if ("Range" in request.headers) controller.abort("gone");
+          return invocation.run(() => invocation.isolate.worker.embedded.request(request));
+        },
+      });
+      await expect(httpCache(leaving).fetch(PAGE, { fetch, signal: controller.signal })).rejects.toBe("gone");
+      await time.pass(2_000);
+      await read();
+      expect(loads).toBe(2);
+    }));
 });
 
 describe("callers do not load one after another", () => {
@@ -113,16 +144,29 @@ describe("callers do not load one after another", () => {
 
   test("while writes are refused", () =>
     inWarmCluster(async ({ deployment, time }) => {
-      for (const { disk } of deployment.objects.values())
-        disk.onStatement = (query) => {
-          if (/^(INSERT|UPDATE|REPLACE)/.test(query)) throw new Error(PLATFORM_ERRORS.rowsWritten);
-        };
+      refuseWrites(deployment);
       const halo = deployment.client({ onError() {} });
       const load = () => time.pass(LOAD_MS).then(() => "v");
       expect(await slowestOf(() => halo.getOrSet("k", load))).toBeLessThan(4 * LOAD_MS);
       const fetch = () => load().then(page);
       expect(await slowestOf(() => httpCache(halo).fetch(PAGE, { fetch }))).toBeLessThan(4 * LOAD_MS);
     }));
+
+  test.each([
+    ["a large body", "en"],
+    ["the move of a stale variant", "de"],
+  ])("if %s is refused before the write that ends the lease", (_, language) =>
+    inWarmCluster(async ({ deployment, time }) => {
+      const cache = httpCache(deployment.client({ onError() {}, waitUntil }));
+      const fetch = () => time.pass(LOAD_MS).then(() => page(LARGE));
+      const read = async (tag: string) =>
+        (await cache.fetch(PAGE, { fetch, headers: { "Accept-Language": tag } })).text();
+      await read("en");
+      await time.pass(62_000);
+      refuseWrites(deployment);
+      expect(await slowestOf(() => read(language))).toBeLessThan(4 * LOAD_MS);
+    }),
+  );
 });
 
 test("the wait follows the holder's lease, even if the waiting caller's own would be shorter", () =>

@@ -158,16 +158,15 @@ export class ShardStore implements Store {
         ifMatch: version === undefined ? undefined : [version],
       });
     } finally {
-      if (outcome !== "stored" && token !== undefined)
-        await this.#write(key, { kind: "release_fill", ...target, token, result: "unstored" });
+      if (outcome !== "stored" && token !== undefined) await this.release(key, token, "unstored");
     }
     if (outcome === "fill_refused" || outcome === "precondition_failed") return false;
     if (outcome !== "stored") throw new Error(`the shard has answered ${outcome}`);
     return true;
   }
 
-  async release(key: string, token: number): Promise<void> {
-    await this.#write(key, { kind: "release_fill", ...targetOf(key), token });
+  async release(key: string, token: number, result?: "unstored"): Promise<void> {
+    await this.#write(key, { kind: "release_fill", ...targetOf(key), token, result });
   }
 
   async touch(key: string, ttlSeconds: number): Promise<void> {
