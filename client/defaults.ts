@@ -6,7 +6,7 @@ import type { GetOrSetOptions } from "./fill-options.ts";
 
 /**
  * Default options for every call of a client. Options passed to a call take precedence. Default lifetimes do not apply
- * to `batch`, `transaction` and `touch`, and default stale windows do not apply to counters.
+ * to `batch`, `transaction` and `touch`, and default stale windows apply only to `getOrSet`.
  */
 export interface Defaults
   extends Pick<

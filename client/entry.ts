@@ -1,5 +1,6 @@
 // The results of reads: a value and its metadata.
 
+import { tagsInHeader } from "../common/keys/tags.ts";
 import { bytes, type Codec, tryDecode } from "./codec.ts";
 import type { BytesReply, Reply } from "./core.ts";
 import { type HaloDecodeError, notHalo, numberOf } from "./errors.ts";
@@ -61,7 +62,7 @@ export function infoOf({ headers }: Reply): EntryInfo {
     lifetimeMs: numberOf(headers["halo-lifetime"]?.replace("ttlMs=", "")) ?? msOf(headers["cache-control"]),
     isStale: headers["halo-stale"] !== undefined,
     metadata: metadataOf(headers["halo-metadata"]),
-    tags: headers["cache-tag"]?.split(/, */) ?? [],
+    tags: tagsInHeader(headers["cache-tag"]),
     sourceVersion: numberOf(headers["halo-source-version"]),
     consistency,
   };

@@ -5,6 +5,7 @@
 // This file is long because it is the reference of the whole interface: most of it is docstrings. A method of more than
 // a few lines calls a function in values.ts, many.ts, fill.ts, transaction.ts or lock.ts.
 
+import { NAMESPACE_PATTERN } from "../common/keys/keyspace.ts";
 import {
   type AsJson,
   bytes,
@@ -17,11 +18,11 @@ import {
 import { type CallOptions, Core, callOf, type ReadOptions, type WriteOptions } from "./core.ts";
 import { OPEN_MS } from "./edge-circuit.ts";
 import { decoded, type Entry, type EntryInfo, type FoundEntry, infoOf } from "./entry.ts";
-import { HaloError, HaloPreconditionFailedError, invalid, notHalo, retryAfterMsOf, settled } from "./errors.ts";
+import { HaloError, HaloPreconditionFailedError, invalid, notHalo, retryAfterMsOf, settled, shown } from "./errors.ts";
 import type { LimitFallbackOptions } from "./fallback-options.ts";
 import { fill } from "./fill.ts";
 import type { Filled, GetOrSetOptions, Loader } from "./fill-options.ts";
-import { bytesOf, type Conditions, type Lifetime, type SetOptions, withDefaults, writeHeaders } from "./headers.ts";
+import { bytesOf, type Conditions, type Lifetime, type SetOptions, withDefaultTtl, writeHeaders } from "./headers.ts";
 import { namedHome, nearestHome, type Visitor } from "./home.ts";
 import { jsonBody, parseBody } from "./json.ts";
 import {
@@ -48,6 +49,7 @@ import {
   type Operations,
   type PurgeResult,
   type PurgeScope,
+  purgeValues,
   readEntries,
   readPage,
   runBatch,
@@ -62,10 +64,10 @@ import {
 } from "./many.ts";
 import {
   type Counted,
-  countedOf,
   counterBody,
   type IncrementOptions,
   type ItemResults,
+  integerBody,
   type Stored,
 } from "./operation.ts";
 import { createCore, type HaloOptions } from "./options.ts";
@@ -176,12 +178,13 @@ export class Halo {
   }
 
   /**
-   * Returns a client for another namespace, with the other options of this client. Each namespace has its own keys,
+   * Returns a client for a namespace, with the other options of this client. Each namespace has its own keys,
    * locks and rate limits.
    *
-   * A name has up to 64 lower-case letters, digits, `.`, `_` and `-`. With any other name, the calls of the new client
-   * reject with `HaloInvalidRequestError`.
+   * A name has up to 64 lower-case letters, digits, `.`, `_` and `-`. Namespaces cannot be nested, so join the parts
+   * of a name instead, as in `tenant-7.sessions`.
    *
+   * @throws {HaloInvalidRequestError} If the name is invalid, or this client already has a namespace.
    * @example
    * ```ts
    * const tenant = halo.namespace("tenant-7");
@@ -190,6 +193,12 @@ export class Halo {
    * ```
    */
   namespace(namespace: string): Halo {
+    const own = this.core.options.namespace;
+    // In both cases, different tenants could get the same namespace.
+    if (typeof namespace !== "string" || !NAMESPACE_PATTERN.test(namespace))
+      throw invalid("malformed-namespace", `the namespace is ${shown(namespace)}: expected a name such as "tenant-7"`);
+    if (own !== undefined)
+      throw invalid("malformed-namespace", `this client already has the namespace "${own}": expected one without`);
     return new Halo(this.core.with({ namespace }));
   }
 
@@ -515,8 +524,8 @@ export class Halo {
   }
 
   /**
-   * Adds an integer (default: 1) to the stored number atomically, and returns the sum, which is exact to 64 bits. A
-   * negative `by` subtracts.
+   * Adds an integer (default: 1) to the stored number atomically, and returns the sum. A negative `by` subtracts. The
+   * sum is always exact: one that is not a safe integer is out of bounds.
    *
    * A key that does not exist starts from `initial`. Only then does the lifetime apply: later increments do not extend
    * it.
@@ -529,11 +538,11 @@ export class Halo {
    * @throws {HaloError} If the request is invalid or not allowed.
    * @example
    * ```ts
-   * console.log(await halo.increment("visits")); // 1n
-   * console.log(await halo.increment("stock", -3, { initial: 10, min: 0 })); // 7n
+   * console.log(await halo.increment("visits")); // 1
+   * console.log(await halo.increment("stock", -3, { initial: 10, min: 0 })); // 7
    * ```
    */
-  async increment(key: string, by?: bigint | number, options?: WriteOptions & IncrementOptions): Promise<bigint> {
+  async increment(key: string, by?: number, options?: WriteOptions & IncrementOptions): Promise<number> {
     return (await this.incrementEntry(key, by, options)).value;
   }
 
@@ -549,15 +558,11 @@ export class Halo {
    * @example
    * ```ts
    * const { value, created, expiresAt } = await halo.incrementEntry("logins:ada", 1, { ttlMs: 60_000 });
-   * console.log(value, created); // 1n true
+   * console.log(value, created); // 1 true
    * ```
    */
-  async incrementEntry(
-    key: string,
-    by: bigint | number = 1,
-    options: WriteOptions & IncrementOptions = {},
-  ): Promise<Counted> {
-    return countedOf(await addToCounter(this.core, key, counterBody(by, options), options));
+  async incrementEntry(key: string, by = 1, options: WriteOptions & IncrementOptions = {}): Promise<Counted> {
+    return await addToCounter(this.core, key, integerBody(by, options), options);
   }
 
   /**
@@ -593,13 +598,8 @@ export class Halo {
    * const { value, version } = await halo.incrementFloatEntry("kilometres", 2.5);
    * ```
    */
-  async incrementFloatEntry(
-    key: string,
-    by: number,
-    options: WriteOptions & IncrementOptions = {},
-  ): Promise<Counted<number>> {
-    const found = await addToCounter(this.core, key, { ...counterBody(by, options), float: true }, options);
-    return { ...found, value: Number(found.value) };
+  async incrementFloatEntry(key: string, by: number, options: WriteOptions & IncrementOptions = {}): Promise<Counted> {
+    return await addToCounter(this.core, key, { ...counterBody(by, options), float: true }, options);
   }
 
   /**
@@ -623,7 +623,7 @@ export class Halo {
     value: string | Uint8Array,
     options: WriteOptions & Lifetime & Conditions = {},
   ): Promise<Stored> {
-    const headers = writeHeaders(withDefaults(this.core.options, known(options, { ...CHANGE, ...WRITE })));
+    const headers = writeHeaders(withDefaultTtl(this.core.options, known(options, { ...CHANGE, ...WRITE })));
     const call = callOf("POST", "/v1/append/", key, { headers, body: bytesOf(value), bytesMax: 1_048_576 });
     return storedBy(await this.core.send(call, options));
   }
@@ -741,7 +741,7 @@ export class Halo {
    * @example
    * ```ts
    * const [visits, user] = await halo.batch([op.increment("visits"), op.get<{ name: string }>("user:7")]);
-   * if (visits.ok) console.log(visits.value); // 1n
+   * if (visits.ok) console.log(visits.value); // 1
    * if (!user.ok) console.log(user.error.slug);
    * ```
    */
@@ -872,7 +872,7 @@ export class Halo {
    * Invalidates values by key, tag or prefix, or all values of the namespace. When the call resolves, every shard has
    * confirmed the purge, and strong reads no longer return the values. The token needs the scope `purge`.
    *
-   * A purge covers all homes. A client from `at` or `near` purges only its own home.
+   * A purge covers all homes. Only a client from `at` purges just its own home.
    *
    * @throws {HaloUnknownOutcomeError} If not all shards have confirmed in time. Some may have purged, so call it again.
    *   With several homes, `failedHomes` lists those that have not confirmed.
@@ -886,11 +886,7 @@ export class Halo {
    * ```
    */
   async purge(scope: PurgeScope, options: WriteOptions = {}): Promise<PurgeResult> {
-    known(scope, { keys: true, tags: true, prefixes: true, all: true, locksAndLimits: true, soft: true });
-    return await this.core.json(
-      { method: "POST", path: "/v1/purge", ...jsonBody(scope), kind: "keyed" },
-      known(options, WRITE),
-    );
+    return await purgeValues(this.core, scope, known(options, WRITE));
   }
 
   /**

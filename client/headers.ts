@@ -2,6 +2,7 @@
 
 import { encodeKey } from "../common/keys/key-path.ts";
 import { TTL_MS_MAX } from "../common/keys/limits.ts";
+import { areTagsValid, TAGS_EXPECTED, tagsHeader } from "../common/keys/tags.ts";
 import type { WriteOptions } from "./call-options.ts";
 import { bytes, encodeWith, type Json, text, toBase64, toWire } from "./codec.ts";
 import { invalid, shown } from "./errors.ts";
@@ -20,12 +21,12 @@ export interface Lifetime {
   readonly expiresAt?: Date | number | undefined;
   /**
    * Milliseconds after expiry in which reads return the stale value while one caller refreshes it (RFC 5861). It needs
-   * `ttlMs` or `expiresAt`. Default: the client's, or 0.
+   * `ttlMs` or `expiresAt`. Default: 0, or the client's in `getOrSet`.
    */
   readonly staleWhileRevalidateMs?: number | undefined;
   /**
    * Milliseconds after expiry in which `getOrSet` returns the stale value if the loader fails (RFC 5861). It needs
-   * `ttlMs` or `expiresAt`. Default: the client's, or 0.
+   * `ttlMs` or `expiresAt`. Default: 0, or the client's in `getOrSet`.
    */
   readonly staleIfErrorMs?: number | undefined;
   /** Sliding expiration: the value expires after this many milliseconds without a read, or up to a tenth later. */
@@ -52,8 +53,8 @@ export interface Conditions {
 /** The options of a write that stores a value. */
 export interface SetOptions extends WriteOptions, Lifetime, Conditions {
   /**
-   * Up to 64 tags, by which the value can be purged. A tag has 1 to 128 visible ASCII characters without a comma, and
-   * is case-insensitive. Default: none.
+   * Up to 64 tags, by which the value can be purged. A tag has 1 to 128 characters other than control characters,
+   * and is case-insensitive. Default: none.
    */
   readonly tags?: readonly string[] | undefined;
   /**
@@ -105,6 +106,11 @@ export function withDefaults<Options extends Lifetime>(defaults: Lifetime, optio
   return { ...others, ...lifetime, ...stale, ...own };
 }
 
+/** Adds the client's default lifetime to a write. Its default stale windows are only for `getOrSet`. */
+export function withDefaultTtl<Options extends Lifetime>({ ttlMs }: Lifetime, options: Options): Options {
+  return withDefaults({ ttlMs }, options);
+}
+
 /** Returns the options of a write as headers. Throws for values that the API would refuse. */
 export function writeHeaders(options: SetOptions): Headers {
   const { ifValue } = options;
@@ -115,7 +121,7 @@ export function writeHeaders(options: SetOptions): Headers {
     "If-Match": ifExists && ifVersion === undefined ? "*" : tagsOf(ifVersion),
     "If-None-Match": ifAbsent ? "*" : tagsOf(ifNotVersion),
     "Halo-If-Value": ifValue === undefined ? undefined : `:${toBase64(bytesOf(ifValue))}:`,
-    "Cache-Tag": tags?.join(", ") || undefined,
+    "Cache-Tag": tagsHeader(tags ?? []) || undefined,
     "Halo-Metadata": metadataHeader(options.metadata),
     "Halo-Source-Version": sourceVersion,
   };
@@ -150,17 +156,11 @@ function tagsOf(versions: number | readonly number[] | undefined): string | unde
   return list.map((version) => `"${version}"`).join(", ");
 }
 
-const TAGS_MAX = 64;
-
-/** Removes duplicate tags and checks the rest. A comma would split a tag in two. */
+/** Removes duplicate tags and checks the rest. */
 function checkedTags(tags: readonly string[] | undefined): readonly string[] | undefined {
   const found = tags && [...new Set(tags)];
-  if (found === undefined || (found.length <= TAGS_MAX && found.every((tag) => /^[!-+\--~]{1,128}$/.test(tag))))
-    return found;
-  throw invalid(
-    "malformed-tags",
-    `expected up to ${TAGS_MAX} tags of 1 to 128 visible ASCII characters without a comma`,
-  );
+  if (found === undefined || areTagsValid(found)) return found;
+  throw invalid("malformed-tags", `expected ${TAGS_EXPECTED}`);
 }
 
 const METADATA_CHARS_MAX = 4_096;

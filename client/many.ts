@@ -6,7 +6,9 @@ import type { CallOptions, Core, ReadOptions, WriteOptions } from "./core.ts";
 import { entryOf, type FoundEntry } from "./entry.ts";
 import { HaloDecodeError } from "./errors.ts";
 import { given } from "./given.ts";
-import { type Conditions, type Headers, type Lifetime, type SetOptions, wireWrite, withDefaults } from "./headers.ts";
+import { type Conditions, type Headers, type Lifetime, type SetOptions, wireWrite, withDefaultTtl } from "./headers.ts";
+import { isNearest } from "./home.ts";
+import { jsonBody } from "./json.ts";
 import { CONDITIONS, known, READ, WRITE } from "./known.ts";
 import {
   type ItemResult,
@@ -79,7 +81,7 @@ export interface ScanPage<T> {
 /** The options of {@link Halo.setMany}. They apply to each value. */
 export interface SetManyOptions extends CallOptions, Lifetime, Pick<SetOptions, "tags" | "metadata"> {}
 
-/** Selects the values to purge. A value is purged if it matches any of the keys, tags or prefixes. */
+/** Selects the values to purge: those that match any of the keys, tags or prefixes. An empty list matches none. */
 export interface PurgeScope {
   /** Purges these keys. At most 1,000. */
   readonly keys?: readonly string[] | undefined;
@@ -181,8 +183,7 @@ export async function writeValues<T>(
   options: SetManyOptions,
 ): Promise<Stored[]> {
   const endMs = core.endMsOf(options);
-  const { ttlMs, staleWhileRevalidateMs, staleIfErrorMs } = core.options;
-  const complete = withDefaults({ ttlMs, staleWhileRevalidateMs, staleIfErrorMs }, options);
+  const complete = withDefaultTtl(core.options, options);
   const raw = { ...bytes, contentType: codec.contentType };
   const writes = Array.from(entries, ([key, value]) => ({ key, value: encodeWith(codec, value) }));
   // All writes of a key go the same way, so that they keep their order.
@@ -224,6 +225,16 @@ export async function countKeys(core: Core, options: CountOptions): Promise<numb
   const { prefix, start, end } = known(options, COUNT);
   const path = withQuery("/v1/count", { prefix, start, end });
   return (await core.json<{ count: number }>({ method: "GET", path, kind: "read" }, options)).count;
+}
+
+export async function purgeValues(core: Core, scope: PurgeScope, options: WriteOptions): Promise<PurgeResult> {
+  const names = { keys: true, tags: true, prefixes: true, all: true, locksAndLimits: true, soft: true } as const;
+  const { soft: _, ...selectors } = known(scope, names);
+  const lists = Object.values(selectors).filter((one) => one !== undefined);
+  if (lists.length > 0 && lists.every((one) => Array.isArray(one) && one.length === 0)) return { shards: [] };
+  // The visitors of other homes have their own copies.
+  const sender = isNearest(core.options.home?.selector) ? core.with({ home: undefined }) : core;
+  return await sender.json({ method: "POST", path: "/v1/purge", ...jsonBody(scope), kind: "keyed" }, options);
 }
 
 export async function compareAndCommit(

@@ -16,7 +16,7 @@ import {
   type WireValue,
 } from "./codec.ts";
 import type { FoundEntry, UndecodedEntry } from "./entry.ts";
-import { errorOf, type HaloDecodeError, type HaloError } from "./errors.ts";
+import { errorOf, type HaloDecodeError, type HaloError, invalid, shown } from "./errors.ts";
 import { bytesOf, type Conditions, type Lifetime, type SetOptions, wireWrite } from "./headers.ts";
 import { CHANGE, CONDITIONS, INCREMENT, known, SET } from "./known.ts";
 
@@ -36,6 +36,7 @@ export interface WireResult {
   readonly contentType?: string | undefined;
   readonly modifiedAt?: number | undefined;
   readonly expiresAt?: number | undefined;
+  readonly staleAt?: number | undefined;
   readonly created?: boolean | undefined;
   readonly existed?: boolean | undefined;
   readonly stale?: string | undefined;
@@ -55,9 +56,9 @@ export interface Stored {
 }
 
 /** A counter after an increment. */
-export interface Counted<N = bigint> {
+export interface Counted {
   /** The sum. */
-  readonly value: N;
+  readonly value: number;
   /** The version of the counter after this increment. */
   readonly version: number;
   /** Whether this increment created the counter. */
@@ -69,11 +70,11 @@ export interface Counted<N = bigint> {
 /** The options of an increment. Only a new counter gets the lifetime: later increments do not extend it. */
 export interface IncrementOptions extends Lifetime, Conditions {
   /** The number to start from if there is no entry. Default: 0. */
-  readonly initial?: bigint | number | undefined;
-  /** The lowest allowed sum, inclusive. Default: no bound of your own. */
-  readonly min?: bigint | number | undefined;
-  /** The highest allowed sum, inclusive. Default: no bound of your own. */
-  readonly max?: bigint | number | undefined;
+  readonly initial?: number | undefined;
+  /** The lowest allowed sum, inclusive. Default: `Number.MIN_SAFE_INTEGER`, or none for `incrementFloat`. */
+  readonly min?: number | undefined;
+  /** The highest allowed sum, inclusive. Default: `Number.MAX_SAFE_INTEGER`, or none for `incrementFloat`. */
+  readonly max?: number | undefined;
   /**
    * What to do if the number would leave its bounds: `refuse` with `HaloCounterError` (default), or `clamp` to the
    * bound.
@@ -186,10 +187,10 @@ export const op = {
    * @example
    * ```ts
    * const [visits] = await halo.batch([op.increment("visits"), op.increment("stock", -1, { initial: 10, min: 0 })]);
-   * if (visits.ok) console.log(visits.value); // 1n
+   * if (visits.ok) console.log(visits.value); // 1
    * ```
    */
-  increment(key: string, by?: bigint | number, options?: IncrementOptions): Operation<bigint> {
+  increment(key: string, by?: number, options?: IncrementOptions): Operation<number> {
     return mapped(op.incrementEntry(key, by, options), ({ value }) => value);
   },
 
@@ -204,9 +205,9 @@ export const op = {
    * if (visits.ok) console.log(visits.value.created); // true
    * ```
    */
-  incrementEntry(key: string, by: bigint | number = 1, options: IncrementOptions = {}): Operation<Counted> {
+  incrementEntry(key: string, by = 1, options: IncrementOptions = {}): Operation<Counted> {
     known(options, INCREMENT);
-    return { wire: { op: "increment", key, ...wireWrite(options), ...counterBody(by, options) }, read: countedOf };
+    return { wire: { op: "increment", key, ...wireWrite(options), ...integerBody(by, options) }, read: countedOf };
   },
 
   /**
@@ -230,7 +231,17 @@ function mapped<A, B>({ wire, read }: Operation<A>, map: (result: A) => B): Oper
   return { wire, read: (result) => map(read(result)) };
 }
 
-export function counterBody(by: bigint | number, options: IncrementOptions): object {
+/** The shard counts in 64 bits. With these bounds, it never stores a sum that a number would round. */
+export function integerBody(by: number, options: IncrementOptions): object {
+  const [min, max] = [options.min ?? Number.MIN_SAFE_INTEGER, options.max ?? Number.MAX_SAFE_INTEGER];
+  for (const [name, value] of Object.entries({ by, initial: options.initial ?? 0, min, max })) {
+    if (!Number.isSafeInteger(Number(value)))
+      throw invalid("malformed-option", `${name} is ${shown(value)}: expected a safe integer`);
+  }
+  return counterBody(by, { ...options, min, max });
+}
+
+export function counterBody(by: number, options: IncrementOptions): object {
   const { initial, min, max, onBound } = options;
   return {
     by: `${by}`,
@@ -242,7 +253,7 @@ export function counterBody(by: bigint | number, options: IncrementOptions): obj
 }
 
 export function countedOf({ value, version = 0, created = false, expiresAt }: Omit<WireResult, "status">): Counted {
-  return { value: BigInt(value as string), version, created, expiresAt };
+  return { value: Number(value), version, created, expiresAt };
 }
 
 /**
@@ -264,12 +275,12 @@ export function storedOf({ status, version = 0, created }: WireResult): Stored {
 function entryOf<T>(key: string, codec: Codec<T>, result: WireResult): FoundEntry<T> | undefined {
   const { value, contentType = bytes.contentType, version = 0, tags = [], metadata, sourceVersion } = result;
   if (typeof value !== "object") return undefined;
-  const { modifiedAt = 0, expiresAt, stale } = result;
+  const { modifiedAt = 0, expiresAt, staleAt = expiresAt, stale } = result;
   return {
     ...tryDecode(codec, fromWire(value), contentType, key),
     version,
     contentType,
-    lifetimeMs: expiresAt && expiresAt - modifiedAt,
+    lifetimeMs: staleAt && Math.max(0, staleAt - modifiedAt),
     isStale: stale !== undefined,
     metadata,
     tags,

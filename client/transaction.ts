@@ -22,7 +22,7 @@ export interface TransactionOptions extends CallOptions {
 export interface TransactionContext {
   /**
    * Returns the value, or `undefined` if the key does not exist. The transaction commits only if the key has not
-   * changed since. A stale value is returned until it is removed.
+   * changed since.
    *
    * @throws {HaloDecodeError} If the codec cannot decode the value.
    * @throws {HaloBatchError} If the read fails, for example with `value-too-large` for a value above 1 MiB.
@@ -138,11 +138,10 @@ export async function transact<R>(client: Core, work: TransactionWork<R>, option
   const core = client.with({ consistency: "strong" });
   const endMs = core.endMsOf(options);
   const timeLeft = () => ({ signal, deadlineMs: endMs - nowMs() });
-  const hidden = new Map<string, WireResult | undefined>();
   for (let runs = 1; ; runs++) {
     signal?.throwIfAborted();
     const startMs = nowMs();
-    const [tx, end] = begin(core, timeLeft, hidden);
+    const [tx, end] = begin(core, timeLeft);
     const result = (async () => await work(tx))();
     // Race: another transaction commits between two reads. The function may throw only because of that mixture, so its
     // error counts only after the validation.
@@ -164,21 +163,10 @@ function tooLong(): HaloTimeoutError {
   return new HaloTimeoutError({ slug: "transaction-too-long", detail: "the function did not return in time" });
 }
 
-/**
- * Begins a run. Returns its context, and a function that ends it and returns whether its reads were valid.
- *
- * `hidden`: reads miss some stale values that comparisons still find. Such a key would fail every validation. So a
- * failed validation fetches the keys that two runs have missed, and later runs use these results in place of a miss.
- * After a single miss, the key was more likely written meanwhile, and its value may be too large for the reply.
- */
-function begin(
-  core: Core,
-  timeLeft: () => CallOptions,
-  hidden: Map<string, WireResult | undefined>,
-): readonly [TransactionContext, () => Promise<boolean>] {
+/** Begins a run. Returns its context, and a function that ends it and returns whether its reads were valid. */
+function begin(core: Core, timeLeft: () => CallOptions): readonly [TransactionContext, () => Promise<boolean>] {
   const reads = new Map<string, WireResult>();
   const writes = new Map<string, Operation<unknown>["wire"]>();
-  const missed: string[] = [];
   let isAborted = false;
   let isOver = false;
   const write = ({ wire }: Operation<unknown>): void => {
@@ -187,9 +175,7 @@ function begin(
   };
   const note = (key: string, found: WireResult): void => {
     // Race: two reads of one key overlap. The function must only see the version that will be compared.
-    if (reads.has(key)) return;
-    if (!found.version) missed.push(key);
-    reads.set(key, (!found.version && hidden.get(key)) || found);
+    if (!reads.has(key)) reads.set(key, found);
   };
   const tx: TransactionContext = {
     get: async (key, codec) => (await tx.getMany([key], codec))[0],
@@ -215,11 +201,8 @@ function begin(
     const compare = [...reads].map(([key, { version }]) =>
       version ? { key, ifVersion: version } : { key, ifAbsent: true },
     );
-    const fetched = missed.filter((key) => hidden.has(key));
-    const lists = [compare, [...writes.values()], fetched.map((key) => op.get(key).wire)] as const;
-    const { succeeded, results } = await commit(core, lists, timeLeft(), writes.size > 0 ? "keyed" : "read");
-    if (!succeeded) for (const key of missed) hidden.set(key, results[fetched.indexOf(key)]);
-    return succeeded;
+    const lists = [compare, [...writes.values()], []] as const;
+    return (await commit(core, lists, timeLeft(), writes.size > 0 ? "keyed" : "read")).succeeded;
   };
   return [tx, end];
 }

@@ -4,10 +4,10 @@ import { bytes, type Codec, encodeWith } from "./codec.ts";
 import { type BytesReply, type Call, type Core, callOf, type ReadOptions, type WriteOptions } from "./core.ts";
 import { decoded, type Entry, entryOf, infoOf } from "./entry.ts";
 import { invalid, numberOf, shown } from "./errors.ts";
-import { type SetOptions, withDefaults, writeHeaders } from "./headers.ts";
+import { type SetOptions, withDefaultTtl, writeHeaders } from "./headers.ts";
 import { jsonBody } from "./json.ts";
 import { GET, INCREMENT, known, WRITE } from "./known.ts";
-import { type Counted, type IncrementOptions, type Stored, storedOf } from "./operation.ts";
+import { type Counted, countedOf, type IncrementOptions, type Stored, storedOf } from "./operation.ts";
 import { nowMs } from "./retry.ts";
 import type { ByteStream } from "./transport.ts";
 
@@ -89,7 +89,7 @@ export async function writeValue<T>(
 }
 
 export function putCall(core: Core, key: string, body: Call["body"], contentType: string, options: SetOptions): Call {
-  const headers = { ...writeHeaders(withDefaults(core.options, options)), "Content-Type": contentType };
+  const headers = { ...writeHeaders(withDefaultTtl(core.options, options)), "Content-Type": contentType };
   return callOf("PUT", "/v1/kv/", key, { headers, body });
 }
 
@@ -107,8 +107,7 @@ export async function takePrevious<T>(
 ): Promise<T | undefined> {
   const endMs = core.endMsOf(options);
   const { signal, deadlineMs } = options;
-  if (codec !== bytes)
-    await readEntry(core, key, codec, { signal, deadlineMs, consistency: "strong", maxStaleMs: "any" });
+  if (codec !== bytes) await readEntry(core, key, codec, { signal, deadlineMs, consistency: "strong" });
   const reply = await core.send(
     { ...call, headers: { ...call.headers, "Halo-Return": "previous" } },
     { ...options, deadlineMs: endMs - nowMs() },
@@ -122,13 +121,11 @@ export async function addToCounter(
   key: string,
   request: object,
   options: WriteOptions & IncrementOptions,
-): Promise<Counted<string>> {
+): Promise<Counted> {
   known(options, { ...INCREMENT, ...WRITE });
   const { headers, body } = jsonBody(request);
-  // A stale counter goes on counting, so the client's default stale windows would prolong its lifetime.
-  const complete = withDefaults({ ttlMs: core.options.ttlMs }, options);
-  const all = { ...writeHeaders(complete), ...headers };
-  return await core.json(callOf("POST", "/v1/counters/", key, { headers: all, body }), options);
+  const all = { ...writeHeaders(withDefaultTtl(core.options, options)), ...headers };
+  return countedOf(await core.json(callOf("POST", "/v1/counters/", key, { headers: all, body }), options));
 }
 
 export function readCall(method: "GET" | "HEAD", key: string, { maxStaleMs }: GetOptions): Call {

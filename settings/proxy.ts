@@ -2,8 +2,8 @@
 
 import * as z from "zod/mini";
 import type { ResponsePolicy } from "../common/http/response-policy.ts";
-import { areTagsValid } from "../common/http/tags.ts";
 import { TTL_MS_MAX } from "../common/keys/limits.ts";
+import { areTagsValid } from "../common/keys/tags.ts";
 import { type AddressRange, parseAddressRange } from "./address-range.ts";
 import { json, type Kind, list, matching, normalizedUrl } from "./kinds.ts";
 

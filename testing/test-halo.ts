@@ -2,6 +2,7 @@
 
 import { utf8 } from "../client/codec.ts";
 import { Halo } from "../client/halo.ts";
+import { isNearest } from "../client/home.ts";
 import { resetState } from "../client/isolate-state.ts";
 import type { ClientOptions } from "../client/options.ts";
 import type { HaloBinding, HaloRequest, HaloResponse } from "../client/transport.ts";
@@ -121,7 +122,8 @@ function emptyCluster(settings: Settings) {
 /** The homes that a request reaches. Only a purge reaches several. The edge refuses a wrong header later. */
 function homesOf({ path, headers }: HaloRequest, list: HomeList): readonly string[] {
   const text = new Headers(headers).get(HOME_HEADER);
-  if (text === null) return path === "/v1/purge" ? list.map(({ home }) => home) : [list[0].home];
+  if (path === "/v1/purge" && (text === null || isNearest(text))) return list.map(({ home }) => home);
+  if (text === null) return [list[0].home];
   const named = parseHome(text, list);
   return [named.ok ? (named.value ?? list[0].home) : text];
 }

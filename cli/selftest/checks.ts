@@ -71,7 +71,7 @@ export async function checkLostReply(connection: Connection, namespace: string):
   };
   const withoutKey = connection.client(namespace, { fetch: losingOnce(), idempotency: false });
   await expect(withoutKey.increment("lost")).rejects.toThrow(HaloUnknownOutcomeError);
-  expect(await connection.client(namespace, { fetch: losingOnce() }).increment("lost")).toBe(2n);
+  expect(await connection.client(namespace, { fetch: losingOnce() }).increment("lost")).toBe(2);
   expect(await withoutKey.get("lost", text)).toBe("2");
   return outcomeOf([], "a lost reply was reported as unknown, and the retry with an idempotency key applied once");
 }

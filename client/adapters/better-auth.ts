@@ -83,8 +83,7 @@ export function haloStorage(halo: Halo, options: LimitFallbackOptions & NearOpti
       return client === kept ? await sessions.read(name) : textOf(await client.get(await keyOf(name), bytes));
     },
     getAndDelete: async (name) => textOf(await clientOf(name).getAndDelete(await keyOf(name), bytes)),
-    increment: async (name, ttl) =>
-      Number(await clientOf(name).increment(await keyOf(name), 1, { ttlMs: ttl * 1_000 })),
+    increment: async (name, ttl) => await clientOf(name).increment(await keyOf(name), 1, { ttlMs: ttl * 1_000 }),
     async set(name, value, ttl) {
       // Better Auth rounds down, so 0 means that less than a second is left. It must not mean "for ever".
       const lifetime: Lifetime = typeof ttl === "number" ? lifetimeOf(Math.max(ttl, 1) * 1_000) : {};

@@ -20,7 +20,7 @@ import { known } from "../known.ts";
 import { hashedKey, sha256 } from "./keys.ts";
 import { lifetimeOf, lifetimeUntil } from "./lifetime.ts";
 import { ASSUMED_QUERY_MS, QUERY_MS_MAX } from "./limits.ts";
-import { OwnClient } from "./own-client.ts";
+import { OwnClient, withoutStaleWindows } from "./own-client.ts";
 import { asStore, inOwnHome, readOrMiss, reportTo, requireFixedHome, writeCache } from "./roles.ts";
 import { rows } from "./rows-codec.ts";
 import { tablesIn } from "./sql-tables.ts";
@@ -137,7 +137,7 @@ export function haloCache(halo: Halo, options: HaloCacheOptions = {}): HaloQuery
       return hasRaced || queryMs > QUERY_MS_MAX ? skip() : result;
     };
     const { storeError } = await new OwnClient(cache).getOrSetEntry(key, load, rows, {
-      ...ttl,
+      ...withoutStaleWindows(ttl),
       tags,
       waitMs: 0,
       onWaitTimeout: "load",
@@ -178,10 +178,7 @@ export function haloCache(halo: Halo, options: HaloCacheOptions = {}): HaloQuery
         await new OwnClient(invalidator, MARKERS).setMany(entries, text, lifetimeOf(mutationMs + QUERY_MS_MAX));
       } finally {
         // Even without the markers, the old results must go.
-        await inOwnHome(invalidator).purge({
-          tags: tags.length > 0 ? tags : undefined,
-          keys: keys.length > 0 ? keys : undefined,
-        });
+        await inOwnHome(invalidator).purge({ tags, keys });
       }
     },
   };

@@ -133,7 +133,7 @@ function onCounter(client: OwnClient, limit: number | undefined, windowMs: numbe
   return {
     async add(key, cost) {
       const found = await (cost === 0 ? change(key, 0) : client.incrementEntry(counterOf(key), 1, { ttlMs: windowMs }));
-      return { count: Number(found?.value ?? 0), resetAt: found?.expiresAt ?? Date.now() };
+      return { count: found?.value ?? 0, resetAt: found?.expiresAt ?? Date.now() };
     },
     refund: (key) => change(key, -1),
     reset: (key) => client.delete(counterOf(key)),

@@ -119,7 +119,7 @@ export class KeyValueStore {
     } while (cursor !== undefined);
   }
 
-  /** Removes all names that begin with `prefix`. If it is empty, removes all keys of the client's namespace and home. */
+  /** Removes all names that begin with `prefix`. If it is empty, removes all keys of the client's namespace. */
   async clear(prefix: string): Promise<void> {
     if (headOf(prefix) === prefix) {
       await inOwnHome(this.#halo).purge(prefix === "" ? { all: true } : { prefixes: [prefix] });

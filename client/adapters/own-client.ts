@@ -1,7 +1,8 @@
 // A client for data whose lifetime a library decides. It shares the application's transport, but not its default
-// lifetimes: with a default stale window, an expired session would still be returned.
+// lifetime.
 
 import { Halo } from "../halo.ts";
+import type { Lifetime } from "../headers.ts";
 import { coreOf } from "./roles.ts";
 
 export class OwnClient extends Halo {
@@ -17,8 +18,6 @@ export class OwnClient extends Halo {
     super(
       core.with({
         ttlMs: undefined,
-        staleWhileRevalidateMs: undefined,
-        staleIfErrorMs: undefined,
         earlyRefresh: undefined,
         ...(own && { namespace: own, consistency: "strong" }),
       }),
@@ -29,4 +28,10 @@ export class OwnClient extends Halo {
   asStore(): Halo {
     return new Halo(this.core.asStore());
   }
+}
+
+/** The lifetime for a `getOrSet` that only serves to store a value under a fill lease. No caller refreshes that value. */
+export function withoutStaleWindows(lifetime: Lifetime): Lifetime {
+  const hasEnd = (lifetime.ttlMs ?? lifetime.expiresAt) !== undefined;
+  return hasEnd ? { ...lifetime, staleWhileRevalidateMs: 0, staleIfErrorMs: 0 } : lifetime;
 }

@@ -94,8 +94,7 @@ function strategyOf<Cookie>(options: SessionStorageOptions<Cookie>): SessionStra
       return id;
     },
     async readData(id) {
-      const entry = await halo.getEntry(await keyOf(id), json, { consistency: "strong" });
-      return entry === undefined || entry.isStale ? null : entry.value;
+      return (await halo.get(await keyOf(id), json, { consistency: "strong" })) ?? null;
     },
     async updateData(id, data, expires) {
       // Race: the session was destroyed or purged since this request read it. The write must not undo that logout.

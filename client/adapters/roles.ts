@@ -41,7 +41,8 @@ export function requireFixedHome(halo: Halo, user: string): Halo {
 
 /**
  * Returns a client whose purges cover only the home of its other calls. An adapter has no data in the other homes, so
- * their keys are not its own, and their outages must not fail it.
+ * their keys are not its own, and their outages must not fail it. A client from `near` has data in all homes, and
+ * purges them all.
  */
 export function inOwnHome(halo: Halo): Halo {
   const client = internalsOf(halo);

@@ -1,6 +1,7 @@
 // What the jobs of a migration do with one key, while the application keeps writing it. migration.ts has the
 // invariants that these functions rely on. Each throws `TooLarge` instead of holding a value of more than `bytesMax`.
 
+import { withoutStaleWindows } from "../adapters/own-client.ts";
 import { bytes } from "../codec.ts";
 import { HaloFillRefusedError } from "../errors.ts";
 import { nowSeconds, type Put, readUpTo, TTL_SECONDS_MIN } from "./arguments.ts";
@@ -152,7 +153,7 @@ async function copyIfAbsent(
           return new Uint8Array();
         }
         // Race: the key expires during the copy. Its expiry is absolute, so Halo never shows it afterwards.
-        setOptions({ ...lifetimeOf(found.expiry), metadata: found.metadata });
+        setOptions({ ...withoutStaleWindows(lifetimeOf(found.expiry)), metadata: found.metadata });
         return found.value;
       },
       bytes,

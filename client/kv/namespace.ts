@@ -127,8 +127,8 @@ export class Namespace {
     await this.#assertAtomic("PUT", "increment");
     const key = keyOf("PUT", givenKey);
     if (!Number.isSafeInteger(by)) throw new TypeError("KV increment() expects a safe integer to add.");
-    const counter = { ...lifetimeOf(expiryOf(options, 1)), min: Number.MIN_SAFE_INTEGER, max: Number.MAX_SAFE_INTEGER };
-    return Number(await this.#change("PUT", key, () => this.#store.increment(key, by as number, counter)));
+    const lifetime = lifetimeOf(expiryOf(options, 1));
+    return await this.#change("PUT", key, () => this.#store.increment(key, by as number, lifetime));
   }
 
   /** Reads first and then deletes that version. So it works for values of any size, and keeps one that cannot be parsed. */

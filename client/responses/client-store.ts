@@ -4,6 +4,7 @@ import { type BytesReply, type CacheOptions, type Call, type Core, callOf } from
 import { infoOf } from "../entry.ts";
 import { HaloError, HaloFillRefusedError, HaloPreconditionFailedError, numberOf, settled } from "../errors.ts";
 import { type Headers, writeHeaders } from "../headers.ts";
+import { isNearest } from "../home.ts";
 import { RELEASE_MS, unlessAborted } from "../leases.ts";
 import { fallbackStore, type StoreCaller } from "./fallback-store.ts";
 import { invalidateInAllHomes } from "./other-homes.ts";
@@ -48,7 +49,12 @@ export function fetchStore(core: Core, signal: AbortSignal, waitUntil: CacheOpti
         );
       return unlessAborted(signal, () => fill(key, waitMs), release, waitUntil);
     },
-    deleteInOtherHomes: (keys: readonly string[]) => invalidateInAllHomes(core, keys, waitUntil),
+    isNear: isNearest(core.options.home?.selector),
+    async deleteInOtherHomes(keys: readonly string[], own: Promise<unknown>) {
+      // The reply of the own home says whether there are others.
+      if (core.state.hasSeveralHomes !== true) await own;
+      await invalidateInAllHomes(core, keys, waitUntil);
+    },
   });
 }
 
@@ -105,8 +111,9 @@ export function clientStore(core: Core, signal?: AbortSignal, holderOf = (_key: 
     async release(key, token, result) {
       await change("DELETE", "/v1/fills/", key, { headers: { "Halo-Fill-Token": token, "Halo-Fill-Result": result } });
     },
-    async touch(key, ttlSeconds) {
-      await change("POST", "/v1/touch/", key, { headers: writeHeaders({ ttlMs: ttlSeconds * 1_000 }), kind: "keyed" });
+    async touch(key, { ttlSeconds, staleWhileRevalidateSeconds = 0 }) {
+      const lifetime = { ttlMs: ttlSeconds * 1_000, staleWhileRevalidateMs: staleWhileRevalidateSeconds * 1_000 };
+      await change("POST", "/v1/touch/", key, { headers: writeHeaders(lifetime), kind: "keyed" });
     },
     async delete(key, version) {
       await change("DELETE", KEYS, key, { headers: writeHeaders({ ifVersion: version }), kind: "keyed" });

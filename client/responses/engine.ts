@@ -152,7 +152,7 @@ async function passMarker(exchange: Exchange, entry: Entry, reason: string): Pro
 
 /**
  * Forwards a method other than GET and HEAD. A successful write invalidates its URL and those it names (section 4.4),
- * in every home.
+ * in every home. The reply waits only for the homes from which this cache serves.
  */
 async function writeThrough(exchange: Exchange): Promise<Response> {
   const { method, url, store, policy } = exchange;
@@ -161,10 +161,13 @@ async function writeThrough(exchange: Exchange): Promise<Response> {
     const named = ["location", "content-location"].flatMap((name) => sameOrigin(response.headers.get(name), url));
     const changed = [...new Set([url, ...named, ...sameOrigin(response.url, url)])];
     const keys = await Promise.all(changed.map((each) => keyOf(cacheUrl(each, policy))));
-    const own = await Promise.allSettled(keys.map((key) => store.delete(key)));
-    // The other homes are asked even if this one is down.
-    const others = await Promise.allSettled([store.deleteInOtherHomes?.(keys)]);
-    return [...own, ...others].some(({ status }) => status === "rejected") ? "; detail=not-invalidated" : "";
+    const own = Promise.allSettled(keys.map((key) => store.delete(key)));
+    // The other homes are asked even if this one is down. Race: that covers this home too. If it began after the own
+    // deletion, it would remove the response that the caller loads next.
+    const elsewhere = Promise.allSettled([store.deleteInOtherHomes?.(keys, own)]);
+    void inBackground(exchange, elsewhere);
+    const others = store.isNear === true ? await elsewhere : [];
+    return [...(await own), ...others].some(({ status }) => status === "rejected") ? "; detail=not-invalidated" : "";
   };
   const replied = sendUnshared(exchange).then(async (got) => relayed(got, `fwd=method${await invalidate(got)}`));
   // The origin makes the change even if the caller disconnects.

@@ -303,12 +303,13 @@ export class Entry {
 
   async #write(key: string, response: StoredResponse, index: VariantIndex | undefined): Promise<void> {
     const retention = retentionOf(response);
-    const keptSeconds = retention.ttlSeconds + retention.staleIfErrorSeconds;
+    // With a stale window, a body can still be touched after a soft purge of its tags.
+    const kept = { ttlSeconds: retention.ttlSeconds, staleWhileRevalidateSeconds: retention.staleIfErrorSeconds };
     let { body } = response;
-    if (typeof body === "string") await this.#orRelease(this.#store.touch(body, keptSeconds));
+    if (typeof body === "string") await this.#orRelease(this.#store.touch(body, kept));
     else if (body.byteLength > INLINE_BYTES_MAX) {
       const bodyKey = `${this.place.urlKey} ${crypto.randomUUID()}`;
-      await this.#orRelease(this.#store.put(bodyKey, body, { ttlSeconds: keptSeconds, tags: response.tags }));
+      await this.#orRelease(this.#store.put(bodyKey, body, { ...kept, tags: response.tags }));
       body = bodyKey;
     }
     const record = encodeRecord({ index, response: { ...response, body } });
@@ -318,7 +319,8 @@ export class Entry {
 
   /** Shortens the lifetime of a large body that no record references. If this fails, the body expires later. */
   async #retire(body: StoredResponse["body"] | undefined): Promise<void> {
-    if (typeof body === "string") await this.#store.touch(body, REPLACED_BODY_SECONDS).catch(() => undefined);
+    if (typeof body === "string")
+      await this.#store.touch(body, { ttlSeconds: REPLACED_BODY_SECONDS }).catch(() => undefined);
   }
 }
 

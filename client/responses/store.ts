@@ -81,11 +81,13 @@ export interface Store {
   put(key: string, bytes: Bytes, retention: Retention, guard?: Guard): Promise<boolean>;
   /** `unstored`: the waiting callers load together, because the next holder could store nothing either. */
   release(key: string, token: number, result?: "unstored"): Promise<void>;
-  touch(key: string, ttlSeconds: number): Promise<void>;
+  touch(key: string, retention: Pick<Retention, "ttlSeconds" | "staleWhileRevalidateSeconds">): Promise<void>;
   /** `version`: removes only this version. */
   delete(key: string, version?: number): Promise<void>;
-  /** Removes the keys from the other homes too. Absent: only this home has responses. */
-  deleteInOtherHomes?(keys: readonly string[]): Promise<void>;
+  /** Whether each visitor uses the nearest home. Otherwise, this cache never serves a copy of another home. */
+  readonly isNear?: boolean;
+  /** Removes the keys from the other homes too. `own`: their deletion in this home. Absent: there are no others. */
+  deleteInOtherHomes?(keys: readonly string[], own: Promise<unknown>): Promise<void>;
   /** Whether to store a body of this size under the key now. Absent: always. */
   admits?(key: string, bytes: number): Promise<boolean>;
   /** Returns memory for a recording. Absent: the recording makes a reservation of its own. */

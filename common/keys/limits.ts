@@ -30,9 +30,11 @@ export const METADATA_BYTES_MAX = 4 * 1024;
 export const TAGS_MAX = 64;
 /** Maximum number of characters of a tag. */
 export const TAG_CHARS_MAX = 128;
+/** Maximum number of characters of all tags of an entry, in the form that their header has. */
+export const TAGS_CHARS_MAX = TAGS_MAX * TAG_CHARS_MAX;
 
 /** Maximum number of characters of an entry's metadata and tags together. */
-export const HEAD_BYTES_MAX = METADATA_BYTES_MAX + TAGS_MAX * TAG_CHARS_MAX;
+export const HEAD_BYTES_MAX = METADATA_BYTES_MAX + TAGS_CHARS_MAX;
 
 /** Maximum number of scopes in one purge. Each scope makes later reads of the shard a little slower. */
 export const PURGE_SCOPES_MAX = 100;

@@ -27,6 +27,8 @@ export interface Listing {
    * the listing. Absent: at the beginning.
    */
   readonly position?: string | undefined;
+  /** Also lists the values that are too stale for a plain read. */
+  readonly includesStale?: true | undefined;
 }
 
 /** Index keys from `from` (inclusive) to `to` (exclusive). Empty unless `from` sorts before `to`. */

@@ -37,7 +37,7 @@ import type { PendingWork } from "./host/pending-work.ts";
 import type { StandbyBacklog } from "./host/ports.ts";
 import type { ShardReplicaOptions, ShardReplicaPorts } from "./host/replica-options.ts";
 import { fitting } from "./reads/batched-reads.ts";
-import { statusOf, testWrite } from "./status.ts";
+import { latestUsage, statusOf, testWrite } from "./status.ts";
 import { TurnEnd } from "./turn-end.ts";
 
 /**
@@ -187,7 +187,8 @@ export class ShardReplica {
   status({ testsWrite, wantsStates, wantsUsage, wakes }: Partial<StatusRequest> = {}): ReplicaStatus {
     if (wakes === true) this.#parts.waker.wakeOwnGroup();
     const tested = testsWrite === true ? { limit: testWrite(this.#parts) } : {};
-    const status = statusOf(this.#parts, this.#parts.checkpoints, this.#parts.members);
+    const usage = latestUsage(this.#parts);
+    const status = statusOf(this.#parts, usage, this.#parts.checkpoints, this.#parts.members);
     return {
       ...status,
       ...tested,
@@ -195,7 +196,7 @@ export class ShardReplica {
       standby: this.#parts.standby.status,
       ...(status.role === "leader" ? { moves: this.#parts.mover.status } : {}),
       ...(wantsStates === true ? { states: this.#parts.states.all() } : {}),
-      ...(wantsUsage === true ? { usage: this.#parts.admission.usage } : {}),
+      ...(wantsUsage === true ? { usage: this.#parts.admission.storageUsage(usage) } : {}),
     };
   }
 

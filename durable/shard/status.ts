@@ -1,13 +1,17 @@
 // What a replica reports about itself. Platform-free.
 
 import { slotsToHex } from "../../routing/slots.ts";
+import { intactOrUndefined } from "../persistence/port/damage.ts";
 import { type StorageLimit, tryWrite } from "../persistence/port/storage-limit.ts";
 import type { RaftStatus } from "../raft/status.ts";
+import { decodeBatch } from "../store/batch-codec.ts";
+import type { UsageCounter } from "../store/state/usage.ts";
 import type { ReplicaStatus } from "../wire/protocol.ts";
 import { replicaOf } from "./host/ownership.ts";
 import type { Options, Ports } from "./host/replica-options.ts";
 import type { Checkpoints } from "./maintenance/checkpoints.ts";
 import { roleOf } from "./mechanisms/leadership.ts";
+import { logTail } from "./mechanisms/log-tail.ts";
 import type { Services } from "./mechanisms/services.ts";
 import type { MembershipReconciler } from "./membership/membership-reconciler.ts";
 import type { ActivityMeter } from "./telemetry/activity.ts";
@@ -19,7 +23,28 @@ interface StatusDeps
   readonly activity: ActivityMeter;
 }
 
-export function statusOf(deps: StatusDeps, checkpoints: Checkpoints, members: MembershipReconciler): ReplicaStatus {
+/**
+ * The counts of keys and bytes. A replica without a leader includes the entries that it has not applied, because after
+ * hibernation it applies its last write only with the next request.
+ */
+export function latestUsage({ core, store }: StatusDeps): UsageCounter {
+  const { appliedIndex, lastIndex, leader, quiescent, isReadOnly } = core.status;
+  // The log of a read-only replica may end with entries that are not stored.
+  if (appliedIndex >= lastIndex || isReadOnly || (leader !== undefined && !quiescent)) return store.usage;
+  const withTail = () => {
+    const fork = store.fork();
+    for (const { kind, data } of logTail(core) ?? []) if (kind === "batch") fork.apply(decodeBatch(data));
+    return fork.usage;
+  };
+  return intactOrUndefined(withTail) ?? store.usage;
+}
+
+export function statusOf(
+  deps: StatusDeps,
+  usage: UsageCounter,
+  checkpoints: Checkpoints,
+  members: MembershipReconciler,
+): ReplicaStatus {
   const { core, driver, hits, hotKeys, options, ports, store, telemetry } = deps;
   const { storage } = ports;
   const { slots } = store.shardMetadata;
@@ -51,8 +76,8 @@ export function statusOf(deps: StatusDeps, checkpoints: Checkpoints, members: Me
     epoch: ports.ownership.epoch,
     ...(slots.isBootstrapped ? { ownedSlots: slotsToHex((slot) => slots.owns(slot)) } : {}),
     // A replica whose replacement has not begun still has its quarantined keys.
-    keys: core.status.appliedIndex === 0 ? (storage.quarantined?.keys ?? store.usage.keys) : store.usage.keys,
-    bytes: store.usage.bytes,
+    keys: core.status.appliedIndex === 0 ? (storage.quarantined?.keys ?? usage.keys) : usage.keys,
+    bytes: usage.bytes,
     transactions: store.shardMetadata.transactions.counts,
     logBytes: storage.logBytes,
     dirtyKeys: store.dirtyKeys,

@@ -41,7 +41,15 @@ const HEADER: Names<ShardHeader> = {
 const FRESHNESS: Names<Freshness> = { level: true, boundMs: true };
 const KEY = { slot: true, key: true } as const;
 const READ_OPTIONS = { omitValue: true, maxStaleMs: true, omitValueOfVersions: true } as const;
-const LISTING = { namespace: true, prefix: true, start: true, end: true, reverse: true, position: true } as const;
+const LISTING = {
+  namespace: true,
+  prefix: true,
+  start: true,
+  end: true,
+  reverse: true,
+  position: true,
+  includesStale: true,
+} as const;
 const FILL: Names<NonNullable<QuorumReadRequest["fill"]>> = { leaseMs: true, waitMs: true, holder: true, owner: true };
 const TARGET_STEP: Names<TargetStep> = { mutation: true, followedBy: true, size: true };
 const READ_STEP: Names<ReadStep> = { kind: true, transaction: true, omitsResults: true };

@@ -235,7 +235,7 @@ describe("the cron trigger", () => {
     const cluster = deploy({ HALO_SHARDS: "2" });
     const keys = ["a", "b", "c", "d"];
     for (const [round, replicas] of [3, 1, 3, 1].entries()) {
-      for (const key of keys) expect(await cluster.halo.increment(key)).toBe(BigInt(round + 1));
+      for (const key of keys) expect(await cluster.halo.increment(key)).toBe(round + 1);
       cluster.deployment.deploy({ HALO_REPLICAS: String(replicas) });
       await runCron(cluster, replicas === 1 ? 5 : 1);
       const objects = [...cluster.deployment.objects.values()];

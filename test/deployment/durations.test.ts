@@ -86,7 +86,7 @@ const PROTECTIONS: Readonly<Record<string, Protection>> = {
     async start({ halo }) {
       const increment = () => halo.increment("n", 1, { idempotencyKey: "once" });
       await increment();
-      return async () => (await increment()) === 1n;
+      return async () => (await increment()) === 1;
     },
   },
   "the idempotency record of a transaction over shards": {

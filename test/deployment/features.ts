@@ -73,11 +73,11 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
   },
 
   async counters(before) {
-    await before.increment("whole", 2n ** 62n);
+    await before.increment("whole", 2 ** 52);
     await before.incrementFloat("float", 0.25);
     await before.append("log", "a");
     return async (halo) => {
-      expect(await halo.increment("whole")).toBe(2n ** 62n + 1n);
+      expect(await halo.increment("whole")).toBe(2 ** 52 + 1);
       expect(await halo.incrementFloat("float", 0.25)).toBe(0.5);
       await halo.append("log", "b");
       expect(await halo.get("log", text)).toBe("ab");
@@ -90,7 +90,7 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
     await before.set("taken", "v", text);
     await before.getAndDelete("taken", text, once);
     return async (halo, { isImported }) => {
-      if (isImported) return expect(await halo.increment("n", 1, once)).toBe(2n);
+      if (isImported) return expect(await halo.increment("n", 1, once)).toBe(2);
       expect(await halo.incrementEntry("n", 1, once)).toEqual(first);
       expect(await halo.getAndDelete("taken", text, once)).toBe("v");
       await expect(halo.increment("n", 2, once)).rejects.toMatchObject({ slug: "idempotency-conflict" });
@@ -107,6 +107,8 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
     await store("prefix:", []);
     await before.purge({ tags: ["hard"], prefixes: ["prefix:"] });
     await before.purge({ tags: ["soft"], soft: true });
+    await before.purge({ tags: ["soft"], soft: true });
+    await before.set("city", "v", text, { tags: ["São Paulo, 東京"] });
     await store("prefix:later:", ["hard"]);
     return async (halo) => {
       const [none, all] = [KEYS.map(() => undefined), KEYS.map(() => "v")];
@@ -115,6 +117,7 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
       for (const key of named("soft:")) {
         expect(await halo.getEntry(key, text, { maxStaleMs: "any" })).toMatchObject({ value: "v", isStale: true });
       }
+      expect((await halo.head("city"))?.tags).toEqual(["são paulo, 東京"]);
       await halo.purge({ tags: ["kept"] });
       expect(await valuesOf(halo, named("kept:"))).toEqual(none);
     };

@@ -21,7 +21,7 @@ test("the values of the checked-in export are imported", () =>
       tags: ["ui"],
       metadata: "é",
     });
-    expect(await halo.increment("visits")).toBe(8n);
+    expect(await halo.increment("visits")).toBe(8);
     expect(await halo.at("oc").get("name")).toBe("oc");
   }));
 

@@ -39,6 +39,14 @@ test.for(sweep(["scoped", "signed"]))("a %s token for one home reaches no other,
       await expect(client.get("name")).rejects.toMatchObject({ slug: "forbidden" });
       await expect(client.purge({ all: true })).rejects.toMatchObject({ slug: "forbidden" });
     }
+    const { latitude, longitude } = locationOf("oc");
+    const headers = { Authorization: `Bearer ${SCOPED}`, "Halo-Home": `nearest=${latitude},${longitude}` };
+    const purge = await cluster.deployment.fetch(`${ORIGIN}/v1/purge`, {
+      method: "POST",
+      headers,
+      body: '{"all":true}',
+    });
+    expect([purge.status, await purge.text()]).toEqual([403, expect.stringContaining("expected a name")]);
     expect(objectsOf(cluster, "enam")).toEqual([]);
   }),
 );
@@ -104,6 +112,7 @@ test("a change while HALO_ORIGIN_NEAR is off invalidates the copies in other hom
     expect(await visit("oc")).toBe("1");
     cluster.deployment.deploy({ HALO_ORIGIN_NEAR: "off" });
     expect(await visit("weur", "POST")).not.toContain("not-invalidated");
+    await cluster.time.pass(5_000);
     cluster.deployment.deploy(PROXY);
     expect(await visit("oc")).toBe("2");
   }));

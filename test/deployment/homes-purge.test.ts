@@ -17,8 +17,9 @@ test.for(sweep(SCOPES))("a purge of %j covers all homes, or the one that it name
   withCluster(FOUR_HOMES, async (cluster) => {
     await writeNames(cluster, USED);
     await clientOf(cluster, "weur").purge(scope);
+    expect(await valuesIn(cluster, USED)).toEqual([undefined, "enam", "oc"]);
     await clientOf(cluster, "nearest", "oc").purge(scope);
-    expect(await valuesIn(cluster, USED)).toEqual([undefined, "enam", undefined]);
+    expect(await valuesIn(cluster, USED)).toEqual(GONE);
     await writeNames(cluster, USED);
     cluster.deployment.endEdges();
     await cluster.halo.purge(scope);

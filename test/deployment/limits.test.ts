@@ -73,7 +73,7 @@ test.each(sweep([ONE, THREE]))(
     withCluster(variables, async (cluster) => {
       const { deployment, halo, time } = cluster;
       for (const [at, restart] of [() => {}, () => deployment.deploy()].entries()) {
-        expect(await halo.increment("n")).toBe(BigInt(at + 1));
+        expect(await halo.increment("n")).toBe(at + 1);
         await time.pass(5_000);
         restart();
         beforeStatements(cluster, (_, query) => {
@@ -84,7 +84,7 @@ test.each(sweep([ONE, THREE]))(
         expect(time.nowMs - startedMs).toBeLessThan(500);
         beforeStatements(cluster, () => {});
       }
-      expect(await halo.increment("n")).toBe(3n);
+      expect(await halo.increment("n")).toBe(3);
     }),
 );
 
@@ -179,7 +179,7 @@ describe("when the day's rows are used up", () => {
       const refusal = { ...NO_QUOTA, retryAfterMs: expect.any(Number) };
       expect(await failureOf(cluster.halo.transaction(transaction))).toMatchObject(refusal);
       reset();
-      expect((await cluster.halo.transaction(transaction)).results).toEqual(new Array(8).fill(2n));
+      expect((await cluster.halo.transaction(transaction)).results).toEqual(new Array(8).fill(2));
     }));
 
   test("a distant region reads from the voter, because its read replica cannot start", () =>

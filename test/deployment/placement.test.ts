@@ -72,7 +72,7 @@ describe("the health check", () => {
       await oldEdge.get("n");
       const writers = new Set<string>();
       deployment.onCommit = ({ object }) => void writers.add(object.name);
-      let [count, isOver] = [1n, false];
+      let [count, isOver] = [1, false];
       const checking = deployment.cron().finally(() => {
         isOver = true;
       });

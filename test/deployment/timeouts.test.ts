@@ -17,9 +17,9 @@ const sendsOnce = ({ deployment }: Cluster) => deployment.client({ retry: { atte
 test("the first request from the other side of the planet succeeds, to a new cluster and to a hibernated one", () =>
   withCluster({}, async ({ deployment, operator }) => {
     const far = deployment.client({ retry: { attemptsMax: 1 }, idempotency: false }, "oc");
-    expect(await far.increment("n")).toBe(1n);
+    expect(await far.increment("n")).toBe(1);
     await operator.untilHibernated();
-    expect(await far.increment("n")).toBe(2n);
+    expect(await far.increment("n")).toBe(2);
     await operator.untilHibernated();
     expect(await far.count()).toBe(1);
   }));

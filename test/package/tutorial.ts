@@ -26,8 +26,6 @@ const VARYING = [
   / \d+ms$|^ +(?:RUN|Start at|Duration) .*/gm,
   // In `status`: sizes, the standby's lag, the leader of an idle shard, and a rate limit that expires.
   /[\d.]+ (?:Ki)?B\b|(?<=^standby +\w+:).*|(?<=^ +0 +active +1024 ).*|^anon\.limits .*\n/gm,
-  // Its counts of keys, which may not include the latest write.
-  /\d+(?= keys,)|(?<=^(?:links|cache) +)\d+/gm,
   // The versions in `scan`.
   /(?<=^link:\w+ +)\d+/gm,
 ];

@@ -186,12 +186,12 @@ function describeChanges({ test, expect, connect }: Suite): void {
     expect([await halo.getAndSet("k", "x", text), await halo.getAndDelete("k", text)]).toEqual(["w", "x"]);
   });
 
-  test("counters are exact to 64 bits and keep their bounds", async () => {
+  test("counters are exact and keep their bounds", async () => {
     const { halo } = connect();
-    await halo.increment("n", 2n ** 62n);
-    expect(await halo.increment("n", -1)).toBe(2n ** 62n - 1n);
+    await halo.increment("n", 2 ** 52);
+    expect(await halo.increment("n", -1)).toBe(2 ** 52 - 1);
     await expect(halo.increment("m", 3, { max: 2 })).rejects.toThrow(HaloCounterError);
-    expect(await halo.increment("m", 3, { max: 2, onBound: "clamp" })).toBe(2n);
+    expect(await halo.increment("m", 3, { max: 2, onBound: "clamp" })).toBe(2);
     expect(await halo.incrementFloat("m", 0.5)).toBe(2.5);
     await halo.append("log", "a");
     await halo.append("log", "b");
@@ -232,7 +232,7 @@ function describeMany({ test, expect, connect }: Suite): void {
       op.get("k", text),
       op.get("none", text),
     ]);
-    expect([stored.ok, counted.ok && counted.value, refused.ok]).toEqual([true, 1n, false]);
+    expect([stored.ok, counted.ok && counted.value, refused.ok]).toEqual([true, 1, false]);
     expect([found.ok && found.value, missed]).toEqual(["v", { ok: true, value: undefined }]);
   });
 
@@ -266,7 +266,7 @@ function describeMany({ test, expect, connect }: Suite): void {
         onSuccess: [op.set("{o}state", "paid", text), op.increment("{o}payments")],
         onFailure: [op.get("{o}state", text)],
       });
-    expect(await pay()).toMatchObject({ succeeded: true, results: [{}, 1n] });
+    expect(await pay()).toMatchObject({ succeeded: true, results: [{}, 1] });
     expect(await pay()).toMatchObject({ succeeded: false, results: ["paid"] });
     const failing = halo.transaction({ onSuccess: [op.delete("{o}payments"), op.increment("{o}state")] });
     const error = await failing.catch((thrown) => thrown);
@@ -327,7 +327,7 @@ function describeCoordination({ test, expect, connect }: Suite): void {
       op.incrementEntry("n", 1, { ttlMs: 5 }),
       op.incrementEntry("m", 1, { ttlMs: 600_456 }),
     ]);
-    expect(second).toMatchObject({ value: { value: 2n, expiresAt: first.expiresAt } });
+    expect(second).toMatchObject({ value: { value: 2, expiresAt: first.expiresAt } });
     const [created] = (await halo.scanPage({ prefix: "m" })).items;
     expect(other).toMatchObject({ value: { expiresAt: (created?.modifiedAt ?? 0) + 600_456 } });
     const single = await halo.incrementEntry("o", 1, { ttlMs: 600_789 });

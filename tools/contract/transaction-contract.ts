@@ -128,11 +128,11 @@ function describeConflicts({ test, expect, connect }: Suite): void {
     expect(await valuesOf(halo, "runs", "a")).toEqual([3, undefined]);
   });
 
-  test("a transaction sees a stale value that plain reads hide", async () => {
+  test("a transaction does not see a stale value that plain reads hide", async () => {
     const { halo, pass } = connect();
     await halo.set("a", 1, { ttlMs: 1_000, staleIfErrorMs: 600_000 });
     await pass(1_000);
     await halo.transaction(async (tx) => tx.set("b", (await tx.get("a")) ?? "missing"));
-    expect(await valuesOf(halo, "a", "b")).toEqual([undefined, 1]);
+    expect(await valuesOf(halo, "a", "b")).toEqual([undefined, "missing"]);
   });
 }

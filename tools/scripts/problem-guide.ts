@@ -135,7 +135,8 @@ const STATE = {
     action: "Use another key for the counter, or set this one to a number first.",
   },
   "out-of-range": {
-    meaning: "The counter would pass a bound of the request, or leave the range of a 64-bit integer.",
+    meaning:
+      "The counter would pass a bound of the request, or leave the range of a 64-bit integer. The client's default bounds are those of a safe integer.",
     action: "Handle it as the refusal that the bound asks for, such as sold out. `detail` has the counter's value.",
   },
   "fill-refused": {
@@ -180,7 +181,8 @@ const REQUEST = {
     action: "Write `?` in a key as `%3F`.",
   },
   "malformed-namespace": {
-    meaning: "The namespace has an invalid name, or differs from the one in a signed URL.",
+    meaning:
+      "The namespace has an invalid name, or differs from the one in a signed URL. The client also refuses `namespace()` on a client that already has one.",
     action:
       "Use 1 to 64 lower-case letters, digits, dots, underscores or hyphens. Begin and end with a letter or a digit.",
   },
@@ -201,7 +203,7 @@ const REQUEST = {
   "malformed-tags": {
     meaning: "The value has too many tags, or a tag is invalid.",
     action:
-      "Use at most 64 tags, each of 1 to 128 visible ASCII characters without a comma. Encode or hash other text.",
+      "Use at most 64 tags, each of 1 to 128 characters other than control characters. Percent-encoded, they may have 8 KiB together. Hash longer text.",
   },
   "malformed-metadata": {
     meaning: "The metadata is longer than 4,096 characters as a header, or has characters that a header cannot carry.",

@@ -3,6 +3,7 @@
 import { entityTag } from "../../common/http/entity-tag.ts";
 import { formatHttpDate } from "../../common/http/http-date.ts";
 import { metadataField } from "../../common/keys/metadata.ts";
+import { tagsHeader } from "../../common/keys/tags.ts";
 import type { ReadOk } from "../../durable/wire/protocol.ts";
 import { ageSeconds, replyCacheControl } from "./age.ts";
 import { SERVED_BY, servedBy } from "./served-by.ts";
@@ -40,7 +41,7 @@ export function entryHeaders({ entry, level, clockMs, from, nearCacheAgeMs }: Fo
   const { tags, metadata, sourceVersion } = entry.extras ?? {};
   const lifetimeMs = (entry.extras?.staleMs ?? entry.expiresMs ?? entry.modifiedMs) - entry.modifiedMs;
   if (lifetimeMs % 1_000 > 0) headers["Halo-Lifetime"] = `ttlMs=${lifetimeMs}`;
-  if (tags !== undefined) headers["Cache-Tag"] = tags.join(", ");
+  if (tags !== undefined) headers["Cache-Tag"] = tagsHeader(tags);
   if (metadata !== undefined) headers["Halo-Metadata"] = metadataField(metadata);
   if (sourceVersion !== undefined) headers["Halo-Source-Version"] = String(sourceVersion);
   if (entry.stale !== undefined) headers["Halo-Stale"] = entry.stale;

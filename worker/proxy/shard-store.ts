@@ -169,8 +169,9 @@ export class ShardStore implements Store {
     await this.#write(key, { kind: "release_fill", ...targetOf(key), token, result });
   }
 
-  async touch(key: string, ttlSeconds: number): Promise<void> {
-    await this.#write(key, { kind: "touch", ...targetOf(key), ttlMs: ttlSeconds * 1_000 });
+  async touch(key: string, { ttlSeconds, staleWhileRevalidateSeconds = 0 }: Retention): Promise<void> {
+    const lifetime = { ttlMs: ttlSeconds * 1_000, staleWhileRevalidateMs: staleWhileRevalidateSeconds * 1_000 };
+    await this.#write(key, { kind: "touch", ...targetOf(key), ...lifetime });
   }
 
   async delete(key: string, version?: number): Promise<void> {

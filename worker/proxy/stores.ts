@@ -38,6 +38,7 @@ export class ProxyStores {
       : undefined;
     // Other homes may have copies from earlier settings, which a rollback or a gradual deployment serves again.
     return Object.assign(this.#inHome(nearest, memory, waitUntil), {
+      isNear,
       deleteInOtherHomes: (keys: readonly string[]) => this.#deleteInAllHomes(keys, memory, waitUntil),
     });
   }

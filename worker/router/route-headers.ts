@@ -23,7 +23,7 @@ export const HEADERS = {
   "Halo-Sliding-TTL": "Sets a lifetime in seconds that restarts with every read.",
   "Halo-Lifetime":
     "Sets a lifetime in milliseconds, such as ttlMs=1500, and overrides the headers in seconds. A response has it if max-age is rounded.",
-  "Cache-Tag": "Lists up to 64 comma-separated tags.",
+  "Cache-Tag": "Lists up to 64 comma-separated tags. Each may be a display string (RFC 9651).",
   "Halo-Metadata":
     'Carries up to 4 KiB of your own text: visible ASCII, or an RFC 9651 display string such as %"Zo%c3%ab".',
   "Halo-Return": "Returns the replaced or deleted value if set to previous.",

@@ -1,8 +1,9 @@
 // POST /v1/purge: removes everything in the given scopes, on all shards of all homes, or of the home that the request
-// selects. The reply is 200 only if every shard has confirmed. Otherwise it lists those that have, and the client can
+// names. The reply is 200 only if every shard has confirmed. Otherwise it lists those that have, and the client can
 // safely repeat the purge.
 
 import * as z from "zod/mini";
+import { isNearest } from "../../client/home.ts";
 import { problem } from "../../common/http/problem.ts";
 import { PROXY_PURGE_WAIT_MS } from "../../common/http/response-keys.ts";
 import { tagsOf } from "../../common/http/tags.ts";
@@ -45,11 +46,9 @@ export const PURGE_KEYS_MAX = BATCH_OPERATIONS_MAX;
 const purgeSchema = named("PurgeRequest", () =>
   z
     .strictObject({
-      keys: z.optional(z.array(keySchema).check(z.minLength(1), z.maxLength(PURGE_KEYS_MAX))),
-      tags: z.optional(z.array(tag).check(z.minLength(1), z.maxLength(PURGE_SCOPES_MAX))),
-      prefixes: z.optional(
-        z.array(z.string().check(z.minLength(1))).check(z.minLength(1), z.maxLength(PURGE_SCOPES_MAX)),
-      ),
+      keys: z.optional(z.array(keySchema).check(z.maxLength(PURGE_KEYS_MAX))),
+      tags: z.optional(z.array(tag).check(z.maxLength(PURGE_SCOPES_MAX))),
+      prefixes: z.optional(z.array(z.string().check(z.minLength(1))).check(z.maxLength(PURGE_SCOPES_MAX))),
       all: z.optional(flag),
       locksAndLimits: z
         .optional(flag)
@@ -61,7 +60,7 @@ const purgeSchema = named("PurgeRequest", () =>
     .check(
       z.refine(
         ({ keys, tags, prefixes, all, locksAndLimits }) =>
-          [keys, tags?.find(Boolean), prefixes, all, locksAndLimits].some(Boolean),
+          [keys, tags?.length === 0 || tags?.find(Boolean), prefixes, all, locksAndLimits].some(Boolean),
         "expected keys, tags, prefixes, all or locksAndLimits",
       ),
       z.refine(({ locksAndLimits, soft }) => !(locksAndLimits && soft), "expected no soft beside locksAndLimits"),
@@ -110,7 +109,7 @@ export const purgeRoutes = [
     path: "/v1/purge",
     id: "purge",
     summary:
-      "Deletes values by key, tag, prefix or namespace, in all homes or the selected one. With `soft`, marks them as stale instead.",
+      "Deletes values by key, tag, prefix or namespace, in all homes or the named one. With `soft`, marks them as stale instead.",
     scope: "purge",
     auditAction: "purge",
     headers: [...NAMESPACE, "Idempotency-Key"],
@@ -149,13 +148,19 @@ async function handlePurge(c: EdgeContext, body: z.infer<typeof purgeSchema>): P
     record(FORBIDDEN);
     return refusalReply(refused);
   }
+  const namesHome = headers.has(HOME_HEADER) && !isNearest(headers.get(HOME_HEADER) ?? undefined);
+  if (!namesHome && deps.principal.homes !== undefined) {
+    record(FORBIDDEN);
+    return problemReply(problem("forbidden", `the token is limited to some homes; expected a name in ${HOME_HEADER}`));
+  }
   const id = orThrow(await requestIdOf(headers, [deps.principal.id, namespace, body]));
   const purgeWith = (client: ShardClient) => purgeAll(client, id, namespace, keys, scopes, soft === true);
   const purgeIn = ({ circuits, unguarded }: EdgeServices) =>
     purgeWith(requestClient(circuits.guard(unguarded, fallbackMsOf(headers)), c.var.access, deps.memory));
-  const purge = headers.has(HOME_HEADER)
-    ? purgeWith(deps.client)
-    : c.env.homes.inEach(purgeIn).then(orThrow).then(merged);
+  const purge =
+    namesHome || keys.length + scopes.length === 0
+      ? purgeWith(deps.client)
+      : c.env.homes.inEach(purgeIn).then(orThrow).then(merged);
   const recordOutcome = (purged: Purged) => record(isWhole(purged) ? "ok" : "purge-incomplete");
   waitUntil(purge.then(recordOutcome, () => undefined));
   const purged = await purge;

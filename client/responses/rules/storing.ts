@@ -2,7 +2,8 @@
 
 import { formatHttpDate, parseHttpDateMs } from "../../../common/http/http-date.ts";
 import type { ResponsePolicy } from "../../../common/http/response-policy.ts";
-import { areTagsValid, tagsOf } from "../../../common/http/tags.ts";
+import { tagsOf } from "../../../common/http/tags.ts";
+import { areTagsValid, tagsInHeader } from "../../../common/keys/tags.ts";
 import { type Directives, deltaSeconds, parseCacheControl, parseTargeted } from "./directives.ts";
 import { FIELD_NAME, type Fields, type Head, hopByHop, namesIn, without } from "./fields.ts";
 
@@ -127,7 +128,7 @@ function coversAll(argument: string | undefined): boolean {
 }
 
 function tagsIn(fields: Fields): readonly string[] {
-  return [...namesIn(fields.get("cache-tag")), ...(fields.get("surrogate-key")?.split(/[\s,]+/) ?? [])];
+  return [...tagsInHeader(fields.get("cache-tag")), ...tagsInHeader(fields.get("surrogate-key"), /[\t ,]/)];
 }
 
 /** Sections 4.2.1 and 4.2.2. An invalid lifetime is 0. Undefined: there is none, and the status allows no guess. */

@@ -1,6 +1,7 @@
 // Creates or changes a key. Saving fails if another client has changed the key in the meantime.
 
 import { useState } from "preact/hooks";
+import { tagsHeader, tagsInHeader } from "../../../common/keys/tags.ts";
 import { dateTime } from "../format.ts";
 import { Dialog, Problem } from "./dialog.tsx";
 import { useAction } from "./hooks.ts";
@@ -17,13 +18,18 @@ interface KeyEditorProps {
 
 type Lifetime = "keep" | "default" | "seconds";
 
+/** A tag that would be read differently, such as one with a comma, is shown as in a header. */
+function editableTag(tag: string): string {
+  return tagsInHeader(tag)[0] === tag ? tag : tagsHeader([tag]);
+}
+
 export function KeyEditor({ namespace, existing, onClose, onSaved }: KeyEditorProps) {
   const { isBusy, problem, run } = useAction();
   const shown = existing?.entry.value === undefined ? undefined : shownText(existing.entry.value);
   const [key, setKey] = useState(existing?.key ?? "");
   const [text, setText] = useState(shown?.isEditable === true ? shown.text : "");
   const [contentType, setContentType] = useState(existing?.entry.contentType ?? "text/plain");
-  const [tags, setTags] = useState(existing?.item?.tags?.join(", ") ?? "");
+  const [tags, setTags] = useState(existing?.item?.tags?.map(editableTag).join(", ") ?? "");
   const [metadata, setMetadata] = useState(existing?.item?.metadata ?? "");
   const expiresAt = existing?.entry.expiresAt;
   const [lifetime, setLifetime] = useState<Lifetime>(expiresAt === undefined ? "default" : "keep");
@@ -36,10 +42,10 @@ export function KeyEditor({ namespace, existing, onClose, onSaved }: KeyEditorPr
         key,
         value: { text },
         contentType,
-        tags: tags.split(/[\s,]+/).filter((tag) => tag !== ""),
+        tags: tagsInHeader(tags),
         metadata,
         ttlMs: lifetime === "seconds" ? Math.round(Number(seconds) * 1_000) : undefined,
-        expiresAt: lifetime === "keep" ? expiresAt : undefined,
+        ...(lifetime === "keep" && existing?.entry.lifetime),
         ifVersion: existing?.entry.version,
       });
       say("Key saved.");

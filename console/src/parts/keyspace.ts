@@ -9,6 +9,15 @@ export type Item = z.infer<typeof scanReplySchema>["items"][number];
 
 const PAGE_ITEMS = 100;
 
+/** The lifetime of a write. Default: the namespace's TTL. */
+interface Lifetime {
+  readonly ttlMs?: number | undefined;
+  readonly expiresAt?: number | undefined;
+  readonly staleWhileRevalidateMs?: number | undefined;
+  readonly staleIfErrorMs?: number | undefined;
+  readonly slidingMs?: number | undefined;
+}
+
 export interface Page {
   readonly items: readonly Item[];
   readonly cursor?: string | undefined;
@@ -16,7 +25,7 @@ export interface Page {
 
 export type Value = { readonly text: string } | { readonly base64: string } | { readonly json: unknown };
 
-interface Result {
+interface Result extends Lifetime {
   readonly status: number;
   readonly problem?: string;
   readonly detail?: string;
@@ -25,7 +34,7 @@ interface Result {
   readonly size?: number;
   readonly contentType?: string;
   readonly modifiedAt?: number;
-  readonly expiresAt?: number;
+  readonly staleAt?: number;
   readonly existed?: boolean;
 }
 
@@ -34,7 +43,10 @@ export interface Lookup {
   readonly size: number;
   readonly contentType: string;
   readonly modifiedAt: number | undefined;
+  /** When the value stops being fresh. */
   readonly expiresAt: number | undefined;
+  /** Gives a new value the same lifetime. */
+  readonly lifetime: Lifetime;
   /** The value of the key. Undefined: it is too large to show. */
   readonly value: Value | undefined;
 }
@@ -61,19 +73,18 @@ export async function readKey(namespace: string, key: string): Promise<Lookup | 
   const found = await single(namespace, { op: "get", key });
   if (found.status === 404) return undefined;
   if (found.problem !== undefined && found.problem !== "value-too-large") throw problemOf(found);
-  const { version = 0, size = 0, contentType = "", modifiedAt, expiresAt, value } = found;
-  return { version, size, contentType, modifiedAt, expiresAt, value };
+  const { version = 0, size = 0, contentType = "", modifiedAt, value } = found;
+  const { staleAt: expiresAt = found.expiresAt, staleWhileRevalidateMs, staleIfErrorMs, slidingMs } = found;
+  const lifetime = slidingMs === undefined ? { expiresAt, staleWhileRevalidateMs, staleIfErrorMs } : { slidingMs };
+  return { version, size, contentType, modifiedAt, expiresAt, lifetime, value };
 }
 
-export interface Edit {
+export interface Edit extends Lifetime {
   readonly key: string;
   readonly value: Value;
   readonly contentType: string;
   readonly tags: readonly string[];
   readonly metadata: string;
-  /** The lifetime. Set `ttlMs` or `expiresAt`, or neither. Default: the namespace's TTL. */
-  readonly ttlMs?: number | undefined;
-  readonly expiresAt?: number | undefined;
   /** The version that the user saw. Undefined: the key must not exist. */
   readonly ifVersion: number | undefined;
 }

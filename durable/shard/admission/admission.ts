@@ -36,6 +36,7 @@ import { isOperation } from "../../store/commands/registry.ts";
 import { commandOf, isKeyMutation } from "../../store/commands/table.ts";
 import { operationGrowths, operationsOf } from "../../store/commands/transaction.ts";
 import type { EvictionPolicy } from "../../store/eviction/policy.ts";
+import { visibleAt } from "../../store/model/lifetime.ts";
 import { accountedBytes } from "../../store/model/sizes.ts";
 import type { Store } from "../../store/store.ts";
 import { LIMIT_REASONS } from "../../wire/limit-refusal.ts";
@@ -334,10 +335,10 @@ export class Admission {
     return found;
   }
 
-  get usage(): StorageUsage {
-    const namespaces = this.#deps.store.usage.all().map(({ namespace, keys, bytes }) => ({ namespace, keys, bytes }));
-    const usedBytes = this.#usedBytes;
-    const keptBytes = Math.max(usedBytes - this.evictableBytes, Math.round(this.keptShare * this.#bytesMax));
+  storageUsage(counts: Store["usage"]): StorageUsage {
+    const namespaces = counts.all().map(({ namespace, keys, bytes }) => ({ namespace, keys, bytes }));
+    const usedBytes = this.#usedBytes + counts.bytes - this.#deps.store.usage.bytes;
+    const keptBytes = Math.max(this.#usedBytes - this.evictableBytes, Math.round(this.keptShare * this.#bytesMax));
     return { usedBytes, keptBytes, budgetBytes: this.#bytesMax, namespaces };
   }
 
@@ -503,7 +504,9 @@ export class Admission {
 
   /** Size of the value that an append would extend. */
   #valueBytes(slot: number, key: string): number {
-    return this.#deps.store.read(slot, key, 0)?.value.byteLength ?? 0;
+    const { ports, store } = this.#deps;
+    const clockMs = Math.max(ports.timers.now(), store.clockMs);
+    return visibleAt(store.read(slot, key, clockMs), clockMs)?.value.byteLength ?? 0;
   }
 
   #addedBytes({ slot, key, rowKey = key, rowBytes, valueBytes, isAppended }: Growth): number {

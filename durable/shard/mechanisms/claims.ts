@@ -88,5 +88,5 @@ export function latchPart(
 
 /** Whether a comparison of the part fails at `clockMs`, by what this replica knows. */
 export function failsNow(locks: LockQueue, { compare }: TransactionMutation, clockMs: number): boolean {
-  return compare.some((one) => !conditionsHold(one, locks.read(one.slot, one.key, clockMs), (entry) => entry));
+  return compare.some((one) => !conditionsHold(one, locks.read(one.slot, one.key, clockMs), clockMs, (entry) => entry));
 }

@@ -8,6 +8,7 @@
 
 import type { KeyMutation, Outcome, ReleaseFillMutation } from "../../store/command.ts";
 import { fillRevision, fillToken, isOfTerm } from "../../store/model/fill-token.ts";
+import { visibleAt } from "../../store/model/lifetime.ts";
 import { Shares } from "../../store/state/shares.ts";
 import type { Store } from "../../store/store.ts";
 import { extended, type Streak } from "./fill-backoff.ts";
@@ -110,7 +111,7 @@ export class FillLeases {
     // Race: the value may have been stored already, and only the reply was lost. Then the log has the first outcome.
     const isRepeated = store.answerBefore(mutation) !== undefined;
     if (isForeign || isRepeated) return admitted();
-    return { outcome: { kind: "fill_refused", version: store.read(slot, key, clockMs)?.version } };
+    return { outcome: { kind: "fill_refused", version: visibleAt(store.read(slot, key, clockMs), clockMs)?.version } };
   }
 
   /** Releases a lease early. This goes into the log only if its outcome must be remembered. */

@@ -17,14 +17,11 @@ import { replicaOf } from "../host/ownership.ts";
 import type { Ports } from "../host/replica-options.ts";
 import { changesAfter } from "../mechanisms/expiry-guard.ts";
 import { roleOf } from "../mechanisms/leadership.ts";
+import { logTail } from "../mechanisms/log-tail.ts";
 import type { Services } from "../mechanisms/services.ts";
 import { BATCH_REPLY_BYTES_MAX } from "./batched-reads.ts";
 import type { ReadMeter } from "./read-meter.ts";
 import { isOmitted, shown } from "./shown.ts";
-
-/** Limits of the entries after the commit index that a read applies. Any single write fits. */
-export const TAIL_ENTRIES_MAX = 8;
-const TAIL_BYTES_MAX = 2 * 1024 * 1024;
 
 /** Time over which strong reads are counted. */
 const WINDOW_MS = 1_000;
@@ -142,10 +139,8 @@ export class QuorumPath {
   /** The state after the last entry. Undefined: the unapplied entries are too many, or change members or slots. */
   #wholeLogView({ keys }: QuorumReadRequest, nowMs: number): View | undefined {
     const { access, core, store } = this.#deps;
-    const { appliedIndex, lastIndex } = core.status;
-    const length = lastIndex - appliedIndex;
-    const tail = length > TAIL_ENTRIES_MAX ? undefined : core.entries(appliedIndex + 1, lastIndex, TAIL_BYTES_MAX);
-    if (tail?.length !== length || tail.some(({ kind }) => kind === "config")) return undefined;
+    const tail = logTail(core);
+    if (tail === undefined || tail.some(({ kind }) => kind === "config")) return undefined;
     const batches = tail.filter(({ kind }) => kind === "batch");
     const state = batches.length === 0 ? store : store.fork();
     let isPending = false;

@@ -8,6 +8,7 @@ import { pause } from "../../../common/time/in-time.ts";
 import { SLOT_COUNT } from "../../../routing/slots.ts";
 import { aliveAt } from "../../store/commands/target.ts";
 import type { EntryHead } from "../../store/model/entry.ts";
+import { visibleAt } from "../../store/model/lifetime.ts";
 import { listedBytes } from "../../store/model/sizes.ts";
 import { scopeProblem } from "../../store/mutations.ts";
 import { hasSlot, isSlotBitmap, slotBitmap } from "../../store/state/slots.ts";
@@ -118,7 +119,7 @@ export class ScanPath {
       if (head === undefined || !hasSlot(slots, head.slot)) continue;
       if (view.isUndecided(head)) return undefined;
       const alive = aliveAt(store, head, time.clockMs);
-      if (alive === undefined) continue;
+      if (alive === undefined || !(request.includesStale === true || visibleAt(alive, time.clockMs))) continue;
       if (what !== "count") {
         if (items.length === limit) return page(indexKey);
         const hasValue = what === "values" && head.extras?.parts === undefined;

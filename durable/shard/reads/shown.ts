@@ -2,7 +2,7 @@
 
 import { bytesOf } from "../../store/commands/target.ts";
 import type { Entry } from "../../store/model/entry.ts";
-import { isAccessDue } from "../../store/model/lifetime.ts";
+import { isAccessDue, visibleAt } from "../../store/model/lifetime.ts";
 import type { ReadEntry, ReadRequest } from "../../wire/protocol.ts";
 
 export function isOmitted(entry: Entry, request: Pick<ReadRequest, "omitValue" | "omitValueOfVersions">): boolean {
@@ -23,9 +23,8 @@ export function shown(
   // stale.
   const plain = isAccessDue(entry, clockMs) ? { ...read, isAccessDue: true } : read;
   if (extras.staleMs === undefined || clockMs < extras.staleMs) return plain;
-  const staleForMs = clockMs - extras.staleMs;
-  if (staleForMs < (extras.staleWhileRevalidateMs ?? 0)) return { ...plain, stale: "revalidate" };
-  return staleForMs <= (maxStaleMs ?? -1) ? { ...plain, stale: "accepted" } : undefined;
+  if (visibleAt(entry, clockMs) !== undefined) return { ...plain, stale: "revalidate" };
+  return clockMs - extras.staleMs <= (maxStaleMs ?? -1) ? { ...plain, stale: "accepted" } : undefined;
 }
 
 function readEntryOf(entry: Entry, isOmitted: boolean): ReadEntry {

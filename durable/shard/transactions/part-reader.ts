@@ -6,6 +6,7 @@ import type { Outcome, TransactionMutation } from "../../store/command.ts";
 import { returnedValue } from "../../store/commands/target.ts";
 import { keysOf, targetsOf } from "../../store/commands/transaction.ts";
 import type { RowPosition } from "../../store/model/entry.ts";
+import { visibleAt } from "../../store/model/lifetime.ts";
 import type { Refusal, WriteReply } from "../../wire/protocol.ts";
 import type { ReadStep } from "../../wire/transaction-step.ts";
 import { type KeyAccess, type KeyRead, STRONG } from "../access/key-access.ts";
@@ -46,7 +47,9 @@ export class PartReader {
   #versionOf({ slot, key }: RowPosition, clockMs: number): unknown {
     const { changes, slots, transactions } = this.#deps.store.shardMetadata;
     const entry = this.#deps.locks.read(slot, key, clockMs);
-    return entry?.version ?? [changes.latestOf(key), slots.arrivedAt(slot), transactions.locks.get(key)?.stamp];
+    // Race: a value may become too stale between two reads, and keep its version.
+    if (entry !== undefined) return visibleAt(entry, clockMs)?.version ?? [entry.version];
+    return [changes.latestOf(key), slots.arrivedAt(slot), transactions.locks.get(key)?.stamp];
   }
 
   #vote(transaction: TransactionMutation, clockMs: number): Outcome {
@@ -60,7 +63,7 @@ export class PartReader {
     const results: Outcome[] = [];
     let bytes = 0;
     for (const { slot, key } of gets) {
-      const entry = this.#deps.locks.read(slot, key, clockMs);
+      const entry = visibleAt(this.#deps.locks.read(slot, key, clockMs), clockMs);
       bytes += entry?.value.byteLength ?? 0;
       const tooLarge = entry?.extras?.parts?.bytes ?? (bytes > VALUE_BYTES_MAX ? bytes : undefined);
       if (tooLarge !== undefined) return [...results, { kind: "too_large", bytes: tooLarge }];

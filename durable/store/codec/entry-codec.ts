@@ -9,6 +9,7 @@ import type {
   IdempotencyRecord,
   MetadataRecord,
   RepeatedPurge,
+  SoftPurge,
 } from "../model/entry.ts";
 import { owner, PAIR_BYTES, PARTS, requestId, slotState, storedKeyField, TAGS } from "../model/header.ts";
 import { OUTCOME } from "../model/outcomes.ts";
@@ -102,7 +103,16 @@ function record<Kind extends MetadataRecord["kind"]>(
 const repeats = optional(
   listOf(new Row<RepeatedPurge>({ since: count(), revision: count(), softMs: optional(count()) })),
 );
-const TOMBSTONE = { name: string, hardRevision: count(), softRevision: count(), softMs: count(), owner, repeats };
+const earlierSoft = optional(listOf(new Row<SoftPurge>({ revision: count(), softMs: count() })));
+const TOMBSTONE = {
+  name: string,
+  hardRevision: count(),
+  softRevision: count(),
+  softMs: count(),
+  owner,
+  repeats,
+  earlierSoft,
+};
 const COMMIT = record("record", { name: requestId, slot: count(), succeeded: boolean, participants: PARTICIPANTS });
 
 /** The metadata records by their stored number. Numbers are never reused. */

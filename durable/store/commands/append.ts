@@ -37,8 +37,8 @@ export const append: Command<AppendMutation, "stored"> = {
 };
 
 function apply(work: Workspace, mutation: AppendMutation): Result<"stored"> {
-  const { present, current } = targetOf(work, mutation);
-  const refusal = refusalOf(work, mutation, current);
+  const { present, kept, current } = targetOf(work, mutation);
+  const refusal = refusalOf(work, mutation, kept);
   if (refusal !== undefined) return refusal;
   const bytes = bytesOf(current) + mutation.value.byteLength;
   if (bytes > VALUE_BYTES_MAX || current?.extras?.parts !== undefined) return { kind: "too_large", bytes };

@@ -4,7 +4,7 @@ import { fillRevision } from "../model/fill-token.ts";
 import { count, flag, optional } from "../schema/fields.ts";
 import type { Workspace } from "../state/workspace.ts";
 import { type Command, ITS_KEY, type KeyedMutation, NONE, type Result } from "./command.ts";
-import { aliveAt, bytesOf, refusalOf, returned, targetOf } from "./target.ts";
+import { bytesOf, refusalOf, returned, targetOf } from "./target.ts";
 
 const fields = {
   returnPrevious: flag,
@@ -28,14 +28,13 @@ export const remove: Command<DeleteMutation, "deleted"> = {
 };
 
 function apply(work: Workspace, mutation: DeleteMutation): Result<"deleted"> {
-  const { present, current } = targetOf(work, mutation);
-  const refusal = refusalOf(work, mutation, current);
+  const { present, kept, current } = targetOf(work, mutation);
+  const refusal = refusalOf(work, mutation, kept);
   if (refusal !== undefined) return refusal;
   if (mutation.fillToken !== undefined) {
     const since = fillRevision(mutation.fillToken, work.revision);
     // Only the tags of a live entry count, because the result must not depend on garbage collection.
-    const alive = present && aliveAt(work, present, work.clockMs);
-    if (!work.shardMetadata.isFillValid(mutation, alive?.extras?.tags ?? [], since))
+    if (!work.shardMetadata.isFillValid(mutation, kept?.extras?.tags ?? [], since))
       return { kind: "fill_refused", version: current?.version };
   }
   const previous = returned(work, mutation.returnPrevious, current);

@@ -75,8 +75,8 @@ function isAbove(left: string, right: string, isFloat: boolean): boolean {
 }
 
 function apply(work: Workspace, mutation: IncrementMutation): Result<"number"> {
-  const { present, current: row } = targetOf(work, mutation);
-  const refusal = refusalOf(work, mutation, row);
+  const { present, kept, current: row } = targetOf(work, mutation);
+  const refusal = refusalOf(work, mutation, kept);
   if (refusal !== undefined) return refusal;
   if (row !== undefined && bytesOf(row) > NUMBER_CHARS_MAX) return { kind: "not_a_number", version: row.version };
   const current = row && work.load(row);

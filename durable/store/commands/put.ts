@@ -3,6 +3,7 @@
 import { partKey } from "../../../common/keys/keyspace.ts";
 import { METADATA_BYTES_MAX, VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
 import { metadataField } from "../../../common/keys/metadata.ts";
+import { areTagsValid, TAGS_EXPECTED } from "../../../common/keys/tags.ts";
 import type { Entry, StoredRow } from "../model/entry.ts";
 import { fillRevision } from "../model/fill-token.ts";
 import { contentType, LIFETIME, lifetimeProblem, PARTS, TAGS } from "../model/header.ts";
@@ -45,6 +46,7 @@ export const put: Command<PutMutation, "stored"> = {
   checksConditions: true,
   problemOf(mutation) {
     if (mutation.parts !== undefined && mutation.value.byteLength > 0) return "value: expected none beside parts";
+    if (mutation.tags !== undefined && !areTagsValid(mutation.tags)) return `tags: expected ${TAGS_EXPECTED}`;
     return lifetimeProblem(mutation);
   },
   growthsOf({ slot, key, value, contentType: type, metadata: own, tags, parts: inParts }) {
@@ -59,9 +61,9 @@ export const put: Command<PutMutation, "stored"> = {
 
 function apply(work: Workspace, mutation: PutMutation): Result<"stored"> {
   const { slot, key, value, contentType, metadata, tags, sourceVersion, parts } = mutation;
-  const { present, current } = targetOf(work, mutation);
+  const { present, kept, current } = targetOf(work, mutation);
   const refusal =
-    refusalOf(work, mutation, current) ??
+    refusalOf(work, mutation, kept) ??
     fillRefusal(work, mutation, current) ??
     partsRefusal(work, mutation) ??
     capacityRefusal(work, key, present);

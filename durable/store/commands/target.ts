@@ -4,27 +4,29 @@ import type { Conditions } from "../../../common/keys/conditions.ts";
 import type { Lifetime } from "../../../common/keys/lifetime.ts";
 import { conditionsHold } from "../model/conditions.ts";
 import type { Entry, StoredRow } from "../model/entry.ts";
-import { exists, extrasOf, timesFrom, withoutPurgeRevision } from "../model/lifetime.ts";
+import { exists, extrasOf, timesFrom, visibleAt, withoutPurgeRevision } from "../model/lifetime.ts";
 import type { MutationHeader } from "../model/mutation.ts";
 import type { Failure, Outcome, ReturnedValue } from "../model/outcomes.ts";
 import { valueSize } from "../model/sizes.ts";
 import type { Workspace } from "../state/workspace.ts";
 
-/**
- * The entry that a command changes. `present`: the stored row, even if it has expired or was purged. `current`: the
- * same entry, but only if neither is the case.
- */
+/** The entry that a command changes. */
 export interface Target {
+  /** The stored row, even if it has expired or was purged. */
   readonly present: StoredRow | undefined;
+  /** The entry, if a reader that accepts any stale value gets it. */
+  readonly kept: StoredRow | undefined;
+  /** The entry, if a plain read returns it. */
   readonly current: StoredRow | undefined;
 }
 
 export function targetOf(work: Workspace, { slot, key }: { readonly slot: number; readonly key: string }): Target {
   const present = work.peek(slot, key);
-  return { present, current: present === undefined ? undefined : aliveAt(work, present, work.clockMs) };
+  const kept = present && aliveAt(work, present, work.clockMs);
+  return { present, kept, current: visibleAt(kept, work.clockMs) };
 }
 
-/** The entry as a reader at `nowMs` sees it. Undefined: it has expired or was purged. */
+/** The entry as it is at `nowMs`, however stale. Undefined: it has expired or was purged. */
 export function aliveAt<T extends Omit<Entry, "value">>(
   { shardMetadata }: Workspace,
   entry: T,
@@ -33,14 +35,11 @@ export function aliveAt<T extends Omit<Entry, "value">>(
   return exists(entry, nowMs) ? shardMetadata.survivor(entry) : undefined;
 }
 
-/** Returns the failure if the conditions do not hold. */
-export function refusalOf(
-  work: Workspace,
-  conditions: Conditions,
-  current: StoredRow | undefined,
-): Failure | undefined {
-  if (conditionsHold(conditions, current, (row) => work.load(row))) return undefined;
-  return { kind: "precondition_failed", version: current?.version, sourceVersion: current?.extras?.sourceVersion };
+/** Returns the failure if the conditions do not hold. `kept`: as in `Target`. */
+export function refusalOf(work: Workspace, conditions: Conditions, kept: StoredRow | undefined): Failure | undefined {
+  if (conditionsHold(conditions, kept, work.clockMs, (row) => work.load(row))) return undefined;
+  const version = visibleAt(kept, work.clockMs)?.version;
+  return { kind: "precondition_failed", version, sourceVersion: kept?.extras?.sourceVersion };
 }
 
 /**
@@ -57,7 +56,7 @@ export function capacityRefusal(work: Workspace, key: string, present: StoredRow
 export function rewrite(
   work: Workspace,
   mutation: MutationHeader & Lifetime,
-  { present, current }: Target & { readonly current: Entry | undefined },
+  { present, current }: Pick<Target, "present"> & { readonly current: Entry | undefined },
   value: Uint8Array,
   contentType: string,
 ): Extract<Outcome, { kind: "stored" }> {

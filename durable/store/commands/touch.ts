@@ -47,8 +47,8 @@ export const touch: Command<TouchMutation, "touched"> = {
 };
 
 function apply(work: Workspace, mutation: TouchMutation): Result<"touched"> {
-  const { present, current } = targetOf(work, mutation);
-  const refusal = refusalOf(work, mutation, current);
+  const { present, kept, current } = targetOf(work, mutation);
+  const refusal = refusalOf(work, mutation, kept);
   if (refusal !== undefined) return refusal;
   // Records the purge even if there is no entry, so that a fill that started before it is rejected.
   if (mutation.softens === true) work.noteChange(mutation.key, work.nextVersion());

@@ -120,7 +120,7 @@ export interface PlacedOutcome {
 }
 
 export function comparisonsHold(work: Workspace, { compare }: TransactionMutation): boolean {
-  return compare.every((one) => refusalOf(work, one, targetOf(work, one).current) === undefined);
+  return compare.every((one) => refusalOf(work, one, targetOf(work, one).kept) === undefined);
 }
 
 /** Applies all operations of a branch, or none if one of them, or of `others`, has failed. */

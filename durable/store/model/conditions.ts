@@ -4,30 +4,33 @@
 import type { Conditions, VersionMatch } from "../../../common/keys/conditions.ts";
 import { isModifiedSince } from "../../../common/keys/conditions.ts";
 import type { Entry, StoredRow } from "./entry.ts";
+import { visibleAt } from "./lifetime.ts";
 import { valueSize } from "./sizes.ts";
 
 /**
- * Whether a mutation's conditions hold for an entry. `current`: undefined if the entry does not exist. `load` reads its
- * value, and is called only if that has the size of `ifValue`.
+ * Whether a mutation's conditions hold for an entry at `nowMs`. `kept`: undefined if the entry does not exist. `load`
+ * reads its value, and is called only if that has the size of `ifValue`.
+ *
+ * Only lists of versions and `sourceVersion` see a value that is too stale for a plain read. So its reader can replace
+ * exactly that value, and an older one from the source cannot.
  */
 export function conditionsHold<Row extends StoredRow>(
   conditions: Conditions,
-  current: Row | undefined,
+  kept: Row | undefined,
+  nowMs: number,
   load: (row: Row) => Entry,
 ): boolean {
   const { ifMatch, ifNoneMatch, ifUnmodifiedSinceMs, ifValue, sourceVersion } = conditions;
-  if (ifMatch !== undefined && !matches(ifMatch, current?.version)) return false;
+  const current = visibleAt(kept, nowMs);
+  const matches = (match: VersionMatch) =>
+    match === "any" ? current !== undefined : kept !== undefined && match.includes(kept.version);
+  if (ifMatch !== undefined && !matches(ifMatch)) return false;
   if (ifUnmodifiedSinceMs !== undefined && current !== undefined && isModifiedSince(current, ifUnmodifiedSinceMs))
     return false;
-  if (ifNoneMatch !== undefined && matches(ifNoneMatch, current?.version)) return false;
+  if (ifNoneMatch !== undefined && matches(ifNoneMatch)) return false;
   if (ifValue !== undefined && !(current !== undefined && isSameValue(current, ifValue, load))) return false;
-  const known = current?.extras?.sourceVersion;
+  const known = kept?.extras?.sourceVersion;
   return sourceVersion === undefined || known === undefined || sourceVersion > known;
-}
-
-function matches(match: VersionMatch, current: number | undefined): boolean {
-  if (current === undefined) return false;
-  return match === "any" || match.includes(current);
 }
 
 /**

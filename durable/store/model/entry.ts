@@ -140,6 +140,8 @@ export type MetadataRecord =
       /** Rows in the scope with a lower version are stale since `softMs`. 0: no soft purge. */
       readonly softRevision: number;
       readonly softMs: number;
+      /** The soft purges before that one and after the hard one, oldest first. Absent: none. */
+      readonly earlierSoft?: readonly SoftPurge[] | undefined;
       /** The caller of the last purge: see shares.ts. Absent: an administrator. */
       readonly owner?: string | undefined;
       /** Purges of the scope that apply only to some slots, oldest first. Absent: none. */
@@ -180,6 +182,12 @@ export type MetadataRecord =
        */
       readonly revision: number;
     };
+
+/** Rows with a version below `revision` are stale since `softMs`. */
+export interface SoftPurge {
+  readonly revision: number;
+  readonly softMs: number;
+}
 
 /** A purge that was applied again, for the slots that have arrived since it was last applied. */
 export interface RepeatedPurge {

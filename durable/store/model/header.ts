@@ -13,12 +13,12 @@ import {
   LARGE_VALUE_BYTES_MAX,
   OWNER_CHARS_MAX,
   PARTS_MAX,
-  TAG_CHARS_MAX,
   TAGS_MAX,
   TIME_MS_MAX,
   TTL_MS_MAX,
   UPLOAD_CHARS_MAX,
 } from "../../../common/keys/limits.ts";
+import { isTag, TAG_EXPECTED } from "../../../common/keys/tags.ts";
 import { utf8Length } from "../../../common/keys/utf8-length.ts";
 import {
   bytes,
@@ -119,12 +119,8 @@ export const PARTS = new Row<Parts>({
   bytes: count(1, LARGE_VALUE_BYTES_MAX),
 });
 
-/** Pattern of a tag. Tags have no upper-case letters, so that each tag has one form. The edge converts them. */
-const TAG = /^[\x21-\x2b\x2d-\x40\x5b-\x7e]+$/;
-export const tagField = text(
-  (value) => value.length <= TAG_CHARS_MAX && TAG.test(value),
-  `1 to ${TAG_CHARS_MAX} visible ASCII characters without commas and upper-case letters`,
-);
+/** The edge converts tags to lower case. Only ASCII is checked here, because the rest depends on the Unicode version. */
+export const tagField = text((value) => isTag(value) && !/[A-Z]/.test(value), `${TAG_EXPECTED} and upper-case letters`);
 /** Number of bytes for the length in front of each tag. */
 const TAG_OVERHEAD_BYTES = 3;
 

@@ -5,6 +5,8 @@
 //
 // Both stale windows start at `staleMs`, and the entry exists until the longer window ends. An entry without windows is
 // fresh as long as it exists. A soft purge makes `staleMs` earlier.
+//
+// Invariant: a value that a plain read does not return is absent for writes and listings too, and never returns.
 
 import type { Lifetime } from "../../../common/keys/lifetime.ts";
 import type { Entry, EntryExtras } from "./entry.ts";
@@ -56,6 +58,14 @@ export function exists(entry: Pick<Entry, "expiresMs">, nowMs: number): boolean 
 export function isStale(entry: Pick<Entry, "extras">, nowMs: number): boolean {
   const staleMs = entry.extras?.staleMs;
   return staleMs !== undefined && nowMs >= staleMs;
+}
+
+/**
+ * The entry, if a plain read at `nowMs` returns it: it is fresh, or within its `staleWhileRevalidateMs`. `kept` must
+ * exist, and reflect soft purges.
+ */
+export function visibleAt<T extends Pick<Entry, "extras">>(kept: T | undefined, nowMs: number): T | undefined {
+  return kept === undefined || isStale(kept, nowMs - (kept.extras?.staleWhileRevalidateMs ?? 0)) ? undefined : kept;
 }
 
 /**

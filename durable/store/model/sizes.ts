@@ -52,7 +52,7 @@ export function accountedRecordBytes(
 
 function extrasLength({ metadata, tags }: EntryExtras): number {
   let length = metadata === undefined ? 0 : utf8Length(metadata);
-  if (tags !== undefined) for (const tag of tags) length += tag.length;
+  if (tags !== undefined) for (const tag of tags) length += utf8Length(tag);
   return length;
 }
 
@@ -63,6 +63,7 @@ function extrasLength({ metadata, tags }: EntryExtras): number {
 const ENTRY_OVERHEAD_BYTES = 256;
 const EXTRAS_OVERHEAD_BYTES = 128;
 const RECORD_OVERHEAD_BYTES = 256;
+const SOFT_PURGE_BYTES = 48;
 /** Memory for one UTF-16 unit of a string. V8 needs two bytes if the string has characters beyond Latin-1. */
 const BYTES_PER_UNIT = 2;
 
@@ -93,7 +94,8 @@ export function intentBytes({ keys, onSuccess, onFailure }: Extract<MetadataReco
 export function metadataRecordBytes(metadataRecord: MetadataRecord): number {
   if (metadataRecord.kind === "intent") return intentBytes(metadataRecord);
   const owner = "owner" in metadataRecord ? (metadataRecord.owner?.length ?? 0) : 0;
-  return RECORD_OVERHEAD_BYTES + BYTES_PER_UNIT * (metadataRecord.name.length + owner);
+  const purges = "earlierSoft" in metadataRecord ? (metadataRecord.earlierSoft?.length ?? 0) : 0;
+  return RECORD_OVERHEAD_BYTES + purges * SOFT_PURGE_BYTES + BYTES_PER_UNIT * (metadataRecord.name.length + owner);
 }
 
 /** Bytes that an entry counts in the reply to a batch or scan: its value, if it is sent, its metadata and its tags. */

@@ -4,6 +4,9 @@
 // A purge is stored as a range tombstone with its revision. It deletes all rows in its scope that have a lower version.
 // So a purge costs the same for any number of rows, and every later read sees it. Rows that came from another shard
 // have versions of that shard: for them, the revision at their arrival counts (`revisionOf`).
+//
+// A row is stale since the first soft purge that covers it. If a later one restarted its stale window, a value that
+// reads and writes have found absent would return.
 
 import { invariant } from "../../../common/invariant.ts";
 import {
@@ -23,6 +26,7 @@ import type {
   PurgeKind,
   RepeatedPurge,
   RowPosition,
+  SoftPurge,
   StoreState,
 } from "../model/entry.ts";
 import { softened } from "../model/lifetime.ts";
@@ -40,21 +44,27 @@ export const RANGE_TOMBSTONES_MAX = 16_384;
 export const PURGE_NAMES_CHARS_MAX = 1_000_000;
 /**
  * Maximum number of hard repeats, and of soft ones, in one range tombstone. A further one is combined with the newest, and
- * then also covers the slots that had arrived for that one.
+ * then has the time of that one, and also covers the slots that had arrived for it.
  */
 export const REPEATS_MAX = 4;
+/**
+ * Maximum number of soft purges that a range tombstone keeps besides its newest. Beyond that, the two that are closest in
+ * time become one. The stale window of a row that was written between them then ends earlier.
+ */
+const EARLIER_SOFT_MAX = 4;
 
 /** The record of a purge. `SlotTable` and `TransactionTable` hold the other metadata records. */
 type RangeTombstone = Extract<MetadataRecord, { hardRevision: number }>;
 
-/** Revisions of the newest purges that concern a row. 0: none. */
+/** The effect of the purges of a row that follow the revision `after`. */
 interface Purges {
-  hardRevision: number;
-  softRevision: number;
-  softMs: number;
+  readonly after: number;
+  isDeleted: boolean;
+  /** Time of the first soft purge. Undefined: there is none. */
+  softMs: number | undefined;
 }
 
-const NO_PURGES: Purges = { hardRevision: 0, softRevision: 0, softMs: 0 };
+const NO_PURGES = { hardRevision: 0, softRevision: 0, softMs: 0 };
 
 export class ShardMetadata {
   readonly slots: SlotTable;
@@ -140,11 +150,9 @@ export class ShardMetadata {
       this.#set({ ...before, owner, repeats: withRepeat(before.repeats ?? [], repeat) });
       return true;
     }
-    // A purge of all slots replaces the earlier repeats, except that a soft one brings no deleted row back.
-    const { repeats: earlier = [], ...whole } = before;
-    const repeats = earlier.filter(({ softMs }) => isSoft && softMs === undefined);
-    const after = isSoft ? { softRevision: revision, softMs: nowMs } : { hardRevision: revision };
-    this.#set({ ...whole, ...after, owner, ...(repeats.length > 0 ? { repeats } : {}) });
+    // A hard purge of all slots replaces all earlier purges.
+    if (isSoft) this.#set({ ...before, ...earlierSoftOf(before), softRevision: revision, softMs: nowMs, owner });
+    else this.#set({ kind, name, ...NO_PURGES, hardRevision: revision, owner });
     return true;
   }
 
@@ -155,19 +163,18 @@ export class ShardMetadata {
   survivor<T extends Omit<Entry, "value">>(entry: T): T | undefined {
     if (!this.slots.isCurrentRow(entry)) return undefined;
     if (this.purges === 0) return entry;
-    if (isSystemKey(entry.key)) return this.#locksPurgedAt(entry) > revisionOf(entry) ? undefined : entry;
-    const { hardRevision, softRevision, softMs } = this.#purgesOf(entry, entry.extras?.tags);
-    const revision = revisionOf(entry);
-    if (hardRevision > revision) return undefined;
-    if (softRevision <= revision || entry.extras?.purgedMs !== undefined) return entry;
+    if (isSystemKey(entry.key)) return this.#isLockPurged(entry, revisionOf(entry)) ? undefined : entry;
+    const { isDeleted, softMs } = this.#purgesOf(entry, entry.extras?.tags, revisionOf(entry));
+    if (isDeleted) return undefined;
+    if (softMs === undefined || entry.extras?.purgedMs !== undefined) return entry;
     return { ...entry, extras: softened(entry.extras, softMs) };
   }
 
   /** Whether a purge after `revision` concerns an entry at this position with these tags. */
   #isPurgedSince(row: RowPosition, tags: readonly string[] | undefined, revision: number): boolean {
     if (this.purges === 0) return false;
-    const { hardRevision, softRevision } = this.#purgesOf(row, tags);
-    return Math.max(hardRevision, softRevision) > revision;
+    const { isDeleted, softMs } = this.#purgesOf(row, tags, revision);
+    return isDeleted || softMs !== undefined;
   }
 
   /**
@@ -195,18 +202,18 @@ export class ShardMetadata {
     return [...this.#tombstones()].filter((record) => newestOf(record) <= upTo);
   }
 
-  /** Revision of the newest purge that concerns one of Halo's own rows. 0: there is none. */
-  #locksPurgedAt({ slot, key }: RowPosition): number {
+  /** Whether a purge that follows the revision `after` concerns one of Halo's own rows. */
+  #isLockPurged({ slot, key }: RowPosition, after: number): boolean {
     const namespace = isPinnedKey(key) ? chargedNamespaceOf(key) : undefined;
-    if (namespace === undefined) return 0;
-    const found = { ...NO_PURGES };
+    if (namespace === undefined) return false;
+    const found: Purges = { after, isDeleted: false, softMs: undefined };
     this.#merge(found, this.#find(purgeName({ kind: "locks", namespace })), slot);
-    return found.hardRevision;
+    return found.isDeleted;
   }
 
-  #purgesOf({ slot, key }: RowPosition, tags: readonly string[] | undefined): Purges {
+  #purgesOf({ slot, key }: RowPosition, tags: readonly string[] | undefined, after: number): Purges {
     const { tag, prefix, namespace } = this.#purges;
-    const found = { ...NO_PURGES };
+    const found: Purges = { after, isDeleted: false, softMs: undefined };
     const home = namespaceOf(key);
     this.#merge(found, namespace.get(home), slot);
     for (const length of this.#prefixLengths.keys()) {
@@ -221,11 +228,11 @@ export class ShardMetadata {
   /** Adds the purges of `record` that apply to the slot. */
   #merge(into: Purges, record: RangeTombstone | undefined, slot: number): void {
     if (record === undefined) return;
-    merge(into, record);
+    merge(into, record.hardRevision, undefined);
+    merge(into, record.softRevision, record.softMs);
+    for (const { revision, softMs } of record.earlierSoft ?? []) merge(into, revision, softMs);
     for (const { since, revision, softMs } of record.repeats ?? []) {
-      if (!this.slots.hasArrivedSince(slot, since)) continue;
-      if (softMs === undefined) merge(into, { ...NO_PURGES, hardRevision: revision });
-      else merge(into, { ...NO_PURGES, softRevision: revision, softMs });
+      if (this.slots.hasArrivedSince(slot, since)) merge(into, revision, softMs);
     }
   }
 
@@ -332,14 +339,29 @@ function withRepeat(repeats: readonly RepeatedPurge[], added: RepeatedPurge): re
   const alike = repeats.filter(({ softMs }) => (softMs === undefined) === (added.softMs === undefined));
   const combined = alike[REPEATS_MAX - 1];
   const since = Math.min(added.since, combined?.since ?? added.since);
-  return [...repeats.filter((one) => one !== combined), { ...added, since }];
+  return [...repeats.filter((one) => one !== combined), { ...(combined ?? added), revision: added.revision, since }];
 }
 
-function merge(into: Purges, record: Purges): void {
-  into.hardRevision = Math.max(into.hardRevision, record.hardRevision);
-  if (record.softRevision <= into.softRevision) return;
-  into.softRevision = record.softRevision;
-  into.softMs = record.softMs;
+/** The field `earlierSoft` of the tombstone after a further soft purge. */
+function earlierSoftOf({
+  earlierSoft = [],
+  softRevision,
+  softMs,
+}: RangeTombstone): Pick<RangeTombstone, "earlierSoft"> {
+  if (softRevision === 0) return {};
+  const all = [...earlierSoft, { revision: softRevision, softMs }];
+  if (all.length <= EARLIER_SOFT_MAX) return { earlierSoft: all };
+  const gapsMs = earlierSoft.map((one, at) => (all[at + 1] as SoftPurge).softMs - one.softMs);
+  const at = gapsMs.indexOf(Math.min(...gapsMs));
+  const [older, newer] = all.slice(at) as [SoftPurge, SoftPurge];
+  return { earlierSoft: all.toSpliced(at, 2, { revision: newer.revision, softMs: older.softMs }) };
+}
+
+/** Adds one purge. `softMs` is undefined for a hard one. */
+function merge(into: Purges, revision: number, softMs: number | undefined): void {
+  if (revision <= into.after) return;
+  if (softMs === undefined) into.isDeleted = true;
+  else into.softMs = Math.min(softMs, into.softMs ?? softMs);
 }
 
 /** Number of characters that count towards PURGE_NAMES_CHARS_MAX. */

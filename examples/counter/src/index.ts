@@ -6,7 +6,6 @@ import { HTTPException } from "hono/http-exception";
 
 export { HaloAdmin, HaloDirectory, HaloEntrypoint, HaloReplica } from "halo-cache/worker";
 
-/** Halo counts in 64 bits. This bound keeps each count exact as a JavaScript number. */
 const STOCK_MAX = 1_000_000_000;
 
 const stock = new Halo({ binding: embedded, namespace: "stock", deadlineMs: 4_000 });
@@ -39,7 +38,7 @@ app.post("/admin/stock/:item{[a-z0-9-]{1,64}}", async (c) => {
     // One order can have several items, and each needs its own key.
     idempotencyKey: `${item}:${id}`,
   });
-  return c.json({ left: Number(left) });
+  return c.json({ left });
 });
 
 app.onError((error, c) => {

@@ -20,8 +20,9 @@ const COOKIE = "__Host-cart";
 const COOKIE_OPTIONS = { path: "/", httpOnly: true, secure: true, sameSite: "Lax", maxAge: 365 * 86_400 } as const;
 const NO_CART = "Create a cart first.";
 
-const catalog = new Halo({ binding: embedded, namespace: "catalog", consistency: "strong", deadlineMs: 4_000 });
-const carts = catalog.namespace("anon.carts");
+const halo = new Halo({ binding: embedded, consistency: "strong", deadlineMs: 4_000 });
+const catalog = halo.namespace("catalog");
+const carts = halo.namespace("anon.carts");
 
 /** Reads the copy of the catalog in the visitor's nearest home. Each home loads its own from the database. */
 function readCatalog(c: Context<Shop>) {

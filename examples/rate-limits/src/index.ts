@@ -12,8 +12,9 @@ const PER_ADDRESS: RateLimit = { limit: 60, windowMs: HOUR_MS, algorithm: "token
 /** A mailbox gets three messages an hour, however many addresses ask for them. */
 const PER_MAILBOX: RateLimit = { limit: 3, windowMs: HOUR_MS, algorithm: "sliding_window" };
 
-const requests = new Halo({ binding: embedded, namespace: "anon.requests" });
-const resets = requests.namespace("anon.resets");
+const halo = new Halo({ binding: embedded });
+const requests = halo.namespace("anon.requests");
+const resets = halo.namespace("anon.resets");
 
 function refuse(c: Context, { retryAfterMs = 1_000, error }: RateLimitResult): Response {
   c.header("Retry-After", String(Math.ceil(retryAfterMs / 1_000)));

@@ -22,8 +22,9 @@ const LIFETIME_MS = 12 * 3_600_000;
 const COOKIE = "__Host-session";
 const COOKIE_OPTIONS = { path: "/", httpOnly: true, secure: true, sameSite: "Lax" } as const;
 
-const sessions = new Halo({ binding: embedded, namespace: "sessions", consistency: "strong", deadlineMs: 4_000 });
-const logins = sessions.namespace("anon.logins");
+const halo = new Halo({ binding: embedded, consistency: "strong", deadlineMs: 4_000 });
+const sessions = halo.namespace("sessions");
+const logins = halo.namespace("anon.logins");
 
 /** The key is a hash, so a backup or a listing of keys reveals no cookie. Any forged cookie gives a valid key. */
 const keyOf = async (id: string) => `session:${await sha256(id)}`;

@@ -12,17 +12,9 @@ const ofKind =
     kinds.includes(kind);
 
 export const KNOWN_FAILURES: Readonly<Record<string, Condition>> = {
-  // Loading and values.
-  "An expired value exists for writes": ofKind("stale window affects a write"),
-  "A client from near purges only one home": ({ kind, message }) =>
-    kind === "purge misses a home" || (kind === "purge skips a home" && message.endsWith("(near)")),
-
   // Containment.
   "A hot key fails the calls for other keys": ({ kind, during }) =>
     kind.endsWith("call fails") && during.includes("hot_key"),
-
-  // Isolates and monitoring.
-  "The status omits the last entry after hibernation": ofKind("wrong key count after hibernation"),
 
   // The autopilot and backups.
   "A quota depends on the number of shards": ofKind("quota depends on the shards"),

@@ -2,13 +2,13 @@
 
 import type { Edit } from "./isolate.ts";
 
-export const SUPPORTS_3: Edit = ["FORMATS = { min: 2, max: 2 }", "FORMATS = { min: 2, max: 3 }"];
+export const SUPPORTS_4: Edit = ["FORMATS = { min: 3, max: 3 }", "FORMATS = { min: 3, max: 4 }"];
 export const KNOWS_FIELD: Edit = ["replacedTags: optional(TAGS)", "replacedTags: optional(TAGS), hint: optional(TAGS)"];
 export const PACKS = "function pack(message) {";
 
 /** Follows the rules: it knows a new format and a new field, writes neither, and adds hints to its messages. */
 export const NEXT_RELEASE_EDITS: readonly Edit[] = [
-  SUPPORTS_3,
+  SUPPORTS_4,
   KNOWS_FIELD,
   ["v: MESSAGE_VERSION, from: this.#from", "v: MESSAGE_VERSION, hint: true, from: this.#from"],
   [PACKS, `${PACKS} if (message.v !== undefined) message = { ...(message), hints: { hint: true } };`],

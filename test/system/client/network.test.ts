@@ -123,7 +123,7 @@ describe("a change whose connection broke", () => {
       response.writeHead(200, { "Content-Length": "100" }).write("{");
       setImmediate(() => request.socket.destroy());
     });
-    expect(await halo.increment("n")).toBe(1n);
+    expect(await halo.increment("n")).toBe(1);
     expect(seen[1]?.headers["idempotency-key"]).toBe(seen[0]?.headers["idempotency-key"]);
   });
 

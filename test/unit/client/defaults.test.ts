@@ -124,10 +124,7 @@ describe("defaults of a client", () => {
       .getAndSet("k", "v", bytes as never)
       .catch(() => undefined);
     const sent = edge.seen.map(({ headers }) => headers.get("Cache-Control"));
-    const all = "max-age=60, stale-while-revalidate=600, stale-if-error=6000";
-    const own = "max-age=60, stale-while-revalidate=600, stale-if-error=7";
-    const stale = "stale-while-revalidate=600, stale-if-error=6000";
-    expect(sent).toEqual([all, own, stale, null, all, "max-age=60", null]);
+    expect(sent).toEqual(["max-age=60", "max-age=60, stale-if-error=7", null, null, "max-age=60", "max-age=60", null]);
   });
 
   test("of stale times do not prolong a counter, which would go on counting while it is stale", async () => {
@@ -154,9 +151,9 @@ describe("defaults of a client", () => {
 
   test("of stale times wait for a lifetime", async () => {
     const { halo, edge } = connect({ staleWhileRevalidateMs: 600_000 });
-    await halo.set("k", "v");
-    await halo.set("k", "v", { ttlMs: 5_000 });
-    const sent = edge.seen.map(({ headers }) => headers.get("Cache-Control"));
+    await halo.getOrSet("a", () => "v");
+    await halo.getOrSet("b", () => "v", { ttlMs: 5_000 });
+    const sent = edge.seen.filter(({ method }) => method === "PUT").map(({ headers }) => headers.get("Cache-Control"));
     expect(sent).toEqual([null, "max-age=5, stale-while-revalidate=600"]);
   });
 

@@ -212,7 +212,7 @@ describe("a miss", () => {
     ["a sliding lifetime beside another", { slidingMs: 5_000, ttlMs: 5_000 }],
     ["a stale time without a lifetime", { staleWhileRevalidateMs: 5_000 }],
     ["a stale time of minus half a second", { ttlMs: 5_000, staleIfErrorMs: -500 }],
-    ["a tag with a comma", { tags: ["a,b"] }],
+    ["a tag with a tab", { tags: ["a\tb"] }],
     ["a tag of 129 characters", { tags: ["t".repeat(129)] }],
     ["65 tags", { tags: Array.from({ length: 65 }, (_, at) => `tag-${at}`) }],
     ["metadata with half a character", { metadata: "\ud800" }],

@@ -47,13 +47,13 @@ describe("choosing a home", () => {
     expect(await halo.near(PARIS).namespace("a").get("k")).toBeUndefined();
   });
 
-  test("a visitor without coordinates gets the main home, and only that is purged", async () => {
+  test("a visitor without coordinates gets the main home, and purges all homes", async () => {
     await halo.at("oc").set("k", 1);
     for (const visitor of [new Request(PAGE), { cf: undefined }, { cf: { latitude: "" } }]) {
       expect(await halo.near(visitor).home()).toBe("weur");
       await halo.near(visitor).purge({ all: true });
     }
-    expect([await halo.home(), await halo.at("oc").get("k")]).toEqual(["weur", 1]);
+    expect([await halo.home(), await halo.at("oc").get("k")]).toEqual(["weur", undefined]);
   });
 
   test("after its first reply, a client names its home, so a new list cannot move its lock", async () => {
@@ -107,6 +107,8 @@ describe("across homes", () => {
     halo.faults.unavailable({ home: "enam", times: 1 });
     await expect(halo.purge({ all: true })).rejects.toMatchObject({ slug: "purge-incomplete", failedHomes: ["enam"] });
     expect(await values()).toEqual([undefined, "enam", undefined]);
+    await haloDriver({ halo: halo.near(SYDNEY), cache: true }).clear();
+    expect(await halo.at("enam").get("k")).toBeUndefined();
     await halo.purge({ all: true });
     expect(await values()).toEqual([undefined, undefined, undefined]);
   });
@@ -145,12 +147,14 @@ describe("adapters", () => {
     expect(sent.filter((line) => line.includes("purge"))).toEqual(["POST /v1/purge main", "POST /v1/purge oc"]);
   });
 
-  test("clear() keeps the keys of other homes", async () => {
+  test("clear() keeps the keys of other homes, unless the client comes from `near`", async () => {
     for (const home of ["weur", "enam", "oc"]) await halo.at(home).set("k", home);
     await haloDriver({ halo }).clear();
-    await haloDriver({ halo: halo.near(SYDNEY), cache: true }).clear();
+    await haloDriver({ halo: halo.at("oc") }).clear();
     const values = await Promise.all(["weur", "enam", "oc"].map((home) => halo.at(home).get("k")));
     expect(values).toEqual([undefined, "enam", undefined]);
+    await haloDriver({ halo: halo.near(SYDNEY), cache: true }).clear();
+    expect(await halo.at("enam").get("k")).toBeUndefined();
   });
 });
 
@@ -249,10 +253,6 @@ describe("cached responses", () => {
     ["a POST", (visit: ReturnType<typeof site>) => visit(SYDNEY, "POST")],
     ["cache.delete in one home", () => httpCache(halo.at("enam")).delete(PAGE)],
     ["cache.delete without a home", () => httpCache(recorded().client).delete(PAGE)],
-    [
-      "a POST without a home",
-      () => httpCache(recorded().client).fetch(PAGE, { method: "POST", fetch: () => new Response() }),
-    ],
   ] as const)("each home has a copy, and %s invalidates them all", async ([, change]) => {
     const visit = site();
     expect([await visit(SYDNEY), await visit(PARIS), await visit(PERTH)]).toEqual(["1", "2", "1"]);
@@ -301,6 +301,22 @@ describe("cached responses", () => {
     const caches = [SYDNEY, PARIS].map((visitor) => httpCache(halo.near(visitor)));
     for (const [at, one] of caches.entries()) await one.put(PAGE, new Response(`${at}`));
     expect(await Promise.all(caches.map(async (one) => (await one.match(PAGE))?.text()))).toEqual(["0", "1"]);
+  });
+
+  test("a POST through a cache without `near` invalidates the other homes after its reply", async () => {
+    const visit = site();
+    await visit(SYDNEY);
+    const [gate, background] = [Promise.withResolvers<void>(), [] as Promise<unknown>[]];
+    const request: typeof halo.binding.request = async (sent) => {
+      if (sent.path === "/v1/purge") await gate.promise;
+      return await halo.binding.request(sent);
+    };
+    const client = new Halo({ binding: { request }, waitUntil: (work) => background.push(work) });
+    const reply = await httpCache(client).fetch(PAGE, { method: "POST", fetch: () => new Response() });
+    expect(reply.headers.get("Cache-Status")).not.toContain("not-invalidated");
+    gate.resolve();
+    await Promise.all(background);
+    expect(await visit(SYDNEY)).toBe("2");
   });
 
   test("with one home, a change needs no purge", async () => {

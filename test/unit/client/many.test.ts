@@ -38,7 +38,7 @@ describe("a batch", () => {
     expectTypeOf(results[1]).toEqualTypeOf<ItemResult<Counted>>();
     expectTypeOf(results[3]).toEqualTypeOf<ItemResult<boolean>>();
     expect(results[0]).toMatchObject({ ok: true, value: { value: "x", version: 1 } });
-    expect(results[1]).toMatchObject({ ok: true, value: { value: 2n, created: true } });
+    expect(results[1]).toMatchObject({ ok: true, value: { value: 2, created: true } });
     expect(results[2]).toMatchObject({ ok: false, error: expect.any(HaloCounterError) });
     expect(results[3]).toEqual({ ok: true, value: false });
   });
@@ -51,7 +51,7 @@ describe("a batch", () => {
     ]);
     const done = halo.batch([op.incrementEntry("a"), op.incrementEntry("b"), op.incrementEntry("c")]);
     await vi.runAllTimersAsync();
-    expect((await done).map((result) => result.ok && result.value.value)).toEqual([1n, 1n, 1n]);
+    expect((await done).map((result) => result.ok && result.value.value)).toEqual([1, 1, 1]);
     const sent = edge.seen.map(({ body }) => JSON.parse(new TextDecoder().decode(body)).operations.length);
     expect(sent).toEqual([3, 1, 1]);
   });
@@ -182,7 +182,7 @@ describe("a transaction", () => {
     const done = await halo.transaction(request);
     if (!done.succeeded) throw new Error("expected it to succeed");
     expectTypeOf(done.results[0]).toEqualTypeOf<Counted>();
-    expect(done.results[0].value).toBe(1n);
+    expect(done.results[0].value).toBe(1);
     const not = await halo.transaction(request);
     if (not.succeeded) throw new Error("expected it not to succeed");
     expectTypeOf(not.results[0]).toEqualTypeOf<FoundEntry<string> | undefined>();
@@ -195,6 +195,6 @@ describe("a transaction", () => {
     edge.failNext("lost");
     const done = halo.transaction({ onSuccess: [op.incrementEntry("{a}n")] });
     await vi.runAllTimersAsync();
-    expect((await done).results[0]?.value).toBe(1n);
+    expect((await done).results[0]?.value).toBe(1);
   });
 });

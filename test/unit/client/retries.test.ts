@@ -36,7 +36,7 @@ describe("a request is sent again", () => {
   ])("where %s, and a change is made once", async (_, failure) => {
     const { halo, edge } = connect();
     edge.failNext(failure);
-    expect(await outcomeOf(halo.incrementEntry("n"))).toMatchObject({ value: 1n });
+    expect(await outcomeOf(halo.incrementEntry("n"))).toMatchObject({ value: 1 });
     expect(edge.seen).toHaveLength(2);
     expect(await edge.text("n")).toBe("1");
     const keys = edge.seen.map(({ headers }) => headers.get("Idempotency-Key"));
@@ -126,7 +126,7 @@ describe("a change with an unknown outcome", () => {
   test("without a key is repeated where nothing was done", async () => {
     const { halo, edge } = connect({ idempotency: false });
     edge.failNext(UNAVAILABLE);
-    expect(await outcomeOf(halo.incrementEntry("n"))).toMatchObject({ value: 1n });
+    expect(await outcomeOf(halo.incrementEntry("n"))).toMatchObject({ value: 1 });
   });
 
   test.each<Failure>([

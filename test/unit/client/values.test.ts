@@ -112,7 +112,7 @@ describe("values", () => {
     { ttlMs: -1_500 },
     { ttlMs: -1_000 },
     { ttlMs: Number.NaN },
-    { tags: ["a,b"] },
+    { tags: ["a\tb"] },
     { tags: [""] },
     { metadata: "half of \ud83d" },
   ])("are refused with %j before anything is sent", async (options) => {
@@ -275,11 +275,14 @@ describe("changes", () => {
     expect(await halo.compareAndSet("k", 1, "w", text)).toEqual({ stored: true, version: 2 });
   });
 
-  test("count exactly past what a number holds, and with fractions where asked", async () => {
+  test("count exactly, refuse a sum that a number would round, and use fractions where asked", async () => {
     const { halo } = connect();
-    expect(await halo.incrementEntry("n", 2n ** 62n)).toEqual({ value: 2n ** 62n, version: 1, created: true });
-    expect(await halo.increment("n")).toBe(2n ** 62n + 1n);
-    expect(await halo.increment("n", -1)).toBe(2n ** 62n);
+    expect(await halo.incrementEntry("n", 2 ** 52)).toEqual({ value: 2 ** 52, version: 1, created: true });
+    expect(await halo.increment("n")).toBe(2 ** 52 + 1);
+    expect(await halo.increment("n", -1)).toBe(2 ** 52);
+    await expect(halo.increment("n", 2 ** 52)).rejects.toThrow(HaloCounterError);
+    await expect(halo.increment("n", 1, { max: 2 ** 53 })).rejects.toMatchObject({ slug: "malformed-option" });
+    expect(await halo.get("n")).toBe(2 ** 52);
     expect(await halo.incrementFloat("f", 0.5)).toBe(0.5);
     await halo.set("word", "x", text);
     await expect(halo.increment("word")).rejects.toThrow(HaloCounterError);

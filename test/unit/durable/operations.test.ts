@@ -553,7 +553,7 @@ describe("a purge", () => {
   test("without a scope, or with an invalid one, is refused", async () => {
     const group = new ShardGroup();
     const leader = await group.lead(0);
-    for (const scopes of [[], [{ kind: "tag", namespace: "", tag: "a,b" }]] as PurgeScope[][]) {
+    for (const scopes of [[], [{ kind: "tag", namespace: "", tag: "a\tb" }]] as PurgeScope[][]) {
       expect(await group.clock.until(purge(leader, scopes))).toMatchObject({ status: "invalid" });
     }
   });

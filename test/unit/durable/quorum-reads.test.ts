@@ -3,7 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { CLOCK_SKEW_MS_MAX } from "../../../common/time/replica-timing.ts";
 import { withChecksum } from "../../../durable/raft/log/entry.ts";
-import { TAIL_ENTRIES_MAX } from "../../../durable/shard/reads/quorum-path.ts";
+import { TAIL_ENTRIES_MAX } from "../../../durable/shard/mechanisms/log-tail.ts";
 import { encodeBatch } from "../../../durable/store/batch-codec.ts";
 import { pack, unpack } from "../../../durable/wire/codec.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";

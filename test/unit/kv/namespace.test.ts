@@ -15,8 +15,8 @@ test.each([
   ["kv.sessions", "kv.sessions"],
   ["kv-migration", "kv.kv-migration"],
 ])("a client of the namespace %s stores ordinary entries in %s", async (namespace, stored) => {
-  const halo = createTestHalo({ namespace });
-  await haloKV(halo).put("a", "1", { metadata: { by: "Ada" } });
+  const halo = createTestHalo();
+  await haloKV(namespace === undefined ? halo : halo.namespace(namespace)).put("a", "1", { metadata: { by: "Ada" } });
   expect(await halo.namespace(stored).getEntry("a", text)).toMatchObject({ value: "1", metadata: '{"by":"Ada"}' });
 });
 

@@ -87,7 +87,7 @@ const RULES: readonly Rule[] = [
   ["9112 §8", "max-age=60 + Content-Length: 99", 0, "", passed("broken-body")],
   ["Halo", "max-age=60 + Set-Cookie: a=b", 0, "", passed("set-cookie")],
   ["Halo", "max-age=60", 0, "Cookie: a=b", passed("cookie")],
-  ["Halo", "max-age=60 + Cache-Tag: a b", 0, "", passed("tags")],
+  ["Halo", "max-age=60 + Cache-Tag: a\tb", 0, "", passed("tags")],
   ["Halo", "max-age=60 + Content-Type: text/event-stream", 0, "", passed("stream")],
 ];
 

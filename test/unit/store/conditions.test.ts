@@ -36,6 +36,6 @@ describe("conditionsHold", () => {
     ["two that hold", { ifMatch: [7], sourceVersion: 6 }, SOURCED, true],
     ["two of which one does not hold", { ifMatch: [7], sourceVersion: 4 }, SOURCED, false],
   ])("with %s", (_what, conditions, current, expected) => {
-    expect(conditionsHold(conditions, current, (entry) => entry)).toBe(expected);
+    expect(conditionsHold(conditions, current, 0, (entry) => entry)).toBe(expected);
   });
 });

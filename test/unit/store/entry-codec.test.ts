@@ -91,7 +91,7 @@ describe.each(GOLDEN_MARKS)("the metadata record %j", (metadataRecord, wire) => 
 
   it("is newer with an additional field, and malformed if a field is missing or has the wrong type", () => {
     // The last field, `owner`, is optional.
-    const [known, needed] = [7, 5];
+    const [known, needed] = [8, 5];
     const filled = [...wire, ...Array.from({ length: known - wire.length }, () => "h")];
     expect(() => decodeMetadataRecord(frameOf([...filled, "new"]))).toThrow(UnsupportedFormatError);
     expect(() => decodeMetadataRecord(frameOf(wire.slice(0, needed - 1)))).toThrow(MalformedBytesError);

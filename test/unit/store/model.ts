@@ -41,7 +41,7 @@ interface Remembered {
 
 interface Purge extends Pick<PurgeMutation, "scope" | "isSoft"> {
   readonly revision: number;
-  readonly atMs: number;
+  atMs: number;
 }
 
 export class StoreModel {
@@ -57,7 +57,7 @@ export class StoreModel {
   readonly #transactions: TransactionModel = new TransactionModel(
     this,
     (operation) => this.#change(operation),
-    (one) => holds(one, this.read(one.key, 0)),
+    (one) => holds(one, this.#visible(one.key), this.read(one.key, 0)),
   );
 
   apply(batch: Batch): Outcome[] {
@@ -71,10 +71,28 @@ export class StoreModel {
     if (row.expiresMs !== undefined && Math.max(nowMs, this.clockMs) >= row.expiresMs) return undefined;
     const later = this.purges.filter(({ revision, scope }) => revision > row.version && concerns(scope, row));
     if (later.some(({ isSoft }) => !isSoft)) return undefined;
-    const newest = later.at(-1);
-    if (newest === undefined || row.extras?.purgedMs !== undefined) return row;
-    const staleMs = Math.min(newest.atMs, row.extras?.staleMs ?? newest.atMs);
-    return { ...row, extras: { ...row.extras, staleMs, purgedMs: newest.atMs } };
+    const [first] = later.toSorted((one, other) => one.atMs - other.atMs);
+    if (first === undefined || row.extras?.purgedMs !== undefined) return row;
+    const staleMs = Math.min(first.atMs, row.extras?.staleMs ?? first.atMs);
+    return { ...row, extras: { ...row.extras, staleMs, purgedMs: first.atMs } };
+  }
+
+  /** What a plain read returns. */
+  #visible(key: string): Entry | undefined {
+    const row = this.read(key, 0);
+    const { staleMs = Number.POSITIVE_INFINITY, staleWhileRevalidateMs = 0 } = row?.extras ?? {};
+    return this.clockMs < staleMs + staleWhileRevalidateMs ? row : undefined;
+  }
+
+  /** A scope keeps the times of five soft purges. Before a sixth, the closest two become one. */
+  #combineSoftPurges(next: PurgeMutation): void {
+    const ofScope = this.purges.filter((purge) => nameOf(purge) === nameOf(next));
+    const soft = ofScope.slice(ofScope.findLastIndex(({ isSoft }) => !isSoft) + 1);
+    const pairs = soft.slice(1).map((newer, at) => ({ newer, older: soft[at] as Purge }));
+    const [closest] = pairs.sort((a, b) => a.newer.atMs - a.older.atMs - (b.newer.atMs - b.older.atMs));
+    if (soft.length < 5 || closest === undefined) return;
+    closest.newer.atMs = closest.older.atMs;
+    this.purges = this.purges.filter((purge) => purge !== closest.older);
   }
 
   get state(): Omit<StoreState, "ranges" | "changes" | "outcomes"> {
@@ -180,6 +198,7 @@ export class StoreModel {
   #change(mutation: Mutation | TransactionOperation): Outcome {
     switch (mutation.kind) {
       case "purge":
+        if (mutation.isSoft) this.#combineSoftPurges(mutation);
         this.revision += 1;
         this.purges.push({
           scope: mutation.scope,
@@ -211,7 +230,7 @@ export class StoreModel {
         return { kind: "reclaimed", rows: gone.length };
       }
       case "get": {
-        const found = this.read(mutation.key, 0);
+        const found = this.#visible(mutation.key);
         if (found?.extras?.parts !== undefined) return { kind: "too_large", bytes: found.extras.parts.bytes };
         return { kind: "value", found: found && returned(found) };
       }
@@ -243,9 +262,9 @@ export class StoreModel {
 
   #conditional(mutation: Extract<KeyMutation, { kind: "put" | "delete" | "touch" | "increment" | "append" }>): Outcome {
     const { key } = mutation;
-    const current = this.read(key, 0);
-    if (!holds(mutation, current)) {
-      return { kind: "precondition_failed", version: current?.version, sourceVersion: current?.extras?.sourceVersion };
+    const [current, kept] = [this.#visible(key), this.read(key, 0)];
+    if (!holds(mutation, current, kept)) {
+      return { kind: "precondition_failed", version: current?.version, sourceVersion: kept?.extras?.sourceVersion };
     }
     const parts = current?.extras?.parts;
     switch (mutation.kind) {
@@ -468,13 +487,16 @@ export class StoreModel {
 
   /** Purges of a scope go together, once the newest of them may go. */
   #forget(revision: number): Outcome {
-    const nameOf = (purge: Purge) => JSON.stringify(Object.entries(purge.scope).sort());
     const kept = new Set(this.purges.filter((purge) => purge.revision > revision).map(nameOf));
     const gone = this.purges.filter((purge) => !kept.has(nameOf(purge)));
     this.forgottenPurge = Math.max(this.forgottenPurge, ...gone.map((purge) => purge.revision));
     this.purges = this.purges.filter((purge) => kept.has(nameOf(purge)));
     return { kind: "purged", revision };
   }
+}
+
+function nameOf({ scope }: Pick<Purge, "scope">): string {
+  return JSON.stringify(Object.entries(scope).sort());
 }
 
 function highestLevel(lists: readonly (readonly Remembered[])[], total: number): number {
@@ -494,14 +516,14 @@ function concerns(scope: PurgeMutation["scope"], row: Pick<Entry, "key" | "extra
   return scope.kind === "tag" ? row.extras?.tags?.includes(scope.tag) === true : key.startsWith(scope.prefix);
 }
 
-function holds(conditions: Conditions, current: Entry | undefined): boolean {
+function holds(conditions: Conditions, current: Entry | undefined, kept: Entry | undefined): boolean {
   const { ifMatch, ifNoneMatch, ifUnmodifiedSinceMs, ifValue, sourceVersion } = conditions;
-  const has = (match: VersionMatch) => current !== undefined && (match === "any" || match.includes(current.version));
+  const has = (match: VersionMatch) => (match === "any" ? current !== undefined : match.includes(kept?.version ?? -1));
   if (ifMatch !== undefined && !has(ifMatch)) return false;
   if (ifNoneMatch !== undefined && has(ifNoneMatch)) return false;
   if (current !== undefined && current.modifiedMs >= (ifUnmodifiedSinceMs ?? Number.POSITIVE_INFINITY) + 1_000)
     return false;
-  const { parts, sourceVersion: known } = current?.extras ?? {};
+  const { parts, sourceVersion: known } = kept?.extras ?? {};
   if (ifValue !== undefined && (parts !== undefined || current?.value.join() !== ifValue.join())) return false;
   return sourceVersion === undefined || known === undefined || sourceVersion > known;
 }

@@ -85,14 +85,14 @@ describe("soft purges", () => {
     }
   });
 
-  it("take effect at the time of the newest purge that concerns the row", () => {
+  it("take effect at the time of the first purge that concerns the row", () => {
     const shardMetadata = new ShardMetadata([]);
     shardMetadata.purge(prefix(""), true, 5, 100);
     shardMetadata.purge(tag("t"), true, 7, 300);
     shardMetadata.purge(prefix("a"), true, 6, 200);
-    expect(shardMetadata.survivor(entryOf("a", 4, ["t"]))?.extras?.staleMs).toBe(300);
-    expect(shardMetadata.survivor(entryOf("a", 4))?.extras?.staleMs).toBe(200);
-    expect(shardMetadata.survivor(entryOf("b", 4))?.extras?.staleMs).toBe(100);
+    expect(shardMetadata.survivor(entryOf("a", 6, ["t"]))?.extras?.staleMs).toBe(300);
+    expect(shardMetadata.survivor(entryOf("a", 5, ["t"]))?.extras?.staleMs).toBe(200);
+    expect(shardMetadata.survivor(entryOf("a", 4, ["t"]))?.extras?.staleMs).toBe(100);
     expect(shardMetadata.survivor(entryOf("a", 6))?.extras?.staleMs).toBeUndefined();
   });
 

@@ -145,7 +145,7 @@ describe("faults", () => {
 test("another client uses the binding, and repeats requests as in production", async () => {
   const bound = new Halo({ binding: halo.binding });
   halo.faults.loseReply({ times: 1 });
-  expect(await bound.increment("n")).toBe(1n);
+  expect(await bound.increment("n")).toBe(1);
   expect(await stored("n")).toBe("1");
 });
 

@@ -77,7 +77,7 @@ export async function exportSegment(deps: ExporterDeps, options: ExportOptions):
 /** Reads entries up to the limits of a page, or up to the first large value. */
 async function readPage({ client }: ExporterDeps, { scope, start }: ExportOptions): Promise<Content | FinalRefusal> {
   const limits = { limit: SEGMENT_ENTRIES_MAX, replyBytesMax: SEGMENT_BYTES_MAX };
-  const page = await client.scan({ ...queryOf(scope, start), ...limits, withValues: true });
+  const page = await client.scan({ ...queryOf(scope, start), ...limits, withValues: true, includesStale: true });
   if (page.status !== "ok") return page;
   const lines: string[] = [];
   for (const item of page.items) {
@@ -98,7 +98,7 @@ async function readPart(
   { part, identity }: NonNullable<ExportStart["within"]>,
 ): Promise<Content | FinalRefusal> {
   const { position } = start;
-  const page = await client.scan({ ...queryOf(scope, start), limit: 1, withValues: false });
+  const page = await client.scan({ ...queryOf(scope, start), limit: 1, withValues: false, includesStale: true });
   if (page.status !== "ok") return page;
   const [item] = page.items;
   const parts = item?.extras?.parts;

@@ -268,7 +268,8 @@ function bytesOf(base64: string, size: number): Parsed<Uint8Array> {
 
 function lifetimeOf(line: ExportEntry): Lifetime {
   const { expiresMs, staleMs, staleWhileRevalidateMs, staleIfErrorMs, slidingMs } = line;
-  if (slidingMs !== undefined) return { slidingMs };
+  // A new sliding lifetime would undo a soft purge.
+  if (slidingMs !== undefined && staleMs === undefined) return { slidingMs };
   const expiresAtMs = staleMs ?? expiresMs;
   return expiresAtMs === undefined ? {} : { expiresAtMs, staleWhileRevalidateMs, staleIfErrorMs };
 }

@@ -162,7 +162,9 @@ function shardViewOf(
   const statuses = [...answersOf(listed, reports).values()];
   const leader = leaderAmong(statuses);
   // Without a leader, the replica with the highest commit index has the latest state of the shard.
-  const best = leader ?? statuses.toSorted((one, other) => other.commitIndex - one.commitIndex)[0];
+  const best =
+    leader ??
+    statuses.toSorted((one, other) => other.commitIndex - one.commitIndex || other.lastIndex - one.lastIndex)[0];
   return {
     shard,
     slots: owned,

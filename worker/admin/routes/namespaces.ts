@@ -30,8 +30,8 @@ export const namespaceRoutes = [
       const { shards } = await readTopology(deps);
       const askAll = () => Promise.all(shards.map((shard) => mostAdvanced(deps, shard)));
       let statuses = await askAll();
-      // A replica that has restarted has forgotten its commit index, so its counters may lack the latest writes. A
-      // strong read makes each shard apply them.
+      // A replica that has restarted has forgotten its commit index, and counts only a few entries beyond it. A
+      // strong read makes each shard apply them all.
       if (c.req.valid("query").wake === "true" && statuses.some((one) => one && one.appliedIndex < one.lastIndex)) {
         const query = { level: "strong", namespace: ALL_NAMESPACES, prefix: "", limit: 1, withValues: false } as const;
         await inTime(deps.unguarded.scan(query), WAKE_MS_MAX, deps.timers);
@@ -47,7 +47,7 @@ export const namespaceRoutes = [
 async function mostAdvanced(deps: EdgeDeps, { shard, replicas }: ShardView): Promise<ReplicaStatus | undefined> {
   const reports = await Promise.all(replicas.map((placed) => replicaReport(deps, { ...placed, shard })));
   const statuses = reports.flatMap((report) => ("error" in report ? [] : [report]));
-  return statuses.toSorted((one, other) => other.appliedIndex - one.appliedIndex)[0];
+  return statuses.toSorted((one, other) => other.appliedIndex - one.appliedIndex || other.lastIndex - one.lastIndex)[0];
 }
 
 /** Asks only one replica of the shard, because the reply may list thousands of namespaces. */

@@ -216,6 +216,7 @@ export class ShardRequests {
           start,
           end,
           reverse,
+          includesStale: query.includesStale,
           position,
           limit,
           what,

@@ -63,9 +63,8 @@ function conditionsOf(conditions: ApiConditions): Parsed<Conditions> {
   }
   return parsed(
     defined({
-      // An entry with the version `ifVersion` exists, so `ifExists` is redundant beside it.
+      // As in the headers, `ifVersion` takes precedence over `ifExists`, and `ifAbsent` over `ifNotVersion`.
       ifMatch: matchOf(ifVersion) ?? (ifExists === true ? "any" : undefined),
-      // A missing entry has no version, so `ifNotVersion` is redundant beside `ifAbsent`.
       ifNoneMatch: ifAbsent === true ? ("any" as const) : matchOf(ifNotVersion),
       ifValue: value,
       sourceVersion,

@@ -45,7 +45,9 @@ function tooLarge(size: number): ApiResult {
 function resultOfEntry(entry: ReadEntry): ApiResult {
   const { value, size, extras, stale } = entry;
   if (value === undefined || extras?.parts !== undefined) return tooLarge(size);
-  return { status: 200, ...fieldsOfEntry(entry), sourceVersion: extras?.sourceVersion, stale };
+  const { sourceVersion, staleMs: staleAt, staleWhileRevalidateMs, staleIfErrorMs, slidingMs } = extras ?? {};
+  const lifetime = { staleAt, staleWhileRevalidateMs, staleIfErrorMs, slidingMs };
+  return { status: 200, ...fieldsOfEntry(entry), ...lifetime, sourceVersion, stale };
 }
 
 /** Returns the fields that describe an entry in the results of batches and in the items of scans. */

@@ -7,7 +7,7 @@
 // them all would slow every cold start.
 
 import * as z from "zod/mini";
-import { TAG_MEMBER } from "../../../common/http/tags.ts";
+import { tagsOf } from "../../../common/http/tags.ts";
 import { mistakenForInstant } from "../../../common/keys/lifetime.ts";
 import {
   CONDITION_VERSIONS_MAX,
@@ -17,6 +17,7 @@ import {
   TIME_MS_MAX,
   TTL_MS_MAX,
 } from "../../../common/keys/limits.ts";
+import { isTag, TAG_EXPECTED } from "../../../common/keys/tags.ts";
 import { checkKey } from "../../http/key.ts";
 import { valueSchema } from "./values.ts";
 
@@ -47,7 +48,10 @@ export const keySchema = named("Key", () =>
 );
 
 export const tag = z.lazy(() =>
-  z.string().check(z.maxLength(TAG_CHARS_MAX), z.regex(TAG_MEMBER, "expected visible ASCII characters without commas")),
+  z.string().check(
+    z.maxLength(TAG_CHARS_MAX),
+    z.refine((text) => (tagsOf([text]) ?? []).every(isTag), `expected ${TAG_EXPECTED}`),
+  ),
 );
 
 export const lifetime = () => ({

@@ -294,7 +294,7 @@ function drawSetOptions(random: SeededRandom, nowMs: number): Options {
       slidingMs: [DAY_MS, 90 * DAY_MS],
       staleWhileRevalidateMs: [1_000, DAY_MS],
       staleIfErrorMs: [1_000, 3_600_000],
-      tags: [["x"], ["x", "y"]],
+      tags: [["x"], ["x", "são paulo, 東"]],
       metadata: ["plain", '{"city":"São Paulo"}'],
       sourceVersion: [0, 1, 2, 3],
     },

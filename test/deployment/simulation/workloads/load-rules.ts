@@ -51,7 +51,6 @@ export interface Load {
 
 export interface Change extends Invalidation {
   readonly visit: Visit;
-  readonly isNear?: boolean;
 }
 
 interface Records {
@@ -125,16 +124,15 @@ export class KeyHistory {
   }
 
   #checkAge(read: Read, load: Load, own: Load | undefined): void {
-    const { value: result, startMs, space } = read.call;
+    const { value: result, startMs } = read.call;
     const sinceMs = startMs - boundMsOf(read.options.consistency ?? "strong");
     const bornMs = load.read === undefined ? settledMs(load.call) : load.startMs;
-    for (const { call, tag, isSoft, isNear, visit } of this.#changes) {
+    for (const { call, tag, isSoft, visit } of this.#changes) {
       if (call.outcome !== "ok" || call.startMs <= bornMs || call.endMs >= sinceMs) continue;
       if ((tag && !load.options.tags?.includes(tag)) || (isSoft && result?.source === "stale")) continue;
       // A load that is shared during an outage knows only the changes of its own isolate.
       if (!isHit(result) && !isSameIsolate(visit, read.visit)) continue;
-      const kind = isNear && call.space.home !== space.home ? "purge misses a home" : "invalidated value";
-      this.#report(read, kind, `${load.id} after ${call.label}`);
+      this.#report(read, "invalidated value", `${load.id} after ${call.label}`);
     }
     if (!isHit(result) || load.options.slidingMs !== undefined) return;
     const { staleWhileRevalidateMs = 0, staleIfErrorMs = 0 } = load.options;

@@ -209,7 +209,7 @@ class Loads implements Workload {
     return visit.call(
       { label, space, needs: route === "at" ? "home" : "homes", kind: "write" },
       () => halo.purge(purge),
-      (call) => this.#changes.push({ call, visit, homes, keys, tag, isSoft, isNear: route === "near" }),
+      (call) => this.#changes.push({ call, visit, homes, keys, tag, isSoft }),
     );
   }
 }

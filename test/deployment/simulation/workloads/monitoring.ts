@@ -92,7 +92,7 @@ class Monitoring implements Workload {
       const shown =
         call.value?.status === 200 ? VIEWS[call.label]?.keys?.(call.value.text, space.namespace) : undefined;
       if (shown !== undefined && counted.value !== undefined && this.#isAtRest(call))
-        this.#checkCount(call, shown, counted.value, hasHibernated);
+        this.#checkCount(call, shown, counted.value);
     }
     await this.#view(visit, "POST /admin/v1/verify");
     if (written.value !== undefined) await this.#inspect(visit, key, written.value);
@@ -102,7 +102,7 @@ class Monitoring implements Workload {
   /** Each reply is judged when it arrives. */
   judge(): void {}
 
-  #checkCount(call: Call, shown: number, count: number, hasHibernated: boolean): void {
+  #checkCount(call: Call, shown: number, count: number): void {
     const world = this.#world;
     const hasOthers = world.calls.some(({ space }) => ![this.#space.namespace, "unused"].includes(space.namespace));
     // The old copies of moved keys count until their space is reclaimed (docs/operate/cluster.md).
@@ -110,9 +110,7 @@ class Monitoring implements Workload {
     if (shown > count && hasMoved) return;
     world.count("key count is compared");
     if (shown === count || (shown > count && hasOthers && !call.label.includes("namespaces"))) return;
-    const kind =
-      hasHibernated && !/wake|check/.test(call.label) ? "wrong key count after hibernation" : "wrong key count";
-    world.violation("safety", kind, `${call.label} shows ${shown} keys, and there are ${count}`, { call });
+    world.violation("safety", "wrong key count", `${call.label} shows ${shown} keys, and there are ${count}`, { call });
   }
 
   #isAtRest({ startMs }: Call): boolean {

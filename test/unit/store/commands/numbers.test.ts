@@ -94,7 +94,7 @@ describe("increment", () => {
   );
 
   it("checks conditions, and keeps a softly purged entry stale", () => {
-    shard.do(put("a", "1"));
+    shard.do(put("a", "1", { ttlMs: 100, staleWhileRevalidateMs: 100 }));
     expect(shard.do(increment("a", "1", { ifMatch: [9] }))).toEqual({ kind: "precondition_failed", version: 1 });
     shard.do(purge(prefix("a"), true));
     shard.apply(START_MS + 9, increment("a", "1"));

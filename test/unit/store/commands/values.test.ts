@@ -149,10 +149,30 @@ describe("touch", () => {
   });
 
   it("does not make a softly purged entry fresh again", () => {
-    shard.do(put("a", "1", { tags: ["t"] }));
+    shard.do(put("a", "1", { tags: ["t"], ttlMs: 10, staleWhileRevalidateMs: 10 }));
     shard.do(purge(tag("t"), true));
     shard.apply(START_MS + 5, touch("a", { ttlMs: 100, staleIfErrorMs: 50 }));
     expect(shard.read("a")?.extras?.staleMs).toBe(START_MS);
+  });
+});
+
+describe("several soft purges", () => {
+  it("leave each row stale since the first one that covers it, whatever their scopes are", () => {
+    shard.do(put("a", "1", { tags: ["t", "u"] }));
+    shard.apply(START_MS + 1, purge(tag("t"), true));
+    shard.do(put("b", "1", { tags: ["t", "u"] }));
+    shard.apply(START_MS + 2, purge(tag("t"), true));
+    shard.apply(START_MS + 3, purge(tag("u"), true));
+    shard.checkpoint();
+    shard.restart();
+    expect(["a", "b"].map((key) => shard.read(key)?.extras?.staleMs)).toEqual([START_MS + 1, START_MS + 2]);
+  });
+
+  it("of one scope keep five times, and the closest ones share the earlier time", () => {
+    const times = [0, 100, 101, 200, 300, 302, 400];
+    for (const ms of times) shard.apply(START_MS + ms, put(`${ms}`, "1", { tags: ["t"] }), purge(tag("t"), true));
+    const since = times.map((ms) => Number(shard.read(`${ms}`)?.extras?.staleMs) - START_MS);
+    expect(since).toEqual([0, 100, 100, 200, 300, 300, 400]);
   });
 });
 
@@ -176,7 +196,7 @@ describe("a soft purge of a key", () => {
     shard.do(put("a", "1", { ttlMs: 5, staleIfErrorMs: 50 }));
     shard.apply(START_MS + 9, touch("a", softens));
     expect(shard.read("a")?.extras?.staleMs).toBe(START_MS + 5);
-    shard.do(put("b", "1"));
+    shard.do(put("b", "1", { ttlMs: 50, staleWhileRevalidateMs: 50 }));
     const [once] = shard.apply(START_MS + 10, touch("b", softens));
     expect(shard.apply(START_MS + 20, touch("b", softens))).toEqual([once]);
     expect(shard.read("b")?.extras?.staleMs).toBe(START_MS + 10);
@@ -189,7 +209,7 @@ describe("a soft purge of a key", () => {
     ["an increment", [increment("a", "1")]],
     ["an append and a touch", [append("a", "1"), touch("a", { ttlMs: 100 })]],
   ])("is not undone by %s", (_what, mutations) => {
-    shard.do(put("a", "1", { slidingMs: 10 }));
+    shard.do(put("a", "1", { ttlMs: 10, staleWhileRevalidateMs: 10 }));
     shard.do(touch("a", softens));
     shard.checkpoint();
     for (const mutation of mutations) shard.apply(START_MS + 5, mutation);
@@ -241,7 +261,7 @@ describe("append", () => {
   });
 
   it("keeps a softly purged entry stale, because the old value is still part of it", () => {
-    shard.do(put("a", "1"));
+    shard.do(put("a", "1", { ttlMs: 100, staleWhileRevalidateMs: 100 }));
     shard.do(purge(prefix("a"), true));
     shard.apply(START_MS + 5, append("a", "2"));
     expect(shard.read("a")?.extras?.staleMs).toBe(START_MS);

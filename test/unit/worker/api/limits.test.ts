@@ -43,7 +43,7 @@ const BEYOND: Refused[] = [
   ],
   ["tags", "PUT", "/v1/kv/k", "malformed-tags", /64/, { "Cache-Tag": tags(TAGS_MAX + 1) }],
   ["a tag", "PUT", "/v1/kv/k", "malformed-tags", /128/, { "Cache-Tag": tags(1, TAG_CHARS_MAX + 1) }],
-  ["a tag with a space", "PUT", "/v1/kv/k", "malformed-tags", /ASCII/, { "Cache-Tag": "a b" }],
+  ["a tag with a tab", "PUT", "/v1/kv/k", "malformed-tags", /control/, { "Cache-Tag": "a\tb" }],
   [
     "a lifetime",
     "PUT",

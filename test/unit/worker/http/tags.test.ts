@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { parseTags, tagsOf } from "../../../../common/http/tags.ts";
+import { parseTags } from "../../../../common/http/tags.ts";
 import { TAGS_MAX } from "../../../../common/keys/limits.ts";
 
 describe("Cache-Tag", () => {
@@ -9,18 +9,20 @@ describe("Cache-Tag", () => {
     ["b, a", ["b", "a"]],
     ["a,,b,", ["a", "b"]],
     ["\ta ,A, b", ["a", "b"]],
+    ['São Paulo, %"s%c3%a3o paulo", SA\u0303O PAULO', ["são paulo"]],
+    ["voil\xc3\xa0, 100%, a%20b", ["voilà", "100%", "a%20b"]],
     [" , ,", undefined],
     [`${",".repeat(TAGS_MAX)}a`, ["a"]],
   ])("%j has the tags %j", (header, tags) => {
     expect(parseTags(header)).toEqual({ ok: true, value: tags });
   });
 
-  test.each(["a b", "ä", "a,\u212a"])("%j is refused", (header) => {
+  test.each(["a\tb", '%"%00"', "\ud800"])("%j is refused", (header) => {
     expect(parseTags(header)).toMatchObject({ ok: false, problem: { slug: "malformed-tags" } });
   });
 
-  test("lowers only ASCII letters, so that no other character turns into one", () => {
-    // The Kelvin sign's lower case is the letter k.
-    expect(tagsOf(["\u212a", "K"])).toEqual(["\u212a", "k"]);
+  test("limits the size of all tags in their encoded form", () => {
+    const header = (length: number) => Array.from({ length }, (_, at) => `${at}`.padEnd(128, "東")).join();
+    expect([parseTags(header(7)).ok, parseTags(header(8)).ok]).toEqual([true, false]);
   });
 });

@@ -38,7 +38,7 @@ export interface ReadRecord {
   readonly covers: (key: string) => boolean;
   /** The entries that it has found. */
   readonly found: ReadonlyMap<string, Answer>;
-  /** A listing renews no lifetime, and may include any stale entry. A `count` has its result in `call`. */
+  /** A listing renews no lifetime. A `count` has its result in `call`. */
   readonly listing?: "scan" | "count";
   readonly maxStaleMs?: number;
   readonly slice?: readonly number[] | undefined;
@@ -52,7 +52,8 @@ const CLOCK_ERROR_MS = 50;
 const LAG_MS = { healthy: 1_500, disturbed: 30_000 };
 /** docs/use/consistency.md: a minute, and the age of an entry in the near cache. */
 const EVENTUAL_MS = 62_000;
-const STALE_WRITE = "stale window affects a write";
+/** docs/use/api.md: with more soft purges than this, a stale window may end early. */
+const EXACT_SOFT_PURGES = 4;
 
 export const resultOf = ({ call, result }: Attempt) => result ?? (call.outcome === "refused" ? "refused" : "unknown");
 const isAnswered = ({ kind, outcome }: Call) => kind === "read" && outcome === "ok";
@@ -96,9 +97,7 @@ export class History {
     if (!this.keys.map((key) => this.#judgeKey(key)).every(Boolean)) return;
     for (const read of this.#counted.keys()) {
       const problem = this.#countProblem(read);
-      if (problem === undefined) continue;
-      if (this.keys.some((key) => this.#search(key, true) === "undecided")) return;
-      world.violation("safety", this.#countProblem(read) ? "wrong count" : STALE_WRITE, problem, read);
+      if (problem !== undefined) world.violation("safety", "wrong count", problem, read);
     }
   }
 
@@ -109,10 +108,9 @@ export class History {
     return count < least || count > most ? `${read.call.label} is ${count}, not ${least} to ${most}` : undefined;
   }
 
-  /** `writesSeeStale` models a known failure, to tell it from all others. */
-  #search(key: string, writesSeeStale: boolean) {
+  #search(key: string) {
     const steps = [
-      ...this.writes.flatMap((write) => (write.key === key ? this.#writeSteps(write, writesSeeStale) : [])),
+      ...this.writes.flatMap((write) => (write.key === key ? this.#writeSteps(write) : [])),
       ...this.reads.flatMap((read) => (isAnswered(read.call) && read.covers(key) ? this.#readStep(read, key) : [])),
       ...this.purges.flatMap(({ call, scope }) => this.#purgeSteps(call, scope, key)),
     ];
@@ -121,45 +119,41 @@ export class History {
 
   /** Returns whether the whole history of the key is explained. */
   #judgeKey(key: string): boolean {
-    const promised = this.#search(key, false);
-    const verdict = typeof promised === "string" ? promised : this.#search(key, true);
-    const wrong = typeof verdict === "string" ? promised : verdict;
+    const verdict = this.#search(key);
     if (typeof verdict === "string") this.#world.count(`key ${verdict}`);
-    if (typeof wrong !== "string") {
-      const { call, answer } = wrong.step;
-      const kind = wrong === verdict ? `impossible result of a ${call.kind}` : STALE_WRITE;
+    else {
+      const { call, answer } = verdict.step;
+      const kind = `impossible result of a ${call.kind}`;
       const title = `${call.label} (Unix time ${Math.round(call.startMs)} ms) has returned ${textOf(answer)} for the key "${key}", which follows from none of its possible states:`;
-      const states = [...new Set(wrong.states.map(textOf))].slice(0, 3);
+      const states = [...new Set(verdict.states.map(textOf))].slice(0, 3);
       this.#world.violation("safety", kind, [title, ...states].join("\n"), { call });
     }
     return verdict === "linearizable";
   }
 
-  #writeSteps(record: WriteRecord, seesStale: boolean): CallStep[] {
+  #writeSteps(record: WriteRecord): CallStep[] {
     const sent = record.attempts.filter((attempt) => resultOf(attempt) !== "refused");
     if (sent[0] === undefined) return [];
     const answered = sent.find(({ result }) => typeof result === "object");
     const [{ call }, answer] = [answered ?? sent[0], answered?.result as Answer | undefined];
     const [fromMs, untilMs] = [sent[0].call.startMs, answer ? call.endMs : NEVER];
     const context = this.#contextOf(record.key, call, [fromMs, untilMs]);
-    const write = { ...record, options: this.#withDefaults(record, seesStale) };
+    const write = { ...record, options: this.#withDefaults(record) };
     const apply = (state: State) =>
-      phasesOf(state.entry, context, seesStale ? NEVER : 0).flatMap((phase) =>
-        afterWrite(state, phase, write, answer, context.clock),
-      );
+      phasesOf(state.entry, context).flatMap((phase) => afterWrite(state, phase, write, answer, context.clock));
     return [{ call, answer, fromMs, untilMs, times: answer ? "once" : "at most once", apply }];
   }
 
-  #withDefaults({ op, options, defaults }: WriteRecord, hasWindows: boolean): Write["options"] {
+  #withDefaults({ op, options, defaults }: WriteRecord): Write["options"] {
     if (op === "touch" || options.slidingMs !== undefined) return options;
     const ttlMs = options.ttlMs ?? (options.expiresAt === undefined ? defaults.ttlMs : undefined);
     if ((ttlMs ?? options.expiresAt) === undefined) return { ...options, ttlMs: this.#ttlMs };
-    return { ...(hasWindows && !op.startsWith("increment") && defaults), ...options, ttlMs };
+    return { ...options, ttlMs };
   }
 
   /** A read with a bound is like a strong one that has begun so much earlier. */
   #readStep(read: ReadRecord, key: string): CallStep {
-    const { call, boundMs, listing, maxStaleMs, slice } = read;
+    const { call, boundMs, maxStaleMs, slice } = read;
     const { startMs, endMs } = call;
     const isCalm = this.#isCalm(startMs - EVENTUAL_MS, endMs);
     const fromMs = startMs - Math.min(boundMs, isCalm ? EVENTUAL_MS : NEVER);
@@ -169,7 +163,7 @@ export class History {
     const answer = read.found.get(key) ?? { exists: false };
     const counted = this.#counted.get(read);
     const matches = (state: State) => {
-      const phases = (listing ? [0, NEVER] : [maxStaleMs]).flatMap((ms) => phasesOf(state.entry, context, ms));
+      const phases = phasesOf(state.entry, context, maxStaleMs);
       if (counted === undefined) return phases.some((phase) => mayRead(state, phase, answer, slice));
       for (const phase of phases) counted[phase === "fresh" || phase === "stale" ? "present" : "absent"].add(key);
       return false;
@@ -180,9 +174,16 @@ export class History {
   /** A purge that has failed may be partly applied. One that meets a moving slot may be applied in both shards. */
   #purgeSteps(call: Call<boolean>, scope: PurgeScope, key: string): CallStep[] {
     const { startMs, endMs, outcome } = call;
+    const isExact = this.purges.filter((one) => one.scope.soft).length <= EXACT_SOFT_PURGES;
     const step = (times: CallStep["times"], untilMs: number): CallStep => {
       const { clock } = this.#contextOf(key, call, [startMs, untilMs]);
-      return { call, fromMs: startMs, untilMs, times, apply: (state) => [afterPurge(state, key, scope, clock)] };
+      return {
+        call,
+        fromMs: startMs,
+        untilMs,
+        times,
+        apply: (state) => [afterPurge(state, key, scope, clock, isExact)],
+      };
     };
     const lateMs = endMs + (this.#isCalm(startMs, endMs) ? 0 : LAG_MS.disturbed);
     if (call.value !== true) return [step("any", outcome === "unknown" ? NEVER : lateMs)];

@@ -158,13 +158,13 @@ function sumOf({ op, value: by, options }: Write, live: Entry | undefined): Answ
   return onBound === "clamp" ? { value: `${sum < min ? min : max}` } : { problem: "out-of-range" };
 }
 
-export function afterPurge(state: State, key: string, scope: PurgeScope, clock: Span): State {
+/** The stale window counts from the first soft purge. Without `isExact`, a further one may end it earlier. */
+export function afterPurge(state: State, key: string, scope: PurgeScope, clock: Span, isExact: boolean): State {
   const { entry } = state;
   const isNamed = scope.all || scope.keys?.includes(key) || scope.prefixes?.some((prefix) => key.startsWith(prefix));
   if (entry === undefined || !(isNamed || scope.tags?.some((tag) => entry.tags?.includes(lowerCase(tag)))))
     return state;
   if (!scope.soft) return { ...state, entry: undefined };
-  // After several soft purges, the stale window may count from any of them.
-  const [fromMs, untilMs] = entry.purged ?? clock;
-  return { ...state, entry: { ...entry, purged: [Math.min(fromMs, clock[0]), Math.max(untilMs, clock[1])] } };
+  const purged = entry.purged === undefined ? clock : earlier(entry.purged, isExact ? clock : [0, clock[1]]);
+  return { ...state, entry: { ...entry, purged } };
 }

@@ -17,7 +17,7 @@ export const DURATIONS_MS = [300, 1_000, 2_500, 4_000, 8_000, 20_000, 1_800_000,
 /** Some are prefixes of others, and the last two have another order in UTF-8 than in UTF-16. */
 export const KEYS = ["a", "a/1", "a/é", "ab", "b", "{t}:a", "{t}:b", "..", "a/\uff5e", "a/😀"];
 export const PREFIXES = ["a", "a/", "a/1", "b", "{t}", "red"];
-const TAGS = [["red"], ["Red", "a"], ["reddish"], ["a", "b"], ["B"]];
+const TAGS = [["red"], ["Red", "a"], ["reddish"], ["a", "são paulo, 東"], ["SÃO Paulo, 東"]];
 
 type Windows = "staleWhileRevalidateMs" | "staleIfErrorMs";
 export const WINDOWS = { staleWhileRevalidateMs: [0, ...DURATIONS_MS], staleIfErrorMs: DURATIONS_MS };

@@ -7,7 +7,7 @@ export class Room extends DurableObject<Env> {
   /** Uses the cache from inside an object of the application. */
   async visit(page: string): Promise<number> {
     const halo = new Halo({ binding: this.ctx.exports.HaloEntrypoint });
-    return Number(await halo.increment(`visits:${page}`));
+    return await halo.increment(`visits:${page}`);
   }
 }
 

@@ -1,0 +1,16 @@
+// The entries that a replica has stored but not applied. After hibernation, they include the last write, because the
+// replica has forgotten that it is committed. Platform-free.
+
+import type { RaftNode } from "../../raft/raft-node.ts";
+
+/** Limits of the entries that one call applies to a fork of the store. Any single write fits. */
+export const TAIL_ENTRIES_MAX = 8;
+const TAIL_BYTES_MAX = 2 * 1024 * 1024;
+
+/** Undefined: the entries are too many or too large. */
+export function logTail(core: RaftNode): ReturnType<RaftNode["entries"]> {
+  const { appliedIndex, lastIndex } = core.status;
+  const length = lastIndex - appliedIndex;
+  const tail = length > TAIL_ENTRIES_MAX ? undefined : core.entries(appliedIndex + 1, lastIndex, TAIL_BYTES_MAX);
+  return tail?.length === length ? tail : undefined;
+}

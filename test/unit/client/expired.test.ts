@@ -1,0 +1,58 @@
+// A value that a plain read does not return is absent for every other call too.
+
+import { describe, expect, test } from "vitest";
+import { op, text } from "../../../client/index.ts";
+import { createTestHalo } from "../../../testing/index.ts";
+
+const LIFETIME = { ttlMs: 60_000, staleWhileRevalidateMs: 60_000, staleIfErrorMs: 86_400_000 };
+type Client = ReturnType<typeof createTestHalo>;
+
+describe.for(["expiry", "a soft purge"])("a value that is kept only for errors after %s", (cause) => {
+  async function hidden() {
+    const halo = createTestHalo();
+    const { version } = await halo.set("k", 7, { ...LIFETIME, sourceVersion: 5, tags: ["t"] });
+    if (cause !== "expiry") await halo.purge({ tags: ["t"], soft: true });
+    halo.clock.advance(cause === "expiry" ? 120_000 : 60_000);
+    return { halo, version };
+  }
+  const slug = (error: { slug: string }) => error.slug;
+  const compare = [{ key: "k", ifAbsent: true }];
+
+  test.for<[string, (halo: Client) => Promise<unknown>, unknown]>([
+    ["getAndDelete", (halo) => halo.getAndDelete("k"), undefined],
+    ["getAndSet", (halo) => halo.getAndSet("k", 1), undefined],
+    ["touch", (halo) => halo.touch("k"), undefined],
+    ["increment", (halo) => halo.batch([op.increment("k")]), [{ ok: true, value: 1 }]],
+    ["append", (halo) => halo.append("k", "a").then(() => halo.get("k", text)), "a"],
+    ["compareAndSet", async (halo) => (await halo.compareAndSet("k", undefined, 1)).stored, true],
+    ["ifExists", (halo) => halo.set("k", 1, { ifExists: true }).catch(slug), "precondition-failed"],
+    ["ifValue", (halo) => halo.set("k", 1, { ifValue: "7" }).catch(slug), "precondition-failed"],
+    ["a listing", async (halo) => [await halo.count(), (await halo.scanPage()).items], [0, []]],
+    ["a further soft purge", (halo) => halo.purge({ tags: ["t"], soft: true }).then(() => halo.get("k")), undefined],
+    [
+      "a read-only transaction",
+      (halo) => halo.transaction({ compare, onSuccess: [op.get("k")] }),
+      { succeeded: true, results: [undefined] },
+    ],
+    [
+      "a transaction",
+      (halo) => halo.transaction({ compare, onSuccess: [op.get("k"), op.delete("k")] }),
+      { succeeded: true, results: [undefined, false] },
+    ],
+  ])("is absent for %s", async ([, call, expected]) => {
+    expect(await call((await hidden()).halo)).toEqual(expected);
+  });
+
+  test("keeps its versions, and a delete removes it", async () => {
+    const { halo, version } = await hidden();
+    await expect(halo.set("k", 1, { sourceVersion: 4 })).rejects.toMatchObject({ sourceVersion: 5 });
+    expect(await halo.delete("k", { ifVersion: version })).toBe(false);
+    expect(await halo.get("k", { maxStaleMs: "any" })).toBeUndefined();
+  });
+});
+
+test("a batch reports a lifetime without its stale windows", async () => {
+  const halo = createTestHalo();
+  await halo.set("k", 1, LIFETIME);
+  expect(await halo.getEntries(["k"])).toMatchObject([{ lifetimeMs: 60_000 }]);
+});

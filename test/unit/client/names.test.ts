@@ -1,0 +1,39 @@
+// Namespaces and tags, which applications build from their own data.
+
+import { expect, test } from "vitest";
+import { httpCache } from "../../../client/adapters/http.ts";
+import { HaloInvalidRequestError } from "../../../client/index.ts";
+import { createTestHalo } from "../../../testing/index.ts";
+
+test("a namespace that tenants could share by mistake is refused", () => {
+  const halo = createTestHalo();
+  for (const name of [undefined, null, "", " a", 7])
+    expect(() => halo.namespace(name as never)).toThrow(HaloInvalidRequestError);
+  for (const parent of [halo.namespace("a").at("weur"), createTestHalo({ namespace: "a" })])
+    expect(() => parent.namespace("b")).toThrow(HaloInvalidRequestError);
+});
+
+test("an empty list purges nothing, but a missing one is an error", async () => {
+  const halo = createTestHalo();
+  await halo.setMany(Object.entries({ a: 1, b: 2 }));
+  expect(await halo.purge({ tags: [], soft: true })).toEqual({ shards: [] });
+  await halo.purge({ tags: [], prefixes: [], keys: ["a"] });
+  expect(await halo.getMany(["a", "b"])).toEqual([undefined, 2]);
+  await expect(halo.purge({ tags: undefined })).rejects.toThrow(HaloInvalidRequestError);
+});
+
+test.for(["city:São Paulo", "Washington, D.C.", " 東京 😀 ", '%"a"', "a%20b", "\ufeffa", "東".repeat(128)])(
+  "the tag %j is the same in headers, batches, responses and purges",
+  async (tag) => {
+    const halo = createTestHalo();
+    const options = { tags: [tag], ttlMs: 60_000 };
+    await halo.set("a", 1, options);
+    await halo.setMany([["b", 1]], options);
+    await halo.getOrSet("c", () => 1, options);
+    await (await httpCache(halo).fetch("https://a.test/", { ...options, fetch: () => new Response("page") })).text();
+    const { items } = await halo.scanPage();
+    expect([...items, await halo.head("b")].map((one) => one?.tags)).toEqual(new Array(5).fill([tag.toLowerCase()]));
+    await halo.purge({ tags: [tag.toUpperCase().normalize("NFD")] });
+    expect(await halo.count()).toBe(0);
+  },
+);
