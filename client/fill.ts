@@ -218,10 +218,12 @@ class Fill<T> {
    */
   async #load(outer: AbortSignal | undefined): Promise<Loaded<T>> {
     const loader = this.#loader;
+    const { staleWhileRevalidateMs, staleIfErrorMs } = this.#core.options;
     let storeOptions: StoreOptions = this.#options;
     let isSkipped = false;
     const setOptions = (changed: StoreOptions) => {
-      storeOptions = withDefaults(storeOptions, known(changed, STORE));
+      // A call without a lifetime has not taken the default stale windows.
+      storeOptions = withDefaults({ staleWhileRevalidateMs, staleIfErrorMs, ...storeOptions }, known(changed, STORE));
     };
     const skip = () => {
       isSkipped = true;

@@ -198,8 +198,9 @@ function begin(core: Core, timeLeft: () => CallOptions): readonly [TransactionCo
     isOver = true;
     if (isAborted) writes.clear();
     if (reads.size + writes.size === 0) return true;
+    // Race: a value becomes too stale for plain reads after this run has read it, and keeps its version.
     const compare = [...reads].map(([key, { version }]) =>
-      version ? { key, ifVersion: version } : { key, ifAbsent: true },
+      version ? { key, ifVersion: version, ifExists: true } : { key, ifAbsent: true },
     );
     const lists = [compare, [...writes.values()], []] as const;
     return (await commit(core, lists, timeLeft(), writes.size > 0 ? "keyed" : "read")).succeeded;

@@ -13,7 +13,7 @@ import { CONDITIONS, TARGET } from "../model/header.ts";
 import type { Comparison, GetOperation } from "../model/mutation.ts";
 import { isFailure, type Outcome } from "../model/outcomes.ts";
 import { bytesReturned, MUTATION_OVERHEAD_BYTES } from "../model/sizes.ts";
-import { listOf, Row, Union, variant } from "../schema/fields.ts";
+import { flag, listOf, Row, Union, variant } from "../schema/fields.ts";
 import { Draft, type Workspace } from "../state/workspace.ts";
 import { type Command, type Growth, type KeyedMutation, type Result, variantOf } from "./command.ts";
 import { byKind, numbered, OPERATIONS, type OperationMutation } from "./registry.ts";
@@ -25,7 +25,7 @@ const { commandOf, variants } = byKind<OperationMutation>(OPERATIONS);
 // Transactions cannot be nested, so corrupt bytes cannot cause unbounded recursion.
 export const OPERATION = new Union<TransactionOperation>("kind", numbered([variant("get", TARGET), ...variants]));
 const operations = listOf(OPERATION, TRANSACTION_OPERATIONS_MAX, MUTATION_OVERHEAD_BYTES);
-const comparison = new Row<Comparison>({ ...TARGET, ...CONDITIONS });
+const comparison = new Row<Comparison>({ ...TARGET, ...CONDITIONS, ifExists: flag });
 
 const fields = {
   compare: listOf(comparison, TRANSACTION_OPERATIONS_MAX, MUTATION_OVERHEAD_BYTES),

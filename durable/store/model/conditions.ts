@@ -5,6 +5,7 @@ import type { Conditions, VersionMatch } from "../../../common/keys/conditions.t
 import { isModifiedSince } from "../../../common/keys/conditions.ts";
 import type { Entry, StoredRow } from "./entry.ts";
 import { visibleAt } from "./lifetime.ts";
+import type { Comparison } from "./mutation.ts";
 import { valueSize } from "./sizes.ts";
 
 /**
@@ -15,7 +16,7 @@ import { valueSize } from "./sizes.ts";
  * exactly that value, and an older one from the source cannot.
  */
 export function conditionsHold<Row extends StoredRow>(
-  conditions: Conditions,
+  conditions: Conditions & Pick<Comparison, "ifExists">,
   kept: Row | undefined,
   nowMs: number,
   load: (row: Row) => Entry,
@@ -24,6 +25,7 @@ export function conditionsHold<Row extends StoredRow>(
   const current = visibleAt(kept, nowMs);
   const matches = (match: VersionMatch) =>
     match === "any" ? current !== undefined : kept !== undefined && match.includes(kept.version);
+  if (conditions.ifExists === true && current === undefined) return false;
   if (ifMatch !== undefined && !matches(ifMatch)) return false;
   if (ifUnmodifiedSinceMs !== undefined && current !== undefined && isModifiedSince(current, ifUnmodifiedSinceMs))
     return false;

@@ -30,6 +30,8 @@ export interface Parts {
 }
 
 export interface Comparison extends Conditions {
+  /** Whether a plain read must return the entry, which the versions in `ifMatch` do not imply. */
+  readonly ifExists?: boolean | undefined;
   readonly slot: number;
   readonly key: string;
 }

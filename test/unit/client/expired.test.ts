@@ -56,3 +56,25 @@ test("a batch reports a lifetime without its stale windows", async () => {
   await halo.set("k", 1, LIFETIME);
   expect(await halo.getEntries(["k"])).toMatchObject([{ lifetimeMs: 60_000 }]);
 });
+
+test.for(["expiry", "a soft purge"])("race: a transaction does not write back a value after %s", async (cause) => {
+  const halo = createTestHalo();
+  await halo.set("k", 7, { ttlMs: 1_000, staleIfErrorMs: 60_000 });
+  await halo.transaction(async (tx) => {
+    const found = await tx.get<number>("k");
+    if (cause === "expiry") halo.clock.advance(1_000);
+    else await halo.purge({ keys: ["k"], soft: true });
+    tx.set("k", (found ?? 0) + 1);
+  });
+  expect(await halo.get("k")).toBe(1);
+});
+
+test("the client's stale windows apply to a lifetime that only the loader sets", async () => {
+  const halo = createTestHalo({ staleIfErrorMs: 60_000 });
+  await halo.getOrSet("k", ({ setOptions }) => {
+    setOptions({ ttlMs: 1_000 });
+    return 7;
+  });
+  halo.clock.advance(1_000);
+  expect(await halo.get("k", { maxStaleMs: "any" })).toBe(7);
+});

@@ -49,7 +49,8 @@ export function comparisonOf(
   // JSON drops `ifVersion: undefined`. Such a comparison would always hold.
   if (Object.keys(read.value).length === 0)
     return refused("malformed-condition", "expected a condition, such as ifVersion or ifAbsent: true");
-  return parsed({ ...targetIn(namespace, key), ...read.value });
+  const needsBoth = conditions.ifExists === true && conditions.ifVersion !== undefined;
+  return parsed({ ...targetIn(namespace, key), ...read.value, ...(needsBoth && { ifExists: true }) });
 }
 
 function conditionsOf(conditions: ApiConditions): Parsed<Conditions> {
