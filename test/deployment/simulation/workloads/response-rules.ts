@@ -175,7 +175,8 @@ export class PageHistory {
     const rivals = this.#rivals(fetch, fromMs);
     if (!rivals.every(isPlain) || rivals.some(hasLeft) || !this.#isOrderly(fetch, fromMs)) return;
     // With several homes, the invalidation by a POST may go on after its reply.
-    const lateMs = ({ role }: Invalidation["call"]) => (role === "cache" && this.#world.homes.length > 1 ? LEASE_MS : 0);
+    const lateMs = ({ role }: Invalidation["call"]) =>
+      role === "cache" && this.#world.homes.length > 1 ? LEASE_MS : 0;
     if (this.#changes.some((one) => mayApply(one.call, fromMs - lateMs(one.call), call.endMs))) return;
     // The failure of another request may have left a hit-for-pass marker.
     const isAlone = this.#rivals(fetch, call.startMs - SLACK_MS).length === 1;
