@@ -45,7 +45,9 @@ test("after a rollback, a call inside the application's own `withEnv` uses the r
       deployment.deploy({ HALO_CLUSTER }, KEEP);
       statuses.push((await time.until(edge.invoke(get))).status);
     }
-    deployment.setVariables(Object.fromEntries(Object.keys(deployment.variables).map((name) => [name, undefined])));
+    deployment.setVariables(
+      Object.fromEntries(Object.keys(deployment.variables).map((name) => [name, undefined as never])),
+    );
     statuses.push((await time.until(edge.invoke(get))).status);
     expect(statuses).toEqual([200, 404, 200, 200]);
   }));
