@@ -1,6 +1,8 @@
 // Waits until a topology change is complete, by following the cluster's events. If the command stops waiting, the
 // change continues.
 
+import { replicaName } from "../routing/topology/replica-name.ts";
+import { generationIn } from "../routing/topology/topology.ts";
 import type { ClusterView } from "../worker/admin/admin-schemas.ts";
 import { CliError, EXIT } from "./exit.ts";
 import type { Session } from "./session.ts";
@@ -13,17 +15,18 @@ const INTERVAL_MS = 500;
 
 /**
  * Pure. Returns how many slots have to move and how many replicas are to be added before the change of `epoch` is
- * complete. Undefined: the view is older than the change. `only`: name of the one replica that counts. Default: all.
+ * complete. Undefined: the view is older than the change. `only`: see `Wait`.
  */
 export function remainingWork(
   view: ClusterView,
   epoch: number,
-  only?: string,
+  only?: Wait["only"],
 ): { slots: number; replicas: number } | undefined {
   if (view.epoch < epoch) return undefined;
   const { moves, underReplicated } = view;
   const missing = underReplicated.flatMap((shard) => shard.missing);
-  const replicas = missing.filter((name) => only === undefined || name === only).length;
+  const added = only && replicaName({ ...only, cluster: view.cluster, generation: generationIn(epoch) });
+  const replicas = missing.filter((name) => added === undefined || name === added).length;
   return { slots: slotsOf(moves.pending) + slotsOf(moves.cancelled), replicas };
 }
 
@@ -32,10 +35,10 @@ export interface Wait {
   readonly epoch: number;
   /** What to wait for. "slots": until all slots have moved. "replicas": until all listed replicas vote. */
   readonly until: "slots" | "replicas";
-  /** The number of slots or replicas that this change concerns. */
-  readonly total: number;
-  /** Name of the one replica to wait for, without a progress bar. Absent: all of them. */
-  readonly only?: string;
+  /** The number of slots or replicas that this change concerns. Absent: no progress bar is shown. */
+  readonly total?: number;
+  /** The replaced replica. Only its successor counts, because other replicas may stay missing. Absent: all count. */
+  readonly only?: { readonly shard: number; readonly replica: number };
 }
 
 export async function waitUntilSettled(session: Session, { epoch, until, total, only }: Wait): Promise<ClusterView> {
@@ -44,7 +47,7 @@ export async function waitUntilSettled(session: Session, { epoch, until, total, 
   const events = watchCluster(await session.admin(), { intervalMs: INTERVAL_MS, signal: session.signal });
   // The total of the progress bar. It grows if other changes add slots or replicas, so that the bar never shows less
   // than 0 %.
-  let most = total;
+  let most = total ?? 0;
   let told: string | undefined;
   try {
     for await (const event of events) {
@@ -58,7 +61,7 @@ export async function waitUntilSettled(session: Session, { epoch, until, total, 
       if (waiting !== undefined && waiting !== told) progress.note(printable(`waiting: ${waiting}`));
       told = waiting;
       most = Math.max(most, left);
-      if (only === undefined) progress.at(most - left, most);
+      if (total !== undefined) progress.at(most - left, most);
       if (left === 0) return event.view;
     }
   } catch (error) {

@@ -9,8 +9,6 @@ import { homeOfCluster } from "../../routing/regions/homes.ts";
 import { outsideProblem } from "../../routing/regions/jurisdiction.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import { homeSettingAfterMove } from "../../routing/topology/main-home.ts";
-import { replicaName } from "../../routing/topology/replica-name.ts";
-import { generationIn } from "../../routing/topology/topology.ts";
 import type { ShardView } from "../../worker/admin/admin-schemas.ts";
 import { CliError, EXIT, usageError } from "../exit.ts";
 import { readHomes } from "../homes.ts";
@@ -63,7 +61,7 @@ async function moveHome(session: Session, home: Region, options: MoveOptions): P
       if (now === undefined || step === undefined) break;
       done += 1;
       line(`${textOf(now, step)} (${done} of ${Math.max(done, total)})`);
-      epoch = await moveReplica(session, view.cluster, shard, step);
+      epoch = await moveReplica(session, shard, step);
     }
     if (placement === "spread") await leadFrom(session, home, shard);
   }
@@ -98,18 +96,12 @@ async function leadFrom(session: Session, home: Region, shard: number): Promise<
 }
 
 /** Replaces a replica by a new one in another region, and waits until the new one votes. Returns the epoch. */
-async function moveReplica(
-  session: Session,
-  cluster: string,
-  shard: number,
-  { replica, to }: Relocation,
-): Promise<number> {
+async function moveReplica(session: Session, shard: number, { replica, to }: Relocation): Promise<number> {
   const { signal } = session;
   try {
     const change = { kind: "replace_replica", shard, replica, region: to } as const;
     const { epoch } = await (await session.admin()).change(change, { isDryRun: false, signal });
-    const name = replicaName({ cluster, shard, replica, generation: generationIn(epoch) });
-    await waitUntilSettled(session, { epoch, until: "replicas", total: 1, only: name });
+    await waitUntilSettled(session, { epoch, until: "replicas", only: { shard, replica } });
     return epoch;
   } catch (error) {
     if (!signal.aborted) throw error;

@@ -9,7 +9,7 @@ import type { ChangeReply, ChangeRequest } from "../admin.ts";
 import { CliError, EXIT, usageError } from "../exit.ts";
 import type { Start } from "../run.ts";
 import type { Session } from "../session.ts";
-import { waitUntilSettled } from "../settle.ts";
+import { type Wait, waitUntilSettled } from "../settle.ts";
 import { parseNumber, parseRegion } from "../shard-arguments.ts";
 import { printable } from "../terminal/escape.ts";
 import type { Output } from "../terminal/output.ts";
@@ -98,9 +98,12 @@ async function change(session: Session, wanted: ChangeRequest, options: ChangeOp
 }
 
 async function waitForChange(session: Session, wanted: ChangeRequest, reply: ChangeReply): Promise<void> {
-  const until = wanted.kind === "resize" ? "slots" : "replicas";
-  const total = wanted.kind === "resize" ? reply.plan.movedSlots : 1;
-  const view = await waitUntilSettled(session, { epoch: reply.epoch, until, total });
+  const { epoch, plan } = reply;
+  const wait: Wait =
+    wanted.kind === "resize"
+      ? { epoch, until: "slots", total: plan.movedSlots }
+      : { epoch, until: "replicas", total: 1, only: wanted };
+  const view = await waitUntilSettled(session, wait);
   if (wanted.kind === "resize" && view.shards.length !== wanted.shards) {
     const found = `the cluster has ${plural(view.shards.length, "shard")}, not ${wanted.shards}`;
     throw new CliError(EXIT.conflict, `${found}: \`npx halo-cache status\` shows why`);

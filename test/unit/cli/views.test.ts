@@ -34,6 +34,14 @@ describe("a change", () => {
       remainingWork(clusterView({ epoch: 5, underReplicated: [{ shard: 0, missing: ["new"] }] }), 5)?.replicas,
     ).toBe(1);
   });
+
+  test("of one replica waits for its successor, and not for other missing replicas", () => {
+    const successor = { shard: 0, missing: ["halo:halo:s0:r2:g6"] };
+    const other = { shard: 1, missing: ["halo:halo:s1:r2:g1"] };
+    const only = { shard: 0, replica: 2 };
+    expect(remainingWork(clusterView({ epoch: 5, underReplicated: [successor, other] }), 5, only)?.replicas).toBe(1);
+    expect(remainingWork(clusterView({ epoch: 5, underReplicated: [other] }), 5, only)?.replicas).toBe(0);
+  });
 });
 
 test("progress shows the share, the rate and the remaining time", () => {
