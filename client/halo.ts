@@ -406,6 +406,7 @@ export class Halo {
    *   loader of another caller takes longer than `waitMs`.
    * @throws {HaloInvalidRequestError} If an option is invalid, or the codec cannot encode the result, such as a
    *   `Response`.
+   * @throws {HaloDecodeError} If the codec's check refuses the result.
    * @throws {HaloUnauthorizedError} If the token does not allow the call.
    * @throws {HaloError} If Halo is unavailable and `onUnavailable` is `"throw"`.
    * @example
