@@ -39,8 +39,10 @@ export function createApp(
   app.onError((error, c) => {
     if (error instanceof ProblemError) return error.getResponse();
     const limit = platformLimitOf(error);
-    if (limit !== undefined) return problemReply(problem("platform-limit", limit));
-    return internalErrorReply(recordError(c, error));
+    if (limit === undefined) return internalErrorReply(recordError(c, error));
+    // An earlier call of this request may have changed something.
+    const isRead = c.req.method === "GET" || c.req.method === "HEAD";
+    return problemReply(problem(isRead ? "platform-limit" : "unknown-outcome", limit));
   });
   return app;
 }

@@ -135,3 +135,18 @@ test.for([
     expect(await cache.getOrSet("k", () => "loaded")).toBe("cached");
   }),
 );
+
+test.for(sweep([1, 2, 3]))("race: a write that wakes its shard with %i subrequests left gets a true answer", (left) =>
+  withCluster(ONE_SHARD, async ({ deployment, halo, operator, time }) => {
+    await halo.set("k", "old");
+    await operator.untilHibernated();
+    const edge = deployment.edge("weur");
+    const reply = edge.invoke((invocation) => {
+      invocation.left.objectCalls = left;
+      return edge.worker.embedded.request({ method: "DELETE", path: "/v1/kv/k", headers: {} });
+    });
+    const { status } = await time.until(reply);
+    await time.pass(5_000);
+    expect([status, await halo.get("k")]).toEqual([204, undefined]);
+  }),
+);

@@ -94,13 +94,14 @@ export function createReplicaPort(
     scan: (address, request) => ask(address, "scan", request),
     purge: (address, request) => ask(address, "purge", request),
     part: (address, request) => ask(address, "part", request),
-    status: (address, request) => stubOf(address).status(request),
-    pauseBackground: (address, forMs) => stubOf(address).pauseBackground(address.name, forMs),
+    // These are async, because the runtime throws at once if the invocation has no subrequests left.
+    status: async (address, request) => stubOf(address).status(request),
+    pauseBackground: async (address, forMs) => stubOf(address).pauseBackground(address.name, forMs),
     // Needs a cast: the reply is plain data, but the platform's type wraps every part of it in promises.
-    slowLog: (address) => stubOf(address).slowLog({ v: PROTOCOL_VERSION, to: address.name }) as never,
-    readReplica: (address) => stubOf(address).readReplica(address.name) as never,
-    transferLeadership: (address, to) => stubOf(address).transferLeadership(address.name, to),
-    repair: (address, request) => stubOf(address).repair(request) as never,
-    ping: (address) => stubOf(address).ping(address.name),
+    slowLog: async (address) => stubOf(address).slowLog({ v: PROTOCOL_VERSION, to: address.name }) as never,
+    readReplica: async (address) => stubOf(address).readReplica(address.name) as never,
+    transferLeadership: async (address, to) => stubOf(address).transferLeadership(address.name, to),
+    repair: async (address, request) => stubOf(address).repair(request) as never,
+    ping: async (address) => stubOf(address).ping(address.name),
   };
 }
