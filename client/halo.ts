@@ -196,7 +196,10 @@ export class Halo {
     const own = this.core.options.namespace;
     // In both cases, different tenants could get the same namespace.
     if (typeof namespace !== "string" || !NAMESPACE_PATTERN.test(namespace))
-      throw invalid("malformed-namespace", `the namespace is ${shown(namespace)}: expected a name such as "tenant-7"`);
+      throw invalid(
+        "malformed-namespace",
+        `the namespace is ${shown(namespace)}: expected 1 to 64 of a-z, 0-9, '.', '_' and '-'`,
+      );
     if (own !== undefined)
       throw invalid("malformed-namespace", `this client already has the namespace "${own}": expected one without`);
     return new Halo(this.core.with({ namespace }));

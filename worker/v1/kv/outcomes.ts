@@ -37,7 +37,10 @@ export function problemOfFailure(outcome: Failure): OutcomeProblem {
         versionHeaders(outcome.version),
       );
     case "out_of_range":
-      return found("out-of-range", `the number stays ${outcome.value}; the result would pass a bound or 64 bits`);
+      return found(
+        "out-of-range",
+        `the number stays ${outcome.value}; the result would pass min, max or the range of integers`,
+      );
     case "too_large":
       return found(
         "value-too-large",
