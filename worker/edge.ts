@@ -79,7 +79,7 @@ const region = new IsolateRegion({
 });
 
 /** The environment of the edge that has served the latest request. */
-let latestEnv: Env = snapshotOf({ ...importedEnv });
+let latestEnv: Env = snapshotOf({ ...importedEnv } as Env);
 /** The binding of the latest request. A deployment may add, replace or remove it without changing a setting. */
 let analytics: Analytics | undefined;
 
