@@ -442,7 +442,7 @@ export class ReplicaSupervisor {
     const isUnplaced = () => this.#open === undefined && this.#placementOf(name) === undefined;
     if (!this.#retirement.isRetired && isUnplaced()) await this.#topology.heard(epoch);
     const isRemoved = this.#retirement.isRetired || (isUnplaced() && epoch <= this.#ownership.epoch);
-    if (!isRemoved) return isUnplaced() ? this.#opened(name) : this.#replica(name, epoch);
+    if (!isRemoved) return isUnplaced() ? this.#opened(name) : this.#replica(name, this.#topology.heardFromEdge(epoch));
     // New isolates may call this object for ever. With the newest topology, they need only one more call. A standby that
     // was handed over keeps the topology of the lost home.
     if (this.#retirement.isWiped || !this.#retirement.isRetired) this.#topology.suspect();

@@ -38,6 +38,8 @@ export interface TopologyWatchOptions {
 export class TopologyWatch {
   readonly #options: TopologyWatchOptions;
   #refreshing: Promise<void> | undefined;
+  /** Whether the last read has ended at its deadline. */
+  #isDirectorySilent = false;
   #lastSuspicionMs = Number.NEGATIVE_INFINITY;
   #lastToldMs = Number.NEGATIVE_INFINITY;
 
@@ -58,6 +60,16 @@ export class TopologyWatch {
     // Race: the first `refresh` may have joined a call that was already under way, and got a topology older than
     // `epoch`.
     if (epoch > this.epoch) await this.refresh();
+  }
+
+  /**
+   * Called with the epoch of an edge's request. Returns the epoch for which the request should wait. While the Directory
+   * hangs, that is the present one, because each request would otherwise wait for a whole deadline.
+   */
+  heardFromEdge(epoch: number): number {
+    if (epoch <= this.epoch || !this.#isDirectorySilent) return epoch;
+    this.#refreshInBackground();
+    return this.epoch;
   }
 
   /**
@@ -101,8 +113,12 @@ export class TopologyWatch {
   }
 
   async #read(): Promise<void> {
-    const topology = await inTime(this.#options.read(), READ_DEADLINE_MS, this.#options.timers);
-    if (topology !== undefined) this.take(topology);
+    const { read, timers } = this.#options;
+    const found = await inTime(read(), READ_DEADLINE_MS, timers, (error) =>
+      error === undefined ? "silent" : "failed",
+    );
+    this.#isDirectorySilent = found === "silent";
+    if (typeof found === "object") this.take(found);
   }
 
   /** Installs the topology if it is newer than the current one, and can be stored. */

@@ -115,6 +115,15 @@ describe("the topology watch", () => {
     expect(events.filter((event) => event === "asked")).toHaveLength(3);
   });
 
+  test("lets no further request wait for a silent Directory, but keeps asking it", async () => {
+    const { clock, watch, events } = watchOf(["silent", FIVE]);
+    expect(watch.heardFromEdge(1)).toBe(1);
+    await clock.until(watch.refresh());
+    expect([watch.heardFromEdge(1), events]).toEqual([0, ["asked", "asked"]]);
+    await watch.refresh();
+    expect([watch.epoch, watch.heardFromEdge(2)]).toEqual([1, 2]);
+  });
+
   test("asks once for many requests at the same time", async () => {
     const { watch, events } = watchOf([FIVE]);
     await Promise.all([watch.heard(1), watch.heard(1), watch.refresh()]);
