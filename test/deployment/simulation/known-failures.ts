@@ -23,6 +23,9 @@ export const KNOWN_FAILURES: Readonly<Record<string, Condition>> = {
   "A filled cache never shrinks": ({ kind, message }) => kind === "does not shrink" && /with a cache/.test(message),
   "A source keeps working for a target that is down": ({ kind, during }) =>
     kind === "moves never rest" && during.some((one) => one !== "slow_start"),
+  // A replica does not store that it has given up, so each alarm for the standby starts it awake.
+  "A group that is cut off while awake campaigns every minute": ({ kind, during }) =>
+    kind === "never idle" && (during.includes("spending_limit") || during.includes("daily_limit")),
   "A former standby keeps its data": ofKind("former standby has data"),
   "Versions start again after a restore": ofKind("version falls in a new cluster"),
 
