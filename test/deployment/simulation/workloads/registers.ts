@@ -62,6 +62,16 @@ class Registers implements Workload {
   }
 
   judge(): void {
+    const { log, topologies } = this.#world;
+    const { home, namespace } = this.#space;
+    const eviction = log.find((entry) => entry.event === "eviction_started" && entry.namespace === namespace);
+    // The registers use a tiny part of their quota, but a shard without slots has no share of it.
+    if (eviction && topologies.during(home, eviction.atMs, eviction.atMs).some(({ moves }) => moves !== undefined))
+      this.#world.violation("a cache caches", "quota depends on the shards", JSON.stringify(eviction));
+    else this.#judgeHistory();
+  }
+
+  #judgeHistory(): void {
     const calls = new Map(this.#history.map(({ intent, call }, at) => [this.#operationOf(intent, call, at), call]));
     const { violations, undecided } = judge([...calls.keys()]);
     for (const key of undecided) this.#world.violation("simulation", "undecided history", key);
