@@ -7,14 +7,13 @@ import { fileURLToPath } from "node:url";
 import { serialize } from "node:v8";
 import type { Halo } from "../../client/index.ts";
 import { Deployment } from "../../test/support/platform/deployment.ts";
+import { COMPILED_BUNDLES } from "../../test/support/platform/isolate.ts";
 import { VirtualTime } from "../../test/support/platform/virtual-time.ts";
 import { command, flag, writeJson } from "../harness/command.ts";
 import { align, round, sum } from "../harness/statistics.ts";
 import { regressionsOf, type Work, type WorkByScenario } from "./verdict.ts";
 
 const RECORDED = fileURLToPath(new URL("recorded.json", import.meta.url));
-/** The script name under which the simulated platform evaluates the Worker. */
-const WORKER_SCRIPT = "worker.js";
 const SEED = 1;
 const KEYS = Array.from({ length: 192 }, (_, at) => `key-${at}`);
 const VALUE = "v".repeat(100);
@@ -100,7 +99,7 @@ function rowsWritten({ objects }: Deployment): number {
 /** Returns how often V8 has entered a function or block of the Worker since the last call. */
 async function takeSteps(profiler: Session): Promise<number> {
   const { result } = await profiler.post("Profiler.takePreciseCoverage");
-  const functions = result.filter(({ url }) => url === WORKER_SCRIPT).flatMap((script) => script.functions);
-  if (functions.length === 0) throw new Error(`V8 has no coverage of ${WORKER_SCRIPT}`);
+  const functions = result.filter(({ url }) => COMPILED_BUNDLES.has(url)).flatMap((script) => script.functions);
+  if (functions.length === 0) throw new Error("V8 has no coverage of the Worker");
   return sum(functions.flatMap(({ ranges }) => ranges.map(({ count }) => count)));
 }
