@@ -150,3 +150,15 @@ test.for(sweep([1, 2, 3]))("race: a write that wakes its shard with %i subreques
     expect([status, await halo.get("k")]).toEqual([204, undefined]);
   }),
 );
+
+test("a shard with an older epoch than the edge waits only once for a Directory that hangs", () =>
+  withCluster({ ...TWO_SHARDS, HALO_REPLICAS: "1" }, async ({ deployment, halo, operator }) => {
+    const owners = await operator.slots();
+    const key = [..."abcdefghijklmnop"].find((name) => owners[slotOf(name)] === 0) as string;
+    await halo.set(key, 0);
+    deployment.onCall = ({ from, to }) =>
+      from.includes(":s0:") && to.endsWith("directory") ? FAULTS.hang() : undefined;
+    await operator.change({ kind: "replace_replica", shard: 1, replica: 0, region: "weur" });
+    await halo.set(key, 1);
+    expect((await timed(() => halo.set(key, 2))).ms).toBeLessThan(200);
+  }));
