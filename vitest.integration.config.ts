@@ -61,7 +61,6 @@ export default defineConfig({
                 HALO_SIGNING_KEY: "signing-key-of-the-tests-0123456789",
                 HALO_CORS_ORIGINS: "https://app.example.com",
                 HALO_QUIESCE_MS: "500",
-                HALO_HOT_KEY_PER_SECOND: "1",
                 ...LONG_TIMEOUTS,
               },
             },

@@ -18,7 +18,6 @@ import { homeList } from "./homes.ts";
 import { choice, integer, type Kind, matching, optional, secureUrl } from "./kinds.ts";
 import { kvReplacements } from "./kv-replacements.ts";
 import { namespaceSettings } from "./namespaces.ts";
-import { NEAR_CACHE_AGE_MS_MAX } from "./near-cache-age.ts";
 import { addressRanges, hostList, originUrl, proxyRules } from "./proxy.ts";
 
 export interface Setting<T = unknown> {
@@ -231,20 +230,6 @@ export const SETTINGS = {
     default: "",
     reader: "edge",
     help: "Load balancers whose X-Forwarded-* headers are trusted.",
-  },
-  HALO_NEAR_CACHE_MS: {
-    kind: integer({ unit: "milliseconds", min: 0, max: NEAR_CACHE_AGE_MS_MAX }),
-    // With this age, each isolate reads a hot key from its replicas only twice a second.
-    default: "500",
-    reader: "edge",
-    help: "Maximum near cache age for `eventual` reads. 0 disables the near cache.",
-  },
-  HALO_HOT_KEY_PER_SECOND: {
-    kind: integer({ unit: "accesses a second", min: 1, max: 100_000, zero: { means: "never", value: OFF } }),
-    // A tenth of the requests per second that the platform lets one object serve.
-    default: "100",
-    reader: "object",
-    help: "Accesses a second, at one replica, above which a key may enter the near cache.",
   },
   HALO_REPLICA_REQUESTS_PER_SECOND: {
     kind: integer({ unit: "requests a second", min: 1, max: 100_000, zero: { means: "no limit", value: OFF } }),

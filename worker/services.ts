@@ -5,6 +5,7 @@ import { invariant } from "../common/invariant.ts";
 import { MemoryBudget } from "../common/memory-budget.ts";
 import type { ErrorContext } from "../common/telemetry/error-log.ts";
 import type { Home } from "../routing/regions/homes.ts";
+import { NEAR_CACHE_AGE_MS_MAX } from "../settings/near-cache-age.ts";
 import { EVENT_STREAMS } from "./admin/event-interval.ts";
 import { type Audit, type AuditEvent, createAudit } from "./auth/audit.ts";
 import { TokenLimits } from "./auth/token-limits.ts";
@@ -83,7 +84,6 @@ function servicesOfHome(
 ) {
   const { config, nearCache } = deps;
   const { settings } = config;
-  const eventualMs = settings.HALO_NEAR_CACHE_MS;
   const telemetry: EdgeTelemetry = telemetryOf(() => ({
     epoch: deps.topology.view.epoch,
     breakers: unguarded.breakers(),
@@ -93,7 +93,7 @@ function servicesOfHome(
     memoryShare,
     counts: telemetry.metrics.calls,
     options: { ...deps.options, deadlineMs: settings.HALO_DEADLINE_MS },
-    nearCache: nearCache === undefined || eventualMs === 0 ? undefined : { ...nearCache, eventualMs },
+    nearCache: nearCache && { ...nearCache, eventualMs: NEAR_CACHE_AGE_MS_MAX },
   });
   return {
     ...deps,

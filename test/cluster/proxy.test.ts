@@ -35,7 +35,6 @@ beforeAll(async () => {
     HALO_ORIGIN: origin.url,
     HALO_ORIGIN_RULES: JSON.stringify([{ path: "/assets/*", ignoreHeaders: ["Cookie"], tags: ["assets"] }]),
     HALO_TOKENS: JSON.stringify([entryOf("values"), entryOf("pages", "responses")]),
-    HALO_HOT_KEY_PER_SECOND: "1",
     // A slow cache must not make the proxy ask the origin.
     HALO_ORIGIN_FALLBACK_MS: "30000",
   };

@@ -53,7 +53,7 @@ test("after a rollback, a call inside the application's own `withEnv` uses the r
   }));
 
 test("two Workers of a zone with equal settings never read each other's hot values", () =>
-  withCluster({ ...ONE, HALO_HOT_KEY_PER_SECOND: "1" }, async ({ deployment, time }) => {
+  withCluster(ONE, async ({ deployment, time }) => {
     const { zone } = deployment.infrastructure;
     const staging = new Deployment(time, deployment.variables, new Infrastructure(time, { zone }));
     staging.name = "staging";

@@ -156,8 +156,8 @@ export class Instance implements Caller {
         limits: world.limits,
         queue,
         moveLimits: world.config.moveLimits,
+        hotKeyPerSecond: hotKeyPerSecond ?? Number.POSITIVE_INFINITY,
         settings: {
-          HALO_HOT_KEY_PER_SECOND: hotKeyPerSecond,
           HALO_REPLICA_REQUESTS_PER_SECOND: requestsPerSecondMax,
           HALO_READ_REPLICAS: readReplicas,
           HALO_STANDBY: standby?.region,

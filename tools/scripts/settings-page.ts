@@ -54,8 +54,6 @@ const SECTIONS: readonly Section[] = [
     names: [
       "HALO_DEFAULT_CONSISTENCY",
       "HALO_READ_REPLICAS",
-      "HALO_NEAR_CACHE_MS",
-      "HALO_HOT_KEY_PER_SECOND",
       "HALO_BALANCE",
       "HALO_REGION_WEIGHTS",
     ],

@@ -5,6 +5,7 @@ import { formatHttpDate } from "../../common/http/http-date.ts";
 import { metadataField } from "../../common/keys/metadata.ts";
 import { tagsHeader } from "../../common/keys/tags.ts";
 import type { ReadOk } from "../../durable/wire/protocol.ts";
+import type { MaybeLocal } from "../shards/operations.ts";
 import { ageSeconds, replyCacheControl } from "./age.ts";
 import { SERVED_BY, servedBy } from "./served-by.ts";
 
@@ -14,17 +15,11 @@ import { SERVED_BY, servedBy } from "./served-by.ts";
  */
 const REQUEST_HEADERS_OF_THE_VALUE = "Authorization, Halo-Namespace, Halo-Home";
 
-/**
- * The answer that the headers describe. `nearCacheAgeMs`: the age of the near cache entry that has answered. Absent: a
- * replica has answered.
- */
-export interface FoundAnswer extends Pick<ReadOk, "entry" | "level" | "clockMs" | "from"> {
-  readonly nearCacheAgeMs?: number | undefined;
-}
+/** The answer that the headers describe. */
+export type FoundAnswer = Pick<ReadOk, "entry" | "level" | "clockMs" | "from"> & MaybeLocal;
 
-export function entryHeaders({ entry, level, clockMs, from, nearCacheAgeMs }: FoundAnswer): Record<string, string> {
-  const by = nearCacheAgeMs === undefined ? servedBy(from) : `${servedBy(from)}, nearCache=${nearCacheAgeMs}`;
-  const servedByHeaders = { "Halo-Consistency": level, [SERVED_BY]: by };
+export function entryHeaders({ entry, level, clockMs, from, hit }: FoundAnswer): Record<string, string> {
+  const servedByHeaders = { "Halo-Consistency": level, [SERVED_BY]: servedBy(from, hit?.tier) };
   if (entry === undefined) return servedByHeaders;
   const headers: Record<string, string> = {
     ...servedByHeaders,
@@ -36,7 +31,7 @@ export function entryHeaders({ entry, level, clockMs, from, nearCacheAgeMs }: Fo
     ETag: entityTag(entry.version),
     "Last-Modified": formatHttpDate(entry.modifiedMs),
     // The age of a near cache entry is rounded up, so that a cache never counts the value as fresh for too long.
-    Age: String(ageSeconds(entry, clockMs) + Math.ceil((nearCacheAgeMs ?? 0) / 1_000)),
+    Age: String(ageSeconds(entry, clockMs) + Math.ceil((hit?.ageMs ?? 0) / 1_000)),
   };
   const { tags, metadata, sourceVersion } = entry.extras ?? {};
   const lifetimeMs = (entry.extras?.staleMs ?? entry.expiresMs ?? entry.modifiedMs) - entry.modifiedMs;

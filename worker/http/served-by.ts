@@ -3,12 +3,15 @@
 //
 //   Halo-Served-By: shard=0, replica=1, role=leader, term=3, index=42
 //
+// A local hit adds `tier=isolate` or `tier=data-centre`. The other members then say where its entry came from.
 // New members may be added, so readers must ignore names that they do not know.
 
+import type { NearCacheTier } from "../../common/keys/consistency-level.ts";
 import type { ServedBy } from "../../durable/wire/protocol.ts";
 
 export const SERVED_BY = "Halo-Served-By";
 
-export function servedBy({ shard, replica, role, term, index }: ServedBy): string {
-  return `shard=${shard}, replica=${replica}, role=${role}, term=${term}, index=${index}`;
+export function servedBy({ shard, replica, role, term, index }: ServedBy, tier?: NearCacheTier): string {
+  const source = `shard=${shard}, replica=${replica}, role=${role}, term=${term}, index=${index}`;
+  return tier === undefined ? source : `${source}, tier=${tier}`;
 }

@@ -231,7 +231,7 @@ class NearReads {
     if (!mayServe(cached, lookup, nowMs, eventualMs)) return undefined;
     hotKey.served += 1;
     if (this.#deps.counts !== undefined) this.#deps.counts.nearCacheHits++;
-    return { ...cached.answer, level, nearCacheAgeMs: Math.max(0, nowMs - cached.startedMs) };
+    return { ...cached.answer, level, hit: { tier: "isolate", ageMs: Math.max(0, nowMs - cached.startedMs) } as const };
   }
 
   /** Fetches an entry. Other requests of this isolate wait for it. */

@@ -196,11 +196,11 @@ export class ShardStore implements Store {
 
 /** `known`: the record of the answer's version, which the answer then need not contain. */
 function lookupOf(result: ReadResult, known?: CacheRecord): Lookup {
-  const { entry, clockMs, nearCacheAgeMs = 0 } = accepted(result);
+  const { entry, clockMs, hit } = accepted(result);
   if (entry === undefined) return { value: undefined };
   const { value = new Uint8Array(), version, stale, modifiedMs } = entry;
   const record = known ?? decodeRecord(value as Bytes);
-  return { value: { record, version, stale, residentSeconds: wholeSeconds(clockMs + nearCacheAgeMs - modifiedMs) } };
+  return { value: { record, version, stale, residentSeconds: wholeSeconds(clockMs + (hit?.ageMs ?? 0) - modifiedMs) } };
 }
 
 function targetOf(key: string): KeyTarget {

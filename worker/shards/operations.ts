@@ -1,7 +1,7 @@
 // What the shard client offers to the rest of the edge, and how each request can end. client/shard-client.ts
 // carries it out.
 
-import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
+import type { ConsistencyLevel, NearCacheTier } from "../../common/keys/consistency-level.ts";
 import type { Listing } from "../../common/keys/listing.ts";
 import type { GetOperation, KeyMutation, PurgeScope } from "../../durable/wire/commands.ts";
 import type {
@@ -28,11 +28,22 @@ export interface Forbidden {
   readonly reason: string;
 }
 export type FinalRefusal = Exclude<Refusal, Redirect> | Forbidden;
-/**
- * The result of a read. `nearCacheAgeMs`: the age of the near cache entry that has answered. Absent: a replica has
- * answered.
- */
-export type ReadResult = (ReadOk & { readonly nearCacheAgeMs?: number | undefined }) | FinalRefusal;
+
+/** Says that the near cache has answered, without waiting for a replica. The answer may be that the key is absent. */
+export interface LocalHit {
+  readonly tier: NearCacheTier;
+  /** Milliseconds since the `clockMs` of the answer. */
+  readonly ageMs: number;
+}
+
+export interface MaybeLocal {
+  /** Absent: a replica has answered. */
+  readonly hit?: LocalHit | undefined;
+}
+
+export type ReadResult = (ReadOk & MaybeLocal) | FinalRefusal;
+export type FillResult = (FillOk & MaybeLocal) | FinalRefusal;
+export type BatchResultItem = (BatchItem & MaybeLocal) | FinalRefusal;
 export type WriteResult = Exclude<WriteReply, Redirect> | Forbidden;
 
 export type BatchOperation = GetOperation | BatchMutation;
@@ -54,7 +65,7 @@ export interface BatchAnswer {
    * The results, in the order of the operations. If a shard did not answer, each of its operations has the refusal as
    * its result.
    */
-  readonly items: readonly (BatchItem | FinalRefusal)[];
+  readonly items: readonly BatchResultItem[];
   /** The replicas that answered, one for each shard. */
   readonly from: readonly ServedBy[];
   /** The weakest consistency level of the shards' answers; undefined: no shard has answered. */
@@ -84,8 +95,11 @@ export interface ShardPurge {
   readonly result: Exclude<PurgeReply, { status: "not_leader" | "wrong_owner" }> | FinalRefusal;
 }
 
-/** The fields of a `FillRequest` that the edge chooses. */
-export interface FillOptions extends Pick<ShardCallOptions, "urgency"> {
+/**
+ * The fields of a `FillRequest` that the edge chooses. `level` applies to a hit, and its default is `strong`. Only the
+ * leader decides on a miss.
+ */
+export interface FillOptions extends Pick<ShardCallOptions, "urgency">, Partial<Freshness> {
   readonly slot: number;
   readonly key: string;
   readonly leaseMs: number;
@@ -98,7 +112,7 @@ export interface FillOptions extends Pick<ShardCallOptions, "urgency"> {
 
 export interface Operations {
   batch(operations: readonly BatchOperation[], options: ShardCallOptions): Promise<BatchAnswer>;
-  fill(options: FillOptions): Promise<FillOk | FinalRefusal>;
+  fill(options: FillOptions): Promise<FillResult>;
   scan(query: ScanQuery): Promise<ScanPage | FinalRefusal>;
   /** Returns the number of entries. It is no snapshot, because each page of each shard is counted at its own time. */
   count(query: Omit<ScanQuery, "reverse" | "position" | "limit" | "withValues">): Promise<number | FinalRefusal>;

@@ -1,7 +1,6 @@
 // What requests on many keys have in common: their namespace, how fresh their reads must be, and the headers that sum
 // up the answers of several shards.
 
-import { parseConsistency } from "../../common/http/consistency.ts";
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import { parseBalance } from "../http/balance.ts";
 import { parseNamespace } from "../http/namespace.ts";
@@ -9,7 +8,7 @@ import { parseUrgency } from "../http/priority.ts";
 import type { KvDeps } from "../router/context.ts";
 import { orThrow, type ReplyHeaders } from "../router/replies.ts";
 import type { ShardCallOptions } from "../shards/operations.ts";
-import { readHeader } from "./kv/key-request.ts";
+import { readConsistency, readHeader } from "./kv/key-request.ts";
 
 export interface ManyRequest {
   readonly namespace: string;
@@ -18,10 +17,10 @@ export interface ManyRequest {
 
 export function readMany(deps: KvDeps, headers: Headers): ManyRequest {
   const namespace = orThrow(parseNamespace(headers.get("Halo-Namespace")));
-  const consistency = readHeader(headers, "Halo-Consistency", parseConsistency);
+  const consistency = readConsistency(deps, headers);
   const balance = readHeader(headers, "Halo-Balance", parseBalance);
   const urgency = parseUrgency(headers.get("Priority"));
-  const options = { ...(consistency ?? deps.settings.HALO_DEFAULT_CONSISTENCY), balance, urgency };
+  const options = { ...consistency, balance, urgency };
   return { namespace, options };
 }
 

@@ -7,6 +7,8 @@
 import type { HotKey } from "../../wire/status.ts";
 import { TopK } from "./top-k.ts";
 
+/** The rate from which a key is hot: a tenth of the requests that the platform lets one object serve. */
+export const HOT_KEY_PER_SECOND = 100;
 /**
  * Number of keys that are counted at a time, for reads and for writes each. An object serves about 1,000 requests a
  * second, enough for ten hot keys.

@@ -43,6 +43,8 @@ export interface ShardReplicaOptions {
   readonly moveLimits?: MoveLimits | undefined;
   /** Maximum work of one turn of a scan, in rows. Default: TURN_ROWS_MAX. */
   readonly scanTurnRows?: number | undefined;
+  /** Accesses a second from which a key is hot. Default: HOT_KEY_PER_SECOND. */
+  readonly hotKeyPerSecond?: number | undefined;
   readonly store?: StoreOptions | undefined;
   readonly storage?: StorageOptions | undefined;
   /** The deployment's settings. An absent number sets no limit. */

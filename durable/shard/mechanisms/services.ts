@@ -7,7 +7,7 @@ import { EvictionPolicy } from "../../store/eviction/policy.ts";
 import type { Store } from "../../store/store.ts";
 import { HitCounter } from "../../wire/hit-counts.ts";
 import { Admission } from "../admission/admission.ts";
-import { HotKeys } from "../admission/hot-keys.ts";
+import { HOT_KEY_PER_SECOND, HotKeys } from "../admission/hot-keys.ts";
 import type { Driver } from "../driver/driver.ts";
 import type { ShardReplicaOptions, ShardReplicaPorts } from "../host/replica-options.ts";
 import { ReplicaTelemetry } from "../telemetry/replica-telemetry.ts";
@@ -47,7 +47,7 @@ export function createServices(options: ShardReplicaOptions, ports: ShardReplica
     locks: new LockQueue(base),
     expiry: new ExpiryGuard(base),
     fills: new FillLeases(base),
-    hotKeys: new HotKeys(options.settings?.HALO_HOT_KEY_PER_SECOND ?? Number.POSITIVE_INFINITY, seed),
+    hotKeys: new HotKeys(options.hotKeyPerSecond ?? HOT_KEY_PER_SECOND, seed),
     hits: new HitCounter(),
     background: new BackgroundPause(options.pausedUntilMs),
     telemetry: new ReplicaTelemetry(ports.timers.now(), options.settings?.HALO_SLOW_MS),

@@ -55,8 +55,6 @@ const DRAWS: Readonly<Record<SettingName, Drawn | string>> = {
   HALO_ORIGIN_TIMEOUT_MS: "workloads/responses.ts",
   HALO_ORIGIN_FALLBACK_MS: "workloads/responses.ts",
   HALO_TRUSTED_PROXIES: among(["10.0.0.0/8"]),
-  HALO_NEAR_CACHE_MS: among([0, 100, 2_000]),
-  HALO_HOT_KEY_PER_SECOND: among([0, 1, 1, 3], 0.6),
   HALO_REPLICA_REQUESTS_PER_SECOND: among([1_000], 0.2),
   HALO_PLAN: fixed(among(PLANS, 0.5)),
   HALO_STORAGE_BYTES_MAX: fixed(among([2 ** 26, 2 ** 32])),

@@ -155,9 +155,9 @@ export class Host {
       random: () => this.draw,
       checkpoints: this.group.checkpoints,
       storage: this.group.storage,
+      hotKeyPerSecond: this.group.hotKeyPerSecond ?? Number.POSITIVE_INFINITY,
       settings: {
         HALO_REPLICA_REQUESTS_PER_SECOND: this.group.requestsPerSecondMax,
-        HALO_HOT_KEY_PER_SECOND: this.group.hotKeyPerSecond,
         HALO_SLOW_MS: this.group.slowMs,
         HALO_READ_REPLICAS: this.group.readReplicas,
         HALO_STANDBY_SECONDS: this.group.standbySeconds,

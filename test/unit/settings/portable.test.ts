@@ -20,7 +20,7 @@ test("secrets, the shape, places and defaults stay behind", () => {
   const names = Object.keys(portableSettings(Object.fromEntries(SETTING_NAMES.map((name) => [name, "x"]))));
   expect(names).toContain("HALO_NAMESPACES");
   expect(names.filter((name) => /TOKEN|SIGNING|SHARDS|HOME|_INCARNATION|O_ORIGIN(?:_HOSTS)?$/.test(name))).toEqual([]);
-  expect(portableSettings({ HALO_NEAR_CACHE_MS: 500, HALO_SLOW_MS: "" })).toEqual({});
+  expect(portableSettings({ HALO_DEADLINE_MS: 5000, HALO_SLOW_MS: "" })).toEqual({});
 });
 
 test("a table equals a text with the same JSON", () => {
@@ -38,16 +38,16 @@ test("a file of variables keeps its other lines, and gets one line for each chan
 });
 
 test("a Wrangler configuration changes only in the chosen environment", async () => {
-  const file = await fileWith("wrangler.json", '{ "vars": { "HALO_NEAR_CACHE_MS": 1 }, "env": { "staging": {} } }');
-  await writeSettings({ HALO_NEAR_CACHE_MS: "0" }, file, "staging");
-  const expected = { vars: { HALO_NEAR_CACHE_MS: 1 }, env: { staging: { vars: { HALO_NEAR_CACHE_MS: "0" } } } };
+  const file = await fileWith("wrangler.json", '{ "vars": { "HALO_SLOW_MS": 1 }, "env": { "staging": {} } }');
+  await writeSettings({ HALO_SLOW_MS: "0" }, file, "staging");
+  const expected = { vars: { HALO_SLOW_MS: 1 }, env: { staging: { vars: { HALO_SLOW_MS: "0" } } } };
   expect(JSON.parse(await readFile(file, "utf8"))).toEqual(expected);
 });
 
 test.each([
   [{ HALO_TOKEN_PREVIOUS: "the-token-of-a-forger" }, /cannot import the setting HALO_TOKEN_PREVIOUS/],
   [{ NODE_OPTIONS: "--inspect" }, /cannot import the setting NODE_OPTIONS/],
-  [{ HALO_NEAR_CACHE_MS: "1\nHALO_TOKEN=the-token-of-a-forger" }, /HALO_NEAR_CACHE_MS is .*expected/],
+  [{ HALO_SLOW_MS: "1\nHALO_TOKEN=the-token-of-a-forger" }, /HALO_SLOW_MS is .*expected/],
   [undefined, /has no settings/],
 ])("an export with the settings %o changes nothing", async (exported, problem) => {
   const file = await fileWith("kept.env", "A=b\n");

@@ -84,8 +84,6 @@ const WRONG: Readonly<Record<SettingName, readonly unknown[]>> = {
   HALO_ORIGIN_TIMEOUT_MS: ["99", "300001"],
   HALO_ORIGIN_FALLBACK_MS: ["99", "30001"],
   HALO_TRUSTED_PROXIES: ["proxy.test", "10.0.0.0/33", "10.0.0.256", "10.0.0/8", "::1/129", "1:2", "10.0.0.1/"],
-  HALO_NEAR_CACHE_MS: ["1001", "-1", "0.5"],
-  HALO_HOT_KEY_PER_SECOND: ["-1", "1.5", "many", "1000000"],
   HALO_REPLICA_REQUESTS_PER_SECOND: ["-1", "many", "1e3", "100001", "0.5"],
   HALO_PLAN: ["pro", "1"],
   HALO_STORAGE_BYTES_MAX: [
@@ -206,10 +204,9 @@ describe("settings", () => {
   });
 
   test("switch limits off with 0", () => {
-    const off = { HALO_SLOW_MS: "0", HALO_HOT_KEY_PER_SECOND: "0", HALO_REPLICA_REQUESTS_PER_SECOND: "0" };
+    const off = { HALO_SLOW_MS: "0", HALO_REPLICA_REQUESTS_PER_SECOND: "0" };
     expect(objectSettings(off)).toMatchObject({
       HALO_SLOW_MS: Number.POSITIVE_INFINITY,
-      HALO_HOT_KEY_PER_SECOND: Number.POSITIVE_INFINITY,
       HALO_REPLICA_REQUESTS_PER_SECOND: Number.POSITIVE_INFINITY,
     });
   });

@@ -8,6 +8,7 @@ import {
   parseUnmodifiedSince,
   type ReadConditions,
 } from "../../../common/http/conditional.ts";
+import { type Consistency, parseConsistency } from "../../../common/http/consistency.ts";
 import { parseHttpDateMs } from "../../../common/http/http-date.ts";
 import { type Parsed, parsed } from "../../../common/http/problem.ts";
 import type { Conditions } from "../../../common/keys/conditions.ts";
@@ -19,6 +20,7 @@ import { keyOf } from "../../http/key.ts";
 import { type KeyTarget, targetIn } from "../../http/key-target.ts";
 import { parseExactLifetime, parseLifetime } from "../../http/lifetime.ts";
 import { parseNamespace } from "../../http/namespace.ts";
+import type { KvDeps } from "../../router/context.ts";
 import { orThrow } from "../../router/replies.ts";
 import type { HeaderName } from "../../router/route-headers.ts";
 
@@ -42,6 +44,11 @@ export function readSystemTarget({ url, headers }: Request, kind: "lock" | "limi
 export function readHeader<T>(headers: Headers, name: HeaderName, parse: (text: string) => Parsed<T>): T | undefined {
   const text = headers.get(name);
   return text === null ? undefined : orThrow(parse(text));
+}
+
+/** Reads the request's consistency level, which defaults to the deployment's. */
+export function readConsistency({ settings }: KvDeps, headers: Headers): Consistency {
+  return readHeader(headers, "Halo-Consistency", parseConsistency) ?? settings.HALO_DEFAULT_CONSISTENCY;
 }
 
 /** Reads the conditions of a read. An invalid date is ignored, as RFC 9110 asks in sections 13.1.3 and 13.1.4. */

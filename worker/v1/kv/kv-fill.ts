@@ -13,7 +13,7 @@ import { route } from "../../router/route.ts";
 import { SERVED_BY_HEADERS, WRITE } from "../../router/route-headers.ts";
 import { WRITE_PROBLEMS } from "../../router/route-problems.ts";
 import { parseIdempotencyKey } from "./idempotency.ts";
-import { readReadConditions, readTarget } from "./key-request.ts";
+import { readConsistency, readReadConditions, readTarget } from "./key-request.ts";
 import { valueResponse } from "./large-value.ts";
 import { preconditionFailed } from "./outcomes.ts";
 import { change } from "./write-reply.ts";
@@ -48,7 +48,9 @@ export async function handleFill(
   const conditions = readReadConditions(request.headers);
   const options = orThrow(parseFillHeaders(fill, request.headers));
   const { beta, ...asked } = options;
-  const fillRequest = { ...target, ...asked, urgency: parseUrgency(request.headers.get("Priority")), isEarly: false };
+  const consistency = readConsistency(deps, request.headers);
+  const urgency = parseUrgency(request.headers.get("Priority"));
+  const fillRequest = { ...target, ...asked, ...consistency, urgency, isEarly: false };
   let answer = await deps.client.fill(fillRequest);
   if (answer.status === "ok" && beta !== undefined && isEarlyRefreshDue(answer, beta, deps.random())) {
     const early = await deps.client.fill({ ...fillRequest, waitMs: 0, isEarly: true });

@@ -3,7 +3,7 @@
 
 import { parseMaxStaleMs } from "../../../common/http/cache-control.ts";
 import { evaluateRead, type ReadConditions } from "../../../common/http/conditional.ts";
-import { type Consistency, parseConsistency } from "../../../common/http/consistency.ts";
+import type { Consistency } from "../../../common/http/consistency.ts";
 import { problem } from "../../../common/http/problem.ts";
 import { type ByteRange, contentRange, isRangeWanted, parseRange } from "../../../common/http/range.ts";
 import type { ReadEntry } from "../../../durable/wire/protocol.ts";
@@ -18,7 +18,7 @@ import { type EdgeContext, route } from "../../router/route.ts";
 import { FILL, FILL_STATE, READ, SERVED_BY_HEADERS, VALUE } from "../../router/route-headers.ts";
 import { SHARD_PROBLEMS } from "../../router/route-problems.ts";
 import type { ClientRead } from "../../shards/operations.ts";
-import { readHeader, readReadConditions, readTarget } from "./key-request.ts";
+import { readConsistency, readHeader, readReadConditions, readTarget } from "./key-request.ts";
 import { handleFill } from "./kv-fill.ts";
 import { valueResponse } from "./large-value.ts";
 import { preconditionFailed } from "./outcomes.ts";
@@ -77,7 +77,7 @@ async function handleRead(c: EdgeContext): Promise<Response> {
   const result = await deps.client.read(clientRead(read, isHead));
   if (result.status !== "ok") return refusalReply(result);
   note.role = result.from.role;
-  note.isNearCacheHit = result.nearCacheAgeMs !== undefined;
+  note.isNearCacheHit = result.hit !== undefined;
   note.replicaMs = result.tookMs;
   return readReply(deps, read, result, isHead, waitUntil);
 }
@@ -86,7 +86,7 @@ function readRequest(deps: KvDeps, request: Request): KvRead {
   const { headers } = request;
   return {
     ...orThrow(readTarget(request)),
-    consistency: readHeader(headers, "Halo-Consistency", parseConsistency) ?? deps.settings.HALO_DEFAULT_CONSISTENCY,
+    consistency: readConsistency(deps, headers),
     conditions: readReadConditions(headers),
     maxStaleMs: readHeader(headers, "Cache-Control", parseMaxStaleMs),
     balance: orThrow(parseBalance(headers.get("Halo-Balance"))),

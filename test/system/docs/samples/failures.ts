@@ -182,7 +182,7 @@ export const LIMITS: Readonly<Record<string, Scenario>> = {
     },
   },
   overload: {
-    variables: { HALO_REPLICA_REQUESTS_PER_SECOND: "50", HALO_HOT_KEY_PER_SECOND: "20" },
+    variables: { HALO_REPLICA_REQUESTS_PER_SECOND: "50" },
     async run(cluster, recorder) {
       await start(cluster);
       const halo = cluster.deployment.client({ retry: { attemptsMax: 1 } });

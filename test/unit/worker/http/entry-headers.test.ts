@@ -7,7 +7,7 @@ test.for([
   [1_000, "3"],
 ])(
   "Age never understates (RFC 9111 section 4.2.3): from a near cache entry of %s ms, it is %s",
-  ([nearCacheAgeMs, age]) => {
+  ([ageMs, age]) => {
     const entry = { version: 1, contentType: "text/plain", size: 0, modifiedMs: 1_000 };
     const from = { shard: 0, replica: 0, role: "leader", term: 1, index: 1 } as const;
     const answer = {
@@ -15,7 +15,7 @@ test.for([
       level: "eventual",
       clockMs: 3_000,
       from,
-      nearCacheAgeMs: nearCacheAgeMs as number | undefined,
+      hit: ageMs === undefined ? undefined : ({ tier: "isolate", ageMs: Number(ageMs) } as const),
     } as const;
     expect(entryHeaders(answer).Age).toBe(age);
   },

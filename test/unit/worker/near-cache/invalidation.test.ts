@@ -65,12 +65,12 @@ class Model {
     const { key, isolate } = step;
     const { index = 0, event = 0 } = this.#ended.get(`${isolate} ${key}`) ?? {};
     const result = await this.#isolates[isolate].read({ ...target(key), level: "eventual" });
-    if (result.status !== "ok" || result.nearCacheAgeMs === undefined) return;
+    if (result.status !== "ok" || result.hit === undefined) return;
     this.hits++;
     if (result.entry?.contentType !== key) this.problems.push("the entry is of another key");
     if (result.from.index < index) this.problems.push(`the entry lacks the write at ${index}`);
     if (result.clockMs < event) this.problems.push("the entry was fetched before the change ended");
-    if (result.nearCacheAgeMs > EVENTUAL_MS) this.problems.push("the entry is too old");
+    if (result.hit.ageMs > EVENTUAL_MS) this.problems.push("the entry is too old");
   }
 
   async change(step: Change): Promise<void> {
