@@ -15,3 +15,10 @@ const STRONGEST_FIRST: readonly ConsistencyLevel[] = ["strong", "bounded", "even
 export function weakest(levels: readonly ConsistencyLevel[]): ConsistencyLevel | undefined {
   return STRONGEST_FIRST.findLast((level) => levels.includes(level));
 }
+
+/** The result of a read whose deadline has passed while it shared a call. */
+export const TIMED_OUT: FinalRefusal = {
+  status: "unavailable",
+  reason: "no replica of the shard answered in time",
+  term: 0,
+};

@@ -1,0 +1,183 @@
+// Lets the concurrent readers of an isolate share calls. Platform-free.
+//
+// Invariant: a reader gets the result of another's call only if it joined before that call left, or if it has allowed an
+// earlier call (`leftSinceMs`). So sharing keeps reads linearizable, and that depends on no clock.
+//
+//   few readers in flight ─▶ the reader makes its own call at once
+//   otherwise             ─▶ it opens the next call as its sender, or joins that call
+//   the next call leaves when the latest one has ended or is overdue
+//
+// A reader whose call is overdue also takes part in the next one. ../following.ts has the rules for waiting.
+
+import { LruCache } from "../../../common/lru-cache.ts";
+import { inTime } from "../../../common/time/in-time.ts";
+import { overdueAfterMs } from "../following.ts";
+import type { Timers } from "../ports.ts";
+
+/**
+ * Calls overlap until they serve this many readers. So at low rates no read pays a second round trip, and at high rates
+ * one call is in flight.
+ */
+export const OVERLAPPING_READERS_MAX = 3;
+/** After this many results that it could not use, a reader makes its own call. */
+export const UNUSABLE_RESULTS_MAX = 3;
+/** A call that has not left this long after it was due has lost its sender. */
+export const UNSENT_MS_MAX = 50;
+/** The memory for lanes. Forgetting a lane only costs calls. */
+const LANES_BYTES_MAX = 512 * 1024;
+const LANE_BYTES = 400;
+
+export interface SharedCallsDeps {
+  readonly timers: Timers;
+  now(): number;
+  /** Keeps a sender running after its request has ended. Absent: one of its readers takes over later. */
+  readonly background?: ((work: Promise<unknown>) => void) | undefined;
+  /** The longest time of a call, and of a reader with all its waiting. */
+  readonly deadlineMs: number;
+}
+
+export interface Reader<Request, Result> {
+  /** Readers with the same id may share a call. */
+  readonly id: string;
+  readonly request: Request;
+  send(request: Request): Promise<Result>;
+  /** Returns this reader's result, given that of another reader's call. Undefined: this reader cannot use it. */
+  share(result: Result): Result | undefined;
+  /** Returns a request that serves both this reader and those of `request`. Absent: the sender's request serves all. */
+  merge?(request: Request): Request;
+  /** The reader also accepts a call that has left at this time or later. Absent: it accepts none that has left. */
+  readonly leftSinceMs?: number | undefined;
+  /**
+   * How long the replica may hold the request on purpose. It extends the deadline of the reader's own call, and replaces
+   * the deadline for those of others. Absent or 0: the replica answers at once.
+   */
+  readonly waitMs?: number | undefined;
+}
+
+interface Call<Request, Result> {
+  request: Request;
+  readers: number;
+  /** Undefined: the call has not left. */
+  leftMs: number | undefined;
+  overdueAtMs: number;
+  /** Belongs to the sender's request. Never rejects. */
+  readonly ended: PromiseWithResolvers<Call<Request, Result>>;
+  /** Undefined: the call has not ended, or has thrown. */
+  result: Result | undefined;
+}
+
+/** The calls of one id. */
+interface Lane<Request, Result> {
+  /** Oldest first. Each has left within one deadline before the latest. */
+  inFlight: readonly Call<Request, Result>[];
+  next: Call<Request, Result> | undefined;
+  /** How long the last call took. */
+  tookMs: number;
+}
+
+export class SharedCalls<Request, Result extends object> {
+  readonly #deps: SharedCallsDeps;
+  readonly #lanes = new LruCache<string, Lane<Request, Result>>(LANES_BYTES_MAX, (_, id) => LANE_BYTES + 2 * id.length);
+
+  constructor(deps: SharedCallsDeps) {
+    this.#deps = deps;
+  }
+
+  /** Returns undefined if the reader's time is up. Rejects only if its own call rejects. */
+  async run(reader: Reader<Request, Result>): Promise<Result | undefined> {
+    const { timers, now, deadlineMs } = this.#deps;
+    const startedMs = now();
+    const limitMs = reader.waitMs || deadlineMs;
+    let joined: readonly Call<Request, Result>[] = [];
+    for (let waitedMs = 0, unusable = 0; waitedMs < limitMs; ) {
+      let call = joined.find((one) => this.#remainingMs(one) > 0);
+      if (call === undefined) {
+        call = unusable < UNUSABLE_RESULTS_MAX ? this.#join(reader) : undefined;
+        if (call === undefined) return this.#lead(reader, waitedMs, joined);
+        joined = [...joined, call];
+      }
+      const ms = Math.min(this.#remainingMs(call), limitMs - waitedMs);
+      const ended = await inTime(firstEnded(joined), ms, timers);
+      const result = ended?.result && reader.share(ended.result);
+      if (result !== undefined) return result;
+      // The timers count too, because the clock may be set back.
+      waitedMs = Math.max(now() - startedMs, waitedMs + (ended === undefined ? ms : 0));
+      if (ended !== undefined) unusable++;
+      joined = joined.filter((one) => one !== ended);
+    }
+    return undefined;
+  }
+
+  #join({ id, merge, leftSinceMs = Number.POSITIVE_INFINITY }: Reader<Request, Result>) {
+    const lane = this.#lanes.peek(id);
+    const left = lane?.inFlight.find((one) => (one.leftMs ?? 0) >= leftSinceMs && this.#remainingMs(one) > 0);
+    const call = left ?? lane?.next;
+    if (call === undefined || this.#remainingMs(call) === 0) return undefined;
+    call.readers++;
+    if (merge !== undefined) call.request = merge(call.request);
+    return call;
+  }
+
+  /** Makes a call in the reader's own request. `joined`: the overdue calls that the reader has waited for. */
+  #lead(reader: Reader<Request, Result>, waitedMs: number, joined: readonly Call<Request, Result>[]) {
+    const { timers, now, background, deadlineMs } = this.#deps;
+    const { id, request, waitMs = 0 } = reader;
+    const lane = this.#lanes.get(id) ?? { inFlight: [], next: undefined, tookMs: 0 };
+    this.#lanes.set(id, lane);
+    const ownMs = deadlineMs + waitMs - waitedMs;
+    const latest = lane.inFlight.at(-1);
+    const isCrowded = lane.inFlight.reduce((sum, { readers }) => sum + readers, 0) >= OVERLAPPING_READERS_MAX;
+    const holdMs = latest !== undefined && isCrowded ? Math.min(this.#remainingMs(latest), ownMs / 2) : 0;
+    const call: Call<Request, Result> = {
+      request,
+      readers: 1,
+      leftMs: undefined,
+      overdueAtMs: now() + holdMs + UNSENT_MS_MAX,
+      ended: Promise.withResolvers(),
+      result: undefined,
+    };
+    if (holdMs === 0 && waitedMs === 0) return this.#send(reader, lane, call);
+    // Even without a hold, a timer passes first. The other readers of a lost call join meanwhile.
+    lane.next = call;
+    background?.(call.ended.promise);
+    const earlier = firstEnded([...joined, ...lane.inFlight.slice(-1)]);
+    const sent = inTime(earlier, holdMs, timers).then(() => this.#send(reader, lane, call));
+    // The call goes on after its sender's deadline, because the other readers have begun later.
+    return new Promise<Result | undefined>((resolve, reject) => {
+      sent.finally(timers.after(ownMs, () => resolve(undefined))).then(resolve, reject);
+    });
+  }
+
+  async #send(reader: Reader<Request, Result>, lane: Lane<Request, Result>, call: Call<Request, Result>) {
+    const { now, deadlineMs } = this.#deps;
+    const leftMs = now();
+    if (lane.next === call) lane.next = undefined;
+    call.leftMs = leftMs;
+    lane.inFlight = [...lane.inFlight.filter((one) => leftMs - (one.leftMs ?? 0) < deadlineMs), call];
+    // While no call ends, the pauses between them grow. Otherwise they would pile up at an overloaded replica.
+    const silentMs = leftMs - (lane.inFlight[0]?.leftMs ?? leftMs);
+    call.overdueAtMs = leftMs + Math.min(overdueAfterMs(Math.max(lane.tookMs, silentMs)), deadlineMs / 2);
+    try {
+      call.result = await reader.send(call.request);
+      return call.result;
+    } finally {
+      // The calls that this one has overtaken no longer count, because they may never end.
+      const at = lane.inFlight.indexOf(call);
+      if (at >= 0) lane.tookMs = now() - leftMs;
+      lane.inFlight = lane.inFlight.slice(at + 1);
+      const isIdle = lane.inFlight.length === 0 && lane.next === undefined;
+      if (isIdle && this.#lanes.peek(reader.id) === lane) this.#lanes.delete(reader.id);
+      call.ended.resolve(call);
+    }
+  }
+
+  /** The time until the call is overdue. An impossibly long time shows that the clock was set back, and counts as none. */
+  #remainingMs({ overdueAtMs }: Call<Request, Result>): number {
+    const ms = Math.ceil(overdueAtMs - this.#deps.now());
+    return ms > 0 && ms <= this.#deps.deadlineMs / 2 + 2 * UNSENT_MS_MAX ? ms : 0;
+  }
+}
+
+function firstEnded<Request, Result>(calls: readonly Call<Request, Result>[]): Promise<Call<Request, Result>> {
+  return Promise.race(calls.map(({ ended }) => ended.promise));
+}
