@@ -28,14 +28,12 @@ import { readRecord } from "../raft/log/log-row.ts";
 import { emptyStandbyPart, type Successor } from "../shard/standby/takeover.ts";
 import { decodeBatch } from "../store/batch-codec.ts";
 import { encodeSnapshotChunk } from "../store/codec/snapshot-codec.ts";
-import type { EntryHead, StoreState } from "../store/model/entry.ts";
+import { type EntryHead, REVISION_JUMP, type StoreState } from "../store/model/entry.ts";
 import { withAdoptedSlots } from "../store/recovered-slots.ts";
 import { EMPTY_STORE_STATE, Store } from "../store/store.ts";
 import type { StandbyPart } from "../wire/peer-message.ts";
 import type { AcceptedLoss, ShardRepairReply, ShardRepairRequest, ShardRepairResult } from "../wire/shard-repair.ts";
 
-/** More versions than the lost entries can have given out, and a small part of an incarnation's range. */
-const REVISION_JUMP = 2 ** 32;
 /** Race: a voter may start an election, which it cannot win, after it has reported its term. */
 const TERM_JUMP = 16;
 

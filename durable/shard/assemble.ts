@@ -26,6 +26,9 @@ import { GroupWaker } from "./membership/group-waker.ts";
 import { MembershipReconciler } from "./membership/membership-reconciler.ts";
 import { MoveTarget } from "./moves/move-target.ts";
 import { SlotMover } from "./moves/slot-mover.ts";
+import { ChangeJournal } from "./reads/change-journal.ts";
+import { KeyUses } from "./reads/key-uses.ts";
+import { NearCacheReplies } from "./reads/near-cache-replies.ts";
 import { QuorumPath } from "./reads/quorum-path.ts";
 import { ReadMeter } from "./reads/read-meter.ts";
 import { ReadPath } from "./reads/read-path.ts";
@@ -76,15 +79,17 @@ export function assembleReplica(
         throw unreadable;
       }
       if (entry.kind === "batch") ports.inspector?.batchApplied(store);
+      parts.journal.applied(entry.index, entry.kind === "batch");
       parts.states.applied(entry.index);
       parts.checkpoints.applied(entry.index, parts.memory?.update());
     },
     readConfirmed: (id, index) => parts.barrier.confirm(id, index),
     snapshotNeeded: (id) => parts.checkpoints.sendSnapshot(id),
-    outgoing: (message) => parts.admission.space.outgoing(parts.states.outgoing(message)),
+    outgoing: (message) => parts.admission.space.outgoing(parts.states.outgoing(parts.uses.outgoing(message))),
     incoming: (message) => {
       parts.states.incoming(message);
       parts.admission.space.incoming(message);
+      if (message.uses !== undefined) parts.uses.note(message.uses);
       // A member says that this replica is not in the group.
       if (message.kind === "pre_vote_reply" && message.isNonMember) ports.topologySuspected?.();
     },
@@ -127,12 +132,17 @@ function raftConfig(options: ShardReplicaOptions, ports: ShardReplicaPorts): Rep
 function createShared(services: AllServices) {
   const commits = new CommitPipeline(services);
   const barrier = new ReadBarrier(services);
+  const journal = new ChangeJournal(services.store, services.core.status.appliedIndex);
+  const uses = new KeyUses(services);
   return {
     ...services,
     commits,
     barrier,
     access: new KeyAccess({ ...services, barrier }),
-    meter: new ReadMeter(services),
+    journal,
+    uses,
+    nearCache: new NearCacheReplies({ ...services, journal, uses }),
+    meter: new ReadMeter({ ...services, uses }),
     regions: new RegionReads(services),
     evictionWait: new EvictionWait(services),
     limits: new LimitPath(services, (mutation, deadlineMs, isBackground) =>
@@ -153,6 +163,7 @@ function createParts(services: AllServices) {
   const standby = new StandbySync(services);
   const checkpoints = new Checkpoints(services, standby, (index) => {
     states.replaced();
+    shared.journal.restartAt(index);
     commits.replacedBySnapshot(index);
   });
   const transactions = new Transactions(paths);

@@ -42,6 +42,7 @@ import { groupOfOwner, OutcomeQueues } from "./state/outcome-queues.ts";
 import { mayConcern, ShardMetadata } from "./state/shard-metadata.ts";
 import { revisionOf } from "./state/slots.ts";
 import { UsageCounter } from "./state/usage.ts";
+import { VisibleChanges } from "./state/visible-changes.ts";
 
 /** Default size of a cache that the store has for itself. */
 export const CACHE_BYTES_MAX_DEFAULT = 5 * 1024 * 1024;
@@ -108,6 +109,7 @@ export class Store implements MoveWorkspace {
   readonly #checksums = new Map<string, number>();
   #dirtyBytes = 0;
   #changedRows: RowPosition[] = [];
+  #visibleChanges = new VisibleChanges();
 
   #revision = 0;
   #clockMs = 0;
@@ -219,6 +221,11 @@ export class Store implements MoveWorkspace {
     return this.#changedRows;
   }
 
+  /** What the last batch has changed for readers. */
+  get visibleChanges(): VisibleChanges {
+    return this.#visibleChanges;
+  }
+
   /** Number of bytes of stored values and outcomes that the last batch has read. At most APPLY_BYTES_MAX. */
   get readBytes(): number {
     return this.#readBytes;
@@ -234,6 +241,7 @@ export class Store implements MoveWorkspace {
     // would exist again.
     if (batch.stampMs > this.#clockMs) this.#clockMs = batch.stampMs;
     this.#changedRows = [];
+    this.#visibleChanges = new VisibleChanges();
     this.outcomeQueues.expire(this.#clockMs);
     this.#readBytes = 0;
     return batch.mutations.map((mutation) => {
@@ -337,7 +345,7 @@ export class Store implements MoveWorkspace {
     if (present !== undefined) this.#uncount(present);
     this.#replaceUnwritten(entry.key);
     this.#upserts.set(entry.key, entry);
-    this.#changedRows.push({ slot: entry.slot, key: entry.key });
+    this.#noteRow(entry);
     const checksum = rowChecksum(entry);
     this.#ranges.added(entry, checksum);
     this.#checksums.set(entry.key, checksum);
@@ -350,12 +358,14 @@ export class Store implements MoveWorkspace {
     this.#uncount(present);
     this.#replaceUnwritten(key);
     this.#removals.set(key, slot);
-    this.#changedRows.push({ slot, key });
+    // The purge of a row was a change already, and may cover more rows than a list can hold.
+    this.#noteRow(present, this.shardMetadata.survivor(present) !== undefined);
     this.#dirtyBytes += removalBytes(key);
   }
 
   noteChange(key: string, version: number): void {
     this.shardMetadata.changes.note(key, version);
+    this.#visibleChanges.noteKey(key);
   }
 
   raiseTo(revision: number): void {
@@ -423,6 +433,7 @@ export class Store implements MoveWorkspace {
         this.shardMetadata.slots.recordBootstrap(mutation.slots);
         return { kind: "slots_bootstrapped" };
       case "move":
+        this.#visibleChanges.hasMoveStep = true;
         return move(this, mutation);
       case "import":
         // Remembered outcomes are valid even if this import is abandoned, because the source did apply these mutations.
@@ -491,6 +502,7 @@ export class Store implements MoveWorkspace {
     const revision = this.#revision + 1;
     if (!this.shardMetadata.purge(scope, isSoft, revision, this.#clockMs, owner, since)) return { kind: "table_full" };
     this.#revision = revision;
+    this.#visibleChanges.notePurge(scope);
     return { kind: "purged", revision };
   }
 
@@ -507,6 +519,11 @@ export class Store implements MoveWorkspace {
   #assertCurrent(key: string, present: StoredRow | undefined): void {
     const isCurrent = !this.isUnwritten(key) || this.#upserts.get(key)?.version === present?.version;
     invariant(isCurrent && (present?.key ?? key) === key, "a change replaces the current row of its key");
+  }
+
+  #noteRow({ slot, key }: RowPosition, isVisible = true): void {
+    this.#changedRows.push({ slot, key });
+    if (isVisible && this.shardMetadata.slots.owns(slot)) this.#visibleChanges.noteKey(key);
   }
 
   #uncount(present: StoredRow): void {

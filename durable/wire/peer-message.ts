@@ -4,6 +4,7 @@
 import type { SnapshotCursor } from "../persistence/port/replica-storage.ts";
 import type { SnapshotMeta } from "../raft/log/log-reader.ts";
 import type { Message } from "../raft/message.ts";
+import type { KeyReads } from "./protocol.ts";
 import type { ShippingMessage } from "./shipping-protocol.ts";
 
 /** Hash of a replica's state at one log index. */
@@ -19,6 +20,8 @@ export type PeerMessage = (Message | ShippingMessage) & {
   readonly check?: StateCheck | undefined;
   /** To the leader: the sender's database is full (`DatabaseSpace.evictToBytes`). Absent: it has space. */
   readonly evictToBytes?: number | undefined;
+  /** To the leader: reads that it has not seen (key-uses.ts). Absent: there are none. */
+  readonly uses?: readonly KeyReads[] | undefined;
   /** From the leader: the instance of the receiver that must rebuild its state, because a majority has another. */
   readonly rebuild?: string | undefined;
 };

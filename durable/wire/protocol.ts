@@ -12,8 +12,9 @@ import type { Topology } from "../../routing/topology/topology.ts";
 import type { OperationMutation } from "../store/commands/registry.ts";
 import type { KeyMutation } from "../store/commands/table.ts";
 import type { EntryExtras } from "../store/model/entry.ts";
-import type { GetOperation, PurgeAttempt, PurgeScope, ShardPosition } from "../store/model/mutation.ts";
+import type { GetOperation, PurgeAttempt, PurgeScope } from "../store/model/mutation.ts";
 import type { Outcome } from "../store/model/outcomes.ts";
+import type { RecentChanges } from "./recent-changes.ts";
 import type { ReplicaRole } from "./status.ts";
 
 export type * from "./status.ts";
@@ -92,6 +93,31 @@ export interface Freshness {
   readonly boundMs?: number | undefined;
 }
 
+/** How often a stored key was read. */
+export type KeyReads = readonly [key: string, reads: number];
+
+/** Maximum number of keys in `NearCacheReport.hits`. */
+export const REPORTED_KEYS_MAX = 32;
+
+/** What a near cache tells a shard with a read. It asks for `NearCacheFields` in the reply. */
+export interface NearCacheReport {
+  /** The index up to which the sender has the shard's changes. 0: it has none. */
+  readonly since: number;
+  /** Reads of the shard's keys that the sender has served since its last report. They count against eviction. */
+  readonly hits?: readonly KeyReads[] | undefined;
+}
+
+/** What an edge needs in order to keep a reply. A reply has both fields, or neither and must not be kept. */
+export interface NearCacheFields {
+  /**
+   * The reply includes every write that was acknowledged at least this many milliseconds before the call began. Its
+   * `clockMs` may be behind by as much.
+   */
+  readonly staleMs?: number | undefined;
+  /** The changes up to the reply's position. */
+  readonly changes?: RecentChanges | undefined;
+}
+
 export interface ReadRequest extends RequestHeader, Freshness {
   readonly key: string;
   /** Leaves the value out of the reply, for example for HEAD. */
@@ -103,11 +129,8 @@ export interface ReadRequest extends RequestHeader, Freshness {
   readonly maxStaleMs?: number | undefined;
   /** Leaves the value out of the reply if the entry has one of these versions (`If-None-Match`). */
   readonly omitValueOfVersions?: readonly number[] | undefined;
-  /**
-   * Number of reads of this key that the sender has answered from its near cache since its last request. The replica
-   * counts them, and replies with `hot` if the sender should cache the reply. Absent: the sender has no near cache.
-   */
-  readonly nearCacheHits?: number | undefined;
+  /** Absent: the sender does not keep the reply. */
+  readonly nearCache?: NearCacheReport | undefined;
   /**
    * The region whose read replica would be nearer to the sender than this replica. Absent: a replica is near, or the
    * sender already asks the read replica.
@@ -132,11 +155,6 @@ export interface ServedBy {
   readonly term: number;
   /** The replica had applied its log up to this index. */
   readonly index: number;
-  /**
-   * After a transaction, the positions of its intents in the logs of its other shards. The writer's near cache keeps no
-   * entry from before them. Absent: the answer concerns one shard.
-   */
-  readonly intents?: readonly ShardPosition[] | undefined;
 }
 
 /** An entry as a read returns it. Times are milliseconds since the Unix epoch by the shard's clock. */
@@ -158,17 +176,6 @@ export interface ReadEntry {
   readonly stale?: "revalidate" | "accepted" | undefined;
   /** Whether the caller should record this access with a `touch`, to extend a sliding lifetime. */
   readonly isAccessDue?: boolean | undefined;
-}
-
-/** Tells the edge to put the reply into its near cache, because many clients read the key. */
-export interface HotHint {
-  /**
-   * The reply reflects every write that was acknowledged at least this many milliseconds before the reply. Absent: not
-   * known.
-   */
-  readonly staleMs?: number | undefined;
-  /** Milliseconds until the entry expires or becomes stale. Absent: never. */
-  readonly sameForMs?: number | undefined;
 }
 
 /** Where a slot went, by the log of the shard that gave it away. */
@@ -236,7 +243,7 @@ export function laterTerm(term: number | undefined, reply: object | undefined): 
  */
 export type InvalidCode = "damaged" | "value_too_large" | "too_many_shards";
 
-export interface ReadOk {
+export interface ReadOk extends NearCacheFields {
   readonly status: "ok";
   /** The entry that was read. Absent: it does not exist, or has expired. */
   readonly entry?: ReadEntry | undefined;
@@ -245,8 +252,6 @@ export interface ReadOk {
   /** The shard's clock when it made the reply. `Age` and the remaining TTL follow from it. */
   readonly clockMs: number;
   readonly from: ServedBy;
-  /** Tells the edge to cache the reply. Present if the key is hot and the request has `nearCacheHits`. */
-  readonly hot?: HotHint | undefined;
   /** Whether the sender should ask the read replica in the request's `region` from now on. Absent: no. */
   readonly hasReadReplica?: true | undefined;
   /** Milliseconds from request to reply in the replica. Absent: the deployment has HALO_SERVER_TIMING off. */
@@ -280,6 +285,8 @@ export interface BatchRequest extends ShardHeader, Freshness {
   readonly replyBytesMax?: number | undefined;
   /** Leaves all values out of the reply. */
   readonly omitValues?: true | undefined;
+  /** Absent: the sender does not keep the reply. */
+  readonly nearCache?: NearCacheReport | undefined;
 }
 
 export type BatchItem =
@@ -297,7 +304,7 @@ export type BatchItem =
    */
   | { readonly kind: "not_done"; readonly reason: string; readonly moved?: MovedSlot | "elsewhere" | undefined };
 
-export interface BatchOk {
+export interface BatchOk extends NearCacheFields {
   readonly status: "ok";
   /** An item for each operation, in the same order. */
   readonly items: readonly BatchItem[];

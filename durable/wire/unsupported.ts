@@ -12,6 +12,7 @@ import {
   type EdgeCall,
   type FillRequest,
   type Freshness,
+  type NearCacheReport,
   type PartRequest,
   PROTOCOL_VERSION,
   type PurgeRequest,
@@ -51,6 +52,7 @@ const LISTING = {
   includesStale: true,
 } as const;
 const FILL: Names<NonNullable<QuorumReadRequest["fill"]>> = { leaseMs: true, waitMs: true, holder: true, owner: true };
+const NEAR_CACHE: Names<NearCacheReport> = { since: true, hits: true };
 const TARGET_STEP: Names<TargetStep> = { mutation: true, followedBy: true, size: true };
 const READ_STEP: Names<ReadStep> = { kind: true, transaction: true, omitsResults: true };
 
@@ -59,7 +61,7 @@ function fieldsOf<T>(names: Names<Omit<T, keyof ShardHeader>>): object {
 }
 
 const FIELDS: Readonly<Record<Call, object>> = {
-  read: fieldsOf<ReadRequest>({ ...KEY, ...FRESHNESS, ...READ_OPTIONS, nearCacheHits: true, region: true }),
+  read: fieldsOf<ReadRequest>({ ...KEY, ...FRESHNESS, ...READ_OPTIONS, nearCache: true, region: true }),
   quorumRead: fieldsOf<QuorumReadRequest>({
     ...READ_OPTIONS,
     keys: true,
@@ -74,6 +76,7 @@ const FIELDS: Readonly<Record<Call, object>> = {
     deadlineMs: true,
     replyBytesMax: true,
     omitValues: true,
+    nearCache: true,
   }),
   fill: fieldsOf<FillRequest>({ ...KEY, ...FILL, isEarly: true }),
   scan: fieldsOf<ScanRequest>({ ...FRESHNESS, ...LISTING, slots: true, limit: true, what: true, bytesMax: true }),
@@ -97,6 +100,7 @@ interface Request {
   readonly operations?: readonly unknown[];
   readonly keys?: readonly object[];
   readonly fill?: object | undefined;
+  readonly nearCache?: object | undefined;
   readonly scopes?: readonly unknown[];
   readonly step?: { readonly kind: string; readonly transaction?: unknown };
 }
@@ -107,7 +111,12 @@ export function unsupportedIn(call: Call, request: Request): string | undefined 
   if (!(v >= 1 && v <= PROTOCOL_VERSION)) return `protocol version ${v}`;
   if (level !== undefined && !Object.hasOwn(LEVELS, level)) return `the unknown level ${shown(level)}`;
   if (what !== undefined && !Object.hasOwn(SCANS, what)) return `the unknown scan ${shown(what)}`;
-  return unknownField(request, FIELDS[call]) ?? unknownField(request.fill ?? {}, FILL) ?? unknownInParts(request);
+  return (
+    unknownField(request, FIELDS[call]) ??
+    unknownField(request.fill ?? {}, FILL) ??
+    unknownField(request.nearCache ?? {}, NEAR_CACHE) ??
+    unknownInParts(request)
+  );
 }
 
 function unknownInParts(request: Request): string | undefined {

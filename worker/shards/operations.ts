@@ -7,8 +7,10 @@ import type { GetOperation, KeyMutation, PurgeScope } from "../../durable/wire/c
 import type {
   BatchItem,
   BatchMutation,
+  BatchOk,
   FillOk,
   Freshness,
+  NearCacheReport,
   PurgeReply,
   ReadOk,
   ReadRequest,
@@ -58,7 +60,12 @@ export interface ShardCallOptions extends Freshness {
   readonly omitValues?: true | undefined;
   /** The maximum number of bytes of values in the answer, for all shards together. Absent: `REPLY_VALUE_BYTES_MAX`. */
   readonly replyBytesMax?: number | undefined;
+  /** Returns the near cache's report for a shard of a batch. Absent: the caller does not keep the answer. */
+  readonly nearCacheOf?: ((shard: number) => NearCacheReport) | undefined;
 }
+
+/** The reply from which an item of a batch comes. */
+export type BatchSource = Omit<BatchOk, "items">;
 
 export interface BatchAnswer {
   /**
@@ -66,6 +73,8 @@ export interface BatchAnswer {
    * its result.
    */
   readonly items: readonly BatchResultItem[];
+  /** For each item: its reply, or undefined after a refusal. Present only if the options have `nearCacheOf`. */
+  readonly sources?: readonly (BatchSource | undefined)[] | undefined;
   /** The replicas that answered, one for each shard. */
   readonly from: readonly ServedBy[];
   /** The weakest consistency level of the shards' answers; undefined: no shard has answered. */
@@ -137,11 +146,8 @@ export interface Operations {
 export interface ClientRead
   extends Pick<ReadRequest, "key" | "slot" | "level" | "boundMs" | "maxStaleMs" | "omitValue" | "omitValueOfVersions">,
     Pick<ShardCallOptions, "balance" | "urgency"> {
-  /**
-   * The number of reads of this key that the near cache has answered since the last call. Absent: the edge has no near
-   * cache.
-   */
-  readonly nearCacheHits?: number | undefined;
+  /** Absent: the caller does not keep the answer. */
+  readonly nearCache?: NearCacheReport | undefined;
   /** If set, the read shares no call with other requests. */
   readonly isUnbatched?: true | undefined;
 }

@@ -3,7 +3,6 @@
 
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
 import { INTENT_TIMEOUT_MS } from "../../../common/keys/limits.ts";
-import type { Outcome } from "../../store/command.ts";
 import type { Entry, RowPosition } from "../../store/model/entry.ts";
 import type { Freshness, Refusal, ServedBy, ShardHeader, WriteReply } from "../../wire/protocol.ts";
 import { replicaOf } from "../host/ownership.ts";
@@ -99,7 +98,7 @@ export class KeyAccess {
       case "applied": {
         const { outcome, term, index } = result;
         const from = { ...guard.servedBy(), term, index };
-        return { status: "ok", outcome, from: withIntentPositions(from, outcome), clockMs: store.clockMs };
+        return { status: "ok", outcome, from, clockMs: store.clockMs };
       }
       case "unknown":
         return { ...result, term: core.status.term, leader: replicaOf(core.status.leader) };
@@ -150,10 +149,4 @@ export class KeyAccess {
       );
     };
   }
-}
-
-/** Adds the positions of a transaction's intents in the logs of its other shards. */
-export function withIntentPositions(from: ServedBy, outcome: Outcome): ServedBy {
-  if (outcome.kind !== "transaction" || outcome.places === undefined) return from;
-  return { ...from, intents: outcome.places };
 }

@@ -25,11 +25,6 @@ export const SAMPLE_EVERY = 8;
 export const HOT_HOLD_MS = 2_000;
 /** Maximum number of hot keys. An object could not serve as many. */
 export const HOT_KEYS_MAX = 32;
-/**
- * Maximum number of accesses that one report of an edge may stand for. An edge's isolate answers fewer reads between
- * two requests to the replica.
- */
-export const WEIGHT_MAX = 10_000;
 
 /** Counts accesses of one kind: reads or writes. */
 class HotStream {
@@ -47,8 +42,8 @@ class HotStream {
     this.#random = seed | 0 || 1;
   }
 
-  note(key: string, nowMs: number, weight: number): void {
-    this.#accessesLeft -= weight;
+  note(key: string, nowMs: number): void {
+    this.#accessesLeft -= 1;
     if (this.#accessesLeft <= 0) this.#count(key, nowMs);
   }
 
@@ -65,12 +60,8 @@ class HotStream {
 
   #count(key: string, nowMs: number): void {
     this.#age(nowMs);
-    let samples = 0;
-    while (this.#accessesLeft <= 0) {
-      this.#accessesLeft += this.#drawGap();
-      samples += 1;
-    }
-    const rate = this.#rateOf(this.#top.note(key, samples), nowMs);
+    this.#accessesLeft += this.#drawGap();
+    const rate = this.#rateOf(this.#top.note(key, 1), nowMs);
     if (rate < this.#perSecond) return;
     if (this.#hotUntilMs.size < HOT_KEYS_MAX || this.#hotUntilMs.has(key)) {
       this.#hotUntilMs.set(key, nowMs + HOT_HOLD_MS);
@@ -119,13 +110,12 @@ export class HotKeys {
     this.#writes = new HotStream(perSecond, ~seed);
   }
 
-  /** Counts a read. `nearCacheHits`: number of further reads that an edge has answered from its near cache. */
-  noteRead(key: string, nowMs: number, nearCacheHits = 0): void {
-    this.#reads.note(key, nowMs, nearCacheHits === 0 ? 1 : Math.min(1 + nearCacheHits, WEIGHT_MAX));
+  noteRead(key: string, nowMs: number): void {
+    this.#reads.note(key, nowMs);
   }
 
   noteWrite(key: string, nowMs: number): void {
-    this.#writes.note(key, nowMs, 1);
+    this.#writes.note(key, nowMs);
   }
 
   isReadHot(key: string, nowMs: number): boolean {

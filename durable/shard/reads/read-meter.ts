@@ -1,10 +1,10 @@
 // Counts reads for eviction, hot keys, hit ratios and metrics. Platform-free.
 
 import type { Services } from "../mechanisms/services.ts";
+import type { KeyUses } from "./key-uses.ts";
 
-type ReadMeterDeps = Services<"store" | "eviction" | "hotKeys" | "hits" | "telemetry">;
+type ReadMeterDeps = Services<"store" | "eviction" | "hotKeys" | "hits" | "telemetry"> & { readonly uses: KeyUses };
 
-/** In each method, `nearCacheHits` is the number of reads that an edge has answered itself since its last call. */
 export class ReadMeter {
   readonly #deps: ReadMeterDeps;
 
@@ -13,31 +13,27 @@ export class ReadMeter {
   }
 
   /** Counts a lookup of the key, which makes it less likely to be evicted, and may make it hot. */
-  noteLookup(key: string, isStored: boolean, nowMs: number, nearCacheHits?: number): void {
-    const { eviction, hotKeys, store } = this.#deps;
+  noteLookup(key: string, isStored: boolean, nowMs: number): void {
+    const { eviction, hotKeys, store, uses } = this.#deps;
     eviction.noteRead(key, isStored, store.usage.keys);
-    hotKeys.noteRead(key, nowMs, nearCacheHits);
+    uses.forward(key, 1);
+    hotKeys.noteRead(key, nowMs);
   }
 
   /** Counts a hit or a miss for the key's namespace. */
-  noteResult(key: string, isHit: boolean, nowMs: number, nearCacheHits?: number): void {
-    this.#deps.hits.note(key, isHit, nowMs, nearCacheHits);
+  noteResult(key: string, isHit: boolean, nowMs: number): void {
+    this.#deps.hits.note(key, isHit, nowMs);
   }
 
   /** Like `noteResult`, and also counts it in the replica's metrics. */
-  noteReply(key: string, isHit: boolean, nowMs: number, nearCacheHits?: number): void {
+  noteReply(key: string, isHit: boolean, nowMs: number): void {
     const { telemetry } = this.#deps;
-    this.noteResult(key, isHit, nowMs, nearCacheHits);
+    this.noteResult(key, isHit, nowMs);
     telemetry.count(isHit ? "reads_hit" : "reads_missed");
-    if (nearCacheHits !== undefined) telemetry.count("near_cache_hits", nearCacheHits);
   }
 
   /** Counts a quorum read. The read barrier counts all other reads. */
   noteQuorumRead(): void {
     this.#deps.telemetry.count("reads");
-  }
-
-  isHot(key: string, nowMs: number): boolean {
-    return this.#deps.hotKeys.isReadHot(key, nowMs);
   }
 }

@@ -1,20 +1,20 @@
 // Reads of one key, and of one part of a large value. Platform-free.
 
 import { partKey } from "../../../common/keys/keyspace.ts";
-import type { HotHint, PartReply, PartRequest, ReadOk, ReadReply, ReadRequest } from "../../wire/protocol.ts";
+import type { PartReply, PartRequest, ReadOk, ReadReply, ReadRequest } from "../../wire/protocol.ts";
 import { type KeyAccess, type KeyRead, type KeyView, STRONG } from "../access/key-access.ts";
 import type { Ports } from "../host/replica-options.ts";
 import { readClaim } from "../mechanisms/lock-queue.ts";
 import type { Services } from "../mechanisms/services.ts";
+import type { NearCacheReplies } from "./near-cache-replies.ts";
 import type { ReadMeter } from "./read-meter.ts";
 import type { RegionReads } from "./region-reads.ts";
 import { isOmitted, shown } from "./shown.ts";
 
-const NEVER = Number.POSITIVE_INFINITY;
-
-interface ReadPathDeps extends Ports<"timers">, Services<"core" | "store"> {
+interface ReadPathDeps extends Ports<"timers">, Services<"store"> {
   readonly access: KeyAccess;
   readonly meter: ReadMeter;
+  readonly nearCache: NearCacheReplies;
   readonly regions: RegionReads;
 }
 
@@ -58,31 +58,18 @@ export class ReadPath {
   }
 
   #answer(request: ReadRequest, view: KeyView): ReadOk {
-    const { access, meter, ports, regions } = this.#deps;
+    const { access, meter, nearCache, ports, regions } = this.#deps;
     const { slot, key, region } = request;
     const { level, clockMs } = view;
     const entry = view.entry(slot, key);
     const nowMs = ports.timers.now();
     const found =
       entry === undefined ? undefined : shown(entry, isOmitted(entry, request), request.maxStaleMs, clockMs);
-    // A reply that has passed an intent may lack a committed write, so it gets no hint, and edges do not cache it.
-    const nearCacheHits = view.hasPassedIntent ? undefined : request.nearCacheHits;
-    meter.noteLookup(key, entry !== undefined, nowMs, nearCacheHits);
-    meter.noteReply(key, found !== undefined, nowMs, nearCacheHits);
-    let reply: ReadOk = { status: "ok", entry: found, level, clockMs, from: access.servedBy() };
-    if (region !== undefined && regions.note(region, 1 + (nearCacheHits ?? 0), nowMs)) {
-      reply = { ...reply, hasReadReplica: true };
-    }
-    if (nearCacheHits === undefined || !meter.isHot(key, nowMs)) return reply;
-    return { ...reply, hot: this.#hint(reply, nowMs) };
-  }
-
-  #hint({ entry, level, clockMs }: ReadOk, nowMs: number): HotHint {
-    const staleMs = level === "strong" ? 0 : Math.ceil(nowMs - this.#deps.core.status.freshAsOfMs);
-    const changesAtMs = Math.min(entry?.expiresMs ?? NEVER, entry?.extras?.staleMs ?? NEVER);
-    return {
-      staleMs: Number.isFinite(staleMs) ? staleMs : undefined,
-      sameForMs: Number.isFinite(changesAtMs) ? Math.max(0, changesAtMs - clockMs) : undefined,
-    };
+    meter.noteLookup(key, entry !== undefined, nowMs);
+    meter.noteReply(key, found !== undefined, nowMs);
+    const forNearCache = nearCache.answer(request.nearCache, view);
+    const reply: ReadOk = { status: "ok", entry: found, level, clockMs, from: access.servedBy(), ...forNearCache };
+    // Local hits do not count, because a read replica would not make them faster.
+    return region !== undefined && regions.note(region, 1, nowMs) ? { ...reply, hasReadReplica: true } : reply;
   }
 }

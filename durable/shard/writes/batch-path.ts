@@ -22,6 +22,7 @@ import { readClaim } from "../mechanisms/lock-queue.ts";
 import type { WriteResult } from "../mechanisms/pending-write.ts";
 import type { Services } from "../mechanisms/services.ts";
 import { BATCH_REPLY_BYTES_MAX } from "../reads/batched-reads.ts";
+import type { NearCacheReplies } from "../reads/near-cache-replies.ts";
 import type { ReadMeter } from "../reads/read-meter.ts";
 import { shown } from "../reads/shown.ts";
 import type { EvictionWait } from "./eviction-wait.ts";
@@ -47,6 +48,7 @@ interface BatchPathDeps
     Services<"core" | "store" | "guard" | "leadership" | "damage" | "admission" | "hotKeys" | "fills"> {
   readonly access: KeyAccess;
   readonly meter: ReadMeter;
+  readonly nearCache: NearCacheReplies;
   readonly commits: Pick<CommitPipeline, "estimates" | "leadFor" | "submit">;
   readonly evictionWait: EvictionWait;
 }
@@ -262,8 +264,9 @@ export class BatchPath {
     return admitted;
   }
 
-  #finish({ operations, replyBytesMax, omitValues }: BatchRequest, done: Readonly<Items>, view: KeyView): BatchOk {
-    const { meter, ports } = this.#deps;
+  #finish(request: BatchRequest, done: Readonly<Items>, view: KeyView): BatchOk {
+    const { operations, replyBytesMax, omitValues } = request;
+    const { access, meter, nearCache, ports } = this.#deps;
     const { level, clockMs } = view;
     const nowMs = ports.timers.now();
     const bytesMax = replyLimit(replyBytesMax);
@@ -283,7 +286,8 @@ export class BatchPath {
       bytes += size;
       return { kind: "entry", entry };
     });
-    return { status: "ok", items, level, clockMs, from: this.#deps.access.servedBy() };
+    const forNearCache = nearCache.answer(request.nearCache, view);
+    return { status: "ok", items, level, clockMs, from: access.servedBy(), ...forNearCache };
   }
 }
 

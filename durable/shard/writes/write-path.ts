@@ -4,7 +4,7 @@ import { isKeyMutation } from "../../store/commands/table.ts";
 import type { TransactionStep } from "../../store/commands/transaction-steps.ts";
 import { mutationBytes, mutationProblem } from "../../store/mutations.ts";
 import type { WriteReply, WriteRequest } from "../../wire/protocol.ts";
-import { type KeyAccess, withIntentPositions } from "../access/key-access.ts";
+import type { KeyAccess } from "../access/key-access.ts";
 import { isUrgent } from "../commit/batch-timing.ts";
 import type { CommitPipeline } from "../commit/commit-pipeline.ts";
 import type { Ports } from "../host/replica-options.ts";
@@ -93,7 +93,7 @@ export class WritePath {
       return;
     const outcome = store.answerBefore(mutation);
     if (outcome === undefined) return undefined;
-    const from = withIntentPositions(access.servedBy(), outcome);
+    const from = access.servedBy();
     return { status: "ok", outcome, from, clockMs: store.clockMs };
   }
 }

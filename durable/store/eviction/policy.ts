@@ -8,7 +8,7 @@ import { isSystemKey } from "../../../common/keys/keyspace.ts";
 import type { EntryHead } from "../model/entry.ts";
 import { accountedBytes } from "../model/sizes.ts";
 import { AdaptiveWindow } from "./adaptive-window.ts";
-import { FrequencySketch } from "./frequency-sketch.ts";
+import { COUNT_MAX, FrequencySketch } from "./frequency-sketch.ts";
 
 /** Largest share of a group of rows that is evicted at once: the worst of eight rows. */
 const VICTIM_SHARE = 1 / 8;
@@ -40,6 +40,11 @@ export class EvictionPolicy {
   noteRead(key: string, isHit: boolean, keys: number): void {
     this.#sketch.note(key);
     this.#window.note(isHit, keys);
+  }
+
+  /** Counts reads that a near cache or another replica has served. */
+  noteReadsElsewhere(key: string, reads: number): void {
+    for (let left = Math.min(reads, COUNT_MAX); left > 0; left--) this.#sketch.note(key);
   }
 
   noteWrite(key: string): void {

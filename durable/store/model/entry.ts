@@ -103,6 +103,12 @@ export interface OutcomeQueue {
   readonly expiries: readonly (readonly [atMs: number, position: number])[];
 }
 
+/**
+ * How far a shard repair advances the revision: more versions than the lost entries can have given out, and a small part
+ * of an incarnation's range.
+ */
+export const REVISION_JUMP = 2 ** 32;
+
 /** Counters of the state machine, saved with each checkpoint. */
 export interface StoreState {
   /** Number of changes so far. The next change gets `revision + 1` as its version. */

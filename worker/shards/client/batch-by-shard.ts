@@ -7,6 +7,7 @@ import type { BatchItem, ServedBy } from "../../../durable/wire/protocol.ts";
 import {
   type BatchAnswer,
   type BatchOperation,
+  type BatchSource,
   type FinalRefusal,
   REPLY_VALUE_BYTES_MAX,
   type ShardCallOptions,
@@ -29,6 +30,7 @@ export async function batchByShard(
   options: ShardCallOptions,
 ): Promise<BatchAnswer> {
   const items = new Array<BatchItem | FinalRefusal>(operations.length).fill(TOPOLOGY_UNSTABLE);
+  const sources = new Array<BatchSource | undefined>(operations.length).fill(undefined);
   const from: ServedBy[] = [];
   const levels: ConsistencyLevel[] = [];
   const { replyBytesMax = REPLY_VALUE_BYTES_MAX } = options;
@@ -44,16 +46,18 @@ export async function batchByShard(
         levels.push(reply.level);
         clockMs = Math.max(clockMs, reply.clockMs);
       }
+      const source = sourceOf(reply);
       for (const [position, indexed] of group.entries()) {
         const item = itemAt(reply, position, indexed.operation);
         const hasMoved = (reply.status === "unavailable" && isOutdated) || learnMove(topology, item);
+        sources[indexed.at] = source;
         if (hasMoved && round < VIEWS_MAX) moved.push(indexed);
         else items[indexed.at] = item;
       }
     }
     open = moved;
   }
-  return { items, from, level: weakest(levels), clockMs };
+  return { items, from, level: weakest(levels), clockMs, ...(options.nearCacheOf && { sources }) };
 }
 
 /**
@@ -89,6 +93,13 @@ function learnMove(topology: TopologyHolder, item: BatchItem | FinalRefusal): bo
   const moved = "kind" in item && item.kind === "not_done" ? item.moved : undefined;
   if (moved !== undefined && moved !== "elsewhere") topology.maybeMove([moved]);
   return moved !== undefined;
+}
+
+/** Leaves out the items, so that a cached source keeps no other values in memory. */
+function sourceOf(reply: ShardBatchResult): BatchSource | undefined {
+  if (reply.status !== "ok") return undefined;
+  const { items: _, ...source } = reply;
+  return source;
 }
 
 function itemAt(reply: ShardBatchResult, position: number, operation: BatchOperation): BatchItem | FinalRefusal {

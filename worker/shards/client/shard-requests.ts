@@ -118,8 +118,8 @@ export class ShardRequests {
 
   #readFromOne(context: CallContext, read: ClientRead): Promise<ReadResult> {
     const { port } = this.#deps;
-    const { slot, key, level, boundMs, maxStaleMs, omitValue, omitValueOfVersions, nearCacheHits } = read;
-    const fields = { slot, key, level, boundMs, maxStaleMs, omitValue, omitValueOfVersions, nearCacheHits };
+    const { slot, key, level, boundMs, maxStaleMs, omitValue, omitValueOfVersions, nearCache } = read;
+    const fields = { slot, key, level, boundMs, maxStaleMs, omitValue, omitValueOfVersions, nearCache };
     return ShardCall.run<ReadResult>(context, {
       ...this.#readPlan(read, namespaceOf(key)),
       slot,
@@ -171,6 +171,7 @@ export class ShardRequests {
       mutations.length === 0
         ? this.#readPlan(options, namespaceOf(operations[0]?.key ?? ""))
         : writePlan(mutations.every(hasIdempotency));
+    const nearCache = options.nearCacheOf?.(shard);
     const call: CallPlan<ShardBatchResult> = {
       ...plan,
       ...this.#target(shard, view),
@@ -184,6 +185,7 @@ export class ShardRequests {
           operations,
           replyBytesMax,
           omitValues: options.omitValues,
+          nearCache,
           deadlineMs: this.#deadlineMs(remainingMs),
         }),
     };

@@ -149,7 +149,7 @@ describe("after a failure", () => {
     expect(shards.open(a)?.records).toBe(1);
     shards.lost = [];
     const again = await shards.run({ onSuccess: [add(a), add(b)], idempotency });
-    expect(again).toMatchObject({ ...DONE, from: { intents: [{ shard: 1 }] } });
+    expect(again).toMatchObject(DONE);
     await shards.settled();
     expect(await shards.values(a, b)).toEqual(["1", "1"]);
   });

@@ -1,0 +1,21 @@
+// Pure. What one batch has changed for readers of values. The store records it where it writes rows and purges, so no
+// command has to. Near caches learn of it through the list of recent changes (wire/recent-changes.ts).
+
+import { isSystemKey } from "../../../common/keys/keyspace.ts";
+import type { PurgeScope } from "../model/mutation.ts";
+
+export class VisibleChanges {
+  readonly keys = new Set<string>();
+  readonly purges: Exclude<PurgeScope, { kind: "locks" }>[] = [];
+  /** Whether a slot may have left or arrived, with all its keys. */
+  hasMoveStep = false;
+
+  /** No edge keeps locks, rate limits or parts, so their traffic displaces no other change. */
+  noteKey(key: string): void {
+    if (!isSystemKey(key)) this.keys.add(key);
+  }
+
+  notePurge(scope: PurgeScope): void {
+    if (scope.kind !== "locks") this.purges.push(scope);
+  }
+}

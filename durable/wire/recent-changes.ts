@@ -1,0 +1,125 @@
+// Pure. The list of a shard's recent changes. With it, one reply renews all near cache entries of that shard. Replicas
+// write the list (shard/reads/change-journal.ts), and edges merge its parts. It has hashes instead of names, and never
+// reaches clients. Equal hashes only make an edge read again.
+//
+//   log   ─────── floor ─────── an entry was read ─────── index ──▶
+//                   └───────── every change is listed ──────┘
+//
+// Invariant: if a list vouches for an entry, the shard has the same row for its key at the list's index, still owns the
+// key there, and has no intent on it. The list says nothing about time: the edge must end the entry's lifetime itself.
+
+import { isSystemKey, userKey } from "../../common/keys/keyspace.ts";
+import { hash32 } from "../../routing/hash.ts";
+import type { PurgeScope } from "../store/model/mutation.ts";
+
+/** Maximum number of changes that an edge keeps for one shard. */
+export const KNOWN_CHANGES_MAX = 1_024;
+
+export interface ChangePosition {
+  /** Names one history of one shard. Indexes of different logs cannot be compared. */
+  readonly log: string;
+  readonly index: number;
+}
+
+export interface RecentChanges extends ChangePosition {
+  /** The list has every change after this index, up to `index`. */
+  readonly floor: number;
+  /** What has changed (`hashOfChange`), each only once. */
+  readonly hashes: readonly number[];
+  /** For each hash: the index of its last change. In ascending order. */
+  readonly indexes: readonly number[];
+  /** Hashes of the keys that have an intent at `index`. `all`: there are too many to list. */
+  readonly locked: readonly number[] | "all";
+}
+
+/** A list as an edge keeps it. */
+export interface KnownChanges extends RecentChanges {
+  /** The log up to `index` has every write that was acknowledged before this time of the edge's clock. */
+  readonly asOfMs: number;
+}
+
+/** A near cache entry: its stored key, the tags of its value, and a position at which the shard had this value. */
+export interface CachedRow extends ChangePosition {
+  readonly key: string;
+  readonly tags?: readonly string[] | undefined;
+}
+
+/** A stored key, or the scope of a purge of values. */
+export type Change = string | Exclude<PurgeScope, { kind: "locks" }>;
+
+/** The lower 32 bits of a change's hash depend on its name. The bits above are its kind. */
+const KIND_FACTOR = 2 ** 32;
+const KEY_KIND = 0;
+const TAG_KIND = 1;
+/** The kind of a prefix is this plus its length, so that an edge can hash as much of its own key. */
+const PREFIX_KIND = 2;
+
+export function hashOfChange(change: Change): number {
+  if (typeof change === "string") return hash32(change);
+  const [kind, name] =
+    change.kind === "tag" ? [TAG_KIND, change.tag] : [PREFIX_KIND + change.prefix.length, change.prefix];
+  return kind * KIND_FACTOR + hash32(`${change.namespace} ${name}`);
+}
+
+/** Whether the entry is as fresh as the list. It may then take the list's position, which shortens the next check. */
+export function vouchesFor(list: RecentChanges, row: CachedRow): boolean {
+  if (row.log !== list.log || row.index < list.floor || row.index > list.index) return false;
+  // Replicas do not list the changes of locks and rate limits.
+  if (isSystemKey(row.key)) return false;
+  const keyHash = hashOfChange(row.key);
+  // Race: a transaction is acknowledged when its coordinator has decided, before this shard applies its changes.
+  if (list.locked === "all" || list.locked.includes(keyHash)) return false;
+  const later = list.hashes.slice(list.indexes.findLastIndex((index) => index <= row.index) + 1);
+  return !later.includes(keyHash) && !isPurged(row, later);
+}
+
+function isPurged({ key: stored, tags = [] }: CachedRow, hashes: readonly number[]): boolean {
+  const purges = hashes.filter((hash) => kindOf(hash) !== KEY_KIND);
+  if (purges.length === 0) return false;
+  const { namespace, key } = userKey(stored);
+  const scopes = [...new Set(purges.map(kindOf))].flatMap((kind): Change[] =>
+    kind === TAG_KIND
+      ? tags.map((tag) => ({ kind: "tag", namespace, tag }))
+      : [{ kind: "prefix", namespace, prefix: key.slice(0, kind - PREFIX_KIND) }],
+  );
+  return scopes.some((scope) => purges.includes(hashOfChange(scope)));
+}
+
+function kindOf(hash: number): number {
+  return Math.floor(hash / KIND_FACTOR);
+}
+
+/** Combines two lists of a shard. Race: replies arrive in any order, and from replicas that lag by different amounts. */
+export function mergeChanges(known: KnownChanges | undefined, received: KnownChanges): KnownChanges {
+  if (known === undefined) return received;
+  if (known.log !== received.log) return received.asOfMs >= known.asOfMs ? received : known;
+  // A reply renews only a position that its replica has reached.
+  if (received.index < known.index) return extended(known, received);
+  return { ...extended(received, known), asOfMs: Math.max(known.asOfMs, received.asOfMs) };
+}
+
+/** Extends `newer` into the past, unless there is a gap between the two lists. */
+function extended(newer: KnownChanges, older: KnownChanges): KnownChanges {
+  if (older.index < newer.floor || older.floor >= newer.floor) return newer;
+  if (newer.hashes.length === 0) return { ...newer, floor: older.floor, hashes: older.hashes, indexes: older.indexes };
+  // `newer` has every change above its floor, so the remaining ones come before all of its own.
+  const repeated = new Set(newer.hashes);
+  const isKept = older.hashes.map((hash) => !repeated.has(hash));
+  const hashes = older.hashes.filter((_, at) => isKept[at]).concat(newer.hashes);
+  const indexes = older.indexes.filter((_, at) => isKept[at]).concat(newer.indexes);
+  const dropped = Math.max(0, hashes.length - KNOWN_CHANGES_MAX);
+  const floor = indexes[dropped - 1] ?? older.floor;
+  return { ...newer, floor, hashes: hashes.slice(dropped), indexes: indexes.slice(dropped) };
+}
+
+export function positionOf({ log, index }: ChangePosition): ChangePosition {
+  return { log, index };
+}
+
+const NUMBER_BYTES = 8;
+const LIST_OVERHEAD_BYTES = 256;
+
+/** Estimated memory of the list. */
+export function changesBytes({ hashes, indexes, locked }: RecentChanges): number {
+  return LIST_OVERHEAD_BYTES + NUMBER_BYTES * (hashes.length + indexes.length + locked.length);
+}
