@@ -10,6 +10,7 @@
 // caller therefore counts heartbeats, and a waiting caller takes over when they stop.
 
 import { LruCache } from "../common/lru-cache.ts";
+import { LOADS_BYTES_MAX } from "../common/memory-limits.ts";
 import { pathOf } from "./headers.ts";
 import type { HomeState } from "./isolate-state.ts";
 import { AWAITED_LOADS_MAX, within } from "./leases.ts";
@@ -19,8 +20,7 @@ import type { Bytes } from "./transport.ts";
 const HEARTBEAT_MS = 200;
 /** A load without a heartbeat for this long belongs to a cancelled request. */
 export const ABANDONED_MS = 1_000;
-/** The most memory for loads, and the estimate for each beside its key and value. */
-const LOADS_BYTES_MAX = 4 * 1_048_576;
+/** The estimated memory of a load, beside its key and value. */
 const LOAD_OVERHEAD_BYTES = 512;
 
 export interface Shared {

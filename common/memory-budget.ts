@@ -1,6 +1,6 @@
-// The memory budget of one isolate: the bytes of request bodies, stored values and replies that its requests hold. The
-// isolate has 128 MB, which it shares with the host Worker and with replicas. request-memory.ts uses the budget for one
-// request. Replicas have budgets of their own (isolate-memory.ts).
+// The memory budget of one isolate: the bytes of request bodies, stored values and replies that its requests hold.
+// request-memory.ts uses the budget for one request. Replicas have budgets of their own (isolate-memory.ts). The budgets
+// of an isolate form a group, which stays below WORKING_BYTES_MAX by the same rule.
 //
 // Invariant: a caller grows only while it then holds at most a fixed multiple of what stays free (Choudhury and Hahne,
 // "Dynamic Queue Length Thresholds for Shared-Memory Packet Switches", 1998). So the sum stays below the budget, and
@@ -9,14 +9,16 @@
 // Race: when a client disconnects, the runtime may drop its request without running any of its continuations. So bytes
 // are held under a reservation, which expires unless it is renewed.
 
-/** The most bytes that all requests of an isolate hold together. */
-export const MEMORY_BYTES_MAX = 36 * 1024 * 1024;
+import { REQUESTS_BYTES_MAX, WORKING_BYTES_MAX } from "./memory-limits.ts";
+
 /** A caller may hold this multiple of the free bytes. */
 const SHARE_FACTOR = 2;
 /** The share of a single caller: 24 MiB. */
-export const SHARE_BYTES_MAX = (MEMORY_BYTES_MAX * SHARE_FACTOR) / (SHARE_FACTOR + 1);
+export const SHARE_BYTES_MAX = (REQUESTS_BYTES_MAX * SHARE_FACTOR) / (SHARE_FACTOR + 1);
 /** The same for a reservation with priority: five sixths of the budget. */
 const PRIORITY_SHARE_FACTOR = 5;
+/** The same for the free bytes of the group. It lets a whole share fit beside all that replicas may retain. */
+const GROUP_SHARE_FACTOR = 16;
 /** The largest value that has priority, so that large transfers do not delay the small reads of the same caller. */
 export const SMALL_BYTES_MAX = 256 * 1024;
 /** The most requests that wait for memory, of one caller and of all. */
@@ -49,6 +51,7 @@ const NO_USAGE: Readonly<Usage> = { bytes: 0, waiting: 0 };
 export class MemoryBudget {
   readonly #now: () => number;
   readonly #bytesMax: number;
+  readonly #group: readonly MemoryBudget[];
   readonly #reservations = new Map<MemoryReservation, Readonly<Usage> & { readonly untilMs: number }>();
   /** Has only callers with a reservation. */
   readonly #callers = new Map<string, Usage>();
@@ -57,9 +60,12 @@ export class MemoryBudget {
   #contention = { caller: "", callerBytes: 0, untilMs: Number.NEGATIVE_INFINITY };
   #expiredMs = Number.NEGATIVE_INFINITY;
 
-  constructor(now: () => number, bytesMax = MEMORY_BYTES_MAX) {
+  /** The budget adds itself to `group`. */
+  constructor(now: () => number, bytesMax = REQUESTS_BYTES_MAX, group: MemoryBudget[] = []) {
     this.#now = now;
     this.#bytesMax = bytesMax;
+    this.#group = group;
+    group.push(this);
   }
 
   /** The bytes of all reservations, including those that have expired since the last refusal. */
@@ -92,7 +98,7 @@ export class MemoryBudget {
   hold(reservation: MemoryReservation, bytes: number): boolean {
     this.#expireReservations();
     this.resize(reservation, bytes);
-    return this.#usageOf(reservation).bytes <= SHARE_FACTOR * (this.#bytesMax - this.#total.bytes);
+    return this.#isWithinShare(reservation, 0, SHARE_FACTOR);
   }
 
   /** Counts the reservation as waiting until its next resize, and renews it. False: too many requests wait. */
@@ -109,7 +115,7 @@ export class MemoryBudget {
    * share.
    */
   spareBytes(reservation: MemoryReservation): number {
-    const [own, free] = [this.#usageOf(reservation).bytes, this.#bytesMax - this.#total.bytes];
+    const [own, free] = [this.#usageOf(reservation).bytes, Math.min(this.#bytesMax - this.bytes, this.#freeInGroup())];
     const share = ((own + free) * SHARE_FACTOR) / (SHARE_FACTOR + 1);
     return Math.max(0, Math.floor((share / 2 - own) / 4));
   }
@@ -127,9 +133,20 @@ export class MemoryBudget {
 
   #fits(reservation: MemoryReservation, bytes: number, factor: number): boolean {
     const added = bytes - (this.#reservations.get(reservation)?.bytes ?? 0);
-    return (
-      added <= 0 || this.#usageOf(reservation).bytes + added <= factor * (this.#bytesMax - this.#total.bytes - added)
-    );
+    return added <= 0 || this.#isWithinShare(reservation, added, factor);
+  }
+
+  #isWithinShare(reservation: MemoryReservation, added: number, factor: number): boolean {
+    const own = this.#usageOf(reservation).bytes + added;
+    const free = this.#bytesMax - this.#total.bytes;
+    return own <= factor * (free - added) && own <= GROUP_SHARE_FACTOR * (this.#freeInGroup() - added);
+  }
+
+  #freeInGroup(): number {
+    let free = WORKING_BYTES_MAX;
+    // Each replica keeps a minimum, so very many exceed their budget, as in a local cluster. That must not stop requests.
+    for (const budget of this.#group) free -= Math.min(budget.bytes, budget.#bytesMax);
+    return free;
   }
 
   #record(reservation: MemoryReservation, next: Usage): void {
@@ -145,22 +162,29 @@ export class MemoryBudget {
     else this.#reservations.set(reservation, { ...next, untilMs: this.#now() + reservation.durationMs });
   }
 
-  /** Ends the expired reservations. Returns whether there were any. */
+  /** Ends the expired reservations of the group, whose other budgets may be out of use. Returns whether there were any. */
   #expireReservations(): boolean {
-    const [nowMs, count] = [this.#now(), this.#reservations.size];
+    const nowMs = this.#now();
     if (Math.abs(nowMs - this.#expiredMs) < EXPIRY_INTERVAL_MS) return false;
     this.#expiredMs = nowMs;
-    for (const [reservation, { untilMs }] of this.#reservations) {
-      if (nowMs < untilMs) continue;
-      this.resize(reservation, 0);
-      reservation.onExpired?.();
+    let hasExpired = false;
+    for (const budget of this.#group) {
+      for (const [reservation, { untilMs }] of budget.#reservations) {
+        if (nowMs < untilMs) continue;
+        budget.resize(reservation, 0);
+        reservation.onExpired?.();
+        hasExpired = true;
+      }
     }
-    return this.#reservations.size < count;
+    return hasExpired;
   }
 }
 
 /** The time for reservations. They outlive requests and objects, so they cannot use the timers of one. */
 export const reservationClock = (): number => Date.now();
 
+/** The group of this isolate. */
+export const isolateBudgets: MemoryBudget[] = [];
+
 /** The budget of this isolate. The edge shares it with the response cache and the KV streams of clients in the same Worker. */
-export const isolateBudget = /* @__PURE__ */ new MemoryBudget(reservationClock);
+export const isolateBudget = /* @__PURE__ */ new MemoryBudget(reservationClock, REQUESTS_BYTES_MAX, isolateBudgets);

@@ -3,8 +3,10 @@
 
 import { exports, env as importedEnv, waitUntil } from "cloudflare:workers";
 import type { HaloBinding } from "../client/transport.ts";
+import { CachePool } from "../common/cache-pool.ts";
 import { isolateId } from "../common/isolate.ts";
 import { isolateBudget } from "../common/memory-budget.ts";
+import { EDGE_CACHES_BYTES_MAX } from "../common/memory-limits.ts";
 import { errorLog, logIfUnexpected } from "../common/telemetry/error-log.ts";
 import { log } from "../common/telemetry/log.ts";
 import { disposed } from "../durable/wire/disposed.ts";
@@ -21,9 +23,11 @@ import { bootstrapTopologyOf, guessedView } from "../routing/topology/bootstrap-
 import { settingsOfHome } from "../settings/homes.ts";
 import { type Namespaces, NO_NAMESPACES } from "../settings/namespace-settings.ts";
 import { readSettings, type Settings, type Variables } from "../settings/read.ts";
+import { encryptedCache } from "./cache-api/encrypted-cache.ts";
+import { allowance } from "./cache-api/invocation.ts";
 import { bySettings, hasSettings, settingsKey, snapshotOf } from "./current-variables.ts";
 import { IsolateRegion } from "./isolate-region.ts";
-import { dataCentreCache } from "./near-cache/data-centre.ts";
+import { DataCentreCache, type DataCentrePorts } from "./near-cache/data-centre.ts";
 import { type EdgeConfig, edgeConfigOf } from "./router/config.ts";
 import type { EdgeServices, TopologyAdmin } from "./router/context.ts";
 import { createClosedEdge } from "./router/misconfigured.ts";
@@ -77,6 +81,9 @@ const region = new IsolateRegion({
   isOnCloudflare,
   background: inBackground,
 });
+
+/** All homes share it, and so do the edges for all settings. */
+const pool = new CachePool(EDGE_CACHES_BYTES_MAX);
 
 /** The environment of the edge that has served the latest request. */
 let latestEnv: Env = snapshotOf({ ...importedEnv } as Env);
@@ -166,9 +173,8 @@ function depsOf(env: Env, settings: Settings, mainHome: Home): ServiceDeps & Pic
   const config = edgeConfigOf(settings);
   const from = () => region.known ?? firstRegionOf(config);
   const balancers = new Balancers({ from, weights: settings.HALO_REGION_WEIGHTS });
-  const openCache = cacheOf(env, settings);
-  const topologyCache =
-    openCache && new TopologyCache({ openCache, timers, now: () => Date.now(), background: inBackground });
+  const cacheApi = cacheApiOf(env, settings);
+  const topologyCache = cacheApi && new TopologyCache(cacheApi);
   const topology = new TopologyHolder(guessedView(bootstrapTopologyOf(config.cluster), mainHome), (installed) => {
     if (topologyCache !== undefined) inBackground(topologyCache.save(installed));
   });
@@ -186,6 +192,7 @@ function depsOf(env: Env, settings: Settings, mainHome: Home): ServiceDeps & Pic
     topologyCache,
     loadTopology: async () => topologyCache?.load((document) => topology.installCached(document)),
     budget: isolateBudget,
+    pool,
     port,
     replicas: port,
     variables: env,
@@ -201,7 +208,7 @@ function depsOf(env: Env, settings: Settings, mainHome: Home): ServiceDeps & Pic
     random: () => Math.random(),
     region: () => region.known,
     findTopology: () => keptAlive(findTopology()),
-    nearCache: { shared: openCache && dataCentreCache(openCache), background: inBackground },
+    nearCache: { shared: cacheApi && new DataCentreCache(cacheApi), background: inBackground },
     health: {
       ping: (address) => port.ping(address),
       background: inBackground,
@@ -224,18 +231,12 @@ function depsOf(env: Env, settings: Settings, mainHome: Home): ServiceDeps & Pic
   };
 }
 
-/**
- * Halo's only way to the Cache API. All Workers of a zone share that API, but none can list its caches, so a secret name
- * keeps them out. Undefined in a jurisdiction, because the data centre of a request may be outside it.
- */
-function cacheOf(env: Env, { HALO_CLUSTER, HALO_JURISDICTION }: Settings): (() => Promise<Cache>) | undefined {
+/** Undefined in a jurisdiction, because the data centre of a request may be outside it. */
+function cacheApiOf(env: Env, { HALO_CLUSTER, HALO_JURISDICTION }: Settings): DataCentrePorts | undefined {
   if (HALO_JURISDICTION !== undefined) return undefined;
-  let name: string | undefined;
-  return () => {
-    // The namespaces do not exist at start-up.
-    name ??= `halo-${cacheSecret(env, HALO_CLUSTER)}`;
-    return caches.open(name);
-  };
+  const secret = () => cacheSecret(env, HALO_CLUSTER);
+  const cache = encryptedCache(secret, (name) => caches.open(name));
+  return { cache, allowance, timers, now: () => Date.now(), background: inBackground };
 }
 
 async function callOwnEntrypoint(): Promise<void> {

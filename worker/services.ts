@@ -1,8 +1,10 @@
 // Creates the services that the requests of an isolate share. Everything they need is in `deps`, so that tests can run
 // the application on a scripted cluster.
 
+import { CachePool } from "../common/cache-pool.ts";
 import { invariant } from "../common/invariant.ts";
 import { MemoryBudget } from "../common/memory-budget.ts";
+import { EDGE_CACHES_BYTES_MAX } from "../common/memory-limits.ts";
 import type { ErrorContext } from "../common/telemetry/error-log.ts";
 import type { Home } from "../routing/regions/homes.ts";
 import { NEAR_CACHE_AGE_MS_MAX } from "../settings/near-cache-age.ts";
@@ -24,6 +26,8 @@ export interface ServiceDeps extends Omit<ShardClientDeps, "options">, AdminDeps
   readonly config: EdgeConfig;
   /** The memory budget of the isolate. Absent: this edge has one of its own. */
   readonly budget?: MemoryBudget;
+  /** The memory for the caches of the isolate. Absent: this edge has its own. */
+  readonly pool?: CachePool;
   /** Replaces default times, for tests and experiments. The deadline is a setting. */
   readonly options?: Partial<Omit<ShardClientOptions, "deadlineMs">>;
   /** The near cache for hot keys. Absent: this edge has none. */
@@ -44,9 +48,9 @@ export function createServices(deps: ServiceDeps): EdgeServices {
   const { config, timers } = deps;
   const { settings } = config;
   const now = () => deps.now();
-  const memoryShare = 1 / settings.HALO_HOME.length;
+  const pool = deps.pool ?? new CachePool(EDGE_CACHES_BYTES_MAX);
   const telemetryDeps = { ...(deps.telemetry ?? NO_EXPORT), settings, now };
-  const ofMain = servicesOfHome(deps, memoryShare, (stateOf) => new EdgeTelemetry(telemetryDeps, stateOf));
+  const ofMain = servicesOfHome(deps, pool, (stateOf) => new EdgeTelemetry(telemetryDeps, stateOf));
   const audit = createAudit(now, (event) => deps.onAudit?.(event));
   const homes: Homes<EdgeServices> = new Homes({
     list: settings.HALO_HOME,
@@ -59,7 +63,7 @@ export function createServices(deps: ServiceDeps): EdgeServices {
         ...deps.depsOfHome(home),
         onInternalError: (error, context) => deps.onInternalError(error, { ...context, home }),
       };
-      const ofHome = servicesOfHome(own, memoryShare, (stateOf) => ofMain.telemetry.forHome(home, stateOf));
+      const ofHome = servicesOfHome(own, pool, (stateOf) => ofMain.telemetry.forHome(home, stateOf));
       return { ...ofHome, ...ofIsolate, audit: auditInHome };
     },
     timers,
@@ -68,6 +72,7 @@ export function createServices(deps: ServiceDeps): EdgeServices {
   // All homes share these.
   const ofIsolate = {
     homes,
+    pool,
     budget: deps.budget ?? new MemoryBudget(now),
     streams: new OpenStreams(EVENT_STREAMS),
     audit,
@@ -77,11 +82,7 @@ export function createServices(deps: ServiceDeps): EdgeServices {
   return main;
 }
 
-function servicesOfHome(
-  deps: ServiceDeps,
-  memoryShare: number,
-  telemetryOf: (stateOf: () => EdgeState) => EdgeTelemetry,
-) {
+function servicesOfHome(deps: ServiceDeps, pool: CachePool, telemetryOf: (stateOf: () => EdgeState) => EdgeTelemetry) {
   const { config, nearCache } = deps;
   const { settings } = config;
   const telemetry: EdgeTelemetry = telemetryOf(() => ({
@@ -90,7 +91,7 @@ function servicesOfHome(
   }));
   const unguarded = isolateClient({
     ...deps,
-    memoryShare,
+    pool,
     counts: telemetry.metrics.calls,
     options: { ...deps.options, deadlineMs: settings.HALO_DEADLINE_MS },
     nearCache: nearCache && { ...nearCache, eventualMs: NEAR_CACHE_AGE_MS_MAX },

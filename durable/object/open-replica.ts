@@ -1,7 +1,7 @@
 // Creates the replica that an object runs, and connects it to the platform: the object's storage, the other objects, the
 // Directory, and the Worker's log.
 
-import { reservationClock } from "../../common/memory-budget.ts";
+import { isolateBudgets, reservationClock } from "../../common/memory-budget.ts";
 import { log } from "../../common/telemetry/log.ts";
 import type { ReplicaTimers } from "../../common/time/port.ts";
 import { THRESHOLDS } from "../../routing/autopilot/thresholds.ts";
@@ -13,7 +13,7 @@ import type { ObjectSettings } from "../../settings/read.ts";
 import { DamagedStorageError } from "../persistence/port/damage.ts";
 import type { StorageLimit } from "../persistence/port/storage-limit.ts";
 import { DEFAULT_STORAGE_LIMITS, SqlReplicaStorage } from "../persistence/sql-storage.ts";
-import { IsolateMemory } from "../shard/host/isolate-memory.ts";
+import { ISOLATE_LIMITS, IsolateMemory } from "../shard/host/isolate-memory.ts";
 import type { Ownership } from "../shard/host/ownership.ts";
 import type { AutopilotPort, MovePort, StandbyBacklog } from "../shard/host/ports.ts";
 import { ShardReplica } from "../shard/shard-replica.ts";
@@ -26,7 +26,7 @@ import { replicaSettings } from "./replica-settings.ts";
 import { type ReplicaStubs, RpcTransport } from "./rpc-transport.ts";
 import type { TopologyWatch } from "./topology-watch.ts";
 
-const memory = new IsolateMemory(reservationClock);
+const memory = new IsolateMemory(reservationClock, ISOLATE_LIMITS, isolateBudgets);
 const storageLimits = () => ({
   ...DEFAULT_STORAGE_LIMITS,
   checkpoint: { ...DEFAULT_STORAGE_LIMITS.checkpoint, indexes: memory.indexes },
@@ -114,7 +114,7 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
     },
   );
   const hasServerTiming = settings.HALO_SERVER_TIMING === "on";
-  const forwarder = new Forwarder(timers);
+  const forwarder = new Forwarder(timers, memory.waiting);
   return {
     name,
     replica,

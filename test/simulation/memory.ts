@@ -1,7 +1,8 @@
 // The production memory accounting in a simulation: one isolate for all replicas, and a budget for each edge. The budgets have
 // their production sizes. In worlds that are short of memory, a neighbour holds most of each budget during the storm.
 
-import { MEMORY_BYTES_MAX, MemoryBudget, type MemoryReservation } from "../../common/memory-budget.ts";
+import { MemoryBudget, type MemoryReservation } from "../../common/memory-budget.ts";
+import { REQUESTS_BYTES_MAX } from "../../common/memory-limits.ts";
 import {
   ISOLATE_LIMITS,
   IsolateMemory,
@@ -126,7 +127,7 @@ export class EdgeMemory {
     this.#timers = timers;
     this.#random = random;
     this.#budget = new MemoryBudget(now);
-    crowd(world, this.#budget, MEMORY_BYTES_MAX, 30_000, random.fork("neighbour"));
+    crowd(world, this.#budget, REQUESTS_BYTES_MAX, 30_000, random.fork("neighbour"));
   }
 
   /** 0 after the last request. */

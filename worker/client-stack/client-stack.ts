@@ -7,6 +7,7 @@
 //                      4. near cache       near-cache/near-client.ts
 //                         shard client     shards/client/shard-client.ts
 
+import type { CachePool } from "../../common/cache-pool.ts";
 import { type Principal, ROOT, type RouteScope } from "../../settings/principal.ts";
 import { guardedClient } from "../auth/guarded-client.ts";
 import { budgetedClient } from "../memory/budgeted-client.ts";
@@ -16,7 +17,8 @@ import { createShardClient, type ShardClientDeps } from "../shards/client/shard-
 import type { ShardClient } from "../shards/operations.ts";
 import { withLimitRefusals } from "./limit-refusals.ts";
 
-interface IsolateClientDeps extends ShardClientDeps, Pick<NearClientDeps, "memoryShare"> {
+interface IsolateClientDeps extends ShardClientDeps {
+  readonly pool: CachePool;
   /** Absent: the isolate has no near cache. */
   readonly nearCache?: Pick<NearClientDeps, "shared" | "background" | "eventualMs"> | undefined;
 }
@@ -29,7 +31,7 @@ export function isolateClient(deps: IsolateClientDeps): ShardClient {
   // caller, and invalidates its keys.
   const cached = nearCache === undefined ? uncached : createNearClient(uncached, { ...deps, ...nearCache });
   // 3. Limit refusals are above the near cache, because a repeated refusal writes nothing, and needs no invalidation.
-  return withLimitRefusals(cached, () => deps.now(), deps.memoryShare);
+  return withLimitRefusals(cached, () => deps.now(), deps.pool);
 }
 
 /**

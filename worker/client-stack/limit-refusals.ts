@@ -4,13 +4,11 @@
 // Other requests can only use up more of the budget, so a refusal stays true until its retry time, unless a refund or a
 // reset frees some. One through this isolate drops the refusal at once. Other isolates keep theirs.
 
+import type { CachePool } from "../../common/cache-pool.ts";
 import { limitKey } from "../../common/keys/keyspace.ts";
-import { LruCache } from "../../common/lru-cache.ts";
 import type { LimitMutation } from "../../durable/wire/commands.ts";
 import type { ShardClient, WriteOptions, WriteResult } from "../shards/operations.ts";
 
-/** Memory for refusals in one isolate: about 3,000 with short names. A dropped refusal costs one more call. */
-export const REFUSALS_BYTES_MAX = 2 * 1024 * 1024;
 /** The estimated memory of an entry, apart from its key. */
 const ENTRY_BYTES = 512;
 
@@ -25,13 +23,10 @@ interface Refusal {
   readonly resetsBefore: number;
 }
 
-/** `memoryShare`: this home's share of REFUSALS_BYTES_MAX. */
-export function withLimitRefusals(client: ShardClient, now: () => number, memoryShare = 1): ShardClient {
+/** A refusal that the pool drops costs one more call. */
+export function withLimitRefusals(client: ShardClient, now: () => number, pool: CachePool): ShardClient {
   /** By the key of the limit's row. A number is the value of `resets` after the limit's last refund or reset. */
-  const entries = new LruCache<string, Refusal | number>(
-    Math.floor(memoryShare * REFUSALS_BYTES_MAX),
-    (_, key) => ENTRY_BYTES + 2 * key.length,
-  );
+  const entries = pool.part<Refusal | number>((_, key) => ENTRY_BYTES + 2 * key.length);
   /** Counts the refunds, resets and purges of limits that have ended. */
   let resets = 0;
   /** The value of `resets` after the last purge. */

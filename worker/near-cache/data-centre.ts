@@ -1,30 +1,127 @@
-// Keeps entries in the Cache API of the data centre, which its isolates share. Each entry has a URL that no client can
-// request, made of the stored key, including its namespace.
+// The tier of the near cache that the isolates of a data centre share. It is only a shortcut, so it skips the Cache API
+// when the invocation has used its allowance, and while the Cache API is slow or stores nothing.
+//
+//   | 4 bytes: length of the text | the item as JSON | its values |
 
-import { encodeKey } from "../../common/keys/key-path.ts";
-import { NEAR_CACHE_AGE_MS_MAX } from "../../settings/near-cache-age.ts";
-import type { SharedNearCache } from "./near-client.ts";
-import { decodeSharedEntry, encodeSharedEntry } from "./shared-form.ts";
+import { inTime } from "../../common/time/in-time.ts";
+import { VERSION } from "../../common/version.ts";
+import { pack, unpack } from "../../durable/wire/codec.ts";
+import type { Allowance } from "../cache-api/allowance.ts";
+import type { ByteCache } from "../cache-api/encrypted-cache.ts";
+import type { Timers } from "../shards/ports.ts";
 
-/** The host in the URLs of entries. RFC 6761 guarantees that it does not exist. */
-const ORIGIN = "https://near-cache.halo.invalid/";
-/** Lets the cache keep an entry for NEAR_CACHE_AGE_MS_MAX, rounded up because the cache counts in whole seconds. */
-const CACHE_CONTROL = `max-age=${Math.ceil(NEAR_CACHE_AGE_MS_MAX / 1_000)}`;
+/** How long a read waits for a lookup. A nearby replica answers in about this time. */
+export const LOOKUP_MS_MAX = 25;
+/** How long a store keeps its invocation alive. */
+export const STORE_MS_MAX = 1_000;
+/** After this many lookups or stores in a row have timed out, the isolate skips the Cache API for SLOW_PAUSE_MS. */
+export const TIMEOUTS_MAX = 3;
+export const SLOW_PAUSE_MS = 5_000;
+/**
+ * After this many stores without a hit, the isolate reads one back. If that misses too, as it does on workers.dev, it skips
+ * the Cache API for ABSENT_PAUSE_MS. Misses alone prove nothing, because each key may be new.
+ */
+export const UNCONFIRMED_STORES_MAX = 4;
+export const ABSENT_PAUSE_MS = 60_000;
+const LENGTH_BYTES = 4;
 
-/** `openCache`: opens a cache that no other cluster or deployment uses. */
-export function dataCentreCache(openCache: () => Promise<Cache>): SharedNearCache {
-  const urlOf = (key: string) => `${ORIGIN}${encodeKey(key)}`;
-  return {
-    async get(key) {
-      const found = await (await openCache()).match(urlOf(key));
-      return found === undefined ? undefined : decodeSharedEntry(new Uint8Array(await found.arrayBuffer()));
-    },
-    async put(key, entry) {
-      const headers = { "Cache-Control": CACHE_CONTROL, "Content-Type": "application/octet-stream" };
-      await (await openCache()).put(urlOf(key), new Response(encodeSharedEntry(entry), { headers }));
-    },
-    async delete(key) {
-      await (await openCache()).delete(urlOf(key));
-    },
-  };
+/** Neither method fails. An item is anything that `pack` accepts. */
+export interface SharedNearCache {
+  /** Returns any item that this release has stored under the name, however old, or undefined. */
+  get<Item extends object>(name: string): Promise<Item | undefined>;
+  /** Stores the item in the background, or drops it. */
+  put(name: string, item: object, keepMs: number): void;
+}
+
+export interface DataCentrePorts {
+  readonly cache: ByteCache;
+  /** Returns the allowance of the running invocation. */
+  allowance(): Allowance;
+  readonly timers: Timers;
+  now(): number;
+  /** Keeps the work going after the current request has ended. */
+  background(work: Promise<unknown>): void;
+}
+
+export class DataCentreCache implements SharedNearCache {
+  readonly #ports: DataCentrePorts;
+  readonly #timeouts = { lookups: 0, stores: 0 };
+  #unconfirmedStores = 0;
+  #pausedUntilMs = Number.NEGATIVE_INFINITY;
+
+  constructor(ports: DataCentrePorts) {
+    this.#ports = ports;
+  }
+
+  async get<Item extends object>(name: string): Promise<Item | undefined> {
+    const allowance = this.#take("lookups");
+    return allowance && this.#limited("lookups", allowance, this.#read<Item>(name));
+  }
+
+  put(name: string, item: object, keepMs: number): void {
+    const allowance = this.#take("stores");
+    if (allowance === undefined) return;
+    // Reading back counts as a store, because the invocation has usually made its lookups by now.
+    const readsBack = ++this.#unconfirmedStores >= UNCONFIRMED_STORES_MAX && this.#take("stores") !== undefined;
+    const store = async () => {
+      await this.#ports.cache.put(inRelease(name), encode(item), keepMs);
+      if (readsBack && (await this.#read(name)) === undefined) this.#pause(ABSENT_PAUSE_MS);
+    };
+    this.#ports.background(this.#limited("stores", allowance, store()));
+  }
+
+  /** Takes one call from the allowance of the running invocation. Undefined: the call must be skipped. */
+  #take(kind: keyof Allowance): Allowance | undefined {
+    if (this.#ports.now() < this.#pausedUntilMs) return undefined;
+    const allowance = this.#ports.allowance();
+    return allowance[kind]-- > 0 ? allowance : undefined;
+  }
+
+  async #read<Item>(name: string): Promise<Item | undefined> {
+    const bytes = await this.#ports.cache.get(inRelease(name));
+    if (bytes === undefined) return undefined;
+    this.#unconfirmedStores = 0;
+    return decode(bytes);
+  }
+
+  async #limited<T>(kind: keyof Allowance, allowance: Allowance, call: Promise<T>): Promise<T | undefined> {
+    const ms = kind === "lookups" ? LOOKUP_MS_MAX : STORE_MS_MAX;
+    const answered = call.then((value) => ({ value }));
+    const outcome = await inTime(answered, ms, this.#ports.timers, (error) => ({ isLate: error === undefined }));
+    if ("value" in outcome) {
+      this.#timeouts[kind] = 0;
+      return outcome.value;
+    }
+    // A call cannot be cancelled, so each further one could hold another connection.
+    Object.assign(allowance, { lookups: 0, stores: 0 });
+    // An error may concern only this invocation, such as one that has no subrequests left.
+    if (outcome.isLate && ++this.#timeouts[kind] >= TIMEOUTS_MAX) this.#pause(SLOW_PAUSE_MS);
+    return undefined;
+  }
+
+  #pause(ms: number): void {
+    this.#pausedUntilMs = this.#ports.now() + ms;
+  }
+}
+
+/** Another release may give the fields of an item another meaning. */
+function inRelease(name: string): string {
+  return `${VERSION} ${name}`;
+}
+
+function encode(item: object): Uint8Array {
+  const { text: json, bytes: values } = pack(item);
+  const text = new TextEncoder().encode(json);
+  const bytes = new Uint8Array(LENGTH_BYTES + text.byteLength + (values?.byteLength ?? 0));
+  new DataView(bytes.buffer).setUint32(0, text.byteLength);
+  bytes.set(text, LENGTH_BYTES);
+  if (values !== null) bytes.set(values, LENGTH_BYTES + text.byteLength);
+  return bytes;
+}
+
+function decode<Item>(bytes: Uint8Array): Item {
+  const valuesAt = LENGTH_BYTES + new DataView(bytes.buffer, bytes.byteOffset).getUint32(0);
+  const text = new TextDecoder().decode(bytes.subarray(LENGTH_BYTES, valuesAt));
+  // A copy, because a view would keep the text in memory, uncounted.
+  return unpack({ text, bytes: bytes.slice(valuesAt) });
 }

@@ -15,10 +15,10 @@ import {
   type Store,
 } from "../../client/responses/store.ts";
 import type { Bytes } from "../../client/transport.ts";
+import type { CachePart } from "../../common/cache-pool.ts";
 import type { ByteRange } from "../../common/http/range.ts";
 import { PROXY_BOUND_MS } from "../../common/http/response-keys.ts";
 import { PROXY_NAMESPACE } from "../../common/keys/keyspace.ts";
-import { LruCache } from "../../common/lru-cache.ts";
 import type { KeyMutation, Outcome } from "../../durable/wire/commands.ts";
 import { type KeyTarget, targetIn } from "../http/key-target.ts";
 import type { KvDeps } from "../router/context.ts";
@@ -27,8 +27,7 @@ import { writeWithRetries } from "../shards/retrying-write.ts";
 import { DEFAULT_CONTENT_TYPE } from "../v1/kv/kv-write.ts";
 import { streamParts, Upload } from "../v1/kv/large-value.ts";
 
-/** The most memory for keys that were seen fresh, and the estimate for each beside its characters. */
-const SEEN_BYTES_MAX = 8 * 1024 * 1024;
+/** The estimated memory of a key that was seen fresh, beside its characters. */
 const SEEN_OVERHEAD_BYTES = 2_048;
 /** The largest record that is kept with its key. Replicas then only confirm its version. */
 const SEEN_RECORD_BYTES_MAX = 16 * 1024;
@@ -41,7 +40,9 @@ const REQUESTED_MS = 86_400_000;
 const NEAR = { level: "bounded", boundMs: PROXY_BOUND_MS } as const;
 const HOWEVER_STALE = { level: "strong", maxStaleMs: Number.MAX_SAFE_INTEGER } as const;
 
-interface Seen {
+export interface Seen {
+  /** Its estimated memory. */
+  readonly bytes: number;
   readonly read: ClientRead;
   readonly version: number;
   readonly record: CacheRecord | undefined;
@@ -50,11 +51,7 @@ interface Seen {
 }
 
 /** The keys that an isolate has seen fresh. */
-export class SeenKeys extends LruCache<string, Seen> {
-  constructor() {
-    super(SEEN_BYTES_MAX);
-  }
-}
+export type SeenKeys = CachePart<Seen>;
 
 /** The store for one request. */
 export class ShardStore implements Store {
@@ -113,8 +110,8 @@ export class ShardStore implements Store {
       const untilMs = entry.extras?.staleMs ?? entry.expiresMs ?? 0;
       const record = entry.size <= SEEN_RECORD_BYTES_MAX ? value?.record : undefined;
       const read = { ...target, ...NEAR, omitValueOfVersions: record && [entry.version] };
-      const size = 2 * (key.length + (record === undefined ? 0 : entry.size)) + SEEN_OVERHEAD_BYTES;
-      this.#seen.set(this.#seenKey(key), { read, record, version: entry.version, untilMs }, size);
+      const bytes = 2 * (key.length + (record === undefined ? 0 : entry.size)) + SEEN_OVERHEAD_BYTES;
+      this.#seen.set(this.#seenKey(key), { read, record, version: entry.version, untilMs, bytes });
     }
     return {
       value,

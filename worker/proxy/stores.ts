@@ -13,14 +13,15 @@ import { type Geolocation, nearestOf } from "../../routing/regions/region-distan
 import { requestClient } from "../client-stack/client-stack.ts";
 import type { RequestMemory } from "../memory/request-memory.ts";
 import type { EdgeServices, WaitUntil } from "../router/context.ts";
-import { SeenKeys, ShardStore } from "./shard-store.ts";
+import { type Seen, type SeenKeys, ShardStore } from "./shard-store.ts";
 
 export class ProxyStores {
   readonly #main: EdgeServices;
-  readonly #seen = new SeenKeys();
+  readonly #seen: SeenKeys;
 
   constructor(main: EdgeServices) {
     this.#main = main;
+    this.#seen = main.pool.part<Seen>(({ bytes }) => bytes);
   }
 
   inMainHome(memory: RequestMemory, waitUntil: WaitUntil): Store {

@@ -1,5 +1,6 @@
 // The Hono context of the edge: `c.env` has the services of the isolate, and `c.var` what middleware sets for a request.
 
+import type { CachePool } from "../../common/cache-pool.ts";
 import type { MemoryBudget } from "../../common/memory-budget.ts";
 import type { ErrorContext } from "../../common/telemetry/error-log.ts";
 import type { SlowEntry } from "../../common/telemetry/slow-log.ts";
@@ -102,6 +103,7 @@ export interface EdgeDeps extends KvDeps, AdminDeps {
 export interface EdgeServices extends Omit<Shared<EdgeDeps>, "principal"> {
   readonly config: EdgeConfig;
   readonly circuits: ShardCircuits;
+  readonly pool: CachePool;
   readonly homes: Homes<EdgeServices>;
   /** Installs the topology from the Cache API, unless that has been tried. Absent: there is no cache. */
   readonly loadTopology?: (() => Promise<void>) | undefined;

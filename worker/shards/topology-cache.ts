@@ -5,20 +5,22 @@
 import { inTime, pause } from "../../common/time/in-time.ts";
 import { edgeTopologyOf } from "../../routing/topology/edge-topology.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
+import type { Allowance } from "../cache-api/allowance.ts";
+import type { ByteCache } from "../cache-api/encrypted-cache.ts";
 import type { Timers } from "./ports.ts";
 
-/** RFC 6761 guarantees that this host does not exist. */
-const ENTRY_URL = "https://topology.halo.invalid/";
+const ENTRY_NAME = "topology";
 /** A year. A topology never expires, and the next isolate replaces an entry that was evicted. */
-const CACHE_CONTROL = "max-age=31536000";
+const KEEP_MS = 365 * 86_400_000;
 /** How long the first requests of an isolate wait for the cache. */
 const LOAD_MS_MAX = 100;
 /** The first polling interval of a request that waits for another one's lookup. It then doubles. */
 const POLL_MS = 2;
 
 interface TopologyCachePorts {
-  /** Opens a cache that no other cluster or deployment uses. */
-  openCache(): Promise<Cache>;
+  readonly cache: ByteCache;
+  /** Returns the allowance of the running invocation. */
+  allowance(): Allowance;
   readonly timers: Timers;
   now(): number;
   /** Keeps the work going after the current request has ended. */
@@ -71,11 +73,16 @@ export class TopologyCache {
   }
 
   async #read(): Promise<unknown> {
-    return (await (await this.#ports.openCache()).match(ENTRY_URL))?.json();
+    // It counts, but is never skipped: an isolate makes it once for each home.
+    this.#ports.allowance().lookups--;
+    const bytes = await this.#ports.cache.get(ENTRY_NAME);
+    return bytes && JSON.parse(new TextDecoder().decode(bytes));
   }
 
   async #write(topology: Topology): Promise<void> {
-    const response = Response.json(edgeTopologyOf(topology), { headers: { "Cache-Control": CACHE_CONTROL } });
-    await (await this.#ports.openCache()).put(ENTRY_URL, response);
+    // A long invocation sees many topologies during a resize.
+    if (this.#ports.allowance().stores-- <= 0) return;
+    const bytes = new TextEncoder().encode(JSON.stringify(edgeTopologyOf(topology)));
+    await this.#ports.cache.put(ENTRY_NAME, bytes, KEEP_MS);
   }
 }

@@ -1,5 +1,5 @@
-// The memory of all replicas that share an isolate: 64 of its 128 MB. The limits of a single replica add up to half of
-// that, and the platform may put any number of replicas into one isolate. Platform-free.
+// The memory of all replicas that share an isolate, within the bound of common/memory-limits.ts. The platform may put
+// any number of replicas into one isolate. Platform-free.
 //
 //   caches     one for all replicas, so a replica that has ended leaves only entries that nothing uses, which go first
 //   retained   unwritten rows, recent log entries and the like; a replica above its share frees what it can
@@ -9,8 +9,14 @@
 // here refers to it. The replicated state does not depend on this file: it changes only what is cached, when
 // checkpoints are taken, and which writes are refused before they are proposed.
 
-import { LruCache } from "../../../common/lru-cache.ts";
+import { CachePool } from "../../../common/cache-pool.ts";
 import { MemoryBudget, type MemoryReservation } from "../../../common/memory-budget.ts";
+import {
+  ENTRIES_BYTES_MAX,
+  INDEXES_BYTES_MAX,
+  RETAINED_BYTES_MAX,
+  WAITING_BYTES_MAX,
+} from "../../../common/memory-limits.ts";
 import { indexCache } from "../../persistence/lsm/run-reader.ts";
 import { DEFAULT_TREE_LIMITS } from "../../persistence/lsm/tree.ts";
 import type { RaftNode } from "../../raft/raft-node.ts";
@@ -18,10 +24,13 @@ import type { Entry } from "../../store/model/entry.ts";
 import { entryBytes } from "../../store/model/sizes.ts";
 import { CACHED_ENTRY_BYTES_MAX, type EntryCache, type Store } from "../../store/store.ts";
 
-const MIB = 1024 * 1024;
-
-/** In bytes, for all replicas of an isolate. `indexes` has room for three replicas with a million values each. */
-export const ISOLATE_LIMITS = { entries: 8 * MIB, indexes: 8 * MIB, retained: 32 * MIB, waiting: 16 * MIB };
+/** In bytes, for all replicas of an isolate. */
+export const ISOLATE_LIMITS = {
+  entries: ENTRIES_BYTES_MAX,
+  indexes: INDEXES_BYTES_MAX,
+  retained: RETAINED_BYTES_MAX,
+  waiting: WAITING_BYTES_MAX,
+};
 
 /** A replica counts for this long after its last turn or call. An idle object hibernates after 10 s. */
 export const MEMORY_RESERVATION_MS = 30_000;
@@ -34,18 +43,14 @@ export class IsolateMemory {
   readonly indexes: ReturnType<typeof indexCache>;
   readonly retained: MemoryBudget;
   readonly waiting: MemoryBudget;
-  readonly #entries: LruCache<string, Entry>;
-  #scopes = 0;
+  readonly #entries: CachePool;
 
-  constructor(now: () => number, limits = ISOLATE_LIMITS) {
+  /** `group`: the other budgets of the isolate. */
+  constructor(now: () => number, limits = ISOLATE_LIMITS, group: MemoryBudget[] = []) {
     this.indexes = indexCache(limits.indexes);
-    this.retained = new MemoryBudget(now, limits.retained);
-    this.waiting = new MemoryBudget(now, limits.waiting);
-    this.#entries = new LruCache(
-      limits.entries,
-      (entry, key) => entryBytes(entry) + key.length,
-      CACHED_ENTRY_BYTES_MAX,
-    );
+    this.retained = new MemoryBudget(now, limits.retained, group);
+    this.waiting = new MemoryBudget(now, limits.waiting, group);
+    this.#entries = new CachePool(limits.entries, CACHED_ENTRY_BYTES_MAX);
   }
 
   /** Returns the share of the replica with this name. */
@@ -55,17 +60,7 @@ export class IsolateMemory {
 
   /** Returns an empty part of the cache of entries. No other part sees its entries, not even of the same replica. */
   entryCache(): EntryCache {
-    const entries = this.#entries;
-    let scope = this.#scopes++;
-    return {
-      get: (key) => entries.get(`${scope} ${key}`),
-      peek: (key) => entries.peek(`${scope} ${key}`),
-      set: (key, entry) => entries.set(`${scope} ${key}`, entry),
-      delete: (key) => entries.delete(`${scope} ${key}`),
-      clear: () => {
-        scope = this.#scopes++;
-      },
-    };
+    return this.#entries.part<Entry>((entry, key) => entryBytes(entry) + key.length);
   }
 }
 

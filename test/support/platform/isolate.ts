@@ -13,6 +13,7 @@ import { projectRoot } from "../../../tools/local/project.ts";
 import { TRACE_URL } from "../../../tools/platform/imposed.ts";
 import type * as application from "./application.ts";
 import type { Caches } from "./data-centre-cache.ts";
+import { activeSpan, socketPairOf } from "./request-identity.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
 export type Methods = Readonly<Record<string, (...args: readonly unknown[]) => unknown>>;
@@ -71,6 +72,7 @@ const GLOBALS = [
   "Cloudflare",
   "fetch",
   "Date",
+  "WebSocketPair",
   "perIsolate",
 ] as const;
 
@@ -85,7 +87,10 @@ export type Edit = readonly [text: string, replacement: string];
 
 /** The module state of objects. Add each new variable here, unless it only caches the result of a pure function. */
 const ISOLATE_STATE: readonly Edit[] = [
-  ["new IsolateMemory(reservationClock)", "perIsolate(() => new IsolateMemory(reservationClock))"],
+  [
+    "new IsolateMemory(reservationClock, ISOLATE_LIMITS, isolateBudgets)",
+    "perIsolate(() => new IsolateMemory(reservationClock, ISOLATE_LIMITS, []))",
+  ],
   ["new ErrorLog(log.error, () => Date.now())", "perIsolate(() => new ErrorLog(log.error, () => Date.now()))"],
   [
     "function isolateId() {",
@@ -245,7 +250,8 @@ function evaluate(code: Code, variables: () => object): WorkerModule {
     getOwnPropertyDescriptor: (_, name) => Reflect.getOwnPropertyDescriptor(variables(), name),
   };
   const env = new Proxy({}, current);
-  const workers = { DurableObject: PlatformClass, WorkerEntrypoint: PlatformClass, exports, waitUntil, env };
+  const tracing = { getActiveSpan: () => activeSpan(Scope.running) };
+  const workers = { DurableObject: PlatformClass, WorkerEntrypoint: PlatformClass, exports, waitUntil, env, tracing };
   const log = (line: string) => Scope.running.log(line);
   const module = { exports: {} };
   const globals: Record<(typeof GLOBALS)[number], unknown> = {
@@ -263,6 +269,7 @@ function evaluate(code: Code, variables: () => object): WorkerModule {
     fetch: scopeFetch,
     caches: scopeCaches,
     Date: ScopeDate,
+    WebSocketPair: socketPairOf(() => Scope.running),
     perIsolate,
     Cloudflare: { compatibilityFlags: { handle_cross_request_promise_resolution: true } },
   };

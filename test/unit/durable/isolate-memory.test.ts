@@ -1,11 +1,8 @@
 // Replicas that share an isolate share its memory, also when some of them end without running any code.
 
 import { expect, test } from "vitest";
-import { MEMORY_BYTES_MAX } from "../../../common/memory-budget.ts";
 import { ISOLATE_LIMITS, IsolateMemory, MEMORY_RESERVATION_MS } from "../../../durable/shard/host/isolate-memory.ts";
 import type { Entry } from "../../../durable/store/model/entry.ts";
-import { profileNamed } from "../../../tools/platform/profiles.ts";
-import { NEAR_CACHE_BYTES_MAX } from "../../../worker/near-cache/near-client.ts";
 import { restarted, ShardGroup, textIn } from "./shard-group.ts";
 
 const MIB = 1024 * 1024;
@@ -30,13 +27,6 @@ async function load({ group, leader, memory }: Awaited<ReturnType<typeof shardIn
   }
   return most;
 }
-
-test("the replicas and the edge leave 20 MiB of an isolate for code and for what lasts only a call", () => {
-  const all = [...Object.values(ISOLATE_LIMITS), MEMORY_BYTES_MAX, NEAR_CACHE_BYTES_MAX];
-  expect(all.reduce((sum, bytes) => sum + bytes)).toBeLessThanOrEqual(
-    profileNamed("paid").isolateMemoryBytes - 20 * MIB,
-  );
-});
 
 test("five replicas stay within the budget together, and give the same replies as with plenty of memory", async () => {
   const [tight, plenty] = [

@@ -2,8 +2,9 @@
 
 import fc from "fast-check";
 import { beforeEach, expect, test } from "vitest";
+import { CachePool } from "../../../common/cache-pool.ts";
 import type { LimitMutation } from "../../../durable/store/command.ts";
-import { REFUSALS_BYTES_MAX, withLimitRefusals } from "../../../worker/client-stack/limit-refusals.ts";
+import { withLimitRefusals } from "../../../worker/client-stack/limit-refusals.ts";
 import type { ShardClient } from "../../../worker/shards/operations.ts";
 import { coverageBound, scaled } from "../../support/effort.ts";
 import { settle } from "../../support/manual-clock.ts";
@@ -39,7 +40,7 @@ function begin(): void {
       return [] as unknown;
     },
   } as ShardClient;
-  edge = withLimitRefusals(shards, () => nowMs);
+  edge = withLimitRefusals(shards, () => nowMs, new CachePool(100 * 2_048));
 }
 
 async function take(more: Partial<LimitMutation> = {}, name = "l", through = edge) {
@@ -142,11 +143,8 @@ test("a clock that jumps back does not prolong a refusal", async () => {
   expect(calls).toBe(3);
 });
 
-test.for([1, 1 / 4])("the oldest refusals are dropped when a home's share of %d is full", async (share) => {
-  edge = withLimitRefusals(shards, () => nowMs, share);
-  const names = Array.from({ length: (share * REFUSALS_BYTES_MAX) / 2_048 }, (_, at) =>
-    String(at).padStart(1_000, "0"),
-  );
+test("the oldest refusals are dropped when the pool is full", async () => {
+  const names = Array.from({ length: 100 }, (_, at) => String(at).padStart(1_000, "0"));
   for (const name of [...names, ...names].sort()) await take({}, name);
   calls = 0;
   await take({}, names.at(-1));

@@ -3,12 +3,12 @@
 import fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import {
-  MEMORY_BYTES_MAX,
   MemoryBudget,
   type MemoryReservation,
   SHARE_BYTES_MAX,
   WAITING_OF_CALLER_MAX,
 } from "../../../../common/memory-budget.ts";
+import { REQUESTS_BYTES_MAX } from "../../../../common/memory-limits.ts";
 import { CHUNK_BYTES, HEARTBEAT_MS, RESERVATION_MS, RequestMemory } from "../../../../worker/memory/request-memory.ts";
 import { receiveBody } from "../../../../worker/memory/streams.ts";
 import { ManualClock } from "../../../support/manual-clock.ts";
@@ -22,7 +22,7 @@ function world() {
 }
 
 test("whatever callers reserve and release, the sum is exact and stays below the budget", () => {
-  const step = fc.tuple(fc.nat(11), fc.oneof(fc.constant(0), fc.nat(MEMORY_BYTES_MAX), fc.nat(MIB)), fc.boolean());
+  const step = fc.tuple(fc.nat(11), fc.oneof(fc.constant(0), fc.nat(REQUESTS_BYTES_MAX), fc.nat(MIB)), fc.boolean());
   fc.assert(
     fc.property(fc.array(step, { maxLength: 100 }), (steps) => {
       const { budget } = world();
@@ -34,7 +34,7 @@ test("whatever callers reserve and release, the sum is exact and stays below the
         const held = reservations[at];
         if (held !== undefined && budget.tryResize(held.reservation, bytes, hasPriority)) held.bytes = bytes;
         expect(budget.bytes).toBe(reservations.reduce((sum, each) => sum + each.bytes, 0));
-        expect(budget.bytes).toBeLessThan(MEMORY_BYTES_MAX);
+        expect(budget.bytes).toBeLessThan(REQUESTS_BYTES_MAX);
       }
     }),
   );

@@ -2,7 +2,8 @@
 
 import { describe, expect, test } from "vitest";
 import { METADATA_BYTES_MAX, TAG_CHARS_MAX, TAGS_MAX, VALUE_BYTES_MAX } from "../../../../common/keys/limits.ts";
-import { MEMORY_BYTES_MAX, SHARE_BYTES_MAX } from "../../../../common/memory-budget.ts";
+import { SHARE_BYTES_MAX } from "../../../../common/memory-budget.ts";
+import { REQUESTS_BYTES_MAX } from "../../../../common/memory-limits.ts";
 import type { BatchItem } from "../../../../durable/wire/protocol.ts";
 import {
   CHUNK_BYTES,
@@ -59,7 +60,7 @@ function edge() {
   /** Takes the whole share of the root token, as requests that make progress would. */
   const exhaust = () => {
     const reservation = { caller: "root", durationMs: Number.POSITIVE_INFINITY };
-    budget.resize(reservation, MEMORY_BYTES_MAX - 5 * MIB);
+    budget.resize(reservation, REQUESTS_BYTES_MAX - 5 * MIB);
     return () => budget.resize(reservation, 0);
   };
   return { ...made, limits, exhaust };
