@@ -7,7 +7,7 @@ export const ISOLATE_BYTES_MAX = 67_108_864;
 
 /** What requests and replicas work with. The three budgets at the end of this file share it. */
 export const WORKING_BYTES_MAX = ISOLATE_BYTES_MAX * (44 / 64);
-/** The near cache, the keys that the proxy has seen, and the refusals of rate limits. */
+/** The near cache, the keys that the proxy has seen, verified tokens, and the refusals of rate limits. */
 export const EDGE_CACHES_BYTES_MAX = ISOLATE_BYTES_MAX * (8 / 64);
 /** The indexes of stored data: enough for two replicas with a million values each. */
 export const INDEXES_BYTES_MAX = ISOLATE_BYTES_MAX * (5.5 / 64);
@@ -15,7 +15,7 @@ export const INDEXES_BYTES_MAX = ISOLATE_BYTES_MAX * (5.5 / 64);
 export const ENTRIES_BYTES_MAX = ISOLATE_BYTES_MAX * (4 / 64);
 /** The loads that clients share while Halo is unavailable. */
 export const LOADS_BYTES_MAX = ISOLATE_BYTES_MAX * (1 / 64);
-// The rest is for the tables that are limited by their number of rows, such as circuits and verified tokens.
+// The rest is for the tables that are limited by their number of rows, such as circuits and metrics.
 
 /** The bodies and replies of requests. */
 export const REQUESTS_BYTES_MAX = ISOLATE_BYTES_MAX * (36 / 64);

@@ -29,7 +29,11 @@ function replace(
   Object.assign(crypto.subtle, { [method]: instant });
 }
 
+const { importKey } = crypto.subtle;
+
 Object.assign(crypto.subtle, {
+  // `KeyObject.from` needs an extractable key.
+  importKey: (...args: unknown[]) => Reflect.apply(importKey, crypto.subtle, args.with(3, true)),
   digest: async (algorithm: string, data: Data) =>
     new Uint8Array(createHash(algorithm).update(bytesOf(data)).digest()).buffer,
 });

@@ -9,8 +9,8 @@
 
 import { errors, importJWK, jwtVerify } from "jose";
 import * as z from "zod/mini";
+import type { CachePool } from "../../common/cache-pool.ts";
 import { type Parsed, parsed, refused } from "../../common/http/problem.ts";
-import { LruCache } from "../../common/lru-cache.ts";
 import { validate } from "../../common/validate.ts";
 import {
   homesSchema,
@@ -27,8 +27,8 @@ import { sha256Hex } from "./scoped-tokens.ts";
 
 /** The longest time from now to `exp`. Bounds how long a stolen token is useful. */
 export const SIGNED_TOKEN_SECONDS_MAX = 24 * 60 * 60;
-/** How many valid tokens this isolate remembers at most. After that, it forgets the least recently used one. */
-export const VERIFIED_TOKENS_MAX = 1_000;
+/** The estimated memory of a verified token, beside its claims. */
+const VERIFIED_OVERHEAD_BYTES = 1_024;
 
 const EXPECTED_CLAIMS = "the claims of a token are scope, ns, prefix, homes, sub, exp, aud, iss, iat, nbf and jti";
 
@@ -74,6 +74,8 @@ export interface SignedTokenDeps {
   readonly cluster: string;
   /** HALO_NAMESPACES. */
   readonly namespaces: Namespaces;
+  /** Keeps the verified tokens. */
+  readonly pool: CachePool;
   now(): number;
 }
 
@@ -81,7 +83,9 @@ export type VerifySignedToken = (token: string) => Promise<Parsed<Principal>>;
 
 export function createSignedTokens(deps: SignedTokenDeps): VerifySignedToken {
   const { keys, now } = deps;
-  const verified = new LruCache<string, Verified>(VERIFIED_TOKENS_MAX);
+  const verified = deps.pool.part<Verified & { readonly chars: number }>(
+    ({ chars }) => VERIFIED_OVERHEAD_BYTES + 2 * chars,
+  );
   return async (token) => {
     const digest = await sha256Hex(token);
     const known = verified.get(digest);
@@ -90,7 +94,7 @@ export function createSignedTokens(deps: SignedTokenDeps): VerifySignedToken {
     for (const key of keys) {
       const checked = await check(token, key, deps);
       if (checked.ok) {
-        verified.set(digest, checked.value);
+        verified.set(digest, { ...checked.value, chars: token.length });
         return parsed(checked.value.principal);
       }
       // `checked.problem` is set only if the signature is valid. So only the holder of a signed token learns what is

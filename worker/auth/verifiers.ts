@@ -6,7 +6,7 @@ import { NO_NAMESPACES } from "../../settings/namespace-settings.ts";
 import type { Settings } from "../../settings/read.ts";
 import { type Authenticator, createAuthenticator } from "./authenticator.ts";
 import type { ScopedToken } from "./scoped-tokens.ts";
-import { createSignedTokens } from "./signed-tokens.ts";
+import { createSignedTokens, type SignedTokenDeps } from "./signed-tokens.ts";
 import { createSignedUrls, type VerifySignedUrl } from "./signed-urls.ts";
 
 export interface AcceptedCredentials {
@@ -26,19 +26,23 @@ interface Verifiers {
   readonly verifySignedUrl: VerifySignedUrl | undefined;
 }
 
+interface VerifierDeps extends Pick<SignedTokenDeps, "now" | "pool"> {
+  readonly config: AcceptedCredentials;
+}
+
 const byServices = new WeakMap<object, Verifiers>();
 
-export function verifiersOf(services: { readonly config: AcceptedCredentials; now(): number }): Verifiers {
-  const verifiers = byServices.get(services) ?? createVerifiers(services.config, services.now);
+export function verifiersOf(services: VerifierDeps): Verifiers {
+  const verifiers = byServices.get(services) ?? createVerifiers(services);
   byServices.set(services, verifiers);
   return verifiers;
 }
 
-function createVerifiers(config: AcceptedCredentials, now: () => number) {
+function createVerifiers({ config, now, pool }: VerifierDeps) {
   const { tokens, scopedTokens, signingKeys: keys, cluster } = config;
   const namespaces = config.settings.HALO_NAMESPACES ?? NO_NAMESPACES;
   const signedTokens =
-    keys.length === 0 ? undefined : createSignedTokens({ keys, cluster: cluster.cluster, namespaces, now });
+    keys.length === 0 ? undefined : createSignedTokens({ keys, cluster: cluster.cluster, namespaces, now, pool });
   return {
     authenticate: createAuthenticator(tokens, { scopedTokens, signedTokens, now }),
     verifySignedUrl: keys.length === 0 ? undefined : createSignedUrls({ keys, now }),

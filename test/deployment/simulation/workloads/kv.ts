@@ -19,7 +19,7 @@ const TYPES = ["text", "json", "arrayBuffer", "stream"] as const;
 const COUNTERS: Readonly<Record<string, number | undefined>> = { total: undefined, recent: 3 };
 const PARALLEL_READS = 30;
 /** The free plan gives an invocation 50, and most of them belong to the application. */
-const SUBREQUESTS_MAX = 10;
+const SUBREQUESTS_MAX = 5;
 const METHODS: Readonly<Record<keyof HaloKVNamespace, number>> = {
   get: 4,
   getWithMetadata: 4,
@@ -53,7 +53,7 @@ class KV implements Workload {
   readonly #replaced = new Set<string | undefined>();
   readonly #increments: { readonly key: string; readonly by: number; readonly call: Call<number> }[] = [];
   readonly #isolates = new WeakSet<object>();
-  #burstsLeft = 2;
+  readonly #burstsLeft = { first: 1, later: 1 };
   #largeValuesLeft: number;
 
   constructor(world: World, random: SeededRandom) {
@@ -67,9 +67,9 @@ class KV implements Workload {
     const { random, invocation, edge } = visit;
     // Applications often read their configuration in the first request of an isolate.
     const isFirst = !this.#isolates.has(invocation.isolate);
-    const isBurst = edge.connection === "embedded" && random.chance(isFirst ? 0.5 : 0.005);
+    const isBurst = edge.connection === "embedded" && random.chance(isFirst ? 0.5 : 0.05);
     this.#isolates.add(invocation.isolate);
-    if (isBurst && this.#burstsLeft-- > 0) return this.#readInParallel(visit, isFirst);
+    if (isBurst && this.#burstsLeft[isFirst ? "first" : "later"]-- > 0) return this.#readInParallel(visit);
     const key = random.pick(this.#keys);
     const keys = random.chance(0.7) ? key : [...random.shuffled(this.#keys).slice(0, 3), key];
     const methods: Record<keyof HaloKVNamespace, () => Promise<unknown>> = {
@@ -144,14 +144,13 @@ class KV implements Workload {
     return Promise.all(Array.from({ length: random.pick([1, 1, 2]) }, operation));
   }
 
-  async #readInParallel(visit: Visit, isFirst: boolean): Promise<void> {
+  async #readInParallel(visit: Visit): Promise<void> {
     const { left } = visit.invocation;
     const before = left.subrequests;
     await Promise.all(Array.from({ length: PARALLEL_READS }, (_, at) => this.#get(visit, "get", KEYS[at] ?? `k${at}`)));
     const used = before - left.subrequests;
     this.#world.count("kv parallel reads");
-    // Later, each key may be hot. The near cache then looks it up in the Cache API, and stores it there.
-    if (used <= SUBREQUESTS_MAX || !isFirst) return;
+    if (used <= SUBREQUESTS_MAX) return;
     this.#world.violation("containment", "reads use up the subrequests", `${PARALLEL_READS} reads take ${used}`);
   }
 

@@ -3,6 +3,7 @@
 import { createHmac } from "node:crypto";
 import { exportJWK, generateKeyPair, SignJWT } from "jose";
 import { describe, expect, test } from "vitest";
+import { CachePool } from "../../../../common/cache-pool.ts";
 import { SIGNING_KEY_CHARS_MIN } from "../../../../settings/access.ts";
 import { readSetting } from "../../../../settings/read.ts";
 import { createSignedTokens, SIGNED_TOKEN_SECONDS_MAX } from "../../../../worker/auth/signed-tokens.ts";
@@ -171,7 +172,13 @@ describe("a signed token", () => {
 test("a signature is checked once, and remembered by digest until the token ends", async () => {
   let nowMs = NOW_S * 1_000;
   const keys = [{ algorithm: "HS256", secret: SIGNING_KEY }] as const;
-  const verify = createSignedTokens({ keys, cluster: "test", namespaces: new Map(), now: () => nowMs });
+  const verify = createSignedTokens({
+    keys,
+    cluster: "test",
+    namespaces: new Map(),
+    pool: new CachePool(100_000),
+    now: () => nowMs,
+  });
   const token = await signed({ scope: "read" }, SOON);
   const [first, second] = [await verify(token), await verify(token)];
   if (!first.ok || !second.ok) throw new Error("expected both to be good");
