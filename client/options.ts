@@ -48,8 +48,8 @@ export interface HttpOptions extends ClientOptions {
 /** The options of a client in a Worker. The binding is the permission, so the client needs no token. */
 export interface BindingOptions extends ClientOptions {
   /**
-   * In the Worker that exports Halo's classes: `embedded` from `halo-cache/worker`, or `ctx.exports.HaloEntrypoint` in
-   * its Durable Objects. In other Workers: a service binding to `HaloEntrypoint`, such as `env.HALO`.
+   * In the Worker that exports Halo's classes: `embedded` from `halo-cache/worker`, also in its Durable Objects. In
+   * other Workers: a service binding to `HaloEntrypoint`, such as `env.HALO`.
    */
   readonly binding: HaloBinding | ServiceBinding;
 }

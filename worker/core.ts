@@ -5,10 +5,9 @@ import { type DurableObject, WorkerEntrypoint, waitUntil, env as workerEnv } fro
 import { type HaloBinding, type HaloRequest, type HaloResponse, WAIT_UNTIL } from "../client/transport.ts";
 import { ReplicaObject } from "../durable/index.ts";
 import { createApp } from "./app.ts";
-import { type Application, serve } from "./edge.ts";
+import { serve } from "./edge.ts";
 import { answerBinding } from "./entrypoint.ts";
 import { DirectoryAndRunner, runCron } from "./health-check/runner.ts";
-import { unbatched } from "./router/context.ts";
 import { CLIENT_ROUTES } from "./v1/routes.ts";
 
 type ObjectClass = new (context: DurableObjectState, env: object) => DurableObject<object>;
@@ -60,14 +59,12 @@ function callEdge(
   request: HaloRequest,
   env: object,
   context: Pick<ExecutionContext, "waitUntil">,
-  app: Application = bindingApp,
 ): Promise<HaloResponse> {
-  return answerBinding((sent) => serve(app, sent, env, context as ExecutionContext), request);
+  return answerBinding((sent) => serve(bindingApp, sent, env, context as ExecutionContext), request);
 }
 
 /**
- * The entrypoint for service bindings of other Workers. In this Worker's Durable Objects, use it through `ctx.exports`.
- * A binding to it needs no token, and reaches only the data API.
+ * The entrypoint for service bindings of other Workers. A binding to it needs no token, and reaches only the data API.
  *
  * @example
  * ```ts
@@ -94,10 +91,7 @@ export class HaloEntrypoint extends WorkerEntrypoint<object> implements HaloBind
 /**
  * The binding for the Worker that exports Halo's classes. It has the permissions of `HaloEntrypoint`, but calls Halo
  * without RPC. It belongs to no request, so a client may be created at the top level; each call, with its background
- * work, runs in the request that makes it. It also supplies the client's `waitUntil`.
- *
- * In a Durable Object, use `ctx.exports.HaloEntrypoint`. Concurrent requests share reads, so the object's input and
- * output gates would delay them, and a read inside `blockConcurrencyWhile` can time out.
+ * work, runs in the request that makes it. It also supplies the client's `waitUntil`, and works in Durable Objects.
  *
  * @example
  * ```ts
@@ -114,12 +108,3 @@ export const embedded: HaloBinding = /* @__PURE__ */ withWaitUntil({
 function withWaitUntil(binding: HaloBinding): HaloBinding {
   return Object.assign(binding, { [WAIT_UNTIL]: (work: Promise<void>) => waitUntil(work) });
 }
-
-const unbatchedApp: Application = {
-  fetch: (request, services, context) => bindingApp.fetch(request, unbatched(services), context),
-};
-
-/** Like `embedded`, but safe in a Durable Object, because its reads share no call with other requests. */
-export const embeddedUnbatched: HaloBinding = {
-  request: (request) => callEdge(request, workerEnv, { waitUntil }, unbatchedApp),
-};

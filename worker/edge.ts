@@ -67,12 +67,7 @@ const timers: Timers = {
   },
 };
 
-/** Whether a promise that one request resolves continues in another. Without this compatibility flag, it does not. */
-const { handle_cross_request_promise_resolution: isResolvedAcrossRequests } = Cloudflare.compatibilityFlags;
-
-const platform: BatcherPlatform | undefined = isResolvedAcrossRequests
-  ? { ...timers, now: () => Date.now(), keepAlive: waitUntil }
-  : undefined;
+const platform: BatcherPlatform = { ...timers, now: () => Date.now(), keepAlive: waitUntil };
 
 const region = new IsolateRegion({
   timers,
@@ -96,7 +91,7 @@ let prepared = prepare(latestEnv);
 
 const edgeOf = bySettings((snapshot: Env) => ({ snapshot, current: createEdge(snapshot) }));
 
-export interface Application {
+interface Application {
   fetch(request: Request, services: EdgeServices, context: ExecutionContext): Response | Promise<Response>;
 }
 
@@ -194,6 +189,7 @@ function depsOf(env: Env, settings: Settings, mainHome: Home): ServiceDeps & Pic
     budget: isolateBudget,
     pool,
     port,
+    sharesCalls: true,
     replicas: port,
     variables: env,
     topology,

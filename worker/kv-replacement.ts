@@ -13,7 +13,7 @@ import { KV_METHODS, Namespace } from "../client/kv/namespace.ts";
 import type { KVMethods } from "../client/kv/types.ts";
 import type { KVReplacement } from "../settings/kv-replacements.ts";
 import { readSetting, type Settings, textOf, type Variables } from "../settings/read.ts";
-import { embeddedUnbatched } from "./core.ts";
+import { embedded } from "./core.ts";
 import { hasSettings } from "./current-variables.ts";
 
 type Env = Variables & Readonly<Record<string, unknown>>;
@@ -118,8 +118,7 @@ function isKVBinding(value: unknown): value is object {
 }
 
 function open(binding: object, { namespace, home, read }: KVReplacement): Namespace {
-  // A call does not show whether a Durable Object makes it.
-  const halo = new Halo({ binding: embeddedUnbatched, namespace });
+  const halo = new Halo({ binding: embedded, namespace });
   return new Namespace(
     home === undefined ? halo : halo.at(home),
     read && { kv: originalViewOf(binding), read, waitUntil },

@@ -83,6 +83,15 @@ test("objects read inside blockConcurrencyWhile while other requests of the isol
   expect(await get("/gated")).toEqual(["1"]);
 });
 
+test(
+  "a reader that overwrites and transfers its bytes does not affect those that share its call",
+  TIMEOUT,
+  async () => {
+    const get = await start({ SESSIONS: { namespace } });
+    expect(await get("/transferred")).toEqual(["value"]);
+  },
+);
+
 test("text beyond RPC's limit is stored, and R2 gets the whole value from 30 slow readers", TIMEOUT, async () => {
   const get = await start({ SESSIONS: { namespace } });
   expect([await get("/text"), await get("/video")]).toEqual([true, 0]);

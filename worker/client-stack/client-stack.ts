@@ -5,7 +5,7 @@
 //                         shard circuits   shards/client/shard-circuits.ts, for callers with a fallback
 //   for the isolate    3. limit refusals   limit-refusals.ts
 //                      4. near cache       near-cache/near-client.ts
-//                         shard client     shards/client/shard-client.ts
+//                         shard client     shards/client/shard-client.ts, in which strong reads share calls
 
 import type { CachePool } from "../../common/cache-pool.ts";
 import { type Principal, ROOT, type RouteScope } from "../../settings/principal.ts";
@@ -32,14 +32,6 @@ export function isolateClient(deps: IsolateClientDeps): ShardClient {
   const cached = nearCache === undefined ? uncached : createNearClient(uncached, { ...deps, ...nearCache });
   // 3. Limit refusals are above the near cache, because a repeated refusal writes nothing, and needs no invalidation.
   return withLimitRefusals(cached, () => deps.now(), deps.pool);
-}
-
-/**
- * Returns a client for callers that may be a Durable Object. Race: a read inside `blockConcurrencyWhile` joins the batch of
- * another request. The reply then waits at the object's input gate, which stays closed until the read has ended.
- */
-export function withoutBatching(client: ShardClient): ShardClient {
-  return { ...client, read: (read) => client.read({ ...read, isUnbatched: true }) };
 }
 
 /** Who sends a request, and the scope that its route requires. */

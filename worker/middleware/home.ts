@@ -6,7 +6,7 @@ import { problem } from "../../common/http/problem.ts";
 import type { Geolocation } from "../../routing/regions/region-distance.ts";
 import { fallbackMsOf } from "../http/fallback.ts";
 import { HOME_HEADER, MAIN_HOME, parseHome } from "../http/home.ts";
-import { type EdgeEnv, unbatched } from "../router/context.ts";
+import type { EdgeEnv } from "../router/context.ts";
 import { orThrow, problemReply } from "../router/replies.ts";
 import type { Route } from "../router/route.ts";
 
@@ -14,7 +14,7 @@ export const selectHome = (route: Route) =>
   createMiddleware<EdgeEnv>(async (c, next) => {
     const { raw } = c.req;
     const text = raw.headers.get(HOME_HEADER);
-    const { homes, isUnbatched } = c.env;
+    const { homes } = c.env;
     const allowed = c.var.access.principal.homes;
     if (text === null || text === MAIN_HOME)
       return allowed === undefined || route.needsNoHome === true ? next() : forbidden(allowed);
@@ -25,7 +25,7 @@ export const selectHome = (route: Route) =>
     if (named === undefined || route.needsNoHome !== true) {
       const found = await homes.resolveFor(home, fallbackMsOf(raw.headers), c.var.waitUntil);
       if (!found.ok) return problemReply(found.problem, { [HOME_HEADER]: home });
-      c.env = isUnbatched === true ? unbatched(found.value) : found.value;
+      c.env = found.value;
     }
     c.set("home", home);
     await next();

@@ -18,7 +18,7 @@ import type { Settings, Variables } from "../../settings/read.ts";
 import type { Audit } from "../auth/audit.ts";
 import type { Caller } from "../auth/authenticator.ts";
 import type { TokenLimits } from "../auth/token-limits.ts";
-import { type Access, withoutBatching } from "../client-stack/client-stack.ts";
+import type { Access } from "../client-stack/client-stack.ts";
 import type { Homes } from "../homes/homes.ts";
 import type { RequestMemory } from "../memory/request-memory.ts";
 import type { ShardCircuits } from "../shards/client/shard-circuits.ts";
@@ -107,15 +107,8 @@ export interface EdgeServices extends Omit<Shared<EdgeDeps>, "principal"> {
   readonly homes: Homes<EdgeServices>;
   /** Installs the topology from the Cache API, unless that has been tried. Absent: there is no cache. */
   readonly loadTopology?: (() => Promise<void>) | undefined;
-  /** Whether reads share no call with other requests: see `unbatched`. */
-  readonly isUnbatched?: boolean;
   readonly limits: TokenLimits;
   readonly onInternalError: (error: unknown, context: ErrorContext) => string;
-}
-
-/** Returns the services for callers that may be a Durable Object: see `withoutBatching`. */
-export function unbatched(services: EdgeServices): EdgeServices {
-  return { ...services, isUnbatched: true, unguarded: withoutBatching(services.unguarded) };
 }
 
 export interface EdgeEnv {

@@ -148,8 +148,6 @@ export interface ClientRead
     Pick<ShardCallOptions, "balance" | "urgency"> {
   /** Absent: the caller does not keep the answer. */
   readonly nearCache?: NearCacheReport | undefined;
-  /** If set, the read shares no call with other requests. */
-  readonly isUnbatched?: true | undefined;
 }
 
 export type WriteOptions = Pick<ClientRead, "balance" | "urgency">;

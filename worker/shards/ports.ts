@@ -40,8 +40,7 @@ export interface ReplicaAddress {
  * `classifyTransportError` reads its error. A call has no deadline of its own: the caller stops waiting.
  */
 export interface ReplicaPort {
-  /** `isUnbatched`: the read must not share a call with other requests. */
-  read(address: ReplicaAddress, request: ReadRequest, isUnbatched?: boolean): Promise<ReadReply>;
+  read(address: ReplicaAddress, request: ReadRequest): Promise<ReadReply>;
   /** Absent: every strong read goes to the leader. */
   quorumRead?(address: ReplicaAddress, request: QuorumReadRequest): Promise<QuorumReadReply>;
   write(address: ReplicaAddress, request: WriteRequest): Promise<WriteReply>;

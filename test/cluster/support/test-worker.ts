@@ -13,11 +13,16 @@ export interface TestWorker {
 }
 
 /** `source`: of the Worker, whose objects are of the class Answering and bound as OBJECT. */
-export async function startTestWorker(name: string, source: string): Promise<TestWorker> {
+export async function startTestWorker(
+  name: string,
+  source: string,
+  flags: readonly string[] = [],
+): Promise<TestWorker> {
   const directory = await mkdtemp(path.join(tmpdir(), "halo-test-"));
   const runtime = await Runtime.start(
     {
       ...readWorkerConfig(),
+      compatibilityFlags: [...readWorkerConfig().compatibilityFlags, ...flags],
       name,
       workerPath: await buildWorker(source),
       vars: {},

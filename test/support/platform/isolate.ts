@@ -69,7 +69,6 @@ const GLOBALS = [
   "performance",
   "console",
   "caches",
-  "Cloudflare",
   "fetch",
   "Date",
   "WebSocketPair",
@@ -271,7 +270,6 @@ function evaluate(code: Code, variables: () => object): WorkerModule {
     Date: ScopeDate,
     WebSocketPair: socketPairOf(() => Scope.running),
     perIsolate,
-    Cloudflare: { compatibilityFlags: { handle_cross_request_promise_resolution: true } },
   };
   code(...GLOBALS.map((name) => globals[name]));
   return module.exports as WorkerModule;

@@ -24,7 +24,7 @@ interface IndexedOperation {
 }
 
 export async function batchByShard(
-  requests: ShardRequests,
+  requests: Pick<ShardRequests, "batch">,
   topology: TopologyHolder,
   operations: readonly BatchOperation[],
   options: ShardCallOptions,
@@ -65,7 +65,7 @@ export async function batchByShard(
  * newer slot owners in the meantime.
  */
 async function askOwners(
-  requests: ShardRequests,
+  requests: Pick<ShardRequests, "batch">,
   topology: TopologyHolder,
   open: readonly IndexedOperation[],
   options: ShardCallOptions,

@@ -138,7 +138,7 @@ export class ShardCircuits {
       const silentSinceMs = circuit.open?.silentSinceMs ?? startedMs - SLOW_MS;
       circuit.open = { silentSinceMs, untilMs: now() + OPEN_MS };
     };
-    const read = { ...circuit.freshness, slot: slotOf(key), key, omitValue: true, isUnbatched: true } as const;
+    const read = { ...circuit.freshness, slot: slotOf(key), key, omitValue: true } as const;
     const ended = this.#prober.read(read).then((result) => {
       circuit.probingUntilMs = Math.max(now(), startedMs + PROBE_MS);
       if (result.status === "unavailable") fail();

@@ -21,6 +21,7 @@ import type { TopologyHolder } from "../topology-holder.ts";
 import { batchByShard } from "./batch-by-shard.ts";
 import { countShards, purgeShards, scanShards } from "./every-shard.ts";
 import { ShardRequests } from "./shard-requests.ts";
+import { SharedReads } from "./shared-reads.ts";
 
 export interface ShardClientOptions extends CallTimes {
   /**
@@ -95,6 +96,8 @@ export interface ShardClientDeps {
   readonly health?: HealthPorts | undefined;
   /** Set if the replicas run in this process and answer every call. Calls in flight then have no timeout. */
   readonly alwaysAnswers?: boolean | undefined;
+  /** Whether strong reads of the same keys share calls (shared-reads.ts). Absent: no. */
+  readonly sharesCalls?: boolean | undefined;
   readonly options?: Partial<ShardClientOptions>;
   /** Logs an unexpected error, and returns its id. Absent: errors are not logged. */
   readonly onInternalError?: ((error: unknown, context: ErrorContext) => string) | undefined;
@@ -116,14 +119,15 @@ export function createShardClient(deps: ShardClientDeps): ShardClient {
   const groups = new Map<number, ShardGroup>();
   const context = createCallContext(deps, options, order, groups);
   const requests = new ShardRequests({ context, port, topology, order, hedgeAfterMs: options.hedgeAfterMs });
+  const reads = deps.sharesCalls === true ? new SharedReads(requests, topology, context) : requests;
   let purges = 0;
   const newId = () => `${deps.random()} ${++purges}`;
 
   return {
-    read: (read) => requests.read(read),
+    read: (read) => reads.read(read),
     write: (mutation, options) => requests.write(mutation, options),
-    batch: (operations, options) => batchByShard(requests, topology, operations, options),
-    fill: (options) => requests.fill(options),
+    batch: (operations, options) => batchByShard(reads, topology, operations, options),
+    fill: (options) => reads.fill(options),
     scan: (query) => scanShards(requests, topology, query),
     count: (query) => countShards(requests, topology, query),
     purge: (scopes, isSoft, owner, id = newId()) => purgeShards(requests, topology, { scopes, isSoft, owner, id }),

@@ -127,7 +127,7 @@ export class ShardRequests {
       send(address, route) {
         const group = context.groupOfShard(address.shard);
         const region = level === "strong" ? undefined : group?.near?.requestedRegion;
-        return port.read(address, defined({ ...header(address, route, read), ...fields, region }), read.isUnbatched);
+        return port.read(address, defined({ ...header(address, route, read), ...fields, region }));
       },
     });
   }

@@ -47,10 +47,7 @@ export interface Reader<Request, Result> {
   merge?(request: Request): Request;
   /** The reader also accepts a call that has left at this time or later. Absent: it accepts none that has left. */
   readonly leftSinceMs?: number | undefined;
-  /**
-   * How long the replica may hold the request on purpose. It extends the deadline of the reader's own call, and replaces
-   * the deadline for those of others. Absent or 0: the replica answers at once.
-   */
+  /** How long the replica may hold the request on purpose, which extends the deadline. Absent: 0. */
   readonly waitMs?: number | undefined;
 }
 
@@ -62,7 +59,7 @@ interface Call<Request, Result> {
   overdueAtMs: number;
   /** Belongs to the sender's request. Never rejects. */
   readonly ended: PromiseWithResolvers<Call<Request, Result>>;
-  /** Undefined: the call has not ended, or has thrown. */
+  /** Undefined: the call has not ended, has thrown, or was cancelled. */
   result: Result | undefined;
 }
 
@@ -87,12 +84,13 @@ export class SharedCalls<Request, Result extends object> {
   async run(reader: Reader<Request, Result>): Promise<Result | undefined> {
     const { timers, now, deadlineMs } = this.#deps;
     const startedMs = now();
-    const limitMs = reader.waitMs || deadlineMs;
+    const limitMs = deadlineMs + (reader.waitMs ?? 0);
     let joined: readonly Call<Request, Result>[] = [];
     for (let waitedMs = 0, unusable = 0; waitedMs < limitMs; ) {
       let call = joined.find((one) => this.#remainingMs(one) > 0);
       if (call === undefined) {
-        call = unusable < UNUSABLE_RESULTS_MAX ? this.#join(reader) : undefined;
+        if (unusable >= UNUSABLE_RESULTS_MAX) return this.#within(limitMs - waitedMs, reader.send(reader.request));
+        call = this.#join(reader);
         if (call === undefined) return this.#lead(reader, waitedMs, joined);
         joined = [...joined, call];
       }
@@ -102,7 +100,7 @@ export class SharedCalls<Request, Result extends object> {
       if (result !== undefined) return result;
       // The timers count too, because the clock may be set back.
       waitedMs = Math.max(now() - startedMs, waitedMs + (ended === undefined ? ms : 0));
-      if (ended !== undefined) unusable++;
+      if (ended?.leftMs !== undefined) unusable++;
       joined = joined.filter((one) => one !== ended);
     }
     return undefined;
@@ -141,10 +139,20 @@ export class SharedCalls<Request, Result extends object> {
     lane.next = call;
     background?.(call.ended.promise);
     const earlier = firstEnded([...joined, ...lane.inFlight.slice(-1)]);
-    const sent = inTime(earlier, holdMs, timers).then(() => this.#send(reader, lane, call));
-    // The call goes on after its sender's deadline, because the other readers have begun later.
-    return new Promise<Result | undefined>((resolve, reject) => {
-      sent.finally(timers.after(ownMs, () => resolve(undefined))).then(resolve, reject);
+    const sent = inTime(earlier, holdMs, timers).then((ended) => {
+      const result = ended?.result && joined.includes(ended) ? reader.share(ended.result) : undefined;
+      if (result === undefined) return this.#send(reader, lane, call);
+      // The overdue call has answered after all. Readers that have joined only this one open another.
+      this.#end(id, lane, call);
+      return result;
+    });
+    return this.#within(ownMs, sent);
+  }
+
+  /** The call goes on after its sender's deadline, because its other readers may have begun later. */
+  #within(ms: number, sent: Promise<Result>): Promise<Result | undefined> {
+    return new Promise((resolve, reject) => {
+      sent.finally(this.#deps.timers.after(ms, () => resolve(undefined))).then(resolve, reject);
     });
   }
 
@@ -161,14 +169,17 @@ export class SharedCalls<Request, Result extends object> {
       call.result = await reader.send(call.request);
       return call.result;
     } finally {
-      // The calls that this one has overtaken no longer count, because they may never end.
-      const at = lane.inFlight.indexOf(call);
-      if (at >= 0) lane.tookMs = now() - leftMs;
-      lane.inFlight = lane.inFlight.slice(at + 1);
-      const isIdle = lane.inFlight.length === 0 && lane.next === undefined;
-      if (isIdle && this.#lanes.peek(reader.id) === lane) this.#lanes.delete(reader.id);
-      call.ended.resolve(call);
+      if (lane.inFlight.includes(call)) lane.tookMs = now() - leftMs;
+      this.#end(reader.id, lane, call);
     }
+  }
+
+  #end(id: string, lane: Lane<Request, Result>, call: Call<Request, Result>): void {
+    if (lane.next === call) lane.next = undefined;
+    // The calls that this one has overtaken no longer count, because they may never end.
+    lane.inFlight = lane.inFlight.slice(lane.inFlight.indexOf(call) + 1);
+    if (lane.inFlight.length === 0 && lane.next === undefined && this.#lanes.peek(id) === lane) this.#lanes.delete(id);
+    call.ended.resolve(call);
   }
 
   /** The time until the call is overdue. An impossibly long time shows that the clock was set back, and counts as none. */

@@ -80,9 +80,9 @@ export function createReplicaPort(
   };
 
   return {
-    read(address, request, isUnbatched) {
+    read(address, request) {
       const readAlone = () => ask<ReadReply>(address, "read", request);
-      if (platform === undefined || isUnbatched || address.via !== undefined) return readAlone();
+      if (platform === undefined || address.via !== undefined) return readAlone();
       const batcher = batchers.get(address.name) ?? new RequestBatcher(platform);
       batchers.set(address.name, batcher);
       return batcher.call(request, readAlone, (requests) => readBatch(address, requests));

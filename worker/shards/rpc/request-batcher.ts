@@ -2,15 +2,15 @@
 // thousand a second. While other calls are in flight, reads that reach this isolate at the same moment share a call.
 // Otherwise a read is sent at once.
 //
-// The first request of a batch, its sender, makes the call and resolves the promises of the others. That requires the
-// compatibility flag `handle_cross_request_promise_resolution`. Without the flag, the edge does not batch.
+// This saves calls for different keys. Reads of the same key have already been merged (../client/shared-reads.ts).
 //
-// Race: a call ends with the request that makes it. So the sender is kept alive until the reply, even if its client
-// disconnects. The platform may still kill it. So no request joins a batch that is overdue, and each request that has
-// joined fails after JOIN_TIMEOUT_MS. That timer also keeps the runtime from ending the request as hung.
+// The first request of a batch, its sender, makes the call, and the others follow it (../following.ts). Race: a call ends
+// with the request that makes it. So the sender is kept alive until the reply, even if its client disconnects.
 
 import { platformLimitOf } from "../../../common/platform-limits.ts";
+import { pause } from "../../../common/time/in-time.ts";
 import { InFlight } from "../../../routing/health/in-flight.ts";
+import { overdueAfterMs } from "../following.ts";
 import type { Timers } from "../ports.ts";
 
 /** Minimum number of calls in flight for a read to start a batch. With fewer, it would rarely meet another read. */
@@ -21,8 +21,6 @@ export const BATCH_SIZE_MAX = 64;
 export const WINDOW_MS = 1_000;
 /** How long batching pauses after the object has declined to answer some reads of a batch. */
 export const PAUSE_MS = 1_000;
-/** How long a read waits for a call that another request makes. Longer than any attempt's timeout. */
-export const JOIN_TIMEOUT_MS = 5_000;
 /** A batch that is still unsent after this time has lost its sender. */
 export const OVERDUE_MS = 100;
 
@@ -38,13 +36,17 @@ export type SendBatch<Request, Reply> = (requests: readonly Request[]) => Promis
 
 interface Batch<Request, Reply> {
   readonly openedMs: number;
-  readonly entries: (PromiseWithResolvers<Reply | undefined> & { readonly request: Request })[];
+  readonly requests: Request[];
+  /** Belongs to the sender's request. Never rejects. */
+  readonly ended: Promise<{ readonly replies: readonly (Reply | undefined)[] } | { readonly error: unknown }>;
 }
 
 export class RequestBatcher<Request, Reply> {
   readonly #platform: BatcherPlatform;
   readonly #inFlight = new InFlight(WINDOW_MS);
   #pausedUntilMs = Number.NEGATIVE_INFINITY;
+  /** How long the last call took. */
+  #tookMs = 0;
   /** The batch that new requests join. */
   #open: Batch<Request, Reply> | undefined;
 
@@ -52,56 +54,69 @@ export class RequestBatcher<Request, Reply> {
     this.#platform = platform;
   }
 
-  /** Sends the request, in a batch or alone. Rejects if the call that carries it rejects. */
-  async call(request: Request, sendAlone: () => Promise<Reply>, sendBatch: SendBatch<Request, Reply>): Promise<Reply> {
+  /**
+   * Sends the request, in a batch or alone. Rejects if the call that carries it rejects. If another request's batch is
+   * overdue, this request is sent once more. After that, the caller's own timeout applies, as for any call that hangs.
+   */
+  async call(
+    request: Request,
+    sendAlone: () => Promise<Reply>,
+    sendBatch: SendBatch<Request, Reply>,
+    mayRepeat = true,
+  ): Promise<Reply> {
     const nowMs = this.#platform.now();
-    const batch = this.#joinable(nowMs);
-    const isIdle = batch === undefined && this.#inFlight.count(nowMs) < IN_FLIGHT_MIN;
+    const joined = this.#joinable(nowMs);
+    const isIdle = joined === undefined && this.#inFlight.count(nowMs) < IN_FLIGHT_MIN;
     if (isIdle || nowMs < this.#pausedUntilMs) return this.#counted(sendAlone());
-    const entry = { request, ...Promise.withResolvers<Reply | undefined>() };
-    let cancelTimeout: (() => void) | undefined;
-    if (batch === undefined) this.#schedule({ openedMs: nowMs, entries: [entry] }, sendBatch);
-    else {
-      batch.entries.push(entry);
-      const fail = () => entry.reject(new Error("the request that made the call has ended"));
-      cancelTimeout = this.#platform.after(JOIN_TIMEOUT_MS, fail);
-    }
-    return (await entry.promise.finally(cancelTimeout)) ?? this.#counted(sendAlone());
+    const batch = joined ?? this.#schedule(nowMs, sendBatch);
+    const at = batch.requests.push(request) - 1;
+    const reply = new Promise<Reply | undefined>((resolve, reject) => {
+      const repeat = () => void this.call(request, sendAlone, sendBatch, false).then(resolve, reject);
+      const cancel = joined && mayRepeat ? this.#platform.after(overdueAfterMs(this.#tookMs), repeat) : undefined;
+      void batch.ended.then((ended) => {
+        cancel?.();
+        if ("error" in ended) reject(ended.error);
+        else resolve(ended.replies[at]);
+      });
+    });
+    return (await reply) ?? this.#counted(sendAlone());
   }
 
   #joinable(nowMs: number): Batch<Request, Reply> | undefined {
     const open = this.#open;
     if (open === undefined || nowMs > open.openedMs + OVERDUE_MS) return undefined;
-    return open.entries.length < BATCH_SIZE_MAX ? open : undefined;
+    return open.requests.length < BATCH_SIZE_MAX ? open : undefined;
   }
 
-  #schedule(batch: Batch<Request, Reply>, send: SendBatch<Request, Reply>): void {
-    this.#open = batch;
-    const { promise, resolve } = Promise.withResolvers<void>();
-    this.#platform.keepAlive(promise);
+  #schedule(openedMs: number, send: SendBatch<Request, Reply>): Batch<Request, Reply> {
+    const requests: Request[] = [];
     // A timer, not a microtask: the runtime delivers queued requests one at a time, and runs timers only after them.
-    this.#platform.after(0, () => {
-      if (this.#open === batch) this.#open = undefined;
-      void this.#send(batch, send).then(resolve);
-    });
+    const ended = pause(0, this.#platform).then(() => this.#send(requests, send));
+    this.#platform.keepAlive(ended);
+    this.#open = { openedMs, requests, ended };
+    return this.#open;
   }
 
-  async #send({ entries }: Batch<Request, Reply>, send: SendBatch<Request, Reply>): Promise<void> {
-    if (entries.length === 1) return entries[0]?.resolve(undefined);
+  async #send(requests: readonly Request[], send: SendBatch<Request, Reply>): Batch<Request, Reply>["ended"] {
+    if (this.#open?.requests === requests) this.#open = undefined;
+    if (requests.length === 1) return { replies: [] };
     try {
-      const replies = await this.#counted(send(entries.map(({ request }) => request)));
+      const replies = await this.#counted(send(requests));
       if (replies.includes(undefined)) this.#pausedUntilMs = this.#platform.now() + PAUSE_MS;
-      for (const [at, { resolve }] of entries.entries()) resolve(replies[at]);
+      return { replies };
     } catch (error) {
       // Race: the sender has no subrequests left. The other requests have their own.
-      if (platformLimitOf(error) !== undefined) for (const { resolve } of entries) resolve(undefined);
-      else for (const { reject } of entries) reject(error);
+      return platformLimitOf(error) === undefined ? { error } : { replies: [] };
     }
   }
 
   #counted<T>(call: Promise<T>): Promise<T> {
-    const end = this.#inFlight.begin(this.#platform.now());
-    call.then(end, end);
+    const startedMs = this.#platform.now();
+    const end = this.#inFlight.begin(startedMs);
+    call.then(() => {
+      this.#tookMs = this.#platform.now() - startedMs;
+      end();
+    }, end);
     return call;
   }
 }

@@ -36,7 +36,8 @@ const platform = {
       if (isHeld) timer = setTimeout(fire, 1);
       else callback();
     };
-    let timer = setTimeout(fire, delayMs);
+    // No call becomes overdue within a test.
+    let timer = setTimeout(fire, 1_000 * delayMs);
     return () => clearTimeout(timer);
   },
   // No time passes: calls that are under way stay so.

@@ -103,6 +103,16 @@ const app = new Hono<{ Bindings: Env }>()
     await put("5 removed", env);
     return json("written");
   })
+  .get("/transferred", async ({ env, json }) => {
+    await env.SESSIONS.put("bytes", "value");
+    const read = async () => {
+      const bytes = new Uint8Array((await env.SESSIONS.get("bytes", "arrayBuffer")) ?? new ArrayBuffer(0));
+      const text = new TextDecoder().decode(bytes);
+      structuredClone(bytes.fill(0), { transfer: [bytes.buffer] });
+      return text;
+    };
+    return json([...new Set(await Promise.all(Array.from({ length: 20 }, read)))]);
+  })
   .get("/keys", async ({ env, json }) => json({ halo: await namesIn(env.HALO), kv: await namesIn(env.PLAIN) }))
   .get("/source", async ({ env, executionCtx, json }) => {
     const own = (executionCtx as unknown as { exports: Exports }).exports;

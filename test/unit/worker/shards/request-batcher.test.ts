@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
+import { OVERDUE_AFTER_MS_MIN } from "../../../../worker/shards/following.ts";
 import {
   BATCH_SIZE_MAX,
   IN_FLIGHT_MIN,
-  JOIN_TIMEOUT_MS,
   OVERDUE_MS,
   PAUSE_MS,
   RequestBatcher,
@@ -141,12 +141,12 @@ describe("calls that are sent together", () => {
     await advance(1);
     expect(keptAlive).toEqual([{ request: "A", isOver: false }]);
     resolve(["a", "b"]);
-    await advance(JOIN_TIMEOUT_MS);
+    await advance(OVERDUE_AFTER_MS_MIN);
     expect(keptAlive).toEqual([{ request: "A", isOver: true }]);
   });
 
   // Race: the platform has killed the sender early, before or after its call left.
-  it("fail by their own timers if their sender was killed, and no later request joins it", async () => {
+  it("are sent again by their own timers if their sender was killed, and no later request joins it", async () => {
     const { askApart, ask, kill, advance, fates, armed } = setUp();
     askApart();
     for (const name of ["A", "B"]) ask(name);
@@ -157,7 +157,18 @@ describe("calls that are sent together", () => {
     for (const name of ["C", "D"]) ask(name);
     await advance(1);
     expect(["C", "D"].map((name) => fates.get(name))).toEqual(["re C", "re D"]);
-    await advance(JOIN_TIMEOUT_MS);
-    expect(fates.get("B")).toBe("broken: the request that made the call has ended");
+    await advance(OVERDUE_AFTER_MS_MIN);
+    expect(fates.get("B")).toBe("alone");
+  });
+
+  // Race: the sender is a Durable Object, and its input gate holds the reply back.
+  it("are repeated together, and only once, if their call is overdue", async () => {
+    const { askApart, ask, answerWith, advance, sent, armed } = setUp();
+    answerWith(() => new Promise(() => undefined));
+    askApart();
+    for (const name of ["A", "B", "C"]) ask(name);
+    await advance(10 * OVERDUE_AFTER_MS_MIN);
+    expect(sent.map(({ by, requests }) => `${by}: ${requests}`)).toEqual(["A: A,B,C", "B: B,C"]);
+    expect(armed.size).toBe(0);
   });
 });

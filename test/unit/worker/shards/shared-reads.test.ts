@@ -1,0 +1,192 @@
+import { describe, expect, it } from "vitest";
+import type { TopologyView } from "../../../../routing/topology/topology-view.ts";
+import { SHARD_CLIENT_DEFAULTS as times } from "../../../../worker/shards/client/shard-client.ts";
+import { OVERLAPPING_READERS_MAX } from "../../../../worker/shards/client/shared-calls.ts";
+import { SharedReads } from "../../../../worker/shards/client/shared-reads.ts";
+import { OVERDUE_AFTER_MS_MIN } from "../../../../worker/shards/following.ts";
+import type { ClientRead, FillOptions } from "../../../../worker/shards/operations.ts";
+import { TIMED_OUT, TOPOLOGY_UNSTABLE } from "../../../../worker/shards/shard-answers.ts";
+import { ManualClock } from "../../../support/manual-clock.ts";
+
+const KEY = { slot: 1, key: "k" };
+const VALUE = new Uint8Array(10);
+const found = (version: number, more = {}) => ({ status: "ok", entry: { version, value: VALUE, ...more } });
+const GRANTED = { status: "ok", fill: { state: "granted", token: 1 } };
+
+function setUp() {
+  const clock = new ManualClock();
+  const calls: { readonly request: unknown; readonly resolve: (result: never) => void }[] = [];
+  const send = (request: unknown) => new Promise<never>((resolve) => calls.push({ request, resolve }));
+  const world = { view: {} as TopologyView, skewMs: 0, keptAlive: 0 };
+  const context = { timers: clock, now: () => clock.nowMs + world.skewMs, times, background: () => world.keptAlive++ };
+  const shared = new SharedReads({ read: send, fill: send, batch: send }, world, context);
+  let holders = 0;
+  /** Answers the oldest calls. */
+  const answer = async (result: object, count = calls.length) => {
+    for (const { resolve } of calls.splice(0, count)) resolve(result as never);
+    await clock.pass(0);
+  };
+  return {
+    ...{ clock, calls, world, answer },
+    read: (more: Partial<ClientRead> = {}) => shared.read({ ...KEY, level: "strong", ...more }),
+    fill: (more: Partial<FillOptions> = {}) =>
+      shared.fill({ ...KEY, leaseMs: 9_000, waitMs: 500, isEarly: false, holder: `${holders++}`, ...more }),
+    batch: (bytesMax = 100) => shared.batch(0, world.view, [{ kind: "get", ...KEY }], { level: "strong" }, bytesMax),
+  };
+}
+
+const many = <T>(count: number, start: () => Promise<T>) => Promise.all(Array.from({ length: count }, () => start()));
+/** Starts so many readers that the next one has to wait. */
+const crowd = (start: () => Promise<unknown>) => void many(OVERLAPPING_READERS_MAX, start);
+
+describe("strong reads of one key", () => {
+  it("overlap while they are few, without a timer", () => {
+    const { read, calls, clock } = setUp();
+    crowd(read);
+    expect([calls.length, clock.started]).toEqual([OVERLAPPING_READERS_MAX, 0]);
+  });
+
+  it("share the next call, never one that has left, even within one millisecond", async () => {
+    const { read, calls, answer, clock } = setUp();
+    crowd(read);
+    const early = many(50, read);
+    await answer(found(1));
+    const late = read();
+    expect(calls).toHaveLength(1);
+    await answer(found(2));
+    await answer(found(3));
+    expect([await early, await late, clock.pending]).toEqual([Array(50).fill(found(2)), found(3), 0]);
+  });
+
+  it.each<Partial<ClientRead>>([
+    { key: "j" },
+    { urgency: 0 },
+    { balance: "p2c" },
+    { maxStaleMs: 1 },
+    { level: "eventual" },
+  ])("do not hold up a read with %j", (other) => {
+    const { read, calls } = setUp();
+    crowd(read);
+    void read(other);
+    expect(calls.at(-1)?.request).toMatchObject(other);
+  });
+
+  it("ask for the value unless all of them have it, and get it only if they want it", async () => {
+    const { read, calls, answer } = setUp();
+    crowd(read);
+    const all = [{ omitValue: true }, { omitValueOfVersions: [1, 2] }, { omitValueOfVersions: [1] }].map(read);
+    await answer(found(1));
+    expect(calls.map(({ request }) => request)).toEqual([{ ...KEY, level: "strong", omitValueOfVersions: [1] }]);
+    await answer(found(2));
+    expect(await Promise.all(all)).toEqual([undefined, undefined, VALUE].map((value) => found(2, { value })));
+  });
+
+  it("extend a sliding lifetime once", async () => {
+    const { read, answer } = setUp();
+    crowd(read);
+    const all = many(3, read);
+    await answer(found(1));
+    await answer(found(1, { isAccessDue: true }));
+    expect(await all).toEqual([found(1, { isAccessDue: true }), found(1), found(1)]);
+  });
+
+  it("share an overload, but not the sender's lack of subrequests", async () => {
+    const { read, answer } = setUp();
+    crowd(read);
+    const all = many(10, read);
+    for (const status of ["ok", "full", "overloaded", "overloaded"]) await answer({ status });
+    expect((await all).map(({ status }) => status)).toEqual(["full", ...Array(9).fill("overloaded")]);
+  });
+
+  it.each([0, -3_600_000])("replace a call that hangs by one other, if the clock jumps by %i ms", async (skewMs) => {
+    const { read, calls, answer, clock, world } = setUp();
+    crowd(read);
+    void read();
+    const others = many(20, read);
+    await answer(found(1));
+    calls.length = 0;
+    world.skewMs = skewMs;
+    await clock.pass(1.5 * OVERDUE_AFTER_MS_MIN);
+    expect(calls).toHaveLength(1);
+    await answer(found(2));
+    expect(await others).toEqual(Array(20).fill(found(2)));
+    void read();
+    expect(calls).toHaveLength(1);
+  });
+
+  it("still use the answer of an overdue call", async () => {
+    const { read, answer, clock } = setUp();
+    crowd(read);
+    void many(2, read);
+    const last = read();
+    await answer(found(1));
+    await clock.pass(1.5 * OVERDUE_AFTER_MS_MIN);
+    await answer(found(2), 1);
+    expect(await last).toEqual(found(2));
+  });
+
+  it("each end at their own deadline in an outage, with few calls", async () => {
+    const { read, calls, clock } = setUp();
+    crowd(read);
+    const ends: unknown[] = [];
+    for (let at = 0; at < 100; at++) {
+      const startedMs = clock.nowMs;
+      void read().then((result) => ends.push([result, clock.nowMs - startedMs]));
+      await clock.pass(31);
+    }
+    expect(calls.length).toBeLessThan(10);
+    await clock.pass(times.deadlineMs);
+    expect(ends).toEqual(Array(100).fill([TIMED_OUT, times.deadlineMs]));
+    expect(calls.length).toBeLessThan(20);
+  });
+});
+
+describe("fills of one key", () => {
+  it("give the lease only to the sender, which is not kept alive, and then share the wait for its value", async () => {
+    const { fill, calls, answer, clock, world } = setUp();
+    crowd(fill);
+    const all = many(20, fill);
+    await answer(found(1));
+    await clock.pass(30);
+    await answer(GRANTED);
+    expect(calls).toMatchObject([{ request: { waitMs: 470 } }]);
+    await answer(found(2));
+    expect([await all, world.keptAlive]).toEqual([[GRANTED, ...Array(19).fill(found(2))], 0]);
+  });
+
+  it("go alone for an early refresh, and for a holder that asks again", async () => {
+    const { fill, calls, answer } = setUp();
+    void fill({ holder: "lost" });
+    await answer(GRANTED);
+    crowd(fill);
+    void [fill(), fill({ holder: "lost" }), fill({ isEarly: true })];
+    const alone = calls.slice(OVERLAPPING_READERS_MAX).map(({ request }) => request);
+    expect(alone).toMatchObject([{ holder: "lost" }, { isEarly: true }]);
+  });
+});
+
+describe("batches of the same keys", () => {
+  const whole = { status: "ok", items: [{ kind: "entry", entry: { value: VALUE } }] };
+  const cut = { status: "ok", items: [{ kind: "left_out", size: VALUE.length }] };
+
+  it.each([
+    [[100, 50, 5], whole, cut],
+    [[5, 6, 100], cut, whole],
+  ])("with the limits %j share only a reply that suits their own", async (limits, first, second) => {
+    const { batch, answer } = setUp();
+    crowd(batch);
+    const all = Promise.all(limits.map(batch));
+    for (const reply of [whole, first, second]) await answer(reply);
+    expect(await all).toEqual([first, first, second]);
+  });
+
+  it("are planned again if the topology has changed while they waited", async () => {
+    const { batch, answer, world } = setUp();
+    crowd(batch);
+    const outdated = batch();
+    world.view = {} as TopologyView;
+    const current = batch();
+    for (const reply of [whole, whole]) await answer(reply);
+    expect([await outdated, await current]).toEqual([TOPOLOGY_UNSTABLE, whole]);
+  });
+});

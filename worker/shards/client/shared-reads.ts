@@ -1,0 +1,147 @@
+// Strong reads of the same keys share the next call of their isolate (shared-calls.ts). So the calls for a popular key are
+// limited by the number of isolates. This file decides which reads are the same, and what each gets of the result.
+//
+// Readers share the bytes of a value too. The edge never changes them, and each response has its own copy.
+
+import { LruCache } from "../../../common/lru-cache.ts";
+import { shownBytes } from "../../../durable/wire/commands.ts";
+import { type BatchItem, DEFAULT_URGENCY, type FillOk, type ReadEntry } from "../../../durable/wire/protocol.ts";
+import type { CallContext } from "../call/call-plan.ts";
+import type { ClientRead, FillOptions, FinalRefusal, ReadResult, WriteOptions } from "../operations.ts";
+import { TIMED_OUT, TOPOLOGY_UNSTABLE } from "../shard-answers.ts";
+import type { TopologyHolder } from "../topology-holder.ts";
+import type { ShardBatchResult, ShardRequests } from "./shard-requests.ts";
+import { SharedCalls } from "./shared-calls.ts";
+
+/** Larger batches rarely repeat. This is the limit of a bulk read in Workers KV. */
+const SHARED_KEYS_MAX = 100;
+/** How many callers that may hold a fill lease are remembered. One that is forgotten may wait for its own lease. */
+const HOLDERS_MAX = 256;
+
+type Requests = Pick<ShardRequests, "read" | "fill" | "batch">;
+type Context = Pick<CallContext, "timers" | "now" | "background" | "times">;
+
+export class SharedReads implements Requests {
+  readonly #requests: Requests;
+  readonly #topology: Pick<TopologyHolder, "view">;
+  readonly #now: () => number;
+  readonly #reads: SharedCalls<ClientRead, ReadResult>;
+  /** The request is the time at which the newest reader has begun. */
+  readonly #fills: SharedCalls<number, FillOk | FinalRefusal>;
+  /** The request is the limit for the bytes of the reply. */
+  readonly #batches: SharedCalls<number, ShardBatchResult>;
+  readonly #holders = new LruCache<string, true>(HOLDERS_MAX);
+
+  constructor(requests: Requests, topology: Pick<TopologyHolder, "view">, { timers, now, background, times }: Context) {
+    const deps = { timers, now, deadlineMs: times.deadlineMs };
+    this.#requests = requests;
+    this.#topology = topology;
+    this.#now = now;
+    this.#reads = new SharedCalls({ ...deps, background });
+    this.#batches = new SharedCalls({ ...deps, background });
+    // Race: a sender that was kept alive would get a lease after its caller has left, and all others would wait for it.
+    this.#fills = new SharedCalls(deps);
+  }
+
+  read(read: ClientRead): Promise<ReadResult> {
+    if (read.level !== "strong") return this.#requests.read(read);
+    const shared = this.#reads.run({
+      id: idOf(read, read.maxStaleMs, read.key),
+      request: read,
+      merge: (others) => withCommonOmissions(others, read),
+      send: (merged) => this.#requests.read(merged),
+      share: (result) => (result.status === "ok" ? withoutAccess(result) : sharedRefusal(result)),
+    });
+    return shared.then((result = TIMED_OUT) => withOmissions(result, read));
+  }
+
+  /** Only the sender can get the lease. The others then share another call, which waits for the value. */
+  async fill(options: FillOptions): Promise<FillOk | FinalRefusal> {
+    const { key, waitMs, holder } = options;
+    // Race: the reply with the lease was lost, and its holder asks again. Only its own call gets that lease.
+    if (options.isEarly || this.#holders.peek(holder)) return this.#fillAlone(options);
+    const startedMs = this.#now();
+    const result = await this.#fills.run({
+      id: idOf(options, waitMs, key),
+      request: startedMs,
+      waitMs,
+      merge: (othersMs) => Math.max(othersMs, startedMs),
+      send: (newestMs) => {
+        const waitedMs = Math.max(0, Math.floor(this.#now() - newestMs));
+        return this.#fillAlone({ ...options, waitMs: Math.max(0, waitMs - waitedMs) });
+      },
+      share(other) {
+        if (other.status !== "ok") return sharedRefusal(other);
+        return other.fill?.state === "granted" ? undefined : withoutAccess(other);
+      },
+    });
+    return result ?? TIMED_OUT;
+  }
+
+  async #fillAlone(options: FillOptions): Promise<FillOk | FinalRefusal> {
+    this.#holders.set(options.holder, true);
+    const result = await this.#requests.fill(options);
+    const mayHold = result.status === "ok" ? result.fill?.state === "granted" : result.status === "unavailable";
+    if (!mayHold) this.#holders.delete(options.holder);
+    return result;
+  }
+
+  /** Each shard's part of a batch is shared by itself, so that a shard that is down fails only its own keys. */
+  async batch(
+    ...[shard, view, operations, options, bytesMax]: Parameters<Requests["batch"]>
+  ): Promise<ShardBatchResult> {
+    const send = (bytes: number) => this.#requests.batch(shard, view, operations, options, bytes);
+    const isStrongRead = options.level === "strong" && operations.every(({ kind }) => kind === "get");
+    if (!isStrongRead || operations.length > SHARED_KEYS_MAX) return send(bytesMax);
+    const result = await this.#batches.run({
+      id: idOf(options, options.omitValues, JSON.stringify(operations)),
+      request: bytesMax,
+      // Race: the shard was removed while the sender waited.
+      send: async (bytes) => (this.#topology.view === view ? send(bytes) : TOPOLOGY_UNSTABLE),
+      share(other) {
+        if (other.status !== "ok") return sharedRefusal(other);
+        if (!suitsLimit(other.items, bytesMax)) return undefined;
+        return { ...other, items: other.items.map((item) => (item.kind === "entry" ? withoutAccess(item) : item)) };
+      },
+    });
+    return result ?? TIMED_OUT;
+  }
+}
+
+/** Reads of different urgency share no call, because a replica may shed one and serve the other. */
+function idOf({ urgency = DEFAULT_URGENCY, balance }: WriteOptions, variant: unknown, keys: string): string {
+  return `${urgency} ${balance} ${variant} ${keys}`;
+}
+
+/** Any other refusal may concern only the sender: its subrequests, its share of the leases, or its topology. */
+function sharedRefusal(refusal: Exclude<ShardBatchResult, { status: "ok" }>): FinalRefusal | undefined {
+  return refusal.status === "overloaded" ? refusal : undefined;
+}
+
+/** The sender extends a sliding lifetime for all. Otherwise each reader would send a write. */
+function withoutAccess<Found extends { readonly entry?: ReadEntry | undefined }>(found: Found): Found {
+  return found.entry?.isAccessDue === true ? { ...found, entry: { ...found.entry, isAccessDue: undefined } } : found;
+}
+
+function omits({ omitValue, omitValueOfVersions }: ClientRead, version: number): boolean {
+  return omitValue === true || omitValueOfVersions?.includes(version) === true;
+}
+
+/** Returns a read that leaves the value out only if both reads do. */
+function withCommonOmissions(one: ClientRead, other: ClientRead): ClientRead {
+  if (one.omitValue === true) return other;
+  const versions = one.omitValueOfVersions?.filter((version) => omits(other, version));
+  return versions === undefined ? one : { ...one, omitValueOfVersions: versions };
+}
+
+/** Removes a value that only other readers have asked for, so that this request's memory budget does not count it. */
+function withOmissions(result: ReadResult, read: ClientRead): ReadResult {
+  if (result.status !== "ok" || result.entry?.value === undefined || !omits(read, result.entry.version)) return result;
+  return { ...result, entry: { ...result.entry, value: undefined } };
+}
+
+/** Whether the values fit into `bytesMax`, and none was left out that would fit too. */
+function suitsLimit(items: readonly BatchItem[], bytesMax: number): boolean {
+  const bytes = items.reduce((sum, item) => sum + (item.kind === "entry" ? shownBytes(item.entry ?? {}) : 0), 0);
+  return bytes <= bytesMax && items.every((item) => item.kind !== "left_out" || bytes + item.size > bytesMax);
+}
