@@ -5,6 +5,7 @@ import { exports, env as importedEnv, waitUntil } from "cloudflare:workers";
 import type { HaloBinding } from "../client/transport.ts";
 import { CachePool } from "../common/cache-pool.ts";
 import { isolateId } from "../common/isolate.ts";
+import { LruCache } from "../common/lru-cache.ts";
 import { isolateBudget } from "../common/memory-budget.ts";
 import { EDGE_CACHES_BYTES_MAX } from "../common/memory-limits.ts";
 import { errorLog, logIfUnexpected } from "../common/telemetry/error-log.ts";
@@ -28,6 +29,7 @@ import { allowance } from "./cache-api/invocation.ts";
 import { bySettings, hasSettings, settingsKey, snapshotOf } from "./current-variables.ts";
 import { IsolateRegion } from "./isolate-region.ts";
 import { DataCentreCache, type DataCentrePorts } from "./near-cache/data-centre.ts";
+import { OwnWrites } from "./near-cache/own-writes.ts";
 import { type EdgeConfig, edgeConfigOf } from "./router/config.ts";
 import type { EdgeServices, TopologyAdmin } from "./router/context.ts";
 import { createClosedEdge } from "./router/misconfigured.ts";
@@ -79,6 +81,11 @@ const region = new IsolateRegion({
 
 /** All homes share it, and so do the edges for all settings. */
 const pool = new CachePool(EDGE_CACHES_BYTES_MAX);
+
+/** More than all homes of all the sets of settings that an isolate keeps. */
+const CLUSTERS_MAX = 64;
+/** By cluster. Race: an edge that was built for changed settings must read what the previous edge has written. */
+const ownWrites = new LruCache<string, OwnWrites>(CLUSTERS_MAX);
 
 /** The environment of the edge that has served the latest request. */
 let latestEnv: Env = snapshotOf({ ...importedEnv } as Env);
@@ -204,7 +211,11 @@ function depsOf(env: Env, settings: Settings, mainHome: Home): ServiceDeps & Pic
     random: () => Math.random(),
     region: () => region.known,
     findTopology: () => keptAlive(findTopology()),
-    nearCache: { shared: cacheApi && new DataCentreCache(cacheApi), background: inBackground },
+    nearCache: {
+      shared: cacheApi && new DataCentreCache(cacheApi),
+      background: inBackground,
+      ownWrites: ownWritesOf(config.cluster.cluster),
+    },
     health: {
       ping: (address) => port.ping(address),
       background: inBackground,
@@ -233,6 +244,12 @@ function cacheApiOf(env: Env, { HALO_CLUSTER, HALO_JURISDICTION }: Settings): Da
   const secret = () => cacheSecret(env, HALO_CLUSTER);
   const cache = encryptedCache(secret, (name) => caches.open(name));
   return { cache, allowance, timers, now: () => Date.now(), background: inBackground };
+}
+
+function ownWritesOf(cluster: string): OwnWrites {
+  const writes = ownWrites.get(cluster) ?? new OwnWrites(() => Date.now());
+  ownWrites.set(cluster, writes);
+  return writes;
 }
 
 async function callOwnEntrypoint(): Promise<void> {

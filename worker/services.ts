@@ -7,7 +7,6 @@ import { MemoryBudget } from "../common/memory-budget.ts";
 import { EDGE_CACHES_BYTES_MAX } from "../common/memory-limits.ts";
 import type { ErrorContext } from "../common/telemetry/error-log.ts";
 import type { Home } from "../routing/regions/homes.ts";
-import { NEAR_CACHE_AGE_MS_MAX } from "../settings/near-cache-age.ts";
 import { EVENT_STREAMS } from "./admin/event-interval.ts";
 import { type Audit, type AuditEvent, createAudit } from "./auth/audit.ts";
 import { TokenLimits } from "./auth/token-limits.ts";
@@ -30,8 +29,8 @@ export interface ServiceDeps extends Omit<ShardClientDeps, "options">, AdminDeps
   readonly pool?: CachePool;
   /** Replaces default times, for tests and experiments. The deadline is a setting. */
   readonly options?: Partial<Omit<ShardClientOptions, "deadlineMs">>;
-  /** The near cache for hot keys. Absent: this edge has none. */
-  readonly nearCache?: Pick<NearClientDeps, "shared" | "background"> | undefined;
+  /** The near cache. Absent: this edge has none. */
+  readonly nearCache?: Pick<NearClientDeps, "shared" | "background" | "ownWrites"> | undefined;
   /** Where telemetry is sent. Absent: it is not sent, and can only be read from this isolate. */
   readonly telemetry?: TelemetryExport | undefined;
   /** Called for every purge and administrative change. */
@@ -94,7 +93,7 @@ function servicesOfHome(deps: ServiceDeps, pool: CachePool, telemetryOf: (stateO
     pool,
     counts: telemetry.metrics.calls,
     options: { ...deps.options, deadlineMs: settings.HALO_DEADLINE_MS },
-    nearCache: nearCache && { ...nearCache, eventualMs: NEAR_CACHE_AGE_MS_MAX },
+    nearCache: nearCache && { ...nearCache, deadlineMs: settings.HALO_DEADLINE_MS },
   });
   return {
     ...deps,

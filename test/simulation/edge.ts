@@ -1,5 +1,7 @@
 // An edge: the production shard client on simulated ports. It keeps nothing durable, so its output gate is always open.
 
+import { CachePool } from "../../common/cache-pool.ts";
+import { EDGE_CACHES_BYTES_MAX } from "../../common/memory-limits.ts";
 import type { ReadReply, ReadRequest, ServedBy, WriteRequest } from "../../durable/wire/protocol.ts";
 import type { QuorumReadReply, QuorumReadRequest } from "../../durable/wire/quorum-read.ts";
 import { type BalancePolicy, Balancers } from "../../routing/balancing/balance-policy.ts";
@@ -7,7 +9,6 @@ import type { RegionWeights } from "../../routing/balancing/load-balancer.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import { isReadReplica } from "../../routing/topology/read-replicas.ts";
 import { memberId } from "../../routing/topology/replica-name.ts";
-import { NEAR_CACHE_AGE_MS_MAX } from "../../settings/near-cache-age.ts";
 import { createNearClient } from "../../worker/near-cache/near-client.ts";
 import type { HealthPorts } from "../../worker/shards/call/health-pings.ts";
 import { createShardClient } from "../../worker/shards/client/shard-client.ts";
@@ -206,16 +207,17 @@ export class Edge {
     const { topology } = this;
     const caller = this.#instance;
     const background = (work: Promise<unknown>): void => caller.keepAlive(work);
-    const counts = {
-      get nearCacheHits() {
-        return 0;
-      },
-      set nearCacheHits(_) {
-        coverage.count("read answered from NearCache");
+    // Without the data centre's copies: the clocks of edges differ by more here than those of one data centre may.
+    const pool = new CachePool(EDGE_CACHES_BYTES_MAX);
+    const near = createNearClient(client, { topology, timers, now, background, pool });
+    return {
+      ...near,
+      async read(read) {
+        const result = await near.read(read);
+        if (result.status === "ok" && result.hit !== undefined) coverage.count("read answered from NearCache");
+        return result;
       },
     };
-    // Without the data centre's copies: the clocks of edges differ by more here than those of one data centre may.
-    return createNearClient(client, { counts, topology, timers, now, background, eventualMs: NEAR_CACHE_AGE_MS_MAX });
   }
 
   /** Tells the checkers which log positions strong reads have shown. */

@@ -20,7 +20,7 @@ import { withLimitRefusals } from "./limit-refusals.ts";
 interface IsolateClientDeps extends ShardClientDeps {
   readonly pool: CachePool;
   /** Absent: the isolate has no near cache. */
-  readonly nearCache?: Pick<NearClientDeps, "shared" | "background" | "eventualMs"> | undefined;
+  readonly nearCache?: Pick<NearClientDeps, "shared" | "background" | "ownWrites" | "deadlineMs"> | undefined;
 }
 
 /** Creates the client that all requests of an isolate share. `requestClient` adds the wrappers of a request. */

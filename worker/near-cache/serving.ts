@@ -1,55 +1,171 @@
-// Pure. Decides whether a near cache entry may answer a read, so that each consistency level gives the same guarantee
-// with and without the near cache. All times are milliseconds on the clock of the isolate.
+// Pure. Decides whether an answer may serve a read. All times are those of the isolate's SteadyClock.
+//
+// Invariant: an answer serves a read only if it includes every write that was acknowledged before the read's start minus
+// its bound, and every write that this isolate had ended before that start.
 
-import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
-import { NEAR_CACHE_AGE_MS_MAX } from "../../settings/near-cache-age.ts";
+import { CLOCK_DRIFT_MAX } from "../../common/time/replica-timing.ts";
+import type { Freshness, ReadEntry, ReadOk, ReadRequest } from "../../durable/wire/protocol.ts";
+import { type KnownChanges, vouchesFor } from "../../durable/wire/recent-changes.ts";
+import type { OwnWrite } from "./own-writes.ts";
 
-export interface NearCacheOrigin {
-  readonly shard: number;
-  /** The entry reflects the log of `shard` up to this index. */
-  readonly index: number;
-  /** The start of the read that fetched the entry. */
-  readonly startedMs: number;
-  /** The entry includes every write that was acknowledged before this time. Minus infinity: the time is unknown. */
-  readonly asOfMs: number;
-  /** The time at which the value expires or goes stale. Infinity: never. */
-  readonly changesAtMs: number;
-  /** Whether another isolate made the entry. Its times are then from another clock. */
-  readonly isShared: boolean;
-}
-
-/** The read to answer, and what this isolate knows about the topology. */
-export interface NearCacheRead {
-  readonly level: ConsistencyLevel;
-  readonly boundMs?: number | undefined;
-  /** The shard that owns the key's slot. */
-  readonly owner: number;
-  /** The start of the read that is to be answered. */
-  readonly beganMs: number;
-}
-
-/**
- * The most by which the clocks of one data centre differ. It is added to the staleness of an entry from another
- * isolate, so that the entry is never staler than a `bounded` read allows.
- */
+/** How long an entry serves `eventual` reads after a replica has returned it or vouched for it. */
+export const EVENTUAL_MS = 1_000;
+/** No entry is served for longer. A cluster that was wiped and created again repeats its log positions. */
+export const ENTRY_AGE_MS_MAX = 600_000;
+/** The most by which the clocks of one data centre differ. */
 export const SHARED_SKEW_MS = 250;
+/** For this long after a write, followers probably do not know that it is committed. */
+export const RECENT_WRITE_MS = 100;
+/** Replicas keep `eventual` reads within a minute, so a longer bound would weaken them. */
+const TIGHTENED_EVENTUAL_MS_MAX = 60_000;
+/** The most that rounding can take from a time, because clocks show whole milliseconds. */
+const ROUNDING_MS = 1;
+const SLOWEST_RATE = 1 - CLOCK_DRIFT_MAX;
+const NEVER = Number.NEGATIVE_INFINITY;
+const FOREVER = Number.POSITIVE_INFINITY;
 
-/** Whether the entry may answer the read. `eventualMs`: the greatest age of an entry for `eventual` reads. */
-export function mayServe(entry: NearCacheOrigin, read: NearCacheRead, nowMs: number, eventualMs: number): boolean {
-  // Race: another isolate may still read from the slot's former owner, which lacks this isolate's writes at the new one.
-  if (entry.shard !== read.owner) return false;
-  const ageMs = nowMs - entry.startedMs;
-  // A negative age means that the clock was set back, so the real age is unknown.
-  if (ageMs < (entry.isShared ? -SHARED_SKEW_MS : 0) || ageMs > NEAR_CACHE_AGE_MS_MAX || nowMs >= entry.changesAtMs)
-    return false;
-  switch (read.level) {
-    case "strong":
-      return false;
-    case "bounded": {
-      const staleMs = read.beganMs - entry.asOfMs + (entry.isShared ? SHARED_SKEW_MS : 0);
-      return staleMs <= (read.boundMs ?? 0);
-    }
-    case "eventual":
-      return ageMs <= eventualMs;
-  }
+interface Confirmed {
+  /** It includes every write that was acknowledged before this time. Minus infinity: the replica did not know. */
+  readonly asOfMs: number;
+  /** The start of the latest call in which a replica has confirmed it. */
+  readonly checkedMs: number;
+}
+
+export interface ChangeList extends KnownChanges, Confirmed {}
+
+export interface NearEntry extends Confirmed {
+  readonly answer: Pick<ReadOk, "status" | "entry" | "clockMs" | "from">;
+  /** The answer held at `index` of this log. Absent: no list can vouch for it. */
+  readonly log?: string | undefined;
+  readonly index: number;
+  /** The start of the call that fetched it. */
+  readonly startedMs: number;
+  /** From this time on, a replica may answer differently even without a write. */
+  readonly untilMs: number;
+  /** That of the read that fetched it. A key that was absent may have a value that is staler. */
+  readonly maxStaleMs?: number | undefined;
+  /** It is known to include the own writes that had ended by this time. Absent: `asOfMs` decides. */
+  readonly ownMs?: number | undefined;
+}
+
+export type ValueOptions = Pick<ReadRequest, "maxStaleMs" | "omitValue" | "omitValueOfVersions">;
+
+/** A read of one key, and what the isolate had written when it began. */
+export interface Lookup extends Freshness, ValueOptions {
+  readonly slot: number;
+  readonly key: string;
+  readonly startedMs: number;
+  readonly writes: readonly OwnWrite[];
+  /** Whether a write of the key is in flight, or may still be applied. */
+  readonly isWriting: boolean;
+}
+
+export function entryOf(reply: ReadOk, startedMs: number, maxStaleMs?: number): NearEntry {
+  const { status, entry, clockMs, from, level, staleMs, changes } = reply;
+  const lifeMs = (changesAtMs(entry) - clockMs) * SLOWEST_RATE - (staleMs ?? 0);
+  return {
+    answer: { status, entry, clockMs, from },
+    log: changes?.log,
+    index: changes?.index ?? from.index,
+    startedMs,
+    checkedMs: startedMs,
+    asOfMs: level === "strong" ? startedMs : startedMs - (staleMs ?? FOREVER) - ROUNDING_MS,
+    untilMs: startedMs + Math.min(lifeMs, ENTRY_AGE_MS_MAX),
+    maxStaleMs,
+  };
+}
+
+/** The shard's time at which the value expires, reaches its next stage of staleness, or needs an access recorded. */
+function changesAtMs(entry: ReadEntry | undefined): number {
+  const { staleMs = FOREVER, staleWhileRevalidateMs = 0, slidingMs = 0 } = entry?.extras ?? {};
+  const stageEndMs = entry?.stale === undefined ? staleMs : staleMs + staleWhileRevalidateMs;
+  return Math.min((entry?.expiresMs ?? FOREVER) - slidingMs, stageEndMs);
+}
+
+/** Whether the value has gone stale or has expired by now. This is an estimate, which only saves a call. */
+export function hasLapsed({ answer: { entry, clockMs }, startedMs }: NearEntry, nowMs: number): boolean {
+  return clockMs + nowMs - startedMs >= (entry?.extras?.staleMs ?? entry?.expiresMs ?? FOREVER);
+}
+
+/** Makes the entry as fresh as the list, if that vouches for it. */
+export function renewed(cached: NearEntry, key: string, list: ChangeList | undefined): NearEntry {
+  const { log, index, asOfMs, checkedMs, answer } = cached;
+  if (list === undefined || log === undefined || (list.asOfMs <= asOfMs && list.checkedMs <= checkedMs)) return cached;
+  if (!vouchesFor(list, { log, index, key, tags: answer.entry?.extras?.tags })) return cached;
+  const times = { asOfMs: Math.max(asOfMs, list.asOfMs), checkedMs: Math.max(checkedMs, list.checkedMs) };
+  return { ...cached, ...times, index: list.index };
+}
+
+/** Converts the times of another isolate, whose clock may be ahead. Undefined: it is further ahead than it may be. */
+export function withSkew<Item extends Confirmed>(item: Item | undefined, nowMs: number): Item | undefined {
+  if (item === undefined || item.checkedMs > nowMs + SHARED_SKEW_MS) return undefined;
+  return { ...item, asOfMs: item.asOfMs - SHARED_SKEW_MS, checkedMs: item.checkedMs - SHARED_SKEW_MS };
+}
+
+/** The greatest `ageOf` that the level accepts. */
+export function boundOf({ level, boundMs = 0 }: Freshness): number {
+  return level === "eventual" ? EVENTUAL_MS : boundMs * SLOWEST_RATE;
+}
+
+export function ageOf({ asOfMs, checkedMs }: Confirmed, { level, startedMs }: Lookup): number {
+  return startedMs - (level === "eventual" ? checkedMs : asOfMs) + ROUNDING_MS;
+}
+
+/** `view`: the id of the edge's present view of the topology. */
+export function mayServe(cached: NearEntry, lookup: Lookup, nowMs: number, view: number): boolean {
+  if (nowMs >= cached.untilMs || !hasOwnWrites(cached, lookup, view)) return false;
+  const { entry } = cached.answer;
+  if (entry === undefined && (lookup.maxStaleMs ?? -1) > (cached.maxStaleMs ?? -1)) return false;
+  if (entry !== undefined && entry.value === undefined && !omits(lookup, entry)) return false;
+  return ageOf(cached, lookup) <= boundOf(lookup);
+}
+
+/** Whether the entry's age is unknown, because the clock was set back. A list repairs that, except for a lifetime. */
+export function isUndated({ answer, startedMs, asOfMs }: NearEntry, setBackMs: number): boolean {
+  return (changesAtMs(answer.entry) === FOREVER ? Math.max(startedMs, asOfMs) : startedMs) < setBackMs;
+}
+
+export function omits({ omitValue, omitValueOfVersions }: ValueOptions, { version }: ReadEntry): boolean {
+  return omitValue === true || omitValueOfVersions?.includes(version) === true;
+}
+
+/** The time up to which the read must include own writes. */
+export function writtenMs({ writes, startedMs }: Pick<Lookup, "writes" | "startedMs">): number {
+  const endedMs = writes.reduce((ms, write) => Math.max(ms, write.endedMs), NEVER);
+  return Math.min(startedMs, endedMs);
+}
+
+/** An old entry may be from an earlier log of its shard, so its index can only speak against it. */
+export function hasOwnWrites(cached: NearEntry, { writes, startedMs }: Lookup, view: number): boolean {
+  return writes.every((write) => {
+    const neededMs = Math.min(write.endedMs, startedMs);
+    if ((cached.ownMs ?? NEVER) >= neededMs) return true;
+    return cached.asOfMs >= neededMs && hasReached(cached, write, view) !== false;
+  });
+}
+
+/** Like `hasOwnWrites`, for the reply to the read's own call. Its index is proof, which a follower has without a leader. */
+export function replyHasOwnWrites(fetched: NearEntry, { writes, startedMs }: Lookup, view: number): boolean {
+  return writes.every(
+    (write) => hasReached(fetched, write, view) ?? fetched.asOfMs >= Math.min(write.endedMs, startedMs),
+  );
+}
+
+/** Undefined: the positions cannot be compared. */
+function hasReached({ answer, index }: NearEntry, { position }: OwnWrite, view: number): boolean | undefined {
+  const written = position?.view === view ? position.indexes[answer.from.shard] : undefined;
+  return written === undefined ? undefined : index >= written;
+}
+
+/** Returns the bound that meets the level, and also covers an own write that ended `agoMs` ago. */
+export function tightenedMs({ level, boundMs = 0 }: Freshness, agoMs: number): number {
+  // Both the edge's clock and the replica's may drift.
+  const ownMs = agoMs < RECENT_WRITE_MS ? 0 : Math.floor(agoMs * SLOWEST_RATE ** 2) - ROUNDING_MS;
+  return Math.min(ownMs, level === "eventual" ? TIGHTENED_EVENTUAL_MS_MAX : boundMs);
+}
+
+/** The levels to ask for, in turn, until a reply includes an own write that ended `agoMs` ago. `strong` comes after them. */
+export function levelsToTry({ level, boundMs }: Freshness, agoMs: number): readonly Freshness[] {
+  const tightened = { level: "bounded", boundMs: tightenedMs({ level, boundMs }, agoMs) } as const;
+  return agoMs < RECENT_WRITE_MS ? [tightened] : [{ level, boundMs }, tightened];
 }

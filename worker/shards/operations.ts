@@ -60,6 +60,8 @@ export interface ShardCallOptions extends Freshness {
   readonly omitValues?: true | undefined;
   /** The maximum number of bytes of values in the answer, for all shards together. Absent: `REPLY_VALUE_BYTES_MAX`. */
   readonly replyBytesMax?: number | undefined;
+  /** If set, the near cache refuses a weaker read that it cannot serve, instead of calling a replica. */
+  readonly isLocalOnly?: true | undefined;
   /** Returns the near cache's report for a shard of a batch. Absent: the caller does not keep the answer. */
   readonly nearCacheOf?: ((shard: number) => NearCacheReport) | undefined;
 }
@@ -145,7 +147,7 @@ export interface Operations {
 /** A read as a route describes it. The client adds the replica and the epoch. */
 export interface ClientRead
   extends Pick<ReadRequest, "key" | "slot" | "level" | "boundMs" | "maxStaleMs" | "omitValue" | "omitValueOfVersions">,
-    Pick<ShardCallOptions, "balance" | "urgency"> {
+    Pick<ShardCallOptions, "balance" | "urgency" | "isLocalOnly"> {
   /** Absent: the caller does not keep the answer. */
   readonly nearCache?: NearCacheReport | undefined;
 }

@@ -1,6 +1,7 @@
 // Pure. Combines the answers of several shards.
 
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
+import type { ReadOk } from "../../durable/wire/protocol.ts";
 import type { FinalRefusal } from "./operations.ts";
 
 /** The answer to an operation that started over too often, because slots moved each time. */
@@ -9,6 +10,11 @@ export const TOPOLOGY_UNSTABLE: FinalRefusal = {
   reason: "the topology changes faster than the request can follow",
   term: 0,
 };
+
+/** Whether a fill with this result needs no lease. */
+export function hasFreshValue(result: Pick<ReadOk, "status" | "entry"> | FinalRefusal): boolean {
+  return result.status === "ok" && result.entry !== undefined && result.entry.stale === undefined;
+}
 
 const STRONGEST_FIRST: readonly ConsistencyLevel[] = ["strong", "bounded", "eventual"];
 

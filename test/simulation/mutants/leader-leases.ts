@@ -60,8 +60,8 @@ export const LEADER_LEASES: readonly Mutant[] = [
     name: "near-cache-ignores-bound",
     mistake: "the near cache ignores how stale an entry already was when it was cached",
     file: "worker/near-cache/serving.ts",
-    find: "return staleMs <= (read.boundMs ?? 0);",
-    replace: "return staleMs <= Number.POSITIVE_INFINITY && ageMs <= eventualMs;",
+    find: "return ageOf(cached, lookup) <= boundOf(lookup);",
+    replace: "return nowMs - cached.startedMs <= EVENTUAL_MS;",
   },
   {
     name: "expiry-by-own-clock",

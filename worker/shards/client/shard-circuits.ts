@@ -12,9 +12,18 @@
 import { DEFAULT_NAMESPACE, systemKey } from "../../../common/keys/keyspace.ts";
 import { LruCache } from "../../../common/lru-cache.ts";
 import { inTime } from "../../../common/time/in-time.ts";
+import { shownBytes } from "../../../durable/wire/commands.ts";
 import type { Freshness } from "../../../durable/wire/protocol.ts";
 import { SLOT_COUNT, slotOf } from "../../../routing/slots.ts";
-import type { BatchAnswer, BatchOperation, FinalRefusal, ShardCallOptions, ShardClient } from "../operations.ts";
+import {
+  type BatchAnswer,
+  type BatchOperation,
+  type FinalRefusal,
+  REPLY_VALUE_BYTES_MAX,
+  type ShardCallOptions,
+  type ShardClient,
+} from "../operations.ts";
+import { hasFreshValue } from "../shard-answers.ts";
 import type { ShardClientDeps } from "./shard-client.ts";
 
 /** A call is slow after this time, and its probe after `PROBE_MS`. Together they end before a cache's default wait. */
@@ -43,7 +52,10 @@ interface Circuit {
 }
 
 type Result = Awaited<ReturnType<ShardClient["read" | "write" | "fill"]>>;
-type Deps = Pick<ShardClientDeps, "topology" | "timers" | "now" | "health" | "alwaysAnswers">;
+type Deps = Pick<ShardClientDeps, "topology" | "timers" | "now" | "health" | "alwaysAnswers"> & {
+  /** Absent: the guarded clients have no near cache. */
+  readonly nearCache?: object | undefined;
+};
 
 export class ShardCircuits {
   readonly #prober: Pick<ShardClient, "read">;
@@ -58,19 +70,60 @@ export class ShardCircuits {
   /** Returns the client for a caller that falls back after `fallbackMs`. Undefined: the caller has no fallback. */
   guard(client: ShardClient, fallbackMs: number | undefined): ShardClient {
     if (fallbackMs === undefined || this.#deps.alwaysAnswers === true) return client;
-    const run = async <R extends Result>(circuit: Circuit, call: () => Promise<R>, waitMs = 0) => {
+    /** `weaker`: the circuit of the read with which a fill begins. */
+    const run = async <R extends Result>(circuit: Circuit, call: () => Promise<R>, waitMs = 0, weaker = circuit) => {
       if (circuit.open !== undefined && (await this.#refuses(circuit, fallbackMs))) return DOWN;
-      const result = await call().finally(this.#watch([circuit], waitMs));
-      if (isFromShard(result)) close(circuit);
+      const result = await call().finally(this.#watch([circuit, weaker], waitMs));
+      if (isFromShard(result)) close(weaker);
+      if (isFromShard(result) && "level" in result && result.level === "strong") close(circuit);
       return result;
+    };
+    const read: ShardClient["read"] = async (asked) => {
+      const circuit = this.#circuitOf(asked.slot, asked);
+      const local = this.#triesLocally(circuit) ? await client.read({ ...asked, isLocalOnly: true }) : DOWN;
+      return local.status === "ok" ? local : run(circuit, () => client.read(asked));
     };
     return {
       ...client,
-      read: (read) => run(this.#circuitOf(read.slot, read), () => client.read(read)),
+      read,
       write: (mutation, options) => run(this.#circuitOf(mutation.slot, STRONG), () => client.write(mutation, options)),
-      fill: (fill) => run(this.#circuitOf(fill.slot, STRONG), () => client.fill(fill), fill.waitMs),
-      batch: (operations, options) => this.#batch(client, operations, options, fallbackMs),
+      fill: async (fill) => {
+        const { slot, key, level = "strong", boundMs, urgency, isEarly } = fill;
+        const circuit = this.#circuitOf(slot, STRONG);
+        // Only a miss needs the leader.
+        const readsFirst = circuit.open !== undefined && level !== "strong" && !isEarly;
+        const found = readsFirst ? await read({ slot, key, level, boundMs, urgency }) : DOWN;
+        if (hasFreshValue(found)) return found;
+        return run(circuit, () => client.fill(fill), fill.waitMs, this.#circuitOf(slot, { level, boundMs }));
+      },
+      batch: (operations, options) => this.#localFirst(client, operations, options, fallbackMs),
     };
+  }
+
+  /** Whether to ask the near cache before the circuit may refuse a read. */
+  #triesLocally({ open, freshness }: Circuit): boolean {
+    return open !== undefined && freshness.level !== "strong" && this.#deps.nearCache !== undefined;
+  }
+
+  /** While a circuit of a batch of reads is open, only the keys that the near cache lacks go through the circuits. */
+  async #localFirst(
+    client: ShardClient,
+    operations: readonly BatchOperation[],
+    options: ShardCallOptions,
+    fallbackMs: number,
+  ): Promise<BatchAnswer> {
+    const isRead = operations.every(({ kind }) => kind === "get");
+    if (!isRead || !operations.some(({ slot }) => this.#triesLocally(this.#circuitOf(slot, options))))
+      return this.#batch(client, operations, options, fallbackMs);
+    const local = await client.batch(operations, { ...options, isLocalOnly: true });
+    const hits = local.items.map((item) => ("kind" in item && item.kind === "entry" ? item : undefined));
+    const bytes = hits.reduce((sum, hit) => sum + shownBytes(hit?.entry ?? {}), 0);
+    const replyBytesMax = (options.replyBytesMax ?? REPLY_VALUE_BYTES_MAX) - bytes;
+    const missed = operations.filter((_, at) => hits[at] === undefined);
+    const answer = await this.#batch(client, missed, { ...options, replyBytesMax }, fallbackMs);
+    let next = 0;
+    const items = hits.map((hit) => hit ?? answer.items[next++] ?? DOWN);
+    return { ...answer, items, level: local.level ?? answer.level, clockMs: Math.max(local.clockMs, answer.clockMs) };
   }
 
   /** Sends the operations whose shards are up, and refuses the others. */
@@ -159,9 +212,9 @@ export class ShardCircuits {
   }
 }
 
-/** The isolate repeats the refusals of rate limits from memory, so they do not show that the shard is up. */
+/** Local hits and the refusals of rate limits come from memory, so they do not show that the shard is up. */
 function isFromShard(result: Result): boolean {
-  if (result.status !== "ok") return false;
+  if (result.status !== "ok" || ("hit" in result && result.hit !== undefined)) return false;
   return !("outcome" in result) || result.outcome.kind !== "limited" || result.outcome.isAllowed;
 }
 

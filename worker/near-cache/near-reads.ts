@@ -1,0 +1,294 @@
+// The way of a read below `strong`. docs/understand/near-cache.md explains it.
+//
+//   the isolate ──miss──▶ shared by concurrent readers: the data centre ──miss──▶ a replica
+//        └─ a hit on an ageing entry renews its shard's list in the background
+
+import type { CachePool } from "../../common/cache-pool.ts";
+import type { NearCacheTier } from "../../common/keys/consistency-level.ts";
+import { namespaceOf } from "../../common/keys/keyspace.ts";
+import { shownBytes } from "../../durable/wire/commands.ts";
+import type { BatchItem, Freshness, ReadOk } from "../../durable/wire/protocol.ts";
+import { SharedCalls, type SharedCallsDeps } from "../shards/client/shared-calls.ts";
+import type { ClientRead, FinalRefusal, MaybeLocal, ShardCallOptions, ShardClient } from "../shards/operations.ts";
+import { TIMED_OUT } from "../shards/shard-answers.ts";
+import type { TopologyHolder } from "../shards/topology-holder.ts";
+import type { SharedNearCache } from "./data-centre.ts";
+import { NearStore } from "./near-store.ts";
+import { type OwnWrites, SUBJECTS } from "./own-writes.ts";
+import {
+  ageOf,
+  boundOf,
+  entryOf,
+  hasLapsed,
+  hasOwnWrites,
+  type Lookup,
+  levelsToTry,
+  mayServe,
+  type NearEntry,
+  omits,
+  replyHasOwnWrites,
+  SHARED_SKEW_MS,
+  writtenMs,
+} from "./serving.ts";
+
+/** A hit starts a renewal once its entry has used this share of the read's bound. */
+const RENEW_AT = 0.6;
+/** Renewals also report hits, so even the longest bounds have one after this time. */
+const RENEW_AFTER_MS_MAX = 60_000;
+/** The bound of a renewal, as a share of the age at which it is due. With the read's own bound, it might gain nothing. */
+const RENEWAL_BOUND = 0.5;
+/** Only so many keys at once use the data centre, because each takes a subrequest. */
+const SHARED_KEYS_MAX = 2;
+const NOT_LOCAL: FinalRefusal = { status: "unavailable", reason: "the near cache has no answer", term: 0 };
+
+export interface NearReadsDeps extends SharedCallsDeps {
+  readonly topology: TopologyHolder;
+  readonly pool: CachePool;
+  readonly ownWrites: OwnWrites;
+  /** The entries of the data centre. Absent: entries stay in this isolate. */
+  readonly shared?: SharedNearCache | undefined;
+  /** Keeps the work going after the request has been answered. */
+  background(work: Promise<unknown>): void;
+}
+
+/** An answer as its caller gets it, and the entry by which other readers judge it. */
+export interface Found {
+  readonly result: ReadOk & MaybeLocal;
+  readonly cached: NearEntry;
+}
+
+/** Keys of one shard that the isolate could not serve. They have the same start, level and options. */
+export interface Miss<Other> {
+  readonly lookups: readonly [Lookup, ...Lookup[]];
+  readonly options: Pick<ShardCallOptions, "balance" | "urgency" | "isLocalOnly" | "replyBytesMax">;
+  /** Calls a replica, and returns a result for each key. */
+  send(freshness: Freshness): Promise<readonly (ReadOk | Other)[]>;
+}
+
+type Unanswered = FinalRefusal | BatchItem;
+
+export function isFound(outcome: object | undefined): outcome is Found {
+  return outcome !== undefined && "cached" in outcome;
+}
+
+function isOk(reply: ReadOk | Unanswered): reply is ReadOk {
+  return "status" in reply && reply.status === "ok";
+}
+
+export class NearReads {
+  readonly store: NearStore;
+  readonly #client: ShardClient;
+  readonly #deps: NearReadsDeps;
+  readonly #calls: SharedCalls<undefined, readonly (Found | Unanswered)[]>;
+  /** By shard: the start of the last renewal. It is a time and not a flag, because its request may be killed. */
+  readonly #renewedMs = new Map<number, number>();
+
+  constructor(client: ShardClient, deps: NearReadsDeps) {
+    this.store = new NearStore(deps.pool, deps.ownWrites.clock, deps.shared);
+    this.#client = client;
+    this.#deps = deps;
+    this.#calls = new SharedCalls(deps);
+  }
+
+  lookupOf(read: ClientRead, startedMs = this.#now()): Lookup {
+    const { ownWrites } = this.#deps;
+    const { slot, key, level, boundMs, maxStaleMs, omitValue, omitValueOfVersions } = read;
+    const subjects = [SUBJECTS.key(key), SUBJECTS.purge(namespaceOf(key))];
+    const writes = subjects.map((subject) => ownWrites.of(subject));
+    const isWriting = subjects.some((one) => ownWrites.isPending(one)) || writes.some((one) => one.endedMs > startedMs);
+    return { slot, key, level, boundMs, maxStaleMs, omitValue, omitValueOfVersions, startedMs, writes, isWriting };
+  }
+
+  async read(read: ClientRead): Promise<Found["result"] | FinalRefusal> {
+    const lookup = this.lookupOf(read);
+    const outcome = this.fromIsolate(lookup, read) ?? (await this.fetch(this.#missOf(read, lookup)))[0] ?? TIMED_OUT;
+    return isFound(outcome) ? outcome.result : outcome;
+  }
+
+  /** Whether the isolate knows, within the read's bound, that the key's value is no longer fresh. */
+  hasLapsed(read: ClientRead): boolean {
+    const cached = this.store.get(read.key);
+    if (cached === undefined || !hasLapsed(cached, this.#now())) return false;
+    const lookup = this.lookupOf(read);
+    return ageOf(cached, lookup) <= boundOf(lookup) && hasOwnWrites(cached, lookup, this.#view());
+  }
+
+  /** A request that names a balance policy asks for a replica, so it gets no local answer. */
+  fromIsolate(lookup: Lookup, options: Miss<never>["options"]): Found | undefined {
+    const cached = options.balance === undefined && !lookup.isWriting ? this.store.get(lookup.key) : undefined;
+    if (cached === undefined || !this.#mayServe(cached, lookup) || !fits([[cached, lookup]], options)) return undefined;
+    if (options.isLocalOnly !== true) this.#maybeRenew(cached, lookup);
+    return this.#served(cached, lookup, "isolate");
+  }
+
+  async fetch<Other extends Unanswered>(miss: Miss<Other>): Promise<readonly (Found | Other | FinalRefusal)[]> {
+    const { lookups, options } = miss;
+    if (options.isLocalOnly === true) return (await this.#fromDataCentre(miss)) ?? lookups.map(() => NOT_LOCAL);
+    if (options.balance !== undefined) return this.#fromReplica(miss);
+    const [first] = lookups;
+    const { level, boundMs, maxStaleMs, omitValue, omitValueOfVersions, startedMs } = first;
+    const keys = lookups.map(({ key }) => key);
+    const outcomes = await this.#calls.run({
+      id: JSON.stringify([level, boundMs, maxStaleMs, omitValue, omitValueOfVersions, options.urgency, keys]),
+      request: undefined,
+      leftSinceMs: Math.floor(Math.max(startedMs - boundOf(first) / 2, ...lookups.map(writtenMs))),
+      send: async () => (await this.#fromDataCentre(miss)) ?? this.#fromReplica(miss),
+      share: (others) => this.#fromOthers(miss, others),
+    });
+    // Of another reader's outcomes, only answers and refusals are shared.
+    return (outcomes as readonly (Found | Other | FinalRefusal)[] | undefined) ?? lookups.map(() => TIMED_OUT);
+  }
+
+  #missOf(read: ClientRead, lookup: Lookup): Miss<FinalRefusal> {
+    const send = async ({ level, boundMs }: Freshness) => {
+      const nearCache = level === "strong" ? undefined : this.store.takeReport(this.#shardOf(lookup));
+      return [await this.#client.read({ ...read, level, boundMs, nearCache })];
+    };
+    return { lookups: [lookup], options: read, send };
+  }
+
+  /** Returns what this reader gets of the call of another. Undefined: it needs another call. */
+  #fromOthers({ lookups, options }: Miss<unknown>, others: readonly (Found | Unanswered)[]) {
+    // Any other refusal may concern only the sender.
+    if (others.every((other) => "status" in other && other.status === "overloaded")) return others;
+    const usable = lookups.flatMap((lookup, at) => {
+      const other = others[at];
+      if (!isFound(other)) return [];
+      const { cached, result } = other;
+      // If the call left after this read began, the replica has checked the bound and the lifetime for it.
+      const isLater = result.hit === undefined && cached.startedMs > lookup.startedMs;
+      const isUsable = isLater ? hasOwnWrites(cached, lookup, this.#view()) : this.#mayServe(cached, lookup);
+      return isUsable ? [[cached, lookup, result.hit?.tier] as const] : [];
+    });
+    if (usable.length < lookups.length || !fits(usable, options)) return undefined;
+    return usable.map((one) => this.#served(...one));
+  }
+
+  async #fromDataCentre(miss: Miss<unknown>): Promise<readonly Found[] | undefined> {
+    const { lookups, options } = miss;
+    const isWritten = lookups.some((one) => one.isWriting || one.startedMs - writtenMs(one) < SHARED_SKEW_MS);
+    if (isWritten || !this.#usesDataCentre(miss)) return undefined;
+    const [first] = lookups;
+    const list = this.store.list(this.#shardOf(first));
+    const needsList = list === undefined || ageOf(list, first) > boundOf(first);
+    const [entries] = await Promise.all([
+      Promise.all(lookups.map(({ key }) => this.store.sharedEntry(key))),
+      needsList && this.store.mergeSharedList(this.#shardOf(first)),
+    ]);
+    const usable = lookups.flatMap((lookup, at) => {
+      const cached = [entries[at], this.store.peek(lookup.key)]
+        .map((one) => one && this.store.current(lookup.key, one))
+        .find((one) => one !== undefined && this.#mayServe(one, lookup));
+      return cached === undefined ? [] : [[cached, lookup] as const];
+    });
+    if (usable.length < lookups.length || !fits(usable, options)) return undefined;
+    return usable.map(([cached, lookup]) => {
+      this.store.set(lookup.key, cached);
+      if (options.isLocalOnly !== true) this.#maybeRenew(cached, lookup);
+      return this.#served(cached, lookup, "data-centre");
+    });
+  }
+
+  #usesDataCentre({ lookups, options }: Miss<unknown>): boolean {
+    if (this.#deps.shared === undefined || options.balance !== undefined) return false;
+    return lookups.length <= SHARED_KEYS_MAX && boundOf(lookups[0]) > SHARED_SKEW_MS;
+  }
+
+  /** Race: a call that begins after an own write may still reach a follower that lacks it. */
+  async #fromReplica<Other extends Unanswered>(miss: Miss<Other>, freshness: Freshness = miss.lookups[0]) {
+    const { lookups } = miss;
+    const levels = levelsToTry(freshness, this.#now() - Math.max(...lookups.map(writtenMs)));
+    for (let attempt = 0; ; attempt++) {
+      const startedMs = this.#now();
+      const replies = await miss.send(levels[attempt] ?? { level: "strong" });
+      const lacksWrite = lookups.some((lookup, at) => {
+        const reply = replies[at] ?? TIMED_OUT;
+        if (!isOk(reply) || reply.level === "strong") return false;
+        return !replyHasOwnWrites(entryOf(reply, startedMs), lookup, this.#view());
+      });
+      if (!lacksWrite || attempt === levels.length) return this.#keep(miss, replies, startedMs);
+    }
+  }
+
+  #keep<Other extends Unanswered>(miss: Miss<Other>, replies: readonly (ReadOk | Other)[], startedMs: number) {
+    const shares = this.#usesDataCentre(miss);
+    let merged: ReadOk["changes"];
+    const outcomes = miss.lookups.map((lookup, at): Found | Other | FinalRefusal => {
+      const reply = replies[at] ?? TIMED_OUT;
+      if (!isOk(reply)) return reply;
+      const { staleMs: _, changes, ...result } = reply as ReadOk;
+      const cached = { ...entryOf(reply, startedMs, lookup.maxStaleMs), ownMs: writtenMs(lookup) };
+      // The items of a batch have the same list.
+      if (changes !== undefined && changes !== merged)
+        this.store.mergeList(result.from.shard, { ...changes, asOfMs: cached.asOfMs, checkedMs: startedMs });
+      merged = changes;
+      this.store.keep(lookup.key, cached, shares);
+      return { result, cached };
+    });
+    const [first] = miss.lookups;
+    if (shares && merged !== undefined) this.store.shareList(this.#shardOf(first), renewAfterMs(first) / 2);
+    return outcomes;
+  }
+
+  #maybeRenew(cached: NearEntry, lookup: Lookup): void {
+    const afterMs = renewAfterMs(lookup);
+    if (ageOf(cached, lookup) < afterMs) return;
+    const shard = this.#shardOf(lookup);
+    if (lookup.startedMs - (this.#renewedMs.get(shard) ?? Number.NEGATIVE_INFINITY) < afterMs / 2) return;
+    this.#renewedMs.set(shard, lookup.startedMs);
+    this.#deps.background(this.#renew(cached, lookup, afterMs));
+  }
+
+  /** Reads the key again. That renews the shard's list, and fetches the value only if it has changed. */
+  async #renew({ answer: { entry } }: NearEntry, lookup: Lookup, afterMs: number): Promise<void> {
+    const { slot, key, level, maxStaleMs } = lookup;
+    const omitValue = entry !== undefined && entry.value === undefined ? true : undefined;
+    const read = { slot, key, level, maxStaleMs, omitValue, omitValueOfVersions: entry && [entry.version] };
+    const miss = this.#missOf(read, lookup);
+    if (this.#usesDataCentre(miss)) {
+      await this.store.mergeSharedList(this.#shardOf(lookup));
+      const current = this.store.get(key);
+      if (current !== undefined && ageOf(current, lookup) < afterMs) return;
+    }
+    const boundMs = level === "bounded" ? Math.floor(afterMs * RENEWAL_BOUND) : undefined;
+    await this.#fromReplica(miss, { level, boundMs });
+  }
+
+  /** `tier`: undefined if the reader has waited for another's call. That reader records the access for both. */
+  #served(cached: NearEntry, lookup: Lookup, tier: NearCacheTier | undefined): Found {
+    const { entry: kept, from } = cached.answer;
+    if (kept !== undefined) this.store.noteHit(lookup.key, from.shard);
+    const value = kept?.value === undefined || omits(lookup, kept) ? undefined : new Uint8Array(kept.value);
+    const entry = kept && { ...kept, value, isAccessDue: undefined };
+    const hit = tier && { tier, ageMs: Math.max(0, Math.round(this.#now() - cached.startedMs)) };
+    return { result: { ...cached.answer, entry, level: lookup.level, hit }, cached };
+  }
+
+  #mayServe(cached: NearEntry, lookup: Lookup): boolean {
+    return mayServe(cached, lookup, this.#now(), this.#view());
+  }
+
+  #shardOf({ slot }: Lookup): number {
+    return this.#deps.topology.view.ownerOf(slot).shard;
+  }
+
+  #view(): number {
+    return this.#deps.ownWrites.idOf(this.#deps.topology.view);
+  }
+
+  #now(): number {
+    return this.#deps.ownWrites.clock.now();
+  }
+}
+
+function renewAfterMs(freshness: Freshness): number {
+  return Math.min(RENEW_AT * boundOf(freshness), RENEW_AFTER_MS_MAX);
+}
+
+/** Whether the answers are within the limit for the bytes of a batch's reply. */
+function fits(answers: readonly (readonly [NearEntry, Lookup, unknown?])[], { replyBytesMax }: Miss<never>["options"]) {
+  if (replyBytesMax === undefined) return true;
+  const bytesOf = ({ answer: { entry } }: NearEntry, { omitValue }: Lookup) =>
+    shownBytes({ extras: entry?.extras, value: omitValue === true ? undefined : entry?.value });
+  return answers.reduce((bytes, [cached, lookup]) => bytes + bytesOf(cached, lookup), 0) <= replyBytesMax;
+}
