@@ -29,6 +29,11 @@ export interface EntryInfo {
   readonly sourceVersion: number | undefined;
   /** The consistency level that the reply has met. Undefined: the reply names none. */
   readonly consistency?: string | undefined;
+  /**
+   * Where a local hit was served: in the memory of the isolate that runs Halo, or in the Cache API of its data centre.
+   * Absent: a replica has answered.
+   */
+  readonly tier?: "isolate" | "data-centre" | undefined;
 }
 
 /** A value with its metadata. */
@@ -55,6 +60,7 @@ export function infoOf({ headers }: Reply): EntryInfo {
   const consistency = headers["halo-consistency"];
   // Other servers have an ETag too, but all of Halo's replies about a key name the consistency level.
   if (!consistency) throw notHalo();
+  const tier = headers["halo-served-by"]?.match(/tier=([\w-]+)/)?.[1] as EntryInfo["tier"];
   return {
     version: numberOf(headers.etag) ?? 0,
     contentType: headers["content-type"] ?? bytes.contentType,
@@ -65,6 +71,7 @@ export function infoOf({ headers }: Reply): EntryInfo {
     tags: tagsInHeader(headers["cache-tag"]),
     sourceVersion: numberOf(headers["halo-source-version"]),
     consistency,
+    ...(tier && { tier }),
   };
 }
 

@@ -1,6 +1,7 @@
 // The options and the result of `getOrSet` and `getOrSetEntry`.
 
 import type { ReadOptions } from "./call-options.ts";
+import type { EntryInfo } from "./entry.ts";
 import type { HaloError } from "./errors.ts";
 import type { FallbackOptions } from "./fallback-options.ts";
 import type { Lifetime, SetOptions } from "./headers.ts";
@@ -85,6 +86,8 @@ export interface Filled<T> {
    * value was not stored.
    */
   readonly source: "cache" | "stale" | "loaded" | "unstored";
+  /** Where a local hit was served. Absent: the value comes from a replica or from the loader. */
+  readonly tier?: EntryInfo["tier"];
   /** Version of the entry that was read or stored. Undefined: the value was not stored, or not yet. */
   readonly version: number | undefined;
   /**

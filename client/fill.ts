@@ -20,7 +20,7 @@
 // Invariant: each returned value has passed through the codec, so a miss returns what a hit would.
 
 import { type Codec, encodeWith, tryDecode } from "./codec.ts";
-import { type Core, callOf } from "./core.ts";
+import { type Consistency, type Core, callOf } from "./core.ts";
 import { type Entry, entryOf, type FoundEntry } from "./entry.ts";
 import { HaloError, HaloFillRefusedError, HaloTimeoutError, numberOf, settled } from "./errors.ts";
 import { type CacheResult, type Outage, report } from "./fallback.ts";
@@ -128,20 +128,21 @@ class Fill<T> {
 
   /**
    * Gets the value or the lease. The first request waits only briefly for another caller's loader, because a long wait
-   * could not be told from an outage.
+   * could not be told from an outage. Only that request has the caller's level: a later one must not get the same answer
+   * again from a near cache.
    */
   async #lookUp(): Promise<CacheResult<Lookup<T>>> {
     const wait = new LeaseWait(Math.floor((this.#options.fallbackAfterMs ?? 0) / 3), this.#options.waitMs);
-    let asked = await this.#ask(wait.nextMs);
+    let asked = await this.#ask(wait.nextMs, this.#options.consistency);
     if (asked.ok && asked.value.token === undefined && asked.value.found?.error !== undefined)
-      asked = await this.#ask(wait.nextMs, asked.value.found.version);
+      asked = await this.#ask(wait.nextMs, "strong", asked.value.found.version);
     while (asked.ok && mustWait(asked.value) && wait.continues(asked.value.untilMs, this.#cached !== undefined))
-      asked = await this.#ask(wait.nextMs);
+      asked = await this.#ask(wait.nextMs, "strong");
     return asked;
   }
 
   /** `undecodable`: the version of a value to delete first. */
-  async #ask(waitMs: number, undecodable?: number): Promise<CacheResult<Lookup<T>>> {
+  async #ask(waitMs: number, consistency: Consistency | undefined, undecodable?: number): Promise<CacheResult<Lookup<T>>> {
     const [key, options] = [this.#key, this.#options];
     const headers = {
       "Halo-Fill": `lease=${this.#leaseMs}`,
@@ -149,7 +150,7 @@ class Fill<T> {
       "Halo-Fill-Early": options.earlyRefresh,
     };
     const call = callOf("GET", "/v1/kv/", key, { kind: "read", waitMs, mayMiss: true });
-    const sent = { ...options, signal: undefined };
+    const sent = { ...options, consistency, signal: undefined };
     const lookUp = async (core: Core): Promise<Lookup<T>> => {
       // Race: if another client has just replaced the value, the condition fails, and the GET returns the new value.
       if (undecodable !== undefined)
@@ -336,8 +337,8 @@ function timeout(slug: string, detail: string): HaloTimeoutError {
   return new HaloTimeoutError({ slug: `${slug}-timeout`, detail });
 }
 
-function fromCache<T>({ value, isStale, version }: Entry<T>): Filled<T> {
-  return { value, source: isStale ? "stale" : "cache", version };
+function fromCache<T>({ value, isStale, version, tier }: Entry<T>): Filled<T> {
+  return { value, source: isStale ? "stale" : "cache", version, ...(tier && { tier }) };
 }
 
 function unstored<T>(value: T, storeError: HaloError | undefined): Filled<T> {

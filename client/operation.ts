@@ -40,6 +40,7 @@ export interface WireResult {
   readonly created?: boolean | undefined;
   readonly existed?: boolean | undefined;
   readonly stale?: string | undefined;
+  readonly tier?: FoundEntry<unknown>["tier"];
   readonly tags?: readonly string[] | undefined;
   readonly metadata?: string | undefined;
   readonly sourceVersion?: number | undefined;
@@ -275,7 +276,7 @@ export function storedOf({ status, version = 0, created }: WireResult): Stored {
 function entryOf<T>(key: string, codec: Codec<T>, result: WireResult): FoundEntry<T> | undefined {
   const { value, contentType = bytes.contentType, version = 0, tags = [], metadata, sourceVersion } = result;
   if (typeof value !== "object") return undefined;
-  const { modifiedAt = 0, expiresAt, staleAt = expiresAt, stale } = result;
+  const { modifiedAt = 0, expiresAt, staleAt = expiresAt, stale, tier } = result;
   return {
     ...tryDecode(codec, fromWire(value), contentType, key),
     version,
@@ -285,5 +286,6 @@ function entryOf<T>(key: string, codec: Codec<T>, result: WireResult): FoundEntr
     metadata,
     tags,
     sourceVersion,
+    ...(tier && { tier }),
   };
 }

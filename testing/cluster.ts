@@ -60,6 +60,8 @@ function depsOf(clock: SkippingClock, settings: Settings): ServiceDeps {
     balancer: new RoundRobin(),
     // With timeouts, a test that skips an hour would fail every call that waits for a few seconds of that hour.
     alwaysAnswers: true,
+    // All clients share this one edge, which reads its own writes. So a local hit is never outdated.
+    nearCache: { background: CONTEXT.waitUntil },
     now: clock.now,
     random: Math.random,
     admin: { read: async () => topology, change: unsupported, pauseBackground: unsupported },

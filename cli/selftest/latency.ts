@@ -22,7 +22,7 @@ export interface Timing {
 /** A group becomes quiescent after 5 s by default, and its objects hibernate 10 s later. */
 export const IDLE_MS = 20_000;
 const SAMPLES = 21;
-/** Requests use several keys in turn, so that none becomes hot enough for the near cache. */
+/** Requests use several keys in turn, so that they reach several shards. */
 const KEYS = 7;
 
 /** The longest wait for the standbys. It is the default of HALO_STANDBY_SECONDS. */
@@ -42,7 +42,9 @@ export class LatencyMeter {
   constructor(connection: Connection, namespace: string) {
     this.#halo = connection.client(namespace, {
       fetch: async (url, init) => {
-        const response = await connection.fetch(url, init);
+        // With this header, a replica answers. A local hit would say nothing about the platform.
+        const headers = { ...Object.fromEntries(new Headers(init.headers)), "Halo-Balance": "nearest" };
+        const response = await connection.fetch(url, { ...init, headers });
         const found = /(?:^|, )e;dur=([\d.]+)/.exec(response.headers.get("Server-Timing") ?? "");
         this.#workerMs = found === null ? undefined : Number(found[1]);
         return response;

@@ -139,6 +139,8 @@ export function haloCache(halo: Halo, options: HaloCacheOptions = {}): HaloQuery
     const { storeError } = await new OwnClient(cache).getOrSetEntry(key, load, rows, {
       ...withoutStaleWindows(ttl),
       tags,
+      // `get` has just missed, so a weaker read would only delay the lease.
+      consistency: "strong",
       waitMs: 0,
       onWaitTimeout: "load",
       // The caller limits the wait for all three steps together.

@@ -107,10 +107,10 @@ export class KeyValueStore {
   }
 
   /** Lists the names that begin with `prefix`, a page at a time. */
-  async *pages(prefix: string): AsyncGenerator<string[], void> {
+  async *pages(prefix: string, consistency?: "strong"): AsyncGenerator<string[], void> {
     let cursor: string | undefined;
     do {
-      const page = await this.#halo.scanPage({ prefix: headOf(prefix), pageSize: 1_000, cursor });
+      const page = await this.#halo.scanPage({ prefix: headOf(prefix), pageSize: 1_000, cursor, consistency });
       const names: (string | undefined)[] = [];
       // One read at a time, because each value may be large.
       for (const { key } of page.items) names.push(isHashed(key) ? await this.#nameAt(key) : key);
@@ -125,13 +125,14 @@ export class KeyValueStore {
       await inOwnHome(this.#halo).purge(prefix === "" ? { all: true } : { prefixes: [prefix] });
     } else {
       // Other prefixes have the same head, so a purge would remove their values too.
-      for await (const names of this.pages(prefix)) await this.deleteMany(names);
+      for await (const names of this.pages(prefix, "strong")) await this.deleteMany(names);
     }
   }
 
   /** Undefined: the value was deleted after the scan, or another client has written it. */
   async #nameAt(key: string): Promise<string | undefined> {
-    const stored = await this.#halo.get(key, bytes);
+    // A near cache may still say that the listed key is absent.
+    const stored = await this.#halo.get(key, bytes, { consistency: "strong" });
     try {
       return stored && String(JSON.parse(new TextDecoder().decode(stored.subarray(0, stored.indexOf(NEWLINE)))));
     } catch {

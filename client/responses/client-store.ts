@@ -60,9 +60,7 @@ export function fetchStore(core: Core, signal: AbortSignal, waitUntil: CacheOpti
 
 /** `signal` aborts only plain reads. Writes and requests for a lease continue, because other callers wait for them. */
 export function clientStore(core: Core, signal?: AbortSignal, holderOf = (_key: string) => core.newKey()): Store {
-  // Ignores the deployment's default level, because only strong reads never return a purged response.
-  const { consistency = "strong" } = core.options;
-  const get = async (key: string, headers: Headers, waitMs?: number) => {
+  const get = async (key: string, headers: Headers, waitMs?: number, consistency?: "strong") => {
     const call = callOf("GET", KEYS, key, { headers, waitMs, kind: "read", mayMiss: true });
     return lookupOf(await core.send(call, { consistency, signal: waitMs === undefined ? signal : undefined }));
   };
@@ -75,10 +73,8 @@ export function clientStore(core: Core, signal?: AbortSignal, holderOf = (_key: 
       },
     );
   return {
-    read: (key) => get(key, HOWEVER_STALE),
+    read: (key, level) => get(key, HOWEVER_STALE, undefined, level),
     async fill(key, waitMs) {
-      const near = consistency === "strong" ? undefined : await get(key, {});
-      if (near?.value !== undefined && near.value.stale === undefined) return near;
       const lease = {
         "Halo-Fill": `lease=${FILL_LEASE_MS}`,
         "Halo-Fill-Wait": waitMs,
@@ -89,7 +85,11 @@ export function clientStore(core: Core, signal?: AbortSignal, holderOf = (_key: 
     async open(key, { first, last }) {
       const headers = { ...HOWEVER_STALE, Range: `bytes=${first}-${last}` };
       const call = callOf("GET", KEYS, key, { headers, kind: "read", mayMiss: true });
-      const { status, body } = await core.send({ ...call, isStreamed: true }, { consistency: "strong", signal });
+      const send = (consistency?: "strong") => core.send({ ...call, isStreamed: true }, { consistency, signal });
+      const near = await send();
+      // Race: the body is on another shard than its record, so a weaker read may not find it yet.
+      const mayLag = near.status === 404 && near.headers["halo-consistency"] !== "strong";
+      const { status, body } = mayLag ? await send("strong") : near;
       return status === 404 ? undefined : (body ?? undefined);
     },
     put(key, body, retention, { token, version } = {}) {
@@ -129,7 +129,8 @@ function lookupOf(reply: BytesReply): Lookup {
     untilMs: numberOf(headers["halo-fill-until"]),
   };
   if (status !== 200) return { value: undefined, ...lease };
-  const { version, ageMs = 0 } = infoOf(reply);
+  const { version, ageMs = 0, tier } = infoOf(reply);
   const residentSeconds = Math.floor(ageMs / 1_000);
-  return { value: { record: decodeRecord(body), version, residentSeconds, stale: headers["halo-stale"] }, ...lease };
+  const stale = headers["halo-stale"];
+  return { value: { record: decodeRecord(body), version, residentSeconds, stale, tier }, ...lease };
 }

@@ -6,7 +6,7 @@ import { invalid, shown } from "../errors.ts";
 import { known } from "../known.ts";
 import { clientStore, fetchStore } from "./client-store.ts";
 import { respond } from "./engine.ts";
-import { findEntry } from "./entry.ts";
+import { findEntry, hitNote } from "./entry.ts";
 import { fetchUncached } from "./exchange.ts";
 import { LOAD_MS } from "./load.ts";
 import { FETCH_NAMES, type FetchOptions, MATCH_NAMES, type MatchOptions, type RequestLike } from "./options.ts";
@@ -54,7 +54,9 @@ export async function cachedFetch(
     const shared = { method, headers, redirect, signal, credentials: "omit" } as RequestInit;
     return await ask(isShared ? new Request(url, shared) : new Request(request, { headers }), isShared);
   };
-  const store = fetchStore(core, signal, waitUntil);
+  const replacesFresh = mode === "no-cache";
+  // A reload replaces only the version that it has read, so that must be the current one.
+  const store = fetchStore(replacesFresh ? core.with({ consistency: "strong" }) : core, signal, waitUntil);
   return await respond({
     ...selector,
     policy,
@@ -63,7 +65,7 @@ export async function cachedFetch(
     directives,
     signal,
     send,
-    replacesFresh: mode === "no-cache",
+    replacesFresh,
     takesRedirects: redirect === "manual",
   });
 }
@@ -73,9 +75,10 @@ export async function match(core: Core, input: RequestLike, options: MatchOption
   if (selector === undefined) return undefined;
   const found = await core.asCache({ ifOpen: "skip" }, async (cache) => {
     const store = clientStore(cache);
-    const { response } = await findEntry(store, selector, "read");
+    const entry = await findEntry(store, selector, "read");
+    const { response } = entry;
     if (response === undefined || ttlSeconds(response) <= 0) return undefined;
-    return await storedReply(store, { ...selector, method: "GET" }, response, `hit; ttl=${ttlSeconds(response)}`);
+    return await storedReply(store, { ...selector, method: "GET" }, response, hitNote(entry, response));
   });
   if (found.ok) return found.value;
   void found.late?.then((late) => late && discard(late));

@@ -8,7 +8,7 @@
 //                   ─▶ Halo fails or is slow ────▶ origin; a late fill lease loads in the background
 
 import { keptAlive, STALE_WAIT_MS, within } from "../leases.ts";
-import { type Entry, findEntry, NEVER_FRESH } from "./entry.ts";
+import { type Entry, findEntry, hitNote, NEVER_FRESH } from "./entry.ts";
 import { type Exchange, ignore, inBackground, sendUnshared, verdictOn } from "./exchange.ts";
 import { Load, UNFORESEEN } from "./load.ts";
 import { keyOf, type StoredResponse } from "./record.ts";
@@ -51,7 +51,7 @@ async function attempt(exchange: Exchange): Promise<Response | undefined> {
     );
     const { response } = entry;
     if (response !== undefined && isHit(exchange, entry)) {
-      const reply = await storedReply(exchange.store, exchange, response, `hit; ttl=${ttlSeconds(response)}`);
+      const reply = await storedReply(exchange.store, exchange, response, hitNote(entry, response));
       if (reply === undefined) await entry.remove();
       else if (entry.hasFillLease)
         void inBackground(exchange, new Load(exchange, entry, "refresh").run().then(discard));

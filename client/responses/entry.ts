@@ -107,9 +107,16 @@ async function fillOrWait(store: Store, key: string, isUsable: IsUsable | undefi
     if (state !== "held" || (value !== undefined && value.stale !== "accepted")) return lookup;
     const stale = responseOf(value);
     if (!wait.continues(untilMs, stale !== undefined && isUsable?.(stale) === true)) return lookup;
-    const flag = await store.read(streamingKey(key));
+    // A weaker read would repeat that the flag is absent until its bound has passed.
+    const flag = await store.read(streamingKey(key), "strong");
     if (flag.value !== undefined) return flag;
   }
+}
+
+/** Returns the parameters of Cache-Status for a hit on this entry. */
+export function hitNote({ place }: Entry, response: StoredResponse): string {
+  const tier = place.value?.tier;
+  return `hit; ttl=${ttlSeconds(response)}${tier === undefined ? "" : `; tier=${tier}`}`;
 }
 
 /** Returns the stored response with its current age. */

@@ -21,7 +21,7 @@ export function fallbackStore(caller: StoreCaller, hasWaitUntil: boolean): Store
   const write = <T>(task: (store: Store) => Promise<T>, isAwaited = !hasWaitUntil) =>
     run({ ifOpen: isAwaited ? "send" : "wait", retriesLate: true }, task, !isAwaited);
   const store: Store = {
-    read: (key) => run({ ifOpen: "skip" }, (inner) => inner.read(key)),
+    read: (key, level) => run({ ifOpen: "skip" }, (inner) => inner.read(key, level)),
     async fill(key, waitMs) {
       const result = await caller({ ifOpen: "skip", waitMs }, (inner) => inner.fill(key, waitMs));
       if (result.ok) return result.value;

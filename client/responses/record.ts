@@ -13,7 +13,7 @@ import type { Bytes } from "../transport.ts";
 import type { Checksums } from "./rules/miss-cause.ts";
 import type { Storable } from "./rules/storing.ts";
 
-/** The largest body inside a record. With its head, the record is then small enough for NearCache. */
+/** The largest body inside a record. With its head, the record is then small enough for the near cache. */
 export const INLINE_BYTES_MAX = 128 * 1024;
 /** The maximum number of characters of a URL in a key. The rest of the key's 1,024 bytes is for digests. */
 const URL_CHARS_MAX = 768;

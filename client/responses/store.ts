@@ -19,6 +19,8 @@ export interface StoredValue {
    * and callers wait for the refresh.
    */
   readonly stale: string | undefined;
+  /** Where a local hit was served. Undefined: a replica has answered. */
+  readonly tier?: string | undefined;
 }
 
 export interface Lookup {
@@ -71,8 +73,8 @@ export class StoreOutage extends Error {
 
 /** Every method rejects if the cluster fails or refuses. */
 export interface Store {
-  /** Reads a value, even if it is stale. */
-  read(key: string): Promise<Lookup>;
+  /** Reads a value, even if it is stale. `level` replaces the store's consistency level. */
+  read(key: string, level?: "strong"): Promise<Lookup>;
   /** Reads a fresh value, or acquires the fill lease, or waits up to `waitMs` for the lease holder. */
   fill(key: string, waitMs: number): Promise<Lookup>;
   /** Reads a range of a value that never changes. Undefined: the value is gone. */

@@ -85,11 +85,12 @@ export function assembleReplica(
     },
     readConfirmed: (id, index) => parts.barrier.confirm(id, index),
     snapshotNeeded: (id) => parts.checkpoints.sendSnapshot(id),
-    outgoing: (message) => parts.admission.space.outgoing(parts.states.outgoing(parts.uses.outgoing(message))),
+    outgoing: (message) => parts.admission.space.outgoing(parts.states.outgoing(parts.uses.outgoing(parts.meter.outgoing(message)))),
     incoming: (message) => {
       parts.states.incoming(message);
       parts.admission.space.incoming(message);
       if (message.uses !== undefined) parts.uses.note(message.uses);
+      if (message.hitCounts !== undefined) parts.meter.noteReported(message.hitCounts, ports.timers.now());
       // A member says that this replica is not in the group.
       if (message.kind === "pre_vote_reply" && message.isNonMember) ports.topologySuspected?.();
     },

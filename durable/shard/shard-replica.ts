@@ -351,6 +351,7 @@ export class ShardReplica {
     const { demand, telemetry, waker } = this.#parts;
     if (isCall) demand?.noteCall(request, sharedSlot(keys));
     telemetry.count("client_requests");
+    if (request.hints?.hitCounts !== undefined) this.#parts.meter.noteReported(request.hints.hitCounts, this.#nowMs);
     if (checksLeader) waker.checkLeader(keys[0]?.slot);
     waker.suspect(request.suspectedTerm);
     const shed = this.#gate?.refusal(this.#nowMs, request.urgency);

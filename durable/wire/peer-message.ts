@@ -4,6 +4,7 @@
 import type { SnapshotCursor } from "../persistence/port/replica-storage.ts";
 import type { SnapshotMeta } from "../raft/log/log-reader.ts";
 import type { Message } from "../raft/message.ts";
+import type { HitCounts } from "./hit-counts.ts";
 import type { KeyReads } from "./protocol.ts";
 import type { ShippingMessage } from "./shipping-protocol.ts";
 
@@ -22,6 +23,8 @@ export type PeerMessage = (Message | ShippingMessage) & {
   readonly evictToBytes?: number | undefined;
   /** To the leader: reads that it has not seen (key-uses.ts). Absent: there are none. */
   readonly uses?: readonly KeyReads[] | undefined;
+  /** From a read replica: the reads that edges have reported to it. Absent: there are none. */
+  readonly hitCounts?: readonly HitCounts[] | undefined;
   /** From the leader: the instance of the receiver that must rebuild its state, because a majority has another. */
   readonly rebuild?: string | undefined;
 };

@@ -14,6 +14,7 @@ import type { KeyMutation } from "../store/commands/table.ts";
 import type { EntryExtras } from "../store/model/entry.ts";
 import type { GetOperation, PurgeAttempt, PurgeScope } from "../store/model/mutation.ts";
 import type { Outcome } from "../store/model/outcomes.ts";
+import type { HitCounts } from "./hit-counts.ts";
 import type { RecentChanges } from "./recent-changes.ts";
 import type { ReplicaRole } from "./status.ts";
 
@@ -71,8 +72,8 @@ export interface ShardHeader {
    * adds its topology to the reply (`Correction`). Absent: the sender's topology is known to be a published one.
    */
   readonly guess?: number | undefined;
-  /** Fields of later releases that a replica may ignore. This release sends and reads none. */
-  readonly hints?: object | undefined;
+  /** Fields that a replica may ignore. `hitCounts`: the sender's weaker reads since its last call to any shard. */
+  readonly hints?: { readonly hitCounts?: readonly HitCounts[] } | undefined;
 }
 
 /** What a replica adds to any reply if the edge's `guess` is wrong. */

@@ -181,7 +181,8 @@ export const clusterViewSchema = named("ClusterView", () =>
           namespace: z.string().check(z.describe("The namespace. An empty string is the default namespace.")),
           reads: z.int(),
           hits: z.int().check(z.describe("The number of reads that found a value.")),
-          nearCacheHits: z.int().check(z.describe("The number of reads that were served from a near cache.")),
+          isolateReads: z.int().check(z.describe("The number of reads that an isolate served from its memory.")),
+          dataCentreReads: z.int().check(z.describe("The number of reads that were served from the Cache API.")),
         }),
       )
       .check(z.describe("The reads of the last five to ten minutes in the 64 busiest namespaces, busiest first.")),

@@ -4,6 +4,7 @@
 //                      2. permissions      auth/guarded-client.ts
 //                         shard circuits   shards/client/shard-circuits.ts, for callers with a fallback
 //   for the isolate    3. limit refusals   limit-refusals.ts
+//                         read counts      read-counts.ts
 //                      4. near cache       near-cache/near-client.ts
 //                         shard client     shards/client/shard-client.ts, in which strong reads share calls
 
@@ -16,6 +17,7 @@ import { createNearClient, type NearClientDeps } from "../near-cache/near-client
 import { createShardClient, type ShardClientDeps } from "../shards/client/shard-client.ts";
 import type { ShardClient } from "../shards/operations.ts";
 import { withLimitRefusals } from "./limit-refusals.ts";
+import { withReadCounts } from "./read-counts.ts";
 
 interface IsolateClientDeps extends ShardClientDeps {
   readonly pool: CachePool;
@@ -30,8 +32,9 @@ export function isolateClient(deps: IsolateClientDeps): ShardClient {
   // 4. The near cache is below the wrappers of a request, so that it sees every write that this isolate sends for a
   // caller, and invalidates its keys.
   const cached = nearCache === undefined ? uncached : createNearClient(uncached, { ...deps, ...nearCache });
+  const counted = deps.counts === undefined ? cached : withReadCounts(cached, deps.counts);
   // 3. Limit refusals are above the near cache, because a repeated refusal writes nothing, and needs no invalidation.
-  return withLimitRefusals(cached, () => deps.now(), deps.pool);
+  return withLimitRefusals(counted, () => deps.now(), deps.pool);
 }
 
 /** Who sends a request, and the scope that its route requires. */

@@ -30,8 +30,7 @@ export function entryHeaders({ entry, level, clockMs, from, hit }: FoundAnswer):
     Vary: REQUEST_HEADERS_OF_THE_VALUE,
     ETag: entityTag(entry.version),
     "Last-Modified": formatHttpDate(entry.modifiedMs),
-    // The age of a near cache entry is rounded up, so that a cache never counts the value as fresh for too long.
-    Age: String(ageSeconds(entry, clockMs) + Math.ceil((hit?.ageMs ?? 0) / 1_000)),
+    Age: String(ageSeconds(entry, clockMs + (hit?.ageMs ?? 0))),
   };
   const { tags, metadata, sourceVersion } = entry.extras ?? {};
   const lifetimeMs = (entry.extras?.staleMs ?? entry.expiresMs ?? entry.modifiedMs) - entry.modifiedMs;

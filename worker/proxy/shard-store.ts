@@ -1,7 +1,6 @@
 // The store of responses inside the edge.
 //
-// A key that this isolate has seen fresh is read from the near cache or the nearest replica. Any other key is asked of the leader at
-// once, which answers with the value or with the fill lease. So a miss takes one round trip to the home.
+// Hits are bounded reads, which the near cache or the nearest replica serves. Only a miss goes to the leader.
 
 import { HaloUnavailableError } from "../../client/errors.ts";
 import { type CacheRecord, decodeRecord } from "../../client/responses/record.ts";
@@ -22,15 +21,15 @@ import { PROXY_NAMESPACE } from "../../common/keys/keyspace.ts";
 import type { KeyMutation, Outcome } from "../../durable/wire/commands.ts";
 import { type KeyTarget, targetIn } from "../http/key-target.ts";
 import type { KvDeps } from "../router/context.ts";
-import type { ClientRead, ReadResult } from "../shards/operations.ts";
+import type { ReadResult } from "../shards/operations.ts";
 import { writeWithRetries } from "../shards/retrying-write.ts";
 import { DEFAULT_CONTENT_TYPE } from "../v1/kv/kv-write.ts";
 import { streamParts, Upload } from "../v1/kv/large-value.ts";
 
-/** The estimated memory of a key that was seen fresh, beside its characters. */
-const SEEN_OVERHEAD_BYTES = 2_048;
-/** The largest record that is kept with its key. Replicas then only confirm its version. */
-const SEEN_RECORD_BYTES_MAX = 16 * 1024;
+/** The estimated memory of a decoded record, beside its characters. */
+const DECODED_OVERHEAD_BYTES = 2_048;
+/** The largest value whose record is kept. For a larger one, decoding is a small part of the work. */
+const DECODED_BYTES_MAX = 16 * 1024;
 /** Visitors of the proxy use one share of the shards' tables, so they cannot displace the callers with tokens. */
 const OWNER = "proxy";
 
@@ -40,34 +39,31 @@ const REQUESTED_MS = 86_400_000;
 const NEAR = { level: "bounded", boundMs: PROXY_BOUND_MS } as const;
 const HOWEVER_STALE = { level: "strong", maxStaleMs: Number.MAX_SAFE_INTEGER } as const;
 
-export interface Seen {
-  /** Its estimated memory. */
-  readonly bytes: number;
-  readonly read: ClientRead;
-  readonly version: number;
-  readonly record: CacheRecord | undefined;
-  /** When the value is stale, by the shard's clock. */
-  readonly untilMs: number;
+/** The record of a value in the near cache. It saves each local hit from parsing the value and building its headers. */
+export interface Decoded {
+  readonly value: Uint8Array;
+  readonly record: CacheRecord;
 }
 
-/** The keys that an isolate has seen fresh. */
-export type SeenKeys = CachePart<Seen>;
+export function decodedBytes({ value }: Decoded, key: string): number {
+  return 2 * (key.length + value.byteLength) + DECODED_OVERHEAD_BYTES;
+}
 
 /** The store for one request. */
 export class ShardStore implements Store {
   readonly #deps: KvDeps;
-  readonly #seen: SeenKeys;
+  readonly #decoded: CachePart<Decoded>;
 
-  constructor(deps: KvDeps, seen: SeenKeys) {
+  constructor(deps: KvDeps, decoded: CachePart<Decoded>) {
     this.#deps = deps;
-    this.#seen = seen;
+    this.#decoded = decoded;
   }
 
   /** Admits a body in parts only at its second request. The first leaves a marker, which all isolates see. */
   async admits(key: string): Promise<boolean> {
     const markerKey = `${key} requested`;
     const marker = { value: new Uint8Array(), contentType: DEFAULT_CONTENT_TYPE, ttlMs: REQUESTED_MS };
-    const outcome = await this.#write(markerKey, {
+    const outcome = await this.#write({
       kind: "put",
       ...targetOf(markerKey),
       ...marker,
@@ -89,32 +85,15 @@ export class ShardStore implements Store {
   }
 
   async read(key: string): Promise<Lookup> {
-    return lookupOf(await this.#deps.client.read({ ...targetOf(key), ...HOWEVER_STALE }));
+    return { value: this.#valueOf(key, await this.#deps.client.read({ ...targetOf(key), ...HOWEVER_STALE })) };
   }
 
   async fill(key: string, waitMs: number): Promise<Lookup> {
-    const { client } = this.#deps;
-    const seen = this.#seen.get(this.#seenKey(key));
-    if (seen !== undefined && Date.now() < seen.untilMs) {
-      const near = accepted(await client.read(seen.read));
-      // Race: a follower may still have the response that a change through this isolate has invalidated.
-      if (near.entry?.version === seen.version && near.entry.stale === undefined) return lookupOf(near, seen.record);
-    }
-    this.#seen.delete(this.#seenKey(key));
-    const target = targetOf(key);
     const lease = { leaseMs: FILL_LEASE_MS, waitMs, isEarly: false, holder: crypto.randomUUID(), owner: OWNER };
-    const answer = accepted(await client.fill({ ...target, ...lease }));
-    const { entry, fill } = answer;
-    const { value } = lookupOf(answer);
-    if (entry !== undefined && entry.stale === undefined) {
-      const untilMs = entry.extras?.staleMs ?? entry.expiresMs ?? 0;
-      const record = entry.size <= SEEN_RECORD_BYTES_MAX ? value?.record : undefined;
-      const read = { ...target, ...NEAR, omitValueOfVersions: record && [entry.version] };
-      const bytes = 2 * (key.length + (record === undefined ? 0 : entry.size)) + SEEN_OVERHEAD_BYTES;
-      this.#seen.set(this.#seenKey(key), { read, record, version: entry.version, untilMs, bytes });
-    }
+    const answer = accepted(await this.#deps.client.fill({ ...targetOf(key), ...lease, ...NEAR }));
+    const { fill } = answer;
     return {
-      value,
+      value: this.#valueOf(key, answer),
       token: fill?.state === "granted" ? fill.token : undefined,
       state: fill?.state,
       untilMs: fill?.untilMs,
@@ -141,7 +120,7 @@ export class ShardStore implements Store {
       const upload = new Upload(this.#deps, target, false);
       const received = (await upload.add(bytes)) === undefined ? await upload.finish() : undefined;
       if (received?.ok !== true) throw new Error("the shard has refused a part");
-      outcome = await this.#write(key, {
+      outcome = await this.#write({
         kind: "put",
         ...target,
         value: received.value.value,
@@ -163,41 +142,38 @@ export class ShardStore implements Store {
   }
 
   async release(key: string, token: number, result?: "unstored"): Promise<void> {
-    await this.#write(key, { kind: "release_fill", ...targetOf(key), token, result });
+    await this.#write({ kind: "release_fill", ...targetOf(key), token, result });
   }
 
   async touch(key: string, { ttlSeconds, staleWhileRevalidateSeconds = 0 }: Retention): Promise<void> {
     const lifetime = { ttlMs: ttlSeconds * 1_000, staleWhileRevalidateMs: staleWhileRevalidateSeconds * 1_000 };
-    await this.#write(key, { kind: "touch", ...targetOf(key), ...lifetime });
+    await this.#write({ kind: "touch", ...targetOf(key), ...lifetime });
   }
 
   async delete(key: string, version?: number): Promise<void> {
-    await this.#write(key, {
+    await this.#write({
       kind: "delete",
       ...targetOf(key),
       ifMatch: version === undefined ? undefined : [version],
     });
   }
 
-  /** All homes share the table, and their versions are unrelated. */
-  #seenKey(key: string): string {
-    return `${this.#deps.clusterTag} ${key}`;
+  #valueOf(key: string, result: ReadResult): Lookup["value"] {
+    const { entry, clockMs, hit } = accepted(result);
+    if (entry === undefined) return undefined;
+    const { value = new Uint8Array(), version, stale, modifiedMs } = entry;
+    let decoded = this.#decoded.get(key);
+    if (decoded?.value !== value) {
+      decoded = { value, record: decodeRecord(value as Bytes) };
+      if (hit !== undefined && value.byteLength <= DECODED_BYTES_MAX) this.#decoded.set(key, decoded);
+    }
+    const residentSeconds = wholeSeconds(clockMs + (hit?.ageMs ?? 0) - modifiedMs);
+    return { record: decoded.record, version, stale, residentSeconds, tier: hit?.tier };
   }
 
-  async #write(key: string, mutation: KeyMutation): Promise<Outcome["kind"]> {
-    const result = await writeWithRetries(this.#deps, mutation);
-    this.#seen.delete(this.#seenKey(key));
-    return accepted(result).outcome.kind;
+  async #write(mutation: KeyMutation): Promise<Outcome["kind"]> {
+    return accepted(await writeWithRetries(this.#deps, mutation)).outcome.kind;
   }
-}
-
-/** `known`: the record of the answer's version, which the answer then need not contain. */
-function lookupOf(result: ReadResult, known?: CacheRecord): Lookup {
-  const { entry, clockMs, hit } = accepted(result);
-  if (entry === undefined) return { value: undefined };
-  const { value = new Uint8Array(), version, stale, modifiedMs } = entry;
-  const record = known ?? decodeRecord(value as Bytes);
-  return { value: { record, version, stale, residentSeconds: wholeSeconds(clockMs + (hit?.ageMs ?? 0) - modifiedMs) } };
 }
 
 function targetOf(key: string): KeyTarget {

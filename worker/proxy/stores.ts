@@ -7,21 +7,22 @@ import { type CacheCall, callCache, type Wait } from "../../client/fallback.ts";
 import { ignore } from "../../client/responses/exchange.ts";
 import { fallbackStore, type StoreCaller } from "../../client/responses/fallback-store.ts";
 import type { Store } from "../../client/responses/store.ts";
+import type { CachePart } from "../../common/cache-pool.ts";
 import { VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
 import type { Home } from "../../routing/regions/homes.ts";
 import { type Geolocation, nearestOf } from "../../routing/regions/region-distance.ts";
 import { requestClient } from "../client-stack/client-stack.ts";
 import type { RequestMemory } from "../memory/request-memory.ts";
 import type { EdgeServices, WaitUntil } from "../router/context.ts";
-import { type Seen, type SeenKeys, ShardStore } from "./shard-store.ts";
+import { type Decoded, decodedBytes, ShardStore } from "./shard-store.ts";
 
 export class ProxyStores {
   readonly #main: EdgeServices;
-  readonly #seen: SeenKeys;
+  readonly #decoded: CachePart<Decoded>;
 
   constructor(main: EdgeServices) {
     this.#main = main;
-    this.#seen = main.pool.part<Seen>(({ bytes }) => bytes);
+    this.#decoded = main.pool.part(decodedBytes);
   }
 
   inMainHome(memory: RequestMemory, waitUntil: WaitUntil): Store {
@@ -88,7 +89,7 @@ export class ProxyStores {
   #shardStore(services: EdgeServices, memory: RequestMemory, wait?: Wait): ShardStore {
     const shared = services.circuits.guard(services.unguarded, wait?.fallbackAfterMs);
     const client = requestClient(shared, "unrestricted", memory);
-    return new ShardStore({ ...services, memory, client }, this.#seen);
+    return new ShardStore({ ...services, memory, client }, this.#decoded);
   }
 }
 

@@ -42,7 +42,7 @@ export const HEADERS = {
   "Content-Range": "States the returned byte range and the value's size.",
   Vary: "Lists the request headers that affect the response.",
   Age: "States the seconds since the value was written.",
-  "Halo-Served-By": "Identifies the replica that responded and its log position.",
+  "Halo-Served-By": "Identifies the replica that responded and its log position. A local hit adds its tier.",
   "Halo-Stale": "Marks a stale value: revalidate or accepted.",
   "Halo-Existed": "States whether the key or fill lease existed: true or false.",
   "Halo-Previous-Version": "Contains the version of the replaced or deleted value.",

@@ -1,4 +1,6 @@
-/** Counters that the shard client and the near cache increment, and that the metrics report. */
+import { HitTable } from "../../durable/wire/hit-counts.ts";
+
+/** Counters that the shard client and its wrappers increment, and that the metrics report. */
 export class CallCounts {
   first = 0;
   hedge = 0;
@@ -15,5 +17,8 @@ export class CallCounts {
   overloaded = 0;
   /** Requests that the edge rejected itself, because their replica is shedding load. */
   shed = 0;
-  nearCacheHits = 0;
+  /** Reads that the near cache has answered, by tier. */
+  readonly localHits = { isolate: 0, "data-centre": 0 };
+  /** The weaker reads since the last call. The next call reports them. */
+  readonly unreported = new HitTable();
 }

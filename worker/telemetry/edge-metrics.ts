@@ -73,7 +73,9 @@ export class EdgeMetrics {
     set.add("halo_edge_quorum_reads_total", { result: "proven" }, calls.quorumReads);
     set.add("halo_edge_quorum_reads_total", { result: "fallback" }, calls.quorumFallbacks);
     set.add("halo_edge_shed_total", {}, calls.shed);
-    set.add("halo_edge_near_cache_hits_total", {}, calls.nearCacheHits);
+    for (const tier of ["isolate", "data-centre"] as const) {
+      set.add("halo_edge_near_cache_hits_total", { tier }, calls.localHits[tier]);
+    }
     for (const { shard, replica, state } of breakers) {
       set.add("halo_edge_breaker_state", { shard: `${shard}`, replica: `${replica}` }, BREAKER_VALUES[state]);
     }

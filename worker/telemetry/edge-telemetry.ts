@@ -4,16 +4,16 @@
 // The runtime's clock moves only with I/O. So a latency is the time from the request's arrival to the last answer that
 // it waited for, without the CPU time after that.
 
-import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
+import type { ConsistencyLevel, NearCacheTier } from "../../common/keys/consistency-level.ts";
 import { DEFAULT_NAMESPACE } from "../../common/keys/keyspace.ts";
 import type { Log } from "../../common/telemetry/log.ts";
 import { type SlowEntry, SlowLog } from "../../common/telemetry/slow-log.ts";
-import type { ReplicaRole } from "../../durable/wire/protocol.ts";
+import type { ReadOk, ReplicaRole } from "../../durable/wire/protocol.ts";
 import type { Home } from "../../routing/regions/homes.ts";
 import type { Settings } from "../../settings/read.ts";
 import { keyOf } from "../http/key.ts";
 import { SERVED_BY } from "../http/served-by.ts";
-import type { BreakerView } from "../shards/operations.ts";
+import type { BreakerView, MaybeLocal } from "../shards/operations.ts";
 import { EdgeMetrics } from "./edge-metrics.ts";
 import { type Family, FamilySet } from "./families.ts";
 
@@ -67,8 +67,15 @@ export interface RequestNote {
    * say.
    */
   replicaMs?: number | undefined;
-  /** Whether the near cache has answered. */
-  isNearCacheHit?: boolean | undefined;
+  /** The tier of the near cache that has answered. It takes the place of `role` and `replicaMs`. */
+  tier?: NearCacheTier | undefined;
+}
+
+/** Notes where a read of one key was served. */
+export function noteSource(note: RequestNote, { from, hit, tookMs }: ReadOk & MaybeLocal): void {
+  note.role = from.role;
+  note.tier = hit?.tier;
+  note.replicaMs = tookMs;
 }
 
 /** State of the edge that the metrics include. */
@@ -195,11 +202,11 @@ interface Observed {
   readonly note: RequestNote;
 }
 
-/** Returns the role of the replica that answered the read, or "" if none did. */
-function roleOf({ role }: RequestNote, status: number): string {
+/** Returns the role of the replica that answered the read, or the tier of a local hit, or else "". */
+function roleOf({ role, tier }: RequestNote, status: number): string {
   if (role === undefined || (status >= 400 && status !== 404)) return "";
   // A metric's label may only have known values.
-  return ROLES.has(role) ? role : "";
+  return tier ?? (ROLES.has(role) ? role : "");
 }
 
 function shardOf(response: Response): number | null {
@@ -208,9 +215,9 @@ function shardOf(response: Response): number | null {
 }
 
 /** Adds the W3C's `Server-Timing` header to the reply: the time at the replica, and the whole time at the edge. */
-function timed(response: Response, ms: number, { replicaMs, isNearCacheHit }: RequestNote = {}): Response {
+function timed(response: Response, ms: number, { replicaMs, tier }: RequestNote = {}): Response {
   let said = `e;dur=${ms}`;
-  if (isNearCacheHit === true) said = `nearCache;dur=0, ${said}`;
+  if (tier !== undefined) said = `nearCache;desc=${tier}, ${said}`;
   else if (replicaMs !== undefined) said = `r;dur=${replicaMs}, ${said}`;
   response.headers.set(SERVER_TIMING, said);
   return response;

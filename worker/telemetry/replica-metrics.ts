@@ -13,13 +13,13 @@ export interface ShardReport {
   readonly replicas: readonly ReplicaReport[];
 }
 
-type PlainCounter = Extract<MetricName, `halo_replica_${string}_total`>;
+type LabelledCounter = "halo_replica_reads_total" | "halo_replica_near_cache_hits_total";
+type PlainCounter = Exclude<Extract<MetricName, `halo_replica_${string}_total`>, LabelledCounter>;
 
 /** The names of a replica's counters, each with its metric. */
-const COUNTERS: readonly (readonly [counter: string, metric: Exclude<PlainCounter, "halo_replica_reads_total">])[] = [
+const COUNTERS: readonly (readonly [counter: string, metric: PlainCounter])[] = [
   ["requests", "halo_replica_requests_total"],
   ["client_requests", "halo_replica_client_requests_total"],
-  ["near_cache_hits", "halo_replica_near_cache_hits_total"],
   ["mutations", "halo_replica_mutations_total"],
   ["batches", "halo_replica_batches_total"],
   ["elections", "halo_replica_elections_total"],
@@ -86,6 +86,8 @@ function addReplica(
   for (const [counter, metric] of COUNTERS) set.add(metric, labels, counters[counter]);
   set.add("halo_replica_reads_total", { ...labels, result: "hit" }, counters.reads_hit);
   set.add("halo_replica_reads_total", { ...labels, result: "miss" }, counters.reads_missed);
+  set.add("halo_replica_near_cache_hits_total", { ...labels, tier: "isolate" }, counters.reads_in_isolate);
+  set.add("halo_replica_near_cache_hits_total", { ...labels, tier: "data-centre" }, counters.reads_in_data_centre);
   const { active_ms: activeMs } = counters;
   set.add("halo_replica_active_seconds_total", labels, activeMs === undefined ? undefined : activeMs / 1_000);
   const { commit_ms: commitMs, batch_size: batchSize } = histograms;

@@ -3,13 +3,13 @@
 
 import * as z from "zod/mini";
 import type { Problem } from "../../common/http/problem.ts";
-import { BATCH_OPERATIONS_MAX, type BatchItem } from "../../durable/wire/protocol.ts";
+import { BATCH_OPERATIONS_MAX } from "../../durable/wire/protocol.ts";
 import type { KvDeps, WaitUntil } from "../router/context.ts";
 import { jsonListReply } from "../router/replies.ts";
 import { route } from "../router/route.ts";
 import { MANY } from "../router/route-headers.ts";
 import { SHARD_PROBLEMS } from "../router/route-problems.ts";
-import type { BatchOperation, FinalRefusal } from "../shards/operations.ts";
+import type { BatchOperation, BatchResultItem } from "../shards/operations.ts";
 import { endingFillsIn, isRefused } from "./kv/refused-fill.ts";
 import { manyHeaders, readMany } from "./many.ts";
 import { batchOperationOf } from "./schemas/mutations.ts";
@@ -74,7 +74,7 @@ export const batchRoutes = [
   }),
 ];
 
-function resultOf(item: BatchItem | FinalRefusal | Problem): ApiResult {
+function resultOf(item: BatchResultItem | Problem): ApiResult {
   return "slug" in item ? resultOfProblem(item) : resultOfItem(item);
 }
 
@@ -82,7 +82,7 @@ function resultOf(item: BatchItem | FinalRefusal | Problem): ApiResult {
 function extendAccessed(
   { client }: KvDeps,
   operations: readonly BatchOperation[],
-  items: readonly (BatchItem | FinalRefusal)[],
+  items: readonly BatchResultItem[],
   waitUntil: WaitUntil,
 ): void {
   const accesses = operations.flatMap(({ slot, key }, at): BatchOperation[] => {

@@ -1,25 +1,29 @@
-// The hit ratio of each namespace, and the share of reads that the near cache served.
+// The hit ratio of each namespace, and where its reads were served.
 
 import { count, share } from "../format.ts";
 import { view } from "../live.ts";
 import { Empty, Panel, Table } from "./panel.tsx";
 
+const HEAD = ["Namespace", "Reads", "Hits", "Isolate", "Data centre", "Replica"];
+
 export function Hits() {
   const hits = view.value?.hits ?? [];
   return (
-    <Panel title="Hits by namespace" note="last few minutes">
+    <Panel title="Hits by namespace" note="last few minutes, and where reads were served">
       {hits.length === 0 ? (
         <Empty>No recent reads.</Empty>
       ) : (
-        <Table label="Hits by namespace" head={["Namespace", "Reads", "Hits", "Near cache"]} numeric={[1, 2, 3]}>
-          {hits.map(({ namespace, reads, hits, nearCacheHits }) => (
+        <Table label="Hits by namespace" head={HEAD} numeric={[1, 2, 3, 4, 5]}>
+          {hits.map(({ namespace, reads, hits, isolateReads, dataCentreReads }) => (
             <tr key={namespace}>
               <th scope="row" class="name">
                 {namespace === "" ? <span class="quiet">default</span> : namespace}
               </th>
               <td class="number">{count(reads)}</td>
               <td class="number">{share(hits, reads)}</td>
-              <td class="number">{share(nearCacheHits, reads)}</td>
+              <td class="number">{share(isolateReads, reads)}</td>
+              <td class="number">{share(dataCentreReads, reads)}</td>
+              <td class="number">{share(reads - isolateReads - dataCentreReads, reads)}</td>
             </tr>
           ))}
         </Table>

@@ -55,16 +55,21 @@ export function namespaceHeaders(namespace: string): Record<string, string> {
   return namespace === "" ? {} : { "Halo-Namespace": namespace };
 }
 
+/** Ignores the deployment's default level, because an edit must start from the current value. */
+function strongIn(namespace: string): Record<string, string> {
+  return { ...namespaceHeaders(namespace), "Halo-Consistency": "strong" };
+}
+
 export async function scan(namespace: string, prefix: string, cursor?: string): Promise<Page> {
   const query = new URLSearchParams({ limit: String(PAGE_ITEMS) });
   if (prefix !== "") query.set("prefix", prefix);
   if (cursor !== undefined) query.set("cursor", cursor);
-  return callJson<Page>(`/v1/scan?${query}`, { headers: namespaceHeaders(namespace) });
+  return callJson<Page>(`/v1/scan?${query}`, { headers: strongIn(namespace) });
 }
 
 export async function countKeys(namespace: string, prefix: string): Promise<number> {
   const query = prefix === "" ? "" : `?${new URLSearchParams({ prefix })}`;
-  const { count } = await callJson<{ count: number }>(`/v1/count${query}`, { headers: namespaceHeaders(namespace) });
+  const { count } = await callJson<{ count: number }>(`/v1/count${query}`, { headers: strongIn(namespace) });
   return count;
 }
 
@@ -127,7 +132,7 @@ export async function purge(namespace: string, body: Purge): Promise<void> {
 async function single(namespace: string, operation: object): Promise<Result> {
   const { results } = await callJson<{ results: readonly Result[] }>("/v1/batch", {
     method: "POST",
-    headers: namespaceHeaders(namespace),
+    headers: strongIn(namespace),
     body: { operations: [operation] },
   });
   const [result] = results;

@@ -188,7 +188,7 @@ export class QuorumPath {
     for (const [at, { key }] of keys.entries()) {
       const isHit = items[at]?.entry !== undefined;
       meter.noteLookup(key, isHit, nowMs);
-      meter.noteReply(key, isHit, nowMs);
+      meter.noteResult(key, isHit, nowMs);
     }
   }
 }

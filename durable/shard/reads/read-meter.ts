@@ -1,12 +1,15 @@
 // Counts reads for eviction, hot keys, hit ratios and metrics. Platform-free.
 
+import { type HitCounts, HitTable } from "../../wire/hit-counts.ts";
+import type { PeerMessage } from "../../wire/peer-message.ts";
 import type { Services } from "../mechanisms/services.ts";
 import type { KeyUses } from "./key-uses.ts";
 
-type ReadMeterDeps = Services<"store" | "eviction" | "hotKeys" | "hits" | "telemetry"> & { readonly uses: KeyUses };
+type ReadMeterDeps = Services<"store" | "eviction" | "hotKeys" | "hits" | "telemetry" | "isReadReplica"> & { readonly uses: KeyUses };
 
 export class ReadMeter {
   readonly #deps: ReadMeterDeps;
+  readonly #unsent = new HitTable();
 
   constructor(deps: ReadMeterDeps) {
     this.#deps = deps;
@@ -20,16 +23,32 @@ export class ReadMeter {
     hotKeys.noteRead(key, nowMs);
   }
 
-  /** Counts a hit or a miss for the key's namespace. */
+  /** Counts the hit or miss of a strong read or a fill. Edges report all other reads (hit-counts.ts). */
   noteResult(key: string, isHit: boolean, nowMs: number): void {
-    this.#deps.hits.note(key, isHit, nowMs);
+    const { hits, telemetry } = this.#deps;
+    hits.note(key, isHit, nowMs);
+    telemetry.count(isHit ? "reads_hit" : "reads_missed");
   }
 
-  /** Like `noteResult`, and also counts it in the replica's metrics. */
-  noteReply(key: string, isHit: boolean, nowMs: number): void {
-    const { telemetry } = this.#deps;
-    this.noteResult(key, isHit, nowMs);
-    telemetry.count(isHit ? "reads_hit" : "reads_missed");
+  /** Counts reads that edges have reported. A read replica passes them on, because the metrics cover only voters. */
+  noteReported(reported: readonly HitCounts[], nowMs: number): void {
+    const { hits, isReadReplica, telemetry } = this.#deps;
+    if (isReadReplica) {
+      this.#unsent.add(reported);
+      return;
+    }
+    hits.add(reported, nowMs);
+    for (const counts of reported) {
+      telemetry.count("reads_hit", counts.hits);
+      telemetry.count("reads_missed", counts.reads - counts.hits);
+      telemetry.count("reads_in_isolate", counts.isolateReads);
+      telemetry.count("reads_in_data_centre", counts.dataCentreReads);
+    }
+  }
+
+  outgoing(message: PeerMessage): PeerMessage {
+    const hitCounts = this.#unsent.take();
+    return hitCounts === undefined ? message : { ...message, hitCounts };
   }
 
   /** Counts a quorum read. The read barrier counts all other reads. */

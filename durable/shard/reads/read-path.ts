@@ -66,7 +66,7 @@ export class ReadPath {
     const found =
       entry === undefined ? undefined : shown(entry, isOmitted(entry, request), request.maxStaleMs, clockMs);
     meter.noteLookup(key, entry !== undefined, nowMs);
-    meter.noteReply(key, found !== undefined, nowMs);
+    if (request.level === "strong") meter.noteResult(key, found !== undefined, nowMs);
     const forNearCache = nearCache.answer(request.nearCache, view);
     const reply: ReadOk = { status: "ok", entry: found, level, clockMs, from: access.servedBy(), ...forNearCache };
     // Local hits do not count, because a read replica would not make them faster.

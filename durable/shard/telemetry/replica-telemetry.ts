@@ -18,7 +18,8 @@ const NO_COUNTS = {
   reads_hit: 0,
   reads_missed: 0,
   /** Number of reads that edges answered from their near caches, as far as edges have reported them. */
-  near_cache_hits: 0,
+  reads_in_isolate: 0,
+  reads_in_data_centre: 0,
   /** Number of calls that edges made for clients. The Workers got at least as many requests. */
   client_requests: 0,
   requests_shed: 0,

@@ -278,7 +278,7 @@ export class BatchPath {
       const stored = view.entry(operation.slot, operation.key);
       meter.noteLookup(operation.key, stored !== undefined, nowMs);
       const entry = stored === undefined ? undefined : shown(stored, omitValues === true, undefined, clockMs);
-      meter.noteResult(operation.key, entry !== undefined, nowMs);
+      if (request.level === "strong") meter.noteResult(operation.key, entry !== undefined, nowMs);
       if (entry === undefined) return { kind: "entry" };
       const size = shownBytes(entry);
       // A smaller value after this one may still fit.

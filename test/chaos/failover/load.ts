@@ -189,7 +189,8 @@ export class Load {
     const outcome = await connection.request({
       method: "GET",
       path: pathOf(key.name),
-      headers: { "Halo-Consistency": bound_ms === undefined ? level : `bounded=${bound_ms}` },
+      // Halo-Balance bypasses the near cache, whose hits would hide the first second without a replica.
+      headers: { "Halo-Consistency": bound_ms === undefined ? level : `bounded=${bound_ms}`, "Halo-Balance": "nearest" },
     });
     if (outcome.kind === "reply" && (outcome.status === 200 || problemType(outcome) === "/problems/not-found")) {
       const result = outcome.status === 200 ? outcome.text() : null;

@@ -7,15 +7,16 @@ import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { type Host, ShardGroup } from "./shard-group.ts";
 
-test("counts reads that an edge answered from the near cache with the read that reports them, and forgets after two windows", () => {
+test("adds the reads that edges report, and forgets after two windows", () => {
   const counter = new HitCounter();
-  counter.note("a", true, 1_000, 8);
+  counter.note("a", true, 1_000);
+  counter.add([{ namespace: "", reads: 8, hits: 8, isolateReads: 8, dataCentreReads: 0 }], 1_000);
   counter.note("b", false, 1_000);
   counter.note(storedKey("sessions", "a"), false, 1_000);
   counter.note(systemKey("lock", "", "a"), true, 1_000);
   const counted = [
-    { namespace: "", reads: 10, hits: 9, nearCacheHits: 8 },
-    { namespace: "sessions", reads: 1, hits: 0, nearCacheHits: 0 },
+    { namespace: "", reads: 10, hits: 9, isolateReads: 8, dataCentreReads: 0 },
+    { namespace: "sessions", reads: 1, hits: 0, isolateReads: 0, dataCentreReads: 0 },
   ];
   expect(counter.list(1_000)).toEqual(counted);
   expect(counter.list(1_000 + HIT_WINDOW_MS)).toEqual(counted);
@@ -30,13 +31,13 @@ test("a client that invents namespaces does not displace those that are read mor
   }
   const counted = counter.list(0);
   expect(counted).toHaveLength(COUNTED_NAMESPACES_MAX);
-  expect(counted[0]).toEqual({ namespace: "", reads: 640, hits: 640, nearCacheHits: 0 });
+  expect(counted[0]).toEqual({ namespace: "", reads: 640, hits: 640, isolateReads: 0, dataCentreReads: 0 });
 });
 
 test("the counts of replicas add up", () => {
-  const one = { namespace: "a", reads: 4, hits: 3, nearCacheHits: 2 };
-  const other = { namespace: "b", reads: 5, hits: 0, nearCacheHits: 0 };
-  expect(addedHits([one, other, one])).toEqual([{ namespace: "a", reads: 8, hits: 6, nearCacheHits: 4 }, other]);
+  const one = { namespace: "a", reads: 4, hits: 3, isolateReads: 2, dataCentreReads: 0 };
+  const other = { namespace: "b", reads: 5, hits: 0, isolateReads: 0, dataCentreReads: 0 };
+  expect(addedHits([one, other, one])).toEqual([{ namespace: "a", reads: 8, hits: 6, isolateReads: 4, dataCentreReads: 0 }, other]);
 });
 
 const [K, OLD, NONE] = ["k", "old", "none"].map((key) => storedKey("n", key)) as [string, string, string];
@@ -57,7 +58,7 @@ test("a single read, one in a batch and a fill count once each, and a value that
   const gets = [K, OLD, NONE].map((key) => ({ kind: "get", slot: slotOf(key), key }) as const);
   const batch = { v: PROTOCOL_VERSION, to: leader.name, epoch: 0, level: "strong", deadlineMs: 1_000 } as const;
   await group.clock.until(leader.replica.batch({ ...batch, operations: gets }));
-  expect(hits()).toEqual([{ namespace: "n", reads: 6, hits: 2, nearCacheHits: 0 }]);
+  expect(hits()).toEqual([{ namespace: "n", reads: 6, hits: 2, isolateReads: 0, dataCentreReads: 0 }]);
 
   // The second caller waits until the first has stored the value, and then finds it.
   expect(await group.clock.until(fill(leader, K, "one"))).not.toHaveProperty("fill");
@@ -65,5 +66,5 @@ test("a single read, one in a batch and a fill count once each, and a value that
   const waiting = fill(leader, NONE, "two");
   await group.clock.until(leader.put(NONE, "v"));
   expect(await group.clock.until(waiting)).toMatchObject({ entry: { version: expect.any(Number) } });
-  expect(hits()).toEqual([{ namespace: "n", reads: 9, hits: 3, nearCacheHits: 0 }]);
+  expect(hits()).toEqual([{ namespace: "n", reads: 9, hits: 3, isolateReads: 0, dataCentreReads: 0 }]);
 });

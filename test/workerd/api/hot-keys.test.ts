@@ -1,5 +1,4 @@
-// The near cache with the runtime's Cache API, and with concurrent requests that share a fetch. These tests run with the
-// lowest HALO_HOT_KEY_PER_SECOND, which any machine reaches.
+// The near cache with the runtime's Cache API, and with concurrent requests that share a fetch.
 
 import { afterEach, describe, expect, test } from "vitest";
 import { ignore } from "../../support/http-api.ts";
@@ -28,9 +27,9 @@ async function put(key: string, body: string, headers: Record<string, string> = 
   expect([201, 204]).toContain(reply.status);
 }
 
-const isFromNearCache = ({ servedBy }: Seen) => /, nearCache=[0-9]+$/.test(servedBy);
+const isFromNearCache = ({ servedBy }: Seen) => /, tier=(isolate|data-centre)$/.test(servedBy);
 
-/** Reads until the near cache has a value. Race: it may first keep the miss of a follower that lacks the write. */
+/** Reads until the near cache has a value. */
 async function heat(key: string, level = "eventual"): Promise<Seen> {
   const isHit = (seen: Seen) => isFromNearCache(seen) && seen.status === 200;
   const readMany = () => Promise.all(Array.from({ length: 20 }, () => get(key, level)));
@@ -38,12 +37,12 @@ async function heat(key: string, level = "eventual"): Promise<Seen> {
 }
 
 describe("a hot key", () => {
-  test("is answered from NearCache with its level, its age and the replica that served it", async () => {
+  test("is answered from the near cache with its level, its tier and the replica that served it", async () => {
     await put("k", "v", { "Cache-Control": "max-age=600" });
     const seen = await heat("k");
     expect(seen).toMatchObject({ status: 200, text: "v", level: "eventual" });
     expect(seen.servedBy).toMatch(
-      /^shard=\d+, replica=\d+, role=(leader|follower), term=\d+, index=\d+, nearCache=\d+$/,
+      /^shard=\d+, replica=\d+, role=(leader|follower), term=\d+, index=\d+, tier=(isolate|data-centre)$/,
     );
     const bounded = await heat("k", "bounded=60000");
     expect(bounded).toMatchObject({ text: "v", level: "bounded" });
@@ -54,9 +53,8 @@ describe("a hot key", () => {
     await put("k", "other's", { "Halo-Namespace": "other" });
     await heat("k");
     const other = () => get("k", "eventual", { "Halo-Namespace": "other" });
-    expect((await other()).text).not.toBe("default's");
-    await expect.poll(other).toMatchObject({ text: "other's" });
-    const denied = await call("GET", "/v1/kv/k", { headers: { Authorization: "Bearer wrong" } });
+    expect((await other()).text).toBe("other's");
+    const denied = await call("GET", "/v1/kv/k", { headers: { Authorization: "Bearer wrong", "Halo-Consistency": "eventual" } });
     await ignore(denied);
     expect(denied.status).toBe(401);
   });

@@ -73,7 +73,7 @@ interface Answered {
 export type CallResult = Answered | FinalRefusal | Extract<WriteResult, { status: "unknown" }>;
 
 /** What the edge knew when it chose the replica. */
-export type Route = Pick<ShardHeader, "epoch" | "suspectedTerm" | "refusals">;
+export type Route = Pick<ShardHeader, "epoch" | "suspectedTerm" | "refusals" | "hints">;
 
 /** A request to one shard: where it goes, and when it may be repeated. */
 export interface CallPlan<Result extends CallResult> {

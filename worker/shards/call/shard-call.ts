@@ -153,7 +153,9 @@ export class ShardCall<Result extends CallResult> {
     const travelMs = Math.min(member.health.latency.meanMs, (attempt.endsAtMs - nowMs) / 2);
     const remainingMs = Math.min(attempt.endsAtMs, this.#deadlineAtMs) - nowMs - travelMs;
     const refusals = member.refusals.take(nowMs);
-    const route = { epoch: attempt.group.epoch, suspectedTerm: attempt.suspectedTerm, refusals };
+    const hitCounts = this.#context.counts.unreported.take();
+    const hints = hitCounts && { hitCounts };
+    const route = { epoch: attempt.group.epoch, suspectedTerm: attempt.suspectedTerm, refusals, hints };
     let reply: Promise<Result | Redirect>;
     try {
       reply = this.#plan.send(attempt.address, route, remainingMs);

@@ -7,11 +7,13 @@ import { FILL_LEASE_MS_MAX } from "../../../common/keys/limits.ts";
 import type { FillOk, FillState } from "../../../durable/wire/protocol.ts";
 import { entryHeaders } from "../../http/entry-headers.ts";
 import { parseUrgency } from "../../http/priority.ts";
-import type { KvDeps, WaitUntil } from "../../router/context.ts";
+import type { KvDeps } from "../../router/context.ts";
 import { orThrow, problemReply, type ReplyHeaders, refusalReply } from "../../router/replies.ts";
-import { route } from "../../router/route.ts";
+import { type EdgeContext, route } from "../../router/route.ts";
 import { SERVED_BY_HEADERS, WRITE } from "../../router/route-headers.ts";
 import { WRITE_PROBLEMS } from "../../router/route-problems.ts";
+import type { FillOptions, MaybeLocal } from "../../shards/operations.ts";
+import { noteSource } from "../../telemetry/edge-telemetry.ts";
 import { parseIdempotencyKey } from "./idempotency.ts";
 import { readConsistency, readReadConditions, readTarget } from "./key-request.ts";
 import { valueResponse } from "./large-value.ts";
@@ -30,6 +32,8 @@ const LEASE = /^lease(?:=([1-9][0-9]{0,4}))?$/;
 const WAIT = /^(?:0|[1-9][0-9]{0,4})$/;
 const BETA = /^[0-9]{1,3}(?:\.[0-9]{1,3})?$/;
 
+type FillAnswer = FillOk & MaybeLocal;
+
 interface FillHeaders {
   readonly holder: string;
   readonly leaseMs: number;
@@ -38,26 +42,21 @@ interface FillHeaders {
   readonly beta: number | undefined;
 }
 
-export async function handleFill(
-  deps: KvDeps,
-  request: Request,
-  fill: string,
-  waitUntil: WaitUntil,
-): Promise<Response> {
+export async function handleFill(c: EdgeContext, fill: string): Promise<Response> {
+  const { deps, note, waitUntil } = c.var;
+  const request = c.req.raw;
   const target = orThrow(readTarget(request));
   const conditions = readReadConditions(request.headers);
   const options = orThrow(parseFillHeaders(fill, request.headers));
   const { beta, ...asked } = options;
   const consistency = readConsistency(deps, request.headers);
   const urgency = parseUrgency(request.headers.get("Priority"));
-  const fillRequest = { ...target, ...asked, ...consistency, urgency, isEarly: false };
-  let answer = await deps.client.fill(fillRequest);
-  if (answer.status === "ok" && beta !== undefined && isEarlyRefreshDue(answer, beta, deps.random())) {
-    const early = await deps.client.fill({ ...fillRequest, waitMs: 0, isEarly: true });
-    // If the early refresh fails, the client gets the first answer, whose value is still fresh.
-    if (early.status === "ok") answer = early;
-  }
+  const strong = { ...target, ...asked, urgency, isEarly: false };
+  note.level = consistency.level;
+  let answer = await deps.client.fill({ ...strong, ...consistency });
   if (answer.status !== "ok") return refusalReply(answer);
+  if (beta !== undefined) answer = await withEarlyRefresh(deps, strong, answer, beta);
+  noteSource(note, answer);
   const headers: ReplyHeaders = { ...entryHeaders(answer), ...fillHeaders(answer.fill) };
   const { entry } = answer;
   if (entry === undefined) return problemReply(problem("not-found", missed(answer.fill)), headers);
@@ -146,11 +145,26 @@ function parseFillHeaders(fill: string, headers: Headers): Parsed<FillHeaders> {
   });
 }
 
+/** Asks for a lease if an early refresh is due. If that fails, the client gets the value, which is still fresh. */
+async function withEarlyRefresh(deps: KvDeps, strong: FillOptions, first: FillAnswer, beta: number): Promise<FillAnswer> {
+  const random = deps.random();
+  if (!isEarlyRefreshDue(first, beta, random)) return first;
+  // Race: another isolate has refreshed the value within this read's bound. Each isolate would load it once more.
+  const isCurrent = first.level === "strong" && first.hit === undefined;
+  const current = isCurrent ? first : await deps.client.fill({ ...strong, waitMs: 0 });
+  if (current.status !== "ok") return first;
+  if (!isEarlyRefreshDue(current, beta, random)) return current;
+  const early = await deps.client.fill({ ...strong, waitMs: 0, isEarly: true });
+  return early.status === "ok" ? early : current;
+}
+
 /**
  * Whether this reader refreshes the value before it is stale. The probability grows as that moment approaches. The
  * method is XFetch, from Vattani, Chierichetti, Lowenstein, "Optimal Probabilistic Cache Stampede Prevention" (2015).
  */
-function isEarlyRefreshDue({ entry, clockMs, fill }: FillOk, beta: number, random: number): boolean {
+function isEarlyRefreshDue(answer: FillAnswer, beta: number, random: number): boolean {
+  const { entry, fill, hit } = answer;
+  const clockMs = answer.clockMs + (hit?.ageMs ?? 0);
   const freshUntilMs = entry?.extras?.staleMs ?? entry?.expiresMs;
   if (fill !== undefined || freshUntilMs === undefined || clockMs >= freshUntilMs) return false;
   return clockMs - LOAD_MS * beta * Math.log(Math.max(random, Number.MIN_VALUE)) >= freshUntilMs;

@@ -18,6 +18,7 @@ import { type EdgeContext, route } from "../../router/route.ts";
 import { FILL, FILL_STATE, READ, SERVED_BY_HEADERS, VALUE } from "../../router/route-headers.ts";
 import { SHARD_PROBLEMS } from "../../router/route-problems.ts";
 import type { ClientRead } from "../../shards/operations.ts";
+import { noteSource } from "../../telemetry/edge-telemetry.ts";
 import { readConsistency, readHeader, readReadConditions, readTarget } from "./key-request.ts";
 import { handleFill } from "./kv-fill.ts";
 import { valueResponse } from "./large-value.ts";
@@ -71,14 +72,12 @@ async function handleRead(c: EdgeContext): Promise<Response> {
   const { deps, note, waitUntil } = c.var;
   const isHead = c.req.method === "HEAD";
   const fill = isHead ? undefined : c.req.header("Halo-Fill");
-  if (fill !== undefined) return handleFill(deps, c.req.raw, fill, waitUntil);
+  if (fill !== undefined) return handleFill(c, fill);
   const read = readRequest(deps, c.req.raw);
   note.level = read.consistency.level;
   const result = await deps.client.read(clientRead(read, isHead));
   if (result.status !== "ok") return refusalReply(result);
-  note.role = result.from.role;
-  note.isNearCacheHit = result.hit !== undefined;
-  note.replicaMs = result.tookMs;
+  noteSource(note, result);
   return readReply(deps, read, result, isHead, waitUntil);
 }
 

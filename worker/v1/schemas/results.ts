@@ -3,19 +3,21 @@
 
 import { PROBLEMS, type Problem, problem } from "../../../common/http/problem.ts";
 import { isFailure, isOperationSuccess, type Outcome } from "../../../durable/wire/commands.ts";
-import type { BatchItem, ReadEntry, ScanItem } from "../../../durable/wire/protocol.ts";
+import type { ReadEntry, ScanItem } from "../../../durable/wire/protocol.ts";
 import { problemOfFull, problemOfInvalid, problemOfRefusal, UNKNOWN_DETAIL } from "../../router/replies.ts";
-import type { FinalRefusal } from "../../shards/operations.ts";
+import type { BatchResultItem } from "../../shards/operations.ts";
 import { problemOfFailure } from "../kv/outcomes.ts";
 import { resultOfSuccess } from "./operations.ts";
 import type { ApiResult } from "./schemas.ts";
 import { valueOfBytes } from "./values.ts";
 
-export function resultOfItem(item: BatchItem | FinalRefusal): ApiResult {
+export function resultOfItem(item: BatchResultItem): ApiResult {
   if ("status" in item) return resultOfProblem(problemOfRefusal(item));
   switch (item.kind) {
-    case "entry":
-      return item.entry === undefined ? NOT_FOUND : resultOfEntry(item.entry);
+    case "entry": {
+      const result = item.entry === undefined ? NOT_FOUND : resultOfEntry(item.entry);
+      return item.hit === undefined ? result : { ...result, tier: item.hit.tier };
+    }
     case "outcome":
       return resultOfOutcome(item.outcome);
     case "left_out":

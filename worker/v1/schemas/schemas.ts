@@ -34,6 +34,7 @@ export const resultSchema = named("Result", () =>
     staleIfErrorMs: z.optional(z.int()),
     slidingMs: z.optional(z.int()),
     stale: z.optional(z.enum(["revalidate", "accepted"])),
+    tier: z.optional(z.enum(["isolate", "data-centre"])).check(z.describe("Where a local hit was served.")),
     created: z.optional(z.boolean()),
     existed: z.optional(z.boolean()),
     previous: z.optional(previous),

@@ -19,10 +19,9 @@ export default {
   async fetch(_request, _env, ctx) {
     const { HaloKV } = ctx.exports as unknown as { readonly HaloKV: (options: { props: object }) => KVNamespace };
     const kv = HaloKV({ props: { namespace: "pages" } });
-    // The near cache cannot answer for a new key.
-    const key = crypto.randomUUID();
-    await kv.put(key, "value");
-    await kv.get(key, { cacheTtl: 60 });
+    await kv.put("written", "value");
+    // The near cache cannot answer for a new key. A key that this isolate has just written would go to the leader.
+    await kv.get(crypto.randomUUID(), { cacheTtl: 60 });
     return Response.json({ servedBy });
   },
 } satisfies ExportedHandler;

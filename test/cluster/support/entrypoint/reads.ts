@@ -1,4 +1,4 @@
-// Reads and writes a key through a binding, and returns how many calls that were.
+// Reads and writes keys through a binding, and returns how many calls that were.
 
 import { Halo } from "../../../../client/index.ts";
 import type { BindingOptions } from "../../../../client/options.ts";
@@ -10,6 +10,7 @@ const READS = 5;
 export async function callOften(binding: BindingOptions["binding"]): Promise<number> {
   const halo = new Halo({ ...LONG_CLIENT_TIMEOUTS, binding, consistency: "eventual" });
   await halo.set("k", 1);
-  for (let read = 0; read < READS; read += 1) await halo.get("k");
+  // The near cache cannot answer for a new key.
+  for (let read = 0; read < READS; read += 1) await halo.get(crypto.randomUUID());
   return 1 + READS;
 }

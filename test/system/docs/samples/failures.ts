@@ -182,13 +182,13 @@ export const LIMITS: Readonly<Record<string, Scenario>> = {
     },
   },
   overload: {
-    variables: { HALO_REPLICA_REQUESTS_PER_SECOND: "50" },
+    variables: { HALO_REPLICA_REQUESTS_PER_SECOND: "300" },
     async run(cluster, recorder) {
       await start(cluster);
       const halo = cluster.deployment.client({ retry: { attemptsMax: 1 } });
       const errors = new Set<string>();
       const calls: Promise<unknown>[] = [];
-      for (const endMs = cluster.time.nowMs + 3_000; cluster.time.nowMs < endMs; await cluster.time.pass(10))
+      for (const endMs = cluster.time.nowMs + 3_000; cluster.time.nowMs < endMs; await cluster.time.pass(2))
         calls.push(halo.increment("visits").catch(({ name, message }: Error) => errors.add(`${name}: ${message}`)));
       // Race: an open call would let simulated time pass while the command loads its modules.
       await Promise.all(calls);

@@ -29,7 +29,7 @@ function edge() {
   made.port.onStatus = (address) =>
     statusOf(address, {
       hotKeys: [...FOREIGN, "alice/own"].map((key) => ({ key, ...RATES })),
-      hits: [{ namespace: "payroll", reads: 4, hits: 3, nearCacheHits: 1 }],
+      hits: [{ namespace: "payroll", reads: 4, hits: 3, isolateReads: 1, dataCentreReads: 0 }],
       moves: {
         pending: 1,
         longestPauseMs: 0,

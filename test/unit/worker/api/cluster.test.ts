@@ -89,9 +89,9 @@ describe("GET /admin/v1/cluster", () => {
 
   test("adds up how many reads found a value, over the replicas that answer", async () => {
     const { port, view } = edge();
-    const hits = [{ namespace: "sessions", reads: 4, hits: 3, nearCacheHits: 1 }];
+    const hits = [{ namespace: "sessions", reads: 4, hits: 3, isolateReads: 1, dataCentreReads: 0 }];
     port.onStatus = (address) => (address.replica === 0 ? connectionLost() : statusOf(address, { hits }));
-    expect((await view()).hits).toEqual([{ namespace: "sessions", reads: 8, hits: 6, nearCacheHits: 2 }]);
+    expect((await view()).hits).toEqual([{ namespace: "sessions", reads: 8, hits: 6, isolateReads: 2, dataCentreReads: 0 }]);
   });
 
   test("keeps a replica that does not answer, with the reason, and counts the shard as under-replicated", async () => {

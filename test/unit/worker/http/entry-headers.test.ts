@@ -3,10 +3,11 @@ import { entryHeaders } from "../../../../worker/http/entry-headers.ts";
 
 test.for([
   [undefined, "2"],
-  [1, "3"],
+  [999, "2"],
+  [60_000, "62"],
   [1_000, "3"],
 ])(
-  "Age never understates (RFC 9111 section 4.2.3): from a near cache entry of %s ms, it is %s",
+  "Age is what a replica would state: for a near cache entry of %s ms, it is %s",
   ([ageMs, age]) => {
     const entry = { version: 1, contentType: "text/plain", size: 0, modifiedMs: 1_000 };
     const from = { shard: 0, replica: 0, role: "leader", term: 1, index: 1 } as const;

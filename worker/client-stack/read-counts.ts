@@ -1,0 +1,38 @@
+// Counts the reads below `strong`, and where they were served. durable/wire/hit-counts.ts says how the counts reach the
+// replicas, which count all other reads themselves.
+
+import type { CallCounts } from "../shards/call-counts.ts";
+import type { MaybeLocal, ShardClient } from "../shards/operations.ts";
+
+export function withReadCounts(client: ShardClient, counts: CallCounts): ShardClient {
+  const note = (key: string, { entry, hit }: MaybeLocal & { readonly entry?: object | undefined }) => {
+    if (hit !== undefined) counts.localHits[hit.tier]++;
+    counts.unreported.note(key, entry !== undefined, hit?.tier);
+  };
+  return {
+    ...client,
+    read(read) {
+      if (read.level === "strong") return client.read(read);
+      return client.read(read).then((result) => {
+        if (result.status === "ok") note(read.key, result);
+        return result;
+      });
+    },
+    async fill(options) {
+      const { key, level = "strong" } = options;
+      const result = await client.fill(options);
+      // Only the leader states a lease, and it has then counted the read.
+      if (level !== "strong" && result.status === "ok" && result.fill === undefined) note(key, result);
+      return result;
+    },
+    async batch(operations, options) {
+      const answer = await client.batch(operations, options);
+      if (options.level === "strong") return answer;
+      for (const [at, { key }] of operations.entries()) {
+        const item = answer.items[at];
+        if (item !== undefined && "kind" in item && item.kind === "entry") note(key, item);
+      }
+      return answer;
+    },
+  };
+}
