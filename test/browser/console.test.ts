@@ -272,7 +272,7 @@ describe("an operator", () => {
     const table = page.getByRole("region", { name: "Hits by namespace" });
     // A read that is retried counts twice. test/unit/durable/hit-counts.test.ts has the exact counts.
     await table
-      .getByRole("row", { name: /^shop (4 75\.0%|([5-9]|\d\d) \d\d\.\d%) 0\.0% 0\.0% 100(\.0)?%$/ })
+      .getByRole("row", { name: /^shop (4 75\.0%|([5-9]|\d\d) \d\d\.\d%) 0\.0% 0\.0% 100\.0%$/ })
       .first()
       .waitFor();
   });

@@ -94,6 +94,7 @@ export class ChaosClient {
   readonly #shortTimeout: HttpConnection;
   readonly #lastSeen = new Map<string, Seen>();
   #writes = 0;
+  #reads = 0;
   #isStopped = false;
   /** The next operation of `run` waits for this. */
   #turn: Promise<unknown> = Promise.resolve();
@@ -194,6 +195,8 @@ export class ChaosClient {
     if (op === "cas" && expected !== null) headers["If-Match"] = `"${this.#lastSeen.get(key)?.version}"`;
     if (op !== "read") return { method: op === "delete" ? "DELETE" : "PUT", path: pathOf(key), headers, body: value };
     headers["Halo-Consistency"] = level === "bounded" ? `bounded=${bound_ms}` : level;
+    // Every second read bypasses the near cache, so that followers and read replicas meet every fault too.
+    if (this.#reads++ % 2 === 0) headers["Halo-Balance"] = "nearest";
     return { method: "GET", path: pathOf(key), headers };
   }
 

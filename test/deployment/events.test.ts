@@ -174,7 +174,8 @@ function onReadReplica(restart: (cluster: Cluster, name: string) => void): Clust
     const shards = new Set<string | undefined>();
     deployment.onResponse = ({ headers }) => void shards.add(shardOfReadReplica(headers));
     await operator.until("the edge reads from both read replicas", async () => {
-      for (const key of "abcdefgh") await reader.get(key, text);
+      // The near cache cannot answer for a new key.
+      for (const tag of "abcdefgh") await reader.get(`{${tag}}${crypto.randomUUID()}`, text);
       return shards.has("0") && shards.has("1");
     });
     deployment.onResponse = ({ headers }) => {
@@ -197,7 +198,7 @@ function onReadReplica(restart: (cluster: Cluster, name: string) => void): Clust
 
 /** The shard whose read replica has served a response. Undefined: none has. */
 function shardOfReadReplica(headers: Headers): string | undefined {
-  return /shard=(\d+), replica=1\d\d/.exec(headers.get("Halo-Served-By") ?? "")?.[1];
+  return /shard=(\d+), replica=1\d\d(?!.*tier=)/.exec(headers.get("Halo-Served-By") ?? "")?.[1];
 }
 
 EVENTS.set(
