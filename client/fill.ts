@@ -142,7 +142,11 @@ class Fill<T> {
   }
 
   /** `undecodable`: the version of a value to delete first. */
-  async #ask(waitMs: number, consistency: Consistency | undefined, undecodable?: number): Promise<CacheResult<Lookup<T>>> {
+  async #ask(
+    waitMs: number,
+    consistency: Consistency | undefined,
+    undecodable?: number,
+  ): Promise<CacheResult<Lookup<T>>> {
     const [key, options] = [this.#key, this.#options];
     const headers = {
       "Halo-Fill": `lease=${this.#leaseMs}`,

@@ -85,7 +85,8 @@ export function assembleReplica(
     },
     readConfirmed: (id, index) => parts.barrier.confirm(id, index),
     snapshotNeeded: (id) => parts.checkpoints.sendSnapshot(id),
-    outgoing: (message) => parts.admission.space.outgoing(parts.states.outgoing(parts.uses.outgoing(parts.meter.outgoing(message)))),
+    outgoing: (message) =>
+      parts.admission.space.outgoing(parts.states.outgoing(parts.uses.outgoing(parts.meter.outgoing(message)))),
     incoming: (message) => {
       parts.states.incoming(message);
       parts.admission.space.incoming(message);

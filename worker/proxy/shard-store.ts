@@ -41,12 +41,14 @@ const HOWEVER_STALE = { level: "strong", maxStaleMs: Number.MAX_SAFE_INTEGER } a
 
 /** The record of a value in the near cache. It saves each local hit from parsing the value and building its headers. */
 export interface Decoded {
-  readonly value: Uint8Array;
+  readonly version: number;
+  readonly modifiedMs: number;
+  readonly size: number;
   readonly record: CacheRecord;
 }
 
-export function decodedBytes({ value }: Decoded, key: string): number {
-  return 2 * (key.length + value.byteLength) + DECODED_OVERHEAD_BYTES;
+export function decodedBytes({ size }: Decoded, key: string): number {
+  return 2 * (key.length + size) + DECODED_OVERHEAD_BYTES;
 }
 
 /** The store for one request. */
@@ -161,11 +163,13 @@ export class ShardStore implements Store {
   #valueOf(key: string, result: ReadResult): Lookup["value"] {
     const { entry, clockMs, hit } = accepted(result);
     if (entry === undefined) return undefined;
-    const { value = new Uint8Array(), version, stale, modifiedMs } = entry;
-    let decoded = this.#decoded.get(key);
-    if (decoded?.value !== value) {
-      decoded = { value, record: decodeRecord(value as Bytes) };
-      if (hit !== undefined && value.byteLength <= DECODED_BYTES_MAX) this.#decoded.set(key, decoded);
+    const { value = new Uint8Array(), version, stale, modifiedMs, size } = entry;
+    // All homes share the table, and their versions are unrelated. A recovery may repeat a version, but not its time.
+    const name = `${this.#deps.clusterTag} ${key}`;
+    let decoded = this.#decoded.get(name);
+    if (decoded?.version !== version || decoded.modifiedMs !== modifiedMs) {
+      decoded = { version, modifiedMs, size, record: decodeRecord(value as Bytes) };
+      if (hit !== undefined && size <= DECODED_BYTES_MAX) this.#decoded.set(name, decoded);
     }
     const residentSeconds = wholeSeconds(clockMs + (hit?.ageMs ?? 0) - modifiedMs);
     return { record: decoded.record, version, stale, residentSeconds, tier: hit?.tier };

@@ -67,7 +67,10 @@ export const METRICS = {
 
   halo_replica_requests_total: counter(REPLICA, "Billed calls received"),
   halo_replica_client_requests_total: counter(REPLICA, "Client calls received"),
-  halo_replica_reads_total: counter([...REPLICA, "result"], "Hits and misses, including those that edges have reported"),
+  halo_replica_reads_total: counter(
+    [...REPLICA, "result"],
+    "Hits and misses, including those that edges have reported",
+  ),
   halo_replica_near_cache_hits_total: counter([...REPLICA, "tier"], "Local hits that edges have reported"),
   halo_replica_mutations_total: counter(REPLICA, "Mutations applied"),
   halo_replica_batches_total: counter(REPLICA, "Batches proposed"),

@@ -5,7 +5,9 @@ import type { PeerMessage } from "../../wire/peer-message.ts";
 import type { Services } from "../mechanisms/services.ts";
 import type { KeyUses } from "./key-uses.ts";
 
-type ReadMeterDeps = Services<"store" | "eviction" | "hotKeys" | "hits" | "telemetry" | "isReadReplica"> & { readonly uses: KeyUses };
+type ReadMeterDeps = Services<"store" | "eviction" | "hotKeys" | "hits" | "telemetry" | "isReadReplica"> & {
+  readonly uses: KeyUses;
+};
 
 export class ReadMeter {
   readonly #deps: ReadMeterDeps;

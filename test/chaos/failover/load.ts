@@ -92,22 +92,27 @@ export class Load {
 
   /**
    * Starts the load. `runId` separates the keys and idempotency keys of this run from those of other runs on the same
-   * data.
+   * data. `other`: an edge that makes no writes, so that its weaker reads can be stale.
    */
-  static async start(endpoint: Endpoint, history: History, runId: string): Promise<Load> {
-    const load = new Load(endpoint, history, runId, await chooseKeys(endpoint, history.shards, runId));
-    load.#startClients();
+  static async start(endpoint: Endpoint, history: History, runId: string, other = endpoint): Promise<Load> {
+    const keys = await chooseKeys(endpoint, history.shards, runId);
+    const load = new Load(endpoint, history, runId, keys);
+    load.#startClients(keys.unwritten, target(other));
     return load;
   }
 
-  #startClients(): void {
+  #startClients(unwritten: readonly TrackedKey[], other: LoadTarget): void {
     for (let shard = 0; shard < this.#history.shards; shard += 1) {
       const keys = this.keys.filter((key) => key.shard === shard);
       for (let writer = 0; writer < WRITERS_PER_SHARD; writer += 1) {
         const own = keys.filter((_, position) => position % WRITERS_PER_SHARD === writer);
         this.#clients.push(this.#write(own));
       }
-      for (const level of ["strong", ...LOWER_LEVELS] as const) this.#clients.push(this.#readAll(level, keys));
+      this.#clients.push(this.#readAll("strong", keys));
+      for (const level of LOWER_LEVELS) {
+        // An edge needs the leader to read a key that it has just written. So the gaps are measured on another key.
+        this.#clients.push(this.#readAll(level, unwritten.slice(shard, shard + 1)), this.#readAll(level, keys, other));
+      }
     }
   }
 
@@ -122,8 +127,8 @@ export class Load {
     this.#clients = [];
   }
 
-  #connect(timeoutMs: number): HttpConnection {
-    const connection = new HttpConnection(this.#target, { timeoutMs });
+  #connect(timeoutMs: number, to = this.#target): HttpConnection {
+    const connection = new HttpConnection(to, { timeoutMs });
     this.#connections.push(connection);
     return connection;
   }
@@ -172,17 +177,18 @@ export class Load {
     this.#history.record({ ...write, outcome: "unknown" });
   }
 
-  async #readAll(level: Level, keys: readonly TrackedKey[]): Promise<void> {
-    const connection = this.#connect(level === "strong" ? STRONG_TIMEOUT_MS : LOWER_TIMEOUT_MS);
+  /** Reads at `other` are judged by their results, and not by their gaps. */
+  async #readAll(level: Level, keys: readonly TrackedKey[], other?: LoadTarget): Promise<void> {
+    const connection = this.#connect(level === "strong" || other ? STRONG_TIMEOUT_MS : LOWER_TIMEOUT_MS, other);
     for (let turn = 0; !this.#stopping; turn += 1) {
       const key = keys[turn % keys.length];
       if (key === undefined) return;
-      await this.#read(connection, level, key);
+      await this.#read(connection, level, key, other === undefined);
       await pause(READ_PAUSE_MS);
     }
   }
 
-  async #read(connection: HttpConnection, level: Level, key: TrackedKey): Promise<void> {
+  async #read(connection: HttpConnection, level: Level, key: TrackedKey, isTimed: boolean): Promise<void> {
     const majorityBefore = this.majority;
     const bound_ms = level === "bounded" ? BOUND_MS : undefined;
     const read = { client: `${level} reader`, op: "read", level, bound_ms, key: key.name, call_ns: nowNs() } as const;
@@ -190,17 +196,20 @@ export class Load {
       method: "GET",
       path: pathOf(key.name),
       // Halo-Balance bypasses the near cache, whose hits would hide the first second without a replica.
-      headers: { "Halo-Consistency": bound_ms === undefined ? level : `bounded=${bound_ms}`, "Halo-Balance": "nearest" },
+      headers: {
+        "Halo-Consistency": bound_ms === undefined ? level : `bounded=${bound_ms}`,
+        ...(isTimed && { "Halo-Balance": "nearest" }),
+      },
     });
     if (outcome.kind === "reply" && (outcome.status === 200 || problemType(outcome) === "/problems/not-found")) {
       const result = outcome.status === 200 ? outcome.text() : null;
       this.#history.record({ ...read, outcome: "ok", result, return_ns: nowNs() });
-      this.#history.succeed(key.shard, level, performance.now());
+      if (isTimed) this.#history.succeed(key.shard, level, performance.now());
       return;
     }
     this.#history.refuse(level, refusalOf(outcome));
     const isPromised = level === "eventual" || (majorityBefore === "present" && this.majority === "present");
-    if (level !== "strong" && isPromised && !this.#stopping) {
+    if (level !== "strong" && isTimed && isPromised && !this.#stopping) {
       this.#history.report("lowerReadErrors", `${level} read of ${key.name}: ${refusalOf(outcome)}`);
     }
     await pause(RETRY_PAUSE_MS);
@@ -210,6 +219,8 @@ export class Load {
 interface ChosenKeys {
   readonly tracked: readonly TrackedKey[];
   readonly spare: readonly string[];
+  /** For each shard, a key that is only read. */
+  readonly unwritten: readonly TrackedKey[];
 }
 
 /** Chooses the same number of keys for each shard. It tries names, and asks the cluster for the shard of each name. */
@@ -217,17 +228,18 @@ async function chooseKeys(endpoint: Endpoint, shards: number, runId: string): Pr
   const perShard = WRITERS_PER_SHARD * KEYS_PER_WRITER;
   const found: string[][] = Array.from({ length: shards }, () => []);
   const connection = new HttpConnection(target(endpoint), { timeoutMs: STRONG_TIMEOUT_MS });
-  for (let number = 0; found.some((names) => names.length <= perShard); number += 1) {
+  for (let number = 0; found.some((names) => names.length < perShard + 2); number += 1) {
     const name = `failover/${runId}/${number}`;
     const outcome = await connection.request({ method: "GET", path: pathOf(name) });
     const servedBy = outcome.kind === "reply" ? parseServedBy(outcome.header("halo-served-by") ?? "") : undefined;
     const names = servedBy && found[servedBy.shard];
     if (names === undefined) throw new Error(`cannot tell the shard of ${name}: ${refusalOf(outcome)}`);
-    if (names.length <= perShard) names.push(name);
+    if (names.length < perShard + 2) names.push(name);
   }
   connection.close();
   return {
     tracked: found.flatMap((names, shard) => names.slice(0, perShard).map((name) => ({ name, shard, acked: 0 }))),
     spare: found.map((names) => names[perShard] ?? ""),
+    unwritten: found.map((names, shard) => ({ name: names[perShard + 1] ?? "", shard, acked: 0 })),
   };
 }

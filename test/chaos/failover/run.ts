@@ -37,7 +37,7 @@ export async function runFailover(cluster: RegionCluster, options: FailoverOptio
   for (const edge of cluster.edges) edgeTimes.push(await timeAtEdge(edge));
 
   const history = new History((await readStatus(cluster)).shards.length);
-  const load = await Load.start(cluster, history, randomBytes(RUN_ID_BYTES).toString("hex"));
+  const load = await Load.start(cluster, history, randomBytes(RUN_ID_BYTES).toString("hex"), cluster.edges.at(-1));
   const rounds: RoundResult[] = [];
   let minority: MinorityResult;
   try {

@@ -37,7 +37,10 @@ test("a client that invents namespaces does not displace those that are read mor
 test("the counts of replicas add up", () => {
   const one = { namespace: "a", reads: 4, hits: 3, isolateReads: 2, dataCentreReads: 0 };
   const other = { namespace: "b", reads: 5, hits: 0, isolateReads: 0, dataCentreReads: 0 };
-  expect(addedHits([one, other, one])).toEqual([{ namespace: "a", reads: 8, hits: 6, isolateReads: 4, dataCentreReads: 0 }, other]);
+  expect(addedHits([one, other, one])).toEqual([
+    { namespace: "a", reads: 8, hits: 6, isolateReads: 4, dataCentreReads: 0 },
+    other,
+  ]);
 });
 
 const [K, OLD, NONE] = ["k", "old", "none"].map((key) => storedKey("n", key)) as [string, string, string];

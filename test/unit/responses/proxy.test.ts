@@ -16,9 +16,11 @@ const GRANTED = { ...readOk(from(0)), fill: { state: "granted", token: 1, untilM
 const SITE_FIELDS =
   'forwarded:host="localhost";proto=http\nx-forwarded-host:localhost\nx-forwarded-port:80\nx-forwarded-proto:http\n';
 
-function proxyEdge(variables: Record<string, string> = {}) {
+const NEAR_CACHE = { nearCache: { background() {} } };
+
+function proxyEdge(variables: Record<string, string> = {}, deps: Parameters<typeof setUp>[1] = {}) {
   vi.stubGlobal("fetch", async () => new Response("origin", { headers: { "Cache-Control": "max-age=3600" } }));
-  const edge = setUp({ HALO_ORIGIN: "https://origin.test", HALO_ORIGIN_TIMEOUT_MS: "100", ...variables });
+  const edge = setUp({ HALO_ORIGIN: "https://origin.test", HALO_ORIGIN_TIMEOUT_MS: "100", ...variables }, deps);
   const text = async (method = "GET") => await (await edge.app.request("/page", { method })).text();
   const fill = vi.spyOn(edge.port, "fill");
   const reads = () => ({ leader: fill.mock.calls.length, near: edge.port.asked("read").length });
@@ -39,21 +41,21 @@ async function page(version: number, more: Partial<StoredResponse> = {}) {
   return readOk(from(0), { entry });
 }
 
-test("a miss takes one call, and its body does not wait for the write", async () => {
-  const { port, text, reads } = proxyEdge();
+test("a miss asks for the lease after one bounded read, and its body does not wait for the write", async () => {
+  const { port, text, reads } = proxyEdge({}, NEAR_CACHE);
+  port.onRead = () => readOk(from(0), { entry: undefined });
   port.onFill = () => GRANTED;
-  expect([await text(), reads()]).toEqual(["origin", { leader: 1, near: 0 }]);
+  expect([await text(), reads()]).toEqual(["origin", { leader: 1, near: 1 }]);
+  expect(port.calls[0]?.request).toMatchObject({ level: "bounded", boundMs: PROXY_BOUND_MS });
 });
 
 test("race: after a change through this edge, a follower's old response is not served", async () => {
-  const { port, text, reads } = proxyEdge();
+  const { port, text, reads } = proxyEdge({}, NEAR_CACHE);
   const [old, next] = [await page(1), await page(2)];
-  port.onFill = port.onRead = () => old;
+  port.onRead = (_, { boundMs }) => (boundMs === PROXY_BOUND_MS ? { ...old, level: "bounded", staleMs: 100 } : next);
   port.onWrite = () => stored(from(0));
-  expect([await text(), await text(), reads()]).toEqual(["1", "1", { leader: 1, near: 1 }]);
-  expect(port.calls[0]?.request).toMatchObject({ level: "bounded", boundMs: PROXY_BOUND_MS });
+  expect([await text(), await text(), reads()]).toEqual(["1", "1", { leader: 0, near: 1 }]);
   await text("POST");
-  port.onFill = () => next;
   expect([await text(), await text()]).toEqual(["2", "2"]);
 });
 

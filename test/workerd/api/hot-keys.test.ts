@@ -54,7 +54,9 @@ describe("a hot key", () => {
     await heat("k");
     const other = () => get("k", "eventual", { "Halo-Namespace": "other" });
     expect((await other()).text).toBe("other's");
-    const denied = await call("GET", "/v1/kv/k", { headers: { Authorization: "Bearer wrong", "Halo-Consistency": "eventual" } });
+    const denied = await call("GET", "/v1/kv/k", {
+      headers: { Authorization: "Bearer wrong", "Halo-Consistency": "eventual" },
+    });
     await ignore(denied);
     expect(denied.status).toBe(401);
   });

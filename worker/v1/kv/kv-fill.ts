@@ -146,7 +146,12 @@ function parseFillHeaders(fill: string, headers: Headers): Parsed<FillHeaders> {
 }
 
 /** Asks for a lease if an early refresh is due. If that fails, the client gets the value, which is still fresh. */
-async function withEarlyRefresh(deps: KvDeps, strong: FillOptions, first: FillAnswer, beta: number): Promise<FillAnswer> {
+async function withEarlyRefresh(
+  deps: KvDeps,
+  strong: FillOptions,
+  first: FillAnswer,
+  beta: number,
+): Promise<FillAnswer> {
   const random = deps.random();
   if (!isEarlyRefreshDue(first, beta, random)) return first;
   // Race: another isolate has refreshed the value within this read's bound. Each isolate would load it once more.

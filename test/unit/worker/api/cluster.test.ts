@@ -91,7 +91,9 @@ describe("GET /admin/v1/cluster", () => {
     const { port, view } = edge();
     const hits = [{ namespace: "sessions", reads: 4, hits: 3, isolateReads: 1, dataCentreReads: 0 }];
     port.onStatus = (address) => (address.replica === 0 ? connectionLost() : statusOf(address, { hits }));
-    expect((await view()).hits).toEqual([{ namespace: "sessions", reads: 8, hits: 6, isolateReads: 2, dataCentreReads: 0 }]);
+    expect((await view()).hits).toEqual([
+      { namespace: "sessions", reads: 8, hits: 6, isolateReads: 2, dataCentreReads: 0 },
+    ]);
   });
 
   test("keeps a replica that does not answer, with the reason, and counts the shard as under-replicated", async () => {
