@@ -1,7 +1,6 @@
 // The options and the result of `getOrSet` and `getOrSetEntry`.
 
 import type { ReadOptions } from "./call-options.ts";
-import type { EntryInfo } from "./entry.ts";
 import type { HaloError } from "./errors.ts";
 import type { FallbackOptions } from "./fallback-options.ts";
 import type { Lifetime, SetOptions } from "./headers.ts";
@@ -87,7 +86,7 @@ export interface Filled<T> {
    */
   readonly source: "cache" | "stale" | "loaded" | "unstored";
   /** Where a local hit was served. Absent: the value comes from a replica or from the loader. */
-  readonly tier?: EntryInfo["tier"];
+  readonly tier?: "isolate" | "data-centre" | undefined;
   /** Version of the entry that was read or stored. Undefined: the value was not stored, or not yet. */
   readonly version: number | undefined;
   /**
