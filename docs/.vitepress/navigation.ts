@@ -81,6 +81,7 @@ export function navigation({ recipes, entryPoints, http }: Found): readonly Sect
         "architecture",
         "replication",
         "transactions",
+        "near-cache",
         "correctness",
         "mutants",
         "benchmarks",

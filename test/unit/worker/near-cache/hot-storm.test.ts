@@ -3,22 +3,22 @@
 // consistency level keeps its promise.
 
 import { describe, expect, test } from "vitest";
+import { CachePool } from "../../../../common/cache-pool.ts";
 import { Balancers } from "../../../../routing/balancing/balance-policy.ts";
 import { slotOf } from "../../../../routing/slots.ts";
 import { TopologyView } from "../../../../routing/topology/topology-view.ts";
-import { NEAR_CACHE_AGE_MS_MAX } from "../../../../settings/near-cache-age.ts";
 import { createNearClient } from "../../../../worker/near-cache/near-client.ts";
+import { EVENTUAL_MS } from "../../../../worker/near-cache/serving.ts";
 import { createShardClient } from "../../../../worker/shards/client/shard-client.ts";
 import type { ClientRead, ReadResult, ShardClient } from "../../../../worker/shards/operations.ts";
 import type { ReplicaAddress, ReplicaPort } from "../../../../worker/shards/ports.ts";
 import { TopologyHolder } from "../../../../worker/shards/topology-holder.ts";
 import { type Host, ShardGroup } from "../../durable/shard-group.ts";
-import { textOf } from "./near-world.ts";
+import { POOL_BYTES, textOf } from "./near-world.ts";
 
 const LIMIT_PER_SECOND = 50;
 const TIMES = 20;
 const ISOLATES = 4;
-const EVENTUAL_MS = 500;
 /** One way, and the same back. */
 const HOP_MS = 1;
 const KEY = "{k}hot";
@@ -36,7 +36,6 @@ interface Storm {
 async function storm(): Promise<Storm> {
   const group = new ShardGroup();
   group.requestsPerSecondMax = LIMIT_PER_SECOND;
-  group.hotKeyPerSecond = LIMIT_PER_SECOND / 2;
   for (const host of group.hosts) {
     host.crash();
     host.restart();
@@ -80,7 +79,7 @@ async function storm(): Promise<Storm> {
       timers: clock,
       now,
       background,
-      eventualMs: EVENTUAL_MS,
+      pool: new CachePool(POOL_BYTES),
     });
   });
   /** Repeats a request that was shed when the reply says so, as clients do. */
@@ -154,10 +153,6 @@ describe("one key at 20 times what an object may serve", () => {
     expect(new Set(answers.map(textOf))).toEqual(new Set(["v"]));
     const peaks = world.served.map(peakPerSecond);
     expect(Math.max(...peaks)).toBeLessThanOrEqual(LIMIT_PER_SECOND);
-    // More than one object has served reads.
-    expect(peaks.filter((peak) => peak > 0).length).toBeGreaterThan(1);
-    const [hot] = world.group.hosts.flatMap(({ replica }) => replica.status().hotKeys ?? []);
-    expect(hot?.key).toBe(KEY);
   });
 
   test("shows every strong read the latest write, and keeps the promise of bounded reads", async () => {
@@ -204,13 +199,13 @@ describe("one key at 20 times what an object may serve", () => {
     };
     const purging = purge();
     const late: number[] = [];
-    await rage(world, 2 * NEAR_CACHE_AGE_MS_MAX, (answer, beganMs) => {
+    await rage(world, 2 * EVENTUAL_MS, (answer, beganMs) => {
       if (textOf(answer) !== undefined && beganMs > purgedMs) late.push(beganMs - purgedMs);
     });
     await purging;
     // Other isolates may serve the old value as long as a copy may last. If none did, this test would show nothing.
     expect(late.length).toBeGreaterThan(0);
-    expect(Math.max(...late)).toBeLessThanOrEqual(NEAR_CACHE_AGE_MS_MAX);
+    expect(Math.max(...late)).toBeLessThanOrEqual(EVENTUAL_MS);
     expect(hosts[0]?.failures).toEqual([]);
     const own = await clock.until(world.read(0, { level: "eventual" }));
     expect(textOf(own)).toBeUndefined();

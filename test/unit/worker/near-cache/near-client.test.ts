@@ -1,270 +1,205 @@
-// NearCache on a scripted cluster: which reads reach replicas, which are answered from copies, and races between fetches and
-// writes.
+// What the near cache serves, and which calls that takes. invalidation.test.ts checks the bounds under races.
 
-import { describe, expect, test } from "vitest";
-import type { ReadReply, ReadRequest } from "../../../../durable/wire/protocol.ts";
-import { slotOf } from "../../../../routing/slots.ts";
-import { HOT_KEY_MS, JOIN_WAIT_MS } from "../../../../worker/near-cache/near-client.ts";
-import { HEDGE_AFTER_MS_MIN } from "../../../../worker/shards/call/call-round.ts";
-import type { ClientRead } from "../../../../worker/shards/operations.ts";
-import { settle } from "../../../support/manual-clock.ts";
-import { connectionLost, from, stored } from "../fake-world.ts";
-import { NearWorld, textOf } from "./near-world.ts";
+import { beforeEach, describe, expect, test } from "vitest";
+import { EXACT_WRITES_MAX, OwnWrites, SILENT_WRITE_MS } from "../../../../worker/near-cache/own-writes.ts";
+import { SHARED_SKEW_MS } from "../../../../worker/near-cache/serving.ts";
+import { PROBE_MS, ShardCircuits, SLOW_MS } from "../../../../worker/shards/client/shard-circuits.ts";
+import { EVENTUAL, MINUTE, NearWorld, POOL_BYTES, removal, SECOND, target, textOf } from "./near-world.ts";
 
-const EVENTUAL_MS = 500;
-/** The longest round trip between two regions. */
-const FAR_MS = 316;
+let world: NearWorld;
+beforeEach(() => {
+  world = new NearWorld();
+  world.put("a", "old");
+});
 
-function want(key = "k", rest: Partial<ClientRead> = {}): ClientRead {
-  return { key, slot: slotOf(key), level: "eventual", ...rest };
-}
+const takeCalls = () => world.calls.splice(0).map(({ call }) => call);
+const gets = (...keys: string[]) => keys.map((key) => ({ kind: "get", ...target(key) }) as const);
+const fill = (key: string, near = world.near) =>
+  near.fill({ ...target(key), ...MINUTE, leaseMs: 1_000, waitMs: 0, isEarly: false, holder: "h" });
 
-/** A cluster that answers `value`, and marks the keys in `hot` as hot. */
-class Cluster extends NearWorld {
-  value = "v1";
-  hot: ReadonlySet<string> = new Set(["k"]);
+describe("a read", () => {
+  test.each([
+    ["a", "old"],
+    ["absent", undefined],
+  ])("of %s looks in the isolate, the data centre and the shard", async (key, text) => {
+    expect(await world.read(key)).toBe(`${text} from leader`);
+    expect(await world.read(key)).toBe(`${text} from isolate`);
+    expect(await world.read(key, {}, world.isolate())).toBe(`${text} from data-centre`);
+    expect(await world.read(key, { level: "strong" })).toBe(`${text} from leader`);
+    expect(await world.read(key, { balance: "p2c" })).toBe(`${text} from leader`);
+  });
 
-  constructor() {
-    super(EVENTUAL_MS);
-    this.answersReads();
-    this.port.onWrite = () => stored(from(0));
-  }
-
-  answersReads(): void {
-    this.port.onRead = (_, request) => this.reply(request);
-  }
-
-  reply({ key, nearCacheHits }: Pick<ReadRequest, "key" | "nearCacheHits">): ReadReply {
-    const value = new TextEncoder().encode(this.value);
-    const entry = { version: 1, contentType: "text/plain", value, size: value.byteLength, modifiedMs: 0 };
-    const hint = nearCacheHits !== undefined && this.hot.has(key) ? { hot: { staleMs: 20 } } : {};
-    return { status: "ok", level: "eventual", clockMs: 0, from: from(1, "follower"), entry, ...hint };
-  }
-
-  get reads(): readonly ReadRequest[] {
-    return this.port.calls.filter(({ kind }) => kind === "read").map(({ request }) => request as ReadRequest);
-  }
-
-  /** Reads until there is a copy, and a few times more. */
-  async warm(near = this.near): Promise<void> {
-    for (let at = 0; at < 2; at++) {
-      await near.read(want());
-      await this.clock.pass(1);
+  test("shares its miss, and gets neither the list of changes nor the entry's own bytes", async () => {
+    world.replyMs = 20;
+    const readAll = () =>
+      world.clock.until(Promise.all([1, 2, 3].map(() => world.near.read({ ...target("a"), ...MINUTE }))));
+    for (const result of [...(await readAll()), ...(await readAll())]) {
+      expect(result).not.toHaveProperty("changes");
+      expect(textOf(result)).toBe("old");
+      if (result.status === "ok") result.entry?.value?.fill(0);
     }
-  }
-
-  /** Holds reads back until the returned function is called. */
-  answersLater(): (reply: ReadReply) => void {
-    const { promise, resolve } = Promise.withResolvers<ReadReply>();
-    this.port.onRead = () => promise;
-    return resolve;
-  }
-}
-
-describe("reads", () => {
-  test("of a key that no replica calls hot all go to the shard, and only say that the edge could keep the answer", async () => {
-    const world = new Cluster();
-    for (let at = 0; at < 5; at++) expect(textOf(await world.near.read(want("cold")))).toBe("v1");
-    expect(world.reads.map(({ nearCacheHits }) => nearCacheHits)).toEqual([0, 0, 0, 0, 0]);
+    expect([await world.read("a"), takeCalls()]).toEqual(["old from isolate", ["read"]]);
   });
 
-  test("of a hot key are answered from one copy until it is too old, and the replica learns how many there were", async () => {
-    const world = new Cluster();
-    await world.warm();
-    const asked = world.reads.length;
-    for (let at = 0; at < 100; at++) expect(textOf(await world.near.read(want()))).toBe("v1");
-    expect(world.reads).toHaveLength(asked);
-    await world.clock.pass(EVENTUAL_MS);
-    await world.near.read(want());
-    expect(world.reads.slice(asked)).toMatchObject([{ nearCacheHits: 100 }]);
+  test.each([SECOND, EVENTUAL])(
+    "at $level stays local under steady traffic, which renews all entries",
+    async (level) => {
+      world.put("b", "rare");
+      for (const key of ["a", "b", "c"]) await world.read(key, level);
+      world.put("c", "new");
+      for (let at = 0; at < 50; at++) {
+        await world.clock.pass(100);
+        expect(await world.read("a", level)).toBe("old from isolate");
+      }
+      expect(world.calls.length).toBeLessThan(13);
+      expect(world.calls.at(-1)?.nearCache).toEqual({ since: 3, hits: [["a", expect.any(Number)]] });
+      expect([await world.read("b", level), await world.read("c", level)]).toEqual([
+        "rare from isolate",
+        "new from leader",
+      ]);
+      takeCalls();
+      await world.clock.pass(1_001);
+      expect([takeCalls(), await world.read("a", level)]).toEqual([[], "old from leader"]);
+    },
+  );
+
+  test.each([
+    ["expires", (atMs: number) => ({ expiresMs: atMs })],
+    ["goes stale", (atMs: number) => ({ extras: { staleMs: atMs, staleWhileRevalidateMs: 9_000 } })],
+    ["may no longer be served stale", (atMs: number) => ({ extras: { staleMs: 0, staleWhileRevalidateMs: atMs } })],
+    ["needs an access recorded", (atMs: number) => ({ expiresMs: atMs + 9_000, extras: { slidingMs: 9_000 } })],
+  ])("asks the shard when the value %s", async (_, timesOf) => {
+    world.put("a", "v", timesOf(world.clock.nowMs + 1_000));
+    await world.read("a", {}, world.isolate({ now: () => world.clock.nowMs + SHARED_SKEW_MS }));
+    await world.clock.pass(900);
+    expect(await world.read("a")).toBe("v from data-centre");
+    await world.clock.pass(100);
+    expect(await world.read("a")).toMatch(/from leader/);
   });
 
-  test.each<[string, object]>([
-    ["whose read must be recorded", { isAccessDue: true }],
-    ["that is stale", { stale: "revalidate" }],
-    ["that is stored in parts", { extras: { parts: { upload: "u", count: 2 } } }],
-    ["that is too large", { size: 2 ** 24 }],
-  ])("of a value %s all go to the shard, even if a replica calls the key hot", async (_, fields) => {
-    const world = new Cluster();
-    world.port.onRead = (_, request) => {
-      const reply = world.reply(request);
-      return { ...reply, entry: { ...Object(reply).entry, ...fields } } as ReadReply;
-    };
-    await world.warm();
-    const asked = world.reads.length;
-    for (let at = 0; at < 3; at++) await world.near.read(want());
-    expect(world.reads.slice(asked)).toHaveLength(3);
+  test("that accepts a stale value does not share its answer with one that does not", async () => {
+    world.put("a", "stale", { extras: { staleMs: world.clock.nowMs - 1, staleIfErrorMs: 9_000 } });
+    await world.read("a");
+    expect(await world.read("a", { maxStaleMs: 5_000 })).toBe("stale from leader");
+    expect(await world.read("a")).toMatch(/^undefined/);
   });
 
-  test("at `strong` never use the near cache, nor report near cache hits", async () => {
-    const world = new Cluster();
-    await world.warm();
-    const asked = world.reads.length;
-    for (let at = 0; at < 3; at++) await world.near.read(want("k", { level: "strong" }));
-    expect(world.reads.slice(asked)).toHaveLength(3);
-    for (const request of world.reads.slice(asked)) expect(request).not.toHaveProperty("nearCacheHits");
+  test("of many keys, each once, leaves the popular entries in place", async () => {
+    for (const key of ["a", "a"]) await world.read(key);
+    for (let at = 0; at < POOL_BYTES / 1_000; at++) await world.read(`scanned ${at}`);
+    expect(await world.read("a")).toBe("old from isolate");
   });
 
-  test("that wait for the same copy send one request", async () => {
-    const world = new Cluster();
-    await world.warm();
-    await world.clock.pass(EVENTUAL_MS);
-    const asked = world.reads.length;
-    const answer = world.answersLater();
-    const waiting = Promise.all(Array.from({ length: 50 }, () => world.near.read(want())));
-    // Any later, and the one request would be hedged.
-    await world.clock.pass(HEDGE_AFTER_MS_MIN - 1);
-    expect(world.reads.slice(asked)).toHaveLength(1);
-    world.value = "v2";
-    answer(world.reply({ nearCacheHits: 0, key: "k" }));
-    await world.clock.pass(50);
-    expect(new Set((await waiting).map(textOf))).toEqual(new Set(["v2"]));
-    expect(world.reads.slice(asked)).toHaveLength(1);
+  test("does not trust an entry after the clock was set back", async () => {
+    let backMs = 0;
+    const near = world.isolate({ now: () => world.clock.nowMs - backMs });
+    await world.read("a", SECOND, near);
+    world.put("a", "new");
+    await world.clock.pass(2_000);
+    backMs = 3_000;
+    expect(await world.read("a", SECOND, near)).toBe("new from leader");
   });
 
-  test("wait longer for another request's fetch if replicas are far away", async () => {
-    const world = new Cluster();
-    world.port.onRead = (_, request) => {
-      return new Promise((resolve) => world.clock.after(FAR_MS, () => resolve(world.reply(request))));
-    };
-    const first = world.near.read(want());
-    await world.clock.pass(FAR_MS + 1);
-    await first;
-    const asked = world.reads.length;
-    const waiting = Promise.all(Array.from({ length: 50 }, () => world.near.read(want())));
-    await world.clock.pass(2 * FAR_MS);
-    await waiting;
-    // One read, which may have asked every replica.
-    expect(world.reads.length - asked).toBeLessThanOrEqual(3);
-  });
-
-  test("ask a replica themselves if another request's fetch never ends", async () => {
-    const world = new Cluster();
-    await world.warm();
-    await world.clock.pass(EVENTUAL_MS);
-    // The request that fetches has ended, so its fetch never does.
-    world.shared.isSilent = true;
-    void world.near.read(want());
-    await settle();
-    world.shared.isSilent = false;
-    const waiting = world.near.read(want());
-    await world.clock.pass(2 * JOIN_WAIT_MS);
-    expect(textOf(await waiting)).toBe("v1");
-  });
-
-  test("of a key that has cooled down go to the shard again", async () => {
-    const world = new Cluster();
-    await world.warm();
-    world.hot = new Set();
-    await world.clock.pass(EVENTUAL_MS);
-    await world.near.read(want());
-    await world.clock.pass(HOT_KEY_MS);
-    const asked = world.reads.length;
-    for (let at = 0; at < 5; at++) await world.near.read(want());
-    expect(world.reads.slice(asked)).toHaveLength(5);
-  });
-
-  test("of a hot key ask the replica with the least to do, unless they name a policy", async () => {
-    const world = new Cluster();
-    await world.warm();
-    await world.clock.pass(EVENTUAL_MS);
-    await world.near.read(want("k", { balance: "round-robin" }));
-    expect(world.policies).toEqual(["p2c", "round-robin"]);
+  test("in a batch fetches only the missing keys, and hits count towards the reply's limit", async () => {
+    await world.read("a");
+    const { items } = await world.near.batch(gets("b", "a", "c"), MINUTE);
+    expect(items).toMatchObject([{ hit: undefined }, { hit: { tier: "isolate" } }, { hit: undefined }]);
+    expect(world.calls.at(-1)?.key).toBe("b,c");
+    expect(await world.near.batch(gets("a", "b", "c"), MINUTE)).toMatchObject({ level: "bounded", from: [] });
+    const limited = await world.near.batch(gets("a", "a"), { ...MINUTE, replyBytesMax: 5 });
+    expect(limited.items).toMatchObject([{ hit: { tier: "isolate" } }, { hit: undefined }]);
   });
 });
 
-describe("a write", () => {
-  test("to a shard that has started its log again lets that shard's answers become entries", async () => {
-    const world = new Cluster();
-    await world.warm();
-    for (const index of [1_000, 1]) {
-      world.port.onWrite = () => stored({ ...from(0), index });
-      await world.near.write({ kind: "delete", slot: slotOf("k"), key: "k" });
-    }
-    await world.clock.pass(1);
-    await world.warm();
-    world.value = "v2";
-    expect(textOf(await world.near.read(want()))).toBe("v1");
+describe("a fill", () => {
+  test("asks for a lease only after a miss, and at once if the miss is known", async () => {
+    world.put("a", "v", { expiresMs: world.clock.nowMs + 1_000 });
+    for (const key of ["a", "a", "b", "b"]) await fill(key);
+    expect(takeCalls()).toEqual(["read", "read", "fill", "fill"]);
+    await world.clock.pass(1_000);
+    await fill("a");
+    expect(takeCalls()).toEqual(["fill"]);
   });
 
-  test("whose outcome is unknown drops it, too", async () => {
-    const world = new Cluster();
-    await world.warm();
-    world.value = "v2";
-    world.port.onWrite = () => connectionLost();
-    const written = world.near.write({ kind: "delete", slot: slotOf("k"), key: "k" });
+  test("race: finds the value of another isolate, which the cached miss then no longer hides", async () => {
+    world.freezeFollower();
+    await fill("b");
+    world.put("b", "loaded");
+    expect(textOf(await fill("b"))).toBe("loaded");
+    await world.clock.pass(500);
+    expect([await world.read("b"), await world.read("b")]).toEqual(["loaded from leader", "loaded from isolate"]);
+  });
+});
+
+describe("an own write", () => {
+  beforeEach(async () => {
+    world.freezeFollower();
+    await world.read("a");
+  });
+
+  test("is read and kept, although the clock stands still", async () => {
+    await world.near.write(removal("a"));
+    expect([await world.read("a"), await world.read("a")]).toEqual(["own from leader", "own from isolate"]);
+  });
+
+  test("race: is applied after the edge has given up", async () => {
+    world.writeEnd = "late";
+    await world.near.write(removal("a"));
+    await world.read("a");
+    await world.clock.pass(1_000);
+    world.put("a", "own");
     await world.clock.pass(10_000);
-    expect(await written).toMatchObject({ status: "unknown" });
-    expect(textOf(await world.near.read(want()))).toBe("v2");
+    expect(await world.read("a")).toBe("own from leader");
   });
 
-  test("of many keys drops each, and a purge drops all", async () => {
-    const world = new Cluster();
-    const { near, clock } = world;
-    const isAnswered = async (): Promise<boolean> => {
-      const asked = world.reads.length;
-      await near.read(want());
-      return world.reads.length === asked;
-    };
-    world.port.onBatch = () => ({ status: "ok", items: [], level: "strong", clockMs: 0, from: from(0) });
-    world.port.onPurge = () => ({ status: "ok", outcomes: [], from: from(0) });
-    const header = { slot: slotOf("k"), key: "k" };
-    const other = { slot: slotOf("other"), key: "other" };
-    const transact = (kind: "get" | "delete", branch: "onSuccess" | "onFailure") =>
-      near.write({
-        kind: "transaction",
-        ...other,
-        compare: [other],
-        onSuccess: [],
-        onFailure: [],
-        [branch]: [{ kind, ...header }],
-      });
-    for (const [write, drops] of [
-      [() => near.batch([{ kind: "get", ...header }], { level: "strong" }), false],
-      [() => near.batch([{ kind: "delete", ...header }], { level: "strong" }), true],
-      [() => near.purge([{ kind: "tag", namespace: "", tag: "t" }], false), true],
-      [() => transact("delete", "onSuccess"), true],
-      [() => transact("delete", "onFailure"), true],
-      [() => transact("get", "onSuccess"), false],
-      [() => near.write({ kind: "delete", slot: slotOf("other"), key: "other" }), false],
-    ] as const) {
-      await world.warm();
-      expect(await isAnswered()).toBe(true);
-      await write();
-      await clock.pass(1);
-      expect(await isAnswered()).toBe(!drops);
-    }
+  test.each([SILENT_WRITE_MS, 20_000])("race: is read %i ms after its request was killed", async (ms) => {
+    world.writeEnd = "killed";
+    void world.near.write(removal("a"));
+    await world.clock.pass(ms);
+    expect(await world.read("a")).toBe("own from leader");
+  });
+
+  test("outlasts a full table, and a rebuilt edge", async () => {
+    const ownWrites = new OwnWrites(world.deps.now);
+    const before = world.isolate({ ownWrites });
+    for (let at = 0; at <= EXACT_WRITES_MAX; at++) await before.write(removal(at === 0 ? "a" : `other ${at}`));
+    await world.clock.pass(1_000);
+    expect(await world.read("a", {}, world.isolate({ ownWrites }))).toBe("own from leader");
+  });
+
+  test("needs the leader only while the follower lacks it", async () => {
+    await world.near.write(removal("a"));
+    world.writeEnd = "refused";
+    await world.near.write(removal("b"));
+    world.hasLeader = false;
+    await world.clock.pass(500);
+    expect(await world.read("a", EVENTUAL)).toBe("unavailable");
+    expect(await world.read("b", EVENTUAL)).toBe("undefined from follower");
+    world.freezeFollower(0);
+    expect(await world.read("a", EVENTUAL)).toBe("own from follower");
+  });
+
+  test("tightens the listings of its namespace", async () => {
+    await world.near.write(removal("a"));
+    await world.clock.pass(1_000);
+    for (const namespace of ["", "other"]) await world.near.count({ ...EVENTUAL, namespace, prefix: "" });
+    expect(world.calls.slice(-2)).toMatchObject([{ level: "bounded", boundMs: 901 }, EVENTUAL]);
   });
 });
 
-describe("near cache entries of the data centre", () => {
-  test("save an isolate the call to the shard, except for entries from before its own write", async () => {
-    const world = new Cluster();
-    const other = world.isolate();
-    await world.warm();
-    await world.warm(other);
-    await world.clock.pass(EVENTUAL_MS);
-    // Both copies are too old now. The first isolate fetches a new one, and the other finds it in the cache.
-    await world.near.read(want());
-    const asked = world.reads.length;
-    expect(textOf(await other.read(want()))).toBe("v1");
-    expect(world.reads).toHaveLength(asked);
-    const before = world.shared.last;
-    expect(before).toBeDefined();
-    world.value = "v2";
-    await other.write({ kind: "delete", slot: slotOf("k"), key: "k" });
-    // Race: another isolate, which does not know of the write, stores its copy again.
-    if (before !== undefined) await world.shared.put("k", before);
-    await world.clock.pass(1);
-    expect(textOf(await other.read(want()))).toBe("v2");
-  });
-
-  test("are not needed: without them, reads ask a replica", async () => {
-    const world = new Cluster();
-    world.shared.isBroken = true;
-    await world.warm();
-    await world.clock.pass(EVENTUAL_MS);
-    expect(textOf(await world.near.read(want()))).toBe("v1");
-    await world.near.write({ kind: "delete", slot: slotOf("k"), key: "k" });
-  });
+test("an open circuit lets local hits through, and they do not close it", async () => {
+  const client = new ShardCircuits(world.near, { ...world.deps, nearCache: {} }).guard(world.near, 1_750);
+  await world.read("a");
+  world.replyMs = 60_000;
+  void fill("slow", client);
+  await world.clock.pass(SLOW_MS / 2);
+  await world.read("a", {}, client);
+  await world.clock.pass(SLOW_MS / 2 + PROBE_MS);
+  expect(await world.read("a", {}, client)).toBe("old from isolate");
+  expect(textOf(await fill("a", client))).toBe("old");
+  expect((await client.batch(gets("b", "a"), MINUTE)).items).toMatchObject([
+    { status: "unavailable" },
+    { kind: "entry" },
+  ]);
+  expect((await fill("b", client)).status).toBe("unavailable");
 });

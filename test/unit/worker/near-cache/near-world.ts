@@ -1,76 +1,145 @@
-// NearCache on the scripted world of the shard client. A map stands in for the data centre's cache.
+// Near caches in front of a model of one shard, whose follower lags until a test lets it catch up. A map stands in for the
+// data centre's cache.
 
-import type { BalancePolicy } from "../../../../routing/balancing/balance-policy.ts";
-import {
-  createNearClient,
-  type NearCacheEntry,
-  type SharedNearCache,
-} from "../../../../worker/near-cache/near-client.ts";
+import { CachePool } from "../../../../common/cache-pool.ts";
+import { isOmitted, shown } from "../../../../durable/shard/reads/shown.ts";
+import type { Entry } from "../../../../durable/store/model/entry.ts";
+import { exists } from "../../../../durable/store/model/lifetime.ts";
+import { pack, unpack } from "../../../../durable/wire/codec.ts";
+import { operationsOf } from "../../../../durable/wire/commands.ts";
+import type { Freshness } from "../../../../durable/wire/protocol.ts";
+import { hashOfChange } from "../../../../durable/wire/recent-changes.ts";
+import { slotOf } from "../../../../routing/slots.ts";
+import { buildTopology } from "../../../../routing/topology/topology.ts";
+import type { SharedNearCache } from "../../../../worker/near-cache/data-centre.ts";
+import { createNearClient, type NearClientDeps } from "../../../../worker/near-cache/near-client.ts";
 import { createShardClient } from "../../../../worker/shards/client/shard-client.ts";
-import type { ReadResult, ShardClient } from "../../../../worker/shards/operations.ts";
-import { createWorld } from "../fake-world.ts";
+import type { ClientRead, ReadResult, ShardClient } from "../../../../worker/shards/operations.ts";
+import { TIMED_OUT } from "../../../../worker/shards/shard-answers.ts";
+import { CLUSTER, createWorld, from } from "../fake-world.ts";
 
-export class FakeShared implements SharedNearCache {
-  readonly copies = new Map<string, NearCacheEntry>();
-  last: NearCacheEntry | undefined;
-  isBroken = false;
-  isSilent = false;
+export const POOL_BYTES = 1024 * 1024;
+export const MINUTE: Freshness = { level: "bounded", boundMs: 60_000 };
+export const SECOND: Freshness = { level: "bounded", boundMs: 1_000 };
+export const EVENTUAL: Freshness = { level: "eventual" };
+export const target = (key: string) => ({ key, slot: slotOf(key) });
+export const removal = (key: string) => ({ kind: "delete", ...target(key) }) as const;
 
-  async get(key: string): Promise<NearCacheEntry | undefined> {
-    this.#check();
-    return this.isSilent ? new Promise(() => {}) : this.copies.get(key);
+class FakeShared implements SharedNearCache {
+  readonly #items = new Map<string, ReturnType<typeof pack>>();
+
+  async get<Item extends object>(name: string): Promise<Item | undefined> {
+    const packed = this.#items.get(name);
+    return packed && unpack<Item>(packed);
   }
 
-  async put(key: string, copy: NearCacheEntry): Promise<void> {
-    this.#check();
-    this.last = { ...copy, isShared: true };
-    this.copies.set(key, this.last);
-  }
-
-  async delete(key: string): Promise<void> {
-    this.#check();
-    this.copies.delete(key);
-  }
-
-  #check(): void {
-    if (this.isBroken) throw new Error("no cache here");
+  put(name: string, item: object): void {
+    this.#items.set(name, pack(item));
   }
 }
 
 export class NearWorld {
-  readonly #world = createWorld();
-  readonly clock = this.#world.clock;
-  readonly port = this.#world.port;
-  readonly shared = new FakeShared();
-  /** The balance policies of reads that reached the shard. */
-  readonly policies: BalancePolicy[] = [];
-  readonly #eventualMs: number;
-  readonly near: ShardClient;
+  readonly deps = createWorld(buildTopology({ ...CLUSTER, shards: 1 }));
+  readonly clock = this.deps.clock;
+  /** An entry's version is its index in this log, from 1. */
+  readonly log: (Entry & { readonly atMs: number })[] = [];
+  readonly calls: ({ readonly call: string } & Partial<ClientRead>)[] = [];
+  /** How long replies travel. */
+  replyMs = 0;
+  hasLeader = true;
+  /** How writes end. Every kind of write stores the value "own", unless it is refused or late. */
+  writeEnd: "acknowledged" | "unknown" | "late" | "killed" | "refused" = "acknowledged";
+  #follower: { index: number; asOfMs: number } | undefined;
+  readonly #shared = new FakeShared();
+  readonly near = this.isolate();
 
-  constructor(eventualMs: number) {
-    this.#eventualMs = eventualMs;
-    this.near = this.isolate();
+  /** Writes as another isolate would. */
+  put(key: string, text: string, rest: Partial<Entry> = {}): void {
+    const atMs = this.clock.nowMs;
+    const head = { ...target(key), version: this.log.length + 1, contentType: "", createdMs: atMs, modifiedMs: atMs };
+    this.log.push({ ...head, value: new TextEncoder().encode(text), atMs, ...rest });
   }
 
-  /** One more isolate with the same cluster, clock and cache. */
-  isolate(): ShardClient {
-    const client = createShardClient(this.#world);
-    const noted: ShardClient = {
-      ...client,
-      read: (read) => {
-        if (read.balance !== undefined) this.policies.push(read.balance);
-        return client.read(read);
+  /** From now on, a follower with the present state answers what it may. */
+  freezeFollower(asOfMs = this.clock.nowMs): void {
+    this.#follower = { index: this.log.length, asOfMs };
+  }
+
+  async read(key: string, rest: Partial<ClientRead> = {}, near = this.near) {
+    const result = await this.clock.until(near.read({ ...target(key), ...MINUTE, ...rest }));
+    return result.status === "ok" ? `${textOf(result)} from ${result.hit?.tier ?? result.from.role}` : result.status;
+  }
+
+  /** One more isolate of the data centre. */
+  isolate(deps: Partial<NearClientDeps> = {}): ShardClient {
+    const pool = new CachePool(POOL_BYTES);
+    return createNearClient(this.#client(), { ...this.deps, shared: this.#shared, background() {}, pool, ...deps });
+  }
+
+  #client(): ShardClient {
+    const outcome = { kind: "deleted", existed: true } as const;
+    return {
+      ...createShardClient(this.deps),
+      read: (read) => this.#reply("read", read, this.#answer(read)),
+      fill: (fill) => this.#reply("fill", fill, this.#answer({ ...fill, level: "strong" })),
+      count: (query) => this.#reply("count", query, 0),
+      write: async (mutation) => {
+        const keys = (mutation.kind === "transaction" ? operationsOf(mutation) : [mutation]).map(({ key }) => key);
+        return { ...(await this.#write(keys)), outcome, clockMs: 0 };
+      },
+      purge: async () => [{ shard: 0, result: { ...(await this.#write(["a", "b"])), outcomes: [] } }],
+      batch: async (operations, options) => {
+        const rest = { from: [from(0)], level: options.level, clockMs: 0 };
+        if (operations[0]?.kind !== "get") {
+          const end = await this.#write(operations.map(({ key }) => key));
+          const item =
+            end.status === "ok" ? ({ kind: "outcome", outcome } as const) : ({ kind: "unknown", reason: "" } as const);
+          return { ...rest, items: operations.map(() => item), from: end.status === "ok" ? [end.from] : [] };
+        }
+        const replies = operations.map((get) => this.#answer({ ...get, ...options }));
+        const items = replies.map((one) =>
+          one.status === "ok" ? ({ kind: "entry", entry: one.entry } as const) : one,
+        );
+        const sources = replies.map((one) => (one.status === "ok" ? one : undefined));
+        return this.#reply("batch", { key: operations.map(({ key }) => key).join() }, { ...rest, items, sources });
       },
     };
-    const { topology, timers, now } = this.#world;
-    return createNearClient(noted, {
-      topology,
-      timers,
-      now,
-      shared: this.shared,
-      background: (work) => void work,
-      eventualMs: this.#eventualMs,
-    });
+  }
+
+  #answer(read: ClientRead): ReadResult {
+    const clockMs = this.clock.nowMs;
+    const lagMs = clockMs - (this.#follower?.asOfMs ?? 0);
+    const isFresh = read.level === "eventual" || (read.level === "bounded" && lagMs <= (read.boundMs ?? 0));
+    const follower = isFresh ? this.#follower : undefined;
+    if (follower === undefined && !this.hasLeader) return TIMED_OUT;
+    const rows = this.log.slice(0, follower?.index);
+    const latest = rows.filter((row) => rows.findLast(({ key }) => key === row.key) === row);
+    const row = latest.find((one) => one.key === read.key && exists(one, clockMs));
+    const [hashes, indexes] = [latest.map(({ key }) => hashOfChange(key)), latest.map(({ version }) => version)];
+    return {
+      status: "ok",
+      entry: row && shown({ ...row, value: row.value.slice() }, isOmitted(row, read), read.maxStaleMs, clockMs),
+      level: follower === undefined ? "strong" : read.level,
+      clockMs,
+      from: from(0, follower === undefined ? "leader" : "follower", 1, rows.length),
+      staleMs: follower === undefined ? 0 : lagMs,
+      changes: { log: "log", index: rows.length, floor: 0, hashes, indexes, locked: [] },
+    };
+  }
+
+  async #write(keys: readonly string[]) {
+    const end = this.writeEnd;
+    if (end === "refused") return TIMED_OUT;
+    if (end !== "late") for (const key of keys) this.put(key, "own");
+    if (end === "killed") await new Promise(() => {});
+    const done = await this.#reply("write", {}, { status: "ok", from: from(0, "leader", 1, this.log.length) } as const);
+    return end === "acknowledged" ? done : ({ status: "unknown", reason: "", term: 1 } as const);
+  }
+
+  async #reply<Reply>(call: string, request: Partial<ClientRead>, reply: Reply): Promise<Reply> {
+    this.calls.push({ ...request, call });
+    if (this.replyMs > 0) await new Promise<void>((resolve) => this.clock.after(this.replyMs, resolve));
+    return reply;
   }
 }
 

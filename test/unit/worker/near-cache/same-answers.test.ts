@@ -6,26 +6,19 @@ import { shown } from "../../../../durable/shard/reads/shown.ts";
 import type { KeyMutation } from "../../../../durable/store/command.ts";
 import type { Entry } from "../../../../durable/store/model/entry.ts";
 import type { FillReply, ReadReply, ReadRequest, WriteReply } from "../../../../durable/wire/protocol.ts";
-import { HOT_KEY_MS, NEAR_CACHE_VALUE_BYTES_MAX } from "../../../../worker/near-cache/near-client.ts";
+import { EVENTUAL_MS } from "../../../../worker/near-cache/serving.ts";
 import { scaled } from "../../../support/effort.ts";
 import { setUp } from "../fake-edge.ts";
 import { from } from "../fake-world.ts";
 
 const ANSWER_MS = 3;
-/** After this time, the key is still hot when the read begins, and no longer when its answer arrives. */
-const COOLS_MEANWHILE_MS = HOT_KEY_MS - ANSWER_MS + 1;
 
-/** One key that is always hot. Like the real replica, this one leaves out what the request does not want. */
+/** One key. Like the real replica, this one leaves out what the request does not want. */
 class Replica {
   #entry: Entry | undefined;
   #version = 0;
 
-  read({
-    omitValue,
-    omitValueOfVersions,
-    maxStaleMs,
-    nearCacheHits,
-  }: Partial<ReadRequest>): ReadReply & { status: "ok" } {
+  read({ omitValue, omitValueOfVersions, maxStaleMs }: Partial<ReadRequest>): ReadReply & { status: "ok" } {
     const entry = this.#entry;
     const isOmitted =
       omitValue === true || (entry !== undefined && omitValueOfVersions?.includes(entry.version) === true);
@@ -35,7 +28,7 @@ class Replica {
       clockMs: 0,
       from: from(1, "follower", 1, this.#version),
       entry: entry === undefined ? undefined : shown(entry, isOmitted, maxStaleMs, 0),
-      ...(nearCacheHits === undefined ? {} : { hot: { staleMs: 0 } }),
+      staleMs: 0,
     };
   }
 
@@ -61,7 +54,6 @@ function edgeOn(replica: Replica, hasNearCache: boolean) {
     { HALO_DEFAULT_CONSISTENCY: "eventual" },
     hasNearCache ? { nearCache: { shared: undefined, background: (work) => void work } } : {},
   );
-  // Answers take a moment, in which the key may cool down.
   edge.port.onRead = (_, request) =>
     new Promise((resolve) => edge.clock.after(ANSWER_MS, () => resolve(replica.read(request))));
   edge.port.onFill = () => replica.fill();
@@ -127,12 +119,12 @@ const usual = fc.record({
 const step: fc.Arbitrary<Step> = fc.oneof(
   {
     weight: 2,
-    arbitrary: fc.constantFrom(0, 5, NEAR_CACHE_VALUE_BYTES_MAX + 1).map((bytes): Step => ({ kind: "put", bytes })),
+    arbitrary: fc.constantFrom(0, 5, 70_000).map((bytes): Step => ({ kind: "put", bytes })),
   },
   { weight: 1, arbitrary: fc.constant<Step>({ kind: "delete" }) },
   {
     weight: 3,
-    arbitrary: fc.constantFrom(1, 600, COOLS_MEANWHILE_MS, HOT_KEY_MS + 1).map((ms): Step => ({ kind: "wait", ms })),
+    arbitrary: fc.constantFrom(1, 600, EVENTUAL_MS + 1).map((ms): Step => ({ kind: "wait", ms })),
   },
   {
     weight: 6,
@@ -143,15 +135,8 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 );
 
 const get = (headers: Record<string, string> = {}): Step => ({ kind: "read", reads: [{ method: "GET", headers }] });
-/** A conditional read of a value that NearCache does not keep, while the key's mark expires. */
-const COOLING: Step[] = [
-  { kind: "put", bytes: NEAR_CACHE_VALUE_BYTES_MAX + 1 },
-  get(),
-  get(),
-  { kind: "wait", ms: COOLS_MEANWHILE_MS },
-  get({ "If-None-Match": '"1"' }),
-  get(),
-];
+/** A conditional read leaves an entry without a value. */
+const WITHOUT_VALUE: Step[] = [{ kind: "put", bytes: 5 }, get({ "If-None-Match": '"1"' }), get()];
 
 test("NearCache answers as the replica would, for any conditions, ranges and earlier requests", async () => {
   await fc.assert(
@@ -169,6 +154,6 @@ test("NearCache answers as the replica would, for any conditions, ranges and ear
         }
       }
     }),
-    { numRuns: scaled(100), examples: [[COOLING]] },
+    { numRuns: scaled(100), examples: [[WITHOUT_VALUE]] },
   );
 });
