@@ -31,7 +31,9 @@ afterAll(async () => {
 });
 
 async function request(method: string, consistency: string, body?: Buffer): Promise<Buffer> {
-  const headers = { Authorization: `Bearer ${cluster.token}`, "Halo-Consistency": consistency };
+  // Halo-Balance bypasses the near cache, so that each value travels from a replica.
+  const level = { "Halo-Consistency": consistency, "Halo-Balance": "nearest" };
+  const headers = { Authorization: `Bearer ${cluster.token}`, ...level };
   const response = await retryingFetch(`${cluster.url}/v1/kv/long`, { method, headers, body });
   const reply = Buffer.from(await response.arrayBuffer());
   if (method === "GET") expect(response.headers.get("Content-Length")).toBe(String(VALUE.byteLength));

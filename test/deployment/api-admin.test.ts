@@ -169,7 +169,7 @@ test("a read replica is listed, active and hibernated, and looking for one creat
   const regions = async () => regionsSchema.parse(await jsonOf(await call("GET", "/admin/v1/regions")));
   await fill({ k: "1" });
   expect(await regions()).toMatchObject({ home: "weur", readReplicas: [], unanswered: [] });
-  const reader = deployment.client({ consistency: "eventual" }, "apac");
+  const reader = deployment.replicaReader("apac");
   await operator.until("a read replica exists", async () => {
     await reader.get("k");
     return (await regions()).readReplicas.length > 0;

@@ -61,7 +61,7 @@ test("an erased leader fails no request, however often it is erased, and the hea
     for (const consistency of ["strong", "eventual"] as const) {
       erase(cluster, R0);
       deployment.endEdges();
-      const once = deployment.client({ consistency, retry: { attemptsMax: 1 } });
+      const once = deployment.replicaReader(undefined, { consistency, retry: { attemptsMax: 1 } });
       await once.set("other", consistency);
       for (let read = 0; read < 6; read++) expect(await once.get("k")).toBe("v");
       await expect(operator.status(R0)).rejects.toThrow("has lost its storage");

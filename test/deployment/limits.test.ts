@@ -186,7 +186,7 @@ describe("when the day's rows are used up", () => {
     withCluster(ONE, async (cluster) => {
       await cluster.halo.set("key", "value");
       useUpQuota(cluster);
-      const far = cluster.deployment.client({ consistency: "eventual" }, "apac");
+      const far = cluster.deployment.replicaReader("apac");
       for (let count = 0; count < 2 * READS_MIN; count++) expect(await far.get("key")).toBe("value");
     }));
 

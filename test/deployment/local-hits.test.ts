@@ -187,3 +187,12 @@ test.each(["weur", "oc"] as const)("the cluster counts each read from %s once, w
     expect([...series].reduce((sum, [, count]) => sum + Number(count), 0)).toBe(3);
   }),
 );
+
+test("an edge's metrics name the tier of a local hit in place of a replica's role", () =>
+  withCluster(WEAK_DEFAULT, async ({ halo, operator }) => {
+    await halo.set("k", 1);
+    for (let read = 0; read < 3; read++) await halo.getOrSet("k", () => 2);
+    const metrics = await operator.send("GET", "/metrics?replicas=none");
+    expect(metrics).toMatch(/^halo_edge_near_cache_hits_total\{.*tier="isolate".* 2$/m);
+    expect(metrics).toMatch(/^halo_edge_request_duration_seconds_count\{.*level="bounded",role="isolate".* 2$/m);
+  }));

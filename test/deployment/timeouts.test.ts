@@ -101,9 +101,9 @@ test("a download is not aborted once it has begun", () =>
 test("a read replica that is read twice a day keeps its data", () =>
   withCluster({ ...ONE_SHARD, HALO_READ_REPLICAS: "apac" }, async ({ deployment, halo, time }) => {
     await halo.set("k", "v", text);
-    const reader = deployment.client({}, "apac");
+    const reader = deployment.replicaReader("apac");
     for (let round = 0; round < 6; round++) {
-      for (let reads = 0; reads < 3; reads++) await reader.get("k", text, { consistency: "eventual" });
+      for (let reads = 0; reads < 3; reads++) await reader.get("k", text);
       await time.pass(12 * HOUR_MS);
     }
     expect(deployment.objects.get(readReplicaIn("apac", { cluster: "halo", shard: 0 }).name)?.hibernations).toBe(6);

@@ -117,7 +117,7 @@ test.each(sweep(Object.entries(ROLES)))("the next release runs as %s under write
       const before = acknowledged.length;
       await lead(cluster, 0);
       await operator.until("writes succeed", () => acknowledged.length > before + 10);
-      for (let read = 0; read < 3; read++) await far.get("wake", { consistency: "eventual" });
+      for (let read = 0; read < 3; read++) await far.get(crypto.randomUUID(), { consistency: "eventual" });
       expect(await far.get(acknowledged.at(-1) ?? "")).toBeDefined();
       await deployment.cron();
     }
@@ -205,7 +205,7 @@ describe("data of a format that this release does not support", () => {
       deploy(cluster);
       for (let at = 0; at < 6; at++) {
         expect(await cluster.halo.increment("n")).toBe(at + 1);
-        expect(await cluster.halo.get("absent", { consistency: "eventual" })).toBeUndefined();
+        expect(await cluster.deployment.replicaReader().get("absent")).toBeUndefined();
       }
       expect(logged(cluster, "unsupported_format")).toHaveLength(1);
     }));
@@ -236,7 +236,7 @@ describe.each(sweep(Object.entries(CARELESS_LEADERS)))("a log entry with an unkn
       await halo.set("next", "value");
       await halo.set("plain", "value");
       await time.pass(1_000);
-      for (let read = 0; read < 9; read++) expect(await halo.get("plain", { consistency: "eventual" })).toBe("value");
+      for (let read = 0; read < 9; read++) expect(await cluster.deployment.replicaReader().get("plain")).toBe("value");
       expect(checkFormat(await operator.admin.cluster())).toMatchObject({
         verdict: "fail",
         text: expect.stringMatching(/^1 replica.*:r2:/),

@@ -137,6 +137,16 @@ export class Deployment {
     });
   }
 
+  /** A client whose `eventual` reads reach a replica. It names the balance policy, which bypasses the near cache. */
+  replicaReader(region?: Region, options: ClientOptions = {}): Halo {
+    const fetch = (url: string, init: RequestInit) => {
+      const headers = new Headers(init.headers);
+      headers.set("Halo-Balance", this.variables.HALO_BALANCE ?? "nearest");
+      return this.fetch(url, { ...init, headers }, region);
+    };
+    return new Halo({ consistency: "eventual", ...options, url: ORIGIN, token: TOKEN, fetch });
+  }
+
   fetch(url: string, init: RequestInit, region = this.home, isolate = 0): Promise<Response> {
     const answered = this.edge(region, isolate).fetch(this.#request(url, init, region));
     return this.time.until(

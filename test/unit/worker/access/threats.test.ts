@@ -133,7 +133,6 @@ describe("a request", () => {
       "omitValue",
       "omitValueOfVersions",
       "urgency",
-      "nearCacheHits",
     ];
     expect(Object.keys(call0?.request ?? {}).filter((name) => !known.includes(name))).toEqual([]);
     expect(JSON.stringify(call0?.request)).not.toMatch(/forged|10\.0\.0\.1|chunked|parts/);
