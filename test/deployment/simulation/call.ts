@@ -34,6 +34,11 @@ export type CallError = Error & Partial<Pick<HaloError, "slug" | "status">>;
 export interface Call<T = unknown> extends CallSpec {
   /** The machine on which it was made. */
   readonly edge: string;
+  /** The isolate that has made it, and that runs Halo's Worker for it. */
+  readonly isolate: object;
+  /** How many calls of the run had begun at its start and at its end. That orders the events of one instant. */
+  readonly callsAtStart: number;
+  callsAtEnd: number;
   readonly startMs: number;
   /** Infinite: it has not returned, for example because its request has ended. */
   endMs: number;

@@ -1,5 +1,6 @@
 // The code that a simulated deployment runs. A run has hundreds of requests and a few megabytes of data. So most runs scale
-// down the thresholds at which Halo grows, evicts and takes checkpoints. Nothing else differs from the shipped bundle.
+// down the thresholds at which Halo grows, evicts, takes checkpoints and forgets recent changes.
+// Nothing else differs from the shipped bundle.
 
 import { OBJECT_CALLS_PER_SECOND } from "../../support/platform/capacity.ts";
 import { type Edit, type Release, releaseWith, THIS_RELEASE } from "../../support/platform/isolate.ts";
@@ -14,6 +15,8 @@ const SCALED_DOWN: readonly Edit[] = [
   ["dirtyKeys: 8192", "dirtyKeys: 48"],
   ["entriesKept: 512", "entriesKept: 8"],
   ["quiescentEntriesMax: 128", "quiescentEntriesMax: 16"],
+  ["JOURNAL_CHANGES_MAX = 512", "JOURNAL_CHANGES_MAX = 4"],
+  ["KNOWN_CHANGES_MAX = 1024", "KNOWN_CHANGES_MAX = 6"],
 ];
 
 const releases = new Map<string, Release>([["false false", THIS_RELEASE]]);

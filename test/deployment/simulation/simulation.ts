@@ -3,6 +3,7 @@
 //   set-up ─▶ (traffic and faults ─▶ interlude ─▶ faults end ─▶ audit) × 1 to 3 ─▶ convergence ─▶ audit ─▶ checkers
 
 import { VirtualTime } from "../../support/platform/virtual-time.ts";
+import { installCacheApi } from "./cache-api.ts";
 import { checkReplacements, watchAutopilot } from "./checkers/autopilot.ts";
 import { checkContainment } from "./checkers/containment.ts";
 import { checkGrowth, checkRest, settle } from "./checkers/convergence.ts";
@@ -53,12 +54,13 @@ export async function simulateDeployment(seed: number, options: RunOptions = {})
   try {
     const random = world.random.fork("workloads");
     const drawn = random.shuffled(Object.keys(WORKLOADS)).slice(0, 1 + random.below(3));
-    // A small storage budget would evict the data of other workloads.
-    const names = options.workloads ?? (drawn[0] === "capacity" ? ["capacity"] : drawn);
+    // A small storage budget would evict the data of other workloads, and drifting clocks would break their rules.
+    const names = options.workloads ?? (drawn[0] === "capacity" || drawn[0] === "hits" ? [drawn[0]] : drawn);
+    const cacheApi = installCacheApi(world);
     const workloads = names.flatMap((name) => WORKLOADS[name]?.(world, random.fork(name), names.length === 1) ?? []);
     const storm = new Storm(world, options.faults);
     watchAutopilot(world);
-    const description = describe(world, names, storm);
+    const description = `${describe(world, names, storm)}; Cache API: ${cacheApi}`;
     await runAndJudge(world, storm, workloads).catch((error) =>
       world.violation("simulation", "run threw", String(error?.stack ?? error)),
     );

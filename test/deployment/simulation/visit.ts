@@ -100,6 +100,7 @@ export class Visit {
     cancel();
     this.#open.delete(call);
     call.endMs = world.nowMs;
+    call.callsAtEnd = world.calls.length;
     if (Math.min(...Object.values(invocation.left)) < 0) call.exhausted = hadCallsLeft ? "during" : "before";
     world.noteCall(call);
     return call;
@@ -109,6 +110,9 @@ export class Visit {
     const call: Call<T> = {
       ...spec,
       edge: this.edge.machine,
+      isolate: this.invocation.isolate,
+      callsAtStart: this.#world.calls.length,
+      callsAtEnd: Number.POSITIVE_INFINITY,
       startMs: this.#world.nowMs,
       endMs: Number.POSITIVE_INFINITY,
       outcome: "unknown",

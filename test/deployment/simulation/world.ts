@@ -39,11 +39,11 @@ export class World {
   /** The main home comes first. */
   readonly homes: readonly [Region, ...Region[]];
   /** The first edge is in the main home, and uses `embedded`. */
-  readonly edges: readonly [Edge, ...Edge[]];
+  readonly edges: [Edge, ...Edge[]];
   /** See releases.ts. */
   readonly isScaledDown: boolean;
   /** Each machine's clock is ahead of `nowMs` by up to this much. */
-  readonly skewMs: number;
+  skewMs: number;
   readonly topologies: Topologies;
   readonly health: HealthRecord;
   readonly timeline: Timeline;
@@ -84,7 +84,6 @@ export class World {
     });
     infrastructure.network.isCalm = true;
     this.deployment = new Deployment(time, variables, infrastructure);
-    this.deployment.hasCacheApi = random.chance(0.7);
     this.deployment.releaseOf = () => releaseOf(this.isScaledDown, false);
     this.deployment.servers.set(new URL(ORIGIN).host, (request, from) => from.fetch(request, Scope.running));
     if (random.chance(0.3)) new DataCentres(this.deployment, seed);
@@ -124,6 +123,14 @@ export class World {
     const HALO_NAMESPACES = JSON.stringify({ ...others, [namespace]: settings });
     if (Object.keys(settings).length > 0) this.deployment.setVariables({ HALO_NAMESPACES });
     return { namespace, home: this.random.fork(namespace).pick(this.homes) };
+  }
+
+  /** Returns `count` edges that share a data centre, and adds those that are missing. Call this before the first visit. */
+  isolatesIn(region: Region, count: number): readonly Edge[] {
+    const found = () => this.edges.filter((edge) => edge.region === region);
+    for (let isolate = this.edges.length; found().length < count; isolate++)
+      this.edges.push({ region, isolate, connection: "embedded", machine: edgeMachine(region, isolate) });
+    return found().slice(-count);
   }
 
   sleep(ms: number): Promise<void> {

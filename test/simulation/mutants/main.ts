@@ -4,8 +4,11 @@
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
+import { search as searchDeployments } from "../../deployment/simulation/search.ts";
+import type { RunReport } from "../../deployment/simulation/simulation.ts";
 import { GAVE_UP } from "../checkers/report.ts";
 import { search, seedsFrom } from "../search.ts";
+import type { SeedReport } from "../search-worker.ts";
 import { MUTANTS, MUTANTS_BY_PROTOCOL } from "./list.ts";
 import { type Mutant, mutatedSources, worldsOf } from "./mutate.ts";
 
@@ -26,17 +29,29 @@ interface Row {
   readonly unjudged: readonly number[];
 }
 
+/** Runs the seeds in the mutant's simulation. `onRun` gets the checkers that have failed, and says whether to stop. */
+function runSeeds(
+  mutant: Mutant,
+  { seeds, jobs, isInjected }: { seeds: readonly number[]; jobs: number; isInjected: boolean },
+  onRun: (seed: number, checkers: readonly string[]) => boolean,
+): Promise<unknown> {
+  const injected = isInjected ? mutant : undefined;
+  if (mutant.deployment === undefined) {
+    const checkersOf = ({ violations }: SeedReport) => violations.map(({ checker }) => checker);
+    const onReport = (report: SeedReport) => onRun(report.seed, checkersOf(report));
+    return search({ seeds, jobs, mutant: injected, ...worldsOf(mutant), onReport });
+  }
+  const rulesOf = ({ failures }: RunReport) =>
+    failures.map(({ kind }) => (kind.startsWith("simulation") ? GAVE_UP : kind.replace(/^.*?: /, "")));
+  return searchDeployments(seeds, jobs, mutant.deployment, (report) => onRun(report.seed, rulesOf(report)), injected);
+}
+
 /** Whether the seed also fails without the mutant, in which case it proves nothing. */
 async function isBrokenAnyway(mutant: Mutant, seed: number): Promise<boolean> {
   let isBroken = false;
-  await search({
-    seeds: [seed],
-    jobs: 1,
-    ...worldsOf(mutant),
-    onReport: ({ violations }) => {
-      isBroken = violations.length > 0;
-      return isBroken;
-    },
+  await runSeeds(mutant, { seeds: [seed], jobs: 1, isInjected: false }, (_, checkers) => {
+    isBroken = checkers.length > 0;
+    return isBroken;
   });
   return isBroken;
 }
@@ -45,18 +60,12 @@ async function tryMutant(mutant: Mutant, firstSeed: number, budget: number, jobs
   let runs = 0;
   const found: { seed: number; checker: string }[] = [];
   const unjudged: number[] = [];
-  await search({
-    seeds: seedsFrom(firstSeed, budget),
-    jobs,
-    mutant,
-    ...worldsOf(mutant),
-    onReport: ({ seed, violations }) => {
-      runs++;
-      const violation = violations.find(({ checker }) => checker !== GAVE_UP);
-      if (violation === undefined && violations.length > 0) unjudged.push(seed);
-      if (violation !== undefined) found.push({ seed, checker: violation.checker });
-      return violation !== undefined;
-    },
+  await runSeeds(mutant, { seeds: [...seedsFrom(firstSeed, budget)], jobs, isInjected: true }, (seed, checkers) => {
+    runs++;
+    const checker = checkers.find((name) => name !== GAVE_UP);
+    if (checker === undefined && checkers.length > 0) unjudged.push(seed);
+    if (checker !== undefined) found.push({ seed, checker });
+    return checker !== undefined;
   });
   // Threads race: the lowest seed is the same every time.
   const first = found.sort((left, right) => left.seed - right.seed)[0];

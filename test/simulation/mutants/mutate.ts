@@ -6,6 +6,7 @@ import { registerHooks } from "node:module";
 import { fileURLToPath } from "node:url";
 
 import { type Profile, type ProfileName, profileNamed } from "../../../tools/platform/profiles.ts";
+import type { FaultKind } from "../../deployment/simulation/faults/kinds.ts";
 import type { PhaseFaultKind } from "../faulty-replica.ts";
 import type { WorkloadName } from "../swarm.ts";
 
@@ -32,6 +33,8 @@ export interface Mutant extends Snippet {
   readonly platform?: ProfileName | undefined;
   /** The only kind of faulty replica to search with, in runs without a storm. Default: all faults. */
   readonly fault?: PhaseFaultKind | undefined;
+  /** Present: the deployment simulation searches for it, with these workloads and faults. */
+  readonly deployment?: { readonly workloads: readonly string[]; readonly faults: readonly FaultKind[] } | undefined;
 }
 
 /** Options of a search for the mutant. */

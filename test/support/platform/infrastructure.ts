@@ -6,7 +6,7 @@ import type { Region } from "../../../routing/regions/region.ts";
 import { HeldClock } from "../../../tools/platform/held-clock.ts";
 import { drawMs, type Latency, type Profile, profileNamed } from "../../../tools/platform/profiles.ts";
 import { connectionLost } from "../../simulation/call-errors.ts";
-import { SimClock, START_MS } from "../../simulation/clock.ts";
+import { START_MS } from "../../simulation/clock.ts";
 import { HANG_MS_MAX, Network, type NetworkConfig } from "../../simulation/network.ts";
 import { SeededRandom } from "../../simulation/random.ts";
 import type { Caches } from "./data-centre-cache.ts";
@@ -51,6 +51,11 @@ export class Infrastructure {
   readonly network: Network;
   readonly zone: Map<Region, Caches>;
   readonly random: SeededRandom;
+  /** How far a machine's clock is ahead, by the time since the start. It may change by a few percent of that time. */
+  offsetOf = (machine: string): ((atMs: number) => number) => {
+    const offsetMs = this.#skewMs && this.random.fork(machine).between(0, this.#skewMs);
+    return () => offsetMs;
+  };
   readonly #time: VirtualTime;
   readonly #skewMs: number;
   /** When each machine has sent, and has received, the bytes that are under way. */
@@ -72,11 +77,17 @@ export class Infrastructure {
     return drawMs(this.profile[what], () => this.random.next());
   }
 
-  /** The clock of one invocation or instance on this machine. `after` sets a timer of the machine. */
-  clockOf(machine: string, after: ReplicaTimers["after"]): ReplicaTimers {
+  /** The clock of one invocation or instance on this machine. `setTimer` counts the true time. */
+  clockOf(machine: string, setTimer: ReplicaTimers["after"]): ReplicaTimers {
     const time = this.#time;
-    const clock = new SimClock(this.#skewMs && this.random.fork(machine).between(0, this.#skewMs), 1);
-    const now = () => clock.at(time.nowMs - START_MS);
+    const offsetAt = this.offsetOf(machine);
+    const offsetIn = (ms: number) => offsetAt(time.nowMs - START_MS + ms);
+    const now = () => Math.floor(START_MS + offsetIn(0) + (time.nowMs - START_MS));
+    const after: ReplicaTimers["after"] = (ms, run) => {
+      // A timer follows the drifting clock. Each step leaves a few percent of the error.
+      const refine = (trueMs: number) => ms - (offsetIn(trueMs) - offsetIn(0));
+      return setTimer(refine(refine(refine(ms))), run);
+    };
     return this.profile.isClockHeldBack ? new HeldClock({ now, after, event: () => time.steps }) : { now, after };
   }
 

@@ -13,6 +13,7 @@ import { projectRoot } from "../../../tools/local/project.ts";
 import { TRACE_URL } from "../../../tools/platform/imposed.ts";
 import type * as application from "./application.ts";
 import type { Caches } from "./data-centre-cache.ts";
+import { MUTANT_PLUGINS } from "./mutant-plugins.ts";
 import { activeSpan, socketPairOf } from "./request-identity.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
@@ -44,6 +45,7 @@ async function bundle(contents: string): Promise<string> {
     external: ["cloudflare:*", "node:*", "*.txt"],
     define: { "process.env.NODE_ENV": '"production"' },
     logLevel: "silent",
+    plugins: MUTANT_PLUGINS,
   });
   return outputFiles[0]?.text ?? "";
 }

@@ -43,6 +43,7 @@ export function drawAccessRequest(random: SeededRandom, key: string, other: stri
   const kinds = [
     keyRequests(key, value),
     operationRequests(random, key, other, value),
+    weakReads(random, key),
     lockRequests(key),
     rangeRequests(random, key, other),
     clusterRequests(key),
@@ -55,7 +56,6 @@ function keyRequests(key: string, body: string): AccessRequest[] {
   const previous = { headers: { "Halo-Return": "previous" }, scopes: ["read", "write"] } as const;
   const requests: AccessRequest[] = [
     { line: `GET /v1/kv/${path}`, scopes: ["read"] },
-    { line: `GET /v1/kv/${path}`, headers: { "Halo-Consistency": "eventual" }, scopes: ["read"] },
     { line: `GET /v1/kv/${path}`, headers: { "Halo-Fill": "lease=100" }, scopes: ["read", "write"] },
     { line: `HEAD /v1/kv/${path}`, scopes: ["read"] },
     { line: `PUT /v1/kv/${path}`, body, scopes: ["write"] },
@@ -68,6 +68,18 @@ function keyRequests(key: string, body: string): AccessRequest[] {
     { line: `POST /v1/counters/${path}`, body: {}, scopes: ["write"] },
   ];
   return requests.map((request) => ({ ...request, covers: [key] }));
+}
+
+function weakReads(random: SeededRandom, key: string): AccessRequest[] {
+  const path = `/v1/kv/${encodeURIComponent(key)}`;
+  const headers = { "Halo-Consistency": random.pick(["eventual", "bounded=60000"]) };
+  const read = { headers, scopes: ["read"], covers: [key] } as const;
+  return [
+    { ...read, line: `GET ${path}` },
+    { ...read, line: `HEAD ${path}` },
+    { ...read, line: `GET ${path}`, headers: { ...headers, "Halo-Fill": "lease=100" }, scopes: ["read", "write"] },
+    { ...read, line: "POST /v1/batch", body: { operations: [{ op: "get", key }] } },
+  ];
 }
 
 function operationRequests(random: SeededRandom, key: string, other: string, json: string): AccessRequest[] {

@@ -47,6 +47,7 @@ class Access implements Workload {
   readonly #replies: HttpCall[] = [];
   #tokens: Tokens;
   #rotationsLeft: number;
+  #serial = 0;
 
   constructor(world: World, random: SeededRandom) {
     this.#world = world;
@@ -60,17 +61,19 @@ class Access implements Workload {
     const [world, tokens, { random }] = [this.#world, this.#tokens, visit];
     if (random.chance(0.02) && this.#rotationsLeft-- > 0) return this.#rotate(random);
     const token = random.pick([...SCOPED, ...PREVIOUS_ROOTS, ...tokens.keys()]);
-    const value = `<${this.#attempts.length}>`;
+    const value = `<${this.#serial++}>`;
     const [key, other] = random.shuffled(KEYS) as [string, string];
     const request = drawAccessRequest(random, key, other, value);
     const namespace = random.pick(random.chance(0.6) ? (tokens.get(token)?.namespaces ?? ["access"]) : NAMESPACES);
     const home = random.chance(0.85) ? random.pick(world.homes) : undefined;
+    const space = { namespace, home: home ?? world.homes[0] };
+    const sent = { ...request, space, body: JSON.stringify(request.body) };
+    // The root token puts the answer into the near cache first.
+    if (request.headers?.["Halo-Consistency"]) await httpCall(world, visit, sent);
     const attempt = { token, request, namespace, home, startMs: world.nowMs };
     this.#attempts.push(attempt);
     const call = await httpCall(world, visit, {
-      space: { namespace, home: home ?? world.homes[0] },
-      line: request.line,
-      body: JSON.stringify(request.body),
+      ...sent,
       headers: { ...request.headers, Authorization: `Bearer ${token}`, "Halo-Home": home },
     });
     const verdict = verdictOf(call);

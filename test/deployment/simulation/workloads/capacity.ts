@@ -11,6 +11,7 @@ import { bytesOf, type Item, Ledger, type Tenant } from "./capacity/ledger.ts";
 import type { Workload } from "./workload.ts";
 
 const SMALL_BUDGET_BYTES = 2 ** 19;
+const BOUND_MS = 1_000;
 const UNLIMITED = Number.POSITIVE_INFINITY;
 
 export const capacity = (world: World, random: SeededRandom, isAlone: boolean): Workload =>
@@ -44,7 +45,7 @@ class Capacity implements Workload {
   step(visit: Visit): Promise<unknown> {
     const { random } = visit;
     const tenant = random.pick(this.#tenants);
-    if (random.chance(0.1)) return this.#scan(visit, tenant);
+    if (random.chance(0.1)) return this.#scan(visit, tenant).then(() => this.#readNearby(visit, tenant));
     const stored = this.#ledger.items.filter(
       (one) => one.tenant === tenant && one.put.outcome === "ok" && !one.removal,
     );
@@ -62,7 +63,7 @@ class Capacity implements Workload {
     const send = async () =>
       (await halo.get(key, visit.app.text, { consistency: "strong" })) === textOf(item) ? [key] : [];
     return visit.call({ label: `get ${key}`, space, needs: [key], kind: "read" }, send, (call) =>
-      this.#ledger.reads.push({ call, tenant, key }),
+      this.#ledger.reads.push({ call, tenant, keys: [key] }),
     );
   }
 
@@ -104,6 +105,21 @@ class Capacity implements Workload {
     return visit.call<unknown>(spec, methods[method], (put) =>
       this.#ledger.items.push({ tenant, key, size, put, shardsMax }),
     );
+  }
+
+  /** Reads values that the near cache may still have after their eviction. Absent keys renew its lists of changes first. */
+  async #readNearby(visit: Visit, tenant: Tenant): Promise<void> {
+    const { space } = tenant;
+    const halo = visit.client(space, { consistency: { boundedMs: BOUND_MS } });
+    const stored = this.#ledger.items.filter((one) => one.tenant === tenant).map(({ key }) => key);
+    await visit.sleep(2 * BOUND_MS);
+    for (const keys of [[..."abcdef"], stored.slice(-16)]) {
+      const send = async () =>
+        (await halo.getMany(keys, visit.app.text)).flatMap((value, at) => (value && keys[at]) ?? []);
+      await visit.call({ label: `getMany ${keys}`, space, needs: "home", kind: "read" }, send, (call) =>
+        this.#ledger.reads.push({ call, tenant, keys, boundMs: BOUND_MS }),
+      );
+    }
   }
 
   #scan(visit: Visit, tenant: Tenant): Promise<unknown> {

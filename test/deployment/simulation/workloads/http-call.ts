@@ -1,9 +1,13 @@
 // Requests to the HTTP API for which the client has no method.
 
+import type { RecentChanges } from "../../../../durable/wire/recent-changes.ts";
 import { ORIGIN, TOKEN } from "../../../support/platform/deployment.ts";
 import type { Call, Space } from "../call.ts";
 import type { Visit } from "../visit.ts";
 import type { World } from "../world.ts";
+
+const LIST_FIELDS: readonly (keyof RecentChanges)[] = ["hashes", "indexes", "floor"];
+const CHANGE_LIST = new RegExp(`\\b(${LIST_FIELDS.join("|")})("?:|=)`);
 
 export interface HttpRequest {
   readonly space: Space;
@@ -35,7 +39,10 @@ export async function httpCall(world: World, visit: Visit, request: HttpRequest)
   const kind = label.startsWith("GET") ? "read" : "write";
   const call = await visit.call({ label, space, needs: "home", kind, role: "impatient" }, async () => {
     const response = await fetchFrom(world, visit, request);
-    return { status: response.status, text: await response.text() };
+    const text = await response.text();
+    if (label.includes(" /v1/") && CHANGE_LIST.test(`${[...response.headers]} ${text}`))
+      world.violation("safety", "list of changes reaches a client", `${label}: ${text}`);
+    return { status: response.status, text };
   });
   const { status = 0, text } = call.value ?? {};
   // Concurrent exports and imports can use up the memory of one isolate.

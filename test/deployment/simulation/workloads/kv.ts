@@ -8,6 +8,7 @@ import { type Call, type CallSpec, type Space, settledMs } from "../call.ts";
 import { drawOptions, drawVariant } from "../draw.ts";
 import type { Visit } from "../visit.ts";
 import type { World } from "../world.ts";
+import { clockLagMs, mustInclude } from "./freshness.ts";
 import { describeMismatch, drawPutOptions, explains, type KVPut, type KVSeen, withCause } from "./kv-values.ts";
 import { EXPIRY_SLACK_MS, type TimedWrite, valuesDuring } from "./visible-writes.ts";
 import type { Workload } from "./workload.ts";
@@ -83,7 +84,7 @@ class KV implements Workload {
       getAndDelete: () => this.#race(visit, () => this.#getAndDelete(visit, key)),
       increment: () => this.#increment(visit, random.pick(Object.keys(COUNTERS))),
     };
-    return methods[drawVariant(random, METHODS)]();
+    return methods[drawVariant(random, METHODS)]().then(() => random.chance(0.2) && methods.get());
   }
 
   async audit(visit: Visit): Promise<void> {
@@ -96,8 +97,11 @@ class KV implements Workload {
     const world = this.#world;
     const writes = new Map(this.#keys.map((key) => [key, this.#writesOf(key)]));
     for (const { key, seen, call, boundMs = 0 } of this.#reads) {
-      const fromMs = call.startMs - boundMs;
-      const possible = valuesDuring(writes.get(key) ?? [], fromMs, call.endMs);
+      const timed = writes
+        .get(key)
+        ?.map((one) => (mustInclude(call, boundMs, one.call) ? { ...one, visibleMs: 0 } : one));
+      const possible = valuesDuring(timed ?? [], call.startMs - boundMs, call.endMs);
+      const fromMs = call.startMs - clockLagMs(world, call, boundMs);
       world.count(`kv read with ${possible.length === 1 ? "one possible result" : "several possible results"}`);
       if (possible.some((put) => explains(put, seen, fromMs, call.endMs))) continue;
       world.violation("safety", "wrong KV entry", describeMismatch(key, seen, possible), { call });
@@ -129,14 +133,14 @@ class KV implements Workload {
   }
 
   /** A write has taken effect when it returns, or when a read returns its value. */
-  #writesOf(key: string): TimedWrite<KVPut>[] {
+  #writesOf(key: string): (TimedWrite<KVPut> & { readonly call: Call })[] {
     const hasNoEffect = ({ outcome, value }: Call) => outcome === "refused" || value === false || value === null;
     return this.#writes
       .filter((write) => write.key === key && !hasNoEffect(write.call))
       .map(({ put, call }) => {
         const reads = this.#reads.filter(({ seen }) => put !== null && seen?.text === put.text);
         const atMs = Math.min(settledMs(call), ...reads.map((read) => read.call.endMs));
-        return { value: put, startMs: call.startMs, settledMs: atMs, visibleMs: atMs };
+        return { value: put, startMs: call.startMs, settledMs: atMs, visibleMs: atMs, call };
       });
   }
 
@@ -158,7 +162,7 @@ class KV implements Workload {
     const { random } = visit;
     const keys = [asked].flat();
     const type = random.pick(typeof asked === "string" ? TYPES : TYPES.slice(0, 2));
-    const cacheTtl = random.pick([undefined, undefined, undefined, 30, 60]);
+    const cacheTtl = random.pick([undefined, undefined, 30, 60]);
     const options = cacheTtl === undefined && random.chance(0.5) ? type : { type, cacheTtl };
     const call = await this.#call(visit, `${method} ${keys} ${JSON.stringify(options)}`, keys, async (store) => {
       const found: unknown = await Reflect.apply(store[method], store, [asked, options]);

@@ -3,6 +3,7 @@
 import { access } from "./access.ts";
 import { backups } from "./backups.ts";
 import { capacity } from "./capacity.ts";
+import { hits } from "./hits.ts";
 import { kv } from "./kv.ts";
 import { limits } from "./limits.ts";
 import { loads } from "./loads.ts";
@@ -32,4 +33,5 @@ export const WORKLOADS: Readonly<Record<string, WorkloadFactory>> = {
   counters,
   transactions,
   capacity,
+  hits,
 };

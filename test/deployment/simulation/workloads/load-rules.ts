@@ -7,6 +7,7 @@ import { boundMsOf } from "../draw.ts";
 import type { Visit } from "../visit.ts";
 import type { World } from "../world.ts";
 import { type Invalidation, isCalm, isCancelled, isExhausted, mayApply, SLACK_MS } from "./caches.ts";
+import { clockLagMs, mustInclude } from "./freshness.ts";
 
 /** The documented defaults. The wait follows the leases, so `waitMs` is its minimum: that for three revoked leases. */
 const DEFAULTS = { leaseMs: 10_000, waitMs: 4_000, fallbackAfterMs: 1_750 };
@@ -61,6 +62,7 @@ interface Records {
 }
 
 const msOf = ({ options }: Read, name: keyof typeof DEFAULTS) => options[name] ?? DEFAULTS[name];
+const boundOf = ({ options }: Read) => boundMsOf(options.consistency ?? "strong");
 const isHit = (result: Result | undefined) => result?.source === "cache" || result?.source === "stale";
 const isSameIsolate = (one: Visit, other: Visit) => one.invocation.isolate === other.invocation.isolate;
 const longestWaitMs = ({ options }: Read) => options.waitMs ?? WAIT_MS_MAX;
@@ -100,6 +102,7 @@ export class KeyHistory {
       const waitEndMs = Math.min(own?.startMs ?? call.endMs, call.endMs);
       this.#world.count(`getOrSet ${call.value?.source ?? "throws"}`);
       this.#checkResult(read, own);
+      this.#checkVersion(read);
       this.#checkFallback(read, waitEndMs);
       if (own !== undefined) this.#checkSharing(read, own);
       if (call.value === undefined || failureOf(call) !== undefined) continue;
@@ -125,10 +128,10 @@ export class KeyHistory {
 
   #checkAge(read: Read, load: Load, own: Load | undefined): void {
     const { value: result, startMs } = read.call;
-    const sinceMs = startMs - boundMsOf(read.options.consistency ?? "strong");
+    const boundMs = boundOf(read);
     const bornMs = load.read === undefined ? settledMs(load.call) : load.startMs;
     for (const { call, tag, isSoft, visit } of this.#changes) {
-      if (call.outcome !== "ok" || call.startMs <= bornMs || call.endMs >= sinceMs) continue;
+      if (call.startMs <= bornMs || !mustInclude(read.call, boundMs, call)) continue;
       if ((tag && !load.options.tags?.includes(tag)) || (isSoft && result?.source === "stale")) continue;
       // A load that is shared during an outage knows only the changes of its own isolate.
       if (!isHit(result) && !isSameIsolate(visit, read.visit)) continue;
@@ -140,8 +143,18 @@ export class KeyHistory {
     const hasFailed = own === undefined ? this.#hasWaitedInVain(read) : own.result === "error" || isSlow;
     const staleMs = result?.source === "cache" ? 0 : Math.max(staleWhileRevalidateMs, hasFailed ? staleIfErrorMs : 0);
     const storedMs = this.#storedMs(load);
-    if (startMs > Math.max(storedMs, expiryMs(load, storedMs)) + staleMs + this.#world.skewMs + 1)
+    const lagMs = this.#world.skewMs + 1 + clockLagMs(this.#world, read.call, boundMs);
+    if (startMs > Math.max(storedMs, expiryMs(load, storedMs)) + staleMs + lagMs)
       this.#report(read, "expired value", `${load.id} as ${result?.source}`);
+  }
+
+  /** The value that a loader has stored is a write like any other. */
+  #checkVersion(read: Read): void {
+    const { source, version = Number.POSITIVE_INFINITY, tier } = read.call.value ?? {};
+    if (tier !== undefined) this.#world.count(`getOrSet hit in the ${tier}`);
+    const isNewer = ({ call: { value } }: Read) => value?.source === "loaded" && (value.version ?? 0) > version;
+    const newer = this.#reads.find((other) => isNewer(other) && mustInclude(read.call, boundOf(read), other.call));
+    if (source === "cache" && newer) this.#report(read, "replaced value", `before ${newer.call.value?.value}`);
   }
 
   /** The window for errors also covers a wait for another caller's loader, once it has run out, and a backoff. */
@@ -192,6 +205,8 @@ export class KeyHistory {
     const mayReplace = ({ id, result, endMs }: Load) =>
       id > last.id && endMs <= waitEndMs && /value|nothing/.test(result);
     if (others.some(mayReplace)) return;
+    // A weaker read may find the previous value, and refresh that early.
+    if (options.earlyRefresh && this.#storedMs(last) >= call.startMs - boundOf(read)) return;
     const overMs = waitEndMs + this.#world.skewMs + 1 - expiryMs(last, last.endMs);
     const { staleWhileRevalidateMs = 0, staleIfErrorMs = 0 } = last.options;
     const expect = (what: string, isServed: boolean) => {

@@ -115,7 +115,7 @@ class Loads implements Workload {
       ...drawOptions(random, OPTIONS, 0.15),
       ...this.#drawStoreOptions(random),
       ...(random.chance(0.6) && { waitUntil: visit.invocation.waitUntil }),
-      consistency: random.chance(0.7) ? "strong" : drawConsistency(random),
+      consistency: drawConsistency(random),
       ...impatience,
     };
     const role = options.onUnavailable === "throw" ? "store" : "cache";

@@ -44,7 +44,7 @@ class Neighbour implements Workload {
     return Promise.all(SIDES.flatMap((side) => KEYS.map((key) => this.#write(visit, side, key))));
   }
 
-  /** Some requests read a key many times, which makes it hot. */
+  /** Some requests read a key many times, so that both Workers have it in the Cache API. */
   async step(visit: Visit): Promise<void> {
     const { random } = visit;
     const key = random.pick(KEYS);

@@ -5,12 +5,13 @@ import { type Call, failureOf } from "../call.ts";
 import type { Visit } from "../visit.ts";
 import type { World } from "../world.ts";
 import { type Invalidation, isCalm, isCancelled, isExhausted, mayApply, SLACK_MS } from "./caches.ts";
+import { clockLagMs, mustInclude } from "./freshness.ts";
 import type { Answer, Page } from "./response-origin.ts";
 
 /** The fill lease of a response, and the time in which its caller may get it. */
 const LEASE_MS = 40_000;
 /** How stale the proxy's reads may be. Only a purge waits that long. */
-const PROXY_BOUND_MS = 700;
+export const PROXY_BOUND_MS = 700;
 /** The default stale window if the origin does not answer. */
 const IF_DOWN_MS = 3_600_000;
 
@@ -32,6 +33,7 @@ export interface Fetch {
   readonly headers: Readonly<Record<string, string | undefined>>;
   readonly visit: Visit;
   readonly hasWaitUntil: boolean;
+  readonly boundMs: number;
   readonly call: Call<Reply>;
 }
 
@@ -100,6 +102,7 @@ export class PageHistory {
       if (!Number.isFinite(endMs) || isExhausted(fetch.visit)) continue;
       const answer = this.#answerOf(fetch);
       this.#world.count(`response ${isHit(fetch) ? "hit" : "miss"}`);
+      if (noteOf(fetch).includes("tier=")) this.#world.count("response hit at the edge");
       if (
         answer === undefined &&
         !this.#answers.some((one) => this.#hasFailed(one) && one.endMs >= startMs && one.startMs <= endMs)
@@ -141,8 +144,8 @@ export class PageHistory {
     const { startMs, endMs } = fetch.call;
     const failures = this.#answers.filter((one) => one.id > answer.id && one.startMs <= endMs && this.#hasFailed(one));
     for (const { call, isSoft } of this.#changes) {
-      const boundMs = this.#front === "proxy" && call.role === "cache" ? PROXY_BOUND_MS : 0;
-      if (call.outcome !== "ok" || call.startMs <= answer.startMs || call.endMs + boundMs >= startMs) continue;
+      const boundMs = this.#front === "proxy" && call.role !== "cache" ? 0 : fetch.boundMs;
+      if (call.startMs <= answer.startMs || !mustInclude(fetch.call, boundMs, call)) continue;
       if (!isSoft || /ttl=[1-9]/.test(noteOf(fetch)))
         this.#report(fetch, "invalidated response", `after ${call.label}`);
     }
@@ -156,7 +159,8 @@ export class PageHistory {
       windows.push(errorMs);
     // The age counts from the write, and each further write rounds it down to whole seconds.
     const writeMs = isCalm(this.#world, fetch.call, answer.startMs) ? SLACK_MS : LEASE_MS;
-    if (startMs > answer.endMs + freshMs + Math.max(revalidateMs, ...windows) + writeMs * (1 + failures.length))
+    const clockMs = startMs - clockLagMs(this.#world, fetch.call, fetch.boundMs);
+    if (clockMs > answer.endMs + freshMs + Math.max(revalidateMs, ...windows) + writeMs * (1 + failures.length))
       this.#report(fetch, "expired response");
   }
 
@@ -169,9 +173,9 @@ export class PageHistory {
     });
     const answer = earlier && this.#answerOf(earlier);
     if (answer === undefined) return;
-    // A fresh hit shows that the response has survived everything before it.
+    // A fresh hit shows that the response has survived everything before its bound.
     const seenMs = earlier && /hit; ttl=[1-9]/.test(noteOf(earlier)) ? earlier.call.startMs : answer.startMs;
-    const fromMs = seenMs - 2 * SLACK_MS;
+    const fromMs = seenMs - fetch.boundMs - 2 * SLACK_MS;
     const rivals = this.#rivals(fetch, fromMs);
     if (!rivals.every(isPlain) || rivals.some(hasLeft) || !this.#isOrderly(fetch, fromMs)) return;
     // With several homes, the invalidation by a POST may go on after its reply.

@@ -1,17 +1,17 @@
 // The response cache, through `httpCache`, Hono's middleware or the reverse proxy. response-rules.ts judges it.
 
-import type { PurgeScope } from "../../../../client/index.ts";
+import type { Consistency, PurgeScope } from "../../../../client/index.ts";
 import type { ResponsePolicy } from "../../../../common/http/response-policy.ts";
 import type { Region } from "../../../../routing/regions/region.ts";
 import { locationOf } from "../../../../routing/regions/region-distance.ts";
 import type { SeededRandom } from "../../../simulation/random.ts";
 import type { Call, CallSpec } from "../call.ts";
-import { drawOptions, drawVariant, type OptionTable } from "../draw.ts";
+import { boundMsOf, drawConsistency, drawOptions, drawVariant, type OptionTable } from "../draw.ts";
 import type { Visit } from "../visit.ts";
 import type { World } from "../world.ts";
 import { type Invalidation, stampede } from "./caches.ts";
 import { Origin, type Page, SITE } from "./response-origin.ts";
-import { type Fetch, type Front, PageHistory, type Reply } from "./response-rules.ts";
+import { type Fetch, type Front, PageHistory, PROXY_BOUND_MS, type Reply } from "./response-rules.ts";
 import type { Workload } from "./workload.ts";
 
 const PROXY_HOST = "www.test";
@@ -35,6 +35,7 @@ class Responses implements Workload {
   readonly #front: Front;
   readonly #policy: ResponsePolicy;
   readonly #namespace: string;
+  readonly #consistency: Consistency;
   readonly #isNear: boolean;
   /** The share of requests that have each optional header and parameter. */
   readonly #variety: number;
@@ -47,6 +48,7 @@ class Responses implements Workload {
     this.#front = drawVariant<Front>(random, { fetch: 1, hono: 1, proxy: 1 });
     this.#policy = drawOptions(random, POLICY);
     this.#namespace = this.#front === "proxy" ? "proxy" : "responses";
+    this.#consistency = this.#front === "proxy" ? { boundedMs: PROXY_BOUND_MS } : drawConsistency(random);
     this.#isNear = random.chance(0.6);
     this.#variety = random.pick([0, 0.02, 0.02, 0.2]);
     world.deployment.servers.set(new URL(SITE).host, (request) => this.#origin.fetch(request));
@@ -71,7 +73,8 @@ class Responses implements Workload {
     const get = (one: Visit) => this.#get(one, page, home);
     if (random.chance(0.9)) return random.chance(0.1) ? stampede(this.#world, visit, get) : get(visit);
     page.version++;
-    return random.chance(0.4) ? this.#write(visit, page, home) : this.#purge(visit, page, home);
+    const changed = random.chance(0.4) ? this.#write(visit, page, home) : this.#purge(visit, page, home);
+    return changed.then(() => random.chance(0.5) && get(visit));
   }
 
   async audit(visit: Visit): Promise<void> {
@@ -106,6 +109,7 @@ class Responses implements Workload {
           headers,
           visit,
           hasWaitUntil: hasWaitUntil || visit.edge.connection === "embedded",
+          boundMs: boundMsOf(this.#consistency),
           call,
         }),
     );
@@ -183,7 +187,7 @@ class Responses implements Workload {
     const { app, invocation } = visit;
     const { waitUntil, isolate } = invocation;
     if (this.#front === "proxy") return isolate.worker.default.fetch(request, isolate.ports.env(), { waitUntil });
-    const halo = visit.rootClient({ namespace: this.#namespace, consistency: "strong" });
+    const halo = visit.rootClient({ namespace: this.#namespace, consistency: this.#consistency });
     const options = { ...this.#policy, tags: visit.random.chance(0.5) ? ["site"] : () => ["site"] };
     if (this.#front === "fetch") {
       const cache = app.httpCache(this.#isNear ? halo.near(request) : halo);

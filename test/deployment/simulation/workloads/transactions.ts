@@ -7,15 +7,18 @@ import { checkBank, type Statement, type Transfer } from "../../../../tools/chec
 import { checkStrictSerializability } from "../../../../tools/checkers/transactions/strict-serializability.ts";
 import type { SeededRandom } from "../../../simulation/random.ts";
 import { type Call, type CallSpec, type Space, settledMs } from "../call.ts";
-import { drawConsistency, drawOptions, drawVariant } from "../draw.ts";
+import { boundMsOf, drawConsistency, drawOptions, drawVariant } from "../draw.ts";
 import type { Visit } from "../visit.ts";
 import type { World } from "../world.ts";
+import { mustInclude } from "./freshness.ts";
 import type { Workload } from "./workload.ts";
 
 /** What a call has read and appended, by key. */
 interface Effects {
   reads: Record<string, readonly string[]>;
   appends: Record<string, string>;
+  /** Present for a single read. */
+  readonly boundMs?: number;
 }
 
 /** The value of the call says whether it has committed. */
@@ -59,7 +62,8 @@ class Transactions implements Workload {
       transfer: () => this.#transfer(visit),
       statement: () => this.#readAccounts(visit),
     };
-    return steps[drawVariant(random, { function: 2, operations: 3, single: 4, transfer: 1.5, statement: 0.7 })]();
+    const name = drawVariant(random, { function: 2, operations: 3, single: 4, transfer: 1.5, statement: 0.7 });
+    return steps[name]().then(() => (random.chance(0.2) ? steps.single() : undefined));
   }
 
   async audit(visit: Visit): Promise<void> {
@@ -85,6 +89,16 @@ class Transactions implements Workload {
       ...checkBank({ accounts: this.#accounts, openingBalance: OPENING_BALANCE, transfers, statements }).violations,
     ]) {
       this.#world.violation("safety", checker, [message, ...evidence.slice(-4)].join("\n"));
+    }
+    for (const read of this.#weakReads) this.#checkBound(read);
+  }
+
+  #checkBound({ call, details: { reads, boundMs = 0 } }: Recorded<Effects>): void {
+    const owed = this.#history.filter((write) => mustInclude(call, boundMs, write.call));
+    for (const [key, list] of Object.entries(reads)) {
+      const missing = owed.flatMap(({ details }) => details.appends[key] ?? []).filter((one) => !list.includes(one));
+      if (missing.length > 0)
+        this.#world.violation("safety", "read exceeds its bound", `${key} lacks ${missing} (${boundMs} ms)`, { call });
     }
   }
 
@@ -138,7 +152,7 @@ class Transactions implements Workload {
   #runSingle(visit: Visit, key: string) {
     const element = visit.random.chance(0.25) ? `e${this.#serial++}` : undefined;
     const consistency = drawConsistency(visit.random);
-    const effects: Effects = { reads: {}, appends: element ? { [key]: element } : {} };
+    const effects: Effects = { reads: {}, appends: element ? { [key]: element } : {}, boundMs: boundMsOf(consistency) };
     const into = element || consistency === "strong" ? this.#history : this.#weakReads;
     return this.#call(visit, element ? `append ${element}` : "read", [key], into, effects, async (halo) => {
       if (element) await halo.append(key, `${element} `);

@@ -108,7 +108,7 @@ class Values implements Workload {
     const keys = random.shuffled(this.#keys).map((key) => successorOf(history, key));
     const reads: Record<ReadMethod, number> = { getEntry: 4, head: 1, getStreamEntry: 1, getEntries: 3, getMany: 1 };
     const steps: Record<keyof Mix["steps"], () => Promise<unknown>> = {
-      write: () => this.#write(visit, history, keys),
+      write: () => this.#write(visit, history, keys).then(() => random.chance(0.3) && steps.read()),
       repeat: () => this.#repeat(visit),
       read: () => read(this.#world, visit, history, drawVariant(random, reads), keys),
       scan: () => list(this.#world, visit, history, "scan", [...PREFIXES, ...keys]),

@@ -7,6 +7,7 @@ import { slotOf } from "../../../../../routing/slots.ts";
 import type { Topology } from "../../../../../routing/topology/topology.ts";
 import { type Call, type Space, settledMs } from "../../call.ts";
 import type { World } from "../../world.ts";
+import { mustInclude } from "../freshness.ts";
 
 export interface Tenant {
   readonly space: Space;
@@ -33,11 +34,12 @@ export interface Item {
   readonly shardsMax: number;
 }
 
-/** A read of one key, or else a scan. Its value lists the keys that it has found. */
+/** A read of some keys, or else a scan. Its value lists the keys that it has found. */
 interface Read {
   readonly call: Call<readonly string[]>;
   readonly tenant: Tenant;
-  readonly key?: string;
+  readonly keys?: readonly string[];
+  readonly boundMs?: number;
 }
 
 /** The limits that a write may have reached. `share`: its shard's part of the quota, or any part after a resize. */
@@ -133,17 +135,21 @@ export class Ledger {
       this.#report("unevictable data causes no growth", item.put);
   }
 
-  #judgeRead({ call, tenant, key }: Read): void {
-    const covered = this.items.filter((one) => one.tenant === tenant && (key ?? one.key) === one.key);
+  #judgeRead({ call, tenant, keys, boundMs = 0 }: Read): void {
+    const covered = this.items.filter((one) => one.tenant === tenant && (keys?.includes(one.key) ?? true));
     const found = covered.filter((one) => call.value?.includes(one.key));
-    const isDone = (write: Call | undefined) => write?.outcome === "ok" && write.endMs < call.startMs;
+    const isDone = (write: Call | undefined) => write !== undefined && mustInclude(call, boundMs, write);
     for (const item of covered) {
       const { put, removal } = item;
       const mayBeDeleted = removal !== undefined && removal.outcome !== "refused" && removal.startMs <= call.endMs;
       if (!found.includes(item) && isDone(put) && !mayBeDeleted) this.#judgeLoss(item, call);
       if (found.includes(item) && (put.outcome === "refused" || isDone(removal)))
         this.#world.violation("safety", "refused or deleted value exists", item.key, { call });
+      if (found.includes(item) && this.#goneMs(item) < call.startMs - 1.5 * boundMs)
+        this.#world.violation("safety", "evicted value is served", item.key, { call });
     }
+    // Entries of different ages need not have been stored at the same time.
+    if (boundMs > 0) return;
     const [topology] = this.#world.topologies.during(this.#home, call.startMs, call.endMs);
     if (topology === undefined || this.#sizesUntil(call.endMs).length > 1) return;
     // Writes in flight may exceed a limit together, but each must have fitted beside those that had ended before it.
@@ -153,6 +159,13 @@ export class Ledger {
       if (bytes > Math.min(tenant.limitBytes, this.#budgetBytes))
         this.#report("limit is exceeded", call, `${bytes} bytes`);
     }
+  }
+
+  /** When a scan first showed that the stored value was gone. */
+  #goneMs({ tenant, key, put }: Item): number {
+    const scans = this.reads.filter((read) => read.tenant === tenant && read.keys === undefined);
+    const without = scans.filter(({ call }) => mustInclude(call, 0, put) && call.value?.includes(key) === false);
+    return Math.min(...without.map(({ call }) => call.endMs));
   }
 
   #judgeLoss({ tenant, key }: Item, call: Call): void {

@@ -3,6 +3,7 @@
 import type { Lifetime, PurgeScope } from "../../../../../client/index.ts";
 import type { Call, Space } from "../../call.ts";
 import type { World } from "../../world.ts";
+import { clockLagMs, isOwnEarlier } from "../freshness.ts";
 import {
   type Answer,
   afterPurge,
@@ -11,6 +12,7 @@ import {
   type Entry,
   mayRead,
   NEVER,
+  namesKey,
   phasesOf,
   type Span,
   type State,
@@ -109,12 +111,21 @@ export class History {
   }
 
   #search(key: string) {
-    const steps = [
+    const changes = [
       ...this.writes.flatMap((write) => (write.key === key ? this.#writeSteps(write) : [])),
-      ...this.reads.flatMap((read) => (isAnswered(read.call) && read.covers(key) ? this.#readStep(read, key) : [])),
       ...this.purges.flatMap(({ call, scope }) => this.#purgeSteps(call, scope, key)),
     ];
-    return searchStates<State, CallStep>({ versionMax: 0 }, steps, textOf);
+    const spared = this.purges.filter(({ scope }) => !namesKey(scope, key)).map(({ call }): Call => call);
+    const made = changes.filter(
+      ({ times, answer, call }) => times === "once" && !answer?.problem && !spared.includes(call),
+    );
+    const reads = this.reads
+      .filter((read) => isAnswered(read.call) && read.covers(key))
+      .map((read) => ({
+        ...this.#readStep(read, key),
+        after: made.filter(({ call }) => isOwnEarlier(call, read.call)),
+      }));
+    return searchStates<State, CallStep>({ versionMax: 0 }, [...changes, ...reads], textOf);
   }
 
   /** Returns whether the whole history of the key is explained. */
@@ -151,7 +162,7 @@ export class History {
     return { ...options, ttlMs };
   }
 
-  /** A read with a bound is like a strong one that has begun so much earlier. */
+  /** A read with a bound is like a strong one that has begun so much earlier, except for lifetimes. */
   #readStep(read: ReadRecord, key: string): CallStep {
     const { call, boundMs, maxStaleMs, slice } = read;
     const { startMs, endMs } = call;
@@ -159,7 +170,7 @@ export class History {
     const fromMs = startMs - Math.min(boundMs, isCalm ? EVENTUAL_MS : NEVER);
     // A follower's clock is behind by the delay of the leader's last message.
     const behindMs = this.#isCalm(startMs, endMs) ? 300 : 5_000;
-    const context = this.#contextOf(key, call, [startMs - boundMs - behindMs, endMs]);
+    const context = this.#contextOf(key, call, [startMs - clockLagMs(this.#world, call, boundMs) - behindMs, endMs]);
     const answer = read.found.get(key) ?? { exists: false };
     const counted = this.#counted.get(read);
     const matches = (state: State) => {

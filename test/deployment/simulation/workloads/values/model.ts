@@ -158,11 +158,15 @@ function sumOf({ op, value: by, options }: Write, live: Entry | undefined): Answ
   return onBound === "clamp" ? { value: `${sum < min ? min : max}` } : { problem: "out-of-range" };
 }
 
+/** Whether the purge covers the key, whatever its tags are. */
+export function namesKey({ all, keys = [], prefixes = [] }: PurgeScope, key: string): boolean {
+  return all === true || keys.includes(key) || prefixes.some((prefix) => key.startsWith(prefix));
+}
+
 /** The stale window counts from the first soft purge. Without `isExact`, a further one may end it earlier. */
 export function afterPurge(state: State, key: string, scope: PurgeScope, clock: Span, isExact: boolean): State {
   const { entry } = state;
-  const isNamed = scope.all || scope.keys?.includes(key) || scope.prefixes?.some((prefix) => key.startsWith(prefix));
-  if (entry === undefined || !(isNamed || scope.tags?.some((tag) => entry.tags?.includes(lowerCase(tag)))))
+  if (entry === undefined || !(namesKey(scope, key) || scope.tags?.some((tag) => entry.tags?.includes(lowerCase(tag)))))
     return state;
   if (!scope.soft) return { ...state, entry: undefined };
   const purged = entry.purged === undefined ? clock : earlier(entry.purged, isExact ? clock : [0, clock[1]]);

@@ -11,6 +11,8 @@ export interface Step<State> {
   readonly apply?: (state: State) => readonly State[];
   /** For a read: whether it may have had its result in this state. */
   readonly matches?: (state: State) => boolean;
+  /** For a read: the writes that come before it, whatever their times. Each takes effect once. */
+  readonly after?: readonly Step<State>[];
 }
 
 /** A state, and the open steps that have led to it, with one bit for each step. */
@@ -34,9 +36,12 @@ export function searchStates<State, S extends Step<State>>(
   const bits = steps.map((step, at) => [step, 1n << BigInt(at)] as const);
   const ends = bits.filter(([step]) => Number.isFinite(step.untilMs)).sort(([a], [b]) => a.untilMs - b.untilMs);
   const left = new Map(bits);
+  const bitsOf = (some: readonly Step<State>[] = []) => some.reduce((all, one) => all | (left.get(one as S) ?? 0n), 0n);
+  const earlier = new Map(steps.map((step) => [step, bitsOf(step.after)]));
   let configurations: readonly Configuration<State>[] = [{ state: initial, writes: 0n, optionalWrites: 0n, reads: 0n }];
   for (const [step, bit] of ends) {
-    const open = [...left].filter(([{ fromMs }]) => fromMs <= step.untilMs);
+    const begun = [...left].filter(([{ fromMs }]) => fromMs <= step.untilMs);
+    const open = begun.map(([one, own]) => [one, own, earlier.get(one) ?? 0n] as const);
     const reached = reachable(configurations, open, textOf);
     if (reached === undefined) return "undecided";
     configurations = reached.filter(({ writes, reads }) => step.times !== "once" || ((writes | reads) & bit) !== 0n);
@@ -49,13 +54,14 @@ export function searchStates<State, S extends Step<State>>(
 /** Applies the open steps in every order. Undefined: there are too many results. */
 function reachable<State>(
   from: readonly Configuration<State>[],
-  open: readonly (readonly [Step<State>, bigint])[],
+  open: readonly (readonly [step: Step<State>, bit: bigint, after: bigint])[],
   textOf: (state: State) => string,
 ): readonly Configuration<State>[] | undefined {
   const found = new Map<string, Configuration<State>[]>();
   const queue: Configuration<State>[] = [];
   const add = ({ state, writes, optionalWrites, reads }: Configuration<State>) => {
-    for (const [step, bit] of open) if ((reads & bit) === 0n && step.matches?.(state)) reads |= bit;
+    for (const [step, bit, after] of open)
+      if ((reads & bit) === 0n && (writes & after) === after && step.matches?.(state)) reads |= bit;
     const added = { state, writes, optionalWrites, reads };
     const name = `${writes} ${textOf(state)}`;
     const alike = found.get(name) ?? [];

@@ -1,0 +1,19 @@
+// The worst clocks that docs/use/consistency.md allows. Only workloads whose rules allow for drift use them.
+
+import { CLOCK_DRIFT_MAX } from "../../../common/time/replica-timing.ts";
+import type { World } from "./world.ts";
+
+const SKEW_MS = 245;
+/** One clock may gain while another loses, so each gets less than half of the allowed drift. */
+const DRIFT = 0.48 * CLOCK_DRIFT_MAX;
+
+/** Each clock stays at one end of the skew, or drifts back and forth between both. Call this before the first visit. */
+export function strainClocks(world: World): void {
+  world.skewMs = SKEW_MS;
+  world.deployment.infrastructure.offsetOf = (machine) => {
+    const random = world.random.fork(`clock of ${machine}`);
+    const drift = random.pick([0, DRIFT]);
+    const phaseMs = drift === 0 ? random.pick([0, SKEW_MS]) : random.between(0, 2 * SKEW_MS);
+    return (atMs) => Math.abs(((phaseMs + drift * atMs) % (2 * SKEW_MS)) - SKEW_MS);
+  };
+}

@@ -1,0 +1,24 @@
+// The rule for every read (docs/use/consistency.md). It includes each write that was acknowledged before its start minus
+// its bound, and each earlier write of its own isolate. No bound extends a lifetime.
+
+import { CLOCK_DRIFT_MAX } from "../../../../common/time/replica-timing.ts";
+import type { Call } from "../call.ts";
+import type { World } from "../world.ts";
+
+/** The delay of a leader's message to its farthest replica, without faults. */
+const MESSAGE_MS = 400;
+
+/** Whether `write` had returned in the isolate of `read` when that began. */
+export function isOwnEarlier(write: Call, read: Call): boolean {
+  return write.isolate === read.isolate && write.callsAtEnd <= read.callsAtStart;
+}
+
+export function mustInclude(read: Call, boundMs: number, write: Call): boolean {
+  return write.outcome === "ok" && (write.endMs < read.startMs - boundMs || isOwnEarlier(write, read));
+}
+
+/** How far the clock of a follower that answers this read may be behind its leader's, which ends lifetimes. */
+export function clockLagMs({ health }: World, { startMs, endMs }: Call, boundMs: number): number {
+  const isCalm = health.during(startMs - boundMs, endMs).length === 0;
+  return isCalm ? Math.min(boundMs, MESSAGE_MS + 2 * CLOCK_DRIFT_MAX * boundMs) : boundMs;
+}
