@@ -1,6 +1,7 @@
 // Hand-written mutants: protocol bugs that the simulator must detect. A mutant belongs here if it guards a protocol and a
 // few dozen seeds find it. `npm run test:mutation` measures the tests of everything else with generated mutants.
 
+import { EDGE_HITS } from "./edge-hits.ts";
 import { IDEMPOTENCY } from "./idempotency.ts";
 import { LEADER_LEASES } from "./leader-leases.ts";
 import { MEMBERSHIP } from "./membership.ts";
@@ -24,6 +25,7 @@ export const MUTANTS_BY_PROTOCOL: Readonly<Record<string, readonly Mutant[]>> = 
   "Purges and fills": PURGES,
   Idempotency: IDEMPOTENCY,
   "Read replicas": READ_REPLICAS,
+  "Hits at the edge": EDGE_HITS,
   Recovery: RECOVERY,
   "Storage limits": STORAGE_LIMITS,
 };

@@ -103,7 +103,7 @@ class Hits implements Workload {
       await pause(600);
       // This shows whether a write with an unknown outcome has taken effect.
       const last = this.#writes.findLast((write) => write.keys.includes(key));
-      if (last?.call.outcome === "unknown") await read(world.edges[0], "strong");
+      if (last?.call.outcome === "unknown") await world.sleep(1_500).then(() => read(world.edges[0], "strong"));
       await read(writer, random.pick(LONG_LEVELS));
     };
     const readOthers = async () => {

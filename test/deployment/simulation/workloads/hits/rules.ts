@@ -11,6 +11,8 @@ import type { Seen } from "./reads.ts";
 const NEVER = Number.POSITIVE_INFINITY;
 /** An isolate reads its write with an unknown outcome if that has taken effect within this time of its start. */
 const UNKNOWN_WRITE_MS = 3_000;
+/** The edge cannot see that a caller has given up. For this long, it takes such a write for one in flight. */
+const IN_FLIGHT_MS = 1_500;
 /** A purge that meets a moving slot may be applied again for this long. */
 const LATE_PURGE_MS = 30_000;
 /** docs/use/consistency.md: the age of an `eventual` answer without faults. */
@@ -90,7 +92,7 @@ function brokenRule(world: World, writes: readonly Dated[], read: Read): string 
 /** Whether the reader's isolate has made the write, which has taken effect and has no waiting caller any more. */
 function isOwn({ call, visit, shownMs }: Dated, read: Call): boolean {
   if (call.outcome === "ok") return isOwnEarlier(call, read);
-  const isOver = Math.min(call.endMs, visit.leftMs ?? NEVER) < read.startMs;
+  const isOver = Math.max(call.startMs + IN_FLIGHT_MS, Math.min(call.endMs, visit.leftMs ?? NEVER)) < read.startMs;
   return call.isolate === read.isolate && isOver && shownMs < Math.min(read.startMs, call.startMs + UNKNOWN_WRITE_MS);
 }
 

@@ -1,0 +1,112 @@
+// Mutants of shared calls, the near cache and the list of changes. The deployment simulation searches for them.
+
+import type { Mutant } from "./mutate.ts";
+
+const CALM = { workloads: ["hits"], faults: [] } as const;
+
+export const EDGE_HITS: readonly Mutant[] = [
+  {
+    name: "joins-call-that-has-left",
+    mistake: "a strong read shares a call that left before the read began",
+    file: "worker/shards/client/shared-calls.ts",
+    find: "leftSinceMs = Number.POSITIVE_INFINITY",
+    replace: "leftSinceMs = 0",
+    deployment: CALM,
+  },
+  {
+    name: "next-call-stays-open",
+    mistake: "readers can still join the next call after it has left",
+    file: "worker/shards/client/shared-calls.ts",
+    find: "if (lane.next === call) lane.next = undefined;\n    call.leftMs = leftMs;",
+    replace: "call.leftMs = leftMs;",
+    deployment: CALM,
+  },
+  {
+    name: "changes-without-purges",
+    mistake: "the list of changes leaves out purges",
+    file: "durable/store/store.ts",
+    find: "this.#visibleChanges.notePurge(scope);",
+    replace: "",
+    deployment: CALM,
+  },
+  {
+    name: "changes-without-evictions",
+    mistake: "the list of changes leaves out the rows that the shard removes by itself",
+    file: "durable/store/store.ts",
+    find: "this.#noteRow(present, this.shardMetadata.survivor(present) !== undefined);",
+    replace: "this.#noteRow(present, false);",
+    deployment: { workloads: ["capacity"], faults: [] },
+  },
+  {
+    name: "vouches-for-prepared-keys",
+    mistake: "the list of changes vouches for a key in a prepared transaction",
+    file: "durable/wire/recent-changes.ts",
+    find: " || list.locked.includes(keyHash)",
+    replace: "",
+    deployment: { workloads: ["hits"], faults: ["lossy"] },
+  },
+  {
+    name: "overflow-is-no-gap",
+    mistake: "a replica forgets old changes, but still claims to list them",
+    file: "durable/shard/reads/change-journal.ts",
+    find: "this.#changes.delete(oldest);\n      this.#floor = index;",
+    replace: "this.#changes.delete(oldest);",
+    deployment: CALM,
+  },
+  {
+    name: "merges-across-a-gap",
+    mistake: "an edge joins two lists of changes that do not meet",
+    file: "durable/wire/recent-changes.ts",
+    find: "older.index < newer.floor || ",
+    replace: "",
+    deployment: CALM,
+  },
+  {
+    name: "move-is-no-gap",
+    mistake: "a shard vouches for the keys of a slot that has left it",
+    file: "durable/store/store.ts",
+    find: "this.#visibleChanges.hasMoveStep = true;",
+    replace: "",
+    deployment: { workloads: ["hits"], faults: ["resize"] },
+  },
+  {
+    name: "ignores-replica-staleness",
+    mistake: "an answer counts as current at the start of its call, however far its replica lags",
+    file: "worker/near-cache/serving.ts",
+    find: "(staleMs ?? FOREVER)",
+    replace: "(staleMs === undefined ? FOREVER : 0)",
+    deployment: { workloads: ["hits"], faults: ["estrange"] },
+  },
+  {
+    name: "ignores-clock-skew",
+    mistake: "an isolate takes the times in the Cache API for those of its own clock",
+    file: "worker/near-cache/serving.ts",
+    find: "item.asOfMs - SHARED_SKEW_MS",
+    replace: "item.asOfMs",
+    deployment: CALM,
+  },
+  {
+    name: "late-reply-undoes-own-write",
+    mistake: "a reply counts as including the own writes that ended before its arrival",
+    file: "worker/near-cache/near-reads.ts",
+    find: "ownMs: writtenMs(lookup)",
+    replace: "ownMs: this.#now()",
+    deployment: CALM,
+  },
+  {
+    name: "hit-outlives-lifetime",
+    mistake: "an entry is served within its bound, although its value has expired",
+    file: "worker/near-cache/serving.ts",
+    find: "(entry?.expiresMs ?? FOREVER) - slidingMs",
+    replace: "FOREVER",
+    deployment: CALM,
+  },
+  {
+    name: "hits-do-not-slide",
+    mistake: "local hits let a sliding lifetime run out",
+    file: "worker/near-cache/serving.ts",
+    find: "(entry?.expiresMs ?? FOREVER) - slidingMs",
+    replace: "entry?.expiresMs ?? FOREVER",
+    deployment: CALM,
+  },
+];
