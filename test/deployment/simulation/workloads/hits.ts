@@ -15,12 +15,14 @@ import { boundMsOf, drawConsistency, drawVariant } from "../draw.ts";
 import type { Edge, Visit } from "../visit.ts";
 import type { World } from "../world.ts";
 import { type Method, readKeys } from "./hits/reads.ts";
-import { judgeKey, type Read, type Write } from "./hits/rules.ts";
+import { IN_FLIGHT_MS, judgeKey, type Read, type Write } from "./hits/rules.ts";
 import { isQuiet, readSteadily } from "./hits/steady.ts";
 import type { Workload } from "./workload.ts";
 
 /** The share of requests that make a write, which brings about ten reads with it. */
 const WRITE_SHARE = 0.25;
+/** With a bound below the clock skew that it assumes, Halo could not use the Cache API. */
+const SHORT: Consistency = { boundedMs: 300 };
 const LONG_LEVELS: readonly Consistency[] = [{ boundedMs: 5_000 }, { boundedMs: 86_400_000 }, "eventual"];
 
 type WriteKind = "set" | "setMany" | "transaction" | "delete" | "purge";
@@ -51,7 +53,7 @@ class Hits implements Workload {
     this.#keys = [..."aabbcc"].map((group, at) => `${group}/{${at}é${random.below(100)}}`);
     const region = random.chance(0.4) ? this.#space.home : random.pick(REGIONS);
     this.#readers = world.isolatesIn(region, 2);
-    this.#kinds = { set: 4, setMany: 1, transaction: random.pick([1, 6]), delete: 1, purge: random.pick([1, 3]) };
+    this.#kinds = { set: 6, setMany: 1, transaction: random.pick([1, 6]), delete: 1, purge: random.pick([1, 2]) };
   }
 
   setUp(visit: Visit): Promise<unknown> {
@@ -63,8 +65,9 @@ class Hits implements Workload {
     const keys = random.shuffled(this.#keys).slice(0, 3);
     if (random.chance(WRITE_SHARE)) return this.#writeAmongReads(visit.edge, random, keys);
     const key = keys[0] as string;
-    const level = random.pick([drawConsistency(random), random.pick(LONG_LEVELS), this.#owingLevel(key)]);
-    return this.#read(visit, key, level);
+    if (random.chance(0.3)) return this.#read(visit, key, drawConsistency(random));
+    const level = random.pick([{ boundedMs: 1_000 }, random.pick(LONG_LEVELS), this.#owingLevel(key)]);
+    return this.#request(random.pick(this.#readers), (other) => this.#read(other, key, level));
   }
 
   /** The readers' entries have lasted through an interlude, and another isolate now replaces their values. */
@@ -96,21 +99,21 @@ class Hits implements Workload {
       await pause(200);
       await (isStrong ? read(reader, "strong") : read(random.pick([reader, writer]), { boundedMs: 10 }));
     };
-    await read(reader, { boundedMs: 100 });
+    await read(reader, SHORT);
     const overlapping = Array.from({ length: isStrong ? 5 : random.below(3) }, overlap);
     await this.#request(writer, (visit) => this.#writeAndReadBack(visit, keys));
     const readOwn = async () => {
       await pause(600);
       // This shows whether a write with an unknown outcome has taken effect.
       const last = this.#writes.findLast((write) => write.keys.includes(key));
-      if (last?.call.outcome === "unknown") await world.sleep(1_500).then(() => read(world.edges[0], "strong"));
+      if (last?.call.outcome === "unknown") await world.sleep(IN_FLIGHT_MS).then(() => read(world.edges[0], "strong"));
       await read(writer, random.pick(LONG_LEVELS));
     };
     const readOthers = async () => {
       if (isStrong) return read(reader, "strong");
-      if (random.chance(0.7)) await pause(1_500);
-      if (random.chance(0.7)) await read(reader, { boundedMs: random.pick([0, 10, 300]) }, siblingOf(key));
-      for (const edge of random.shuffled([reader, neighbour])) await read(edge, this.#owingLevel(key));
+      await world.sleep(random.pick([0, random.logarithmic(1, 2_000), random.between(290, 600)]));
+      if (random.chance(0.6)) await read(reader, random.pick([{ boundedMs: 0 }, SHORT]), siblingOf(key));
+      await Promise.all([reader, neighbour].map((edge) => read(edge, this.#owingLevel(key))));
     };
     await Promise.all([...overlapping, readOwn(), readOthers()]);
   }
@@ -170,7 +173,7 @@ class Hits implements Workload {
     const [{ random, app }, space, key] = [visit, this.#space, all[0] as string];
     const halo = visit.rootClient({ namespace: space.namespace }).at(space.home);
     const [value, isPurge] = [`${CONFIDENTIAL}${this.#writes.length}`, kind === "purge"];
-    const ttlMs = random.chance(0.2) ? random.pick([700, 2_000]) : undefined;
+    const ttlMs = random.chance(0.15) ? random.pick([700, 2_000]) : undefined;
     const optionsOf = (name: string) => ({ ttlMs, tags: [groupOf(name)] });
     const group = this.#keys.filter((other) => groupOf(other) === groupOf(key));
     const { purged, ...scope } = random.pick([

@@ -10,9 +10,9 @@ import type { Seen } from "./reads.ts";
 
 const NEVER = Number.POSITIVE_INFINITY;
 /** An isolate reads its write with an unknown outcome if that has taken effect within this time of its start. */
-const UNKNOWN_WRITE_MS = 3_000;
+const UNKNOWN_WRITE_MS = 3_500;
 /** The edge cannot see that a caller has given up. For this long, it takes such a write for one in flight. */
-const IN_FLIGHT_MS = 1_500;
+export const IN_FLIGHT_MS = 2_500;
 /** A purge that meets a moving slot may be applied again for this long. */
 const LATE_PURGE_MS = 30_000;
 /** docs/use/consistency.md: the age of an `eventual` answer without faults. */
