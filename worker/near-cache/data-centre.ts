@@ -1,8 +1,9 @@
 // The tier of the near cache that the isolates of a data centre share. It is only a shortcut, so it skips the Cache API
-// when the invocation has used its allowance, and while the Cache API is slow or stores nothing.
+// when the invocation has used its allowance, and while the Cache API fails, is slow or stores nothing.
 //
 //   | 4 bytes: length of the text | the item as JSON | its values |
 
+import { platformLimitOf } from "../../common/platform-limits.ts";
 import { inTime } from "../../common/time/in-time.ts";
 import { VERSION } from "../../common/version.ts";
 import { pack, unpack } from "../../durable/wire/codec.ts";
@@ -14,9 +15,9 @@ import type { Timers } from "../shards/ports.ts";
 export const LOOKUP_MS_MAX = 25;
 /** How long a store keeps its invocation alive. */
 export const STORE_MS_MAX = 1_000;
-/** After this many lookups or stores in a row have timed out, the isolate skips the Cache API for SLOW_PAUSE_MS. */
-export const TIMEOUTS_MAX = 3;
-export const SLOW_PAUSE_MS = 5_000;
+/** After this many lookups or stores in a row have failed or timed out, the isolate pauses for FAILED_PAUSE_MS. */
+export const FAILURES_MAX = 3;
+export const FAILED_PAUSE_MS = 5_000;
 /**
  * After this many stores without a hit, the isolate reads one back. If that misses too, as it does on workers.dev, it skips
  * the Cache API for ABSENT_PAUSE_MS. Misses alone prove nothing, because each key may be new.
@@ -45,7 +46,7 @@ export interface DataCentrePorts {
 
 export class DataCentreCache implements SharedNearCache {
   readonly #ports: DataCentrePorts;
-  readonly #timeouts = { lookups: 0, stores: 0 };
+  readonly #failures = { lookups: 0, stores: 0 };
   #unconfirmedStores = 0;
   #pausedUntilMs = Number.NEGATIVE_INFINITY;
 
@@ -87,15 +88,16 @@ export class DataCentreCache implements SharedNearCache {
   async #limited<T>(kind: keyof Allowance, allowance: Allowance, call: Promise<T>): Promise<T | undefined> {
     const ms = kind === "lookups" ? LOOKUP_MS_MAX : STORE_MS_MAX;
     const answered = call.then((value) => ({ value }));
-    const outcome = await inTime(answered, ms, this.#ports.timers, (error) => ({ isLate: error === undefined }));
+    const outcome = await inTime(answered, ms, this.#ports.timers, (error) => ({ error }));
     if ("value" in outcome) {
-      this.#timeouts[kind] = 0;
+      this.#failures[kind] = 0;
       return outcome.value;
     }
     // A call cannot be cancelled, so each further one could hold another connection.
     Object.assign(allowance, { lookups: 0, stores: 0 });
-    // An error may concern only this invocation, such as one that has no subrequests left.
-    if (outcome.isLate && ++this.#timeouts[kind] >= TIMEOUTS_MAX) this.#pause(SLOW_PAUSE_MS);
+    // An invocation that has no subrequests left says nothing about the Cache API.
+    if (platformLimitOf(outcome.error) === undefined && ++this.#failures[kind] >= FAILURES_MAX)
+      this.#pause(FAILED_PAUSE_MS);
     return undefined;
   }
 

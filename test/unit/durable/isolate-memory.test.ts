@@ -46,7 +46,7 @@ test("five replicas stay within the budget together, and give the same replies a
 });
 
 test("race: replicas that end without any cleanup stop counting, and one that only serves reads does not", async () => {
-  const shard = await shardIn({});
+  const shard = await shardIn({ retained: 32 * MIB });
   const { group, leader, memory } = shard;
   await load(shard);
   const before = memory.retained.bytes;
