@@ -10,7 +10,9 @@ const LIMITED = { HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_REPLICA_REQUESTS_PE
 function whileShedding(work: (cluster: Cluster) => Promise<void>) {
   return withCluster(LIMITED, async (cluster) => {
     await cluster.halo.set("other", "value");
-    const replies = await Promise.all(Array.from({ length: 2 * PER_SECOND_MAX }, () => send(cluster, "/v1/kv/absent")));
+    const replies = await Promise.all(
+      Array.from({ length: 2 * PER_SECOND_MAX }, (_, at) => send(cluster, `/v1/kv/absent-${at}`)),
+    );
     expect(replies.map(({ json }) => json.type)).toContain("/problems/overloaded");
     await work(cluster);
   });
