@@ -1,7 +1,8 @@
 // Pure. The hit ratio of each namespace over the last minutes, and where its reads were served.
 //
 // Replicas count strong reads and fills. Edges count weaker reads, because one of those takes any number of calls, often
-// none. Their counts travel with messages that are sent anyway, and are lost with such a message or with the isolate:
+// none. They also count the reads that have shared another's call. Their counts travel with messages that are sent anyway,
+// and are lost with such a message or with the isolate:
 //
 //   edge ── its next call ──▶ voter
 //                         ──▶ read replica ── its next message ──▶ voter

@@ -19,6 +19,6 @@ export class CallCounts {
   shed = 0;
   /** Reads that the near cache has answered, by tier. */
   readonly localHits = { isolate: 0, "data-centre": 0 };
-  /** The weaker reads since the last call. The next call reports them. */
+  /** The weaker and the shared reads since the last call. The next call reports them. */
   readonly unreported = new HitTable();
 }

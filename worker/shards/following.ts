@@ -5,12 +5,7 @@
 //    gate, which `blockConcurrencyWhile` keeps closed until the read has ended. It would also need the compatibility flag
 //    `handle_cross_request_promise_resolution`.
 // 2. Each follower has a timer of its own, and takes part in another call once this one is overdue. Race: the platform
-//    kills the sender, or the sender is a Durable Object whose gate has closed. Neither can be told from a slow replica.
+//    kills the sender, or the sender is a Durable Object whose gate has closed.
 
 /** Longer than a pause of the garbage collector, and shorter than the silence after which the edge suspects a replica. */
 export const OVERDUE_AFTER_MS_MIN = 200;
-
-/** Returns the time after which a call is overdue, if similar calls take `usualMs`. */
-export function overdueAfterMs(usualMs: number): number {
-  return Math.max(OVERDUE_AFTER_MS_MIN, 2 * usualMs);
-}

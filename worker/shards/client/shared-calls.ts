@@ -7,22 +7,24 @@
 //   otherwise             ─▶ it opens the next call as its sender, or joins that call
 //   the next call leaves when the latest one has ended or is overdue
 //
-// A reader whose call is overdue also takes part in the next one. ../following.ts has the rules for waiting.
+// A call is overdue once its sender's heartbeats stop. Its readers then also take part in the next one (../following.ts).
+// A plain timeout would not do: at an overloaded replica every call is slow, and further calls would keep it overloaded.
 
 import { LruCache } from "../../../common/lru-cache.ts";
 import { inTime } from "../../../common/time/in-time.ts";
-import { overdueAfterMs } from "../following.ts";
+import { OVERDUE_AFTER_MS_MIN } from "../following.ts";
 import type { Timers } from "../ports.ts";
 
 /**
- * Calls overlap until they serve this many readers. So at low rates no read pays a second round trip, and at high rates
- * one call is in flight.
+ * Calls overlap until they serve this many readers. So at low rates few reads pay a second round trip, and at high rates
+ * one call is in flight. When a key suddenly becomes popular, each isolate adds this many calls to the replica's queue.
  */
-export const OVERLAPPING_READERS_MAX = 3;
+export const OVERLAPPING_READERS_MAX = 2;
 /** After this many results that it could not use, a reader makes its own call. */
-export const UNUSABLE_RESULTS_MAX = 3;
-/** A call that has not left this long after it was due has lost its sender. */
-export const UNSENT_MS_MAX = 50;
+const UNUSABLE_RESULTS_MAX = 3;
+const HEARTBEAT_MS = OVERDUE_AFTER_MS_MIN / 2;
+/** A call hangs once it has taken this many times as long as the call before it. */
+const HANGING_FACTOR = 4;
 /** The memory for lanes. Forgetting a lane only costs calls. */
 const LANES_BYTES_MAX = 512 * 1024;
 const LANE_BYTES = 400;
@@ -57,6 +59,7 @@ interface Call<Request, Result> {
   /** Undefined: the call has not left. */
   leftMs: number | undefined;
   overdueAtMs: number;
+  stopHeartbeats: (() => void) | undefined;
   /** Belongs to the sender's request. Never rejects. */
   readonly ended: PromiseWithResolvers<Call<Request, Result>>;
   /** Undefined: the call has not ended, has thrown, or was cancelled. */
@@ -68,7 +71,7 @@ interface Lane<Request, Result> {
   /** Oldest first. Each has left within one deadline before the latest. */
   inFlight: readonly Call<Request, Result>[];
   next: Call<Request, Result> | undefined;
-  /** How long the last call took. */
+  /** How long the last call took. Infinite: none has ended. */
   tookMs: number;
 }
 
@@ -118,28 +121,28 @@ export class SharedCalls<Request, Result extends object> {
 
   /** Makes a call in the reader's own request. `joined`: the overdue calls that the reader has waited for. */
   #lead(reader: Reader<Request, Result>, waitedMs: number, joined: readonly Call<Request, Result>[]) {
-    const { timers, now, background, deadlineMs } = this.#deps;
+    const { background, deadlineMs } = this.#deps;
     const { id, request, waitMs = 0 } = reader;
-    const lane = this.#lanes.get(id) ?? { inFlight: [], next: undefined, tookMs: 0 };
+    const lane = this.#lanes.get(id) ?? { inFlight: [], next: undefined, tookMs: Number.POSITIVE_INFINITY };
     this.#lanes.set(id, lane);
-    const ownMs = deadlineMs + waitMs - waitedMs;
-    const latest = lane.inFlight.at(-1);
-    const isCrowded = lane.inFlight.reduce((sum, { readers }) => sum + readers, 0) >= OVERLAPPING_READERS_MAX;
-    const holdMs = latest !== undefined && isCrowded ? Math.min(this.#remainingMs(latest), ownMs / 2) : 0;
+    const alive = lane.inFlight.filter((one) => this.#remainingMs(one) > 0);
+    const isCrowded = alive.reduce((sum, { readers }) => sum + readers, 0) >= OVERLAPPING_READERS_MAX;
     const call: Call<Request, Result> = {
       request,
       readers: 1,
       leftMs: undefined,
-      overdueAtMs: now() + holdMs + UNSENT_MS_MAX,
+      overdueAtMs: 0,
+      stopHeartbeats: undefined,
       ended: Promise.withResolvers(),
       result: undefined,
     };
-    if (holdMs === 0 && waitedMs === 0) return this.#send(reader, lane, call);
-    // Even without a hold, a timer passes first. The other readers of a lost call join meanwhile.
+    const ownMs = deadlineMs + waitMs - waitedMs;
+    const holdMsMax = ownMs / 2;
+    this.#beat(lane, call, holdMsMax + deadlineMs + waitMs);
+    if (!isCrowded && waitedMs === 0) return this.#send(reader, lane, call);
     lane.next = call;
     background?.(call.ended.promise);
-    const earlier = firstEnded([...joined, ...lane.inFlight.slice(-1)]);
-    const sent = inTime(earlier, holdMs, timers).then((ended) => {
+    const sent = this.#hold(isCrowded ? alive.at(-1) : undefined, joined, holdMsMax).then((ended) => {
       const result = ended?.result && joined.includes(ended) ? reader.share(ended.result) : undefined;
       if (result === undefined) return this.#send(reader, lane, call);
       // The overdue call has answered after all. Readers that have joined only this one open another.
@@ -147,6 +150,31 @@ export class SharedCalls<Request, Result extends object> {
       return result;
     });
     return this.#within(ownMs, sent);
+  }
+
+  /**
+   * Waits until `latest` is overdue, or one of the calls has ended, which it returns. Even without `latest` a timer
+   * passes, so that the other readers of a lost call can join.
+   */
+  async #hold(latest: Call<Request, Result> | undefined, joined: readonly Call<Request, Result>[], limitMs: number) {
+    const first = firstEnded(latest === undefined ? joined : [...joined, latest]);
+    if (latest === undefined) return inTime(first, 0, this.#deps.timers);
+    for (let heldMs = 0; heldMs < limitMs && this.#remainingMs(latest) > 0; ) {
+      const ms = this.#remainingMs(latest);
+      const ended = await inTime(first, Math.min(ms, limitMs - heldMs), this.#deps.timers);
+      if (ended !== undefined) return ended;
+      heldMs += ms;
+    }
+    return undefined;
+  }
+
+  /** Shows that the sender runs, until its call hangs. Only the oldest call can hang, so an outage adds only one. */
+  #beat(lane: Lane<Request, Result>, call: Call<Request, Result>, limitMs: number): void {
+    const nowMs = this.#deps.now();
+    const hangs = lane.inFlight[0] === call && nowMs - (call.leftMs ?? nowMs) > HANGING_FACTOR * lane.tookMs;
+    if (hangs || limitMs <= 0) return;
+    call.overdueAtMs = nowMs + OVERDUE_AFTER_MS_MIN;
+    call.stopHeartbeats = this.#deps.timers.after(HEARTBEAT_MS, () => this.#beat(lane, call, limitMs - HEARTBEAT_MS));
   }
 
   /** The call goes on after its sender's deadline, because its other readers may have begun later. */
@@ -162,9 +190,6 @@ export class SharedCalls<Request, Result extends object> {
     if (lane.next === call) lane.next = undefined;
     call.leftMs = leftMs;
     lane.inFlight = [...lane.inFlight.filter((one) => leftMs - (one.leftMs ?? 0) < deadlineMs), call];
-    // While no call ends, the pauses between them grow. Otherwise they would pile up at an overloaded replica.
-    const silentMs = leftMs - (lane.inFlight[0]?.leftMs ?? leftMs);
-    call.overdueAtMs = leftMs + Math.min(overdueAfterMs(Math.max(lane.tookMs, silentMs)), deadlineMs / 2);
     try {
       call.result = await reader.send(call.request);
       return call.result;
@@ -176,6 +201,7 @@ export class SharedCalls<Request, Result extends object> {
 
   #end(id: string, lane: Lane<Request, Result>, call: Call<Request, Result>): void {
     if (lane.next === call) lane.next = undefined;
+    call.stopHeartbeats?.();
     // The calls that this one has overtaken no longer count, because they may never end.
     lane.inFlight = lane.inFlight.slice(lane.inFlight.indexOf(call) + 1);
     if (lane.inFlight.length === 0 && lane.next === undefined && this.#lanes.peek(id) === lane) this.#lanes.delete(id);
@@ -185,7 +211,7 @@ export class SharedCalls<Request, Result extends object> {
   /** The time until the call is overdue. An impossibly long time shows that the clock was set back, and counts as none. */
   #remainingMs({ overdueAtMs }: Call<Request, Result>): number {
     const ms = Math.ceil(overdueAtMs - this.#deps.now());
-    return ms > 0 && ms <= this.#deps.deadlineMs / 2 + 2 * UNSENT_MS_MAX ? ms : 0;
+    return ms > 0 && ms <= 2 * OVERDUE_AFTER_MS_MIN ? ms : 0;
   }
 }
 

@@ -19,12 +19,12 @@ const SHARED_KEYS_MAX = 100;
 const HOLDERS_MAX = 256;
 
 type Requests = Pick<ShardRequests, "read" | "fill" | "batch">;
-type Context = Pick<CallContext, "timers" | "now" | "background" | "times">;
+type Context = Pick<CallContext, "timers" | "now" | "background" | "times" | "counts">;
 
 export class SharedReads implements Requests {
   readonly #requests: Requests;
   readonly #topology: Pick<TopologyHolder, "view">;
-  readonly #now: () => number;
+  readonly #context: Context;
   readonly #reads: SharedCalls<ClientRead, ReadResult>;
   /** The request is the time at which the newest reader has begun. */
   readonly #fills: SharedCalls<number, FillOk | FinalRefusal>;
@@ -32,11 +32,12 @@ export class SharedReads implements Requests {
   readonly #batches: SharedCalls<number, ShardBatchResult>;
   readonly #holders = new LruCache<string, true>(HOLDERS_MAX);
 
-  constructor(requests: Requests, topology: Pick<TopologyHolder, "view">, { timers, now, background, times }: Context) {
+  constructor(requests: Requests, topology: Pick<TopologyHolder, "view">, context: Context) {
+    const { timers, now, background, times } = context;
     const deps = { timers, now, deadlineMs: times.deadlineMs };
     this.#requests = requests;
     this.#topology = topology;
-    this.#now = now;
+    this.#context = context;
     this.#reads = new SharedCalls({ ...deps, background });
     this.#batches = new SharedCalls({ ...deps, background });
     // Race: a sender that was kept alive would get a lease after its caller has left, and all others would wait for it.
@@ -50,7 +51,7 @@ export class SharedReads implements Requests {
       request: read,
       merge: (others) => withCommonOmissions(others, read),
       send: (merged) => this.#requests.read(merged),
-      share: (result) => (result.status === "ok" ? withoutAccess(result) : sharedRefusal(result)),
+      share: (result) => (result.status === "ok" ? this.#taken(read.key, result) : sharedRefusal(result)),
     });
     return shared.then((result = TIMED_OUT) => withOmissions(result, read));
   }
@@ -60,19 +61,19 @@ export class SharedReads implements Requests {
     const { key, waitMs, holder } = options;
     // Race: the reply with the lease was lost, and its holder asks again. Only its own call gets that lease.
     if (options.isEarly || this.#holders.peek(holder)) return this.#fillAlone(options);
-    const startedMs = this.#now();
+    const startedMs = this.#context.now();
     const result = await this.#fills.run({
       id: idOf(options, waitMs, key),
       request: startedMs,
       waitMs,
       merge: (othersMs) => Math.max(othersMs, startedMs),
       send: (newestMs) => {
-        const waitedMs = Math.max(0, Math.floor(this.#now() - newestMs));
+        const waitedMs = Math.max(0, Math.floor(this.#context.now() - newestMs));
         return this.#fillAlone({ ...options, waitMs: Math.max(0, waitMs - waitedMs) });
       },
-      share(other) {
+      share: (other) => {
         if (other.status !== "ok") return sharedRefusal(other);
-        return other.fill?.state === "granted" ? undefined : withoutAccess(other);
+        return other.fill?.state === "granted" ? undefined : this.#taken(key, other, other.entry?.stale === "accepted");
       },
     });
     return result ?? TIMED_OUT;
@@ -98,13 +99,30 @@ export class SharedReads implements Requests {
       request: bytesMax,
       // Race: the shard was removed while the sender waited.
       send: async (bytes) => (this.#topology.view === view ? send(bytes) : TOPOLOGY_UNSTABLE),
-      share(other) {
+      share: (other) => {
         if (other.status !== "ok") return sharedRefusal(other);
         if (!suitsLimit(other.items, bytesMax)) return undefined;
-        return { ...other, items: other.items.map((item) => (item.kind === "entry" ? withoutAccess(item) : item)) };
+        const items = other.items.map((item, at) =>
+          item.kind === "entry" ? this.#taken(operations[at]?.key ?? "", item) : item,
+        );
+        return { ...other, items };
       },
     });
     return result ?? TIMED_OUT;
+  }
+
+  /**
+   * Returns what a reader gets of another's answer, and counts that read, which no replica has seen. `isFallback`: the
+   * value is only for a failed load, so it is no hit.
+   */
+  #taken<Found extends { readonly entry?: ReadEntry | undefined }>(
+    key: string,
+    found: Found,
+    isFallback = false,
+  ): Found {
+    this.#context.counts.unreported.note(key, found.entry !== undefined && !isFallback);
+    // The sender extends a sliding lifetime for all. Otherwise each reader would send a write.
+    return found.entry?.isAccessDue === true ? { ...found, entry: { ...found.entry, isAccessDue: undefined } } : found;
   }
 }
 
@@ -116,11 +134,6 @@ function idOf({ urgency = DEFAULT_URGENCY, balance }: WriteOptions, variant: unk
 /** Any other refusal may concern only the sender: its subrequests, its share of the leases, or its topology. */
 function sharedRefusal(refusal: Exclude<ShardBatchResult, { status: "ok" }>): FinalRefusal | undefined {
   return refusal.status === "overloaded" ? refusal : undefined;
-}
-
-/** The sender extends a sliding lifetime for all. Otherwise each reader would send a write. */
-function withoutAccess<Found extends { readonly entry?: ReadEntry | undefined }>(found: Found): Found {
-  return found.entry?.isAccessDue === true ? { ...found, entry: { ...found.entry, isAccessDue: undefined } } : found;
 }
 
 function omits({ omitValue, omitValueOfVersions }: ClientRead, version: number): boolean {

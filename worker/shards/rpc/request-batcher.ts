@@ -10,7 +10,7 @@
 import { platformLimitOf } from "../../../common/platform-limits.ts";
 import { pause } from "../../../common/time/in-time.ts";
 import { InFlight } from "../../../routing/health/in-flight.ts";
-import { overdueAfterMs } from "../following.ts";
+import { OVERDUE_AFTER_MS_MIN } from "../following.ts";
 import type { Timers } from "../ports.ts";
 
 /** Minimum number of calls in flight for a read to start a batch. With fewer, it would rarely meet another read. */
@@ -70,9 +70,10 @@ export class RequestBatcher<Request, Reply> {
     if (isIdle || nowMs < this.#pausedUntilMs) return this.#counted(sendAlone());
     const batch = joined ?? this.#schedule(nowMs, sendBatch);
     const at = batch.requests.push(request) - 1;
+    const overdueMs = Math.max(OVERDUE_AFTER_MS_MIN, 2 * this.#tookMs);
     const reply = new Promise<Reply | undefined>((resolve, reject) => {
       const repeat = () => void this.call(request, sendAlone, sendBatch, false).then(resolve, reject);
-      const cancel = joined && mayRepeat ? this.#platform.after(overdueAfterMs(this.#tookMs), repeat) : undefined;
+      const cancel = joined && mayRepeat ? this.#platform.after(overdueMs, repeat) : undefined;
       void batch.ended.then((ended) => {
         cancel?.();
         if ("error" in ended) reject(ended.error);

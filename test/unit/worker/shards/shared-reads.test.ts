@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { TopologyView } from "../../../../routing/topology/topology-view.ts";
+import { CallCounts } from "../../../../worker/shards/call-counts.ts";
 import { SHARD_CLIENT_DEFAULTS as times } from "../../../../worker/shards/client/shard-client.ts";
 import { OVERLAPPING_READERS_MAX } from "../../../../worker/shards/client/shared-calls.ts";
 import { SharedReads } from "../../../../worker/shards/client/shared-reads.ts";
@@ -18,8 +19,9 @@ function setUp() {
   const calls: { readonly request: unknown; readonly resolve: (result: never) => void }[] = [];
   const send = (request: unknown) => new Promise<never>((resolve) => calls.push({ request, resolve }));
   const world = { view: {} as TopologyView, skewMs: 0, keptAlive: 0 };
+  const counts = new CallCounts();
   const context = { timers: clock, now: () => clock.nowMs + world.skewMs, times, background: () => world.keptAlive++ };
-  const shared = new SharedReads({ read: send, fill: send, batch: send }, world, context);
+  const shared = new SharedReads({ read: send, fill: send, batch: send }, world, { ...context, counts });
   let holders = 0;
   /** Answers the oldest calls. */
   const answer = async (result: object, count = calls.length) => {
@@ -27,7 +29,7 @@ function setUp() {
     await clock.pass(0);
   };
   return {
-    ...{ clock, calls, world, answer },
+    ...{ clock, calls, counts, world, answer },
     read: (more: Partial<ClientRead> = {}) => shared.read({ ...KEY, level: "strong", ...more }),
     fill: (more: Partial<FillOptions> = {}) =>
       shared.fill({ ...KEY, leaseMs: 9_000, waitMs: 500, isEarly: false, holder: `${holders++}`, ...more }),
@@ -40,10 +42,19 @@ const many = <T>(count: number, start: () => Promise<T>) => Promise.all(Array.fr
 const crowd = (start: () => Promise<unknown>) => void many(OVERLAPPING_READERS_MAX, start);
 
 describe("strong reads of one key", () => {
-  it("overlap while they are few, without a timer", () => {
-    const { read, calls, clock } = setUp();
+  it("overlap while they are few", () => {
+    const { read, calls } = setUp();
     crowd(read);
-    expect([calls.length, clock.started]).toEqual([OVERLAPPING_READERS_MAX, 0]);
+    expect(calls).toHaveLength(OVERLAPPING_READERS_MAX);
+  });
+
+  it("add no call while an overloaded replica answers slowly", async () => {
+    const { read, calls, answer, clock } = setUp();
+    for (const inFlight of [OVERLAPPING_READERS_MAX, 1, 1]) {
+      for (let at = 0; at < 20; at++) await Promise.race([read(), clock.pass(100)]);
+      expect(calls).toHaveLength(inFlight);
+      await answer(found(1));
+    }
   });
 
   it("share the next call, never one that has left, even within one millisecond", async () => {
@@ -81,13 +92,14 @@ describe("strong reads of one key", () => {
     expect(await Promise.all(all)).toEqual([undefined, undefined, VALUE].map((value) => found(2, { value })));
   });
 
-  it("extend a sliding lifetime once", async () => {
-    const { read, answer } = setUp();
+  it("extend a sliding lifetime once, and all count for the hit ratio", async () => {
+    const { read, answer, counts } = setUp();
     crowd(read);
     const all = many(3, read);
     await answer(found(1));
     await answer(found(1, { isAccessDue: true }));
     expect(await all).toEqual([found(1, { isAccessDue: true }), found(1), found(1)]);
+    expect(counts.unreported.rows).toMatchObject([{ reads: 2, hits: 2 }]);
   });
 
   it("share an overload, but not the sender's lack of subrequests", async () => {
@@ -98,20 +110,31 @@ describe("strong reads of one key", () => {
     expect((await all).map(({ status }) => status)).toEqual(["full", ...Array(9).fill("overloaded")]);
   });
 
-  it.each([0, -3_600_000])("replace a call that hangs by one other, if the clock jumps by %i ms", async (skewMs) => {
-    const { read, calls, answer, clock, world } = setUp();
+  it("replace a call that hangs by one other", async () => {
+    const { read, calls, answer, clock } = setUp();
     crowd(read);
     void read();
     const others = many(20, read);
     await answer(found(1));
     calls.length = 0;
-    world.skewMs = skewMs;
     await clock.pass(1.5 * OVERDUE_AFTER_MS_MIN);
     expect(calls).toHaveLength(1);
     await answer(found(2));
     expect(await others).toEqual(Array(20).fill(found(2)));
     void read();
     expect(calls).toHaveLength(1);
+  });
+
+  it("join no call that has left, and keep their deadline, if the clock is set back", async () => {
+    const { read, answer, clock, world } = setUp();
+    crowd(read);
+    const waiting = many(2, read);
+    world.skewMs = -3_600_000;
+    const [later, startedMs] = [many(5, read), clock.nowMs];
+    await answer(found(1), OVERLAPPING_READERS_MAX);
+    expect([await clock.until(waiting), clock.nowMs - startedMs]).toEqual([[TIMED_OUT, TIMED_OUT], times.deadlineMs]);
+    await answer(found(2));
+    expect(await later).not.toContainEqual(found(1));
   });
 
   it("still use the answer of an overdue call", async () => {
