@@ -32,6 +32,7 @@ test("getOrSet loads the key once each time that it is missing", () =>
   withCluster({ HALO_SHARDS: "1" }, async (cluster) => {
     let loads = 0;
     const load = () => cluster.time.pass(300).then(() => ++loads);
-    expect(await failedShares(cluster, (halo) => halo.getOrSet("page", load, { ttlMs: 2_000 }))).toEqual([0, 0]);
+    expect(await failedShares(cluster, (halo) => halo.getOrSet("page", load, { ttlMs: 3_000 }))).toEqual([0, 0]);
+    // The value expires once during the traffic.
     expect(loads).toBe(2);
   }));
