@@ -52,9 +52,10 @@ async function fill(client: ShardClient, reads: NearReads, own: OwnWrites, optio
   }
   const result = await client.fill(options);
   const known = reads.store.peek(key);
-  if (known === undefined || !hasFreshValue(result)) return result;
-  // Race: another isolate has stored the value. The cached miss would send every fill within its bound to the leader.
-  if (!hasFreshValue(known.answer) || hasLapsed(known, own.clock.now())) {
+  if (known === undefined || result.status !== "ok" || !hasFreshValue(result)) return result;
+  const isReplaced = (result.entry?.version ?? 0) > (known.answer.entry?.version ?? 0);
+  // Race: another isolate has stored the value. The old entry would send every fill within its bound to the leader.
+  if (isReplaced || !hasFreshValue(known.answer) || hasLapsed(known, own.clock.now())) {
     reads.store.delete(key);
     own.note([SUBJECTS.key(key)], { endedMs: own.clock.tick() });
   }

@@ -121,6 +121,13 @@ describe("a fill", () => {
     expect(takeCalls()).toEqual(["fill"]);
   });
 
+  test("that finds a newer value at the leader drops the entry, so that an early refresh is not tried again", async () => {
+    await fill("a");
+    world.put("a", "refreshed");
+    await world.near.fill({ ...target("a"), leaseMs: 1_000, waitMs: 0, isEarly: false, holder: "h" });
+    expect(textOf(await fill("a"))).toBe("refreshed");
+  });
+
   test("race: finds the value of another isolate, which the cached miss then no longer hides", async () => {
     world.freezeFollower();
     await fill("b");
