@@ -45,6 +45,16 @@ function numeric<F extends number | undefined>(
   return { help, fallback, placeholder: "N", read };
 }
 
+/** An option that takes some of `names`, separated by commas. */
+export function someOf<Name extends string>(names: readonly Name[], help: string): Option<readonly Name[] | undefined> {
+  const read = (given: string) => {
+    const chosen = given.split(",");
+    if (chosen.every((one) => names.includes(one as Name))) return names.filter((name) => chosen.includes(name));
+    throw new UsageError(`Expected one or more of ${names.join(", ")}.`);
+  };
+  return { help: `${help}: ${names.join(", ")}`, placeholder: "NAME,…", fallback: undefined, read };
+}
+
 export const DIR = text(
   "DIR",
   "where the systems store their data; must be on a real disk (default: .halo/ in the project)",

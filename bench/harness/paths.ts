@@ -13,7 +13,7 @@ export const PATHS = {
   constant: ["Worker, constant", "constant", () => constantGets()],
   bare_read: ["plain object, Map read", "map-read", reads],
   strong_get: ["Halo, strong GET", "halo", reads],
-  eventual_get: ["Halo, eventual GET", "halo", ({ data }) => data.workload({ level: "eventual" })],
+  eventual_get: ["Halo, eventual GET from a replica", "halo", ({ data }) => data.workload({ level: "eventual" })],
   bare_row_write: ["plain object, one row written", "row-write", writes],
   naive_put: ["naive replication, a row in each of 3 objects", "naive-replication", writes],
   put: ["Halo, PUT", "halo", writes],

@@ -25,7 +25,11 @@ export const KEY_PATHS: Dialect = {
   textOf: (reply) => reply.body.toString("latin1"),
 };
 
-const LEVELS = { strong: { "Halo-Consistency": "strong" }, eventual: { "Halo-Consistency": "eventual" } };
+/** A read that names a balance policy is never served locally, so both levels measure a replica. */
+const LEVELS = {
+  strong: { "Halo-Consistency": "strong" },
+  eventual: { "Halo-Consistency": "eventual", "Halo-Balance": "nearest" },
+};
 
 export const HALO: Dialect = {
   ...KEY_PATHS,

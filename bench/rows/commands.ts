@@ -168,7 +168,7 @@ export const COMMANDS: readonly Command[] = [
   }),
   // Comes after the writes: for some seconds after such reads, their followers get every entry at once.
   onValue("GET, eventual", "getValue", (send, key) =>
-    send("GET", kv(key), 200, { headers: { "Halo-Consistency": "eventual" } }),
+    send("GET", kv(key), 200, { headers: { "Halo-Consistency": "eventual", "Halo-Balance": "nearest" } }),
   ),
   // Must be last: the memory that it fills would cause checkpoints during other commands.
   command(

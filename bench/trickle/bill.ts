@@ -7,7 +7,8 @@ import type { Instance } from "../../test/simulation/instance.ts";
 import type { ReplicaHost } from "../../test/simulation/replica-host.ts";
 import type { Caller, CallOptions } from "../../test/simulation/rpc.ts";
 import type { World } from "../../test/simulation/world.ts";
-import { round } from "../harness/statistics.ts";
+import type { Deployment } from "../../test/support/platform/deployment.ts";
+import { round, sum } from "../harness/statistics.ts";
 
 const MILLION = 1_000_000;
 /** Setting an alarm is a row, and so is the note of what it is about (durable/object/standby-alarm.ts). */
@@ -33,6 +34,17 @@ export function dollars({ calls, billed_seconds, rows, rows_read }: Usage, worke
     rows_read * PRICES.millionRowsRead +
     rows * millionRowsWritten;
   return total / MILLION;
+}
+
+/** What a simulated deployment has used so far, without the rows that it has read or still owes. */
+export function usageOf({ objects, time }: Deployment): Usage {
+  const all = [...objects.values()];
+  return {
+    calls: sum(all.map(({ calls }) => calls)),
+    billed_seconds: sum(all.map(({ inUse }) => inUse.totalMs(time.nowMs))) / 1_000,
+    rows: sum(all.map(({ rowsWritten }) => rowsWritten)),
+    rows_read: 0,
+  };
 }
 
 interface Account {

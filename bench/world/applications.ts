@@ -1,12 +1,15 @@
 // What three applications cost per month in Halo and in its alternatives, at list prices. docs/comparison.md shows the table.
 
 import PRICES from "../../common/list-prices.json" with { type: "json" };
-import { priceOf, REALISTIC } from "./comparison.ts";
+import { measureZipf, ZIPF } from "../hits/zipf.ts";
+import { each, priceOf, REALISTIC } from "./comparison.ts";
 import { markdown } from "./markdown.ts";
 
 const SECONDS_PER_MONTH = 30 * 86_400;
 const WRITE_SHARE = 0.1;
-const VALUE_GB = 1e-6;
+const VALUE_BYTES = 1_000;
+/** By then, nearly every isolate of the largest application has called each shard. */
+const LEAD_IN_SECONDS = 15;
 /** Three voters and the standby. */
 const COPIES = 4;
 /** For one shard; see docs/operate/cost.md, "Idle costs". */
@@ -14,11 +17,19 @@ const HEALTH_CHECK_DOLLARS = 3 * 0.07;
 
 /** `shards`: as many as keep each well below the rate at which the cluster grows. `puts`: the length of the simulation. */
 const APPLICATIONS = {
-  small: { title: "10,000 requests a day", perSecond: 10_000 / 86_400, storedGb: 0.01, shards: 1, puts: 60 },
-  medium: { title: "20 a second", perSecond: 20, storedGb: 0.2, shards: 1, puts: 200 },
-  large: { title: "5,000 a second", perSecond: 5_000, storedGb: 10, shards: 20, puts: 300 },
+  small: {
+    title: "10,000 requests a day",
+    perSecond: 10_000 / 86_400,
+    storedGb: 0.01,
+    shards: 1,
+    isolates: 20,
+    puts: 60,
+  },
+  medium: { title: "20 a second", perSecond: 20, storedGb: 0.2, shards: 1, isolates: 20, puts: 200 },
+  large: { title: "5,000 a second", perSecond: 5_000, storedGb: 10, shards: 20, isolates: 500, puts: 300 },
 } as const;
 type Name = keyof typeof APPLICATIONS;
+const NAMES = Object.keys(APPLICATIONS) as Name[];
 
 /** https://developers.cloudflare.com/kv/platform/pricing/, November 2026. */
 const KV = { millionReads: 0.5, millionWrites: 5, storedGbMonth: 0.5 };
@@ -40,35 +51,61 @@ const UPSTASH = {
 
 /** Simulated dollars per million requests. */
 export interface Applications {
-  readonly applications: { readonly halo: Readonly<Record<Name, number>>; readonly object_per_key: number };
+  readonly applications: {
+    readonly halo: Readonly<Record<Name, number>>;
+    readonly halo_bounded: Readonly<Record<Name, number>>;
+    readonly object_per_key: number;
+  };
 }
 
 export async function measureApplications(): Promise<Applications> {
-  const measure = (store: "halo" | "plain_object", { perSecond, shards, puts }: (typeof APPLICATIONS)[Name]) => {
-    const rate = perSecond / shards;
-    return priceOf(store, REALISTIC, { gets: rate * (1 - WRITE_SHARE), puts: rate * WRITE_SHARE }, puts);
-  };
-  const { small, medium, large } = APPLICATIONS;
-  const halo = {
-    small: await measure("halo", small),
-    medium: await measure("halo", medium),
-    large: await measure("halo", large),
-  };
+  const halo = await each(NAMES, (name) => strongPrice("halo", name));
+  const halo_bounded = await each(NAMES, boundedPrice);
   // An object for each key gets requests that never overlap, whatever the size of the application.
-  return { applications: { halo, object_per_key: await measure("plain_object", small) } };
+  return { applications: { halo, halo_bounded, object_per_key: await strongPrice("plain_object", "small") } };
+}
+
+/** The monthly dollars of the largest application in Halo, with strong reads. */
+export async function measureVolume(): Promise<number> {
+  return Math.round(haloDollars("large", await strongPrice("halo", "large")));
+}
+
+/** Simulates one shard, with its share of the load from all isolates. */
+function strongPrice(store: "halo" | "plain_object", name: Name): Promise<number> {
+  const { perSecond, shards, isolates, puts } = APPLICATIONS[name];
+  const rate = perSecond / shards;
+  const setting = { ...REALISTIC, isolates, valueBytes: VALUE_BYTES, leadInSeconds: LEAD_IN_SECONDS };
+  return priceOf(store, setting, { gets: rate * (1 - WRITE_SHARE), puts: rate * WRITE_SHARE }, puts);
+}
+
+/** The same with a bound of one second. Local hits need the whole Worker, the Cache API, and keys of unequal popularity. */
+async function boundedPrice(name: Name): Promise<number> {
+  const { shards, isolates, puts } = APPLICATIONS[name];
+  const perSecond = APPLICATIONS[name].perSecond / shards;
+  const times = { warmUpSeconds: LEAD_IN_SECONDS, seconds: puts / (perSecond * WRITE_SHARE) };
+  const dataCentres = ZIPF.dataCentres.map(() => "weur" as const);
+  const workload = { ...ZIPF, ...times, perSecond, writeShare: WRITE_SHARE, isolates, dataCentres };
+  return (await measureZipf(workload, 1)).dollars_per_million;
+}
+
+function haloDollars(name: Name, perMillion: number): number {
+  const { perSecond, storedGb, shards } = APPLICATIONS[name];
+  const requests = (perMillion * perSecond * SECONDS_PER_MONTH) / 1e6;
+  return requests + COPIES * storedGb * PRICES.storedGbMonth + shards * HEALTH_CHECK_DOLLARS;
 }
 
 function monthlyDollars(name: Name, { applications }: Applications): Readonly<Record<string, number>> {
-  const { perSecond, storedGb, shards } = APPLICATIONS[name];
+  const { perSecond, storedGb } = APPLICATIONS[name];
   const millions = (perSecond * SECONDS_PER_MONTH) / 1e6;
-  const sentGb = millions * 1e6 * VALUE_GB;
+  const sentGb = (millions * VALUE_BYTES) / 1_000;
   const beyond = (gb: number, { freeGb, dollarsPerGb }: typeof UPSTASH.storage) =>
     Math.max(0, gb - freeGb) * dollarsPerGb;
   const storage = storedGb * PRICES.storedGbMonth;
   const kvMillion = (1 - WRITE_SHARE) * KV.millionReads + WRITE_SHARE * KV.millionWrites;
   const fixed = UPSTASH.fixed.find((plan) => plan.storedGb >= storedGb && plan.bandwidthGb >= sentGb);
   return {
-    "Halo, three replicas": millions * applications.halo[name] + COPIES * storage + shards * HEALTH_CHECK_DOLLARS,
+    "Halo, strong reads": haloDollars(name, applications.halo[name]),
+    "Halo, reads with a bound of one second": haloDollars(name, applications.halo_bounded[name]),
     "Workers KV": millions * kvMillion + storedGb * KV.storedGbMonth,
     "A Durable Object for each key": millions * applications.object_per_key + storage,
     "Upstash Redis, pay as you go":
@@ -78,10 +115,9 @@ function monthlyDollars(name: Name, { applications }: Applications): Readonly<Re
 }
 
 export function applicationsTable(figures: Applications): string {
-  const names = Object.keys(APPLICATIONS) as Name[];
-  const columns = names.map((name) => monthlyDollars(name, figures));
+  const columns = NAMES.map((name) => monthlyDollars(name, figures));
   const shown = (dollars = Number.NaN) =>
     `$${dollars < 10 ? dollars.toFixed(2) : Math.round(dollars).toLocaleString("en-US")}`;
   const rows = Object.keys(columns[0] ?? {}).map((store) => [store, ...columns.map((column) => shown(column[store]))]);
-  return markdown(["Per month", ...names.map((name) => APPLICATIONS[name].title)], rows);
+  return markdown(["Per month", ...NAMES.map((name) => APPLICATIONS[name].title)], rows);
 }

@@ -65,7 +65,7 @@ const TRAFFIC_TITLES: Readonly<Record<TrafficName, string>> = {
 };
 
 /** A share above 0 never shows as 0%. */
-function percent(share: number): string {
+export function percent(share: number): string {
   if (share > 0 && share < 0.001) return "<0.1%";
   return `${(share * 100).toFixed(share > 0 && share < 0.1 ? 1 : 0)}%`;
 }

@@ -28,6 +28,10 @@ export interface Setting {
   readonly isolates: number;
   /** What loading Halo's code adds to each cold start of its objects. */
   readonly startUpMs: number;
+  /** The size of Halo's values. Default: a few bytes. */
+  readonly valueBytes?: number;
+  /** How long the traffic runs before it is measured. Default: LEAD_IN_SECONDS. */
+  readonly leadInSeconds?: number;
 }
 
 /**
@@ -135,7 +139,7 @@ export async function latencyOf(
   const [gets, puts]: [Timing[], Timing[]] = [[], []];
   for (let seed = 0; seed < sampling.clusters; seed++) {
     const sent = await measured(create(store, setting, seed), async (subject) => {
-      await leadIn(subject, traffic);
+      await leadIn(subject, setting, traffic);
       return await serve(subject, traffic, sampling.puts);
     });
     gets.push(...sent.gets);
@@ -151,15 +155,15 @@ export async function latencyOf(
 /** Rows are counted on SQLite, which takes several times as long as its stand-in. So this run is shorter, on one cluster. */
 export function priceOf(store: Measured, setting: Setting, traffic: Traffic, putCount: number): Promise<number> {
   return measured(create(store, setting, 0, { storesInSqlite: true }), async (subject) => {
-    await leadIn(subject, traffic);
+    await leadIn(subject, setting, traffic);
     const before = subject.usage;
     const { gets, puts } = await serve(subject, traffic, putCount);
     return round((dollars(since(before, subject.usage), 0) * 1e6) / (gets.length + puts.length));
   });
 }
 
-async function leadIn(subject: Subject, traffic: Traffic): Promise<void> {
-  if ("puts" in traffic) await serve(subject, traffic, Math.floor(LEAD_IN_SECONDS * traffic.puts));
+async function leadIn(subject: Subject, { leadInSeconds = LEAD_IN_SECONDS }: Setting, traffic: Traffic): Promise<void> {
+  if ("puts" in traffic) await serve(subject, traffic, Math.floor(leadInSeconds * traffic.puts));
 }
 
 /** Sends so many PUTs, and the GETs that go with them. Half of the GETs read the key that was written last. */
@@ -240,12 +244,12 @@ function configOf({ platform, startUpMs }: Setting, seed: number, shards = 1): S
 }
 
 export function create(store: Measured, setting: Setting, seed: number, { storesInSqlite = false } = {}): Subject {
-  const { isolates } = setting;
+  const { isolates, valueBytes } = setting;
   if (store === "plain_object") return new PlainObject(configOf({ ...setting, startUpMs: 0 }, seed), isolates);
   const config = { ...configOf(setting, seed), storesInSqlite };
   if (store === "one_voter")
-    return new HaloSubject({ ...config, cluster: { ...config.cluster, replicas: 1 } }, isolates);
-  const halo = new HaloSubject(config, isolates);
+    return new HaloSubject({ ...config, cluster: { ...config.cluster, replicas: 1 } }, isolates, valueBytes);
+  const halo = new HaloSubject(config, isolates, valueBytes);
   // Until the first request, a world has only the voters of its one shard.
   const voters = halo.world.hosts.map(({ name }) => name);
   if (store === "halo") placeVoters(halo.world.platform, voters);

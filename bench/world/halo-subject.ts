@@ -13,11 +13,13 @@ import { ERROR_SHARE, FAULT_MS, type Fault, HOME, LOST_DATA_CENTRE, Subject } fr
 
 export class HaloSubject extends Subject {
   readonly #bill: Bill;
+  readonly #valueBytes: number;
   #edges: readonly Edge[];
   #writes = 0;
 
-  constructor(config: SwarmConfig, isolates = 1) {
+  constructor(config: SwarmConfig, isolates = 1, valueBytes = 0) {
     super(config, isolates);
+    this.#valueBytes = valueBytes;
     this.#edges = this.#newEdges(isolates, "edge");
     this.#bill = new Bill(this.world);
   }
@@ -105,7 +107,8 @@ export class HaloSubject extends Subject {
 
   /** Every value is new: the simulator's checkers tell writes apart by it. */
   #putOf(key: string) {
-    return { kind: "put", ...target(key), value: bytesOf(`v${++this.#writes}`), contentType: "text/plain" } as const;
+    const value = bytesOf(`v${++this.#writes}`.padEnd(this.#valueBytes, "."));
+    return { kind: "put", ...target(key), value, contentType: "text/plain" } as const;
   }
 
   /** With an idempotency key, as the client sends it. */

@@ -15,7 +15,7 @@ import { VirtualTime } from "../../test/support/platform/virtual-time.ts";
 import { drawDataCentre } from "../../tools/platform/profiles.ts";
 import { median, round, sum } from "../harness/statistics.ts";
 import { found, judge, target, type Verdict } from "../harness/targets.ts";
-import { dollars, type Usage } from "../trickle/bill.ts";
+import { dollars, usageOf } from "../trickle/bill.ts";
 import { each, since } from "./comparison.ts";
 import { measureFarMiss } from "./far-miss.ts";
 import { nearest, OBJECT_REGIONS, PLATFORM, REGIONS } from "./map.ts";
@@ -233,16 +233,6 @@ function bill(homes: readonly Region[]) {
     await time.pass(HOUR_MS);
     return { perMillion, idleCalls: usageOf(deployment).calls - settled.calls };
   });
-}
-
-function usageOf({ objects, time }: Deployment): Usage {
-  const all = [...objects.values()];
-  return {
-    calls: sum(all.map(({ calls }) => calls)),
-    billed_seconds: sum(all.map(({ inUse }) => inUse.totalMs(time.nowMs))) / 1_000,
-    rows: sum(all.map(({ rowsWritten }) => rowsWritten)),
-    rows_read: 0,
-  };
 }
 
 /** The larger share of failed requests from the other regions, while calls to the main home fail or hang. */

@@ -4,7 +4,7 @@
 // with one plain Durable Object (comparison.ts). Exit status 0: every target is met.
 
 import type { Region } from "../../routing/regions/region.ts";
-import { command, JSON_FILE, type Option, UsageError, writeJson } from "../harness/command.ts";
+import { command, JSON_FILE, type Option, someOf, UsageError, writeJson } from "../harness/command.ts";
 import { RECORD, report } from "../harness/report.ts";
 import { align, rounded, spread } from "../harness/statistics.ts";
 import { judge, type Verdict } from "../harness/targets.ts";
@@ -79,16 +79,6 @@ const SECTIONS = {
   startup: measureStartUp,
 };
 const SECTION_NAMES = Object.keys(SECTIONS) as (keyof typeof SECTIONS)[];
-
-/** An option that takes some of `names`, separated by commas. */
-function someOf<Name extends string>(names: readonly Name[], help: string): Option<readonly Name[] | undefined> {
-  const read = (given: string) => {
-    const chosen = given.split(",");
-    if (chosen.every((one) => names.includes(one as Name))) return names.filter((name) => chosen.includes(name));
-    throw new UsageError(`Expected one or more of ${names.join(", ")}.`);
-  };
-  return { help: `${help}: ${names.join(", ")}`, placeholder: "NAME,…", fallback: undefined, read };
-}
 
 const OPTIONS = {
   voters: VOTER_REGIONS,

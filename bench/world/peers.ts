@@ -20,7 +20,7 @@ export interface Peer {
 }
 
 /** Cloudflare names no places. These two are the most favourable guess. */
-const KV_STORES: readonly Region[] = ["weur", "enam"];
+export const KV_STORES: readonly Region[] = ["weur", "enam"];
 
 export const PEERS: readonly Peer[] = [
   {

@@ -28,13 +28,22 @@ export function recordComparison(measured: Partial<Comparison>): void {
   }
 }
 
-/** Replaces the marked parts of a page's text. Throws if a mark is missing. */
 export function withFigures(page: string, text: string, comparison: Comparison): string {
-  return Object.entries(PAGE_PARTS[page] ?? {}).reduce((before, [name, textOf]) => {
-    const [begin, end] = [`<!-- ${name}: written by npm run bench -- world --record -->`, `<!-- ${name}: end -->`];
+  return withParts(text, "world", PAGE_PARTS[page] ?? {}, comparison);
+}
+
+/** Replaces the parts of a page's text that are marked as written by `command`. Throws if a mark is missing. */
+export function withParts<Figures>(
+  text: string,
+  command: string,
+  parts: Readonly<Record<string, (figures: Figures) => string>>,
+  figures: Figures,
+): string {
+  return Object.entries(parts).reduce((before, [name, textOf]) => {
+    const [begin, end] = [`<!-- ${name}: written by npm run bench -- ${command} --record -->`, `<!-- ${name}: end -->`];
     const [head, rest] = before.split(begin);
     const tail = rest?.split(end)[1];
-    if (tail === undefined) throw new Error(`${page} has no place for "${name}"`);
-    return `${head}${begin}\n\n${textOf(comparison)}\n\n${end}${tail}`;
+    if (tail === undefined) throw new Error(`the page has no place for "${name}"`);
+    return `${head}${begin}\n\n${textOf(figures)}\n\n${end}${tail}`;
   }, text);
 }

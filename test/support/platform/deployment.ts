@@ -77,6 +77,8 @@ export class Deployment {
   visitorsOf: (edge: Region) => Region = (edge) => edge;
   /** Whether the Cache API stores anything for edges that start from now on. False: as on workers.dev. */
   hasCacheApi = false;
+  /** By `edgeMachine`: edges of one site share a data centre and its Cache API. Default: one site in each region. */
+  readonly edgeSites = new Map<string, string>();
   /** What the trace page tells the edges in a region. Undefined: it does not answer. */
   edgeColoOf: (region: Region) => string | undefined = (region) => EDGE_COLOS[region];
   /** Called before each call of an edge to its own HaloEntrypoint. The call waits for the result, and fails if that rejects. */
@@ -182,12 +184,13 @@ export class Deployment {
     const known = this.#edges.get(machine);
     if (known !== undefined) return known;
     const { infrastructure, time } = this;
-    if (!infrastructure.zone.has(region)) infrastructure.zone.set(region, dataCentreCaches(time));
+    const site = this.edgeSites.get(machine) ?? region;
+    if (!infrastructure.zone.has(site)) infrastructure.zone.set(site, dataCentreCaches(time));
     let [env, base]: (Variables | undefined)[] = [];
     const edge: EdgeIsolate = new EdgeIsolate(machine, region, {
       infrastructure,
       time,
-      caches: this.hasCacheApi ? infrastructure.zone.get(region) : undefined,
+      caches: this.hasCacheApi ? infrastructure.zone.get(site) : undefined,
       release: this.releaseOf?.("edge", machine) ?? THIS_RELEASE,
       env: () => {
         // An isolate that has been replaced keeps its last variables.
@@ -260,7 +263,8 @@ export class Deployment {
     this.sentCalls++;
     const { infrastructure, time } = this;
     const args = structuredClone(sent);
-    const nearMs = infrastructure.drawMs("roundTrip") + (this.dataCentres?.extraMs(caller.name, object.name) ?? 0);
+    const from = this.edgeSites.get(caller.machine) ?? caller.name;
+    const nearMs = infrastructure.drawMs("roundTrip") + (this.dataCentres?.extraMs(from, object.name) ?? 0);
     const slowdown = Math.max(caller.fault?.slowdown ?? 1, object.fault?.slowdown ?? 1);
     const oneWayMs = (slowdown * Math.max(nearMs, regionRoundTripMs(caller.region, object.region))) / 2;
     const sendBack = (message?: unknown) => infrastructure.send(object.name, caller.machine, oneWayMs, message);

@@ -2,7 +2,6 @@
 // simulator of the shard protocols has the same profiles, network and clocks.
 
 import type { ReplicaTimers } from "../../../common/time/port.ts";
-import type { Region } from "../../../routing/regions/region.ts";
 import { HeldClock } from "../../../tools/platform/held-clock.ts";
 import { drawMs, type Latency, type Profile, profileNamed } from "../../../tools/platform/profiles.ts";
 import { connectionLost } from "../../simulation/call-errors.ts";
@@ -42,14 +41,14 @@ export interface InfrastructureOptions {
   readonly random?: SeededRandom;
   /** The largest difference between the clocks of two machines. Default: 0. */
   readonly skewMs?: number;
-  /** The Cache API of each region. All Workers of a zone share it. Default: a zone of its own. */
-  readonly zone?: Map<Region, Caches>;
+  /** The Cache API of each region, or of each of its `edgeSites`. All Workers of a zone share it. Default: a zone of its own. */
+  readonly zone?: Map<string, Caches>;
 }
 
 export class Infrastructure {
   readonly profile: Profile;
   readonly network: Network;
-  readonly zone: Map<Region, Caches>;
+  readonly zone: Map<string, Caches>;
   readonly random: SeededRandom;
   /** How far a machine's clock is ahead, by the time since the start. It may change by a few percent of that time. */
   offsetOf = (machine: string): ((atMs: number) => number) => {

@@ -1,0 +1,61 @@
+// `npm run bench -- hits`: where reads are served, what one popular key does to its shard, and the price of many isolates.
+// All parts but `workerd` are simulated. Exit status 0: every target is met.
+
+import { command, JSON_FILE, someOf, whole, writeJson } from "../harness/command.ts";
+import { RECORD, report } from "../harness/report.ts";
+import { type Finding, figure, found, judge, target } from "../harness/targets.ts";
+import { measureVolume } from "../world/applications.ts";
+import { each } from "../world/comparison.ts";
+import { recordHits } from "./pages.ts";
+import { measureViral } from "./viral.ts";
+import { measureZipf, ZIPF } from "./zipf.ts";
+
+/** Suits Halo badly: a few keys get most reads, but a data centre's reads are further apart than their bound. */
+const SPARSE = { ...ZIPF, exponent: 1.5, perSecond: 2, seconds: 240 };
+
+/** By their key in the JSON. */
+const PARTS = {
+  zipf: (seed) => measureZipf(ZIPF, seed),
+  zipf_minute: (seed) => measureZipf({ ...ZIPF, boundedMs: 60_000 }, seed),
+  zipf_without_cache_api: (seed) => measureZipf({ ...ZIPF, hasCacheApi: false }, seed),
+  sparse: (seed) => measureZipf(SPARSE, seed),
+  viral_strong: (seed) => measureViral("strong", 400, seed),
+  viral_bounded: (seed) => measureViral("bounded", 2_000, seed),
+  strong_limit: (seed) => each(["1000", "2000"], (isolates) => measureViral("strong", Number(isolates), seed)),
+  volume: async () => ({ dollars_a_month: await measureVolume() }),
+  workerd: async () => (await import("./on-workerd.ts")).measureOnWorkerd(),
+} satisfies Record<string, (seed: number) => Promise<object>>;
+const PART_NAMES = Object.keys(PARTS) as (keyof typeof PARTS)[];
+
+const TARGETS = [
+  target("zipf.remote_share", "Zipf, bound of 1 s: share of reads that wait for an object", { most: 0.6 }, ""),
+  target("zipf.mean_ms", "Zipf, bound of 1 s: mean read", { most: 17 }, "ms"),
+  target("zipf.stalest_ms", "Zipf, bound of 1 s: stalest read", { most: 1_000 }, "ms"),
+  target("viral_strong.failed_share", "one key, strong, 400 isolates: failed share", { most: 0.01 }, ""),
+  target("viral_bounded.failed_share", "one key, `cacheTtl`, 2,000 isolates: failed share", { most: 0 }, ""),
+  target("volume.dollars_a_month", "5,000 strong requests a second, 500 isolates: $/month", { most: 5_000 }, ""),
+  figure("workerd.local_vs_strong", "on workerd: time of a local hit ÷ strong read"),
+  figure("workerd.local_vs_kv", "on workerd: time of a local hit ÷ Miniflare's KV"),
+];
+
+const OPTIONS = {
+  only: someOf(PART_NAMES, "run only these parts"),
+  seed: whole(1, "seed of the simulated deployments"),
+  json: JSON_FILE,
+  record: { ...RECORD, help: "write the figures of the parts that run into bench/README.md and docs/" },
+};
+
+export const hits = command("hits", OPTIONS, async ({ only, seed, json, record }) => {
+  const findings: Record<string, Finding> = {};
+  const measured = await each(only ?? PART_NAMES, async (name) => {
+    const figures = await PARTS[name](seed);
+    console.log(`${name} (${name === "workerd" ? "measured" : "simulated"}): ${JSON.stringify(figures)}`);
+    for (const [key, value] of Object.entries(figures))
+      if (typeof value === "number") findings[`${name}.${key}`] = found(value);
+    return figures;
+  });
+  writeJson(json, measured);
+  if (record) recordHits(measured);
+  const targets = TARGETS.filter(({ id }) => Object.keys(measured).some((name) => id.startsWith(`${name}.`)));
+  return report("hits", judge(targets, findings), record, { isPartial: only !== undefined });
+});

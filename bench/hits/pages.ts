@@ -1,0 +1,66 @@
+// The tables of `npm run bench -- hits`. `--record` keeps the figures in recorded.json, and writes the tables into the
+// documentation. So a part can be run again alone.
+
+import { readFileSync, writeFileSync } from "node:fs";
+import { percent } from "../world/comparison-report.ts";
+import { markdown } from "../world/markdown.ts";
+import { projectFile, withParts } from "../world/recording.ts";
+import type { ViralFigures } from "./viral.ts";
+import type { ReadFigures, ZipfFigures } from "./zipf.ts";
+
+export const PAGE = projectFile("docs/understand/benchmarks.md");
+const RECORDED = new URL("recorded.json", import.meta.url);
+
+type Recorded = Record<"zipf" | "zipf_minute" | "zipf_without_cache_api" | "sparse", ZipfFigures> &
+  Record<"viral_strong" | "viral_bounded", ViralFigures> & { readonly strong_limit: Record<string, ViralFigures> };
+
+/** Replaces the recorded figures of the parts in `measured`. */
+export function recordHits(measured: object): void {
+  writeFileSync(RECORDED, `${JSON.stringify({ ...readRecorded(), ...measured }, undefined, 2)}\n`);
+  writeFileSync(PAGE, withRecordedHits(readFileSync(PAGE, "utf8")));
+}
+
+export function withRecordedHits(text: string): string {
+  return withParts(text, "hits", { hits: hitsTable, viral: viralTable }, readRecorded());
+}
+
+function readRecorded(): Recorded {
+  return JSON.parse(readFileSync(RECORDED, "utf8"));
+}
+
+function hitsTable({ zipf, zipf_minute, zipf_without_cache_api, sparse }: Recorded): string {
+  const row = (traffic: string, store: string, { remote_share, mean_ms, stalest_ms }: ReadFigures) => [
+    traffic,
+    store,
+    percent(1 - remote_share),
+    `${Math.round(mean_ms)} ms`,
+    `${(stalest_ms / 1_000).toFixed(1)} s`,
+  ];
+  return markdown(
+    ["Traffic", "Store", "Local reads", "Mean time", "Stalest read"],
+    [
+      row("Steady", "Halo, bound of one second", zipf),
+      row("Steady", "Halo, bound of one minute", zipf_minute),
+      row("Steady", "Halo, one second, without the Cache API", zipf_without_cache_api),
+      row("Steady", "Model of Workers KV", zipf.kv_model),
+      row("Sparse", "Halo, bound of one second", sparse),
+      row("Sparse", "Model of Workers KV", sparse.kv_model),
+    ],
+  );
+}
+
+function viralTable({ viral_strong, strong_limit, viral_bounded }: Recorded): string {
+  const row = (reads: string, figures: ViralFigures) => [
+    reads,
+    figures.isolates.toLocaleString("en-US"),
+    percent(figures.failed_share),
+    `${figures.read_p50_ms} ms`,
+    percent(figures.others_failed_share),
+    `${figures.others_p50_ms} ms`,
+  ];
+  const strong = [viral_strong, ...Object.values(strong_limit)].map((figures) => row("Strong", figures));
+  return markdown(
+    ["Reads", "Isolates", "Failed", "Median read", "Failed, other keys", "Median, other keys"],
+    [...strong, row("With `cacheTtl`", viral_bounded)],
+  );
+}
