@@ -63,6 +63,8 @@ export interface QuorumAnswer {
   readonly filled?: FillOk | undefined;
   /** For this many milliseconds, strong reads are cheaper at the leader. */
   readonly askLeaderMs: number;
+  /** Whether frequent requests keep the group awake. Followers say so too, because a read may end without the leader. */
+  readonly isBusy?: true | undefined;
   readonly role: ReplicaRole;
   readonly term: number;
   /** Number of the replica that probably leads `term`. Absent: not known. */

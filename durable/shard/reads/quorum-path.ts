@@ -81,6 +81,7 @@ export class QuorumPath {
       hasLease: hasLease || undefined,
       result,
       askLeaderMs: wantsLease ? config.quiesceAfterMs : leaseMs,
+      isBusy: nowMs < this.#busyUntilMs || (isNearGroup(core.status) && !core.status.quiescent) || undefined,
       role: roleOf(core.status),
       term,
       leader: replicaOf(leader),

@@ -28,6 +28,8 @@ export interface GroupMember {
   ledMs: number;
   /** When the replica last answered a quorum read of this edge. Negative infinity: never, or it has been late since. */
   heardMs: number;
+  /** When a quorum read last asked this replica alone in vain. Negative infinity: it has shown a lease since. */
+  failedAloneMs: number;
   /** Until `untilMs`, the replica sheds requests whose urgency value is `fromUrgency` or higher (less urgent). */
   shedding: { readonly untilMs: number; readonly fromUrgency: number } | undefined;
 }
@@ -57,6 +59,7 @@ export function createMember(address: ReplicaAddress, voters: readonly Region[],
     spreadMs: Math.max(0, majorityMs - regionRoundTripMs(region, region)),
     ledMs: Number.NEGATIVE_INFINITY,
     heardMs: Number.NEGATIVE_INFINITY,
+    failedAloneMs: Number.NEGATIVE_INFINITY,
     shedding: undefined,
   };
 }

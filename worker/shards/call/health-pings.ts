@@ -1,5 +1,5 @@
-// Health pings. Requests show whether the replicas that serve them are up. Pings cover the other replicas, and probe
-// replicas that are down, so that no request is risked on them. Only requests trigger pings, so an idle group stays
+// Health pings. A reply is proof of health, so a healthy replica gets none. Pings probe the replicas that requests have
+// found to be down, so that no further request is risked on them. Only requests trigger pings, so an idle group stays
 // quiescent. No request waits for a ping. Pings also start the followers of a hibernated group together with its leader.
 
 import type { FailureKind } from "../../../routing/health/replica-health.ts";
@@ -8,12 +8,6 @@ import type { GroupMember } from "./group-member.ts";
 import { HIBERNATE_AFTER_MS, type ShardGroup } from "./shard-group.ts";
 import { classifyTransportError } from "./transport-errors.ts";
 
-/** Time between pings to all replicas of a shard, while it has requests. docs/operate/cost.md has the cost. */
-export const PING_INTERVAL_MS = 10_000;
-/**
- * Minimum number of requests between pings to all replicas. With three replicas, pings add at most 20 % to the calls.
- */
-export const PING_REQUESTS_MIN = 15;
 /** Time between pings to replicas whose circuit breaker is not closed. */
 export const PING_UNHEALTHY_INTERVAL_MS = 1_000;
 /** Several times the round trip around the world. */
@@ -29,13 +23,9 @@ export interface HealthPorts {
 export interface HealthPingDeps extends HealthPorts {
   readonly timers: Timers;
   now(): number;
-  random(): number;
 }
 
 interface Schedule {
-  /** When all replicas are pinged next, provided that there were enough requests. */
-  allDueMs: number;
-  requests: number;
   /** When the last pings ended. While pings are in flight: when they time out. */
   endedMs: number;
   /** When pings last started the followers. */
@@ -50,24 +40,19 @@ export class HealthPings {
     this.#deps = deps;
   }
 
-  /** Counts a request to the group, and sends the pings that are due. */
+  /** Sends the pings that are due at a request to the group. */
   onRequest(group: ShardGroup, nowMs: number, isWrite = false): void {
-    const schedule = this.#scheduleOf(group.view.shard, nowMs);
-    schedule.requests += 1;
-    const isAllDue = nowMs >= schedule.allDueMs && schedule.requests >= PING_REQUESTS_MIN;
-    if (isAllDue) {
-      schedule.allDueMs = nowMs + PING_INTERVAL_MS;
-      schedule.requests = 0;
-    }
+    const schedule = this.#scheduleOf(group.view.shard);
     // The leader would call a follower only after its own start, so the write would wait for two starts in a row.
-    const wakes = isWrite && group.mayHaveHibernated(nowMs) && nowMs - schedule.wokenMs >= HIBERNATE_AFTER_MS;
+    const isIdle = group.mayHaveHibernated(nowMs) && nowMs >= group.busyUntilMs;
+    const wakes = isWrite && isIdle && nowMs - schedule.wokenMs >= HIBERNATE_AFTER_MS;
     if (wakes) schedule.wokenMs = nowMs;
     const due = group.members.filter((member) => {
       const { health } = member;
       const mustStart = wakes && member !== group.leader && nowMs - member.heardMs >= HIBERNATE_AFTER_MS;
       // Only a ping shows that the direct route to the leader works again.
       const isForwarded = group.routeTo(member, nowMs).via !== undefined;
-      if (health.state(nowMs) === "closed" && !isForwarded) return isAllDue || mustStart;
+      if (health.state(nowMs) === "closed" && !isForwarded) return mustStart;
       return (
         health.isAllowed(nowMs) && nowMs >= Math.max(schedule.endedMs, health.failedMs) + PING_UNHEALTHY_INTERVAL_MS
       );
@@ -82,12 +67,10 @@ export class HealthPings {
     );
   }
 
-  #scheduleOf(shard: number, nowMs: number): Schedule {
+  #scheduleOf(shard: number): Schedule {
     let schedule = this.#schedules.get(shard);
     if (schedule === undefined) {
-      // Jitter keeps isolates that start together from pinging together.
-      const allDueMs = nowMs + PING_INTERVAL_MS * (0.5 + this.#deps.random() / 2);
-      schedule = { allDueMs, requests: 0, endedMs: Number.NEGATIVE_INFINITY, wokenMs: Number.NEGATIVE_INFINITY };
+      schedule = { endedMs: Number.NEGATIVE_INFINITY, wokenMs: Number.NEGATIVE_INFINITY };
       this.#schedules.set(shard, schedule);
     }
     return schedule;

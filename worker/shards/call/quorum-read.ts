@@ -2,6 +2,9 @@
 // answers prove. This file only chooses the replicas and how long to wait, so none of it affects correctness. If the
 // answers prove nothing, the caller asks the leader (shard-call.ts).
 //
+// The leader of a busy shard has a lease, so its answer is enough, and the read asks it first. If the shard has become idle
+// or has lost its leader, the read goes on to the others. So a wrong guess costs one wait, and no call, election or row.
+//
 // The read of a fill also asks for the fill lease. A hit ends as any other read does. A miss waits for the leader's
 // answer, which brings the lease in the same round trip.
 
@@ -18,7 +21,7 @@ import type { ReplicaAddress } from "../ports.ts";
 import type { CallContext } from "./call-plan.ts";
 import { ELECTION_ROUNDS, HEDGE_AFTER_MS_MIN } from "./call-round.ts";
 import type { GroupMember } from "./group-member.ts";
-import { AWAKE_MS, type ShardGroup } from "./shard-group.ts";
+import { AWAKE_MS, BUSY_MEMORY_MS, type ShardGroup } from "./shard-group.ts";
 import { classifyTransportError } from "./transport-errors.ts";
 
 /** Maximum number of quorum reads of one shard that an isolate runs at once. More reads share calls to the leader. */
@@ -26,6 +29,9 @@ export const QUORUM_READS_MAX = 16;
 
 /** If a majority proves nothing, the read waits for the others until it has taken this many times as long. Starts vary. */
 const STRAGGLER_FACTOR = 6;
+
+/** A leader that is asked alone is late after twice its mean latency, plus this allowance for jitter. */
+const LEADER_MARGIN_MS = 20;
 
 /** Sends the request to one replica. `isPrimary`: it is the one that counts the read, and sends values of any size. */
 export type SendQuorumRead = (address: ReplicaAddress, isPrimary: boolean) => Promise<QuorumReadReply>;
@@ -52,6 +58,8 @@ export class QuorumRead {
   #cancelTimer: (() => void) | undefined;
   #isDone = false;
   #awaitsLease = false;
+  /** The leader, while no other replica has been asked. */
+  #alone: GroupMember | undefined;
 
   private constructor(context: CallContext, group: ShardGroup, send: SendQuorumRead, release?: ReleaseFillLease) {
     const nowMs = context.now();
@@ -83,7 +91,7 @@ export class QuorumRead {
     const read = new QuorumRead(context, group, send, release);
     if (read.#spare.length < read.#needed) return undefined;
     const end = group.quorumReads.begin(nowMs);
-    read.#begin(nowMs);
+    if (!read.#maybeAskLeader(nowMs)) read.#begin(nowMs);
     const result = await read.#outcome.promise.finally(end);
     context.counts[result === undefined ? "quorumFallbacks" : "quorumReads"]++;
     return result;
@@ -91,6 +99,22 @@ export class QuorumRead {
 
   get #needed(): number {
     return quorumSize(this.#group.members.length);
+  }
+
+  /** Asks only the leader if it probably has a lease. */
+  #maybeAskLeader(nowMs: number): boolean {
+    const { busyUntilMs, leader } = this.#group;
+    if (nowMs >= busyUntilMs || this.#needed === 1 || leader === undefined || leader !== this.#primary) return false;
+    // Race: followers still call the shard busy while its leader hangs. Only one read may wait for that leader.
+    if (nowMs - leader.failedAloneMs < BUSY_MEMORY_MS) return false;
+    const { latency } = leader.health;
+    this.#alone = leader;
+    this.#after(Math.min(2 * latency.meanMs + LEADER_MARGIN_MS, latency.timeoutMs(nowMs)), () => {
+      leader.heardMs = Number.NEGATIVE_INFINITY;
+      this.#askAll(this.#context.now());
+    });
+    this.#ask(1, nowMs);
+    return true;
   }
 
   /** Asks just a majority if it is in memory. Otherwise asks all, so that the slowest start does not count. */
@@ -109,6 +133,8 @@ export class QuorumRead {
   }
 
   #askAll(nowMs: number): void {
+    if (this.#alone !== undefined) this.#alone.failedAloneMs = nowMs;
+    this.#alone = undefined;
     this.#ask(this.#spare.length, nowMs);
     this.#after(this.#context.times.attemptMs, () => this.#finish(undefined));
   }
@@ -144,7 +170,8 @@ export class QuorumRead {
     if (reply !== undefined) {
       if (address.via === undefined) member.route.onReached();
       member.health.onReply();
-      member.health.latency.onReply(isTimed && filled === undefined ? nowMs - sentMs : undefined, nowMs);
+      const wasAwake = isTimed || (reply.status === "ok" && reply.hasLease === true);
+      member.health.latency.onReply(wasAwake && filled === undefined ? nowMs - sentMs : undefined, nowMs);
       this.#learn(member, reply, sentMs, nowMs);
     }
     // Race: the leader got the request after a hit and a delete, or after the caller's second call and its release.
@@ -189,6 +216,8 @@ export class QuorumRead {
       // A far group may still have to wake, and calls to its leader must allow for that.
       if (member.spreadMs === 0) group.servedMs = nowMs;
       group.askLeaderUntil(sentMs + reply.askLeaderMs);
+      if (reply.isBusy === true) group.busyUntilMs = nowMs + BUSY_MEMORY_MS;
+      if (reply.hasLease === true) member.failedAloneMs = Number.NEGATIVE_INFINITY;
       // A fill may have won an election since the replica wrote the rest of its answer.
       const { role, term } = reply.filled?.from ?? reply;
       if (role === "leader") group.confirmLeader(member, term, nowMs);
@@ -226,7 +255,7 @@ export class QuorumRead {
       this.#leaveToLeader(nowMs);
       return;
     }
-    if (this.#spare.length > 0 && (hasMajority || !isAnswer)) this.#askAll(nowMs);
+    if (this.#spare.length > 0 && (hasMajority || !isAnswer || this.#alone !== undefined)) this.#askAll(nowMs);
     if (isAnswer && answers.length === this.#needed) this.#awaitStragglers(nowMs);
   }
 

@@ -25,6 +25,9 @@ export const AWAKE_MS = 5_000;
 /** Idle time after which the platform lets an object hibernate. */
 export const HIBERNATE_AFTER_MS = 10_000;
 
+/** How long an edge remembers that a shard is busy. It ends before idle objects leave their hosts, and start slowly. */
+export const BUSY_MEMORY_MS = 60_000;
+
 export interface GroupContext extends MemberContext {
   readonly cluster: string;
 }
@@ -56,6 +59,8 @@ export class ShardGroup {
   readonly quorumReads = new InFlight(AWAKE_MS);
   /** Until then, strong reads go to the leader alone, because it has a leader lease or should get one. */
   askLeaderUntilMs = Number.NEGATIVE_INFINITY;
+  /** Until then, other edges probably keep the group awake. A quorum read then asks the leader before the others. */
+  busyUntilMs: number;
   /**
    * The replica that leads, as far as the edge knows. At first it is the preferred leader, as a guess. Undefined: no
    * leader is known.
@@ -86,6 +91,7 @@ export class ShardGroup {
     this.view = view;
     this.epoch = epoch;
     this.#requests = previous === undefined ? new InFlight(AWAKE_MS) : previous.#requests;
+    this.busyUntilMs = previous?.busyUntilMs ?? Number.NEGATIVE_INFINITY;
     this.edgeRegion = edge.region;
     // A member's timeouts follow from the edge's region, so members start anew when the edge has learned it.
     const reusable = previous?.edgeRegion === edge.region ? previous : undefined;

@@ -160,7 +160,7 @@ function createCallContext(
   groups: Map<number, ShardGroup>,
 ): CallContext {
   const { topology, timers, now, random, health } = deps;
-  const pings = health && new HealthPings({ ...health, timers, now, random });
+  const pings = health && new HealthPings({ ...health, timers, now });
   let lastTopologyReadMs = Number.NEGATIVE_INFINITY;
 
   const groupIn = (shard: ShardView): ShardGroup => {

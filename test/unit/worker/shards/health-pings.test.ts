@@ -2,12 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { slotOf } from "../../../../routing/slots.ts";
-import {
-  PING_INTERVAL_MS,
-  PING_REQUESTS_MIN,
-  PING_TIMEOUT_MS,
-  PING_UNHEALTHY_INTERVAL_MS,
-} from "../../../../worker/shards/call/health-pings.ts";
+import { PING_TIMEOUT_MS, PING_UNHEALTHY_INTERVAL_MS } from "../../../../worker/shards/call/health-pings.ts";
 import { HIBERNATE_AFTER_MS } from "../../../../worker/shards/call/shard-group.ts";
 import { createShardClient } from "../../../../worker/shards/client/shard-client.ts";
 import type { ClientRead } from "../../../../worker/shards/operations.ts";
@@ -46,16 +41,22 @@ function setUp() {
       await world.clock.pass(500);
     }
   };
-  return { ...world, client, pings, fates, traffic, backgrounds: () => backgrounds };
+  /** Lets requests find that replica 2 is down, and waits until its first ping is due. */
+  const loseReplica = async () => {
+    await traffic(1_000);
+    world.port.onRead = ({ replica }) =>
+      replica === 2 ? connectionLost() : readOk(from(replica, replica === 0 ? "leader" : "follower"));
+    for (let read = 0; read < 6; read++) await client.read({ ...STRONG, level: "eventual" });
+    await world.clock.pass(PING_UNHEALTHY_INTERVAL_MS);
+  };
+  return { ...world, client, loseReplica, pings, fates, traffic, backgrounds: () => backgrounds };
 }
 
 describe("pings", () => {
-  it("go to all replicas of a group in use, rarely, and leave no timer behind", async () => {
+  it("do not go to healthy replicas, however long their group is in use", async () => {
     const { traffic, pings, clock } = setUp();
-    await traffic(5 * PING_INTERVAL_MS);
-    expect(pings.length).toBeGreaterThanOrEqual(3 * 4);
-    expect(pings.length).toBeLessThanOrEqual(3 * 5);
-    expect(new Set(pings)).toEqual(new Set([0, 1, 2]));
+    await traffic(60_000);
+    expect(pings).toEqual([]);
     expect(clock.pending).toBe(0);
   });
 
@@ -97,71 +98,42 @@ describe("pings", () => {
     expect(pings).toEqual([]);
   });
 
-  it("wait for enough requests that pay for them", async () => {
-    const { client, pings, clock } = setUp();
-    for (let count = 0; count < PING_REQUESTS_MIN - 1; count++) {
-      await client.read(STRONG);
-      await clock.pass(PING_INTERVAL_MS);
-    }
-    expect(pings).toEqual([]);
-    await client.read(STRONG);
-    expect(pings).toHaveLength(3);
-  });
-
-  it("do not delay the request that triggers them", async () => {
-    const { client, pings, traffic, clock, fates, backgrounds } = setUp();
-    await traffic((PING_REQUESTS_MIN - 1) * 500);
-    await clock.pass(PING_INTERVAL_MS);
-    for (const replica of [0, 1, 2]) fates.set(replica, "silence");
-    expect(await client.read(STRONG)).toMatchObject({ status: "ok" });
-    expect(pings).toHaveLength(3);
-    expect(backgrounds()).toBe(1);
-  });
-
-  it("are more frequent to a replica that is down, and to that one alone, but not more than its breaker allows", async () => {
-    const { traffic, pings, fates } = setUp();
-    fates.set(1, connectionLost());
-    await traffic(2 * PING_INTERVAL_MS);
-    pings.length = 0;
-    await traffic(PING_INTERVAL_MS);
-    const toOthers = pings.filter((replica) => replica !== 1);
-    expect(toOthers.length).toBeLessThanOrEqual(4);
-    const toDead = pings.length - toOthers.length;
-    // The breaker allows a ping every second at most, and every five seconds (its longest pause) at least.
-    expect(toDead).toBeGreaterThanOrEqual(2);
-    expect(toDead).toBeLessThanOrEqual(PING_INTERVAL_MS / PING_UNHEALTHY_INTERVAL_MS);
-  });
-
-  it("find a replica that is silent", async () => {
-    const { traffic, fates, client, clock, pings } = setUp();
-    await traffic(2 * PING_INTERVAL_MS);
+  it("do not delay the request that triggers them, and leave no timer behind", async () => {
+    const { client, pings, loseReplica, clock, fates, backgrounds } = setUp();
+    await loseReplica();
     fates.set(2, "silence");
-    for (let count = 0; count < PING_REQUESTS_MIN; count++) await client.read(STRONG);
-    await clock.pass(PING_INTERVAL_MS);
-    await client.read(STRONG);
-    await clock.pass(PING_TIMEOUT_MS);
-    pings.length = 0;
-    await clock.pass(PING_UNHEALTHY_INTERVAL_MS);
-    await client.read(STRONG);
+    expect(await client.read(STRONG)).toMatchObject({ status: "ok" });
     expect(pings).toEqual([2]);
+    expect(backgrounds()).toBe(1);
+    await clock.pass(PING_TIMEOUT_MS);
+    expect(clock.pending).toBe(0);
   });
+
+  it.for([connectionLost(), "silence"] as const)(
+    "go on while a replica is down (%s), and end once it is up",
+    async (fate) => {
+      const { client, traffic, loseReplica, pings, fates } = setUp();
+      await loseReplica();
+      fates.set(2, fate);
+      await traffic(10 * PING_UNHEALTHY_INTERVAL_MS);
+      expect(new Set(pings)).toEqual(new Set([2]));
+      expect(pings.length).toBeGreaterThanOrEqual(2);
+      expect(pings.length).toBeLessThanOrEqual(10);
+      fates.clear();
+      await traffic(10_000);
+      expect(client.breakers().filter(({ state }) => state !== "closed")).toEqual([]);
+      pings.length = 0;
+      await traffic(10_000);
+      expect(pings).toEqual([]);
+    },
+  );
 
   it("that the platform sheds do not count against the replica", async () => {
-    const { traffic, fates, pings } = setUp();
-    fates.set(1, Object.assign(new Error("busy"), { overloaded: true }));
-    await traffic(3 * PING_INTERVAL_MS);
-    const count = (replica: number) => pings.filter((pinged) => pinged === replica).length;
-    expect(count(1)).toBeGreaterThan(0);
-    expect(count(1)).toBe(count(2));
-  });
-
-  it("go to a replica that requests have found to be down, within a second or two", async () => {
-    const { traffic, pings, port, client, clock } = setUp();
-    await traffic(1_000);
-    port.onRead = ({ replica }) => (replica === 2 ? connectionLost() : readOk(from(replica)));
-    for (let read = 0; read < 6; read++) await client.read({ ...STRONG, level: "eventual" });
-    await clock.pass(PING_UNHEALTHY_INTERVAL_MS);
-    await traffic(500);
-    expect(pings).toEqual([2]);
+    const { traffic, loseReplica, fates, pings } = setUp();
+    await loseReplica();
+    fates.set(2, Object.assign(new Error("busy"), { overloaded: true }));
+    await traffic(10 * PING_UNHEALTHY_INTERVAL_MS);
+    // Each failure would double the breaker's cooldown.
+    expect(pings).toHaveLength(10);
   });
 });
