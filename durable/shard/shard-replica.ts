@@ -2,7 +2,7 @@
 // runs this class, and object/replica-supervisor.ts runs it in a Durable Object.
 
 import type { SlowEntry } from "../../common/telemetry/slow-log.ts";
-import { commandOf, isKeyMutation } from "../store/commands/table.ts";
+import { flowOf, flowOfBatch, type HotMark } from "../wire/hot-flow.ts";
 import type { MoveReply, MoveRequest } from "../wire/move-protocol.ts";
 import type { PeerMessage, Pong, SnapshotPart, SnapshotPartReply } from "../wire/peer-message.ts";
 import {
@@ -29,7 +29,8 @@ import {
 } from "../wire/protocol.ts";
 import type { QuorumAnswer, QuorumReadReply, QuorumReadRequest } from "../wire/quorum-read.ts";
 import { type StepRequest, slotOfStep } from "../wire/transaction-step.ts";
-import { RateGate } from "./admission/load-gate.ts";
+import { HotFlows } from "./admission/hot-flows.ts";
+import { HOT_KEY_URGENCY, RateGate } from "./admission/load-gate.ts";
 import { assembleReplica, type ReplicaParts } from "./assemble.ts";
 import { snapshotRefusal } from "./driver/peer-compatibility.ts";
 import { replicaOf } from "./host/ownership.ts";
@@ -40,18 +41,13 @@ import { fitting } from "./reads/batched-reads.ts";
 import { latestUsage, statusOf, testWrite } from "./status.ts";
 import { TurnEnd } from "./turn-end.ts";
 
-/**
- * Urgency of writes to a hot key (0 is served first, 7 last). Writes that ask to be served even later keep their own
- * urgency. Writes to a hot key are refused once the replica has 70 % of the load that it accepts.
- */
-export const HOT_WRITE_URGENCY = 5;
-
 /** The keys of a request. Empty: it concerns the whole shard. */
 type Keys = readonly { readonly slot: number }[];
 
 export class ShardReplica {
   readonly #parts: ReplicaParts;
   readonly #gate: RateGate | undefined;
+  readonly #flows: HotFlows;
 
   constructor(options: ShardReplicaOptions, ports: ShardReplicaPorts) {
     this.#parts = assembleReplica(options, ports, () => turnEnd.run());
@@ -59,6 +55,7 @@ export class ShardReplica {
     const { core, driver } = this.#parts;
     const perSecondMax = options.settings?.HALO_REPLICA_REQUESTS_PER_SECOND ?? Number.POSITIVE_INFINITY;
     this.#gate = Number.isFinite(perSecondMax) ? new RateGate(perSecondMax) : undefined;
+    this.#flows = new HotFlows(perSecondMax);
     ports.inspector?.started(core);
     // Applies entries that the storage knows to be committed, and starts the timers unless the group is quiescent.
     driver.turn((nowMs) => core.tick(nowMs));
@@ -67,7 +64,12 @@ export class ShardReplica {
   // --- the edge's calls ---
 
   read(request: ReadRequest): ReadReply | Promise<ReadReply> {
-    return this.#admit(request, [request]) ?? this.#read(request);
+    return this.#admitRead(request, true);
+  }
+
+  #admitRead(request: ReadRequest, isCall: boolean): ReadReply | Promise<ReadReply> {
+    const read = (ranked: ReadRequest) => this.#admit(ranked, [request], { isCall }) ?? this.#read(request);
+    return this.#inFlow(flowOf(request.level, request.key), request, read);
   }
 
   #read(request: ReadRequest): ReadReply | Promise<ReadReply> {
@@ -89,9 +91,7 @@ export class ShardReplica {
   ): readonly (ReadReply | undefined)[] | Promise<readonly (ReadReply | undefined)[]> {
     // The reads share one call. The first one stands for its slot.
     const refusals = requests.reduce((sum, request) => sum + (request.refusals ?? 0), 0);
-    const replies = requests.map(
-      (request, at) => this.#admit({ ...request, refusals }, [request], { isCall: at === 0 }) ?? this.#read(request),
-    );
+    const replies = requests.map((request, at) => this.#admitRead({ ...request, refusals }, at === 0));
     if (replies.every((reply) => reply instanceof Promise)) return Promise.all(replies).then(fitting);
     return fitting(
       replies.map((reply) => {
@@ -113,7 +113,8 @@ export class ShardReplica {
       const fill = quorum.fillAfter(request, reply);
       return fill === undefined ? reply : this.#withFill(reply, fill);
     };
-    return this.#admit(request, request.keys, { checksLeader }) ?? damage.reading(answer);
+    const read = (ranked: ShardHeader) => this.#admit(ranked, request.keys, { checksLeader }) ?? damage.reading(answer);
+    return this.#inFlow(flowOfBatch("strong", request.keys), request, read);
   }
 
   /** If the fill does not complete, the answer still counts towards the edge's majority. */
@@ -123,14 +124,17 @@ export class ShardReplica {
   }
 
   write(request: WriteRequest): Promise<WriteReply> {
+    return this.#inFlow(flowOf("write", request.mutation.key), request, (ranked) => this.#write(ranked));
+  }
+
+  #write(request: WriteRequest): Promise<WriteReply> {
     const { requestTimer, transactions, writes } = this.#parts;
-    const ranked = this.#isHotWrite(request) ? withHotKeyUrgency(request) : request;
-    const shed = this.#admit(ranked, [request]);
+    const shed = this.#admit(request, [request]);
     if (shed !== undefined) return Promise.resolve(writes.firstAnswer(request) ?? shed);
     const { kind: operation, key } = request.mutation;
-    const { mutation } = ranked;
+    const { mutation } = request;
     const reply =
-      mutation.kind === "transaction" ? transactions.coordinator.run(ranked, mutation) : writes.write(ranked);
+      mutation.kind === "transaction" ? transactions.coordinator.run(request, mutation) : writes.write(request);
     return requestTimer.timed({ operation, level: null, key }, this.#orLimit(reply));
   }
 
@@ -138,15 +142,11 @@ export class ShardReplica {
     return reply.then((ready) => this.#parts.leadership.orLimit(ready));
   }
 
-  /** Whether the write counts as a write to a hot key. Its mutation is not validated yet, and may be of any kind. */
-  #isHotWrite({ mutation, urgency }: WriteRequest): boolean {
-    // A contended lock is a hot key, and only its release lets the waiting callers go on.
-    if (urgency === FINISHING_URGENCY) return false;
-    if (!isKeyMutation(mutation) || commandOf(mutation).allowsHotKeys === true) return false;
-    return this.#parts.hotKeys.isWriteHot(mutation.key, this.#nowMs);
+  batch(request: BatchRequest): Promise<BatchReply> {
+    return this.#inFlow(flowOfBatch(request.level, request.operations), request, (ranked) => this.#batch(ranked));
   }
 
-  batch(request: BatchRequest): Promise<BatchReply> {
+  #batch(request: BatchRequest): Promise<BatchReply> {
     const { batches, requestTimer } = this.#parts;
     const shed = this.#admit(request, request.operations);
     if (shed !== undefined) return Promise.resolve(batches.withFirstAnswers(request, shed));
@@ -159,6 +159,10 @@ export class ShardReplica {
   }
 
   fill(request: FillRequest): Promise<FillReply> {
+    return this.#inFlow(flowOf("strong", request.key), request, (ranked) => this.#fill(ranked));
+  }
+
+  #fill(request: FillRequest): Promise<FillReply> {
     const { damage, fillPath, quorum } = this.#parts;
     const shed = this.#admit(request, [request]);
     // Race: the reply that granted the fill lease was lost. If its holder were refused, no caller would load the value.
@@ -359,6 +363,21 @@ export class ShardReplica {
     return shed;
   }
 
+  /** Serves a request. In a hot flow, it loses urgency, so that other keys keep their capacity, and its reply is marked. */
+  #inFlow<Request extends ShardHeader, Reply extends object>(
+    flow: string,
+    request: Request,
+    serve: (request: Request) => Reply,
+  ): Reply {
+    const { urgency = DEFAULT_URGENCY } = request;
+    const startedMs = this.#nowMs;
+    // A contended lock is a hot key, and only its release lets the waiting callers go on.
+    if (urgency === FINISHING_URGENCY || !this.#flows.note(flow, startedMs)) return serve(request);
+    const reply = serve({ ...request, urgency: Math.max(urgency, HOT_KEY_URGENCY) });
+    const marked = (ready: object): HotMark => ({ ...ready, hotHeldMs: Math.max(0, this.#nowMs - startedMs) });
+    return (reply instanceof Promise ? reply.then(marked) : marked(reply)) as Reply;
+  }
+
   get #nowMs(): number {
     return this.#parts.ports.timers.now();
   }
@@ -368,9 +387,4 @@ export class ShardReplica {
 function sharedSlot(keys: Keys): number | undefined {
   const slot = keys[0]?.slot;
   return keys.every((key) => key.slot === slot) ? slot : undefined;
-}
-
-/** Lowers the urgency of a write to a hot key. So it is shed while there is still capacity for writes of other keys. */
-function withHotKeyUrgency(request: WriteRequest): WriteRequest {
-  return { ...request, urgency: Math.max(request.urgency ?? DEFAULT_URGENCY, HOT_WRITE_URGENCY) };
 }

@@ -3,7 +3,7 @@
 
 const HOUR_MS = 3_600_000;
 
-const OBJECT_CALLS_PER_SECOND = 1_000;
+export const OBJECT_CALLS_PER_SECOND = 1_000;
 
 export const THRESHOLDS = {
   /** A replica counts its calls in windows of this length. The lower of the last two is its load. */

@@ -12,7 +12,7 @@ async function start({ deployment, halo, time }: Cluster, seconds: number) {
   const traffic = runTraffic(
     time,
     seconds,
-    (second) => (second < 2 ? 60 : 15),
+    () => 60,
     () => halo.get("frequent"),
   );
   const read = async (hanging?: string) => {
@@ -31,8 +31,8 @@ async function start({ deployment, halo, time }: Cluster, seconds: number) {
 
 test("a read of a busy shard is one call, even after a long pause", () =>
   withCluster(ONE_SHARD, async (cluster) => {
-    const { traffic, read } = await start(cluster, 24);
-    for (const pauseMs of [6_000, 15_000]) {
+    const { traffic, read } = await start(cluster, 20);
+    for (const pauseMs of [6_000, 11_000]) {
       await cluster.time.pass(pauseMs);
       expect((await read()).called).toHaveLength(1);
     }

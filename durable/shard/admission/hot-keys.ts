@@ -2,7 +2,7 @@
 // random sample of all accesses, and halves the counts regularly. A key at twice the limit is found within a second,
 // and stops being hot a few seconds after its accesses end.
 //
-// A read costs a subtraction, and a look-up while any key is hot.
+// The result is only for operators, and most accesses cost one subtraction. hot-flows.ts decides what is shed.
 
 import type { HotKey } from "../../wire/status.ts";
 import { TopK } from "./top-k.ts";
@@ -116,14 +116,6 @@ export class HotKeys {
 
   noteWrite(key: string, nowMs: number): void {
     this.#writes.note(key, nowMs);
-  }
-
-  isReadHot(key: string, nowMs: number): boolean {
-    return this.#reads.isHot(key, nowMs);
-  }
-
-  isWriteHot(key: string, nowMs: number): boolean {
-    return this.#writes.isHot(key, nowMs);
   }
 
   /** The hot keys, the hottest first. Rates are estimates from a sample. */

@@ -14,6 +14,8 @@ const SHARES: readonly number[] = [1, 1, 1, 0.9, 0.8, 0.7, 0.6, 0.5];
  * edge itself refuses most requests of the same urgency.
  */
 export const SHED_RETRY_AFTER_MS = 500;
+/** The least urgency value of a hot key's calls. So they are refused once 70 % of a limit is in use. */
+export const HOT_KEY_URGENCY = 5;
 const WINDOW_MS = 1_000;
 
 /** The share of a limit up to which a request is accepted. */

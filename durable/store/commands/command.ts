@@ -55,8 +55,6 @@ export interface Command<M extends KeyedMutation, S extends Success["kind"] = Su
   readonly keys: readonly KeyName["kind"][];
   /** Whether `apply` checks the conditions in the header. If not, a mutation with conditions is invalid. */
   readonly checksConditions: boolean;
-  /** Whether a hot key is exempt from write throttling. Default: false. */
-  readonly allowsHotKeys?: boolean;
   /** Validates the combination of fields. Returns an error message, or undefined if it is valid. */
   problemOf?(mutation: M): string | undefined;
   /** Rows that the mutation may add or enlarge. Empty if it only deletes rows or changes their lifetime. */

@@ -65,8 +65,6 @@ export const increment: Command<IncrementMutation, "number"> = {
   wakes: ITS_KEY,
   reads: ITS_ROW,
   returnsValues: NEVER,
-  // Many increments of one key share a log entry and a row.
-  allowsHotKeys: true,
   apply,
 };
 

@@ -12,10 +12,6 @@ const ofKind =
     kinds.includes(kind);
 
 export const KNOWN_FAILURES: Readonly<Record<string, Condition>> = {
-  // Containment.
-  "A hot key fails the calls for other keys": ({ kind, during }) =>
-    kind.endsWith("call fails") && during.includes("hot_key"),
-
   // The autopilot and backups.
   "A quota depends on the number of shards": ofKind("quota depends on the shards"),
   "Refusals cause growth at any rate": ({ kind, message }) => kind === "grows without load" && /refused/.test(message),

@@ -1,7 +1,7 @@
 // Hot keys through a whole group: what replicas count, which edges they tell, and what they do with too many writes.
 
 import { describe, expect, test } from "vitest";
-import { HOT_WRITE_URGENCY } from "../../../durable/shard/shard-replica.ts";
+import { HOT_KEY_URGENCY } from "../../../durable/shard/admission/load-gate.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { batches, type Host, ShardGroup } from "./shard-group.ts";
@@ -85,7 +85,7 @@ describe("a replica", () => {
 });
 
 describe("a key with too many writes", () => {
-  test("is shed while there is capacity for the writes of other keys, except for increments", async () => {
+  test("is shed while there is capacity for the writes of other keys", async () => {
     const group = await hotGroup(200);
     const leader = group.host(0);
     const flood = async (key: string) => {
@@ -102,11 +102,10 @@ describe("a key with too many writes", () => {
     const last = await flood("hot");
     const shed = last.filter(({ status }) => status === "overloaded");
     expect(shed.length).toBeGreaterThan(0);
-    expect(shed[0]).toMatchObject({ shedFrom: HOT_WRITE_URGENCY, retryAfterMs: expect.any(Number) });
+    expect(shed[0]).toMatchObject({ shedFrom: HOT_KEY_URGENCY, retryAfterMs: expect.any(Number) });
     const other = await group.clock.until(leader.put("other", "v"));
     expect(other.status).toBe("ok");
-    // The value is not a number. This only checks that the increment was not shed.
-    expect((await group.clock.until(increment(leader, "hot"))).status).toBe("ok");
+    expect((await group.clock.until(increment(leader, "hot"))).status).toBe("overloaded");
   });
 
   test("costs one log entry for all increments that arrive while a batch is in flight", async () => {

@@ -30,6 +30,10 @@ function readFor(
 
 const seeds = fc.integer();
 
+function isListed(hot: HotKeys, rate: "readsPerSecond" | "writesPerSecond", key: string, nowMs: number): boolean {
+  return hot.list(nowMs).some((one) => one.key === key && one[rate] > 0);
+}
+
 describe("a hot key", () => {
   test("at three times the limit is found within a second, whenever it starts and whatever else is read", () => {
     fc.assert(
@@ -38,7 +42,7 @@ describe("a hot key", () => {
         const beginMs = readFor(hot, START, beginsAfterMs, 700, (at) => `cold${at % 500}`);
         // Three of ten reads are of the key.
         const nowMs = readFor(hot, beginMs, SECOND, 1_000, (at) => (at % 10 < 3 ? "hot" : `cold${at % 499}`));
-        expect(hot.isReadHot("hot", nowMs)).toBe(true);
+        expect(isListed(hot, "readsPerSecond", "hot", nowMs)).toBe(true);
       }),
     );
   });
@@ -46,12 +50,12 @@ describe("a hot key", () => {
   test("stops being hot when it has been idle for the hold time", () => {
     const hot = new HotKeys(LIMIT, 1);
     const quietMs = readFor(hot, START, 3 * SECOND, 10 * LIMIT, () => "k");
-    expect(hot.isReadHot("k", quietMs)).toBe(true);
-    expect(hot.isReadHot("k", quietMs + HOT_HOLD_MS)).toBe(false);
+    expect(isListed(hot, "readsPerSecond", "k", quietMs)).toBe(true);
+    expect(isListed(hot, "readsPerSecond", "k", quietMs + HOT_HOLD_MS)).toBe(false);
     expect(hot.list(quietMs + HOT_HOLD_MS)).toEqual([]);
     // Its earlier accesses do not make it hot again.
     const later = readFor(hot, quietMs + HOT_HOLD_MS, 4 * SECOND, LIMIT / 10, () => "k");
-    expect(hot.isReadHot("k", later)).toBe(false);
+    expect(isListed(hot, "readsPerSecond", "k", later)).toBe(false);
   });
 
   test("is not found among many cold keys, however many there are", () => {
@@ -79,15 +83,15 @@ describe("a hot key", () => {
     expect(found?.readsPerSecond).toBeLessThan(1_200);
     expect(found?.writesPerSecond).toBeGreaterThan(350);
     expect(found?.writesPerSecond).toBeLessThan(650);
-    expect(hot.isWriteHot("k", START + 4_000)).toBe(true);
-    expect(hot.isWriteHot("other", START + 4_000)).toBe(false);
+    expect(isListed(hot, "writesPerSecond", "k", START + 4_000)).toBe(true);
+    expect(isListed(hot, "writesPerSecond", "other", START + 4_000)).toBe(false);
   });
 
   test("counts reads that edges answered from the near cache: few reads that stand for many", () => {
     const hot = new HotKeys(LIMIT, 3);
     for (let at = 0; at < 8; at++) hot.noteRead("k", START + at * 250, 249);
     const nowMs = START + 2_000;
-    expect(hot.isReadHot("k", nowMs)).toBe(true);
+    expect(isListed(hot, "readsPerSecond", "k", nowMs)).toBe(true);
     const [found] = hot.list(nowMs - 1);
     expect(found?.readsPerSecond).toBeGreaterThan(700);
     expect(found?.readsPerSecond).toBeLessThan(1_300);
@@ -103,7 +107,7 @@ describe("a hot key", () => {
     const hot = new HotKeys(LIMIT, 3);
     readFor(hot, START, SECOND, 500, () => "k");
     const nowMs = readFor(hot, START - 60 * SECOND, 2 * SECOND, 500, () => "j");
-    expect(hot.isReadHot("j", nowMs)).toBe(true);
+    expect(isListed(hot, "readsPerSecond", "j", nowMs)).toBe(true);
   });
 
   test("never exists if the limit is infinite", () => {

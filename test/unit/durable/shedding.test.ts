@@ -1,7 +1,7 @@
 // An overloaded replica refuses every kind of new work, and nothing that finishes work which it has accepted.
 
 import { expect, test } from "vitest";
-import { HOT_WRITE_URGENCY } from "../../../durable/shard/shard-replica.ts";
+import { HOT_KEY_URGENCY } from "../../../durable/shard/admission/load-gate.ts";
 import { FINISHING_URGENCY, type WriteRequest } from "../../../durable/wire/protocol.ts";
 import { target } from "../../simulation/transactions/requests.ts";
 import { type Host, ShardGroup } from "./shard-group.ts";
@@ -20,8 +20,8 @@ async function limitedLeader(group = new ShardGroup()): Promise<Host> {
 
 /** Uses up the rate, even for the most urgent requests of clients. */
 function overload(host: Host): void {
-  const read = () => host.read("other", "eventual", { urgency: 0 });
-  for (let count = 0; count < PER_SECOND_MAX; count++) void read();
+  const read = (count = 0) => host.read(`other ${count}`, "eventual", { urgency: 0 });
+  for (let count = 0; count < PER_SECOND_MAX; count++) void read(count);
   expect(read()).toMatchObject({ status: "overloaded" });
 }
 
@@ -48,6 +48,21 @@ test.each(Object.entries(CALLS))("%s is counted once, and shed before any work i
   });
 });
 
+test.for(["read", "quorumRead", "write", "batch", "fill"])(
+  "%s of a hot key is shed before other keys",
+  async (kind) => {
+    const leader = await limitedLeader();
+    const { clock } = leader.group;
+    await clock.until(leader.put("k", "1"));
+    const flood = Array.from({ length: 2 * PER_SECOND_MAX }, () => CALLS[kind]?.(leader));
+    const other = leader.put("other", "v");
+    const replies = await clock.until(Promise.all(flood));
+    expect(replies[0]).not.toHaveProperty("hotHeldMs");
+    expect(replies.at(-1)).toMatchObject({ status: "overloaded", shedFrom: HOT_KEY_URGENCY, hotHeldMs: 0 });
+    expect(await clock.until(other)).toMatchObject({ status: "ok" });
+  },
+);
+
 test("a fill lease is released under overload, so that the next caller does not wait for its end", async () => {
   const leader = await limitedLeader();
   const { clock } = leader.group;
@@ -64,11 +79,10 @@ test("a fill lease is released under overload, so that the next caller does not 
 
 test("a finishing write keeps its urgency on a hot key, such as a contended lock", async () => {
   const group = new ShardGroup();
-  group.hotKeyPerSecond = 10;
   const leader = await limitedLeader(group);
   const put = (urgency: number) => group.clock.until(leader.put("k", "v", { urgency }));
   for (let count = 0; count < 2 * PER_SECOND_MAX; count++) await put(0);
-  expect(await put(0)).toMatchObject({ status: "overloaded", shedFrom: HOT_WRITE_URGENCY });
+  expect(await put(0)).toMatchObject({ status: "overloaded", shedFrom: HOT_KEY_URGENCY });
   expect(await put(FINISHING_URGENCY)).toMatchObject({ status: "ok" });
 });
 

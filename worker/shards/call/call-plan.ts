@@ -8,6 +8,7 @@ import type { FinalRefusal, Redirect, WriteResult } from "../operations.ts";
 import type { ReplicaAddress, Timers } from "../ports.ts";
 import type { GroupMember } from "./group-member.ts";
 import type { HealthPings } from "./health-pings.ts";
+import type { HotKeyThrottle } from "./hot-key-throttle.ts";
 import type { ShardGroup } from "./shard-group.ts";
 
 /** Times in milliseconds. shard-client.ts has the defaults and their reasons. */
@@ -46,6 +47,7 @@ export interface CallContext {
   /** The given replicas, in the order of the balance policy. */
   balanced(members: readonly GroupMember[], nowMs: number, balance: BalancePolicy | undefined): readonly GroupMember[];
   readonly counts: CallCounts;
+  readonly throttle: HotKeyThrottle;
   /** Logs the error of a call if the edge has a bug. Returns its id, also if the replica has logged it. */
   onCallError(error: unknown, operation: string, shard: number): string | undefined;
   /** The budget for repeating requests that had no answer, or that no replica could serve. */
@@ -127,6 +129,8 @@ export interface CallPlan<Result extends CallResult> {
   afterRetry?(result: Result): Result;
   /** Whether the request reads one key, so that the replica's latency estimate can set the hedge delay. */
   readonly isPointRead?: boolean | undefined;
+  /** The flow in which the call is throttled if its key is hot (`flowOf`). Absent: it never is. */
+  readonly flow?: string | undefined;
   /** How urgent the request is. Absent: `DEFAULT_URGENCY`. */
   readonly urgency?: number | undefined;
   /** The policy that orders the replicas while no leader is known; absent: the client's. */

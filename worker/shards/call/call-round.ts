@@ -236,6 +236,15 @@ export class CallRound<Result extends CallResult> {
     if (this.needsLeader) this.group.onShed(member, nowMs);
   }
 
+  /** The platform sheds without regard to urgency. If it has shed a hot key's call, only that key backs off. */
+  noteShedByPlatform({ member, startedMs }: Attempt): void {
+    const { now, throttle, times } = this.#context;
+    const window = throttle.windowOf(this.#plan.flow);
+    window?.onShed(startedMs);
+    if (window === undefined) this.noteShed(member, times.overloadedRetryAfterMs, 0);
+    else if (this.needsLeader) this.group.onShed(member, now());
+  }
+
   /** Counts a request that ends as `overloaded`, unless it only waits for space or for a contended key. */
   noteRefused(nowMs: number): void {
     const { leader } = this.group;
@@ -257,7 +266,8 @@ export class CallRound<Result extends CallResult> {
     const { group } = this;
     const timeoutMs = this.#timeoutMs(member, nowMs);
     const wakingMs = this.#wakingMs(member, nowMs);
-    const expectedMs = waitsMs + wakingMs;
+    // Silence behind a hot key's queue is no failure, and further calls would only lengthen that queue.
+    const expectedMs = waitsMs + wakingMs + group.queueAllowanceMs(nowMs);
     // A quiescent leader has no lease, so it asks its distant followers before it answers a strong read.
     const needsQuorum = wakingMs > 0 && this.#order === undefined && !isWrite(this.#plan);
     // Hibernated objects have to start first, which can take long on a busy machine. So a request that

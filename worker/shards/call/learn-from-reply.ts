@@ -1,16 +1,41 @@
 // Updates what the edge knows about a group from the reply to one attempt.
 
+import type { HotMark } from "../../../durable/wire/hot-flow.ts";
+import { ROUND_TRIP_MARGIN } from "../../../routing/regions/region-distance.ts";
 import type { Redirect } from "../operations.ts";
-import type { CallPlan, CallResult } from "./call-plan.ts";
+import type { CallContext, CallPlan, CallResult } from "./call-plan.ts";
 import { type Attempt, estimatorOf, isWrite } from "./call-round.ts";
+import { QUEUE_TARGET_MS } from "./hot-key-throttle.ts";
+
+/** The round trip of an edge that does not know its region: about the longest between two regions. */
+const UNKNOWN_ROUND_TRIP_MS = 250;
+
+/** Notes how long a call has waited in the platform's queue, if the replica has marked its flow as hot. */
+export function learnQueue(
+  { now, throttle }: CallContext,
+  { group, member, startedMs }: Pick<Attempt, "group" | "member" | "startedMs">,
+  flow: string | undefined,
+  reply: object,
+): void {
+  const { hotHeldMs }: HotMark = reply;
+  const travelMs = ROUND_TRIP_MARGIN * member.roundTripMs || UNKNOWN_ROUND_TRIP_MS;
+  const queuedMs = hotHeldMs === undefined ? undefined : now() - startedMs - hotHeldMs - travelMs;
+  if (queuedMs !== undefined) group.noteQueue(queuedMs, now());
+  // The queue explains the silence that may have opened the replica's breaker.
+  if (queuedMs !== undefined && queuedMs > QUEUE_TARGET_MS) member.health.reset();
+  if (flow !== undefined) throttle.onReply(flow, startedMs, queuedMs);
+}
 
 /** Notes what the reply shows about the replica and its group, whether or not the call still waits for it. */
 export function learnFromReply<Result extends CallResult>(
+  context: CallContext,
   plan: CallPlan<Result>,
   { group, member, address, startedMs, term, isTimed, mayStart, provesLeader, window }: Attempt,
   reply: Result | Redirect,
-  nowMs: number,
 ): void {
+  const nowMs = context.now();
+  // A follower's redirect says nothing about the leader's queue.
+  if (reply.status !== "not_leader") learnQueue(context, { group, member, startedMs }, plan.flow, reply);
   member.health.onReply();
   if (address.via === undefined) member.route.onReached();
   window?.onEnd(startedMs, nowMs);

@@ -173,7 +173,7 @@ export class ShardCall<Result extends CallResult> {
 
   #onReply(attempt: Attempt, reply: Result | Redirect): void {
     const { member } = attempt;
-    learnFromReply(this.#plan, attempt, reply, this.#context.now());
+    learnFromReply(this.#context, this.#plan, attempt, reply);
     // A result counts even after its attempt has expired. Otherwise a slow shard would do all its work in vain.
     const isLateResult = reply.status === "ok" && !this.#isDone && attempt.group === this.#round.group;
     if (!this.#attempts.settle(attempt) && !isLateResult) return;
@@ -308,8 +308,7 @@ export class ShardCall<Result extends CallResult> {
     const isExcused = isBroken && (this.#plan.isRepeatable || !maybeDelivered) && member.health.excuseError();
     if (kind === "overloaded") {
       counts.overloaded++;
-      // The platform sheds load without regard to urgency, so requests of every urgency are affected.
-      this.#round.noteShed(member, times.overloadedRetryAfterMs, 0);
+      this.#round.noteShedByPlatform(attempt);
     } else if (isBroken && !isExcused) this.#onFailure(attempt, "refused", nowMs);
     else counts.refused++;
     if (!this.#attempts.settle(attempt)) return;

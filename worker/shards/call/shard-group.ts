@@ -80,6 +80,7 @@ export class ShardGroup {
   #confirmedMs = Number.NEGATIVE_INFINITY;
   /** The highest log position that a leader has reported to this edge as committed. */
   #acknowledged: LogPosition | undefined;
+  #queue = { ms: 0, measuredMs: Number.NEGATIVE_INFINITY };
 
   /**
    * `previous`: the group of the same shard in an earlier epoch, or before the edge knew its region. The new group keeps
@@ -138,6 +139,16 @@ export class ShardGroup {
     const backlog = this.#requests.count(nowMs);
     for (const { window } of this.members) window.onRequest(backlog);
     return this.#requests.begin(nowMs);
+  }
+
+  /** Notes how long a hot key's call has waited in front of a replica. */
+  noteQueue(ms: number, nowMs: number): void {
+    this.#queue = { ms: Math.max(0, ms), measuredMs: nowMs };
+  }
+
+  /** How long a call may wait in the queue that a hot key has lately caused, which may have doubled. 0: there is none. */
+  queueAllowanceMs(nowMs: number): number {
+    return nowMs - this.#queue.measuredMs < AWAKE_MS ? 2 * this.#queue.ms : 0;
   }
 
   askLeaderUntil(untilMs: number): void {
@@ -249,6 +260,8 @@ export class ShardGroup {
 
   /** Notes that a replica did not answer. If it was the leader, the next request asks a follower, which checks it. */
   onFailure(member: GroupMember, { kind, startedMs, isPing = false }: FailedCall, nowMs: number): void {
+    // Race: the call left before the edge knew of the queue, so its timeout was too short.
+    if (kind === "silent" && nowMs - startedMs < this.queueAllowanceMs(nowMs)) return;
     if (!member.route.onFailure(startedMs, nowMs, isPing && member === this.#leader)) return;
     member.health.onFailure(kind, startedMs, nowMs);
     // Race: the replica was still a follower when the edge asked it. It was silent because it held the call during the

@@ -1,7 +1,9 @@
 // Tries a strong read as a quorum read (call/quorum-read.ts), before the ordinary call to the leader.
 
+import { flowOfBatch } from "../../../durable/wire/hot-flow.ts";
 import type { QuorumReadRequest } from "../../../durable/wire/quorum-read.ts";
 import type { CallContext } from "../call/call-plan.ts";
+import { learnQueue } from "../call/learn-from-reply.ts";
 import { type QuorumOk, QuorumRead, type ReleaseFillLease } from "../call/quorum-read.ts";
 import type { ShardGroup } from "../call/shard-group.ts";
 import { REPLY_VALUE_BYTES_MAX, type ShardCallOptions } from "../operations.ts";
@@ -47,6 +49,8 @@ export class QuorumFirst {
     const group = this.#groupOf(read);
     const startedMs = context.now();
     if (group === undefined || startedMs < group.askLeaderUntilMs) return fallBack(context);
+    // Only calls to the leader are throttled.
+    if (context.throttle.windowOf(flowOfBatch("strong", read.query.keys)) !== undefined) return fallBack(context);
     return this.#fromOwner(read, group).then((reply) => {
       const deadlineMs = context.times.deadlineMs - Math.max(0, context.now() - startedMs);
       return reply !== undefined ? accept(reply) : fallBack({ ...context, times: { ...context.times, deadlineMs } });
@@ -69,13 +73,18 @@ export class QuorumFirst {
     return await QuorumRead.run(
       context,
       group,
-      async (address, isPrimary) =>
-        send(address, {
+      async (address, isPrimary) => {
+        const [member, startedMs] = [group.memberNamed(address.name), context.now()];
+        const reply = await send(address, {
           ...header(address, { epoch: group.epoch }, options),
           ...query,
           counts: isPrimary ? counts : undefined,
           valueBytesMax: isPrimary ? valueBytesMax : Math.min(valueBytesMax, SMALL_VALUE_BYTES_MAX),
-        }),
+        });
+        if (member !== undefined)
+          learnQueue(context, { group, member, startedMs }, flowOfBatch("strong", query.keys), reply);
+        return reply;
+      },
       release,
     );
   }

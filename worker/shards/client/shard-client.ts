@@ -12,6 +12,7 @@ import { slotsOfShard } from "../../../routing/topology/topology.ts";
 import type { ShardView } from "../../../routing/topology/topology-view.ts";
 import type { CallContext, CallTimes } from "../call/call-plan.ts";
 import { HealthPings, type HealthPorts } from "../call/health-pings.ts";
+import { HotKeyThrottle } from "../call/hot-key-throttle.ts";
 import { type BalancePolicies, ReplicaOrder } from "../call/replica-order.ts";
 import { ShardGroup } from "../call/shard-group.ts";
 import { CallCounts } from "../call-counts.ts";
@@ -192,6 +193,7 @@ function createCallContext(
     now,
     random,
     counts: deps.counts ?? new CallCounts(),
+    throttle: new HotKeyThrottle(deps),
     retries: new RequestBudget(RETRY_BUDGET),
     hedges: new RequestBudget(HEDGE_BUDGET),
     groupOf(slot) {

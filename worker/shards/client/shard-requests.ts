@@ -10,6 +10,7 @@ import {
   type PurgeAttempt,
   targetsOf,
 } from "../../../durable/wire/commands.ts";
+import { flowOf, flowOfBatch } from "../../../durable/wire/hot-flow.ts";
 import {
   type BatchItem,
   type BatchReply,
@@ -26,7 +27,7 @@ import type { TopologyView } from "../../../routing/topology/topology-view.ts";
 import { PURGE_URGENCY } from "../../http/priority.ts";
 import type { CallContext, CallPlan } from "../call/call-plan.ts";
 import type { ReplicaOrder } from "../call/replica-order.ts";
-import { ShardCall } from "../call/shard-call.ts";
+import { throttledCall } from "../call/throttled-call.ts";
 import type {
   BatchOperation,
   ClientRead,
@@ -120,9 +121,10 @@ export class ShardRequests {
     const { port } = this.#deps;
     const { slot, key, level, boundMs, maxStaleMs, omitValue, omitValueOfVersions, nearCache } = read;
     const fields = { slot, key, level, boundMs, maxStaleMs, omitValue, omitValueOfVersions, nearCache };
-    return ShardCall.run<ReadResult>(context, {
+    return throttledCall<ReadResult>(context, {
       ...this.#readPlan(read, namespaceOf(key)),
       slot,
+      flow: flowOf(level, key),
       isPointRead: true,
       send(address, route) {
         const group = context.groupOfShard(address.shard);
@@ -137,13 +139,14 @@ export class ShardRequests {
     const { slot, key, idempotency } = mutation;
     const maySpan = mutation.kind === "transaction" && targetsOf(mutation).some((target) => target.slot !== slot);
     const urgency = isRelease(mutation) ? FINISHING_URGENCY : options.urgency;
-    return ShardCall.run<WriteResult>(context, {
+    return throttledCall<WriteResult>(context, {
       // The write may be repeated if the store recognises the repetition, or if that changes nothing.
       ...writePlan(idempotency !== undefined || commandOf(mutation).isIdempotent?.(mutation) === true),
       ...(maySpan && COORDINATING),
       slot,
       balance: order.policyFor(options.balance, namespaceOf(key)),
       urgency,
+      flow: isRelease(mutation) ? undefined : flowOf("write", key),
       afterRetry: (reply) =>
         reply.status === "ok" && isRetryable(reply.outcome)
           ? { status: "unknown", reason: REFUSED_ONCE, term: reply.from.term }
@@ -176,6 +179,7 @@ export class ShardRequests {
       ...plan,
       ...this.#target(shard, view),
       urgency: options.urgency,
+      flow: flowOfBatch(options.level, operations),
       afterRetry: (reply) => (reply.status === "ok" ? { ...reply, items: reply.items.map(refusalAsUnknown) } : reply),
       send: (address, route, remainingMs) =>
         port.batch(address, {
@@ -191,19 +195,19 @@ export class ShardRequests {
     };
     // A quorum read is refused as a whole if one slot has moved. A shard that gives slots away has a leader anyway.
     const isSource = movingShardsOf(view.topology).sources.includes(shard);
-    if (mutations.length > 0 || isSource) return ShardCall.run(context, call);
+    if (mutations.length > 0 || isSource) return throttledCall(context, call);
     const query = { keys: operations, omitValue: options.omitValues, valueBytesMax: replyBytesMax };
     return this.#strong.read<ShardBatchResult>(
       { options, query, shard },
       (reply) => reply,
-      async (rest) => (topology.view === view ? ShardCall.run(rest, call) : TOPOLOGY_UNSTABLE),
+      async (rest) => (topology.view === view ? throttledCall(rest, call) : TOPOLOGY_UNSTABLE),
     );
   }
 
   scan({ shard, slots, view }: ShardSlots, query: ShardScan): Promise<ScanOk | FinalRefusal> {
     const { context, port } = this.#deps;
     const { namespace, prefix, start, end, reverse, position, limit, what, bytesMax } = query;
-    return ShardCall.run<ScanOk | FinalRefusal>(context, {
+    return throttledCall<ScanOk | FinalRefusal>(context, {
       ...this.#readPlan(query, namespace),
       ...this.#target(shard, view),
       waitsMs: SCAN_TIMEOUT_MS,
@@ -229,7 +233,7 @@ export class ShardRequests {
 
   async purge(shard: number, view: TopologyView, request: ShardPurgeRequest): Promise<ShardPurge> {
     const { context, port } = this.#deps;
-    const result = await ShardCall.run<ShardPurge["result"]>(context, {
+    const result = await throttledCall<ShardPurge["result"]>(context, {
       // A purge can be repeated, because the shard recognizes `attempt`.
       ...writePlan(true),
       ...this.#target(shard, view),
@@ -255,12 +259,13 @@ export class ShardRequests {
     const fields = { slot, key, leaseMs, isEarly, holder, owner };
     const endMs = context.now() + waitMs;
     const askLeader = async (within: CallContext, ms = waitMs, waits = 1): Promise<FillOk | FinalRefusal> => {
-      const reply = await ShardCall.run<FillOk | FinalRefusal>(within, {
+      const reply = await throttledCall<FillOk | FinalRefusal>(within, {
         slot,
         order: leaderOnly,
         // If the reply that grants the fill lease gets lost, the shard recognises `holder` and grants it again.
         isRepeatable: true,
         waitsMs: ms,
+        flow: flowOf("strong", key),
         urgency,
         send: (address, route) =>
           port.fill(address, defined({ ...header(address, route, options), ...fields, waitMs: ms })),
@@ -289,7 +294,7 @@ export class ShardRequests {
     const { order, context, port } = this.#deps;
     // The read of the value was accepted, and its response may have begun. A refusal would cut off the body.
     const urgency = FINISHING_URGENCY;
-    const reply = await ShardCall.run<Extract<PartReply, { status: "ok" }> | FinalRefusal>(context, {
+    const reply = await throttledCall<Extract<PartReply, { status: "ok" }> | FinalRefusal>(context, {
       slot,
       urgency,
       // A part never changes, so the nearby read replica may return it. If it lacks the part, the leader decides.

@@ -27,8 +27,6 @@ export function mayApply(call: Call, fromMs: number, untilMs: number): boolean {
 
 /** Whether nothing has disturbed the call's shards or its edge between the two times. */
 export function isCalm(world: World, call: Call, startMs = call.startMs, endMs = call.endMs): boolean {
-  // A hot key still overloads its shard (known-failures.ts), so that leases are lost or left behind.
-  if (world.health.during(startMs, endMs).some(({ kind }) => kind === "hot_key")) return false;
   return world.health.of({ ...call, startMs, endMs }) === "healthy";
 }
 

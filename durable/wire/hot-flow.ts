@@ -1,0 +1,25 @@
+// Pure. A flow is the calls of one kind for one key. A replica finds the hot flows (admission/hot-flows.ts), and edges hold
+// their calls back while that replica is overloaded (call/hot-key-throttle.ts).
+
+import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
+
+/** What a replica adds to each reply in a hot flow. */
+export interface HotMark {
+  /** How long the call took inside the replica. The rest of its time is the network and the platform's queue. */
+  readonly hotHeldMs?: number | undefined;
+}
+
+/** Writes are a flow of their own, so that a key can still be changed while its reads are shed. */
+export function flowOf(kind: ConsistencyLevel | "write", key: string): string {
+  return `${kind} ${key}`;
+}
+
+/** Batches with the same first and last key count as one flow, because they very probably repeat each other. */
+export function flowOfBatch(
+  level: ConsistencyLevel,
+  operations: readonly { readonly kind?: string; readonly key: string }[],
+): string {
+  const kind = operations.every(({ kind = "get" }) => kind === "get") ? level : "write";
+  const [first = "", last] = [operations[0]?.key, operations.at(-1)?.key];
+  return flowOf(kind, first === last ? first : `${first} ${last}`);
+}

@@ -1,0 +1,49 @@
+// One key gets more calls than its shard can serve. Load and capacity are divided by SCALE, and no client retries.
+
+import { expect, test } from "vitest";
+import type { Halo } from "../../client/index.ts";
+import { sweep } from "../support/effort.ts";
+import { limitCapacity, OBJECT_CALLS_PER_SECOND } from "../support/platform/capacity.ts";
+import { withCluster } from "../support/platform/fixture.ts";
+import { failedShare, runTraffic } from "../support/platform/traffic.ts";
+
+const SCALE = 40;
+const CAPACITY = OBJECT_CALLS_PER_SECOND / SCALE;
+const SECONDS = 12;
+/** By then, every isolate has had a reply that calls the key hot. */
+const LEARNING_SECONDS = 5;
+
+const FLOODS: readonly (readonly [name: string, isolates: number, send: (halo: Halo) => Promise<unknown>])[] = [
+  ["increments", 1, (halo) => halo.increment("hot")],
+  ["writes", 10, (halo) => halo.set("hot", 1)],
+  ["strong reads", 30, (halo) => halo.get("hot")],
+  ["fills", 30, (halo) => halo.getOrSet("hot", () => 1)],
+];
+
+test.for(sweep(FLOODS))("%s of a hot key from %d isolates soon fail no other key", ([, isolates, send]) =>
+  withCluster({ HALO_SHARDS: "1" }, async ({ deployment, halo, time }) => {
+    limitCapacity(deployment, SCALE);
+    await halo.increment("hot");
+    const any = () => deployment.client({ retry: { attemptsMax: 1 } }, undefined, Math.floor(Math.random() * isolates));
+    const [hot, others] = await Promise.all([
+      runTraffic(
+        time,
+        SECONDS,
+        () => 3 * CAPACITY,
+        () => send(any()),
+      ),
+      runTraffic(
+        time,
+        SECONDS,
+        () => 3,
+        () => any().set(`other:${Math.random()}`, 1),
+      ),
+    ]);
+    expect(failedShare(others.slice(LEARNING_SECONDS))).toBe(0);
+    expect(failedShare(hot.slice(LEARNING_SECONDS)), "the hot key keeps over a third of the capacity").toBeLessThan(
+      8 / 9,
+    );
+    await time.pass(3_000);
+    await send(any());
+  }),
+);
