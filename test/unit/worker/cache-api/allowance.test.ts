@@ -28,10 +28,10 @@ test("race: any number of invocations take turns, and each keeps its own allowan
   expect(running.tries).toBeLessThanOrEqual(100 * MARKERS_MAX);
 });
 
-test.for([
+test.for<[string, () => object | undefined]>([
   ["a new span for each call", () => ({})],
   ["no span", () => undefined],
-] as const)("an invocation with %s keeps its allowance while others come and go", ([, span]) => {
+])("an invocation with %s keeps its allowance while others come and go", ([, span]) => {
   const { allowanceOf } = isolate();
   const own = allowanceOf(0, span());
   for (let request = 1; request < 50; request++) {
