@@ -14,7 +14,7 @@ import { dataCentreCaches } from "../support/platform/data-centre-cache.ts";
 import type { Variables } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { releaseWith, Scope } from "../support/platform/isolate.ts";
-import { enterSpan } from "../support/platform/request-identity.ts";
+import { enterSpan } from "../support/platform/spans.ts";
 
 const KEYS = Array.from({ length: 60 }, (_, at) => `k${at}`);
 const WEAK = { consistency: { boundedMs: 60_000 } } as const;

@@ -7,10 +7,11 @@ import { encryptedCache } from "../../worker/cache-api/encrypted-cache.ts";
 import { allowance } from "../../worker/cache-api/invocation.ts";
 
 test("a request keeps its allowance in the application's spans, and another request has its own", async () => {
-  const own = allowance();
+  const inSpan = () => tracing.enterSpan("read", allowance);
+  const own = inSpan();
   const { HaloDirectory } = exports as unknown as { readonly HaloDirectory: DurableObjectNamespace };
-  expect(await runInDurableObject(HaloDirectory.getByName("allowance"), () => allowance() === own)).toBe(false);
-  expect(tracing.enterSpan("read", allowance)).toBe(own);
+  expect(await runInDurableObject(HaloDirectory.getByName("allowance"), () => inSpan() === own)).toBe(false);
+  expect(inSpan()).toBe(own);
 });
 
 test("the Cache API stores an encrypted entry", async () => {

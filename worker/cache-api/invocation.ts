@@ -5,11 +5,4 @@ import * as workers from "cloudflare:workers";
 import { allowances } from "./allowance.ts";
 
 /** Returns the allowance of the running invocation. */
-export const allowance = allowances({
-  activeSpan: () => workers.tracing?.getActiveSpan?.(),
-  createMarker() {
-    // It is never accepted, so it opens no connection, and does not keep its request alive.
-    const socket = new WebSocketPair()[0];
-    return () => socket.readyState;
-  },
-});
+export const allowance = allowances(() => workers.tracing?.getActiveSpan?.());

@@ -14,7 +14,7 @@ import { TRACE_URL } from "../../../tools/platform/imposed.ts";
 import type * as application from "./application.ts";
 import type { Caches } from "./data-centre-cache.ts";
 import { MUTANT_PLUGINS } from "./mutant-plugins.ts";
-import { activeSpan, socketPairOf } from "./request-identity.ts";
+import { activeSpan } from "./spans.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
 export type Methods = Readonly<Record<string, (...args: readonly unknown[]) => unknown>>;
@@ -73,7 +73,6 @@ const GLOBALS = [
   "caches",
   "fetch",
   "Date",
-  "WebSocketPair",
   "perIsolate",
 ] as const;
 
@@ -251,7 +250,7 @@ function evaluate(code: Code, variables: () => object): WorkerModule {
     getOwnPropertyDescriptor: (_, name) => Reflect.getOwnPropertyDescriptor(variables(), name),
   };
   const env = new Proxy({}, current);
-  const tracing = { getActiveSpan: () => activeSpan(Scope.running) };
+  const tracing = { getActiveSpan: () => activeSpan(() => Scope.running) };
   const workers = { DurableObject: PlatformClass, WorkerEntrypoint: PlatformClass, exports, waitUntil, env, tracing };
   const log = (line: string) => Scope.running.log(line);
   const module = { exports: {} };
@@ -270,7 +269,6 @@ function evaluate(code: Code, variables: () => object): WorkerModule {
     fetch: scopeFetch,
     caches: scopeCaches,
     Date: ScopeDate,
-    WebSocketPair: socketPairOf(() => Scope.running),
     perIsolate,
   };
   code(...GLOBALS.map((name) => globals[name]));

@@ -1,41 +1,41 @@
 import { expect, test } from "vitest";
-import { allowances, MARKERS_MAX } from "../../../../worker/cache-api/allowance.ts";
+import { allowances, LATEST_MAX, type Span } from "../../../../worker/cache-api/allowance.ts";
 
 function isolate() {
-  const running = { request: 0, span: undefined as object | undefined, tries: 0 };
-  const allowance = allowances({
-    activeSpan: () => running.span,
-    createMarker() {
-      const { request } = running;
-      return () => {
-        running.tries++;
-        if (running.request !== request) throw new Error("another request");
-      };
+  let active: (Span & { readonly request: number }) | undefined;
+  const counts = { tries: 0 };
+  const allowance = allowances(() => active);
+  const spanOf = (request: number) => ({
+    request,
+    get isTraced() {
+      counts.tries++;
+      if (active?.request !== request) throw new Error("another request");
+      return false;
     },
   });
-  const allowanceOf = (request: number, span: object | undefined) => {
-    Object.assign(running, { request, span });
+  const allowanceIn = (span: typeof active) => {
+    active = span;
     return allowance();
   };
-  return { running, allowanceOf };
+  return { counts, spanOf, allowanceIn };
 }
 
 test("race: any number of invocations take turns, and each keeps its own allowance", () => {
-  const { running, allowanceOf } = isolate();
-  const spans = Array.from({ length: 100 }, () => ({}));
-  const found = [0, 1].flatMap(() => spans.map((span, request) => allowanceOf(request, span)));
-  expect(new Set(found).size).toBe(100);
-  expect(running.tries).toBeLessThanOrEqual(100 * MARKERS_MAX);
+  const { counts, spanOf, allowanceIn } = isolate();
+  const spans = Array.from({ length: 100 }, (_, request) => spanOf(request));
+  expect(new Set([...spans, ...spans].map(allowanceIn)).size).toBe(100);
+  expect(counts.tries).toBeLessThanOrEqual(100 * LATEST_MAX);
 });
 
-test.for<[string, () => object | undefined]>([
-  ["a new span for each call", () => ({})],
-  ["no span", () => undefined],
-])("an invocation with %s keeps its allowance while others come and go", ([, span]) => {
-  const { allowanceOf } = isolate();
-  const own = allowanceOf(0, span());
+test("an invocation with a new span for each call keeps its allowance while others come and go", () => {
+  const { spanOf, allowanceIn } = isolate();
+  const own = allowanceIn(spanOf(0));
   for (let request = 1; request < 50; request++) {
-    expect(allowanceOf(request, span())).not.toBe(own);
-    if (request % (MARKERS_MAX - 1) === 0) expect(allowanceOf(0, span())).toBe(own);
+    expect(allowanceIn(spanOf(request))).not.toBe(own);
+    if (request % (LATEST_MAX - 1) === 0) expect(allowanceIn(spanOf(0))).toBe(own);
   }
+});
+
+test("code without a span has no allowance", () => {
+  expect(isolate().allowanceIn(undefined)).toEqual({ lookups: 0, stores: 0 });
 });
