@@ -98,6 +98,8 @@ export class Invocation implements Caller {
   readonly left: Record<SubrequestKind, number>;
   /** Called when all its work has stopped. */
   onEnd = () => {};
+  /** How much later than usual it gets each reply, so that those of other invocations overtake it. */
+  replyDelayMs = 0;
   readonly #scope: Scope;
   #background = 0;
   /** Undefined: its handler is running. */
@@ -145,7 +147,8 @@ export class Invocation implements Caller {
   }
 
   waitFor<T>(reply: Promise<T>): Promise<T> {
-    return this.#scope.waitFor(reply);
+    const delay = () => new Promise<void>((resolve) => this.isolate.ports.time.after(this.replyDelayMs, resolve));
+    return this.#scope.waitFor(this.replyDelayMs === 0 ? reply : reply.finally(delay));
   }
 
   /** The response is complete, or the visitor has left. */

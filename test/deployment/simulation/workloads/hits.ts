@@ -93,17 +93,20 @@ class Hits implements Workload {
     const [reader, neighbour] = random.shuffled(this.#readers) as [Edge, Edge];
     const read = (edge: Edge, level: Consistency, name = key) =>
       this.#request(edge, (visit) => this.#read(visit, name, level));
-    const pause = (msMax: number) => world.sleep(random.logarithmic(1, msMax));
     const isStrong = random.chance(0.3);
     const overlap = async () => {
-      await pause(200);
-      await (isStrong ? read(reader, "strong") : read(random.pick([reader, writer]), { boundedMs: 10 }));
+      await world.sleep(random.logarithmic(1, isStrong ? 200 : 30));
+      await this.#request(isStrong || random.chance(0.3) ? reader : writer, (visit) => {
+        // Race: the reply has the old value, and arrives after the write's acknowledgement.
+        visit.invocation.replyDelayMs = random.pick([0, 100, 200]);
+        return this.#read(visit, key, isStrong ? "strong" : { boundedMs: 10 });
+      });
     };
     await read(reader, SHORT);
     const overlapping = Array.from({ length: isStrong ? 5 : random.below(3) }, overlap);
     await this.#request(writer, (visit) => this.#writeAndReadBack(visit, keys));
     const readOwn = async () => {
-      await pause(600);
+      await world.sleep(random.between(0, 500));
       // This shows whether a write with an unknown outcome has taken effect.
       const last = this.#writes.findLast((write) => write.keys.includes(key));
       if (last?.call.outcome === "unknown") await world.sleep(IN_FLIGHT_MS).then(() => read(world.edges[0], "strong"));
@@ -111,7 +114,7 @@ class Hits implements Workload {
     };
     const readOthers = async () => {
       if (isStrong) return read(reader, "strong");
-      await world.sleep(random.pick([0, random.logarithmic(1, 2_000), random.between(290, 600)]));
+      await world.sleep(random.pick([random.between(0, 25), random.logarithmic(1, 2_000), random.between(290, 600)]));
       if (random.chance(0.6)) await read(reader, random.pick([{ boundedMs: 0 }, SHORT]), siblingOf(key));
       await Promise.all([reader, neighbour].map((edge) => read(edge, this.#owingLevel(key))));
     };
@@ -165,7 +168,7 @@ class Hits implements Workload {
       });
     }
     await this.#write(visit, kind, keys);
-    if (random.chance(0.5)) invocation.waitUntil(this.#read(visit, keys[0] as string, random.pick(LONG_LEVELS)));
+    if (random.chance(0.3)) invocation.waitUntil(this.#read(visit, keys[0] as string, random.pick(LONG_LEVELS)));
   }
 
   /** Each kind changes the first key. */
