@@ -32,10 +32,8 @@ const groupOf = (key: string) => key.slice(0, 1);
 /** An absent key in the same slot. A read of it renews the list of changes, but not the key's entry. */
 const siblingOf = (key: string) => `sibling ${key}`;
 
-export const hits = (world: World, random: SeededRandom, isAlone: boolean): Workload => {
-  if (isAlone && random.chance(0.7)) strainClocks(world);
-  return new Hits(world, random);
-};
+export const hits = (world: World, random: SeededRandom, isAlone: boolean): Workload =>
+  new Hits(world, random, isAlone && random.chance(0.7));
 
 class Hits implements Workload {
   readonly #world: World;
@@ -47,12 +45,14 @@ class Hits implements Workload {
   readonly #writes: Write[] = [];
   readonly #reads: Read[] = [];
 
-  constructor(world: World, random: SeededRandom) {
+  constructor(world: World, random: SeededRandom, strainsClocks: boolean) {
     this.#world = world;
     this.#space = world.addSpace("kv.hits");
     this.#keys = [..."aabbcc"].map((group, at) => `${group}/{${at}é${random.below(100)}}`);
     const region = random.chance(0.4) ? this.#space.home : random.pick(REGIONS);
     this.#readers = world.isolatesIn(region, 2);
+    const machines = this.#readers.map(({ machine }) => machine);
+    if (strainsClocks) strainClocks(world, machines);
     this.#kinds = { set: 6, setMany: 1, transaction: random.pick([1, 6]), delete: 1, purge: random.pick([1, 2]) };
   }
 
@@ -102,7 +102,8 @@ class Hits implements Workload {
         return this.#read(visit, key, isStrong ? "strong" : { boundedMs: 10 });
       });
     };
-    await read(reader, SHORT);
+    // The less time lies between this call and the write, the smaller is the error that shows.
+    await Promise.race([read(reader, SHORT), world.sleep(random.pick([20, 1_000]))]);
     const overlapping = Array.from({ length: isStrong ? 5 : random.below(3) }, overlap);
     await this.#request(writer, (visit) => this.#writeAndReadBack(visit, keys));
     const readOwn = async () => {

@@ -80,7 +80,7 @@ function brokenRule(world: World, writes: readonly Dated[], read: Read): string 
     return valuesDuring(timed, call.startMs, call.endMs).some(explains);
   };
   const isCalm = world.health.during(call.startMs - EVENTUAL_MS, call.endMs).length === 0;
-  const limitMs = isStrong ? 0 : stalenessLimitMs(Math.min(read.boundMs, isCalm ? EVENTUAL_MS : NEVER));
+  const limitMs = isStrong ? 0 : stalenessLimitMs(read.boundMs === NEVER && isCalm ? EVENTUAL_MS : read.boundMs);
   if (!includes((write) => isOwn(write, call))) return "own write is not read";
   if (!includes((write) => mustInclude(call, limitMs, write.call) || (isStrong && write.shownMs < call.startMs)))
     return isStrong ? "strong read is stale" : "read exceeds its bound";
