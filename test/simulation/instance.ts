@@ -263,7 +263,7 @@ export class Instance implements Caller {
   // --- the edge's and the peers' calls, as replica-supervisor.ts takes them ---
 
   read(request: ReadRequest): ReadReply | Promise<ReadReply> {
-    return this.atEpoch(request.epoch, () => this.replica.read(request));
+    return this.atEpoch(request.epoch, () => this.host.world.checks.recentChanges.read(this, request));
   }
 
   write(request: WriteRequest): WriteReply | Promise<WriteReply> {

@@ -70,6 +70,6 @@ export class ReadPath {
     const forNearCache = nearCache.answer(request.nearCache, view);
     const reply: ReadOk = { status: "ok", entry: found, level, clockMs, from: access.servedBy(), ...forNearCache };
     // Local hits do not count, because a read replica would not make them faster.
-    return region !== undefined && regions.note(region, 1, nowMs) ? { ...reply, hasReadReplica: true } : reply;
+    return region !== undefined && regions.note(region, nowMs) ? { ...reply, hasReadReplica: true } : reply;
   }
 }

@@ -37,8 +37,8 @@ export class RegionReads {
     this.#deps = deps;
   }
 
-  /** Counts reads of a region. Returns whether its edges should ask the region's read replica from now on. */
-  note(region: Region, reads: number, nowMs: number): boolean {
+  /** Counts a read of a region. Returns whether its edges should ask the region's read replica from now on. */
+  note(region: Region, nowMs: number): boolean {
     const { driver, options, ports, store } = this.#deps;
     const allowed = options.settings?.HALO_READ_REPLICAS ?? [];
     if (allowed !== "auto") return allowed.includes(region);
@@ -51,7 +51,7 @@ export class RegionReads {
       count = { reads: 0, untilMs: nowMs + EARNING_MS };
       this.#counts.set(region, count);
     }
-    count.reads += reads;
+    count.reads += 1;
     return count.reads >= Math.max(READS_MIN, store.usage.bytes / BYTES_PER_READ);
   }
 }

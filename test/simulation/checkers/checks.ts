@@ -28,6 +28,7 @@ import { checkLogPositions } from "./log-positions.ts";
 import { PlacementChecker } from "./placement.ts";
 import { PurgeChecker } from "./purges.ts";
 import { QuorumReadChecker } from "./quorum-reads.ts";
+import { RecentChangesChecker } from "./recent-changes.ts";
 import type { Report, Violation } from "./report.ts";
 import { checkEntrySize, checkMessageSize } from "./sizes.ts";
 import { SlotOwnershipChecker } from "./slot-ownership.ts";
@@ -37,6 +38,7 @@ export class Checks {
   readonly distance: DistanceChecker;
   readonly idle = new IdleChecker(this.reportOf("an idle cluster costs nothing"));
   readonly quorumReads = new QuorumReadChecker(this.reportOf("quorum reads show committed entries"));
+  readonly recentChanges = new RecentChangesChecker(this.reportOf("recent changes"));
   readonly violations: Violation[] = [];
   readonly #world: World;
   /** By shard, also of those that are gone. */

@@ -10,6 +10,7 @@ import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { textOf } from "../values.ts";
 import { LogModel } from "./log-model.ts";
+import { type RowState, rowStateOf } from "./recent-changes.ts";
 import type { Report } from "./report.ts";
 
 export interface CommittedEntry {
@@ -64,6 +65,8 @@ export class GroundTruth {
   readonly entries: CommittedEntry[] = [];
   /** By index: when the first reply to a write at that index left a replica. */
   readonly acknowledgedMs = new Map<number, number>();
+  /** By key: every state of its row, in order. */
+  readonly rows = new Map<string, RowState[]>();
   readonly #keys: readonly string[];
   readonly #store: Store;
   readonly #states = new Map<string, KeyState[]>();
@@ -94,6 +97,7 @@ export class GroundTruth {
     this.model = model;
     this.#store = new Store(NOTHING_STORED, EMPTY_STORE_STATE);
     this.#shared = shared;
+    for (const key of this.#keys) this.rows.set(key, [rowStateOf(this.#store, key, 0)]);
     for (const [slot, owner] of shared?.firstOwners ?? []) {
       const toIndex = Number.POSITIVE_INFINITY;
       this.#spans.set(slot, owner === shard ? [{ fromIndex: 0, toIndex, move: 0 }] : []);
@@ -126,6 +130,7 @@ export class GroundTruth {
       const { mutations, stampMs } = decodeBatch(entry.data);
       latestStampMs = Math.max(latestStampMs, stampMs);
       const outcomes = this.#store.apply({ mutations, stampMs });
+      this.#noteRows(entry.index);
       this.model.append(entry.index, { mutations, stampMs }, outcomes);
       for (const mutation of mutations) if (mutation.kind === "move") this.#noteSpan(entry.index, mutation.slot);
       for (const [position, mutation] of mutations.entries()) this.#note(entry.index, mutation, outcomes[position]);
@@ -166,6 +171,13 @@ export class GroundTruth {
   /** The state of the key that holds after the entry at `index`. */
   stateAt(key: string, index: number): KeyState | undefined {
     return this.statesOf(key).findLast(({ fromIndex, toIndex }) => fromIndex <= index && index < toIndex);
+  }
+
+  #noteRows(index: number): void {
+    for (const [key, states] of this.rows) {
+      const [last, state] = [states.at(-1), rowStateOf(this.#store, key, index)];
+      if (state.row !== last?.row || state.isLocked !== last.isLocked) states.push(state);
+    }
   }
 
   #noteSpan(index: number, slot: number): void {

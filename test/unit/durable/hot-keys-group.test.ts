@@ -1,4 +1,4 @@
-// Hot keys through a whole group: what replicas count, which edges they tell, and what they do with too many writes.
+// Hot keys through a whole group: what replicas count, and what they do with too many writes.
 
 import { describe, expect, test } from "vitest";
 import { HOT_KEY_URGENCY } from "../../../durable/shard/admission/load-gate.ts";
@@ -29,12 +29,6 @@ async function heat(group: ShardGroup, host: Host, key: string): Promise<void> {
   }
 }
 
-async function read(group: ShardGroup, host: Host, key: string, options: Parameters<Host["read"]>[2] = {}) {
-  const reply = await group.clock.until(Promise.resolve(host.read(key, "eventual", options)));
-  if (reply.status !== "ok") throw new Error(JSON.stringify(reply));
-  return reply;
-}
-
 function increment(host: Host, key: string) {
   const slot = slotOf(key);
   const mutation = { kind: "increment", slot, key, by: "1" } as const;
@@ -42,45 +36,14 @@ function increment(host: Host, key: string) {
 }
 
 describe("a replica", () => {
-  test("tells edges that can use it that a key is hot, and adds nothing to other replies", async () => {
-    const group = await hotGroup();
-    const follower = group.host(1);
-    await group.clock.until(group.host(0).put("k", "v", { ttlMs: 60_000 }));
-    await group.clock.pass(200);
-    expect(await read(group, follower, "k", { nearCacheHits: 0 })).not.toHaveProperty("hot");
-    await heat(group, follower, "k");
-    const { hot, level } = await read(group, follower, "k", { nearCacheHits: 0 });
-    expect(level).toBe("eventual");
-    expect(hot?.staleMs).toBeGreaterThanOrEqual(0);
-    expect(hot?.sameForMs).toBeLessThan(60_000);
-    expect(hot?.sameForMs).toBeGreaterThan(50_000);
-    expect(await read(group, follower, "k")).not.toHaveProperty("hot");
-    expect(await read(group, follower, "other", { nearCacheHits: 0 })).not.toHaveProperty("hot");
-  });
-
-  test("counts reads that edges answered from the near cache, and lists its hot keys in its status", async () => {
+  test("lists its hot keys in its status", async () => {
     const group = await hotGroup();
     const leader = group.host(0);
-    for (let at = 0; at < 20; at++) {
-      await read(group, leader, "k", { nearCacheHits: 4 * HOT });
-      await group.clock.pass(100);
-    }
-    expect((await read(group, leader, "k", { nearCacheHits: 0 })).hot).toEqual({ staleMs: 0 });
+    await heat(group, leader, "k");
     expect(leader.replica.status().hotKeys).toEqual([
       { key: "k", readsPerSecond: expect.any(Number), writesPerSecond: 0 },
     ]);
-    expect(leader.replica.status().hotKeys?.[0]?.readsPerSecond).toBeGreaterThan(20 * HOT);
     expect(group.host(1).replica.status().hotKeys).toEqual([]);
-  });
-
-  test("does not say how stale it is if it cannot know", async () => {
-    const group = await hotGroup();
-    const follower = group.host(1);
-    // The replicas have restarted, and the leader is unreachable.
-    for (const host of [group.host(0), group.host(2), follower]) host.crash();
-    follower.restart();
-    for (let at = 0; at < 20 * HOT; at++) follower.read("k", "eventual");
-    expect((await read(group, follower, "k", { nearCacheHits: 0 })).hot).toEqual({ staleMs: undefined });
   });
 });
 

@@ -87,16 +87,6 @@ describe("a hot key", () => {
     expect(isListed(hot, "writesPerSecond", "other", START + 4_000)).toBe(false);
   });
 
-  test("counts reads that edges answered from the near cache: few reads that stand for many", () => {
-    const hot = new HotKeys(LIMIT, 3);
-    for (let at = 0; at < 8; at++) hot.noteRead("k", START + at * 250, 249);
-    const nowMs = START + 2_000;
-    expect(isListed(hot, "readsPerSecond", "k", nowMs)).toBe(true);
-    const [found] = hot.list(nowMs - 1);
-    expect(found?.readsPerSecond).toBeGreaterThan(700);
-    expect(found?.readsPerSecond).toBeLessThan(1_300);
-  });
-
   test("is one of a limited number", () => {
     const hot = new HotKeys(1, 3);
     for (let at = 0; at < 100_000; at++) hot.noteRead(`k${at % 60}`, START + Math.floor(at / 100));

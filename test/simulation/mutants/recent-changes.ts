@@ -1,0 +1,68 @@
+// Mutants of the list of recent changes.
+
+import type { Mutant } from "./mutate.ts";
+
+export const RECENT_CHANGES: readonly Mutant[] = [
+  {
+    "name": "list-omits-purges",
+    "mistake": "purges are not listed",
+    "file": "durable/store/store.ts",
+    "find": "this.#visibleChanges.notePurge(scope);",
+    "replace": "",
+    "workload": "purge"
+  },
+  {
+    "name": "list-omits-evictions",
+    "mistake": "rows that are removed without a delete are not listed",
+    "file": "durable/store/store.ts",
+    "find": "this.shardMetadata.survivor(present) !== undefined",
+    "replace": "false",
+    "workload": "full"
+  },
+  {
+    "name": "list-omits-touches",
+    "mistake": "rows that change without a new value are not listed",
+    "file": "durable/store/store.ts",
+    "find": "this.#noteRow(entry);",
+    "replace": "this.#noteRow(entry, false);"
+  },
+  {
+    "name": "list-omits-intents",
+    "mistake": "keys of prepared transactions are not listed",
+    "file": "durable/shard/reads/change-journal.ts",
+    "find": "Array.from(locks.keys(), hashOfChange)",
+    "replace": "[]",
+    "workload": "transactions"
+  },
+  {
+    "name": "list-spans-move",
+    "mistake": "a slot move is no gap",
+    "file": "durable/shard/reads/change-journal.ts",
+    "find": "if (hasMoveStep)",
+    "replace": "if (false)",
+    "workload": "reshard"
+  },
+  {
+    "name": "list-spans-snapshot",
+    "mistake": "a snapshot is no gap",
+    "file": "durable/shard/assemble.ts",
+    "find": "shared.journal.restartAt(index);",
+    "replace": "shared.journal.applied(index, false);",
+    "workload": "snapshots"
+  },
+  {
+    "name": "lists-merged-across-gap",
+    "mistake": "an edge joins two lists that do not meet",
+    "file": "durable/wire/recent-changes.ts",
+    "find": "older.index < newer.floor || ",
+    "replace": "",
+    "workload": "reshard"
+  },
+  {
+    "name": "follower-claims-no-staleness",
+    "mistake": "every reply claims to be up to date",
+    "file": "durable/shard/reads/near-cache-replies.ts",
+    "find": "view.level === \"strong\" ? 0 : this.#staleMs()",
+    "replace": "0"
+  }
+];
