@@ -119,7 +119,7 @@ export class CommitAttempt {
     else if (answer.outcome.kind === "too_large") this.voteBytes += answer.outcome.bytes;
     else if (answer.outcome.kind === "vote") {
       this.voteBytes += bytesReturned(answer.outcome);
-      this.#ballots.push({ part, vote: answer.outcome, from: answer.from });
+      this.#ballots.push({ part, vote: answer.outcome });
       if (answer.outcome.stamp !== undefined) return true;
       this.#prepared.delete(part);
     }

@@ -89,8 +89,7 @@ export class Coordinator {
   async #readLocally(transaction: TransactionMutation): Promise<WriteReply> {
     const reply = await this.#reader.read({ kind: "read", transaction, omitsResults: false });
     if (reply.status !== "ok" || reply.outcome.kind !== "vote") return reply;
-    const { from } = reply;
-    const ballot = { part: { shard: from.shard, transaction }, vote: reply.outcome, from };
+    const ballot = { part: { shard: reply.from.shard, transaction }, vote: reply.outcome };
     return replyOf(this.#deps.store, transaction, [ballot], reply);
   }
 

@@ -4,7 +4,6 @@ import type { Outcome, TransactionMutation, TransactionOperation } from "../../s
 import { type PlacedOutcome, targetsOf } from "../../store/commands/transaction.ts";
 import type { Votes } from "../../store/commands/transaction-steps.ts";
 import type { RowPosition } from "../../store/model/entry.ts";
-import type { ServedBy } from "../../wire/protocol.ts";
 
 /** What one shard does for a transaction. */
 export interface Part {
@@ -15,7 +14,6 @@ export interface Part {
 export interface Ballot {
   readonly part: Part;
   readonly vote: Extract<Outcome, { kind: "vote" }>;
-  readonly from: ServedBy;
 }
 
 /** The parts, in the order in which the transaction first names their shards. The first has the idempotency key. */
@@ -48,7 +46,6 @@ export function votesOf(whole: TransactionMutation, ballots: readonly Ballot[]):
     participants: ballots.flatMap(({ part, vote: { stamp } }) =>
       stamp === undefined ? [] : [{ slot: part.transaction.slot, stamp }],
     ),
-    places: ballots.map(({ from: { shard, index } }) => ({ shard, index })),
   };
 }
 

@@ -81,11 +81,11 @@ export class ReadAttempt {
     if (answer?.status === "overloaded") this.#refusal = { ...answer, shedFrom: undefined };
     if (answer?.status === "invalid") this.#refusal = answer;
     if (answer?.status !== "ok") return undefined;
-    const { outcome, versions, from } = answer;
+    const { outcome, versions } = answer;
     if (part !== own) this.voteBytes += outcome.kind === "too_large" ? outcome.bytes : bytesReturned(outcome);
     if (outcome.kind !== "vote") return undefined;
     if (omitsResults) this.#versions.set(part, versions);
-    else this.#ballots.push({ part, vote: outcome, from });
+    else this.#ballots.push({ part, vote: outcome });
     const hasChanged = this.#versions.has(part) && this.#versions.get(part) !== versions;
     this.hasConflict ||= hasChanged;
     return hasChanged ? undefined : answer;

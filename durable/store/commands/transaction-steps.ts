@@ -5,7 +5,7 @@
 
 import { COMMIT_RECORDS_MAX, TRANSACTION_OPERATIONS_MAX } from "../../../common/keys/limits.ts";
 import { ATTEMPT, PARTICIPANTS } from "../codec/entry-codec.ts";
-import { PAIR_BYTES, POSITIONS, requestId } from "../model/header.ts";
+import { PAIR_BYTES, requestId } from "../model/header.ts";
 import { OPERATION_RESULT, type Outcome } from "../model/outcomes.ts";
 import { boolean, count, listOf, optional, Row, row, Union, type ValueOf, variant } from "../schema/fields.ts";
 import type { InternalMutation } from "./command.ts";
@@ -22,8 +22,6 @@ const votes = row({
   onSuccess: results,
   onFailure: results,
   participants: PARTICIPANTS,
-  /** The positions of the intents in the participants' logs. */
-  places: POSITIONS,
 });
 /** The combined votes of all participants. */
 export type Votes = ValueOf<typeof votes>;

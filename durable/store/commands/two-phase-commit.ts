@@ -80,14 +80,14 @@ export function decide(work: Workspace, { attempt, transaction, votes }: DecideM
   if (attempt.since < Math.max(transactions.abortedBefore, slots.arrivedAt(attempt.slot))) return CONFLICT;
   const holds = comparisonsHold(work, transaction);
   if (votes === undefined) return holds ? CONFLICT : commitBranch(work, transaction, false);
-  const { participants, places } = votes;
+  const { participants } = votes;
   const succeeded = holds && votes.holds;
   const outcome = commitBranch(work, transaction, succeeded, succeeded ? votes.onSuccess : votes.onFailure);
   if (outcome.kind !== "transaction") return outcome;
   if (participants.length > 0) {
     transactions.set({ kind: "record", name: attempt.id, slot: attempt.slot, succeeded, participants });
   }
-  return { ...outcome, places };
+  return outcome;
 }
 
 export function finish(work: Workspace, { id, slot, commit }: FinishMutation): Outcome {

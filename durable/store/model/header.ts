@@ -35,7 +35,7 @@ import {
   text,
 } from "../schema/fields.ts";
 import { isCount } from "../schema/framing.ts";
-import type { MutationHeader, Parts, ShardPosition, SlotState } from "./mutation.ts";
+import type { MutationHeader, Parts, SlotState } from "./mutation.ts";
 
 /** Maximum number of bytes of an encoded version. */
 const VERSION_BYTES = 9;
@@ -128,7 +128,5 @@ export const TAGS = listOf(tagField, TAGS_MAX, TAG_OVERHEAD_BYTES);
 
 /** Maximum encoded size in bytes of a row of two numbers. */
 export const PAIR_BYTES = 20;
-
-export const POSITIONS = listOf(new Row<ShardPosition>({ shard: count(), index: count() }), undefined, PAIR_BYTES);
 
 export const slotState = oneOf<SlotState>("owned", "copying", "frozen", "moved", "importing", "sealed", "dropped");

@@ -52,12 +52,6 @@ export type PurgeScope =
 /** State of a slot in one shard: see slots.ts. */
 export type SlotState = "owned" | "copying" | "frozen" | "moved" | "importing" | "sealed" | "dropped";
 
-/** A position in the log of another shard. */
-export interface ShardPosition {
-  readonly shard: number;
-  readonly index: number;
-}
-
 /**
  * Identifies one purge across its retries. An edge starts a new round when rows that are not purged yet may have moved to
  * the shard. The shard applies the purge again only in a higher `round`, and only to slots that have arrived since.

@@ -18,8 +18,7 @@ import {
   type ValueOf,
   variant,
 } from "../schema/fields.ts";
-import { POSITIONS, slotState } from "./header.ts";
-import type { ShardPosition } from "./mutation.ts";
+import { slotState } from "./header.ts";
 import type { CommitRecord } from "./transaction-records.ts";
 
 function category<Category extends string>(category: Category) {
@@ -94,12 +93,10 @@ type Declared = (typeof OUTCOMES)[keyof typeof OUTCOMES];
 
 export type Success =
   | Tagged<"kind", Extract<Declared, { category: "success" }>>
-  /** `places`: positions of the intents in the logs of other participants. Absent: there were none. */
   | {
       readonly kind: "transaction";
       readonly succeeded: boolean;
       readonly results: readonly Outcome[];
-      readonly places?: readonly ShardPosition[] | undefined;
     };
 
 export type Failure =
@@ -134,7 +131,7 @@ export const OPERATION_RESULT: Field<Outcome> = sized(single, outcomeBytes);
 
 // The spread comes last, so that the compiler reports a number that both tables use.
 const ALL = {
-  8: success("transaction", { succeeded: boolean, results: listOf(OPERATION_RESULT), places: optional(POSITIONS) }),
+  8: success("transaction", { succeeded: boolean, results: listOf(OPERATION_RESULT) }),
   22: failure("transaction_failed", { at: count(), outcome: OPERATION_RESULT }),
   ...OUTCOMES,
 };

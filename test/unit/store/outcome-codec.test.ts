@@ -22,7 +22,7 @@ const GOLDEN: readonly (readonly [Outcome, readonly unknown[]])[] = [
   [{ kind: "touched", version: 1, expiresMs: 2 }, [4, 1, 2]],
   [{ kind: "number", value: "7", version: 1, created: true, expiresMs: 2 }, [5, "7", 1, true, 2]],
   [{ kind: "limited", isAllowed: false, remaining: 1, resetMs: 2 }, [7, false, 1, 2]],
-  [{ kind: "transaction", succeeded: false, results: [], places: [{ shard: 2, index: 9 }] }, [8, false, [], [[2, 9]]]],
+  [{ kind: "transaction", succeeded: false, results: [] }, [8, false, []]],
   [
     {
       kind: "transaction",

@@ -106,9 +106,9 @@ export class TransactionModel {
     if (since <= this.#abortedUpTo || (succeeded && votes === undefined)) return { kind: "conflict" };
     const outcome = this.#commit(part, succeeded, (succeeded ? votes?.onSuccess : votes?.onFailure) ?? []);
     if (outcome.kind !== "transaction" || votes === undefined) return outcome;
-    const { participants, places } = votes;
+    const { participants } = votes;
     if (participants.length > 0) this.#records.set(id, { kind: "record", name: id, slot, succeeded, participants });
-    return { ...outcome, places };
+    return outcome;
   }
 
   #finish({ id, slot, commit }: FinishMutation): Outcome {

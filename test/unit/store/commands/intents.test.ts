@@ -27,7 +27,7 @@ const CONFLICT = { kind: "conflict" };
 const attempt = { id: "1.1.1", slot: SLOT, since: 0 };
 const part = { ...transaction({ onSuccess: [increment(KEY, "1")] }), key: KEY };
 const participants = [{ slot: 9, stamp: 3 }];
-const votes = { holds: true, onSuccess: [], onFailure: [], participants, places: [{ shard: 2, index: 5 }] };
+const votes = { holds: true, onSuccess: [], onFailure: [], participants };
 const decide = { kind: "decide", attempt, transaction: part, votes } as const;
 const record = { kind: "record", name: attempt.id, slot: SLOT, succeeded: true, participants } as const;
 
