@@ -3,7 +3,12 @@
 
 import type { Store } from "../../../durable/store/store.ts";
 import type { ReadReply, ReadRequest } from "../../../durable/wire/protocol.ts";
-import { type KnownChanges, mergeChanges, type RecentChanges, vouchesFor } from "../../../durable/wire/recent-changes.ts";
+import {
+  type KnownChanges,
+  mergeChanges,
+  type RecentChanges,
+  vouchesFor,
+} from "../../../durable/wire/recent-changes.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import type { Instance } from "../instance.ts";
 import type { GroundTruth } from "./ground-truth.ts";

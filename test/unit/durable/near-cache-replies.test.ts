@@ -102,12 +102,15 @@ test("after a slot has moved, neither shard vouches for its keys", async () => {
   expect(vouchesFor(await cached(target, a), row)).toBe(false);
 });
 
-test.each(["follower", "reader"] as const)("the leader's eviction policy learns once of reads at a %s", async (role) => {
-  const { group, leader, [role]: host } = await scene();
-  await read(host, "k", { nearCache: { since: 0, hits: [["popular", 9]] } });
-  const noted = vi.spyOn(EvictionPolicy.prototype, "noteReadsElsewhere");
-  onTestFinished(() => noted.mockRestore());
-  await group.clock.until(leader.put("other", "v"));
-  await group.clock.pass(500);
-  expect(noted.mock.calls.flat()).toEqual(["k", 1, "popular", 9]);
-});
+test.each(["follower", "reader"] as const)(
+  "the leader's eviction policy learns once of reads at a %s",
+  async (role) => {
+    const { group, leader, [role]: host } = await scene();
+    await read(host, "k", { nearCache: { since: 0, hits: [["popular", 9]] } });
+    const noted = vi.spyOn(EvictionPolicy.prototype, "noteReadsElsewhere");
+    onTestFinished(() => noted.mockRestore());
+    await group.clock.until(leader.put("other", "v"));
+    await group.clock.pass(500);
+    expect(noted.mock.calls.flat()).toEqual(["k", 1, "popular", 9]);
+  },
+);

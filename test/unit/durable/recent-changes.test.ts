@@ -7,7 +7,13 @@ import { isSystemKey, storedKey, systemKey } from "../../../common/keys/keyspace
 import { ChangeJournal, JOURNAL_CHANGES_MAX, LOCKED_KEYS_MAX } from "../../../durable/shard/reads/change-journal.ts";
 import type { Mutation } from "../../../durable/store/command.ts";
 import { REVISION_JUMP } from "../../../durable/store/model/entry.ts";
-import { KNOWN_CHANGES_MAX, type KnownChanges, mergeChanges, positionOf, vouchesFor } from "../../../durable/wire/recent-changes.ts";
+import {
+  KNOWN_CHANGES_MAX,
+  type KnownChanges,
+  mergeChanges,
+  positionOf,
+  vouchesFor,
+} from "../../../durable/wire/recent-changes.ts";
 import { firstEpochOf } from "../../../routing/topology/incarnation.ts";
 import { aimed, anyMutations, KEYS, logOf } from "../store/arbitraries.ts";
 import { StoreModel } from "../store/model.ts";
