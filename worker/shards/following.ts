@@ -2,10 +2,12 @@
 //
 // 1. The sender creates and resolves the promise, and the others only follow it. The runtime treats that as each
 //    follower's own I/O. Race: if the sender resolved a follower's promise, that would wait at a Durable Object's input
-//    gate, which `blockConcurrencyWhile` keeps closed until the read has ended. It would also need the compatibility flag
-//    `handle_cross_request_promise_resolution`.
+//    gate, which `blockConcurrencyWhile` keeps closed until the read has ended. It would also need the compatibility
+//    flag `handle_cross_request_promise_resolution`.
 // 2. Each follower has a timer of its own, and takes part in another call once this one is overdue. Race: the platform
 //    kills the sender, or the sender is a Durable Object whose gate has closed.
 
-/** Longer than a pause of the garbage collector, and shorter than the silence after which the edge suspects a replica. */
+/**
+ * Longer than a pause of the garbage collector, and shorter than the silence after which the edge suspects a replica.
+ */
 export const OVERDUE_AFTER_MS_MIN = 200;

@@ -1,14 +1,15 @@
 // Lets the concurrent readers of an isolate share calls. Platform-free.
 //
-// Invariant: a reader gets the result of another's call only if it joined before that call left, or if it has allowed an
-// earlier call (`leftSinceMs`). So sharing keeps reads linearizable, and that depends on no clock.
+// Invariant: a reader gets the result of another's call only if it joined before that call left, or if it has allowed
+// an earlier call (`leftSinceMs`). So sharing keeps reads linearizable, and that depends on no clock.
 //
 //   few readers in flight ─▶ the reader makes its own call at once
 //   otherwise             ─▶ it opens the next call as its sender, or joins that call
 //   the next call leaves when the latest one has ended or is overdue
 //
-// A call is overdue once its sender's heartbeats stop. Its readers then also take part in the next one (../following.ts).
-// A plain timeout would not do: at an overloaded replica every call is slow, and further calls would keep it overloaded.
+// A call is overdue once its sender's heartbeats stop. Its readers then also take part in the next one
+// (../following.ts). A plain timeout would not do: at an overloaded replica every call is slow, and further calls
+// would keep it overloaded.
 
 import { LruCache } from "../../../common/lru-cache.ts";
 import { inTime } from "../../../common/time/in-time.ts";
@@ -16,8 +17,9 @@ import { OVERDUE_AFTER_MS_MIN } from "../following.ts";
 import type { Timers } from "../ports.ts";
 
 /**
- * Calls overlap until they serve this many readers. So at low rates few reads pay a second round trip, and at high rates
- * one call is in flight. When a key suddenly becomes popular, each isolate adds this many calls to the replica's queue.
+ * Calls overlap until they serve this many readers. So at low rates few reads pay a second round trip, and at high
+ * rates one call is in flight. When a key suddenly becomes popular, each isolate adds this many calls to the replica's
+ * queue.
  */
 export const OVERLAPPING_READERS_MAX = 2;
 /** After this many results that it could not use, a reader makes its own call. */
@@ -208,7 +210,9 @@ export class SharedCalls<Request, Result extends object> {
     call.ended.resolve(call);
   }
 
-  /** The time until the call is overdue. An impossibly long time shows that the clock was set back, and counts as none. */
+  /**
+   * The time until the call is overdue. An impossibly long time shows that the clock was set back, and counts as none.
+   */
   #remainingMs({ overdueAtMs }: Call<Request, Result>): number {
     const ms = Math.ceil(overdueAtMs - this.#deps.now());
     return ms > 0 && ms <= 2 * OVERDUE_AFTER_MS_MIN ? ms : 0;

@@ -1,5 +1,5 @@
-// Strong reads of the same keys share the next call of their isolate (shared-calls.ts). So the calls for a popular key are
-// limited by the number of isolates. This file decides which reads are the same, and what each gets of the result.
+// Strong reads of the same keys share the next call of their isolate (shared-calls.ts). So the calls for a popular key
+// are limited by the number of isolates. This file decides which reads are the same, and what each gets of the result.
 //
 // Readers share the bytes of a value too. The edge never changes them, and each response has its own copy.
 

@@ -4,8 +4,8 @@
 //
 // This saves calls for different keys. Reads of the same key have already been merged (../client/shared-reads.ts).
 //
-// The first request of a batch, its sender, makes the call, and the others follow it (../following.ts). Race: a call ends
-// with the request that makes it. So the sender is kept alive until the reply, even if its client disconnects.
+// The first request of a batch, its sender, makes the call, and the others follow it (../following.ts). Race: a call
+// ends with the request that makes it. So the sender is kept alive until the reply, even if its client disconnects.
 
 import { platformLimitOf } from "../../../common/platform-limits.ts";
 import { pause } from "../../../common/time/in-time.ts";

@@ -1,5 +1,6 @@
 // Requests and objects that share calls. Each path is a scenario, and each read returns the name of its call's sender.
-// Calls end only after `release`, and the clock moves only when a scenario says so. So nothing depends on the machine's speed.
+// Calls end only after `release`, and the clock moves only when a scenario says so. So nothing depends on the
+// machine's speed.
 
 import { DurableObject, exports, WorkerEntrypoint, waitUntil } from "cloudflare:workers";
 import { OVERLAPPING_READERS_MAX, SharedCalls } from "../../../../worker/shards/client/shared-calls.ts";
