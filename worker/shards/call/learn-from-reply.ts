@@ -21,6 +21,7 @@ export function learnQueue(
   const travelMs = ROUND_TRIP_MARGIN * member.roundTripMs || UNKNOWN_ROUND_TRIP_MS;
   const queuedMs = hotHeldMs === undefined ? undefined : now() - startedMs - hotHeldMs - travelMs;
   if (queuedMs !== undefined) group.noteQueue(queuedMs, now());
+  else if (member === group.leader) group.limitQueue(now() - startedMs - travelMs);
   // The queue explains the silence that may have opened the replica's breaker.
   if (queuedMs !== undefined && queuedMs > QUEUE_TARGET_MS) member.health.reset();
   if (flow !== undefined) throttle.onReply(flow, startedMs, queuedMs);

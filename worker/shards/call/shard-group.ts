@@ -11,6 +11,7 @@ import { preferredLeader } from "../../../routing/topology/topology.ts";
 import type { ReplicaView, ShardView } from "../../../routing/topology/topology-view.ts";
 import type { ReplicaAddress } from "../ports.ts";
 import { createMember, type GroupMember, type MemberContext } from "./group-member.ts";
+import { HOT_MEMORY_MS } from "./hot-key-throttle.ts";
 import { NearReplica } from "./near-replica.ts";
 
 /** How long the edge takes a leader whose calls are shed for busy, after it has served or was confirmed. */
@@ -146,9 +147,14 @@ export class ShardGroup {
     this.#queue = { ms: Math.max(0, ms), measuredMs: nowMs };
   }
 
+  /** Notes that the leader has answered another call in this time, so its queue is no longer than that. */
+  limitQueue(ms: number): void {
+    this.#queue.ms = Math.max(0, Math.min(this.#queue.ms, ms));
+  }
+
   /** How long a call may wait in the queue that a hot key has lately caused, which may have doubled. 0: there is none. */
   queueAllowanceMs(nowMs: number): number {
-    return nowMs - this.#queue.measuredMs < AWAKE_MS ? 2 * this.#queue.ms : 0;
+    return nowMs - this.#queue.measuredMs < HOT_MEMORY_MS ? 2 * this.#queue.ms : 0;
   }
 
   askLeaderUntil(untilMs: number): void {
