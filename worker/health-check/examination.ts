@@ -33,12 +33,17 @@ interface Answer {
   readonly status: ReplicaStatus;
 }
 
-/** `needsWriteTest`: decides from the statuses of the listed replicas whether to test a write of the named one. */
-export async function examine(
-  ports: ExaminationPorts,
-  shard: ShardView,
-  needsWriteTest: (name: string, answers: ReadonlyMap<string, ReplicaStatus>) => boolean,
-): Promise<Examination> {
+/** Decides from the statuses of the listed replicas whether to test a write of the named one. */
+type WriteTestRule = (name: string, answers: ReadonlyMap<string, ReplicaStatus>) => boolean;
+
+export async function examine(ports: ExaminationPorts, shard: ShardView, rule: WriteTestRule): Promise<Examination> {
+  const first = await examineOnce(ports, shard, rule);
+  // Race: a successor starts too slowly to answer, but is a voter by the time at which its predecessor is asked.
+  const mayHaveChanged = first.commitProblem !== undefined && (shard.former ?? []).length > 0;
+  return mayHaveChanged ? examineOnce(ports, shard, rule) : first;
+}
+
+async function examineOnce(ports: ExaminationPorts, shard: ShardView, needsWriteTest: WriteTestRule) {
   const listed = await ask(ports, shard.replicas);
   const answers = new Map(listed.map(({ replica, status }) => [replica.name, status]));
   const known = newestStatus(answers)?.voters ?? [];

@@ -1,7 +1,7 @@
 // The health check, run by a cron trigger. It examines a limited number of shards per run (examination.ts), and records
 // in the Directory which replicas are unreachable or faulty, which shards lack voters, and which cannot commit. An
-// examination wakes no Raft group. The check wakes only shards with unfinished slot moves or transactions, which
-// may have no clients to do so.
+// examination wakes no Raft group. The check wakes only shards with unfinished slot moves, transactions or membership
+// changes, which may have no clients to do so.
 //
 // The check then replaces failed replicas (failed-replicas.ts), and moves apart voters that could fail together
 // (placement.ts). A pause stops both. Platform-free.
@@ -80,7 +80,7 @@ export async function healthCheck(
   const { found, statuses } = await examineShards(ports, view, turn, health, false);
   const wiping = await wipeRetired(ports, topology, statuses, last);
   const unfinished = statuses
-    .filter((one) => hasOpenTransactions(one) || hasLearner(one))
+    .filter((one) => hasOpenTransactions(one) || hasLearner(one) || keepsFormerReplicas(one))
     .map(({ shard }) => shard.shard);
   if (isResizing(topology) || unfinished.length > 0) await ports.wakeUp(topology, unfinished);
   const plan = planPlacement(topology, found, statuses, last?.placementAttempts ?? [], isPaused ? 0 : placed);
@@ -165,6 +165,12 @@ async function withoutRemoved(ports: HealthCheckPorts, before: Topology, examina
   if (!isResizing(before) || examinations.flatMap(underReplicated).length === 0) return examinations;
   const current = new TopologyView(await ports.topology().catch(() => before));
   return examinations.filter(({ shard }) => current.shard(shard.shard) !== undefined);
+}
+
+/** Race: a partition interrupts a membership change of an idle shard, or hides the new topology from a replica. */
+function keepsFormerReplicas({ shard, answers, faults }: ShardStatuses): boolean {
+  const areHealthy = answers.size === shard.replicas.length && faults.size === 0;
+  return areHealthy && (shard.former ?? []).length > 0 && !haveFormerLeft(shard, answers);
 }
 
 function hasOpenTransactions({ answers }: ShardStatuses): boolean {

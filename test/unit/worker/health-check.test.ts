@@ -606,3 +606,37 @@ describe("a replaced replica", () => {
     expect(cluster.document.shards[0]?.former).toHaveLength(1);
   });
 });
+
+describe("a shard whose members change", () => {
+  function replacing(): Cluster {
+    const cluster = new Cluster(1);
+    const changed = changedTopology(cluster.document, {
+      kind: "replace_replica",
+      shard: 0,
+      replica: 1,
+      region: "enam",
+    });
+    if (!changed.ok) throw new Error("the replacement is valid");
+    cluster.document = changed.topology;
+    return cluster;
+  }
+
+  test.for([
+    [{ isSettled: false }, [0]],
+    [{ isSettled: true, epoch: 0 }, [0]],
+    [{ isSettled: true }, []],
+  ] as const)("with the status %o, these shards are woken: %o", async ([status, expected]) => {
+    const cluster = replacing();
+    cluster.reports = () => status;
+    const woken: number[] = [];
+    await healthCheck({ ...cluster, wakeUp: async (_, shards) => void woken.push(...shards) });
+    expect(woken).toEqual(expected);
+  });
+
+  test("is examined again before it counts as unable to commit", async () => {
+    const cluster = replacing();
+    const starting = new Set(cluster.names(0).slice(1));
+    const status: Cluster["status"] = async (one) => (starting.delete(one.name) ? undefined : cluster.status(one));
+    expect((await healthCheck({ ...cluster, status })).cannotCommit).toEqual([]);
+  });
+});
