@@ -201,6 +201,10 @@ export class World {
       this.violation("safety", "topology forks", `${cluster} begins again with epoch ${epoch}`);
     if (earlier.some((one) => one.epoch === epoch && !isDeepStrictEqual(one, topology)))
       this.violation("safety", "topology forks", `${cluster} has two topologies with epoch ${epoch}`);
+    // An edge that has the later topology goes on calling a shard that no longer exists.
+    const later = earlier.filter((one) => one.epoch > epoch && incarnationStartOf(one.epoch) <= epoch);
+    if (later.some((one) => one.shards.length > topology.shards.length))
+      this.violation("safety", "topology forks", `${cluster} forgets a shard, and returns to epoch ${epoch}`);
   }
 
   #observe(): void {
