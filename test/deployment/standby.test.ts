@@ -166,3 +166,19 @@ test("race: a shard becomes idle although each sync may elect a leader, and a st
     await time.pass(5 * MINUTE_MS);
     expect(methods).toEqual([]);
   }));
+
+test("replicas that are cut off while awake back off, and a later write still arrives within a minute", () =>
+  withCluster(VARIABLES, async (cluster) => {
+    const { deployment, halo, time } = cluster;
+    await begin(cluster);
+    for (let write = 0; write < 60; write++) await halo.set("a", "v", text);
+    deployment.onCall = () => Promise.reject(new Error("Network connection lost."));
+    await time.pass(20 * MINUTE_MS);
+    const before = deployment.sentCalls;
+    await time.pass(20 * MINUTE_MS);
+    expect(deployment.sentCalls - before).toBeLessThan(300);
+    deployment.onCall = () => undefined;
+    await halo.set("b", "v", text);
+    await time.pass(MINUTE_MS);
+    expect(await keysAtStandby(cluster)).toBe(3);
+  }));

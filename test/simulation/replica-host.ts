@@ -70,7 +70,7 @@ export class ReplicaHost {
   /** The flushes that wait for the end of a stall. Undefined: the storage works. */
   #stalled: (() => void)[] | undefined;
   #incarnations = 0;
-  #isReminded = false;
+  #alarm: { readonly atMs: number } | undefined;
 
   /** `topology`: the newest one at the replica's first start. */
   constructor(world: World, shard: number, view: ReplicaView, topology: Topology, clock: SimClock) {
@@ -99,16 +99,17 @@ export class ReplicaHost {
 
   /** Reminds its replica of the standby: an alarm, which outlives the instance that has set it. */
   remind(debt: StandbyBacklog, afterMs: number): void {
-    if (this.#isReminded) return;
-    this.#isReminded = true;
+    const alarm = { atMs: this.world.loop.nowMs + afterMs };
+    if (this.#alarm !== undefined && this.#alarm.atMs <= alarm.atMs) return;
+    this.#alarm = alarm;
     this.alarms += 1;
     this.world.checks.idle.billed(this.name, "sets an alarm");
     const ring = (): void => {
-      if (this.isDestroyed) return;
+      if (this.isDestroyed || this.#alarm !== alarm) return;
       if (this.isDown) return void this.world.loop.after(ALARM_RETRY_MS, ring);
       const startMs = this.startDelayMs();
       if (startMs > 0) return void this.world.loop.after(startMs, ring);
-      this.#isReminded = false;
+      this.#alarm = undefined;
       const instance = this.current ?? this.#start();
       if (instance !== undefined) instance.depth = FIRST_DEPTH;
       this.world.coverage.count("standby visited");

@@ -24,6 +24,11 @@ const LEADER_SYNCS_AT = 10 / 12;
 const FOLLOWER_SYNCS_AT = 11 / 12;
 /** The same share for the shortest pause after a sync that has failed. It grows with the lag, up to LEADER_SYNCS_AT. */
 const RETRY_AT = 0.1;
+/**
+ * A sync without a leader costs a campaign of dozens of calls. While such syncs fail, the pause is this multiple of the
+ * lag beyond the limit, up to the maximum. Otherwise one replica that is cut off would use up the free plan's calls.
+ */
+const LEADERLESS_RETRY = { factor: 4, msMax: 600_000 } as const;
 
 /** How long a sync may take. A sync that needs longer is repeated, unless it sends a snapshot. */
 const SYNC_MS_MAX = 20_000;
@@ -38,6 +43,8 @@ export class StandbySync {
   #scheduled: StandbyBacklog | undefined;
   /** What the running sync is for. Undefined: none runs. */
   #running: StandbyBacklog | undefined;
+  /** Whether this replica has looked for a leader since the last sync began. */
+  #wasLeaderless = false;
   #exchangeEnded: (() => void) | undefined;
 
   constructor(deps: StandbySyncDeps) {
@@ -65,7 +72,9 @@ export class StandbySync {
    * quorum reads show them, and cause no election that would apply them. So the alarm is set now.
    */
   noteStored(entries: readonly LogEntry[]): void {
-    if (this.#scheduled !== undefined || this.#standby() === undefined) return;
+    // Race: the pending alarm may be a retry after a long pause, which would be too late for these entries.
+    const isCovered = this.#scheduled !== undefined && this.#excessMs(this.#scheduled) <= 0;
+    if (isCovered || this.#standby() === undefined) return;
     const { commitIndex, role } = this.#deps.core.status;
     // A follower that catches up needs no alarm: the majority that has committed these entries has set theirs.
     const first = entries.find((entry) => (role === "leader" || entry.index > commitIndex) && isWrite(entry));
@@ -74,7 +83,8 @@ export class StandbySync {
 
   /** Called at the end of a turn. */
   turnEnded(): void {
-    const { driver } = this.#deps;
+    const { core, driver } = this.#deps;
+    this.#wasLeaderless ||= !core.status.quiescent && core.status.leader === undefined;
     // A read-only replica ships nothing.
     if (!driver.replication.shipper.isSyncing || driver.limit !== undefined) this.#exchangeEnded?.();
   }
@@ -94,6 +104,7 @@ export class StandbySync {
     this.#scheduled = undefined;
     if (standby === undefined) return;
     this.#running = backlog;
+    this.#wasLeaderless = false;
     try {
       const id = memberId(standby);
       if (await this.#wasShippedByAnother(id, backlog)) this.#scheduleRest(backlog);
@@ -153,8 +164,14 @@ export class StandbySync {
     if (this.#isRemoved) return;
     // Race: this voter, or its whole shard, may have been removed without its knowledge. Every later sync would fail too.
     this.#deps.ports.topologySuspected?.();
-    const excess = (this.#nowMs - backlog.sinceMs) / this.#behindMsMax - 1;
-    this.#schedule(backlog, Math.min(Math.max(excess, RETRY_AT), LEADER_SYNCS_AT) * this.#behindMsMax);
+    const usual = { factor: 1, msMax: LEADER_SYNCS_AT * this.#behindMsMax };
+    const { factor, msMax } = this.#wasLeaderless ? LEADERLESS_RETRY : usual;
+    this.#schedule(backlog, Math.max(Math.min(factor * this.#excessMs(backlog), msMax), RETRY_AT * this.#behindMsMax));
+  }
+
+  /** By how much the backlog is older than HALO_STANDBY_SECONDS allows. Negative: it is not. */
+  #excessMs({ sinceMs }: StandbyBacklog): number {
+    return this.#nowMs - sinceMs - this.#behindMsMax;
   }
 
   #scheduleInTime(backlog: StandbyBacklog): void {

@@ -19,14 +19,11 @@ export const KNOWN_FAILURES: Readonly<Record<string, Condition>> = {
   "A filled cache never shrinks": ({ kind, message }) => kind === "does not shrink" && /with a cache/.test(message),
   "A source keeps working for a target that is down": ({ kind, during }) =>
     kind === "moves never rest" && during.some((one) => one !== "slow_start"),
-  // A replica does not store that it has given up, so each alarm for the standby starts it awake.
-  "A group that is cut off while awake campaigns every minute": ({ kind, during }) =>
-    kind === "never idle" && (during.includes("spending_limit") || during.includes("daily_limit")),
   "A former standby keeps its data": ofKind("former standby has data"),
   "Versions start again after a restore": ofKind("version falls in a new cluster"),
 
   // These lose or cut off data, so they explain many kinds of later violation.
-  "A Directory without storage begins a second cluster, or uses an epoch twice": ({ after }, earlier) =>
+  "A Directory without storage begins a second cluster, or forgets an epoch": ({ after }, earlier) =>
     after.includes("lost_directory") && earlier.some(({ kind }) => kind === "topology forks"),
 };
 

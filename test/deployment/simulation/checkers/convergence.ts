@@ -22,6 +22,8 @@ export const CRON_MS = 10 * MINUTE_MS;
 const CRON_RUNS_MAX = 18;
 /** The time in which work that has begun must end, or back off. */
 const BUSY_MINUTES_MAX = 3;
+/** So many syncs of the standby may follow that work, because a sync may elect a leader that finishes a transaction. */
+const LATER_SYNCS_MAX = 2;
 /** The calls and rows that an idle shard may use in a minute while a fault lasts: a fifth of the free plan's. */
 const RETRIES_PER_MINUTE_MAX = 14;
 /** A new standby that cannot reach the Directory asks up to 16 objects for the topology, at each attempt to sync it. */
@@ -44,7 +46,7 @@ export async function idle(world: World, ms: number): Promise<boolean> {
     const allowed = (shards * RETRIES_PER_MINUTE_MAX * stepMs) / MINUTE_MS;
     const isBusy = Math.max(calls, rows) > allowed;
     busyMinutes = isBusy ? busyMinutes + 1 : 0;
-    if (busyMinutes > BUSY_MINUTES_MAX) {
+    if (busyMinutes > BUSY_MINUTES_MAX + (LATER_SYNCS_MAX * world.settings.HALO_STANDBY_SECONDS) / 60) {
       // A failed sync of the standby is repeated as often as HALO_STANDBY_SECONDS asks for.
       const hasOutage = world.health.hasOutage(world.nowMs, world.nowMs);
       const syncs = Math.max(1, 60 / world.settings.HALO_STANDBY_SECONDS);
