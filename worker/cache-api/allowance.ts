@@ -29,7 +29,8 @@ export function allowances(activeSpan: () => Span | undefined): () => Allowance 
   /** The most recently used comes first. */
   let latest: readonly Invocation[] = [];
   return () => {
-    const span = activeSpan();
+    // Race: another request has resumed this code, through a promise from the top level. The runtime then throws.
+    const span = unlessThrown(activeSpan);
     // The runtime is too old, or the code has left the asynchronous context of its invocation.
     if (span === undefined) return { lookups: 0, stores: 0 };
     const own = bySpan.get(span) ?? latest.find(isRunning) ?? { span, allowance: { ...CALLS_MAX } };
@@ -40,9 +41,13 @@ export function allowances(activeSpan: () => Span | undefined): () => Allowance 
 }
 
 function isRunning({ span }: Invocation): boolean {
+  return unlessThrown(() => span.isTraced) !== undefined;
+}
+
+function unlessThrown<T>(read: () => T): T | undefined {
   try {
-    return typeof span.isTraced === "boolean";
+    return read();
   } catch {
-    return false;
+    return undefined;
   }
 }

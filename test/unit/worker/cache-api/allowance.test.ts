@@ -39,3 +39,10 @@ test("an invocation with a new span for each call keeps its allowance while othe
 test("code without a span has no allowance", () => {
   expect(isolate().allowanceIn(undefined)).toEqual({ lookups: 0, stores: 0 });
 });
+
+test("race: code that another request has resumed has no allowance, and does not fail", () => {
+  const allowance = allowances(() => {
+    throw new Error("Cannot perform I/O on behalf of a different request.");
+  });
+  expect(allowance()).toEqual({ lookups: 0, stores: 0 });
+});
