@@ -95,7 +95,7 @@ class Hits implements Workload {
       this.#request(edge, (visit) => this.#read(visit, name, level));
     const isStrong = random.chance(0.3);
     const overlap = async () => {
-      await world.sleep(random.logarithmic(1, isStrong ? 200 : 30));
+      if (!isStrong) await world.sleep(random.logarithmic(1, 30));
       await this.#request(isStrong || random.chance(0.3) ? reader : writer, (visit) => {
         // Race: the reply has the old value, and arrives after the write's acknowledgement.
         visit.invocation.replyDelayMs = random.pick([0, 100, 200]);
@@ -104,7 +104,9 @@ class Hits implements Workload {
     };
     // The less time lies between this call and the write, the smaller is the error that shows.
     await Promise.race([read(reader, SHORT), world.sleep(random.pick([20, 1_000]))]);
-    const overlapping = Array.from({ length: isStrong ? 5 : random.below(3) }, overlap);
+    const overlapping = Array.from({ length: isStrong ? 6 : random.below(3) }, overlap);
+    // The later readers of a crowd share a call, which leaves when the first ones have ended.
+    if (isStrong && random.chance(0.7)) await Promise.race(overlapping);
     await this.#request(writer, (visit) => this.#writeAndReadBack(visit, keys));
     const readOwn = async () => {
       await world.sleep(random.between(0, 500));
