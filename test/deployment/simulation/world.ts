@@ -56,8 +56,8 @@ export class World {
   readonly violations: Violation[] = [];
   /** How often each fault and each noteworthy result has occurred. */
   readonly counts: Record<string, number> = {};
-  /** Each may throw, to fail a call as it arrives at its object. */
-  readonly onCall = new Set<(call: ObjectCall) => void>();
+  /** Each may throw, to fail a call as it arrives at its object, or return a promise, to delay it. */
+  readonly onCall = new Set<(call: ObjectCall) => unknown>();
   readonly onCommit = new Set<(commit: Commit) => CrashPoint | undefined>();
   /** Each is called before the handler of a visit that is part of the traffic. */
   readonly onVisit = new Set<(visit: Visit) => void>();
@@ -212,7 +212,7 @@ export class World {
     deployment.onCall = (call) => {
       this.timeline.noteMessage(this.nowMs, call);
       if (Object(call.args[1]).ack === "durable") this.standbys.add(call.to);
-      for (const observer of this.onCall) observer(call);
+      return [...this.onCall].map((observer) => observer(call)).find((result) => result instanceof Promise);
     };
     deployment.onCommit = (commit) => {
       const crashPoint = [...this.onCommit].map((observer) => observer(commit)).find(Boolean);

@@ -43,7 +43,7 @@ export const EDGE_HITS: readonly Mutant[] = [
     file: "durable/wire/recent-changes.ts",
     find: " || list.locked.includes(keyHash)",
     replace: "",
-    deployment: { workloads: ["hits"], faults: ["lossy"] },
+    deployment: { workloads: ["hits"], faults: ["late_commits"] },
   },
   {
     name: "overflow-is-no-gap",

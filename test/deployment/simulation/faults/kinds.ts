@@ -10,6 +10,7 @@ export type FaultKind =
   | "route"
   | "edge_route"
   | "lossy"
+  | "late_commits"
   | "error_rate"
   | "lost_replies"
   | "damage"

@@ -45,6 +45,13 @@ export const NETWORK_FAULTS = {
       network.isCalm = true;
     });
   },
+  /** Shards learn late how a transaction has ended, so its keys stay prepared after its acknowledgement. */
+  late_commits({ world, random, hold }) {
+    const isFinish = (request: unknown) => Object(request).step?.kind === "finish";
+    const delay = ({ args }: ObjectCall) => args.some(isFinish) && world.sleep(random.between(200, 2_000));
+    world.onCall.add(delay);
+    hold("all", "", () => world.onCall.delete(delay));
+  },
   /** The most common incident of the platform: a share of the calls to one region fails. */
   error_rate({ world, random, victim, hold }) {
     const accountLoad = () => Object.assign(new Error(PLATFORM_ERRORS.accountLoad), { overloaded: true });

@@ -11,7 +11,7 @@ import { bytesOf, type Item, Ledger, type Tenant } from "./capacity/ledger.ts";
 import type { Workload } from "./workload.ts";
 
 const SMALL_BUDGET_BYTES = 2 ** 19;
-const BOUND_MS = 1_000;
+const BOUND_MS = 400;
 const UNLIMITED = Number.POSITIVE_INFINITY;
 
 export const capacity = (world: World, random: SeededRandom, isAlone: boolean): Workload =>
@@ -45,11 +45,13 @@ class Capacity implements Workload {
   step(visit: Visit): Promise<unknown> {
     const { random } = visit;
     const tenant = random.pick(this.#tenants);
-    if (random.chance(0.1)) return this.#scan(visit, tenant).then(() => this.#readNearby(visit, tenant));
+    if (random.chance(0.1)) return this.#scan(visit, tenant);
     const stored = this.#ledger.items.filter(
       (one) => one.tenant === tenant && one.put.outcome === "ok" && !one.removal,
     );
-    if (stored.length === 0 || (this.#hasSpace(tenant) && random.chance(0.7))) return this.#put(visit, tenant);
+    if (stored.length === 0) return this.#put(visit, tenant);
+    if (this.#hasSpace(tenant) && random.chance(0.7))
+      return random.chance(0.3) ? this.#putAmongReads(visit, tenant) : this.#put(visit, tenant);
     const [item, { space }] = [random.pick(stored), tenant];
     const [{ key }, halo] = [item, visit.client(space)];
     if (random.chance(0.25)) {
@@ -107,19 +109,26 @@ class Capacity implements Workload {
     );
   }
 
-  /** Reads values that the near cache may still have after their eviction. Absent keys renew its lists of changes first. */
-  async #readNearby(visit: Visit, tenant: Tenant): Promise<void> {
+  /** The write may evict values that the near cache has. Reads of absent keys then renew its lists of changes. */
+  async #putAmongReads(visit: Visit, tenant: Tenant): Promise<void> {
+    const stored = this.#ledger.items.filter((one) => one.tenant === tenant && !one.removal).map(({ key }) => key);
+    await this.#getMany(visit, tenant, stored, BOUND_MS);
+    await this.#put(visit, tenant);
+    await this.#scan(visit, tenant);
+    await visit.sleep(1.6 * BOUND_MS);
+    await this.#getMany(visit, tenant, [..."abcdef"], 0);
+    await this.#getMany(visit, tenant, stored, BOUND_MS);
+  }
+
+  #getMany(visit: Visit, tenant: Tenant, keys: readonly string[], boundMs: number): Promise<unknown> {
     const { space } = tenant;
-    const halo = visit.client(space, { consistency: { boundedMs: BOUND_MS } });
-    const stored = this.#ledger.items.filter((one) => one.tenant === tenant).map(({ key }) => key);
-    await visit.sleep(2 * BOUND_MS);
-    for (const keys of [[..."abcdef"], stored.slice(-16)]) {
-      const send = async () =>
-        (await halo.getMany(keys, visit.app.text)).flatMap((value, at) => (value && keys[at]) ?? []);
-      await visit.call({ label: `getMany ${keys}`, space, needs: "home", kind: "read" }, send, (call) =>
-        this.#ledger.reads.push({ call, tenant, keys, boundMs: BOUND_MS }),
-      );
-    }
+    const send = async () => {
+      const values = await visit.client(space).getMany(keys, visit.app.text, { consistency: { boundedMs: boundMs } });
+      return keys.filter((_, at) => values[at] !== undefined);
+    };
+    return visit.call({ label: `getMany ${keys}`, space, needs: "home", kind: "read" }, send, (call) =>
+      this.#ledger.reads.push({ call, tenant, keys, boundMs }),
+    );
   }
 
   #scan(visit: Visit, tenant: Tenant): Promise<unknown> {
