@@ -10,6 +10,8 @@ const WRITE_SHARE = 0.1;
 const VALUE_BYTES = 1_000;
 /** By then, nearly every isolate of the largest application has called each shard. */
 const LEAD_IN_SECONDS = 15;
+/** Each of these evaluates the whole Worker, so 500 would take minutes. */
+const BOUNDED_ISOLATES = 50;
 /** Three voters and the standby. */
 const COPIES = 4;
 /** For one shard; see docs/operate/cost.md, "Idle costs". */
@@ -53,14 +55,15 @@ const UPSTASH = {
 export interface Applications {
   readonly applications: {
     readonly halo: Readonly<Record<Name, number>>;
-    readonly halo_bounded: Readonly<Record<Name, number>>;
+    /** Of the largest application. */
+    readonly halo_bounded: number;
     readonly object_per_key: number;
   };
 }
 
 export async function measureApplications(): Promise<Applications> {
   const halo = await each(NAMES, (name) => strongPrice("halo", name));
-  const halo_bounded = await each(NAMES, boundedPrice);
+  const halo_bounded = await boundedPrice();
   // An object for each key gets requests that never overlap, whatever the size of the application.
   return { applications: { halo, halo_bounded, object_per_key: await strongPrice("plain_object", "small") } };
 }
@@ -79,12 +82,12 @@ function strongPrice(store: "halo" | "plain_object", name: Name): Promise<number
 }
 
 /** The same with a bound of one second. Local hits need the whole Worker, the Cache API, and keys of unequal popularity. */
-async function boundedPrice(name: Name): Promise<number> {
-  const { shards, isolates, puts } = APPLICATIONS[name];
-  const perSecond = APPLICATIONS[name].perSecond / shards;
+async function boundedPrice(): Promise<number> {
+  const { shards, puts } = APPLICATIONS.large;
+  const perSecond = APPLICATIONS.large.perSecond / shards;
   const times = { warmUpSeconds: LEAD_IN_SECONDS, seconds: puts / (perSecond * WRITE_SHARE) };
   const dataCentres = ZIPF.dataCentres.map(() => "weur" as const);
-  const workload = { ...ZIPF, ...times, perSecond, writeShare: WRITE_SHARE, isolates, dataCentres };
+  const workload = { ...ZIPF, ...times, perSecond, writeShare: WRITE_SHARE, isolates: BOUNDED_ISOLATES, dataCentres };
   return (await measureZipf(workload, 1)).dollars_per_million;
 }
 
@@ -105,7 +108,8 @@ function monthlyDollars(name: Name, { applications }: Applications): Readonly<Re
   const fixed = UPSTASH.fixed.find((plan) => plan.storedGb >= storedGb && plan.bandwidthGb >= sentGb);
   return {
     "Halo, strong reads": haloDollars(name, applications.halo[name]),
-    "Halo, reads with a bound of one second": haloDollars(name, applications.halo_bounded[name]),
+    "Halo, reads with a bound of one second":
+      name === "large" ? haloDollars(name, applications.halo_bounded) : Number.NaN,
     "Workers KV": millions * kvMillion + storedGb * KV.storedGbMonth,
     "A Durable Object for each key": millions * applications.object_per_key + storage,
     "Upstash Redis, pay as you go":
@@ -117,7 +121,7 @@ function monthlyDollars(name: Name, { applications }: Applications): Readonly<Re
 export function applicationsTable(figures: Applications): string {
   const columns = NAMES.map((name) => monthlyDollars(name, figures));
   const shown = (dollars = Number.NaN) =>
-    `$${dollars < 10 ? dollars.toFixed(2) : Math.round(dollars).toLocaleString("en-US")}`;
+    Number.isNaN(dollars) ? "–" : `$${dollars < 10 ? dollars.toFixed(2) : Math.round(dollars).toLocaleString("en-US")}`;
   const rows = Object.keys(columns[0] ?? {}).map((store) => [store, ...columns.map((column) => shown(column[store]))]);
   return markdown(["Per month", ...NAMES.map((name) => APPLICATIONS[name].title)], rows);
 }
