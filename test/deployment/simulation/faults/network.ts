@@ -47,8 +47,9 @@ export const NETWORK_FAULTS = {
   },
   /** Shards learn late how a transaction has ended, so its keys stay prepared after its acknowledgement. */
   late_commits({ world, random, hold }) {
-    const isFinish = (request: unknown) => Object(request).step?.kind === "finish";
-    const delay = ({ args }: ObjectCall) => args.some(isFinish) && world.sleep(random.between(200, 2_000));
+    const isFinish = ({ method, args }: ObjectCall) =>
+      method === "transact" && /"kind":"finish"/.test(Object(args[0]).text);
+    const delay = (call: ObjectCall) => isFinish(call) && world.sleep(random.between(200, 2_000));
     world.onCall.add(delay);
     hold("all", "", () => world.onCall.delete(delay));
   },
