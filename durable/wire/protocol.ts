@@ -146,6 +146,8 @@ export interface WriteRequest extends RequestHeader {
    * and `unknown` if the write may still be committed. With an idempotency key, a leader waits longer for that commit.
    */
   readonly deadlineMs: number;
+  /** Asks for `row` in the reply. */
+  readonly wantsRow?: true | undefined;
 }
 
 /** Which replica answered, and which position of its log the answer reflects. */
@@ -269,6 +271,8 @@ export type WriteReply =
       readonly clockMs: number;
       /** Only for a `ReadStep`. If two replies of a shard have the same text, no key has changed between them. */
       readonly versions?: string | undefined;
+      /** The key's state after the write, without any but the shortest value. The replica may leave it out. */
+      readonly row?: Pick<ReadOk, "entry" | "from"> | undefined;
     }
   /** The write may be committed already, may be committed later, or may never be. */
   | { readonly status: "unknown"; readonly reason: string; readonly term: number; readonly leader?: number | undefined }
@@ -279,7 +283,7 @@ export type WriteReply =
 export type BatchMutation = OperationMutation;
 
 /** Operations on keys of one shard. Mutations are applied in order, each independently. Reads see all of them. */
-export interface BatchRequest extends ShardHeader, Freshness {
+export interface BatchRequest extends ShardHeader, Freshness, Pick<ReadRequest, "region"> {
   readonly operations: readonly (GetOperation | BatchMutation)[];
   readonly deadlineMs: number;
   /** Limit for the bytes of all values in the reply. Further values are `left_out`. Absent: the replica's own limit. */
@@ -305,7 +309,7 @@ export type BatchItem =
    */
   | { readonly kind: "not_done"; readonly reason: string; readonly moved?: MovedSlot | "elsewhere" | undefined };
 
-export interface BatchOk extends NearCacheFields {
+export interface BatchOk extends NearCacheFields, Pick<ReadOk, "hasReadReplica"> {
   readonly status: "ok";
   /** An item for each operation, in the same order. */
   readonly items: readonly BatchItem[];

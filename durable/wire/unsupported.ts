@@ -69,7 +69,7 @@ const FIELDS: Readonly<Record<Call, object>> = {
     counts: true,
     fill: true,
   }),
-  write: fieldsOf<WriteRequest>({ slot: true, mutation: true, deadlineMs: true }),
+  write: fieldsOf<WriteRequest>({ slot: true, mutation: true, deadlineMs: true, wantsRow: true }),
   batch: fieldsOf<BatchRequest>({
     ...FRESHNESS,
     operations: true,
@@ -77,6 +77,7 @@ const FIELDS: Readonly<Record<Call, object>> = {
     replyBytesMax: true,
     omitValues: true,
     nearCache: true,
+    region: true,
   }),
   fill: fieldsOf<FillRequest>({ ...KEY, ...FILL, isEarly: true }),
   scan: fieldsOf<ScanRequest>({ ...FRESHNESS, ...LISTING, slots: true, limit: true, what: true, bytesMax: true }),

@@ -196,3 +196,13 @@ test("an edge's metrics name the tier of a local hit in place of a replica's rol
     expect(metrics).toMatch(/^halo_edge_near_cache_hits_total\{.*tier="isolate".* 2$/m);
     expect(metrics).toMatch(/^halo_edge_request_duration_seconds_count\{.*level="bounded",role="isolate".* 2$/m);
   }));
+
+test("the misses of getMany earn a read replica", () =>
+  withCluster(ONE_SHARD, async ({ deployment, halo, time }) => {
+    await halo.set("k", 1);
+    const far = deployment.client(MINUTE, "oc");
+    for (let at = 0; at < 80; at++) await far.getMany([`a${at}`, `b${at}`]);
+    const startedMs = time.nowMs;
+    await far.getMany(["c", "d"]);
+    expect(time.nowMs - startedMs).toBeLessThan(50);
+  }));

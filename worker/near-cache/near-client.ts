@@ -2,15 +2,17 @@
 // isolate's own writes. serving.ts has the rule, and docs/understand/near-cache.md explains it.
 
 import { isSystemKey, namespaceOf } from "../../common/keys/keyspace.ts";
-import type { Freshness } from "../../durable/wire/protocol.ts";
+import type { Freshness, ServedBy } from "../../durable/wire/protocol.ts";
 import { SHARD_CLIENT_DEFAULTS } from "../shards/client/shard-client.ts";
-import type { FillOptions, FillResult, ShardClient } from "../shards/operations.ts";
+import type { ClientRead, FillOptions, FillResult, ShardCallOptions, ShardClient } from "../shards/operations.ts";
 import { hasFreshValue } from "../shards/shard-answers.ts";
+import { orWithoutLeader } from "./leader-wait.ts";
 import { readBatch } from "./near-batch.ts";
 import { NearReads, type NearReadsDeps } from "./near-reads.ts";
 import { withNotedWrites } from "./noted-writes.ts";
-import { OwnWrites, SUBJECTS } from "./own-writes.ts";
+import { OwnWrites } from "./own-writes.ts";
 import { hasLapsed, tightenedMs, writtenMs } from "./serving.ts";
+import { isBefore, SUBJECTS, unplacedMs } from "./write-table.ts";
 
 export interface NearClientDeps extends Omit<NearReadsDeps, "ownWrites" | "deadlineMs"> {
   /** The isolate's writes to this cluster, if several clients make them. Absent: this client makes all. */
@@ -22,24 +24,36 @@ export interface NearClientDeps extends Omit<NearReadsDeps, "ownWrites" | "deadl
 export function createNearClient(uncached: ShardClient, given: NearClientDeps): ShardClient {
   const { topology, ownWrites = new OwnWrites(given.now), deadlineMs = SHARD_CLIENT_DEFAULTS.deadlineMs } = given;
   const deps = { ...given, ownWrites, deadlineMs };
-  const client = withNotedWrites(uncached, deps);
-  const reads = new NearReads(client, deps);
-  const listing = <Query extends Freshness & { readonly namespace: string }>(query: Query) =>
-    afterOwnWrites(ownWrites, query, [SUBJECTS.listing(query.namespace), SUBJECTS.purge(query.namespace)]);
+  const reads = new NearReads(uncached, deps);
+  const client = withNotedWrites(uncached, { ...deps, store: reads.store });
   return {
     ...client,
-    read: (read) => (read.level === "strong" || isSystemKey(read.key) ? client.read(read) : reads.read(read)),
+    read(read) {
+      if (isSystemKey(read.key)) return client.read(read);
+      return read.level === "strong" ? strongRead(client, reads, ownWrites, read) : reads.read(read);
+    },
     fill: (options) => fill(client, reads, ownWrites, options),
     batch(operations, options) {
       if (options.level === "strong") return client.batch(operations, options);
       const gets = operations.filter(({ kind, key }) => kind === "get" && !isSystemKey(key));
       if (gets.length === operations.length) return readBatch({ client, reads, topology, ownWrites }, gets, options);
       const subjects = gets.flatMap(({ key }) => [SUBJECTS.key(key), SUBJECTS.purge(namespaceOf(key))]);
-      return client.batch(operations, afterOwnWrites(ownWrites, options, subjects));
+      return client.batch(operations, since(options, writtenAgoMs(ownWrites, subjects)));
     },
-    scan: (query) => client.scan(listing(query)),
-    count: (query) => client.count(listing(query)),
+    scan: (query) => list(deps, query, client.scan),
+    count: (query) => list(deps, query, client.count),
   };
+}
+
+/** Race: the read shows a write whose request was killed, or that was applied late. No weaker read may undo that. */
+async function strongRead(client: ShardClient, reads: NearReads, own: OwnWrites, read: ClientRead) {
+  const result = await client.read(read);
+  const subject = SUBJECTS.key(read.key);
+  if (result.status !== "ok" || !(own.isPending(subject) || own.possible.has(subject))) return result;
+  const known = reads.store.peek(read.key);
+  if (known === undefined || known.answer.entry?.version !== result.entry?.version)
+    own.possible.note([subject], { endedMs: own.clock.tick() });
+  return result;
 }
 
 /** Reads at the fill's level, and asks the leader only if that finds no fresh value. */
@@ -57,17 +71,45 @@ async function fill(client: ShardClient, reads: NearReads, own: OwnWrites, optio
   // Race: another isolate has stored the value. The old entry would send every fill within its bound to the leader.
   if (isReplaced || !hasFreshValue(known.answer) || hasLapsed(known, own.clock.now())) {
     reads.store.delete(key);
-    own.note([SUBJECTS.key(key)], { endedMs: own.clock.tick() });
+    own.possible.note([SUBJECTS.key(key)], { endedMs: own.clock.tick() });
   }
   return result;
 }
 
-/** Strengthens the level of a read that bypasses the near cache, so that it includes the own writes of `subjects`. */
-function afterOwnWrites<Options extends Freshness>(own: OwnWrites, options: Options, subjects: readonly number[]) {
+/** Runs a scan or a count, so that it includes the own writes of its namespace. */
+async function list<Query extends ShardCallOptions & { readonly namespace: string }, Result extends object | number>(
+  deps: NearReadsDeps,
+  query: Query,
+  send: (query: Query) => Promise<Result>,
+): Promise<Result> {
+  const { ownWrites, topology } = deps;
+  const subjects = [SUBJECTS.listing(query.namespace), SUBJECTS.purge(query.namespace)];
+  const strict = since(query, writtenAgoMs(ownWrites, subjects));
+  if (strict === query) return send(query);
+  const writes = subjects.map((subject) => ownWrites.acknowledged.of(subject));
+  return orWithoutLeader(deps, send(strict), async () => {
+    const view = ownWrites.idOf(topology.view);
+    const agoMs = ownWrites.clock.now() - Math.max(...writes.map((write) => unplacedMs(write, view)));
+    let lacksWrite = false;
+    const onPage = (from: ServedBy) => {
+      lacksWrite ||= view !== ownWrites.idOf(topology.view) || writes.some((write) => isBefore(from, write, view));
+    };
+    const result = await send({ ...since(query, agoMs), onPage });
+    const isRefused = typeof result === "object" && "status" in result && result.status !== "ok";
+    return lacksWrite || isRefused ? undefined : result;
+  });
+}
+
+function writtenAgoMs(own: OwnWrites, subjects: readonly number[]): number {
   const startedMs = own.clock.now();
-  const agoMs = startedMs - writtenMs({ startedMs, writes: subjects.map((subject) => own.of(subject)) });
+  return startedMs - writtenMs({ startedMs, writes: own.of(subjects) });
+}
+
+/** Strengthens the level, if it does not cover a write that ended `agoMs` ago. */
+function since<Options extends Freshness>(options: Options, agoMs: number): Options {
   if (options.level === "strong" || !Number.isFinite(agoMs)) return options;
   const boundMs = tightenedMs(options, agoMs);
+  if (boundMs === options.boundMs) return options;
   const freshness: Freshness = boundMs === 0 ? { level: "strong", boundMs: undefined } : { level: "bounded", boundMs };
   return { ...options, ...freshness };
 }

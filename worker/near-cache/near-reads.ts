@@ -13,23 +13,28 @@ import type { ClientRead, FinalRefusal, MaybeLocal, ShardCallOptions, ShardClien
 import { TIMED_OUT } from "../shards/shard-answers.ts";
 import type { TopologyHolder } from "../shards/topology-holder.ts";
 import type { SharedNearCache } from "./data-centre.ts";
+import { orWithoutLeader } from "./leader-wait.ts";
 import { NearStore } from "./near-store.ts";
-import { type OwnWrites, SUBJECTS } from "./own-writes.ts";
+import type { OwnWrites } from "./own-writes.ts";
 import {
   ageOf,
+  answers,
   boundOf,
   entryOf,
   hasLapsed,
   hasOwnWrites,
   type Lookup,
-  levelsToTry,
   mayServe,
   type NearEntry,
   omits,
+  RECENT_WRITE_MS,
   replyHasOwnWrites,
   SHARED_SKEW_MS,
+  tightenedMs,
+  withKnown,
   writtenMs,
 } from "./serving.ts";
+import { SUBJECTS } from "./write-table.ts";
 
 /** A hit starts a renewal once its entry has used this share of the read's bound. */
 const RENEW_AT = 0.6;
@@ -55,6 +60,8 @@ export interface NearReadsDeps extends SharedCallsDeps {
 export interface Found {
   readonly result: ReadOk & MaybeLocal;
   readonly cached: NearEntry;
+  /** Set if the leader was silent, so that the answer includes only the acknowledged own writes. */
+  readonly isRelaxed?: boolean | undefined;
 }
 
 /** Keys of one shard that the isolate could not serve. They have the same start, level and options. */
@@ -94,7 +101,7 @@ export class NearReads {
     const { ownWrites } = this.#deps;
     const { slot, key, level, boundMs, maxStaleMs, omitValue, omitValueOfVersions } = read;
     const subjects = [SUBJECTS.key(key), SUBJECTS.purge(namespaceOf(key))];
-    const writes = subjects.map((subject) => ownWrites.of(subject));
+    const writes = ownWrites.of(subjects);
     const isWriting = subjects.some((one) => ownWrites.isPending(one)) || writes.some((one) => one.endedMs > startedMs);
     return { slot, key, level, boundMs, maxStaleMs, omitValue, omitValueOfVersions, startedMs, writes, isWriting };
   }
@@ -128,10 +135,12 @@ export class NearReads {
     const [first] = lookups;
     const { level, boundMs, maxStaleMs, omitValue, omitValueOfVersions, startedMs } = first;
     const keys = lookups.map(({ key }) => key);
+    const sinceMs = Math.floor(Math.max(startedMs - boundOf(first) / 2, ...lookups.map(writtenMs)));
     const outcomes = await this.#calls.run({
       id: JSON.stringify([level, boundMs, maxStaleMs, omitValue, omitValueOfVersions, options.urgency, keys]),
       request: undefined,
-      leftSinceMs: Math.floor(Math.max(startedMs - boundOf(first) / 2, ...lookups.map(writtenMs))),
+      // Race: an earlier call may lack a write in flight, which another read has already shown.
+      leftSinceMs: lookups.some(({ isWriting }) => isWriting) ? undefined : sinceMs,
       send: async () => (await this.#fromDataCentre(miss)) ?? this.#fromReplica(miss),
       share: (others) => this.#fromOthers(miss, others),
     });
@@ -157,7 +166,9 @@ export class NearReads {
       const { cached, result } = other;
       // If the call left after this read began, the replica has checked the bound and the lifetime for it.
       const isLater = result.hit === undefined && cached.startedMs > lookup.startedMs;
-      const isUsable = isLater ? hasOwnWrites(cached, lookup, this.#view()) : this.#mayServe(cached, lookup);
+      const owed = other.isRelaxed === true ? this.#relaxed(lookup, cached) : lookup;
+      const hasWrites = (other.isRelaxed === true ? replyHasOwnWrites : hasOwnWrites)(cached, owed, this.#view());
+      const isUsable = isLater ? hasWrites : this.#mayServe(cached, lookup);
       return isUsable ? [[cached, lookup, result.hit?.tier] as const] : [];
     });
     if (usable.length < lookups.length || !fits(usable, options)) return undefined;
@@ -197,37 +208,83 @@ export class NearReads {
   /** Race: a call that begins after an own write may still reach a follower that lacks it. */
   async #fromReplica<Other extends Unanswered>(miss: Miss<Other>, freshness: Freshness = miss.lookups[0]) {
     const { lookups } = miss;
-    const levels = levelsToTry(freshness, this.#now() - Math.max(...lookups.map(writtenMs)));
-    for (let attempt = 0; ; attempt++) {
-      const startedMs = this.#now();
-      const replies = await miss.send(levels[attempt] ?? { level: "strong" });
-      const lacksWrite = lookups.some((lookup, at) => {
-        const reply = replies[at] ?? TIMED_OUT;
-        if (!isOk(reply) || reply.level === "strong") return false;
-        return !replyHasOwnWrites(entryOf(reply, startedMs), lookup, this.#view());
+    const agoMs = () => this.#now() - Math.max(...lookups.map(writtenMs));
+    const isComplete = (outcomes: readonly object[], isRelaxed = false) =>
+      lookups.every((lookup, at) => {
+        const found = outcomes[at];
+        if (!isFound(found)) return !isRelaxed || (found !== undefined && "kind" in found);
+        const owed = isRelaxed ? this.#relaxed(lookup, found.cached) : lookup;
+        return found.result.level === "strong" || replyHasOwnWrites(found.cached, owed, this.#view());
       });
-      if (!lacksWrite || attempt === levels.length) return this.#keep(miss, replies, startedMs);
-    }
+    const needsLeader = agoMs() < RECENT_WRITE_MS && !lookups.every((lookup) => this.#knowsOwnWrites(lookup));
+    const plain = needsLeader ? undefined : await this.#ask(miss, freshness);
+    if (plain !== undefined && isComplete(plain)) return this.#keep(miss, plain);
+    const strict = this.#ask(miss, { level: "bounded", boundMs: tightenedMs(freshness, agoMs()) })
+      .then((outcomes) => (isComplete(outcomes) ? outcomes : this.#ask(miss, { level: "strong" })))
+      .then((outcomes) => this.#keep(miss, outcomes));
+    return orWithoutLeader(this.#deps, strict, async () => {
+      const outcomes = await this.#ask(miss, freshness);
+      return isComplete(outcomes, true) ? this.#keep(miss, outcomes, true) : undefined;
+    });
   }
 
-  #keep<Other extends Unanswered>(miss: Miss<Other>, replies: readonly (ReadOk | Other)[], startedMs: number) {
-    const shares = this.#usesDataCentre(miss);
+  /** Whether the isolate's entry can make up for a replica that lacks the own writes. */
+  #knowsOwnWrites(lookup: Lookup): boolean {
+    const known = this.store.peek(lookup.key);
+    return known !== undefined && answers(known, lookup, this.#now()) && replyHasOwnWrites(known, lookup, this.#view());
+  }
+
+  /** The read, with only the acknowledged writes that could change this answer. */
+  #relaxed(lookup: Lookup, { answer: { entry } }: NearEntry): Lookup {
+    const tags = entry === undefined ? [] : [undefined, ...(entry.extras?.tags ?? [])];
+    const subjects = [SUBJECTS.key(lookup.key), ...tags.map((tag) => SUBJECTS.scope(namespaceOf(lookup.key), tag))];
+    return { ...lookup, writes: subjects.map((subject) => this.#deps.ownWrites.acknowledged.of(subject)) };
+  }
+
+  async #ask<Other extends Unanswered>({ lookups, options, send }: Miss<Other>, freshness: Freshness) {
+    // The index of a quorum read is not that of its result.
+    const [startedMs, view] = [this.#now(), freshness.level === "strong" ? undefined : this.#view()];
+    const replies = await send(freshness);
+    let spareBytes = replies.reduce(
+      (bytes, reply) => bytes - (isOk(reply) ? shownBytes(reply.entry ?? {}) : 0),
+      options.replyBytesMax ?? Number.POSITIVE_INFINITY,
+    );
     let merged: ReadOk["changes"];
-    const outcomes = miss.lookups.map((lookup, at): Found | Other | FinalRefusal => {
+    return lookups.map((lookup, at): Found | Other | FinalRefusal => {
       const reply = replies[at] ?? TIMED_OUT;
       if (!isOk(reply)) return reply;
       const { staleMs: _, changes, ...result } = reply as ReadOk;
-      const cached = { ...entryOf(reply, startedMs, lookup.maxStaleMs), ownMs: writtenMs(lookup) };
+      const fetched = { ...entryOf(reply, startedMs, lookup.maxStaleMs), view };
       // The items of a batch have the same list.
       if (changes !== undefined && changes !== merged)
-        this.store.mergeList(result.from.shard, { ...changes, asOfMs: cached.asOfMs, checkedMs: startedMs });
+        this.store.mergeList(result.from.shard, { ...changes, asOfMs: fetched.asOfMs, checkedMs: startedMs });
       merged = changes;
+      const mayLag = result.level !== "strong" && (lookup.isWriting || Number.isFinite(writtenMs(lookup)));
+      const known = mayLag ? this.store.get(lookup.key) : undefined;
+      const cached = known === undefined ? fetched : withKnown(fetched, known, lookup, this.#now(), this.#view());
+      if (cached.answer === fetched.answer) return { result, cached };
+      const found = this.#served(cached, lookup, undefined);
+      spareBytes -= shownBytes(found.result.entry ?? {});
+      return spareBytes >= 0 ? found : { result, cached: fetched };
+    });
+  }
+
+  #keep<Other extends Unanswered>(
+    miss: Miss<Other>,
+    outcomes: readonly (Found | Other | FinalRefusal)[],
+    isRelaxed = false,
+  ) {
+    const shares = this.#usesDataCentre(miss);
+    const kept = miss.lookups.map((lookup, at): Found | Other | FinalRefusal => {
+      const found = outcomes[at] ?? TIMED_OUT;
+      if (!isFound(found)) return found;
+      const cached = isRelaxed ? found.cached : { ...found.cached, ownMs: writtenMs(lookup) };
       this.store.keep(lookup.key, cached, shares);
-      return { result, cached };
+      return { result: found.result, cached, isRelaxed };
     });
     const [first] = miss.lookups;
-    if (shares && merged !== undefined) this.store.shareList(this.#shardOf(first), renewAfterMs(first) / 2);
-    return outcomes;
+    if (shares && kept.some(isFound)) this.store.shareList(this.#shardOf(first), renewAfterMs(first) / 2);
+    return kept;
   }
 
   #maybeRenew(cached: NearEntry, lookup: Lookup): void {
@@ -286,9 +343,9 @@ function renewAfterMs(freshness: Freshness): number {
 }
 
 /** Whether the answers are within the limit for the bytes of a batch's reply. */
-function fits(answers: readonly (readonly [NearEntry, Lookup, unknown?])[], { replyBytesMax }: Miss<never>["options"]) {
+function fits(found: readonly (readonly [NearEntry, Lookup, unknown?])[], { replyBytesMax }: Miss<never>["options"]) {
   if (replyBytesMax === undefined) return true;
   const bytesOf = ({ answer: { entry } }: NearEntry, { omitValue }: Lookup) =>
     shownBytes({ extras: entry?.extras, value: omitValue === true ? undefined : entry?.value });
-  return answers.reduce((bytes, [cached, lookup]) => bytes + bytesOf(cached, lookup), 0) <= replyBytesMax;
+  return found.reduce((bytes, [cached, lookup]) => bytes + bytesOf(cached, lookup), 0) <= replyBytesMax;
 }

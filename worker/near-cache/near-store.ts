@@ -10,6 +10,7 @@ import {
   type ChangeList,
   ENTRY_AGE_MS_MAX,
   isUndated,
+  leadOf,
   type NearEntry,
   renewed,
   SHARED_SKEW_MS,
@@ -71,7 +72,7 @@ export class NearStore {
   keep(key: string, fetched: NearEntry, shares: boolean): void {
     const known = this.peek(key);
     // Race: a slow reply arrives after that of a later call.
-    if (known !== undefined && known.startedMs > fetched.startedMs) return;
+    if (known !== undefined && known.startedMs > fetched.startedMs && !(leadOf(fetched, known) > 0)) return;
     const found = fetched.answer.entry;
     const entry = found && { ...found, value: valueToKeep(found, known?.answer.entry) };
     const cached = { ...fetched, answer: { ...fetched.answer, entry } };
@@ -79,11 +80,15 @@ export class NearStore {
     const keepMs = cached.untilMs - this.#clock.now();
     const isWhole = entry === undefined || (entry.value !== undefined && entry.size <= SHARED_VALUE_BYTES_MAX);
     if (shares && isWhole && cached.log !== undefined && keepMs > SHARED_SKEW_MS)
-      this.#shared?.put(`entry ${key}`, { ...cached, ownMs: undefined }, keepMs);
+      this.#shared?.put(`entry ${key}`, { ...cached, ownMs: undefined, view: undefined }, keepMs);
   }
 
   async sharedEntry(key: string): Promise<NearEntry | undefined> {
     const found = withSkew(await this.#shared?.get<NearEntry>(`entry ${key}`), this.#clock.now());
+    const known = this.peek(key);
+    // Race: this isolate has seen a write that was applied long after its unknown outcome.
+    const differs = found?.answer.entry?.version !== known?.answer.entry?.version;
+    if (found !== undefined && known !== undefined && differs && leadOf(known, found) > 0) return undefined;
     return found && { ...found, untilMs: found.untilMs - SHARED_SKEW_MS };
   }
 

@@ -2,55 +2,92 @@
 // failed condition is noted, because the caller's next read must show why it has failed.
 
 import { isSystemKey, namespaceOf } from "../../common/keys/keyspace.ts";
-import { type KeyMutation, operationsOf } from "../../durable/wire/commands.ts";
+import { isFailure, type KeyMutation, operationsOf, targetsOf } from "../../durable/wire/commands.ts";
 import type { ServedBy } from "../../durable/wire/protocol.ts";
-import type { BatchOperation, ShardClient } from "../shards/operations.ts";
+import type { BatchOperation, BatchResultItem, ShardClient, WriteOptions, WriteResult } from "../shards/operations.ts";
 import type { NearReadsDeps } from "./near-reads.ts";
-import { SUBJECTS } from "./own-writes.ts";
+import type { NearStore } from "./near-store.ts";
+import { entryOf } from "./serving.ts";
+import { SUBJECTS } from "./write-table.ts";
 
-type Deps = Pick<NearReadsDeps, "ownWrites" | "topology" | "deadlineMs">;
+/** The largest value that its writer keeps. Most written values are never read at a weaker level. */
+const WRITTEN_VALUE_BYTES_MAX = 64 * 1024;
 
-/** The subjects of a write by their outcome. `from`: where the applied ones are in the logs, if that is known. */
+type Deps = Pick<NearReadsDeps, "ownWrites" | "topology" | "deadlineMs"> & { readonly store: NearStore };
+
+/** The subjects of a write by their outcome. */
 interface Effects {
   readonly applied?: readonly number[];
+  /** Unchanged, but the reply has told the caller something about them. */
+  readonly compared?: readonly number[];
   readonly unknown?: readonly number[];
-  readonly from?: readonly ServedBy[];
+  /** The positions in the logs of all present owners of the keys. Undefined: they are not known. */
+  readonly from?: readonly ServedBy[] | undefined;
 }
 
 export function withNotedWrites(client: ShardClient, deps: Deps): ShardClient {
+  const { topology } = deps;
   return {
     ...client,
-    write(mutation, options) {
-      const subjects = subjectsOf(mutation);
-      const send = () => client.write(mutation, options);
-      return noted(deps, subjects, send, (result) => {
-        if (result.status !== "ok") return result.status === "unknown" ? { unknown: subjects } : {};
-        // Race: a transaction is acknowledged before its shards have applied it, so no position covers it.
-        return { applied: subjects, from: mutation.kind === "transaction" ? [] : [result.from] };
-      });
-    },
+    write: (mutation, options) => write(client, deps, mutation, options),
     batch(operations, options) {
+      const { view } = topology;
       const subjects = operations.map(subjectsOf);
       const send = () => client.batch(operations, options);
       return noted(deps, subjects.flat(), send, ({ items, from }) => {
-        const endedAs = (...kinds: string[]) =>
-          items.flatMap((item, at) => ("kind" in item && kinds.includes(item.kind) ? (subjects[at] ?? []) : []));
-        return { applied: endedAs("outcome", "left_out"), unknown: endedAs("unknown"), from };
+        const of = (effect: keyof Effects) =>
+          items.flatMap((item, at) => (effectOf(item) === effect ? (subjects[at] ?? []) : []));
+        // Race: a slot has moved between two of the shards, so the position in its former owner proves nothing.
+        const places = topology.view === view ? from : undefined;
+        return { applied: of("applied"), compared: of("compared"), unknown: of("unknown"), from: places };
       });
     },
     purge(scopes, ...rest) {
-      const subjects = scopes.flatMap(({ kind, namespace }) => (kind === "locks" ? [] : [SUBJECTS.purge(namespace)]));
+      const { view } = topology;
+      const subjects = scopes.flatMap((scope) => {
+        const tag = scope.kind === "tag" ? scope.tag : undefined;
+        return scope.kind === "locks" ? [] : [SUBJECTS.purge(scope.namespace), SUBJECTS.scope(scope.namespace, tag)];
+      });
       const send = () => client.purge(scopes, ...rest);
       return noted(deps, subjects, send, (shards) => {
-        if (shards.some(({ result }) => result.status === "unknown")) return { unknown: subjects };
+        const from = shards.flatMap(({ result }) => (result.status === "ok" ? [result.from] : []));
         // A shard that has refused may have applied an earlier round of the purge.
-        return {
-          applied: subjects,
-          from: shards.flatMap(({ result }) => (result.status === "ok" ? [result.from] : [])),
-        };
+        if (from.length < shards.length) return { unknown: subjects };
+        return { applied: subjects, from: topology.view === view ? from : undefined };
       });
     },
   };
+}
+
+/** Also keeps the written row, so that reading it needs no leader. It serves no read without a replica's answer. */
+async function write(client: ShardClient, deps: Deps, mutation: KeyMutation, options: WriteOptions | undefined) {
+  const { ownWrites, store, topology } = deps;
+  const changed = subjectsOf(mutation);
+  const compared = mutation.kind === "transaction" ? mutation.compare.flatMap(subjectsOfKey) : [];
+  const sent = mutation.kind === "put" ? mutation.value : undefined;
+  const wantsRow =
+    changed.length > 0 && mutation.kind !== "transaction" && (sent?.length ?? 0) <= WRITTEN_VALUE_BYTES_MAX;
+  const startedMs = ownWrites.clock.now();
+  const send = () => client.write(mutation, wantsRow ? { ...options, wantsRow } : options);
+  const result: WriteResult = await noted(deps, [...changed, ...compared], send, (reply) => {
+    if (reply.status !== "ok") return reply.status === "unknown" ? { unknown: changed } : {};
+    // Race: a transaction is acknowledged before its other shards have applied it, so no position covers it.
+    const targets = mutation.kind === "transaction" ? targetsOf(mutation) : [mutation];
+    const isPlaced = targets.every(({ slot }) => topology.view.ownerOf(slot).shard === reply.from.shard);
+    const from = isPlaced ? [reply.from] : undefined;
+    return isFailure(reply.outcome)
+      ? { compared: [...changed, ...compared], from }
+      : { applied: changed, compared, from };
+  });
+  if (result.status !== "ok" || result.row === undefined) return result;
+  const { row, ...rest } = result;
+  const isSent = rest.outcome.kind === "stored" && rest.outcome.version === row.entry?.version;
+  const entry = row.entry && { ...row.entry, value: row.entry.value ?? (isSent ? sent : undefined) };
+  const kept = entryOf({ ...row, entry, status: "ok", level: "strong", clockMs: rest.clockMs }, startedMs);
+  // Race: a read has begun during the write, and its reply is late. It must not replace the row.
+  const times = { startedMs: ownWrites.clock.now(), ownMs: startedMs };
+  store.keep(mutation.key, { ...kept, ...times, view: ownWrites.idOf(topology.view) }, false);
+  return rest;
 }
 
 async function noted<Result>(
@@ -60,7 +97,6 @@ async function noted<Result>(
   effectsOf: (result: Result) => Effects,
 ): Promise<Result> {
   if (subjects.length === 0) return send();
-  const { view } = topology;
   const pending = ownWrites.begin(subjects, 2 * deadlineMs);
   let effects: Effects = { unknown: subjects };
   try {
@@ -68,26 +104,32 @@ async function noted<Result>(
     effects = effectsOf(result);
     return result;
   } finally {
-    const { applied = [], unknown = [], from = [] } = effects;
-    // Race: a slot has moved between two of the shards, so the position in its former owner proves nothing.
-    const places = from.length === 1 || topology.view === view ? from : [];
-    const indexes = Object.fromEntries(places.map(({ shard, index }) => [shard, index]));
+    const { applied = [], compared = [], unknown = [], from } = effects;
+    const indexes = from && Object.fromEntries(from.map(({ shard, index }) => [shard, index]));
+    const position = indexes && { view: ownWrites.idOf(topology.view), indexes, afterMs: Number.NEGATIVE_INFINITY };
     const endedMs = ownWrites.clock.tick();
     ownWrites.end(pending);
-    ownWrites.note(applied, { endedMs, position: { view: ownWrites.idOf(topology.view), indexes } }, pending.startedMs);
+    ownWrites.acknowledged.note(applied, { endedMs, position }, pending.startedMs);
+    ownWrites.possible.note(compared, { endedMs, position });
     // Race: the shard applies the write after the edge has given up, and after a read has fetched the old value.
-    ownWrites.note(unknown, { endedMs: endedMs + deadlineMs });
+    ownWrites.possible.note(unknown, { endedMs: endedMs + deadlineMs });
   }
 }
 
+function effectOf(item: BatchResultItem): keyof Effects | undefined {
+  if (!("kind" in item)) return undefined;
+  if (item.kind === "outcome") return isFailure(item.outcome) ? "compared" : "applied";
+  if (item.kind === "left_out") return "applied";
+  return item.kind === "unknown" ? "unknown" : undefined;
+}
+
 function subjectsOf(operation: KeyMutation | BatchOperation): readonly number[] {
-  const targets =
-    operation.kind === "transaction"
-      ? [...operation.compare, ...operationsOf(operation).filter(changesValue)]
-      : [operation].filter(changesValue);
-  return targets.flatMap(({ key }) =>
-    isSystemKey(key) ? [] : [SUBJECTS.key(key), SUBJECTS.listing(namespaceOf(key))],
-  );
+  const operations = operation.kind === "transaction" ? operationsOf(operation) : [operation];
+  return operations.filter(changesValue).flatMap(subjectsOfKey);
+}
+
+function subjectsOfKey({ key }: { readonly key: string }): readonly number[] {
+  return isSystemKey(key) ? [] : [SUBJECTS.key(key), SUBJECTS.listing(namespaceOf(key))];
 }
 
 /** Recording an access is part of a read, and only makes a value live longer. */

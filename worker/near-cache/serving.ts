@@ -6,7 +6,7 @@
 import { CLOCK_DRIFT_MAX } from "../../common/time/replica-timing.ts";
 import type { Freshness, ReadEntry, ReadOk, ReadRequest } from "../../durable/wire/protocol.ts";
 import { type KnownChanges, vouchesFor } from "../../durable/wire/recent-changes.ts";
-import type { OwnWrite } from "./own-writes.ts";
+import { isBefore, type OwnWrite, unplacedMs } from "./write-table.ts";
 
 /** How long an entry serves `eventual` reads after a replica has returned it or vouched for it. */
 export const EVENTUAL_MS = 1_000;
@@ -46,6 +46,8 @@ export interface NearEntry extends Confirmed {
   readonly maxStaleMs?: number | undefined;
   /** It is known to include the own writes that had ended by this time. Absent: `asOfMs` decides. */
   readonly ownMs?: number | undefined;
+  /** The view under which this isolate has fetched it. Absent: its index cannot be compared with a reply's. */
+  readonly view?: number | undefined;
 }
 
 export type ValueOptions = Pick<ReadRequest, "maxStaleMs" | "omitValue" | "omitValueOfVersions">;
@@ -113,11 +115,48 @@ export function ageOf({ asOfMs, checkedMs }: Confirmed, { level, startedMs }: Lo
 
 /** `view`: the id of the edge's present view of the topology. */
 export function mayServe(cached: NearEntry, lookup: Lookup, nowMs: number, view: number): boolean {
-  if (nowMs >= cached.untilMs || !hasOwnWrites(cached, lookup, view)) return false;
-  const { entry } = cached.answer;
-  if (entry === undefined && (lookup.maxStaleMs ?? -1) > (cached.maxStaleMs ?? -1)) return false;
-  if (entry !== undefined && entry.value === undefined && !omits(lookup, entry)) return false;
+  if (!answers(cached, lookup, nowMs) || !hasOwnWrites(cached, lookup, view)) return false;
   return ageOf(cached, lookup) <= boundOf(lookup);
+}
+
+/** Whether the entry is within its lifetime, and has what the read asks for. */
+export function answers(cached: NearEntry, lookup: Lookup, nowMs: number): boolean {
+  const { entry } = cached.answer;
+  if (nowMs >= cached.untilMs) return false;
+  if (entry === undefined) return (lookup.maxStaleMs ?? -1) <= (cached.maxStaleMs ?? -1);
+  return entry.value !== undefined || omits(lookup, entry);
+}
+
+/** How many log entries the first answer is ahead of the second. NaN: they cannot be compared. */
+export function leadOf(one: NearEntry, other: NearEntry): number {
+  const [{ from }, { from: otherFrom }] = [one.answer, other.answer];
+  const isSameView = one.view !== undefined && one.view === other.view && from.shard === otherFrom.shard;
+  const isSameLog = one.log !== undefined && other.log !== undefined ? one.log === other.log : isSameView;
+  return isSameLog ? from.index - otherFrom.index : Number.NaN;
+}
+
+/**
+ * Improves a reply with the isolate's entry of a key that it has written. A later state of the log meets every level
+ * that the reply has met.
+ */
+export function withKnown(
+  fetched: NearEntry,
+  known: NearEntry,
+  lookup: Lookup,
+  nowMs: number,
+  view: number,
+): NearEntry {
+  const lead = leadOf(known, fetched);
+  const isSame = known.answer.entry?.version === fetched.answer.entry?.version;
+  // A reply without a log may have passed an intent, whose transaction the entry includes.
+  if (lead <= 0 && (isSame || fetched.log !== undefined)) return { ...fetched, ownMs: known.ownMs };
+  const isNeeded = !isSame || !replyHasOwnWrites(fetched, lookup, view);
+  if (!(lead > 0 && isNeeded && answers(known, lookup, nowMs))) return fetched;
+  const answer = { ...known.answer, clockMs: Math.max(known.answer.clockMs, fetched.answer.clockMs) };
+  // A written row names no log. Only within one term is it certainly from that of the reply.
+  const { index } = answer.from.term === fetched.answer.from.term ? known : fetched;
+  const asOfMs = Math.max(known.asOfMs, fetched.asOfMs);
+  return { ...fetched, answer, index, asOfMs, untilMs: known.untilMs, ownMs: known.ownMs };
 }
 
 /** Whether the entry's age is unknown, because the clock was set back. A list repairs that, except for a lifetime. */
@@ -140,21 +179,22 @@ export function hasOwnWrites(cached: NearEntry, { writes, startedMs }: Lookup, v
   return writes.every((write) => {
     const neededMs = Math.min(write.endedMs, startedMs);
     if ((cached.ownMs ?? NEVER) >= neededMs) return true;
-    return cached.asOfMs >= neededMs && hasReached(cached, write, view) !== false;
+    return cached.asOfMs >= neededMs && !isBefore(placeOf(cached), write, view);
   });
 }
 
 /** Like `hasOwnWrites`, for the reply to the read's own call. Its index is proof, which a follower has without a leader. */
 export function replyHasOwnWrites(fetched: NearEntry, { writes, startedMs }: Lookup, view: number): boolean {
-  return writes.every(
-    (write) => hasReached(fetched, write, view) ?? fetched.asOfMs >= Math.min(write.endedMs, startedMs),
-  );
+  const { asOfMs, ownMs = NEVER } = fetched;
+  return writes.every((write) => {
+    if (ownMs >= Math.min(write.endedMs, startedMs)) return true;
+    if (isBefore(placeOf(fetched), write, view)) return false;
+    return Math.max(asOfMs, ownMs) >= Math.min(unplacedMs(write, view), startedMs);
+  });
 }
 
-/** Undefined: the positions cannot be compared. */
-function hasReached({ answer, index }: NearEntry, { position }: OwnWrite, view: number): boolean | undefined {
-  const written = position?.view === view ? position.indexes[answer.from.shard] : undefined;
-  return written === undefined ? undefined : index >= written;
+function placeOf({ answer: { from }, index }: NearEntry) {
+  return { shard: from.shard, index: Math.max(index, from.index) };
 }
 
 /** Returns the bound that meets the level, and also covers an own write that ended `agoMs` ago. */
@@ -162,10 +202,4 @@ export function tightenedMs({ level, boundMs = 0 }: Freshness, agoMs: number): n
   // Both the edge's clock and the replica's may drift.
   const ownMs = agoMs < RECENT_WRITE_MS ? 0 : Math.floor(agoMs * SLOWEST_RATE ** 2) - ROUNDING_MS;
   return Math.min(ownMs, level === "eventual" ? TIGHTENED_EVENTUAL_MS_MAX : boundMs);
-}
-
-/** The levels to ask for, in turn, until a reply includes an own write that ended `agoMs` ago. `strong` comes after them. */
-export function levelsToTry({ level, boundMs }: Freshness, agoMs: number): readonly Freshness[] {
-  const tightened = { level: "bounded", boundMs: tightenedMs({ level, boundMs }, agoMs) } as const;
-  return agoMs < RECENT_WRITE_MS ? [tightened] : [{ level, boundMs }, tightened];
 }

@@ -18,6 +18,7 @@ import type {
   ScanItem,
   ServedBy,
   WriteReply,
+  WriteRequest,
 } from "../../durable/wire/protocol.ts";
 import type { BalancePolicy } from "../../routing/balancing/balance-policy.ts";
 import type { BreakerState } from "../../routing/health/replica-health.ts";
@@ -64,6 +65,8 @@ export interface ShardCallOptions extends Freshness {
   readonly isLocalOnly?: true | undefined;
   /** Returns the near cache's report for a shard of a batch. Absent: the caller does not keep the answer. */
   readonly nearCacheOf?: ((shard: number) => NearCacheReport) | undefined;
+  /** Called for each page that a replica returns to a scan or a count. */
+  readonly onPage?: ((from: ServedBy) => void) | undefined;
 }
 
 /** The reply from which an item of a batch comes. */
@@ -152,7 +155,7 @@ export interface ClientRead
   readonly nearCache?: NearCacheReport | undefined;
 }
 
-export type WriteOptions = Pick<ClientRead, "balance" | "urgency">;
+export type WriteOptions = Pick<ClientRead, "balance" | "urgency"> & Pick<WriteRequest, "wantsRow">;
 
 export interface BreakerView {
   readonly shard: number;

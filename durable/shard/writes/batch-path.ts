@@ -24,6 +24,7 @@ import type { Services } from "../mechanisms/services.ts";
 import { BATCH_REPLY_BYTES_MAX } from "../reads/batched-reads.ts";
 import type { NearCacheReplies } from "../reads/near-cache-replies.ts";
 import type { ReadMeter } from "../reads/read-meter.ts";
+import type { RegionReads } from "../reads/region-reads.ts";
 import { shown } from "../reads/shown.ts";
 import type { EvictionWait } from "./eviction-wait.ts";
 
@@ -49,6 +50,7 @@ interface BatchPathDeps
   readonly access: KeyAccess;
   readonly meter: ReadMeter;
   readonly nearCache: NearCacheReplies;
+  readonly regions: RegionReads;
   readonly commits: Pick<CommitPipeline, "estimates" | "leadFor" | "submit">;
   readonly evictionWait: EvictionWait;
 }
@@ -265,8 +267,8 @@ export class BatchPath {
   }
 
   #finish(request: BatchRequest, done: Readonly<Items>, view: KeyView): BatchOk {
-    const { operations, replyBytesMax, omitValues } = request;
-    const { access, meter, nearCache, ports } = this.#deps;
+    const { operations, replyBytesMax, omitValues, region } = request;
+    const { access, meter, nearCache, ports, regions } = this.#deps;
     const { level, clockMs } = view;
     const nowMs = ports.timers.now();
     const bytesMax = replyLimit(replyBytesMax);
@@ -287,7 +289,8 @@ export class BatchPath {
       return { kind: "entry", entry };
     });
     const forNearCache = nearCache.answer(request.nearCache, view);
-    return { status: "ok", items, level, clockMs, from: access.servedBy(), ...forNearCache };
+    const reply: BatchOk = { status: "ok", items, level, clockMs, from: access.servedBy(), ...forNearCache };
+    return region !== undefined && regions.note(region, nowMs) ? { ...reply, hasReadReplica: true } : reply;
   }
 }
 

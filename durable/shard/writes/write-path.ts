@@ -1,5 +1,7 @@
 // A single write: its checks, its admission, and its reply. The commit pipeline takes it through the log. Platform-free.
 
+import { tryRead } from "../../persistence/port/damage.ts";
+import { NUMBER_CHARS_MAX } from "../../store/commands/increment.ts";
 import { isKeyMutation } from "../../store/commands/table.ts";
 import type { TransactionStep } from "../../store/commands/transaction-steps.ts";
 import { mutationBytes, mutationProblem } from "../../store/mutations.ts";
@@ -9,6 +11,7 @@ import { isUrgent } from "../commit/batch-timing.ts";
 import type { CommitPipeline } from "../commit/commit-pipeline.ts";
 import type { Ports } from "../host/replica-options.ts";
 import type { Services } from "../mechanisms/services.ts";
+import { shown } from "../reads/shown.ts";
 import type { EvictionWait } from "./eviction-wait.ts";
 import type { LimitPath } from "./limit-path.ts";
 
@@ -71,7 +74,23 @@ export class WritePath {
       : commits.submitOne(accepted, deadlineMs));
     if (result.status === "overloaded") return result;
     const reply = access.writeReply(result);
-    return reply.status === "ok" ? reply : (this.firstAnswer(request) ?? reply);
+    if (reply.status !== "ok") return this.firstAnswer(request) ?? reply;
+    return result.status === "applied" ? this.#withRow(request, reply) : reply;
+  }
+
+  /** The edge cannot derive the row, because the write may be a repetition, or be overwritten in its own log entry. */
+  #withRow(request: WriteRequest, reply: Extract<WriteReply, { status: "ok" }>): WriteReply {
+    const { access, store } = this.#deps;
+    const { slot, key } = request.mutation;
+    const hasChanged = reply.outcome.kind === "stored" || store.isUnwritten(key);
+    if (request.wantsRow !== true || !hasChanged || store.shardMetadata.transactions.locks.has(key)) return reply;
+    if (access.refusal(request, [{ slot, key }]) !== undefined) return reply;
+    const row = tryRead(() => {
+      const stored = store.read(slot, key, reply.clockMs);
+      const entry = stored && shown(stored, stored.value.length > NUMBER_CHARS_MAX, undefined, reply.clockMs);
+      return { entry, from: access.servedBy() };
+    });
+    return "from" in row ? { ...reply, row } : reply;
   }
 
   /** Writes a step of a transaction into the log. */

@@ -97,11 +97,11 @@ export class Load {
   static async start(endpoint: Endpoint, history: History, runId: string, other = endpoint): Promise<Load> {
     const keys = await chooseKeys(endpoint, history.shards, runId);
     const load = new Load(endpoint, history, runId, keys);
-    load.#startClients(keys.unwritten, target(other));
+    load.#startClients(target(other));
     return load;
   }
 
-  #startClients(unwritten: readonly TrackedKey[], other: LoadTarget): void {
+  #startClients(other: LoadTarget): void {
     for (let shard = 0; shard < this.#history.shards; shard += 1) {
       const keys = this.keys.filter((key) => key.shard === shard);
       for (let writer = 0; writer < WRITERS_PER_SHARD; writer += 1) {
@@ -110,8 +110,7 @@ export class Load {
       }
       this.#clients.push(this.#readAll("strong", keys));
       for (const level of LOWER_LEVELS) {
-        // An edge needs the leader to read a key that it has just written. So the gaps are measured on another key.
-        this.#clients.push(this.#readAll(level, unwritten.slice(shard, shard + 1)), this.#readAll(level, keys, other));
+        this.#clients.push(this.#readAll(level, keys), this.#readAll(level, keys, other));
       }
     }
   }
@@ -219,8 +218,6 @@ export class Load {
 interface ChosenKeys {
   readonly tracked: readonly TrackedKey[];
   readonly spare: readonly string[];
-  /** For each shard, a key that is only read. */
-  readonly unwritten: readonly TrackedKey[];
 }
 
 /** Chooses the same number of keys for each shard. It tries names, and asks the cluster for the shard of each name. */
@@ -228,18 +225,17 @@ async function chooseKeys(endpoint: Endpoint, shards: number, runId: string): Pr
   const perShard = WRITERS_PER_SHARD * KEYS_PER_WRITER;
   const found: string[][] = Array.from({ length: shards }, () => []);
   const connection = new HttpConnection(target(endpoint), { timeoutMs: STRONG_TIMEOUT_MS });
-  for (let number = 0; found.some((names) => names.length < perShard + 2); number += 1) {
+  for (let number = 0; found.some((names) => names.length <= perShard); number += 1) {
     const name = `failover/${runId}/${number}`;
     const outcome = await connection.request({ method: "GET", path: pathOf(name) });
     const servedBy = outcome.kind === "reply" ? parseServedBy(outcome.header("halo-served-by") ?? "") : undefined;
     const names = servedBy && found[servedBy.shard];
     if (names === undefined) throw new Error(`cannot tell the shard of ${name}: ${refusalOf(outcome)}`);
-    if (names.length < perShard + 2) names.push(name);
+    if (names.length <= perShard) names.push(name);
   }
   connection.close();
   return {
     tracked: found.flatMap((names, shard) => names.slice(0, perShard).map((name) => ({ name, shard, acked: 0 }))),
     spare: found.map((names) => names[perShard] ?? ""),
-    unwritten: found.map((names, shard) => ({ name: names[perShard + 1] ?? "", shard, acked: 0 })),
   };
 }

@@ -82,6 +82,7 @@ async function scanSlots(
 ): Promise<Pages | FinalRefusal> {
   const page = await requests.scan(owner, query);
   if (page.status !== "ok") return page;
+  query.onPage?.(page.from);
   if (page.moved === undefined) return [[owner, page]];
   if (hops === VIEWS_MAX) return TOPOLOGY_UNSTABLE;
   topology.maybeMove(page.moved);

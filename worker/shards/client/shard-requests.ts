@@ -156,6 +156,7 @@ export class ShardRequests {
           ...header(address, route, { urgency }),
           slot,
           mutation,
+          ...defined({ wantsRow: options.wantsRow }),
           deadlineMs: this.#deadlineMs(leftMs),
         }),
     });
@@ -174,6 +175,7 @@ export class ShardRequests {
       mutations.length === 0
         ? this.#readPlan(options, namespaceOf(operations[0]?.key ?? ""))
         : writePlan(mutations.every(hasIdempotency));
+    const isWeakRead = mutations.length === 0 && options.level !== "strong";
     const nearCache = options.nearCacheOf?.(shard);
     const call: CallPlan<ShardBatchResult> = {
       ...plan,
@@ -190,6 +192,7 @@ export class ShardRequests {
           replyBytesMax,
           omitValues: options.omitValues,
           nearCache,
+          region: isWeakRead ? context.groupOfShard(shard)?.near?.requestedRegion : undefined,
           deadlineMs: this.#deadlineMs(remainingMs),
         }),
     };

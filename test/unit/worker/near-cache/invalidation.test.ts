@@ -38,6 +38,7 @@ const reads = fc.record({ ...call, freshness: fc.constantFrom(EVENTUAL, MINUTE, 
 const changes = fc.record({
   ...call,
   change: fc.constantFrom(...(Object.keys(CHANGES) as (keyof typeof CHANGES)[])),
+  returnsRows: fc.boolean(),
   end: fc.oneof({ arbitrary: fc.constant("acknowledged"), weight: 8 }, fc.constant("unknown")),
 });
 type Read = typeof reads extends fc.Arbitrary<infer Step> ? Step : never;
@@ -63,8 +64,9 @@ class Model extends NearWorld {
       if (row.key === key && row.version > (result.entry?.version ?? 0)) this.problems.push(`it lacks ${row.version}`);
   }
 
-  async change({ key, isolate, change, end }: Change): Promise<void> {
+  async change({ key, isolate, change, end, returnsRows }: Change): Promise<void> {
     this.writeEnd = end;
+    this.returnsRows = returnsRows;
     const before = this.log.length;
     const changed = CHANGES[change](this.#isolates[isolate], key);
     const rows = this.log.slice(before);

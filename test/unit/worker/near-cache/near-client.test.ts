@@ -1,8 +1,9 @@
 // What the near cache serves, and which calls that takes. invalidation.test.ts checks the bounds under races.
 
 import { beforeEach, describe, expect, test } from "vitest";
-import { EXACT_WRITES_MAX, OwnWrites, SILENT_WRITE_MS } from "../../../../worker/near-cache/own-writes.ts";
+import { OwnWrites, SILENT_WRITE_MS } from "../../../../worker/near-cache/own-writes.ts";
 import { SHARED_SKEW_MS } from "../../../../worker/near-cache/serving.ts";
+import { EXACT_WRITES_MAX } from "../../../../worker/near-cache/write-table.ts";
 import { PROBE_MS, ShardCircuits, SLOW_MS } from "../../../../worker/shards/client/shard-circuits.ts";
 import { EVENTUAL, MINUTE, NearWorld, POOL_BYTES, removal, SECOND, target, textOf } from "./near-world.ts";
 
@@ -164,6 +165,32 @@ describe("an own write", () => {
     void world.near.write(removal("a"));
     await world.clock.pass(ms);
     expect(await world.read("a")).toBe("own from leader");
+  });
+
+  test.each([
+    ["killed", 10, { level: "strong" }],
+    ["killed", 10, { boundMs: 0 }],
+    ["late", 20_000, { level: "strong" }],
+    ["late", 20_000, { boundMs: 0 }],
+  ] as const)("race: is not undone if it was %s, and was seen after %i ms at %o", async (end, ms, level) => {
+    world.writeEnd = end;
+    void world.near.write(removal("a"));
+    await world.clock.pass(ms);
+    if (end === "late") {
+      world.freezeFollower();
+      await world.read("a");
+      world.put("a", "own");
+      await world.clock.pass(10);
+    }
+    for (const rest of [level, {}, { balance: "p2c" } as const]) expect(await world.read("a", rest)).toMatch(/^own/);
+  });
+
+  test("that has left a full table is still proven by a follower's index", async () => {
+    for (let at = 0; at <= EXACT_WRITES_MAX; at++) await world.near.write(removal(at === 0 ? "a" : `other ${at}`));
+    await world.clock.pass(1_000);
+    world.freezeFollower(0);
+    world.hasLeader = false;
+    expect(await world.read("a", EVENTUAL)).toBe("own from follower");
   });
 
   test("outlasts a full table, and a rebuilt edge", async () => {

@@ -47,6 +47,7 @@ export class NearWorld {
   /** How long replies travel. */
   replyMs = 0;
   hasLeader = true;
+  returnsRows = false;
   /** How writes end. Every kind of write stores the value "own", unless it is refused or late. */
   writeEnd: "acknowledged" | "unknown" | "late" | "killed" | "refused" = "acknowledged";
   #follower: { index: number; asOfMs: number } | undefined;
@@ -83,9 +84,12 @@ export class NearWorld {
       read: (read) => this.#reply("read", read, this.#answer(read)),
       fill: (fill) => this.#reply("fill", fill, this.#answer({ ...fill, level: "strong" })),
       count: (query) => this.#reply("count", query, 0),
-      write: async (mutation) => {
+      write: async (mutation, options) => {
         const keys = (mutation.kind === "transaction" ? operationsOf(mutation) : [mutation]).map(({ key }) => key);
-        return { ...(await this.#write(keys)), outcome, clockMs: 0 };
+        const ended = this.#write(keys);
+        const row = options?.wantsRow && this.#answer({ ...target(mutation.key), level: "strong" });
+        const kept = row?.status === "ok" && this.returnsRows ? { entry: row.entry, from: row.from } : undefined;
+        return { ...(await ended), outcome, clockMs: 0, row: kept };
       },
       purge: async () => [{ shard: 0, result: { ...(await this.#write(["a", "b"])), outcomes: [] } }],
       batch: async (operations, options) => {

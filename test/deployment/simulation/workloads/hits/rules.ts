@@ -1,6 +1,7 @@
 // Judges the reads of one key by the rule in ../freshness.ts. It needs no search, so a run can have many reads.
 
 import { stalenessLimitMs } from "../../../../../tools/checkers/staleness.ts";
+import { LEADER_PATIENCE_MS } from "../../../../../worker/near-cache/leader-wait.ts";
 import { type Call, settledMs } from "../../call.ts";
 import type { Visit } from "../../visit.ts";
 import type { World } from "../../world.ts";
@@ -92,6 +93,8 @@ function brokenRule(world: World, writes: readonly Dated[], read: Read): string 
 /** Whether the reader's isolate has made the write, which has taken effect and has no waiting caller any more. */
 function isOwn({ call, visit, shownMs }: Dated, read: Call): boolean {
   if (call.outcome === "ok") return isOwnEarlier(call, read);
+  // The read may have waited for the leader in vain.
+  if (stalenessLimitMs(read.endMs - read.startMs) >= LEADER_PATIENCE_MS) return false;
   const isOver = Math.max(call.startMs + IN_FLIGHT_MS, Math.min(call.endMs, visit.leftMs ?? NEVER)) < read.startMs;
   return call.isolate === read.isolate && isOver && shownMs < Math.min(read.startMs, call.startMs + UNKNOWN_WRITE_MS);
 }
