@@ -51,12 +51,7 @@ const SECTIONS: readonly Section[] = [
   {
     title: "Reads",
     text: "These settings decide which copy answers a read. [Consistency](../use/consistency.md) explains the levels, read replicas and the near cache.",
-    names: [
-      "HALO_DEFAULT_CONSISTENCY",
-      "HALO_READ_REPLICAS",
-      "HALO_BALANCE",
-      "HALO_REGION_WEIGHTS",
-    ],
+    names: ["HALO_DEFAULT_CONSISTENCY", "HALO_READ_REPLICAS", "HALO_BALANCE", "HALO_REGION_WEIGHTS"],
   },
   {
     title: "Requests",
