@@ -232,18 +232,18 @@ function keysInMetrics(text: string): number | undefined {
     ...text.matchAll(new RegExp(`^halo_replica_${name}\\{.*shard="(\\d+)".* (\\d+)$`, "gm")),
   ];
   if (series("up").some(([, , value]) => value === "0")) return undefined;
-  const applied = series("applied_index");
+  const last = series("last_index");
   const replicas = series("keys").map(([, shard, keys], at) => ({
     shard,
     keys: Number(keys),
-    appliedIndex: Number(applied[at]?.[2]),
+    lastIndex: Number(last[at]?.[2]),
   }));
   return keysOfMostAdvanced([...Map.groupBy(replicas, ({ shard }) => shard).values()]);
 }
 
-function keysOfMostAdvanced(shards: readonly Pick<ReplicaStatus, "keys" | "appliedIndex">[][]): number | undefined {
+function keysOfMostAdvanced(shards: readonly Pick<ReplicaStatus, "keys" | "lastIndex">[][]): number | undefined {
   if (shards.flat().some((replica) => "error" in replica)) return undefined;
   return sum(
-    shards.map((replicas) => replicas.toSorted((left, right) => right.appliedIndex - left.appliedIndex)[0]?.keys ?? 0),
+    shards.map((replicas) => replicas.toSorted((left, right) => right.lastIndex - left.lastIndex)[0]?.keys ?? 0),
   );
 }
