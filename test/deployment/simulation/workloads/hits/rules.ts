@@ -82,7 +82,7 @@ function brokenRule(world: World, writes: readonly Dated[], read: Read): string 
   };
   const isCalm = world.health.during(call.startMs - EVENTUAL_MS, call.endMs).length === 0;
   const limitMs = isStrong ? 0 : stalenessLimitMs(read.boundMs === NEVER && isCalm ? EVENTUAL_MS : read.boundMs);
-  if (!includes((write) => isOwn(write, call))) return "own write is not read";
+  if (!includes((write) => isOwn(world, write, call))) return "own write is not read";
   if (!includes((write) => mustInclude(call, limitMs, write.call) || (isStrong && write.shownMs < call.startMs)))
     return isStrong ? "strong read is stale" : "read exceeds its bound";
   const { doneMs = NEVER, ttlMs = NEVER } = writes.find((write) => text !== null && write.text === text) ?? {};
@@ -91,12 +91,17 @@ function brokenRule(world: World, writes: readonly Dated[], read: Read): string 
 }
 
 /** Whether the reader's isolate has made the write, which has taken effect and has no waiting caller any more. */
-function isOwn({ call, visit, shownMs }: Dated, read: Call): boolean {
+function isOwn({ calls }: World, { call, visit, shownMs }: Dated, read: Call): boolean {
   if (call.outcome === "ok") return isOwnEarlier(call, read);
-  // The read may have waited for the leader in vain.
-  if (stalenessLimitMs(read.endMs - read.startMs) >= LEADER_PATIENCE_MS) return false;
+  if (call.isolate !== read.isolate || shownMs >= Math.min(read.startMs, call.startMs + UNKNOWN_WRITE_MS)) return false;
+  // The read, or another one whose call it shares, may have waited for the leader in vain.
+  const hasWaited = ({ isolate, kind, startMs, endMs }: Call) =>
+    isolate === read.isolate &&
+    kind === "read" &&
+    endMs >= read.startMs &&
+    stalenessLimitMs(read.endMs - startMs) >= LEADER_PATIENCE_MS;
   const isOver = Math.max(call.startMs + IN_FLIGHT_MS, Math.min(call.endMs, visit.leftMs ?? NEVER)) < read.startMs;
-  return call.isolate === read.isolate && isOver && shownMs < Math.min(read.startMs, call.startMs + UNKNOWN_WRITE_MS);
+  return isOver && !calls.some(hasWaited);
 }
 
 /** If no read of the key has left the data centre within the bound, a list of changes has vouched for the hit. */
