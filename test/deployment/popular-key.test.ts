@@ -36,3 +36,21 @@ test("getOrSet loads the key once each time that it is missing", () =>
     // The value expires once during the traffic.
     expect(loads).toBe(2);
   }));
+
+test("a fill waits for a slow loader as long as it has asked, although later fills keep arriving", () =>
+  withCluster({ HALO_SHARDS: "1" }, async ({ halo, time }) => {
+    await halo.set("first", 1);
+    const loaded = halo.getOrSet("page", () => time.pass(8_000).then(() => 1));
+    await time.pass(200);
+    const options = { waitMs: 3_000, onWaitTimeout: "throw" } as const;
+    const waits = Array.from({ length: 40 }, async (_, at) => {
+      await time.pass(100 * at);
+      const startedMs = time.nowMs;
+      await expect(halo.getOrSet("page", () => 2, options)).rejects.toThrow("loader took too long");
+      return time.nowMs - startedMs;
+    });
+    const waited = await Promise.all(waits);
+    expect(Math.min(...waited)).toBeGreaterThanOrEqual(options.waitMs);
+    expect(Math.max(...waited)).toBeLessThan(options.waitMs + 200);
+    await loaded;
+  }));

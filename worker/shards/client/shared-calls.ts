@@ -53,6 +53,8 @@ export interface Reader<Request, Result> {
   readonly leftSinceMs?: number | undefined;
   /** How long the replica may hold the request on purpose, which extends the deadline. Absent: 0. */
   readonly waitMs?: number | undefined;
+  /** How long the reader waits for the calls of others. It never abandons its own for this. Absent: until its deadline. */
+  readonly followMs?: number | undefined;
 }
 
 interface Call<Request, Result> {
@@ -90,8 +92,9 @@ export class SharedCalls<Request, Result extends object> {
     const { timers, now, deadlineMs } = this.#deps;
     const startedMs = now();
     const limitMs = deadlineMs + (reader.waitMs ?? 0);
+    const { followMs = limitMs } = reader;
     let joined: readonly Call<Request, Result>[] = [];
-    for (let waitedMs = 0, unusable = 0; waitedMs < limitMs; ) {
+    for (let waitedMs = 0, unusable = 0; waitedMs < followMs; ) {
       let call = joined.find((one) => this.#remainingMs(one) > 0);
       if (call === undefined) {
         if (unusable >= UNUSABLE_RESULTS_MAX) return this.#within(limitMs - waitedMs, reader.send(reader.request));
@@ -99,7 +102,7 @@ export class SharedCalls<Request, Result extends object> {
         if (call === undefined) return this.#lead(reader, waitedMs, joined);
         joined = [...joined, call];
       }
-      const ms = Math.min(this.#remainingMs(call), limitMs - waitedMs);
+      const ms = Math.min(this.#remainingMs(call), followMs - waitedMs);
       const ended = await inTime(firstEnded(joined), ms, timers);
       const result = ended?.result && reader.share(ended.result);
       if (result !== undefined) return result;
@@ -124,7 +127,7 @@ export class SharedCalls<Request, Result extends object> {
   /** Makes a call in the reader's own request. `joined`: the overdue calls that the reader has waited for. */
   #lead(reader: Reader<Request, Result>, waitedMs: number, joined: readonly Call<Request, Result>[]) {
     const { background, deadlineMs } = this.#deps;
-    const { id, request, waitMs = 0 } = reader;
+    const { id, request, waitMs = 0, followMs = Number.POSITIVE_INFINITY } = reader;
     const lane = this.#lanes.get(id) ?? { inFlight: [], next: undefined, tookMs: Number.POSITIVE_INFINITY };
     this.#lanes.set(id, lane);
     const alive = lane.inFlight.filter((one) => this.#remainingMs(one) > 0);
@@ -139,7 +142,7 @@ export class SharedCalls<Request, Result extends object> {
       result: undefined,
     };
     const ownMs = deadlineMs + waitMs - waitedMs;
-    const holdMsMax = ownMs / 2;
+    const holdMsMax = Math.min(ownMs / 2, followMs - waitedMs);
     this.#beat(lane, call, holdMsMax + deadlineMs + waitMs);
     if (!isCrowded && waitedMs === 0) return this.#send(reader, lane, call);
     lane.next = call;

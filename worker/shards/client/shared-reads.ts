@@ -11,7 +11,7 @@ import type { ClientRead, FillOptions, FinalRefusal, ReadResult, WriteOptions } 
 import { TIMED_OUT, TOPOLOGY_UNSTABLE } from "../shard-answers.ts";
 import type { TopologyHolder } from "../topology-holder.ts";
 import type { ShardBatchResult, ShardRequests } from "./shard-requests.ts";
-import { SharedCalls } from "./shared-calls.ts";
+import { type Reader, SharedCalls } from "./shared-calls.ts";
 
 /** Larger batches rarely repeat. This is the limit of a bulk read in Workers KV. */
 const SHARED_KEYS_MAX = 100;
@@ -26,8 +26,7 @@ export class SharedReads implements Requests {
   readonly #topology: Pick<TopologyHolder, "view">;
   readonly #context: Context;
   readonly #reads: SharedCalls<ClientRead, ReadResult>;
-  /** The request is the time at which the newest reader has begun. */
-  readonly #fills: SharedCalls<number, FillOk | FinalRefusal>;
+  readonly #fills: SharedCalls<undefined, FillOk | FinalRefusal>;
   /** The request is the limit for the bytes of the reply. */
   readonly #batches: SharedCalls<number, ShardBatchResult>;
   readonly #holders = new LruCache<string, true>(HOLDERS_MAX);
@@ -56,27 +55,38 @@ export class SharedReads implements Requests {
     return shared.then((result = TIMED_OUT) => withOmissions(result, read));
   }
 
-  /** Only the sender can get the lease. The others then share another call, which waits for the value. */
+  /**
+   * Only the sender can get the lease. The others then share another call, which waits for the value. A call waits only
+   * as long as its sender may, so readers with time left go on to the next. Race: a reader that waited longer than it has
+   * asked would take the shard for down, and load the value too.
+   */
   async fill(options: FillOptions): Promise<FillOk | FinalRefusal> {
     const { key, waitMs, holder } = options;
     // Race: the reply with the lease was lost, and its holder asks again. Only its own call gets that lease.
     if (options.isEarly || this.#holders.peek(holder)) return this.#fillAlone(options);
     const startedMs = this.#context.now();
-    const result = await this.#fills.run({
+    const leftMs = () => Math.max(0, waitMs - Math.floor(Math.abs(this.#context.now() - startedMs)));
+    let hasSent = false;
+    const reader: Reader<undefined, FillOk | FinalRefusal> = {
       id: idOf(options, waitMs, key),
-      request: startedMs,
+      request: undefined,
       waitMs,
-      merge: (othersMs) => Math.max(othersMs, startedMs),
-      send: (newestMs) => {
-        const waitedMs = Math.max(0, Math.floor(this.#context.now() - newestMs));
-        return this.#fillAlone({ ...options, waitMs: Math.max(0, waitMs - waitedMs) });
+      send: () => {
+        hasSent = true;
+        return this.#fillAlone({ ...options, waitMs: leftMs() });
       },
       share: (other) => {
         if (other.status !== "ok") return sharedRefusal(other);
-        return other.fill?.state === "granted" ? undefined : this.#taken(key, other, other.entry?.stale === "accepted");
+        return other.fill?.state === "granted" ? undefined : other;
       },
-    });
-    return result ?? TIMED_OUT;
+    };
+    let result = (await this.#fills.run(reader)) ?? TIMED_OUT;
+    while (!hasSent && awaitsLoad(result)) {
+      const later = await this.#fills.run({ ...reader, waitMs: leftMs(), followMs: leftMs() });
+      if (later === undefined) break;
+      result = later;
+    }
+    return hasSent || result.status !== "ok" ? result : this.#taken(key, result, result.entry?.stale === "accepted");
   }
 
   async #fillAlone(options: FillOptions): Promise<FillOk | FinalRefusal> {
@@ -134,6 +144,12 @@ function idOf({ urgency = DEFAULT_URGENCY, balance }: WriteOptions, variant: unk
 /** Any other refusal may concern only the sender: its subrequests, its share of the leases, or its topology. */
 function sharedRefusal(refusal: Exclude<ShardBatchResult, { status: "ok" }>): FinalRefusal | undefined {
   return refusal.status === "overloaded" ? refusal : undefined;
+}
+
+/** Whether another caller loads the value, and there is none to serve meanwhile. */
+function awaitsLoad(result: FillOk | FinalRefusal): boolean {
+  if (result.status !== "ok" || result.fill?.state !== "held") return false;
+  return result.entry === undefined || result.entry.stale === "accepted";
 }
 
 function omits({ omitValue, omitValueOfVersions }: ClientRead, version: number): boolean {

@@ -177,6 +177,27 @@ describe("fills of one key", () => {
     expect([await all, world.keptAlive]).toEqual([[GRANTED, ...Array(19).fill(found(2))], 0]);
   });
 
+  it("each end when their own wait is over, although newer ones wait longer", async () => {
+    const { fill, calls, answer, clock } = setUp();
+    const held = { status: "ok", fill: { state: "held" } };
+    crowd(fill);
+    await clock.pass(100);
+    void fill();
+    await clock.pass(100);
+    const [second, startedMs] = [fill(), clock.nowMs];
+    await clock.pass(300);
+    await answer(held);
+    expect(calls).toMatchObject([{ request: { waitMs: 100 } }]);
+    crowd(fill);
+    await clock.pass(100);
+    await answer(held);
+    await clock.pass(100);
+    expect(calls).toMatchObject([{ request: { waitMs: 400 } }, { request: { waitMs: 0 } }]);
+    calls.shift();
+    await answer(held);
+    expect([await second, clock.nowMs - startedMs]).toEqual([held, 500]);
+  });
+
   it("go alone for an early refresh, and for a holder that asks again", async () => {
     const { fill, calls, answer } = setUp();
     void fill({ holder: "lost" });
