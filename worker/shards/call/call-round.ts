@@ -160,7 +160,10 @@ export class CallRound<Result extends CallResult> {
     if (this.#windowOf(member)?.isFull(nowMs, member !== leader) === true) return false;
     // The first attempt at the leader of a term is free. Otherwise a call could starve while that leader serves others.
     const isNewLeader = this.needsLeader && member === leader && leaderTerm > this.#askedTerm;
-    return budget === undefined || isNewLeader || budget.maybeSpend(nowMs);
+    if (budget === undefined || isNewLeader) return true;
+    // A hot key's retries would fill the queues that its pauses are to drain.
+    const isFlooded = this.needsLeader && this.#context.throttle.windowOf(this.#plan.flow)?.isFlooded === true;
+    return !isFlooded && budget.maybeSpend(nowMs);
   }
 
   /** Whether the failed attempt may be repeated at its replica: once in a round, if the retry budget pays for it. */

@@ -20,6 +20,11 @@ export const HOLD_MS_MAX = 2_000;
 const PAUSE_PER_EXCESS = 3;
 /** A pause exceeds the last one by at most this. Race: all isolates meet the same burst, and would leave the replica idle. */
 export const PAUSE_STEP_MS = 300;
+/** A queue of this length is a flood. Replies are then too rare for small steps, so pauses grow by a factor. */
+export const FLOOD_MS = 2_000;
+const FLOOD_FACTOR = 4;
+/** Shorter than `HOT_MEMORY_MS`, so that a flow is not forgotten during its pause. */
+const PAUSE_MS_MAX = 15_000;
 /** A call in flight keeps its place for as long as its request may last. */
 export const IN_FLIGHT_MS_MAX = 5_000;
 /** The most calls of one flow that wait, and the most that count as in flight. */
@@ -31,6 +36,7 @@ const FLOWS_MAX = 64;
 interface Deps {
   readonly timers: Timers;
   now(): number;
+  random(): number;
 }
 
 interface Call {
@@ -84,18 +90,31 @@ class FlowWindow {
       this.#pauseMs = 0;
       this.#pausedUntilMs = Number.NEGATIVE_INFINITY;
     }
-    // Race: the calls that were in flight together have all met the same queue, or the same stall. They count once.
-    if (queuedMs <= QUEUE_TARGET_MS || startedMs < this.#shrunkMs) return;
-    this.#shrunkMs = this.#deps.now();
-    const wantedMs = this.#size === 1 ? PAUSE_PER_EXCESS * (queuedMs - QUEUE_TARGET_MS) : 0;
-    this.#pauseMs = Math.min(wantedMs, this.#pauseMs + PAUSE_STEP_MS);
-    this.#pausedUntilMs = this.#shrunkMs + this.#pauseMs;
-    this.#size = Math.max(1, Math.floor(Math.min(this.#size, this.#calls.length) / 2));
+    if (queuedMs > QUEUE_TARGET_MS)
+      this.#backOff(startedMs, PAUSE_PER_EXCESS * (queuedMs - QUEUE_TARGET_MS), queuedMs >= FLOOD_MS);
   }
 
-  /** Called when the platform has shed a call. Its error does not say how long the queue is. */
+  /** Called when the platform has shed a call. Its error does not say how long the queue is, so a long pause stays. */
   onShed(startedMs: number): void {
-    this.onQueued(startedMs, 2 * QUEUE_TARGET_MS);
+    this.#backOff(startedMs, Math.max(this.#pauseMs, 2 * PAUSE_STEP_MS), false);
+  }
+
+  #backOff(startedMs: number, wantedMs: number, isFlood: boolean): void {
+    // Race: the calls that were in flight together have all met the same queue, or the same stall. They count once.
+    if (startedMs < this.#shrunkMs) return;
+    this.#shrunkMs = this.#deps.now();
+    // A flood's first pause refuses no call, because a single stall looks the same.
+    const limitMs = isFlood ? Math.max(HOLD_MS_MAX, FLOOD_FACTOR * this.#pauseMs) : this.#pauseMs + PAUSE_STEP_MS;
+    const halved = Math.max(1, Math.floor(Math.min(this.#size, this.#calls.length) / 2));
+    const mayPause = (isFlood ? halved : this.#size) === 1;
+    this.#pauseMs = mayPause ? Math.min(wantedMs, limitMs, PAUSE_MS_MAX) : 0;
+    // The isolates must not all return together.
+    this.#pausedUntilMs = this.#shrunkMs + this.#pauseMs * (isFlood ? (1 + this.#deps.random()) / 2 : 1);
+    this.#size = halved;
+  }
+
+  get isFlooded(): boolean {
+    return this.#pauseMs >= HOLD_MS_MAX;
   }
 
   /** Waits for the call's turn. Returns the function that ends the call, or undefined if the call is refused. */

@@ -15,11 +15,13 @@ export function learnQueue(
   { now, throttle }: CallContext,
   { group, member, startedMs }: Pick<Attempt, "group" | "member" | "startedMs">,
   flow: string | undefined,
-  reply: object,
+  reply: { readonly status: string } & HotMark,
 ): void {
-  const { hotHeldMs }: HotMark = reply;
+  const { hotHeldMs, status } = reply;
   const travelMs = ROUND_TRIP_MARGIN * member.roundTripMs || UNKNOWN_ROUND_TRIP_MS;
   const queuedMs = hotHeldMs === undefined ? undefined : now() - startedMs - hotHeldMs - travelMs;
+  // Without a queue of its own, a redirect says nothing. With one it counts, because the leader's heartbeats wait in it.
+  if ((status === "not_leader" || status === "unavailable") && (queuedMs ?? 0) <= QUEUE_TARGET_MS) return;
   if (queuedMs !== undefined) group.noteQueue(queuedMs, now());
   else if (member === group.leader) group.limitQueue(now() - startedMs - travelMs);
   // The queue explains the silence that may have opened the replica's breaker.
@@ -35,8 +37,7 @@ export function learnFromReply<Result extends CallResult>(
   reply: Result | Redirect,
 ): void {
   const nowMs = context.now();
-  // A follower's redirect says nothing about the leader's queue.
-  if (reply.status !== "not_leader") learnQueue(context, { group, member, startedMs }, plan.flow, reply);
+  learnQueue(context, { group, member, startedMs }, plan.flow, reply);
   member.health.onReply();
   if (address.via === undefined) member.route.onReached();
   window?.onEnd(startedMs, nowMs);

@@ -14,7 +14,7 @@ export function throttledCall<Result extends CallResult>(
   const window = alwaysAnswers ? undefined : throttle.windowOf(plan.flow);
   if (window === undefined) return ShardCall.run(context, plan);
   const startedMs = now();
-  return window.enter().then(async (leave): Promise<Result | FinalRefusal> => {
+  const result = window.enter().then(async (leave): Promise<Result | FinalRefusal> => {
     if (leave === undefined) {
       counts.shed++;
       return { status: "overloaded", retryAfterMs: times.overloadedRetryAfterMs };
@@ -30,4 +30,8 @@ export function throttledCall<Result extends CallResult>(
       leave();
     }
   });
+  // Race: the client disconnects, and its call keeps the flow's only place for seconds. A fill is not kept alive, because
+  // it could get a lease after its caller has left.
+  if (plan.waitsMs === undefined) context.background?.(result.catch(() => {}));
+  return result;
 }

@@ -2,12 +2,12 @@
 
 import { expect, it } from "vitest";
 import {
+  FLOOD_MS,
   HOLD_MS_MAX,
   HOT_MEMORY_MS,
   HotKeyThrottle,
   IN_FLIGHT_MS_MAX,
   PAUSE_STEP_MS,
-  QUEUE_TARGET_MS,
 } from "../../../../worker/shards/call/hot-key-throttle.ts";
 import { createShardClient } from "../../../../worker/shards/client/shard-client.ts";
 import { overloaded } from "../../../simulation/call-errors.ts";
@@ -22,7 +22,9 @@ const SLOW_MS = 700;
 async function afterReply(ms: number, hotHeldMs: number | undefined) {
   const world = createWorld();
   const { clock, port } = world;
-  const client = createShardClient({ ...world, random: () => 0.5, options: { silenceMsMin: 2 * SLOW_MS } });
+  const keptAlive: unknown[] = [];
+  const health = { ping: async () => {}, background: (work: unknown) => keptAlive.push(work) };
+  const client = createShardClient({ ...world, health, random: () => 0.5, options: { silenceMsMin: 2 * SLOW_MS } });
   const read = (key: string) => client.read({ ...target(key), level: "strong" });
   const reply = { ...readOk(from(0)), hotHeldMs };
   port.onRead = () => new Promise((resolve) => clock.after(ms, () => resolve(reply)));
@@ -33,7 +35,7 @@ async function afterReply(ms: number, hotHeldMs: number | undefined) {
     await clock.pass(1);
     return port.calls.length;
   };
-  return { ...world, read, sentOfBurst };
+  return { ...world, read, sentOfBurst, keptAlive };
 }
 
 it.for([
@@ -60,9 +62,23 @@ it("refuses no other key after the platform has shed a hot key's call", async ()
   expect(await clock.until(read("other"))).toMatchObject({ status: "ok" });
 });
 
+it("keeps a throttled call alive, so that it frees its place even if its client disconnects", async () => {
+  const { keptAlive, sentOfBurst } = await afterReply(SLOW_MS, 0);
+  await sentOfBurst("hot");
+  expect(keptAlive).toHaveLength(BURST);
+});
+
+it("repeats no call of a key that floods its shard", async () => {
+  const { clock, port, read } = await afterReply(2 * FLOOD_MS, 0);
+  port.calls.length = 0;
+  port.onRead = () => Promise.reject(new Error("Network connection lost."));
+  await clock.until(read("hot"));
+  expect(port.calls.length).toBeLessThanOrEqual(3);
+});
+
 async function windowOfOne() {
   const clock = new ManualClock();
-  const throttle = new HotKeyThrottle({ timers: clock, now: clock.now });
+  const throttle = new HotKeyThrottle({ timers: clock, now: clock.now, random: () => 0.5 });
   const startedMs = clock.nowMs;
   await clock.pass(SLOW_MS);
   for (let reply = 0; reply < BURST; reply++) throttle.onReply("flow", startedMs, SLOW_MS);
@@ -73,12 +89,25 @@ it("pauses only after a second round of slow replies, and refuses at once during
   const { clock, throttle, enter } = await windowOfOne();
   const { nowMs } = clock;
   (await enter())?.();
-  for (let pauseMs = 0; pauseMs < HOLD_MS_MAX; pauseMs += PAUSE_STEP_MS)
-    throttle.onReply("flow", nowMs, QUEUE_TARGET_MS + HOLD_MS_MAX);
+  for (let pauseMs = 0; pauseMs < HOLD_MS_MAX; pauseMs += PAUSE_STEP_MS) throttle.onReply("flow", nowMs, FLOOD_MS - 1);
   expect(await enter()).toBeUndefined();
   throttle.onReply("flow", nowMs, undefined);
   expect(await enter()).toBeDefined();
   expect(clock.nowMs).toBe(nowMs);
+});
+
+it("refuses no call after one long stall, but after the second round of a flood, even if a call is shed", async () => {
+  const { clock, throttle, enter } = await windowOfOne();
+  const startedMs = clock.nowMs;
+  await clock.pass(FLOOD_MS);
+  for (let reply = 0; reply < BURST; reply++) throttle.onReply("flow", startedMs, FLOOD_MS);
+  const leave = await enter();
+  expect(leave).toBeDefined();
+  leave?.();
+  throttle.onReply("flow", clock.nowMs, FLOOD_MS);
+  expect(await enter()).toBeUndefined();
+  throttle.windowOf("flow")?.onShed(clock.nowMs);
+  expect(await enter()).toBeUndefined();
 });
 
 it("gives away the place of a call whose request has ended without notice", async () => {
