@@ -20,7 +20,7 @@ export function learnQueue(
   const { hotHeldMs, status } = reply;
   const travelMs = ROUND_TRIP_MARGIN * member.roundTripMs || UNKNOWN_ROUND_TRIP_MS;
   const queuedMs = hotHeldMs === undefined ? undefined : now() - startedMs - hotHeldMs - travelMs;
-  // Without a queue of its own, a redirect says nothing. With one it counts, because the leader's heartbeats wait in it.
+  // A prompt refusal says nothing about the leader's queue. A slow one counts, because heartbeats wait in its queue.
   if ((status === "not_leader" || status === "unavailable") && (queuedMs ?? 0) <= QUEUE_TARGET_MS) return;
   if (queuedMs !== undefined) group.noteQueue(queuedMs, now());
   else if (member === group.leader) group.limitQueue(now() - startedMs - travelMs);

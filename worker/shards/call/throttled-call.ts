@@ -30,8 +30,8 @@ export function throttledCall<Result extends CallResult>(
       leave();
     }
   });
-  // Race: the client disconnects, and its call keeps the flow's only place for seconds. A fill is not kept alive, because
-  // it could get a lease after its caller has left.
+  // Race: the client disconnects, and its call keeps the flow's only place for seconds. A fill is not kept alive,
+  // because it could get a lease after its caller has left.
   if (plan.waitsMs === undefined) context.background?.(result.catch(() => {}));
   return result;
 }

@@ -53,7 +53,7 @@ export interface Reader<Request, Result> {
   readonly leftSinceMs?: number | undefined;
   /** How long the replica may hold the request on purpose, which extends the deadline. Absent: 0. */
   readonly waitMs?: number | undefined;
-  /** How long the reader waits for the calls of others. It never abandons its own for this. Absent: until its deadline. */
+  /** How long the reader waits for the calls of others, but not for its own. Absent: until its deadline. */
   readonly followMs?: number | undefined;
 }
 

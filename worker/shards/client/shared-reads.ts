@@ -57,8 +57,8 @@ export class SharedReads implements Requests {
 
   /**
    * Only the sender can get the lease. The others then share another call, which waits for the value. A call waits only
-   * as long as its sender may, so readers with time left go on to the next. Race: a reader that waited longer than it has
-   * asked would take the shard for down, and load the value too.
+   * as long as its sender may, so readers with time left go on to the next. Race: a reader that waited longer than it
+   * has asked would take the shard for down, and load the value too.
    */
   async fill(options: FillOptions): Promise<FillOk | FinalRefusal> {
     const { key, waitMs, holder } = options;
