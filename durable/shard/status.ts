@@ -28,9 +28,11 @@ interface StatusDeps
  * hibernation it applies its last write only with the next request.
  */
 export function latestUsage({ core, store }: StatusDeps): UsageCounter {
-  const { appliedIndex, lastIndex, leader, quiescent, isReadOnly } = core.status;
+  const { appliedIndex, lastIndex, leader, quiescent, isReadOnly, term } = core.status;
+  // Race: a leader has just been elected, and has not committed that write again yet.
+  const isApplying = leader !== undefined && !quiescent && core.metaAt(appliedIndex)?.term === term;
   // The log of a read-only replica may end with entries that are not stored.
-  if (appliedIndex >= lastIndex || isReadOnly || (leader !== undefined && !quiescent)) return store.usage;
+  if (appliedIndex >= lastIndex || isReadOnly || isApplying) return store.usage;
   const withTail = () => {
     const fork = store.fork();
     for (const { kind, data } of logTail(core) ?? []) if (kind === "batch") fork.apply(decodeBatch(data));
