@@ -1,8 +1,9 @@
 // Counts the reads below `strong`, and where they were served. durable/wire/hit-counts.ts says how the counts reach the
 // replicas, which count all other reads themselves.
 
+import type { MaybeLocal } from "../http/served-by.ts";
 import type { CallCounts } from "../shards/call-counts.ts";
-import type { MaybeLocal, ShardClient } from "../shards/operations.ts";
+import type { ShardClient } from "../shards/operations.ts";
 
 export function withReadCounts(client: ShardClient, counts: CallCounts): ShardClient {
   const note = (key: string, { entry, hit }: MaybeLocal & { readonly entry?: object | undefined }) => {

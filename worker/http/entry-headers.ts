@@ -5,9 +5,8 @@ import { formatHttpDate } from "../../common/http/http-date.ts";
 import { metadataField } from "../../common/keys/metadata.ts";
 import { tagsHeader } from "../../common/keys/tags.ts";
 import type { ReadOk } from "../../durable/wire/protocol.ts";
-import type { MaybeLocal } from "../shards/operations.ts";
 import { ageSeconds, replyCacheControl } from "./age.ts";
-import { SERVED_BY, servedBy } from "./served-by.ts";
+import { type MaybeLocal, SERVED_BY, servedBy } from "./served-by.ts";
 
 /**
  * The request headers that decide the reply. A cache, such as the browser's, must not reuse the reply for another token,

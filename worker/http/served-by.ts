@@ -15,3 +15,15 @@ export function servedBy({ shard, replica, role, term, index }: ServedBy, tier?:
   const source = `shard=${shard}, replica=${replica}, role=${role}, term=${term}, index=${index}`;
   return tier === undefined ? source : `${source}, tier=${tier}`;
 }
+
+/** Says that the near cache has answered, without waiting for a replica. The answer may be that the key is absent. */
+export interface LocalHit {
+  readonly tier: NearCacheTier;
+  /** Milliseconds since the `clockMs` of the answer. */
+  readonly ageMs: number;
+}
+
+export interface MaybeLocal {
+  /** Absent: a replica has answered. */
+  readonly hit?: LocalHit | undefined;
+}

@@ -1,7 +1,7 @@
 // What the shard client offers to the rest of the edge, and how each request can end. client/shard-client.ts
 // carries it out.
 
-import type { ConsistencyLevel, NearCacheTier } from "../../common/keys/consistency-level.ts";
+import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import type { Listing } from "../../common/keys/listing.ts";
 import type { GetOperation, KeyMutation, PurgeScope } from "../../durable/wire/commands.ts";
 import type {
@@ -22,6 +22,7 @@ import type {
 } from "../../durable/wire/protocol.ts";
 import type { BalancePolicy } from "../../routing/balancing/balance-policy.ts";
 import type { BreakerState } from "../../routing/health/replica-health.ts";
+import type { MaybeLocal } from "../http/served-by.ts";
 
 /** Refusals that the call handles itself by asking another replica. */
 export type Redirect = Extract<Refusal, { status: "not_leader" | "wrong_owner" }>;
@@ -31,18 +32,6 @@ export interface Forbidden {
   readonly reason: string;
 }
 export type FinalRefusal = Exclude<Refusal, Redirect> | Forbidden;
-
-/** Says that the near cache has answered, without waiting for a replica. The answer may be that the key is absent. */
-export interface LocalHit {
-  readonly tier: NearCacheTier;
-  /** Milliseconds since the `clockMs` of the answer. */
-  readonly ageMs: number;
-}
-
-export interface MaybeLocal {
-  /** Absent: a replica has answered. */
-  readonly hit?: LocalHit | undefined;
-}
 
 export type ReadResult = (ReadOk & MaybeLocal) | FinalRefusal;
 export type FillResult = (FillOk & MaybeLocal) | FinalRefusal;

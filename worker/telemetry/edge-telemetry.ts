@@ -12,8 +12,8 @@ import type { ReadOk, ReplicaRole } from "../../durable/wire/protocol.ts";
 import type { Home } from "../../routing/regions/homes.ts";
 import type { Settings } from "../../settings/read.ts";
 import { keyOf } from "../http/key.ts";
-import { SERVED_BY } from "../http/served-by.ts";
-import type { BreakerView, MaybeLocal } from "../shards/operations.ts";
+import { type MaybeLocal, SERVED_BY } from "../http/served-by.ts";
+import type { BreakerView } from "../shards/operations.ts";
 import { EdgeMetrics } from "./edge-metrics.ts";
 import { type Family, FamilySet } from "./families.ts";
 

@@ -58,7 +58,7 @@ function metricOf(name: string): Metric | undefined {
 const IMPORTANT: readonly MetricName[] = [
   "halo_edge_requests_total",
   "halo_edge_request_duration_seconds",
-  "halo_edge_reads_total",
+  "halo_replica_reads_total",
   "halo_edge_calls_total",
   "halo_edge_breaker_state",
   "halo_edge_shed_total",

@@ -53,7 +53,7 @@ test("race: after a change through this edge, a follower's old response is not s
   const { port, text, reads } = proxyEdge({}, NEAR_CACHE);
   const [old, next] = [await page(1), await page(2)];
   port.onRead = (_, { boundMs }) => (boundMs === PROXY_BOUND_MS ? { ...old, level: "bounded", staleMs: 100 } : next);
-  port.onWrite = () => stored(from(0));
+  port.onWrite = () => stored({ ...from(0), index: from(0).index + 1 });
   expect([await text(), await text(), reads()]).toEqual(["1", "1", { leader: 0, near: 1 }]);
   await text("POST");
   expect([await text(), await text()]).toEqual(["2", "2"]);

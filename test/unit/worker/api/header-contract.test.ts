@@ -10,7 +10,8 @@ import { ROUTES } from "../routes.ts";
 const ROOT = new URL("../../../../", import.meta.url);
 /** What serves clients. The console is a page, the proxy serves the origin's paths, and the table is what is compared. */
 const SOURCES = ["worker/", "common/http/"];
-const LEFT_OUT = /^worker\/(admin\/(console\/|openapi)|proxy\/|router\/route-headers|v1\/(kv\/key-route|route-table))/;
+const LEFT_OUT =
+  /^worker\/(admin\/(console\/|openapi)|cache-api\/|proxy\/|router\/route-headers|v1\/(kv\/key-route|route-table))/;
 
 /** OpenAPI says these by other means: security, content, or not at all, since browsers and not clients deal with them. */
 const SAID_OTHERWISE = new Set([
