@@ -113,6 +113,11 @@ class FlowWindow {
     this.#size = halved;
   }
 
+  /** Whether the flow has met a queue, and its window has not grown back yet. */
+  get isLimited(): boolean {
+    return this.#size < CALLS_MAX;
+  }
+
   get isFlooded(): boolean {
     return this.#pauseMs >= HOLD_MS_MAX;
   }

@@ -49,8 +49,9 @@ export class QuorumFirst {
     const group = this.#groupOf(read);
     const startedMs = context.now();
     if (group === undefined || startedMs < group.askLeaderUntilMs) return fallBack(context);
-    // Only calls to the leader are throttled.
-    if (context.throttle.windowOf(flowOfBatch("strong", read.query.keys)) !== undefined) return fallBack(context);
+    // Only calls to the leader are throttled. A key that was merely popular must not cost an idle group an election.
+    const window = context.throttle.windowOf(flowOfBatch("strong", read.query.keys));
+    if (window !== undefined && (window.isLimited || group.isAwake(startedMs))) return fallBack(context);
     return this.#fromOwner(read, group).then((reply) => {
       const deadlineMs = context.times.deadlineMs - Math.max(0, context.now() - startedMs);
       return reply !== undefined ? accept(reply) : fallBack({ ...context, times: { ...context.times, deadlineMs } });
