@@ -162,3 +162,13 @@ test("a shard with an older epoch than the edge waits only once for a Directory 
     await halo.set(key, 1);
     expect((await timed(() => halo.set(key, 2))).ms).toBeLessThan(200);
   }));
+
+test.for([
+  [PLATFORM_ERRORS.spendingLimit, "platform-limit"],
+  [PLATFORM_ERRORS.objectRequests, "plan-quota-exceeded"],
+] as const)("a new isolate that cannot resolve a home names the limit: %s", ([message, code]) =>
+  withCluster({ ...ONE_SHARD, HALO_HOME: "weur,enam" }, async ({ deployment }) => {
+    deployment.onCall = () => Promise.reject(new Error(message));
+    await expect(deployment.client({}, "oc", 1).at("enam").get("k")).rejects.toThrow(code);
+  }),
+);

@@ -5,6 +5,7 @@
 // any home can confirm it, so the other homes work while the main home is down. Platform-free.
 
 import { type Parsed, type Problem, parsed, problem } from "../../common/http/problem.ts";
+import { isQuotaError, QUOTA_REASON } from "../../common/plan-limits.ts";
 import { platformLimitOf } from "../../common/platform-limits.ts";
 import { inTime } from "../../common/time/in-time.ts";
 import type { Home, HomeList } from "../../routing/regions/homes.ts";
@@ -110,10 +111,7 @@ export class Homes<Cluster extends HomeCluster> {
    */
   async check(homes = this.names): Promise<Problem | undefined> {
     const limit = this.#stored === undefined ? await this.#readName(homes) : undefined;
-    if (this.#stored === undefined) {
-      if (limit !== undefined) return problem("platform-limit", `${limit}; nothing was changed`);
-      return NO_ANSWER;
-    }
+    if (this.#stored === undefined) return limit ?? NO_ANSWER;
     const contradiction = mainHomeProblem(this.list, this.#stored);
     return contradiction === undefined ? undefined : problem("misconfigured", contradiction);
   }
@@ -129,7 +127,7 @@ export class Homes<Cluster extends HomeCluster> {
    * hangs, only the first request asks the replicas, so the others watch for its answer. Returns the limit of the
    * platform that has refused the calls, if there is one.
    */
-  async #readName(homes: readonly Home[]): Promise<string | undefined> {
+  async #readName(homes: readonly Home[]): Promise<Problem | undefined> {
     const clusters = await Promise.all(homes.map((home) => this.#loaded(home)));
     // The Cache API may outlive a cluster, so only a new answer can refuse the list.
     const confirms = (cluster: Cluster) => cluster.findTopology === undefined || mainHomeIn(cluster) === this.first;
@@ -140,9 +138,9 @@ export class Homes<Cluster extends HomeCluster> {
       this.#stored ??= mainHomeIn(cluster);
       return true;
     });
-    let limit: string | undefined;
+    let limit: Problem | undefined;
     const asked = Promise.any(answers).catch(({ errors }: AggregateError) => {
-      limit = errors.map(platformLimitOf).find(Boolean);
+      limit = errors.map(limitProblem).find(Boolean);
       return false;
     });
     let isAnswered: boolean | undefined;
@@ -166,6 +164,14 @@ export class Homes<Cluster extends HomeCluster> {
     this.#opened.set(home, cluster);
     return cluster;
   }
+}
+
+function limitProblem(error: unknown): Problem | undefined {
+  const limit = platformLimitOf(error);
+  if (limit !== undefined) return problem("platform-limit", `${limit}; nothing was changed`);
+  return isQuotaError(String(error))
+    ? problem("plan-quota-exceeded", `${QUOTA_REASON}; nothing was changed`)
+    : undefined;
 }
 
 function mainHomeIn({ topology }: HomeCluster): Home | undefined {
