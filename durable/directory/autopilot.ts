@@ -5,6 +5,7 @@
 // It only publishes topologies, by the same path as an operator. The shards' logs decide who owns a slot, so a wrong
 // decision costs money, but never data. Platform-free.
 
+import { cancellationAfter, mustWait, shouldRebalance } from "../../routing/autopilot/cancellation.ts";
 import {
   type Choice,
   decideReplicas,
@@ -25,7 +26,8 @@ import type { Thresholds } from "../../routing/autopilot/thresholds.ts";
 import type { Jurisdiction } from "../../routing/regions/jurisdiction.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import { isResizing, remainingShards } from "../../routing/topology/resize.ts";
-import { slotsOfShard, type Topology } from "../../routing/topology/topology.ts";
+import type { CancelCause } from "../../routing/topology/slot-moves.ts";
+import { type SlotMove, slotsOfShard, type Topology } from "../../routing/topology/topology.ts";
 import type { TopologyChange } from "../../routing/topology/topology-change.ts";
 import { type ReplicaView, TopologyView } from "../../routing/topology/topology-view.ts";
 import type { DemandReply } from "../wire/autopilot-protocol.ts";
@@ -99,6 +101,7 @@ export class Autopilot {
     const wanted = decideShards(situation, thresholds);
     const choice = wanted !== undefined && wanted.count < situation.shards ? await this.#reduction(topology) : wanted;
     if (choice !== undefined && (await this.#resize(topology, choice)) !== undefined) return;
+    if (shouldRebalance(situation.memory, topology, situation.now) && (await this.#rebalance(topology))) return;
     const counts = topology.shards.map(({ replicas }) => replicas.length);
     const replicas = decideReplicas(situation, counts, thresholds);
     if (replicas !== undefined) await this.#carryOut(topology, this.#replicasPlan(counts, replicas));
@@ -109,6 +112,28 @@ export class Autopilot {
     const shards = remainingShards(after).length;
     if (shards === remainingShards(before).length) return;
     this.#observe(before, (memory, now) => withResize(memory, shards, now, this.#options.thresholds));
+  }
+
+  /** Called when a source has given up `moves`. */
+  noteCancelled(topology: Topology, [move]: readonly SlotMove[], cause: CancelCause): void {
+    if (move === undefined) return;
+    this.#observe(topology, (memory, now) => {
+      const cancellation = cancellationAfter(memory.cancellation, topology, move, cause, now);
+      return cancellation === memory.cancellation ? memory : { ...memory, cancellation };
+    });
+    const reason =
+      cause === "no_room"
+        ? "a target shard has no room for data that cannot be evicted"
+        : `the moves to shard ${move.to} kept failing`;
+    this.#ports.log({ action: `cancelled slot moves of the resize in epoch ${move.epoch}`, reason });
+  }
+
+  /** Returns whether it has published the moves. */
+  async #rebalance(topology: Topology): Promise<boolean> {
+    const change = { kind: "resize", shards: topology.shards.length } as const;
+    const reason = "a cancelled resize has left them uneven";
+    const plan = { change, done: "rebalanced the slots", intent: "rebalance the slots", reason };
+    return (await this.#carryOut(topology, plan)) !== undefined;
   }
 
   /** Updates the memory. Race: reports overlap, so nothing may be awaited between loading and storing it. */
@@ -158,6 +183,11 @@ export class Autopilot {
     }
     const range = `from ${from} to ${counted(count, "shard")}`;
     const [intent, done] = count > from ? (["grow", "grew"] as const) : (["shrink", "shrank"] as const);
+    const memory = this.#ports.load();
+    if (memory !== undefined && mustWait(memory, count > from, this.#ports.now())) {
+      this.#ports.log({ action: `did not ${intent}`, reason: "the last attempt was cancelled, so the next one waits" });
+      return undefined;
+    }
     const change = { kind: "resize", shards: count } as const;
     return this.#carryOut(topology, { change, done: `${done} ${range}`, intent, reason, isUrgent });
   }

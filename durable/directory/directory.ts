@@ -24,7 +24,7 @@ import type { ClusterConfig } from "../../routing/topology/cluster-config.ts";
 import type { Incarnation } from "../../routing/topology/incarnation.ts";
 import { recoveredTopology } from "../../routing/topology/recovery.ts";
 import { parseWiped, type RetiredReplica, withWiped } from "../../routing/topology/retired-shards.ts";
-import { withCancelled, withCompleted, withSettled } from "../../routing/topology/slot-moves.ts";
+import { type CancelCause, withCancelled, withCompleted, withSettled } from "../../routing/topology/slot-moves.ts";
 import { buildTopology, type SlotMove, type Topology } from "../../routing/topology/topology.ts";
 import { successorProblem } from "../../routing/topology/topology-change.ts";
 import { parseMoves, parseTopology, type TopologyResult } from "../../routing/topology/topology-parser.ts";
@@ -337,13 +337,9 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
     return (await this.#call("completeMoves", [moves])) as MovesReply;
   }
 
-  async cancelMoves(moves: readonly SlotMove[]): Promise<MovesReply> {
+  async cancelMoves(moves: readonly SlotMove[], cause: CancelCause): Promise<MovesReply> {
     const reply = (await this.#call("cancelMoves", [moves])) as MovesReply;
-    const [first] = reply.status === "ok" ? moves : [];
-    if (first !== undefined) {
-      const action = `cancelled slot moves of the resize in epoch ${first.epoch}`;
-      await this.noteDecision({ action, reason: "a target shard has no room for data that cannot be evicted" });
-    }
+    if (reply.status === "ok") tryWrite(() => this.#autopilot.noteCancelled(reply.topology, moves, cause));
     return reply;
   }
 

@@ -197,6 +197,7 @@ export class ShardReplica {
       ...status,
       ...tested,
       ...(this.#parts.demand?.isOverloaded === true ? { isOverloaded: true } : {}),
+      ...(this.#parts.store.shardMetadata.slots.hasArriving ? { isImporting: true } : {}),
       standby: this.#parts.standby.status,
       ...(status.role === "leader" ? { moves: this.#parts.mover.status } : {}),
       ...(wantsStates === true ? { states: this.#parts.states.all() } : {}),

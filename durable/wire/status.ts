@@ -75,6 +75,8 @@ export interface ReplicaStatus {
   readonly quiesced: boolean;
   /** Set if edges have refused requests within the last minute because this replica was overloaded. */
   readonly isOverloaded?: true | undefined;
+  /** Set if the replica has rows of an unfinished slot move, which may have been cancelled. */
+  readonly isImporting?: true | undefined;
   /** The limit at which the storage refuses writes. Absent: this instance of the object has had no write refused. */
   readonly limit?: "full" | "quota" | undefined;
   /** Whether the database has no space for more values. It may still store entries that delete some. */

@@ -1,6 +1,7 @@
 // Pure. What the autopilot remembers between decisions. Instants are in milliseconds since the Unix epoch, by the
 // Directory's clock.
 
+import type { Cancellation } from "./cancellation.ts";
 import type { Thresholds } from "./thresholds.ts";
 
 /** HALO_SHARDS and HALO_REPLICAS. */
@@ -23,6 +24,8 @@ export interface Memory {
   readonly changedAt: number;
   /** The needs that are the maximum now, or will be once greater ones have expired. At most one expires per report interval. */
   readonly peaks: readonly Peak[];
+  /** Absent: no move was ever cancelled. */
+  readonly cancellation?: Cancellation | undefined;
 }
 
 /** Nothing is known about the past, so the present number of shards counts as needed. */

@@ -7,6 +7,7 @@ import { regionsOfNew } from "../regions/home.ts";
 import { isCandidateIn } from "./candidate.ts";
 import { type ChangeResult, refused } from "./change-result.ts";
 import { SHARDS_MAX } from "./cluster-config.ts";
+import { loadBound } from "./placement.ts";
 import { planOwners } from "./resize-plan.ts";
 import { RETIRED_SHARDS_MAX } from "./retired-shards.ts";
 import { withLists } from "./slot-moves.ts";
@@ -36,6 +37,11 @@ export interface ChosenReplica extends Pick<ReplicaPlacement, "replica" | "gener
 /** Whether the moves of a resize are still pending, or cancelled but not yet confirmed by their source shards. */
 export function isResizing({ moves = [], cancelled = [] }: Topology): boolean {
   return moves.length + cancelled.length > 0;
+}
+
+/** Whether a shard has more slots than a resize leaves it. A resize to the present number of shards corrects that. */
+export function isUneven({ slots, shards }: Topology): boolean {
+  return [...Map.groupBy(slots, (owner) => owner).values()].some(({ length }) => length > loadBound(shards.length));
 }
 
 /** The shards that own slots once the pending moves are done, in ascending order. The others are draining. */
@@ -90,7 +96,8 @@ function resizeRefusal(topology: Topology, count: number): ChangeResult | undefi
     const left = moves.length + cancelled.length;
     return refused("moves_pending", `a resize is in progress, with ${left} slot move(s) left: retry when it is done`);
   }
-  if (count === shards.length) return refused("nothing_to_change", `the number of shards already is ${count}`);
+  if (count === shards.length && !isUneven(topology))
+    return refused("nothing_to_change", `the number of shards already is ${count}`);
   if (nextShardNumber(topology) + count - shards.length > SHARD_NUMBER_MAX + 1) {
     return refused("invalid", "all shard numbers are used up: no further shard can be added");
   }

@@ -37,6 +37,9 @@ export function withCompleted(topology: Topology, completed: readonly SlotMove[]
   };
 }
 
+/** Why a source gives up moves: their target is full, or has taken no slot for too long. */
+export type CancelCause = "no_room" | "no_progress";
+
 /** Cancels those of the `refused` moves that are pending. Returns the same document if none is. */
 export function withCancelled(topology: Topology, refused: readonly SlotMove[]): TopologyResult {
   const { moves = [], cancelled = [] } = topology;

@@ -22,6 +22,8 @@ export class TopologyView {
   readonly #byNumber: ReadonlyMap<number, ShardView>;
   /** For each slot that has moved, the epoch of its latest move. Computed at its first use. */
   #movedAt: ReadonlyMap<number, number> | undefined;
+  /** By slot. Computed at its first use. */
+  #openMoves: ReadonlyMap<number, SlotMove> | undefined;
 
   constructor(topology: Topology, guess?: number) {
     const { cluster } = topology;
@@ -73,6 +75,13 @@ export class TopologyView {
    */
   cancelledFrom(shard: number): readonly SlotMove[] {
     return (this.topology.cancelled ?? []).filter(({ from }) => from === shard);
+  }
+
+  /** The slot's pending or cancelled move. Undefined: its source has reported the outcome of every move. */
+  openMove(slot: number): SlotMove | undefined {
+    const { moves = [], cancelled = [] } = this.topology;
+    this.#openMoves ??= new Map([...moves, ...cancelled].map((move) => [move.slot, move]));
+    return this.#openMoves.get(slot);
   }
 
   /** Epoch of the slot's latest move. 0 if the slot has never moved. */

@@ -198,6 +198,7 @@ export const COUNTED = [
   "purge acknowledged by all shards",
   "move refused for want of room",
   "move cancelled by its source",
+  "target given up",
   // The home.
   "standby visited",
   "home lost",

@@ -156,6 +156,7 @@ export class Instance implements Caller {
         limits: world.limits,
         queue,
         moveLimits: world.config.moveLimits,
+        moveGiveUpMs: world.config.moveGiveUpMs,
         hotKeyPerSecond: hotKeyPerSecond ?? Number.POSITIVE_INFINITY,
         settings: {
           HALO_REPLICA_REQUESTS_PER_SECOND: requestsPerSecondMax,
@@ -505,7 +506,10 @@ export class Instance implements Caller {
         });
       },
       completeMoves: (moves) => this.#report("completeMoves", moves),
-      cancelMoves: (moves) => this.#report("cancelMoves", moves),
+      cancelMoves: (moves, cause) => {
+        if (cause === "no_progress") world.coverage.count("target given up");
+        return this.#report("cancelMoves", moves);
+      },
       settleCancelled: (moves) => this.#report("settleCancelled", moves),
       learned: (topology) => this.#soon(() => this.watch.take(topology)),
     };

@@ -6,6 +6,7 @@ import { isResizing } from "../../routing/topology/resize.ts";
 import { withLists } from "../../routing/topology/slot-moves.ts";
 import type { SlotMove, Topology } from "../../routing/topology/topology.ts";
 import type { SeededRandom } from "./random.ts";
+import type { ReplicaHost } from "./replica-host.ts";
 import type { Reshaping } from "./reshaping.ts";
 import { TopologyPublisher } from "./topology-publisher.ts";
 import type { World } from "./world.ts";
@@ -46,14 +47,25 @@ export class Resharding {
     });
   }
 
-  /** Whether the Directory has nothing left to record. */
+  /** Whether the Directory has nothing left to record, and every target has dropped the rows of cancelled moves. */
   get isSettled(): boolean {
-    return !isResizing(this.#world.directory);
+    return !isResizing(this.#world.directory) && this.#importers.length === 0;
   }
 
-  /** Wakes the sources of unfinished moves, as the health check does. */
+  /** The shards that have an unfinished import, or space reserved for one. */
+  get #importers(): readonly number[] {
+    const world = this.#world;
+    const hasImport = ({ current }: ReplicaHost) =>
+      current?.core.status.role === "leader" &&
+      (current.replica.status().isImporting || current.replica.pendingWork["imports with reserved space"] !== 0);
+    return world.directory.shards
+      .map(({ shard }) => shard)
+      .filter((shard) => world.listedHostsOf(shard).some(hasImport));
+  }
+
+  /** Wakes the sources and targets of unfinished moves, as the health check does. */
   goOn(): void {
-    if (!this.isSettled) this.#publisher.wakeSources();
+    if (!this.isSettled) this.#publisher.wakeSources(this.#importers);
   }
 
   // --- changes that an operator asks for ---

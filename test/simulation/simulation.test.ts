@@ -37,6 +37,7 @@ const WORKLOAD_OF: Partial<Record<Counted, WorkloadName>> = {
   "shard drained": "reshard",
   "chosen slots moved": "reshard",
   "move refused for want of room": "reshard",
+  "target given up": "reshard",
   "move cancelled by its source": "reshard",
   "object of a lost home refused a call": "lost_home",
 };

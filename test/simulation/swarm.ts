@@ -201,6 +201,7 @@ export interface SwarmConfig {
   readonly queue?: QueueLimits | undefined;
   /** Limits of a chunk of a slot that moves. Absent: the defaults. */
   readonly moveLimits?: MoveLimits | undefined;
+  readonly moveGiveUpMs?: number | undefined;
   /** Bytes of the outcomes that a shard remembers. Absent: the default, which no simulation reaches. */
   readonly outcomeBytesMax?: number | undefined;
   /** Bytes of the values in one reply. Absent: the default. */
@@ -431,6 +432,7 @@ function resharding(world: SwarmConfig, random: SeededRandom): SwarmConfig {
     ...(isRead ? { readReplicas: FAR_REGIONS, edgeRegions: FAR_REGIONS } : {}),
     keysPerShard,
     moveLimits: copying(random.fork("copy")),
+    moveGiveUpMs: random.fork("give up").pick([undefined, 0, 0]),
     edgesStartStale: false,
     isPlain: false,
     reshards: true,

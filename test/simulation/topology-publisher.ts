@@ -48,9 +48,9 @@ export class TopologyPublisher {
     return publishChange(ports, change, this.#world.directory.epoch);
   }
 
-  /** Wakes the sources of unfinished moves. */
-  async wakeSources(): Promise<void> {
-    await tellSources(this.#tell, this.#world.directory);
+  /** Wakes the sources of unfinished moves, and `others`. */
+  async wakeSources(others: readonly number[]): Promise<void> {
+    await tellSources(this.#tell, this.#world.directory, others);
   }
 
   /** As directory.ts does it. */

@@ -80,7 +80,7 @@ export async function healthCheck(
   const { found, statuses } = await examineShards(ports, view, turn, health, false);
   const wiping = await wipeRetired(ports, topology, statuses, last);
   const unfinished = statuses
-    .filter((one) => hasOpenTransactions(one) || hasLearner(one) || keepsFormerReplicas(one))
+    .filter((one) => hasOpenTransactions(one) || hasImports(one) || hasLearner(one) || keepsFormerReplicas(one))
     .map(({ shard }) => shard.shard);
   if (isResizing(topology) || unfinished.length > 0) await ports.wakeUp(topology, unfinished);
   const plan = planPlacement(topology, found, statuses, last?.placementAttempts ?? [], isPaused ? 0 : placed);
@@ -171,6 +171,11 @@ async function withoutRemoved(ports: HealthCheckPorts, before: Topology, examina
 function keepsFormerReplicas({ shard, answers, faults }: ShardStatuses): boolean {
   const areHealthy = answers.size === shard.replicas.length && faults.size === 0;
   return areHealthy && (shard.former ?? []).length > 0 && !haveFormerLeft(shard, answers);
+}
+
+/** The target of a cancelled move drops its rows once it learns the topology. */
+function hasImports({ answers }: ShardStatuses): boolean {
+  return [...answers.values()].some(({ isImporting }) => isImporting);
 }
 
 function hasOpenTransactions({ answers }: ShardStatuses): boolean {

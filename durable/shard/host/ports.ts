@@ -1,5 +1,6 @@
 import type { Demand } from "../../../routing/autopilot/demand.ts";
 import type { Thresholds } from "../../../routing/autopilot/thresholds.ts";
+import type { CancelCause } from "../../../routing/topology/slot-moves.ts";
 import type { SlotMove, Topology } from "../../../routing/topology/topology.ts";
 import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
 import type { ShardRange } from "../../../settings/cluster.ts";
@@ -40,8 +41,8 @@ export interface MoveRecord {
    * late.
    */
   completeMoves(moves: readonly SlotMove[]): Promise<MovesReply>;
-  /** Asks the Directory to cancel these pending moves, because their targets have no capacity for them. */
-  cancelMoves(moves: readonly SlotMove[]): Promise<MovesReply>;
+  /** Asks the Directory to cancel these pending moves. */
+  cancelMoves(moves: readonly SlotMove[], cause: CancelCause): Promise<MovesReply>;
   /**
    * Tells the Directory that it can forget these cancelled moves. The source's log rules them out, even for a later
    * leader that knows only an old topology.

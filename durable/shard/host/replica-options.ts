@@ -41,6 +41,8 @@ export interface ShardReplicaOptions {
   readonly gathersWrites?: boolean | undefined;
   /** Limits for moving slots to another shard. */
   readonly moveLimits?: MoveLimits | undefined;
+  /** Default: GIVE_UP_MS. Simulations use less, so that their short faults get moves cancelled. */
+  readonly moveGiveUpMs?: number | undefined;
   /** Maximum work of one turn of a scan, in rows. Default: TURN_ROWS_MAX. */
   readonly scanTurnRows?: number | undefined;
   /** Accesses a second from which a key is hot. Default: HOT_KEY_PER_SECOND. */
@@ -95,7 +97,7 @@ export interface ShardReplicaPorts {
   /**
    * Wakes the shard that gives a slot to this one. Called at most every WAKE_EVERY_MS. Race: the leader of that shard
    * may have decided to give the slot away, and died before it told this shard. Clients already ask for the slot here,
-   * so nothing else wakes the other shard.
+   * so nothing else wakes the other shard. Also tells a target that moves were cancelled.
    */
   readonly wakeUp?: ((shard: number) => void) | undefined;
   /**

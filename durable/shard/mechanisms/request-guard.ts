@@ -23,7 +23,7 @@ export const WAKE_EVERY_MS = 1_000;
 
 interface RequestGuardDeps {
   readonly options: Pick<ShardReplicaOptions, "name" | "replica" | "shard">;
-  readonly ports: Pick<ShardReplicaPorts, "ownership" | "timers" | "wakeUp">;
+  readonly ports: Pick<ShardReplicaPorts, "ownership" | "timers" | "topologySuspected" | "wakeUp">;
   readonly isReadReplica: boolean;
   readonly core: RaftNode;
   readonly store: Store;
@@ -102,6 +102,8 @@ export class RequestGuard {
     if (source === undefined || nowMs < this.#wokenMs + WAKE_EVERY_MS) return;
     this.#wokenMs = nowMs;
     this.#deps.ports.wakeUp?.(source);
+    // Race: the move was cancelled while this shard was down, and the edge's topology is older still.
+    this.#deps.ports.topologySuspected?.();
   }
 
   /** Where the slot has moved, by this shard's log. */

@@ -22,7 +22,7 @@ interface GroupWakerDeps
     Ports<"ownership" | "tellTopology" | "timers" | "topologySuspected">,
     Services<"isReadReplica" | "core" | "driver" | "store" | "guard"> {
   readonly members: Pick<MembershipReconciler, "isSettled">;
-  readonly mover: Pick<SlotMover, "isSettled">;
+  readonly mover: Pick<SlotMover, "isSettled" | "resume">;
 }
 
 export class GroupWaker {
@@ -42,6 +42,7 @@ export class GroupWaker {
   topologyChanged(): void {
     const { transactions } = this.#deps.store.shardMetadata;
     if (this.#deps.members.isSettled && this.#deps.mover.isSettled && transactions.isEmpty) return;
+    this.#deps.mover.resume();
     this.#wakesWhenElected = this.#deps.core.status.role !== "leader";
     this.#wake();
   }

@@ -1,5 +1,14 @@
 // Pure. Finds the tasks of a shard's leader for slots that should leave the shard. For this, it compares what the
 // topology wants with what the shard's log has decided. It keeps no state, so every new leader finds the same tasks.
+//
+//   Directory      pending ─ cancelled ──────── not listed
+//   source's log                        cancel
+//   target's log                                            drop, whenever it learns of that topology
+//
+// A cancellation needs nothing from the target. It is safe because of three invariants:
+// 1. The source's log has `out` or `cancel` for a move, never both. After `cancel`, it never begins that move again.
+// 2. The topology lists a move until the source reports `cancel` in its own log, or `own` in the target's.
+// 3. The target drops an import only by a topology that is as new as the move, and no longer lists it.
 
 import type { SlotMove } from "../../../routing/topology/topology.ts";
 import type { TopologyView } from "../../../routing/topology/topology-view.ts";
@@ -18,11 +27,10 @@ export type MoveTask =
   | { readonly kind: "thaw"; readonly move: SlotMove }
   /** The move is decided: tell the target until it owns the slot, and then tell the Directory. */
   | { readonly kind: "finish"; readonly move: SlotMove }
-  /**
-   * The move was cancelled before it was decided. Write into the log that the slot will never make this move, and have
-   * the target delete the imported rows.
-   */
-  | { readonly kind: "cancel"; readonly move: SlotMove };
+  /** The move was cancelled before it was decided. Write into the log that the slot will never make this move. */
+  | { readonly kind: "cancel"; readonly move: SlotMove }
+  /** This shard is the target of a move that its source has cancelled. Discard the rows that have arrived. */
+  | { readonly kind: "drop"; readonly move: SlotMove };
 
 /**
  * All tasks of the shard's leader. Tasks for decided moves come first: no shard serves such a slot until the target
@@ -53,6 +61,17 @@ export function moveTasks(shard: number, view: TopologyView, slots: SlotTable): 
     // The topology is older than the move, so it cannot say that the move is finished.
     if (state === "moved" && view.epoch < epoch) finish.push({ kind: "finish", move });
     if (view.epoch >= epoch && (state === "copying" || state === "frozen")) others.push({ kind: "cancel", move });
+    // A removed shard can commit nothing, and is wiped as a whole.
+    if (slots.isArriving(slot) && view.shard(shard) !== undefined && isAbandoned(view, { slot, to: shard, epoch }))
+      others.push({ kind: "drop", move: { slot, from: peer, to: shard, epoch } });
   }
   return [...finish, ...others];
+}
+
+/**
+ * Whether the move will never bring its slot to the target. Race: a move that is listed as cancelled may have been decided,
+ * and the target then has the only copy. So has a new leader that has not applied `own` yet.
+ */
+export function isAbandoned(view: TopologyView, { slot, to, epoch }: Omit<SlotMove, "from">): boolean {
+  return view.epoch >= epoch && view.openMove(slot)?.epoch !== epoch && view.topology.slots[slot] !== to;
 }

@@ -4,7 +4,7 @@
 import { pause } from "../../../common/time/in-time.ts";
 import type { SlotMove } from "../../../routing/topology/topology.ts";
 import type { Outcome } from "../../store/command.ts";
-import type { MoveMutation, MoveStep } from "../../store/commands/slot-mutation.ts";
+import type { MoveStep } from "../../store/commands/slot-mutation.ts";
 import type { StepReply, TargetStep } from "../../wire/move-protocol.ts";
 import type { CommitPipeline } from "../commit/commit-pipeline.ts";
 import type { Ports } from "../host/replica-options.ts";
@@ -23,6 +23,9 @@ const RESEND_MS = 20;
 
 /** A step has failed, or its result is unknown. The task ends, and is planned again from what the logs say. */
 export class MoveInterrupted extends Error {}
+
+/** The target has not taken a step that was sent SENDS_MAX times, although no freeze has limited the wait. */
+export class TargetSilent extends MoveInterrupted {}
 
 /** The target has no capacity for the slot, and `message` says why. The move is cancelled. */
 export class NoCapacity extends MoveInterrupted {}
@@ -96,17 +99,9 @@ export class Steps {
         this.#noteProgress();
         return;
       }
-      if (sent >= SENDS_MAX) throw new MoveInterrupted();
+      if (sent >= SENDS_MAX) throw this.frozenUntilMs === undefined ? new TargetSilent() : new MoveInterrupted();
       await this.pause(RESEND_MS);
     }
-  }
-
-  /** Has the target's leader write a step into its log. Sends the step once. The target may refuse it. */
-  async target(mutation: MoveMutation): Promise<void> {
-    const reply = await this.#ask({ mutation }, STEP_MS_MAX);
-    this.check();
-    if (reply?.status !== "ok") throw new MoveInterrupted();
-    this.#noteProgress();
   }
 
   async pause(ms: number): Promise<void> {

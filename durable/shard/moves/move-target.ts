@@ -17,9 +17,10 @@ import {
 import type { CommitPipeline } from "../commit/commit-pipeline.ts";
 import type { Options, Ports } from "../host/replica-options.ts";
 import type { Services } from "../mechanisms/services.ts";
+import { isAbandoned } from "./move-plan.ts";
 
-/** The steps that go into the target's log. All others go into the source's log. */
-const TARGET_STEPS: ReadonlySet<MoveStep["step"]> = new Set(["import", "seal", "own", "drop"]);
+/** The steps that a source sends to the target. */
+const TARGET_STEPS: ReadonlySet<MoveStep["step"]> = new Set(["import", "seal", "own"]);
 
 function mutationsOf({ mutation, followedBy }: TargetStep): readonly (ImportMutation | MoveMutation)[] {
   return followedBy === undefined ? [mutation] : [mutation, followedBy];
@@ -35,8 +36,8 @@ function isAwaited(mutation: ImportMutation | MoveMutation): boolean {
 }
 
 interface MoveTargetDeps
-  extends Options<"name">,
-    Ports<"timers">,
+  extends Options<"name" | "shard">,
+    Ports<"ownership" | "timers">,
     Services<"core" | "store" | "guard" | "leadership" | "telemetry" | "admission"> {
   readonly commits: Pick<CommitPipeline, "submit">;
 }
@@ -118,7 +119,6 @@ export class MoveTarget {
       this.#noteArrival(mutation);
       return undefined;
     }
-    if (mutation.step === "drop") this.#reservations.delete(slot);
     if (mutation.step !== "import") return undefined;
     if (size === undefined) return { status: "invalid", reason: "size: required with the step import" };
     this.#reservations.delete(slot);
@@ -134,7 +134,9 @@ export class MoveTarget {
    * dropped move while the entry that starts this import is in flight. The reservation is kept in that case.
    */
   #forgetArrived(): void {
+    const { options, ports } = this.#deps;
     for (const [slot, { move, attempt }] of this.#reservations) {
+      if (isAbandoned(ports.ownership.view, { slot, to: options.shard, epoch: move })) this.#reservations.delete(slot);
       const known = this.#deps.store.shardMetadata.slots.record(slot);
       if (known === undefined || known.move < move) continue;
       const isThis = known.move === move && known.state !== "dropped";

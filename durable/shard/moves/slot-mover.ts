@@ -16,8 +16,8 @@
 // after the freeze change nothing, so the source's rows are final. The seal has no effect without the decision, which
 // comes after the freeze in the log.
 //
-// A move continues without clients as long as it makes progress. The group does not stay awake for a target that does
-// not answer.
+// A move continues without clients as long as it makes progress. If a target takes no slots for a while
+// (move-retries.ts), the source has the Directory cancel its undecided moves (move-plan.ts).
 
 import { invariant } from "../../../common/invariant.ts";
 import type { SlotMove } from "../../../routing/topology/topology.ts";
@@ -35,8 +35,9 @@ import { ChunkBudget, type Reservation } from "./chunk-budget.ts";
 import { MoveCalls } from "./move-calls.ts";
 import { type MoveTask, moveTasks } from "./move-plan.ts";
 import { MoveReports } from "./move-reports.ts";
+import { MoveRetries, RETRY_MS } from "./move-retries.ts";
 import { MoveSender } from "./move-sender.ts";
-import { MoveInterrupted, NoCapacity, Steps } from "./move-steps.ts";
+import { MoveInterrupted, NoCapacity, Steps, TargetSilent } from "./move-steps.ts";
 import { SlotTransfer } from "./slot-transfer.ts";
 
 /**
@@ -49,7 +50,7 @@ export const MOVES_AT_ONCE = 128;
  * time.
  */
 const COOLDOWN_MS_MAX = 300;
-/** Maximum number of decided and cancelled moves that are handled at the same time. Each needs one or two calls. */
+/** Maximum number of other tasks of one kind and one target that run at the same time. Each is a single step. */
 const SETTLED_AT_ONCE = MOVES_AT_ONCE;
 /**
  * Longest freeze of a slot at the first attempt. This is shorter than an edge waits for an answer. Later attempts may
@@ -68,42 +69,33 @@ const FREEZE_PER_ANSWER = 1.5;
  * would keep an overloaded source from giving away the slots that overload it.
  */
 const FREEZE_PER_COMMIT = 2;
-/**
- * Pause after a failed step. It doubles with each failed freeze. Otherwise writers would have to wait most of the time
- * if everything is slow.
- */
-export const RETRY_MS = 500;
-const RETRY_DOUBLINGS_MAX = 3;
-/**
- * Pause before a damaged slot is read again. It is longer than a group takes to become quiescent, so the group need not
- * stay awake.
- */
-export const DAMAGED_RETRY_MS = 30_000;
 /** Maximum number of waiting moves that the status lists. */
 export const WAITING_MAX = 16;
 /** Minimum time between two checks of the tasks. */
 const CHECK_INTERVAL_MS = 20;
 
 interface SlotMoverDeps
-  extends Options<"moveLimits" | "shard">,
-    Ports<"moves" | "ownership" | "restart" | "storage" | "timers">,
+  extends Options<"moveGiveUpMs" | "moveLimits" | "shard">,
+    Ports<"moves" | "ownership" | "restart" | "storage" | "timers" | "wakeUp">,
     Services<"core" | "driver" | "store" | "guard" | "telemetry" | "admission" | "background"> {
   readonly commits: Pick<CommitPipeline, "hasWaitingPurge" | "mayChange" | "onApplied" | "submit">;
   readonly limits: Pick<LimitPath, "isSettled">;
 }
 
+type RunningTask = MoveTask & {
+  readonly startedMs: number;
+  /** A silent target is tried with one slot at a time, outside the group, so that no other target waits for it. */
+  readonly isTrial: boolean;
+};
+
 export class SlotMover {
   readonly #deps: SlotMoverDeps;
-  /** By slot: the kind of task that is under way in this leadership. */
-  readonly #running = new Map<number, MoveTask["kind"]>();
+  /** By slot: the task that is under way in this leadership. */
+  readonly #running = new Map<number, RunningTask>();
   readonly #transfers = new Map<number, SlotTransfer>();
   readonly #budget: ChunkBudget;
   readonly #reports: MoveReports;
-  /**
-   * By slot and kind: when a failed task may be tried again. Race: an attempt fails, and its slot is frozen or decided
-   * all the same. Writers then wait for a task of another kind, which the attempt's pause must not delay.
-   */
-  readonly #notBeforeMs = new Map<number, Partial<Record<MoveTask["kind"], number>>>();
+  readonly #retries: MoveRetries;
   /** By slot: number of freezes that have failed. */
   readonly #failedFreezes = new Map<number, number>();
   /** By slot: why its rows could not be read at the last attempt. */
@@ -120,6 +112,7 @@ export class SlotMover {
   constructor(deps: SlotMoverDeps) {
     this.#deps = deps;
     this.#budget = new ChunkBudget((deps.options.moveLimits ?? DEFAULT_MOVE_LIMITS).chunkBytesTarget);
+    this.#retries = new MoveRetries(deps.options.moveGiveUpMs);
     this.#reports = new MoveReports(deps, {
       checkAfter: (ms) => this.#checkAfter(ms),
       checkNow: () => {
@@ -145,7 +138,7 @@ export class SlotMover {
     };
   }
 
-  /** Whether this shard has no slots to give away and no moves to finish, by its topology and its log. */
+  /** Whether this shard has no slots to give away or drop, and no moves to finish, by its topology and its log. */
   get isSettled(): boolean {
     return this.#tasks().length === 0;
   }
@@ -165,10 +158,17 @@ export class SlotMover {
 
   leadershipChanged(): void {
     this.#leadership++;
-    const bySlot = [this.#running, this.#transfers, this.#notBeforeMs, this.#damaged];
-    for (const map of [...bySlot, this.#failedFreezes]) map.clear();
+    for (const state of [this.#running, this.#transfers, this.#retries, this.#damaged, this.#failedFreezes])
+      state.clear();
     this.#calls = undefined;
     this.#reports.leadershipChanged();
+    this.#lastCheckMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Called when another object asks this shard to go on. That may be a target that is back, and whose clients wait. */
+  resume(): void {
+    this.#retries.resumeDecided();
+    this.#reports.resume();
     this.#lastCheckMs = Number.NEGATIVE_INFINITY;
   }
 
@@ -188,26 +188,42 @@ export class SlotMover {
   }
 
   #startTasks(port: MovePort, nowMs: number): void {
-    let given = 0;
-    for (const kind of this.#running.values()) if (kind === "give") given++;
-    let settling = this.#running.size - given;
-    const isUnderWay = given > 0 || nowMs < this.#cooldownUntilMs;
+    const running = Map.groupBy(this.#running.values(), laneOf);
+    const isUnderWay = running.has(GROUP) || nowMs < this.#cooldownUntilMs;
     if (!isUnderWay) this.#begunMs = nowMs;
-    const isPaused = this.#deps.background.isPaused(nowMs);
-    for (const task of this.#tasks()) {
-      const { slot } = task.move;
-      const isWaiting = (this.#notBeforeMs.get(slot)?.[task.kind] ?? nowMs) > nowMs;
-      if (this.#running.has(slot) || this.#reports.has(slot) || isWaiting) continue;
-      if (task.kind === "give" ? isPaused || isUnderWay || given >= MOVES_AT_ONCE : settling >= SETTLED_AT_ONCE)
-        continue;
-      if (task.kind === "give") given++;
-      else settling++;
-      this.#running.set(slot, task.kind);
+    const tasks = this.#tasks();
+    this.#retries.keepTargetsOf(tasks);
+    for (const planned of tasks) {
+      if (!this.#isDue(planned, nowMs)) continue;
+      const isTrial = planned.kind === "give" && this.#retries.isSilent(planned.move.to);
+      if (planned.kind === "give" && !isTrial && isUnderWay) continue;
+      const task = { ...planned, startedMs: nowMs, isTrial };
+      const lane = running.get(laneOf(task)) ?? [];
+      if (lane.length >= (isTrial ? 1 : task.kind === "give" ? MOVES_AT_ONCE : SETTLED_AT_ONCE)) continue;
+      running.set(laneOf(task), [...lane, task]);
+      this.#running.set(task.move.slot, task);
       this.#start(port, task);
     }
   }
 
-  #start(port: MovePort, task: MoveTask): void {
+  /** Whether the task may start now. If it has failed, this arranges for its next attempt or for its cancellation. */
+  #isDue(task: MoveTask, nowMs: number): boolean {
+    const { kind, move } = task;
+    if (this.#running.has(move.slot) || this.#reports.covers(task)) return false;
+    if (kind === "give" && this.#deps.background.isPaused(nowMs)) return false;
+    if (kind === "give" && this.#retries.isGivenUp(move.to)) {
+      this.#reports.add("no_progress", move);
+      return false;
+    }
+    const waitMs = this.#retries.notBeforeMs(task) - nowMs;
+    if (waitMs <= 0) return true;
+    // An object that hibernated would forget the failures, and never give up.
+    if (kind === "give" && !this.#damaged.has(move.slot)) this.#deps.core.noteActivity("work", nowMs);
+    this.#checkAfter(Math.min(Math.ceil(waitMs), RETRY_MS / 2));
+    return false;
+  }
+
+  #start(port: MovePort, task: RunningTask): void {
     const leadership = this.#leadership;
     // Starts the task after this turn. The task's steps run turns of their own, and turns do not nest.
     Promise.resolve()
@@ -223,38 +239,39 @@ export class SlotMover {
       .catch(this.#deps.ports.restart);
   }
 
-  #ended({ kind, move }: MoveTask, leadership: number, error: MoveInterrupted | UnreadableError | undefined): void {
+  #ended(task: RunningTask, leadership: number, error: MoveInterrupted | UnreadableError | undefined): void {
     if (leadership !== this.#leadership) return;
+    const { kind, move, startedMs } = task;
     const { slot } = move;
-    const { driver, ports, telemetry } = this.#deps;
-    invariant(this.#running.get(slot) === kind, "a slot has one task at a time");
+    const { core, driver, ports, telemetry } = this.#deps;
+    invariant(this.#running.get(slot) === task, "a slot has one task at a time");
     this.#running.delete(slot);
     const nowMs = ports.timers.now();
-    if (kind === "give" && ![...this.#running.values()].includes("give")) {
+    if (laneOf(task) === GROUP && ![...this.#running.values()].some((other) => laneOf(other) === GROUP)) {
       const cooldownMs = Math.min(nowMs - this.#begunMs, COOLDOWN_MS_MAX);
       this.#cooldownUntilMs = nowMs + cooldownMs;
       this.#checkAfter(cooldownMs);
     }
     this.#transfers.delete(slot);
     // A move that waited for capacity would block the next resize, which may be the one that adds it.
-    if (error instanceof NoCapacity) this.#reports.add("cancelMoves", move);
+    if (kind === "give" && error instanceof NoCapacity) this.#reports.add("no_room", move);
     // A damaged slot stays here until the shard is repaired, and the status says so.
     if (error instanceof UnreadableError) this.#damaged.set(slot, error.message);
     else if (kind !== "thaw") this.#damaged.delete(slot);
     if (error !== undefined) {
       telemetry.count("migrations_aborted");
-      const doublings = kind === "give" ? Math.min(this.#failedFreezes.get(slot) ?? 0, RETRY_DOUBLINGS_MAX) : 0;
-      const retryMs = error instanceof UnreadableError ? DAMAGED_RETRY_MS : RETRY_MS * 2 ** doublings;
-      this.#notBeforeMs.set(slot, { ...this.#notBeforeMs.get(slot), [kind]: nowMs + retryMs });
-      this.#checkAfter(retryMs);
+      const cause = error instanceof TargetSilent ? "silence" : error instanceof UnreadableError ? "damage" : "other";
+      this.#retries.failed(task, { cause, startedMs, endedMs: nowMs });
     } else if (kind !== "thaw") {
       // A thaw only cleans up after an attempt, so the next attempt still backs off.
       this.#failedFreezes.delete(slot);
-      this.#notBeforeMs.delete(slot);
+      this.#retries.forgetSlot(slot);
     }
     // Runs a turn at once, in which writers that waited for the slot continue, and other tasks may start.
     this.#lastCheckMs = Number.NEGATIVE_INFINITY;
-    driver.backgroundTurn();
+    // Race: the group became quiescent while the attempt waited for a target that hangs.
+    if (kind === "give" && core.status.role === "leader" && core.status.quiescent) driver.turn((at) => core.wake(at));
+    else driver.backgroundTurn();
   }
 
   /**
@@ -274,13 +291,13 @@ export class SlotMover {
     this.#timer = { atMs, cancel };
   }
 
-  async #run(port: MovePort, task: MoveTask, leadership: number): Promise<void> {
+  async #run(port: MovePort, task: RunningTask, leadership: number): Promise<void> {
     const isCurrent = () => this.#leadership === leadership;
     this.#calls ??= new MoveCalls(this.#deps, port, isCurrent);
     const steps = new Steps(this.#deps, this.#calls, task.move, isCurrent);
     switch (task.kind) {
       case "give":
-        await this.#give(steps, task.move);
+        await this.#give(steps, task);
         break;
       case "thaw":
         await this.#thaw(steps, task.move.slot);
@@ -288,13 +305,14 @@ export class SlotMover {
       case "finish":
         await this.#finish(steps, task.move);
         break;
+      case "drop":
+        await steps.ownDone({ step: "drop", slot: task.move.slot, move: task.move.epoch });
+        break;
       case "cancel": {
         const { slot, epoch: move } = task.move;
         const outcome = await steps.own({ step: "cancel", slot, move });
         // If `isDone` is false, the move was decided before it was cancelled. A later task then finishes the move.
-        if (!outcome.isDone) break;
-        await steps.target({ kind: "move", step: "drop", slot, move });
-        this.#reports.add("settleCancelled", task.move);
+        if (outcome.isDone) this.#reports.add("settleCancelled", task.move);
       }
     }
   }
@@ -305,7 +323,7 @@ export class SlotMover {
     if (record?.state === "frozen") await steps.own({ step: "thaw", slot, move: record.move, attempt: record.attempt });
   }
 
-  async #give(steps: Steps, move: SlotMove): Promise<void> {
+  async #give(steps: Steps, { move, isTrial }: RunningTask): Promise<void> {
     const { slot, epoch, to } = move;
     const { attempt } = await steps.ownDone({ step: "begin", slot, move: epoch, to });
     const reservation = await this.#budget.reserve();
@@ -313,6 +331,8 @@ export class SlotMover {
       // Race: while the move waited for its turn, the leadership may have ended, or an operator may have paused moves.
       steps.check();
       if (this.#deps.background.isPaused(this.#deps.ports.timers.now())) return;
+      // Each further slot would hold its share of the budget until its own calls have timed out.
+      if (!isTrial && this.#retries.isSilent(to)) return;
       await this.#transfer(steps, move, { slot, move: epoch, attempt }, reservation);
     } finally {
       reservation.release();
@@ -385,6 +405,15 @@ export class SlotMover {
     await steps.targetDone({
       mutation: { kind: "move", step: "own", slot, move: move.epoch, attempt, revision, records },
     });
+    this.#retries.forgetTarget(move.to);
     this.#reports.add("completeMoves", move);
   }
+}
+
+/** The lane of the slots that begin to move together. */
+const GROUP = "group";
+
+/** Tasks of one lane share a limit. */
+function laneOf({ kind, move, isTrial }: RunningTask): string {
+  return kind === "give" && !isTrial ? GROUP : `${kind} ${move.to}`;
 }

@@ -90,8 +90,9 @@ function thaw({ shardMetadata }: Workspace, id: MoveId): SlotRecord | "refused" 
   const known = shardMetadata.slots.record(id.slot);
   if (known === undefined || !isOf(known, id)) return "refused";
   const mayThaw = known.state === "copying" || known.state === "frozen";
-  // Resets `move` to the move that brought the slot here, so that the interrupted move may begin again.
-  return mayThaw ? { ...known, state: "owned", move: known.since } : "refused";
+  // The interrupted move may begin again, but no earlier one. Race: a leader with an old topology would otherwise make a
+  // move that this log has cancelled, to a target that drops the rows or was removed.
+  return mayThaw ? { ...known, state: "owned", move: known.move - 1 } : "refused";
 }
 
 function out(work: MoveWorkspace, id: MoveId): Transition {

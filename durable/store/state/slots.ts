@@ -120,6 +120,10 @@ export class SlotTable {
     return state === "importing" || state === "sealed";
   }
 
+  get hasArriving(): boolean {
+    return [...this.#records.keys()].some((slot) => this.isArriving(slot));
+  }
+
   /** Whether all rows of the slot have arrived, so that the source may give it away. */
   isSealed(slot: number): boolean {
     return this.#records.get(slot)?.state === "sealed";

@@ -34,7 +34,7 @@ export function createDirectoryClient(env: HaloEnv, cluster: string): DirectoryC
     health: async () => disposed(await stub().health()),
     settleWiped: async (wiped) => disposed(await stub().settleWiped(wiped)),
     completeMoves: async (moves) => disposed(await stub().completeMoves(moves)),
-    cancelMoves: async (moves) => disposed(await stub().cancelMoves(moves)),
+    cancelMoves: async (moves, cause) => disposed(await stub().cancelMoves(moves, cause)),
     settleCancelled: async (moves) => disposed(await stub().settleCancelled(moves)),
   };
 }

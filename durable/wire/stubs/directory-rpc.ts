@@ -3,6 +3,7 @@
 import type { Demand } from "../../../routing/autopilot/demand.ts";
 import type { Bounds } from "../../../routing/autopilot/memory.ts";
 import type { RetiredReplica } from "../../../routing/topology/retired-shards.ts";
+import type { CancelCause } from "../../../routing/topology/slot-moves.ts";
 import type { SlotMove, Topology } from "../../../routing/topology/topology.ts";
 import type { DemandReply } from "../autopilot-protocol.ts";
 import type { Decision } from "../decision-log.ts";
@@ -23,7 +24,7 @@ export interface DirectoryRpc extends Rpc.DurableObjectBranded {
   noteDecision(decision: Decision): Promise<void>;
   noteRefusedWrite(shard: number): Promise<void>;
   completeMoves(moves: readonly SlotMove[]): Promise<MovesReply>;
-  cancelMoves(moves: readonly SlotMove[]): Promise<MovesReply>;
+  cancelMoves(moves: readonly SlotMove[], cause: CancelCause): Promise<MovesReply>;
   settleCancelled(moves: readonly SlotMove[]): Promise<MovesReply>;
   settleWiped(wiped: readonly RetiredReplica[]): Promise<MovesReply>;
 }

@@ -5,6 +5,7 @@ import { variablesFor } from "../../../cli/recover.ts";
 import { homeOfObject } from "../../../routing/regions/homes.ts";
 import { standbyRegionOf } from "../../../routing/topology/standby.ts";
 import type { SeededRandom } from "../../simulation/random.ts";
+import { cancelResize } from "./cancellation.ts";
 import { checkOnlyReplacement } from "./checkers/autopilot.ts";
 import { CRON_MS, HOUR_MS, idle, settle } from "./checkers/convergence.ts";
 import { flipBit } from "./faults/objects.ts";
@@ -82,6 +83,8 @@ export const INTERLUDES = {
     disturbance.untilMs = world.nowMs;
     return true;
   },
+
+  cancellation: async (world, storm, random) => (await catchUp(world, storm)) && cancelResize(world, random),
 
   /** The only replica of a shard is damaged, and the operator repairs it from the standby. */
   async repair(world, storm, random) {

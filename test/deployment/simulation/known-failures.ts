@@ -17,8 +17,6 @@ export const KNOWN_FAILURES: Readonly<Record<string, Condition>> = {
   "Refusals cause growth at any rate": ({ kind, message }) => kind === "grows without load" && /refused/.test(message),
   "A short burst keeps its shards for days": ofKind("a burst lasts"),
   "A filled cache never shrinks": ({ kind, message }) => kind === "does not shrink" && /with a cache/.test(message),
-  "A source keeps working for a target that is down": ({ kind, during }) =>
-    kind === "moves never rest" && during.some((one) => one !== "slow_start"),
   "A former standby keeps its data": ofKind("former standby has data"),
   "Versions start again after a restore": ofKind("version falls in a new cluster"),
 

@@ -100,6 +100,7 @@ async function run(world: World, storm: Storm, workloads: readonly Workload[]): 
       hour: storm.hasOutages ? 15 : 3,
       days: 1,
       recovery: 2,
+      cancellation: world.settings.HALO_SHARDS.max > world.settings.HALO_SHARDS.min ? 2 : 0,
       replacement: world.settings.HALO_REPLICAS === 1 ? 0 : 2,
       repair: world.settings.HALO_REPLICAS === 1 ? 3 : 0,
     };

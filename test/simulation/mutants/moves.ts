@@ -52,6 +52,14 @@ export const MOVES: readonly Mutant[] = [
     },
   },
   {
+    name: "drops-before-settled",
+    mistake: "the target drops the rows of a cancelled move before the source's log has confirmed the cancellation",
+    file: "routing/topology/topology-view.ts",
+    find: "new Map([...moves, ...cancelled].map(",
+    replace: "new Map([...moves, ...cancelled.slice(0, 0)].map(",
+    workload: "reshard",
+  },
+  {
     name: "tag-generation-not-moved",
     mistake: "rows move to the target without the purges that apply to them",
     file: "durable/shard/moves/slot-transfer.ts",

@@ -69,3 +69,21 @@ describe("the tasks of a source", () => {
     expect(tasks(FIRST, record(A, "copying", 7))).toEqual([]);
   });
 });
+
+describe.each(["importing", "sealed"] as const)("a target whose slot is %s", (state) => {
+  const slot = FIRST.slots.indexOf(1);
+  const arrival = { slot, from: 1, to: 0, epoch: 1 };
+
+  it("drops it once the topology no longer lists the move", () => {
+    expect(tasks({ ...FIRST, epoch: 3 }, record(slot, state))).toEqual([`drop ${slot}`]);
+  });
+
+  it.each([
+    ["is older than the move", FIRST],
+    ["lists the move as pending", withLists(FIRST, [arrival], [])],
+    ["lists the move as cancelled, which may have come too late", withLists(FIRST, [], [arrival])],
+    ["has recorded the move", { ...FIRST, epoch: 2, slots: FIRST.slots.with(slot, 0) }],
+  ])("race: keeps it by a topology that %s", (_, topology) => {
+    expect(tasks(topology, record(slot, state))).toEqual([]);
+  });
+});

@@ -9,7 +9,8 @@ import { PASS_PAUSE_MS } from "../../../durable/shard/maintenance/garbage-collec
 import { WAKE_EVERY_MS } from "../../../durable/shard/mechanisms/request-guard.ts";
 import { CHUNKS_AT_ONCE } from "../../../durable/shard/moves/chunk-budget.ts";
 import { TIMEOUT_MS } from "../../../durable/shard/moves/move-calls.ts";
-import { FREEZE_MS_FIRST, FREEZE_MS_MAX, MOVES_AT_ONCE, RETRY_MS } from "../../../durable/shard/moves/slot-mover.ts";
+import { GIVE_UP_MS, RETRY_MS } from "../../../durable/shard/moves/move-retries.ts";
+import { FREEZE_MS_FIRST, FREEZE_MS_MAX, MOVES_AT_ONCE } from "../../../durable/shard/moves/slot-mover.ts";
 import { OWNER_WAIT_MS } from "../../../durable/shard/writes/write-path.ts";
 import { slotBitmap } from "../../../durable/store/state/slots.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
@@ -397,9 +398,58 @@ describe("a leader that is to give a slot away", () => {
     await clock.when(() => elsewhere.reports.length === 2);
     expect(elsewhere.sizes[0]?.bytes).toBe(leader.replica.status().bytes);
     expect(elsewhere.reports).toEqual(["cancelMoves 1", "settleCancelled 1"]);
-    expect(elsewhere.steps).toEqual(["import", "drop"]);
+    expect(elsewhere.steps).toEqual(["import"]);
     expect(await clock.until(leader.put(other, "still here", { epoch: 1 }))).toMatchObject({ status: "ok" });
     expect([elsewhere.topology.slots[slot], slotsOf(leader)?.pending]).toEqual([0, 0]);
+  });
+
+  test.each(["import", "seal"])(
+    "gives up a target that never answers %s, without its help, and rests",
+    async (last) => {
+      const { elsewhere, leader, key, clock } = await begun();
+      elsewhere.isSilentTo = (step) => step === last;
+      elsewhere.plan(key);
+      await clock.pass(GIVE_UP_MS);
+      expect(elsewhere.reports).toEqual([]);
+      await clock.pass(2 * GIVE_UP_MS);
+      expect([elsewhere.reports, clock.pending]).toEqual([["cancelMoves 1", "settleCancelled 1"], 0]);
+      expect(await clock.until(leader.put(key, "still here", { epoch: 1 }))).toMatchObject({ status: "ok" });
+      elsewhere.isSilentTo = () => false;
+      elsewhere.plan(key);
+      await clock.when(() => elsewhere.topology.slots[slotOf(key)] === 1);
+    },
+  );
+
+  test("never gives up a decided move, rests without a log entry, and finishes it when woken", async () => {
+    const { elsewhere, leader, key, clock } = await begun();
+    elsewhere.isSilentTo = (step) => step === "own";
+    elsewhere.plan(key);
+    await clock.when(() => elsewhere.steps.includes("own"));
+    await clock.pass(2 * GIVE_UP_MS);
+    const { lastIndex } = leader.replica.status();
+    for (let check = 0; check < 5; check++) {
+      leader.replica.topologyChanged();
+      await clock.pass(GIVE_UP_MS);
+    }
+    // Garbage collection removes the moved row.
+    expect(leader.replica.status().lastIndex - lastIndex).toBeLessThanOrEqual(1);
+    expect([elsewhere.reports, clock.pending]).toEqual([[], 0]);
+    elsewhere.isSilentTo = () => false;
+    leader.replica.topologyChanged();
+    await clock.pass(2_000);
+    expect(elsewhere.reports).toEqual(["completeMoves 1"]);
+  });
+
+  test.each(["import", "nothing"])("rests while the Directory is down, with a target silent to %s", async (last) => {
+    const { elsewhere, leader, key, clock } = await begun();
+    elsewhere.isSilentTo = (step) => step === last;
+    elsewhere.isCutOff = true;
+    elsewhere.plan(key);
+    await clock.pass(3 * GIVE_UP_MS);
+    expect(clock.pending).toBe(0);
+    elsewhere.isCutOff = false;
+    leader.replica.topologyChanged();
+    await clock.when(() => slotsOf(leader)?.pending === 0);
   });
 
   test("makes progress with a target whose calls wait five seconds in its queue", async () => {
@@ -526,7 +576,7 @@ describe("a leader that is to give a slot away", () => {
     await clock.when(() => elsewhere.reports.length > 0);
     expect(elsewhere.reports).toEqual(["settleCancelled 1"]);
     expect(elsewhere.topology.slots[slot]).toBe(0);
-    expect(elsewhere.store.shardMetadata.slots.stateOf(slot)).toBe("dropped");
+    expect(elsewhere.group.woken).toEqual([1]);
     expect(await clock.until(leader.put(key, "still here", { epoch: 2 }))).toMatchObject({ status: "ok" });
   });
 
@@ -631,7 +681,7 @@ describe("a leader that gets a slot from another shard", () => {
   test("refuses a call with too many steps", async () => {
     const { leader, theirs } = await target(false);
     const [slot = -1] = theirs;
-    const step = { mutation: { kind: "move", step: "drop", slot, move: 1 } } as const;
+    const step = { mutation: { kind: "move", step: "own", slot, move: 1, attempt: 1, revision: 1 } } as const;
     const more = new Array(MORE_STEPS_MAX + 1).fill(step);
     const request = { v: PROTOCOL_VERSION, to: leader.name, epoch: 1, deadlineMs: 100, ...step, more };
     expect(await leader.replica.move(request)).toMatchObject({ status: "invalid" });
@@ -663,7 +713,7 @@ describe("a leader that gets a slot from another shard", () => {
   });
 
   test("counts the capacity that it has promised to other slots, less what has arrived", async () => {
-    const { send, bring, theirs } = await target(false);
+    const { elsewhere, send, bring, theirs } = await target(false);
     const [slot = -1] = theirs;
     expect(await bring(0, 6_000)).toMatchObject(TAKEN);
     expect(await bring(1, 6_000)).toMatchObject(FULL);
@@ -677,7 +727,8 @@ describe("a leader that gets a slot from another shard", () => {
     expect(await bring(1, 3_600)).toMatchObject(TAKEN);
     // A copy that was given up needs no room.
     expect(await bring(2, 3_000)).toMatchObject(FULL);
-    expect(await send({ kind: "move", step: "drop", slot: theirs[1] ?? -1, move: 1 })).toMatchObject({ status: "ok" });
+    const kept = [slot, theirs[2] ?? -1].map((one) => ({ slot: one, from: 1, to: 0, epoch: 1 }));
+    elsewhere.publish(withLists(elsewhere.topology, kept, []));
     expect(await bring(2, 3_000)).toMatchObject(TAKEN);
   });
 

@@ -207,6 +207,14 @@ describe("the source of a move", () => {
     expect(shard.store.shardMetadata.slots.record(SLOT)).toMatchObject({ peer: T, revision: shard.store.revision });
   });
 
+  it("race: never begins a cancelled move again, even after a later move was thawed", () => {
+    const shard = source();
+    const beginMove = (move: number) => take(shard, { step: "begin", slot: SLOT, move, to: T });
+    take(shard, { step: "cancel", slot: SLOT, move: MOVE });
+    take(shard, { step: "thaw", slot: SLOT, move: MOVE + 1, attempt: beginMove(MOVE + 1).attempt });
+    expect([beginMove(MOVE).isDone, beginMove(MOVE + 1).isDone]).toEqual([false, true]);
+  });
+
   it("decides only the frozen attempt", () => {
     const shard = source();
     const id = begin(shard);
