@@ -31,7 +31,7 @@ interface Mix {
   readonly ops: Readonly<Record<Write["op"], number>>;
 }
 
-export const values = (world: World, random: SeededRandom): Workload =>
+export const values = (world: World, random: SeededRandom, isAlone: boolean): Workload =>
   new Values(world, random, {
     namespace: "values",
     steps: {
@@ -41,7 +41,8 @@ export const values = (world: World, random: SeededRandom): Workload =>
       scan: 1,
       count: 0.5,
       purge: random.pick([0.3, 1, 2]),
-      large: random.chance(0.1) ? 1 : 0,
+      // With a large value, a full database evicts, which the models of other workloads do not allow.
+      large: random.chance(isAlone ? 0.6 : 0) ? 1 : 0,
     },
     ops: { set: 7, delete: 1, touch: 2, append: 1.5, increment: 0, incrementFloat: 0 },
   });
@@ -81,9 +82,9 @@ class Values implements Workload {
     this.#world = world;
     this.#mix = mix;
     this.#histories = [
-      new History(world, space, settings.ttlMs),
-      new History(world, { ...space, namespace: mix.namespace + random.pick(["a", ".a"]) }, undefined),
-      ...otherHomes.map((home) => new History(world, { ...space, home }, settings.ttlMs)),
+      new History(world, space, settings),
+      new History(world, { ...space, namespace: mix.namespace + random.pick(["a", ".a"]) }, {}),
+      ...otherHomes.map((home) => new History(world, { ...space, home }, settings)),
     ];
     this.#keys = random.shuffled(KEYS).slice(0, 3 + random.below(6));
     this.#defaults = drawOptions(random, { ttlMs: DURATIONS_MS, ...WINDOWS }, 0.25);
@@ -127,7 +128,8 @@ class Values implements Workload {
   }
 
   judge(): void {
-    for (const history of this.#histories) history.judge();
+    const hasLargeValue = this.#histories[0].keys.includes(LARGE_KEY);
+    for (const history of this.#histories) history.judge(hasLargeValue);
   }
 
   #write(visit: Visit, history: History, keys: readonly string[]): Promise<void> {

@@ -46,6 +46,9 @@ export interface ReadRecord {
   readonly slice?: readonly number[] | undefined;
 }
 
+/** The settings of the namespace. */
+type HistorySettings = { readonly ttlMs?: number; readonly evict?: boolean };
+
 type CallStep = Step<State> & { readonly call: Call; readonly answer?: Answer | undefined };
 
 /** How far a clock may be from the true time without any skew, because it advances only with events. */
@@ -67,15 +70,16 @@ export class History {
   /** The value of a call says whether all homes that it should cover have confirmed. */
   readonly purges: { readonly call: Call<boolean>; readonly scope: PurgeScope }[] = [];
   readonly #world: World;
-  readonly #ttlMs: number | undefined;
+  readonly #settings: HistorySettings;
+  /** The times at which any value may be evicted. */
+  #evictions: readonly Span[] = [];
   /** For each count: the keys that it may have included, and those that it may have left out. */
   readonly #counted = new Map<ReadRecord, { readonly present: Set<string>; readonly absent: Set<string> }>();
 
-  /** `ttlMs`: the default of the namespace. */
-  constructor(world: World, space: Space, ttlMs: number | undefined) {
+  constructor(world: World, space: Space, settings: HistorySettings) {
     this.#world = world;
     this.space = space;
-    this.#ttlMs = ttlMs;
+    this.#settings = settings;
   }
 
   get keys(): readonly string[] {
@@ -84,8 +88,12 @@ export class History {
     ];
   }
 
-  judge(): void {
+  /** A full database evicts only from a shard with a megabyte of data, which takes a large value. */
+  judge(hasLargeValue: boolean): void {
     const world = this.#world;
+    this.#evictions = world.health.disturbances
+      .filter(({ kind }) => kind === "database_full" && hasLargeValue && this.#settings.evict !== false)
+      .map(({ fromMs, untilMs }) => [fromMs, untilMs + LAG_MS.disturbed]);
     for (const read of this.reads) {
       if (read.listing === "count" && read.call.outcome === "ok")
         this.#counted.set(read, { present: new Set(), absent: new Set() });
@@ -125,7 +133,11 @@ export class History {
         ...this.#readStep(read, key),
         after: made.filter(({ call }) => isOwnEarlier(call, read.call)),
       }));
-    return searchStates<State, CallStep>({ versionMax: 0 }, [...changes, ...reads], textOf);
+    const evict = (state: State) => [{ ...state, entry: undefined }];
+    const evictions = this.#evictions.flatMap(([fromMs, untilMs]) =>
+      changes.slice(0, 1).map(({ call }): CallStep => ({ call, fromMs, untilMs, times: "any", apply: evict })),
+    );
+    return searchStates<State, CallStep>({ versionMax: 0 }, [...changes, ...evictions, ...reads], textOf);
   }
 
   /** Returns whether the whole history of the key is explained. */
@@ -158,7 +170,7 @@ export class History {
   #withDefaults({ op, options, defaults }: WriteRecord): Write["options"] {
     if (op === "touch" || options.slidingMs !== undefined) return options;
     const ttlMs = options.ttlMs ?? (options.expiresAt === undefined ? defaults.ttlMs : undefined);
-    if ((ttlMs ?? options.expiresAt) === undefined) return { ...options, ttlMs: this.#ttlMs };
+    if ((ttlMs ?? options.expiresAt) === undefined) return { ...options, ttlMs: this.#settings.ttlMs };
     return { ...options, ttlMs };
   }
 
