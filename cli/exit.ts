@@ -34,6 +34,23 @@ export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
 
 export const END_SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
+const claimed = new WeakSet<object>();
+
+/** Leaves the errors of an output to the command, for data that is of no use unless all of it arrives. */
+export function claimErrorsOf(stream: object): void {
+  claimed.add(stream);
+}
+
+/** Stops waiting when the signal aborts. It is for work that cannot be cancelled, such as opening a named pipe. */
+export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const abort = () => reject(signal.reason);
+    if (signal.aborted) abort();
+    signal.addEventListener("abort", abort);
+    work.finally(() => signal.removeEventListener("abort", abort)).then(resolve, reject);
+  });
+}
+
 /** Returns a signal that aborts when the user or the system asks the process to end. */
 export function endSignalOf(host: Pick<NodeJS.Process, "exit" | "on" | "stderr" | "stdout">): AbortSignal {
   const asked = new AbortController();
@@ -43,10 +60,11 @@ export function endSignalOf(host: Pick<NodeJS.Process, "exit" | "on" | "stderr" 
   for (const stream of [host.stdout, host.stderr]) {
     stream.on("error", (error: NodeJS.ErrnoException) => {
       // Race: Ctrl-C also ends a reader such as `tee`, and a hang-up closes the terminal. The command must still clean up.
-      if (asked.signal.aborted) return;
+      if (asked.signal.aborted || claimed.has(stream)) return;
       // EPIPE means that the reader, such as `head`, has closed the pipe. That is a normal end.
       if (error.code !== "EPIPE") throw error;
-      host.exit(EXIT.ok);
+      // Without a reader of its progress, an import must not stop halfway and report success.
+      if (stream === host.stdout) host.exit(EXIT.ok);
     });
   }
   return asked.signal;

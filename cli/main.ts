@@ -1,8 +1,11 @@
 // Runs the CLI as a process: streams, signals and exit code. program.ts defines the commands.
 
-import { endSignalOf } from "./exit.ts";
+import { EXIT, endSignalOf } from "./exit.ts";
 import { createProgram } from "./program.ts";
 import { run } from "./run.ts";
+
+/** How long the process may stay after an interrupted command has cleaned up. */
+const EXIT_WAIT_MS = 1_000;
 
 // Node 20 lacks this function, which `recover` and the checkers of `selftest` use.
 Map.groupBy ??= <Key, Item>(items: Iterable<Item>, keyOf: (item: Item, index: number) => Key) => {
@@ -22,3 +25,6 @@ const surroundings = {
   signal: endSignalOf(process),
 };
 process.exitCode = await run(createProgram(surroundings), surroundings, process.argv.slice(2));
+// A thread that waits for the other end of a pipe blocks even `process.exit`. The default action of a signal ends it.
+if (process.exitCode === EXIT.interrupted)
+  setTimeout(() => process.removeAllListeners("SIGINT").kill(process.pid, "SIGINT"), EXIT_WAIT_MS).unref();

@@ -1,6 +1,6 @@
 // Creates the program with all commands and their common options.
 
-import { Command, InvalidArgumentError, Option } from "commander";
+import { Command, Help, InvalidArgumentError, Option } from "commander";
 import { VERSION } from "../common/version.ts";
 import { addBackgroundCommands } from "./commands/background.ts";
 import { addCompletion } from "./commands/completion.ts";
@@ -20,6 +20,7 @@ import { addReplicaCommands, addResize } from "./commands/topology.ts";
 import { addTransferCommands } from "./commands/transfer.ts";
 import { addValueCommands } from "./commands/values.ts";
 import { addVerify } from "./commands/verify.ts";
+import { checkGlobalOptions, usesOption } from "./global-options.ts";
 import { type Start, starter, usageLine } from "./run.ts";
 import type { Surroundings } from "./session.ts";
 
@@ -56,6 +57,10 @@ function onlyOneHome(home: string, earlier: string | undefined): string {
   throw new InvalidArgumentError(`Expected --home once. For init, write a list: --home ${earlier},${home}.`);
 }
 
+function visibleGlobalOptions(this: Help, command: Command): Option[] {
+  return Help.prototype.visibleGlobalOptions.call(this, command).filter((option) => usesOption(command, option.name()));
+}
+
 export function createProgram(surroundings: Surroundings): Command {
   const program = new Command("halo-cache")
     .description("Read, write and operate a Halo cluster")
@@ -73,10 +78,11 @@ export function createProgram(surroundings: Surroundings): Command {
     )
     .option("-n, --namespace <name>", "namespace of keys and tags")
     .option("-y, --yes", "skip the confirmation of irreversible changes")
+    .hook("preAction", (root, command) => checkGlobalOptions(command, root.opts(), surroundings.environment))
     .addHelpText("after", MORE)
     .exitOverride()
     .showSuggestionAfterError()
-    .configureHelp({ sortSubcommands: false, showGlobalOptions: true })
+    .configureHelp({ sortSubcommands: false, showGlobalOptions: true, visibleGlobalOptions })
     .configureOutput({
       writeOut: (text) => surroundings.stdout.write(text),
       writeErr: (text) => surroundings.stderr.write(text),

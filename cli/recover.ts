@@ -30,7 +30,6 @@ export interface RecoverOptions {
 
 export async function recover(session: Session, options: RecoverOptions): Promise<void> {
   const { out } = session;
-  if (session.home !== undefined) throw usageError("only the main home has a standby: remove --home");
   const region = STANDBY_REGIONS.find((known) => known === options.from);
   if (region === undefined)
     throw usageError(

@@ -119,19 +119,19 @@ export class Session {
     return new Admin(createCore({ ...this.#clientOptions(target, home), namespace: target.namespace }));
   }
 
-  /** Sends a request once, with a body that is streamed from a file. Rejects only if there is no reply. */
+  /** Sends a request once. Rejects only if there is no reply. */
   async request(
     method: HaloRequest["method"],
     path: string,
-    body: Blob,
+    body: Uint8Array,
     idempotencyKey: string,
     home = this.home,
   ): Promise<HaloResponse> {
     const { url, token } = await this.target();
-    const send = httpTransport(url, token, (at, init) => this.fetchIn(home)(at, { ...init, body }));
+    const send = httpTransport(url, token, this.fetchIn(home));
     try {
       const headers = { "Content-Type": "application/x-ndjson", "Idempotency-Key": idempotencyKey };
-      return await send({ method, path, headers }, this.signal);
+      return await send({ method, path, headers, body: body as Uint8Array<ArrayBuffer> }, this.signal);
     } catch (cause) {
       this.signal.throwIfAborted();
       const detail = `no reply to ${method}: ${cause instanceof Error ? cause.message : cause}`;

@@ -11,7 +11,12 @@ import { EDGE_CACHES_BYTES_MAX } from "../common/memory-limits.ts";
 import { errorLog, logIfUnexpected } from "../common/telemetry/error-log.ts";
 import { log } from "../common/telemetry/log.ts";
 import { disposed } from "../durable/wire/disposed.ts";
-import { cacheSecret, createDirectoryClient, type DirectoryClient } from "../durable/wire/stubs/directory-client.ts";
+import {
+  cacheSecret,
+  createDirectoryClient,
+  type DirectoryClient,
+  deploymentId,
+} from "../durable/wire/stubs/directory-client.ts";
 import { type HaloEnv, isOnCloudflare, missingClasses, stubOf } from "../durable/wire/stubs/namespaces.ts";
 import { sendProbe } from "../durable/wire/stubs/probe.ts";
 import { readStandbys } from "../durable/wire/stubs/standbys.ts";
@@ -27,6 +32,7 @@ import { readSettings, type Settings, type Variables } from "../settings/read.ts
 import { encryptedCache } from "./cache-api/encrypted-cache.ts";
 import { allowance } from "./cache-api/invocation.ts";
 import { bySettings, hasSettings, settingsKey, snapshotOf } from "./current-variables.ts";
+import { clusterTag } from "./http/cluster-tag.ts";
 import { IsolateRegion } from "./isolate-region.ts";
 import { DataCentreCache, type DataCentrePorts } from "./near-cache/data-centre.ts";
 import { OwnWrites } from "./near-cache/own-writes.ts";
@@ -199,6 +205,7 @@ function depsOf(env: Env, settings: Settings, mainHome: Home): ServiceDeps & Pic
     sharesCalls: true,
     replicas: port,
     variables: env,
+    deploymentTag: () => clusterTag(deploymentId(env)),
     topology,
     admin: createTopologyAdmin(env, config.cluster.cluster, directory),
     timers,

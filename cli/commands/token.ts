@@ -7,7 +7,8 @@ import path from "node:path";
 import { type Command, Option } from "commander";
 import { SCOPES } from "../../settings/principal.ts";
 import { CliError, EXIT, usageError } from "../exit.ts";
-import { writePrivately } from "../private-file.ts";
+import { isStream } from "../files/output.ts";
+import { writePrivately } from "../files/partial-file.ts";
 import type { Start } from "../run.ts";
 import { newSecret } from "../secret.ts";
 import type { Session } from "../session.ts";
@@ -57,8 +58,7 @@ interface NewOptions {
   readonly list?: string;
 }
 
-async function newToken({ out, home }: Session, id: string, options: NewOptions): Promise<void> {
-  if (home !== undefined) throw usageError(`--home does not limit a token: pass --for-home ${home}`);
+async function newToken({ out }: Session, id: string, options: NewOptions): Promise<void> {
   const { scope: scopes, forNamespace: namespaces, prefix: prefixes, expires, rate, list } = options;
   if (scopes === undefined) throw usageError(`expected --scope, one or more of ${SCOPES.join(", ")}`);
   const token = `halo_${id}_${newSecret()}`;
@@ -95,6 +95,7 @@ async function newToken({ out, home }: Session, id: string, options: NewOptions)
 }
 
 async function listed(file: string): Promise<unknown[]> {
+  if (await isStream(file)) throw usageError(`--list is ${file}: expected a file, which is read and replaced`);
   let text: string;
   try {
     text = await readFile(file, "utf8");

@@ -7,7 +7,6 @@ import { parseInteger } from "../terminal/units.ts";
 import type { ExportOptions } from "../transfer/export.ts";
 import type { ImportOptions } from "../transfer/import.ts";
 
-const SEGMENTS_MAX = 1_000_000;
 const FORMATS = ["halo", "wrangler"] as const;
 const MODES = ["if-absent", "overwrite"] as const;
 
@@ -18,8 +17,8 @@ export function addTransferCommands(program: Command, start: Start): void {
     .addOption(
       new Option("--format <format>", "wrangler: KV data for `wrangler kv bulk put`").choices(FORMATS).default("halo"),
     )
-    .option("--resume", "continue an interrupted export")
-    .option("--force", "replace an existing file")
+    .option("--resume", "continue the interrupted export in <file>.partial")
+    .option("--force", "replace an existing file, once the export is complete")
     .action(
       start(async (session, file: string, options: ExportOptions) => {
         const { exportTo } = await import("../transfer/export.ts");
@@ -29,10 +28,10 @@ export function addTransferCommands(program: Command, start: Start): void {
 
   program
     .command("import <file>")
-    .description("import an export file, or Wrangler's bulk JSON")
+    .description("import an export file or one of its namespaces, or Wrangler's bulk JSON")
     .addOption(new Option("--mode <mode>", "how to handle existing keys").choices(MODES).default("if-absent"))
     .option("--skip <segments>", "skip segments that an earlier run has imported", (text) =>
-      parseInteger(text, { min: 0, max: SEGMENTS_MAX }),
+      parseInteger(text, { min: 0, max: Number.MAX_SAFE_INTEGER }),
     )
     .option("--settings <file>", "write only the settings to this Wrangler configuration or .env file")
     .action(

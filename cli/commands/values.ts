@@ -1,7 +1,5 @@
 // `halo-cache get`, `set`, `del`, `scan`, `count` and `purge`: read and change values through the typed client.
 
-import { createWriteStream, openAsBlob } from "node:fs";
-import { stat } from "node:fs/promises";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { type Command, Option } from "commander";
@@ -17,6 +15,8 @@ import {
 } from "../../client/index.ts";
 import { LARGE_VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
 import { CliError, EXIT, usageError } from "../exit.ts";
+import { readValue } from "../files/input.ts";
+import { outputName, reportOutput, writeOutput } from "../files/output.ts";
 import { noteOtherHomes } from "../homes.ts";
 import type { Start } from "../run.ts";
 import type { Session } from "../session.ts";
@@ -34,7 +34,7 @@ export function addValueCommands(program: Command, start: Start): void {
     .addOption(consistencyOption())
     .option("-o, --output <file>", "write the value to this file")
     .option("--raw", "print raw bytes even on a terminal")
-    .option("--info", "print the value's metadata only")
+    .addOption(new Option("--info", "print the value's metadata only").conflicts("output"))
     .action(start(get));
 
   program
@@ -124,8 +124,11 @@ async function get(session: Session, key: string, options: GetOptions): Promise<
   }
   if (output !== undefined) {
     const { value, ...info } = await found(session, key, await halo.getStreamEntry(key, { consistency, signal }));
-    await pipeline(Readable.fromWeb(value as never), createWriteStream(output));
-    return out.isJson ? out.json({ key, ...info, output }) : out.note(`version ${info.version} → ${printable(output)}`);
+    await writeOutput(session, output, async (write) => {
+      for await (const chunk of Readable.fromWeb(value as never, { signal })) await write(chunk);
+    });
+    if (out.isJson) return reportOutput(session, output).json({ key, ...info, output });
+    return out.note(`version ${info.version} → ${printable(outputName(output))}`);
   }
   if (out.isJson || (out.stdout.isTTY && options.raw !== true)) {
     const { value, ...info } = await found(session, key, await halo.getEntry(key, bytes, { consistency, signal }));
@@ -193,10 +196,11 @@ async function set(
   const { tag, metadata, ifAbsent, ifExists, ifVersion } = options;
   const how: SetOptions = { ...lifetime, tags: tag, metadata, ifAbsent, ifExists, ifVersion, signal: session.signal };
   const halo = await session.halo();
-  const stored =
-    options.file === undefined
-      ? await halo.set(key, await givenValue(session, value), codecOf(value, options.type), how)
-      : await halo.setStream(key, await fileOf(options.file), { ...how, contentType: options.type });
+  const content =
+    value === undefined
+      ? await readValue(session, options.file ?? "-", LARGE_VALUE_BYTES_MAX)
+      : new TextEncoder().encode(value);
+  const stored = await halo.set(key, content, codecOf(value, options.type), how);
   const { out } = session;
   if (out.isJson) return out.json({ key, ...stored });
   out.line(`${stored.created ? "created" : "replaced"}, version ${stored.version}`);
@@ -204,31 +208,6 @@ async function set(
 
 function codecOf(value: string | undefined, type: string | undefined): Codec<Uint8Array> {
   return { ...bytes, contentType: type ?? (value === undefined ? bytes.contentType : "text/plain; charset=utf-8") };
-}
-
-async function givenValue({ surroundings }: Session, value: string | undefined): Promise<Uint8Array> {
-  if (value !== undefined) return new TextEncoder().encode(value);
-  const chunks: Buffer[] = [];
-  let size = 0;
-  for await (const chunk of surroundings.stdin) {
-    size += chunk.length;
-    if (size > LARGE_VALUE_BYTES_MAX) throw tooLarge("standard input");
-    chunks.push(Buffer.from(chunk));
-  }
-  return Buffer.concat(chunks);
-}
-
-/** Opens the file as a blob, so that another attempt can read it again, and the whole file is never in memory. */
-async function fileOf(file: string): Promise<Blob> {
-  const { size } = await stat(file).catch((error: NodeJS.ErrnoException) => {
-    throw new CliError(EXIT.failed, `${file} cannot be read: ${error.code}`);
-  });
-  if (size > LARGE_VALUE_BYTES_MAX) throw tooLarge(file);
-  return await openAsBlob(file);
-}
-
-function tooLarge(what: string): CliError {
-  return usageError(`value-too-large: ${what} exceeds ${formatBytes(LARGE_VALUE_BYTES_MAX)}`);
 }
 
 async function del(session: Session, keys: readonly string[]): Promise<void> {

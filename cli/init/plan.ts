@@ -1,10 +1,10 @@
 // The two phases of `init`. It first plans and checks every edit, and then writes all of them. So a refusal, or a "no"
 // of the user, changes nothing.
 
-import { mkdir, writeFile } from "node:fs/promises";
+import { mkdir } from "node:fs/promises";
 import path from "node:path";
 import { CliError, EXIT } from "../exit.ts";
-import { writePrivately } from "../private-file.ts";
+import { writePrivately, writeText } from "../files/partial-file.ts";
 import type { Change } from "../project/change.ts";
 import { type Configuration, editedText, linesFor } from "../project/configuration.ts";
 import { difference, type Edit, named, textOf } from "../project/files.ts";
@@ -98,7 +98,7 @@ async function write(edits: readonly Edit[]): Promise<void> {
   }
   for (const { file, after, isSecret } of edits) {
     await mkdir(path.dirname(file), { recursive: true });
-    await (isSecret === true ? writePrivately(file, after) : writeFile(file, after));
+    await (isSecret === true ? writePrivately(file, after) : writeText(file, after));
   }
 }
 

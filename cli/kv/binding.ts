@@ -19,11 +19,7 @@ export interface MigrationService {
 
 /** Opens the binding with this name until the session ends. */
 export async function openKV(session: Session, name: string): Promise<KVMethods & MigrationService> {
-  const { config, url, namespace } = session.options;
-  if ((url ?? namespace) !== undefined)
-    throw usageError("the binding selects the cluster and the namespace: remove --url and --namespace");
-  if (session.home !== undefined) throw usageError("the binding selects the home: remove --home");
-  const found = await findConfiguration(config);
+  const found = await findConfiguration(session.options.config);
   if (found === undefined) throw usageError("this folder has no Wrangler configuration: pass --config");
   const { service } = await openBinding(session, found, (read) => kvBindingOf(read, name));
   return service as KVMethods & MigrationService;

@@ -1,11 +1,11 @@
 // `halo-cache kv get`, `put`, `delete` and `list`: the arguments, flags and output of `wrangler kv key`.
 
-import { readFile, stat } from "node:fs/promises";
 import { setImmediate as yieldToEvents } from "node:timers/promises";
 import { toWire } from "../../client/codec.ts";
 import { VALUE_BYTES_MAX } from "../../client/kv/arguments.ts";
 import type { KVMethods } from "../../client/kv/types.ts";
 import { CliError, EXIT, usageError } from "../exit.ts";
+import { readValue } from "../files/input.ts";
 import type { Session } from "../session.ts";
 import { printable, printableJson, printableLines } from "../terminal/escape.ts";
 import { formatBytes } from "../terminal/units.ts";
@@ -64,11 +64,12 @@ async function get({ out }: Session, open: Open, [key = ""]: readonly string[], 
   }
 }
 
-async function put({ out }: Session, open: Open, [key = "", text]: readonly string[], options: KeyOptions) {
+async function put(session: Session, open: Open, [key = "", text]: readonly string[], options: KeyOptions) {
+  const { out } = session;
   const { path, ttl, expiration } = options;
   if ((text === undefined) === (path === undefined)) throw usageError("expected either a value or --path");
   const metadata = options.metadata === undefined ? undefined : parseMetadata(options.metadata);
-  const value = text ?? (await contentOf(path ?? ""));
+  const value = text ?? (await readValue(session, path ?? "", VALUE_BYTES_MAX)).buffer;
   const kv = await open();
   await called(EXIT.unknownOutcome, () => kv.put(key, value, { expirationTtl: ttl, expiration, metadata }));
   if (out.isJson) out.json({ key });
@@ -120,13 +121,4 @@ function parseMetadata(text: string): unknown {
   } catch {
     throw usageError(`--metadata: expected JSON, such as '{"user": 7}'`);
   }
-}
-
-async function contentOf(file: string): Promise<ArrayBuffer> {
-  try {
-    if ((await stat(file)).size <= VALUE_BYTES_MAX) return new Uint8Array(await readFile(file)).buffer;
-  } catch (error) {
-    throw new CliError(EXIT.failed, `${file} cannot be read: ${(error as NodeJS.ErrnoException).code}`);
-  }
-  throw usageError(`${file} is too large: expected at most ${formatBytes(VALUE_BYTES_MAX)}`);
 }

@@ -1,10 +1,10 @@
 // The user's Wrangler configuration: finds it, reads it, and changes its text. The result is parsed again and must mean
 // exactly what was wanted. If it does not, the file stays as it is and the user adds the lines.
 
-import { writeFile } from "node:fs/promises";
 import path from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { usageError } from "../exit.ts";
+import { writeText } from "../files/partial-file.ts";
 import { type Change, type Config, changed } from "./change.ts";
 import { textOf } from "./files.ts";
 import { changeJsonc, parseJsonc } from "./jsonc.ts";
@@ -79,5 +79,5 @@ export function lineFor(file: string, changes: readonly Change[]): string {
 }
 
 export async function writeConfiguration({ file }: Configuration, text: string): Promise<void> {
-  await writeFile(file, text);
+  await writeText(file, text);
 }

@@ -2,6 +2,7 @@
 // segment separately. This module holds one segment in memory, and checks digests and order. The importing cluster
 // checks what the lines say.
 
+import { ReadableStream as NodeStream } from "node:stream/web";
 import { type Home, mainClusterOf } from "../../routing/regions/homes.ts";
 import { REGIONS } from "../../routing/regions/region.ts";
 import { linesOf } from "../../worker/admin/backup/lines.ts";
@@ -11,15 +12,18 @@ import {
   kindOfLine,
   LINE_BYTES_MAX,
   SegmentDigest,
+  sealedSegment,
 } from "../../worker/admin/backup/segment-lines.ts";
 
 export interface Segment {
-  /** The position of the segment's first byte in the file. */
-  readonly start: number;
-  readonly bytes: number;
+  /** All lines with their newlines, from the header to the `end` line. */
+  readonly lines: readonly Uint8Array[];
+  readonly startedMs: number;
   readonly entries: number;
   /** The name of the cluster that has exported the segment. */
   readonly cluster: string;
+  /** Tells apart the Workers whose clusters have the same name. */
+  readonly deployment?: string | undefined;
   /** The home that the segment is from. Undefined: the main home, which the export did not name. */
   readonly home: Home | undefined;
   /** The namespace that was exported. Undefined: all namespaces. */
@@ -34,16 +38,12 @@ export interface Segment {
   readonly stopped: string | undefined;
 }
 
-export interface SegmentScan {
-  /** The homes that a file of several homes must have, in its order. Absent: it is the export of one. */
-  readonly homes?: readonly Home[] | undefined;
-  /** The valid segments from the start of the file up to the first fault. */
-  readonly segments: readonly Segment[];
-  /** What is wrong after the last valid segment, and in which line. Undefined: the file ends with that segment. */
-  readonly fault: string | undefined;
-}
-
 const HOMES_START = '{"halo":"backup"';
+/** Every export starts with one of these. */
+export const FILE_STARTS = [HOMES_START, '{"halo":"export"'];
+
+/** Keeps a byte order mark, as the Worker's reader of the same lines does. */
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /** The first line of a file of several homes. Without it, a file that is cut between two homes would look complete. */
 export function homesLine(homes: readonly Home[]): string {
@@ -64,67 +64,109 @@ export function positionAfter(homes: readonly Home[] = [], last?: Segment): Posi
   return home === undefined ? undefined : { home, cursor: null };
 }
 
-/**
- * Describes what all segments of a file have in common. Within a home, the cursor ensures that, but each home begins
- * without a cursor.
- */
-export function sourceOf({ cluster, namespace }: Pick<Segment, "cluster" | "namespace">): string {
+/** Describes what all segments of a file have in common. */
+export function sourceOf({
+  cluster,
+  deployment,
+  namespace,
+}: Pick<Segment, "cluster" | "deployment" | "namespace">): string {
   const scope = namespace === undefined ? "all namespaces" : `the namespace ${namespace || '""'}`;
-  return `${scope} of the cluster ${mainClusterOf(cluster)}`;
-}
-
-/** Checks the whole file. Calls `onBytes` with the number of bytes read so far. */
-export async function scanSegments(file: Blob, onBytes: (bytes: number) => void = () => {}): Promise<SegmentScan> {
-  const reader = new SegmentReader();
-  for await (const line of linesOf(file.stream(), LINE_BYTES_MAX)) {
-    const fault = await reader.take(line);
-    if (fault !== undefined)
-      return { homes: reader.homes, segments: reader.segments, fault: `line ${reader.lines} ${fault}` };
-    onBytes(reader.bytes);
-  }
-  const fault = reader.isBetweenSegments ? undefined : "the file is truncated or is not an export";
-  return { homes: reader.homes, segments: reader.segments, fault };
+  return `${scope} of the cluster ${mainClusterOf(cluster)}${deployment ? ` (deployment ${deployment})` : ""}`;
 }
 
 /**
  * Checks the reply to a request for the segment at `cursor`. Returns the segment, or why the caller has to ask again.
  */
-export function receivedSegment({ segments: [segment], fault }: SegmentScan, cursor: string | null): Segment | string {
-  if (fault !== undefined || segment === undefined) return fault ?? "the reply is empty";
-  if (segment.begins !== cursor) return "the response does not start at the requested cursor";
+export async function receivedSegment(
+  body: AsyncIterable<Uint8Array>,
+  cursor: string | null,
+): Promise<Segment | string> {
+  const reader = new SegmentReader(cursor);
+  let segment: Segment | undefined;
+  for await (const each of reader.segments(body)) segment ??= each;
+  if (reader.fault !== undefined || segment === undefined) return reader.fault ?? "the reply is empty";
   // If the segment made no progress, it counts as a failure. The caller would otherwise ask for the same segment for
   // ever.
   return segment.next === cursor ? (segment.stopped ?? "the cluster could not read any further") : segment;
 }
 
-class SegmentReader {
+/** What an import sends of a segment. */
+export interface Selection {
+  readonly entries: number;
+  /** Whether it has neither an entry nor a part. */
+  readonly isEmpty: boolean;
+  /** Returns a valid segment with the selected lines. */
+  body(): Promise<Uint8Array>;
+}
+
+/** Selects the entries and parts of one namespace. Undefined: of all namespaces. */
+export function select({ lines, entries }: Segment, namespace: string | undefined): Selection {
+  if (namespace === undefined) return { entries, isEmpty: lines.length === 2, body: async () => Buffer.concat(lines) };
+  const [header = "", ...texts] = lines.map((line) => decoder.decode(line.subarray(0, -1)));
+  const { sha256: _, ...end } = fieldsOf(texts.pop() ?? "");
+  const kept = texts.map((text) => ({ ...fieldsOf(text), text })).filter((line) => line.namespace === namespace);
+  const count = kept.filter(({ type }) => type === "entry").length;
+  const body = () => sealedSegment([header, ...kept.map(({ text }) => text)], { ...end, entries: count });
+  return { entries: count, isEmpty: kept.length === 0, body };
+}
+
+/** Reads one file, once. */
+export class SegmentReader {
+  /** The number of bytes read so far. */
   bytes = 0;
-  lines = 0;
+  /** The homes that a file of several homes must have, in its order. Undefined: it is the export of one. */
   homes: readonly Home[] | undefined;
-  readonly segments: Segment[] = [];
-  /** Keeps a byte order mark, as the Worker's reader of the same lines does. */
-  readonly #decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+  /** The last valid segment. */
+  last: Segment | undefined;
+  /** What is wrong after the last valid segment, and in which line. Undefined: the file ends with that segment. */
+  fault: string | undefined;
+  /** Whether the fault is that the file ends within a line or a segment. */
+  isTruncated = false;
+  readonly #firstCursor: string | null;
+  #lineNumber = 0;
   /** The header of the segment that is being read. Undefined between two segments. */
   #header: Fields | undefined;
+  #lines: Uint8Array[] = [];
   #digest = new SegmentDigest();
-  #start = 0;
 
-  get isBetweenSegments(): boolean {
-    return this.#header === undefined && this.segments.length > 0;
+  constructor(firstCursor: string | null = null) {
+    this.#firstCursor = firstCursor;
   }
 
-  /** Reads one line. Returns what is wrong with it, or undefined. */
-  async take(line: Uint8Array | "too_long" | "broken"): Promise<string | undefined> {
-    this.lines += 1;
+  /** Returns the valid segments, up to the first fault. Throws what `chunks` throws. */
+  async *segments(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Segment, void> {
+    const stream = NodeStream.from(chunks) as ReadableStream<Uint8Array>;
+    try {
+      for await (const line of linesOf(stream, LINE_BYTES_MAX)) {
+        const found = await this.#take(line);
+        if (typeof found === "string") {
+          this.fault = `line ${this.#lineNumber} ${found}`;
+          return;
+        }
+        if (found !== undefined) yield found;
+      }
+    } finally {
+      // If the stream has failed, this throws its error.
+      await stream.cancel();
+    }
+    this.isTruncated = this.#header !== undefined || this.last === undefined;
+    if (this.isTruncated) this.fault = "the file is truncated or is not an export";
+  }
+
+  /** Reads one line. Returns the segment that it ends, or what is wrong with it. */
+  async #take(line: Uint8Array | "too_long" | "broken"): Promise<Segment | string | undefined> {
+    this.#lineNumber += 1;
     if (typeof line === "string") return line === "broken" ? "cannot be read" : "is too long for an export";
     this.bytes += line.byteLength;
-    const text = this.#decoder.decode(line);
-    if (this.lines === 1 && text.startsWith(HOMES_START)) return this.#list(text);
+    const text = decoder.decode(line);
+    this.isTruncated = !text.endsWith("\n");
+    if (this.isTruncated) return "is incomplete: the file is truncated or is not an export";
+    if (this.#lineNumber === 1 && text.startsWith(HOMES_START)) return this.#list(text);
     const kind = kindOfLine(text);
     if ((this.#header === undefined) !== (kind === "header")) {
       return "is out of place: the file is not an export, or parts of it are missing";
     }
-    if (!text.endsWith("\n")) return "is incomplete: the file is truncated";
+    this.#lines.push(line);
     if (kind === "end") return this.#confirm(text.slice(0, -1));
     const fault = kind === "header" ? this.#begin(text) : undefined;
     this.#digest.add(line);
@@ -136,47 +178,53 @@ class SegmentReader {
     const known = [...new Set(Array.isArray(homes) ? homes.filter(isHome) : [])];
     if (known.length === 0 || text !== homesLine(known)) return "is not a list of homes";
     this.homes = known;
-    this.#start = this.bytes;
     return undefined;
   }
 
   #begin(text: string): string | undefined {
     const { version = 0, cursor = null, ...header } = fieldsOf(text);
     if (version > FORMAT_VERSION) return `has format version ${version}; expected at most ${FORMAT_VERSION}`;
-    const previous = this.segments.at(-1);
+    const previous = this.last;
     if (header.home !== undefined && !isHome(header.home)) return "names a home that this version does not know";
     const expected = positionAfter(this.homes, previous);
     const isFirst = previous === undefined && this.homes === undefined;
+    if (isFirst && cursor !== this.#firstCursor) return "starts at another cursor than expected: segments are missing";
     if (!isFirst && (expected?.cursor !== cursor || expected.home !== header.home)) {
       return "starts a segment that does not continue the previous one";
     }
-    const source = sourceOf({ cluster: `${header.cluster ?? ""}`, namespace: header.namespace ?? undefined });
+    const source = sourceOf({
+      ...header,
+      cluster: `${header.cluster ?? ""}`,
+      namespace: header.namespace ?? undefined,
+    });
     if (previous !== undefined && source !== sourceOf(previous)) return "starts a segment of another export";
     this.#header = { ...header, cursor };
     this.#digest = new SegmentDigest();
     return undefined;
   }
 
-  async #confirm(text: string): Promise<string | undefined> {
+  async #confirm(text: string): Promise<Segment | string> {
     const { sha256, entries = 0, complete, cursor = null, stopped } = fieldsOf(text);
     if ((await this.#digest.seal(text)) !== sha256) {
       return "has a checksum mismatch: the preceding lines were altered, or some are missing";
     }
-    const { cluster = "", home, settings, cursor: begins = null } = this.#header ?? {};
+    const { cluster = "", deployment, home, settings, startedMs = 0, cursor: begins = null } = this.#header ?? {};
     const next = complete === true ? undefined : cursor;
-    const bytes = this.bytes - this.#start;
-    const [start, namespace] = [this.#start, this.#header?.namespace ?? undefined];
-    this.segments.push({ start, bytes, entries, cluster, home, namespace, settings, begins, next, stopped });
-    this.#start = this.bytes;
+    const [lines, namespace] = [this.#lines, this.#header?.namespace ?? undefined];
+    this.last = { lines, startedMs, entries, cluster, deployment, home, namespace, settings, begins, next, stopped };
+    this.#lines = [];
     this.#header = undefined;
-    return undefined;
+    return this.last;
   }
 }
 
 /** The fields that this module reads from lines of any kind. */
 interface Fields {
+  readonly type?: string;
+  readonly startedMs?: number;
   readonly version?: number;
   readonly cluster?: string;
+  readonly deployment?: string;
   readonly home?: Home;
   readonly namespace?: string | null;
   readonly homes?: unknown;

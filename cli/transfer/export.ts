@@ -1,16 +1,12 @@
-// `halo-cache export`: writes one segment after another to a file. It checks each segment on the disk before it requests the
-// next one. If the network or Ctrl-C cuts a segment short, the next attempt truncates the file to its last valid
-// segment, and requests the missing one again. The file covers the homes that existed when the export began.
+// `halo-cache export`: requests one segment after another, and checks each before it writes it to a file or a pipe. It
+// covers the homes that existed when the export began.
 
-import { createWriteStream, existsSync, openAsBlob } from "node:fs";
-import { open, truncate, writeFile } from "node:fs/promises";
-import { Readable } from "node:stream";
-import { pipeline } from "node:stream/promises";
-import { HaloError, HaloInvalidRequestError, HaloUnauthorizedError } from "../../client/errors.ts";
+import { existsSync } from "node:fs";
+import { HaloInvalidRequestError, HaloUnauthorizedError } from "../../client/errors.ts";
 import { sleep } from "../../client/retry.ts";
-import type { Home } from "../../routing/regions/homes.ts";
-import { CliError, EXIT, usageError } from "../exit.ts";
-import { readHomes } from "../homes.ts";
+import { CliError, EXIT, unlessAborted, usageError } from "../exit.ts";
+import { isStream, outputName, reportOutput, writeOutput } from "../files/output.ts";
+import { linkTargetOf, type Write } from "../files/partial-file.ts";
 import type { Session } from "../session.ts";
 import {
   homesLine,
@@ -18,18 +14,16 @@ import {
   positionAfter,
   receivedSegment,
   type Segment,
-  scanSegments,
   sourceOf,
 } from "../shared/segments.ts";
 import { printable } from "../terminal/escape.ts";
 import { Progress } from "../terminal/progress.ts";
 import { plural } from "../terminal/units.ts";
+import { type ExportState, type FileOptions, newExport, openExportFile } from "./export-file.ts";
 import { exportBulk } from "./wrangler-bulk.ts";
 
-export interface ExportOptions {
+export interface ExportOptions extends FileOptions {
   readonly format?: "halo" | "wrangler";
-  readonly resume?: boolean;
-  readonly force?: boolean;
 }
 
 /** After this many failed attempts in a row, the export ends. */
@@ -39,151 +33,111 @@ const PAUSE_MS = 500;
 
 export async function exportTo(session: Session, file: string, options: ExportOptions): Promise<void> {
   if (options.format === "wrangler") return await exportBulk(session, file, options);
-  const { out } = session;
-  const { homes, segments } = (await resumed(session, file, options)) ?? (await begun(session, file, options));
-  const { namespace } = await session.target();
-  const flags = [session.home && ` --home ${session.home}`, namespace && ` --namespace ${namespace}`].join("");
-  const hint = `continue with \`npx halo-cache export ${file} --resume${flags}\``;
-  const progress = new Progress(out, "entries");
-  let entries = segments.reduce((sum, segment) => sum + segment.entries, 0);
+  const { homes, entries, bytes, segments } = await ((await isStream(file)) ? toStream : toFile)(
+    session,
+    file,
+    options,
+  );
+  const out = reportOutput(session, file);
+  const of = homes.length === 0 ? "" : ` of ${homes.join(", ")}`;
+  if (out.isJson) return out.json({ file, entries, bytes, segments, homes: of === "" ? undefined : homes });
+  out.line(`${plural(entries, "entry", "entries")}${of} in ${printable(outputName(file))}, complete and verified`);
+}
+
+async function toStream(session: Session, file: string, { resume }: FileOptions): Promise<ExportState> {
+  if (resume === true) throw usageError(`${outputName(file)} is not a file, so it cannot be resumed: remove --resume`);
+  const state = await newExport(session);
+  await writeOutput(session, file, (write) => copySegments(session, state, write)).catch((error) => {
+    throw withAdvice(session, error, "the export is incomplete");
+  });
+  return state;
+}
+
+async function toFile(session: Session, file: string, options: FileOptions): Promise<ExportState> {
+  const target = await linkTargetOf(file);
+  const mayReplace = options.force === true || existsSync(target);
+  const { partial, state } = await openExportFile(session, target, options);
+  const keptBytes = state.bytes;
   try {
-    for (let failures = 0, restarts = 0; ; ) {
-      const last = segments.at(-1);
-      const position = positionAfter(homes, last);
-      if (position === undefined) break;
-      const start = last === undefined ? firstLineOf(homes).length : last.start + last.bytes;
-      const found = await nextSegment(session, { file, namespace, start, ...position });
-      if (typeof found !== "string") {
-        if (last !== undefined && sourceOf(found) !== sourceOf(last)) {
-          await truncate(file, start);
-          throw usageError(printable(`${file} is an export of ${sourceOf(last)}, not of ${sourceOf(found)}`));
-        }
-        failures = 0;
-        segments.push(found);
-        entries += found.entries;
-        progress.at(entries);
-        // Race: a large value that changes faster than its parts are read would be started again for ever.
-        if (found.entries > 0) restarts = 0;
-        if (found.stopped !== undefined && ++restarts === ATTEMPTS_MAX) {
-          throw new CliError(EXIT.unavailable, `${printable(found.stopped)}, ${restarts} times; ${hint}`);
-        }
-        continue;
-      }
-      failures += 1;
-      const reason = position.home === undefined ? found : `home ${position.home}: ${found}`;
-      progress.note(`retrying: ${printable(reason)}`);
-      if (failures === ATTEMPTS_MAX) throw new CliError(EXIT.unavailable, `${reason}; ${hint}`);
-      await sleep(PAUSE_MS * 2 ** failures, session.signal);
-    }
+    await copySegments(session, state, async (content) => {
+      // A resumed file changes only after the cluster has turned out to be the right one.
+      if (state.bytes === keptBytes) await partial.truncate(keptBytes);
+      await partial.append(content);
+    });
+    // Race: another program has created the file during the export.
+    if (!mayReplace && existsSync(target))
+      throw new CliError(EXIT.conflict, `${file} exists now: pass --resume --force to replace it`);
+    await partial.commit(target);
   } catch (error) {
-    if (session.signal.aborted) throw new CliError(EXIT.interrupted, `the export is incomplete; ${hint}`);
-    throw error;
+    throw withAdvice(session, error, "the export is incomplete: repeat the command with --resume");
+  }
+  return state;
+}
+
+/** Adds `advice` to the errors that another run can overcome: a signal, an outage, or a failed write. */
+function withAdvice({ signal }: Session, error: unknown, advice: string): unknown {
+  if (signal.aborted) return new CliError(EXIT.interrupted, advice);
+  if (error instanceof CliError && error.exitCode === EXIT.unavailable)
+    return new CliError(EXIT.unavailable, `${error.message}; ${advice}`);
+  return error instanceof Error && "syscall" in error
+    ? new CliError(EXIT.failed, `${error.message}; ${advice}`)
+    : error;
+}
+
+/** Writes all segments that are missing, and advances `state` after each. */
+async function copySegments(session: Session, state: ExportState, write: Write): Promise<void> {
+  const progress = new Progress(session.out, "entries");
+  try {
+    for (let restarts = 0; ; ) {
+      const position = positionAfter(state.homes, state.last);
+      if (position === undefined) return;
+      const segment = await nextSegment(session, position, progress);
+      state.source ??= sourceOf(segment);
+      if (sourceOf(segment) !== state.source)
+        throw usageError(`the export began with ${state.source}, and cannot continue with ${sourceOf(segment)}`);
+      // The file of one home has only segments, so it can be sent to POST /admin/v1/import as it is.
+      const list = state.last === undefined && state.homes.length > 1 ? homesLine(state.homes) : "";
+      const content = Buffer.concat([Buffer.from(list), ...segment.lines]);
+      await write(content);
+      state.last = segment;
+      state.segments += 1;
+      state.entries += segment.entries;
+      state.bytes += content.length;
+      progress.at(state.entries);
+      // Race: a large value that changes faster than its parts are read would be started again for ever.
+      if (segment.entries > 0) restarts = 0;
+      if (segment.stopped !== undefined && ++restarts === ATTEMPTS_MAX)
+        throw new CliError(EXIT.unavailable, `${segment.stopped}, ${restarts} times`);
+    }
   } finally {
     progress.end();
   }
-  await syncToDisk(file);
-  const bytes = segments.reduce((sum, segment) => sum + segment.bytes, 0);
-  const of = homes.length === 0 ? "" : ` of ${homes.join(", ")}`;
-  if (out.isJson) out.json({ file, entries, bytes, segments: segments.length, homes: of === "" ? undefined : homes });
-  else out.line(`${plural(entries, "entry", "entries")}${of} in ${printable(file)}, complete and verified`);
 }
 
-interface Begun {
-  /** The homes to export, in order. None: the deployment has one home, which requests do not name. */
-  readonly homes: readonly Home[];
-  /** The valid segments in the file. */
-  readonly segments: Segment[];
-}
-
-/** Returns the earlier export in the file. Undefined: there is nothing to continue. */
-async function resumed(session: Session, file: string, { resume }: ExportOptions): Promise<Begun | undefined> {
-  if (resume !== true || !existsSync(file)) return undefined;
-  const scan = await scanSegments(await openAsBlob(file));
-  const [first] = scan.segments;
-  if (first === undefined) return undefined;
-  const homes = scan.homes ?? (first.home === undefined ? [] : [first.home]);
-  if (session.home !== undefined && homes.join() !== session.home)
-    throw usageError(`${file} is an export of ${homes.join(", ") || "the main home"}: remove --home to continue it`);
-  return { homes, segments: [...scan.segments] };
-}
-
-/** Chooses the homes, and creates the file or empties it. */
-async function begun(session: Session, file: string, { resume, force }: ExportOptions): Promise<Begun> {
-  if (existsSync(file) && force !== true && resume !== true) {
-    throw new CliError(
-      EXIT.conflict,
-      `${file} exists: pass --resume to continue that export, or --force to replace the file`,
-    );
-  }
-  const homes = session.home === undefined ? await listedHomes(session) : [session.home];
-  // Only the owner of the file may read it, because it holds the data of users.
-  await writeFile(file, firstLineOf(homes), { mode: 0o600 });
-  return { homes, segments: [] };
-}
-
-/** The export of a deployment with one home names none. */
-async function listedHomes(session: Session): Promise<readonly Home[]> {
-  const homes = await readHomes(session);
-  return homes.length === 1 ? [] : homes.map(({ home }) => home);
-}
-
-/** The file of one home has only segments, so it can be sent to POST /admin/v1/import as it is. */
-function firstLineOf(homes: readonly Home[]): string {
-  return homes.length > 1 ? homesLine(homes) : "";
-}
-
-/** Flushes the file to the disk, so that it survives a power failure. */
-async function syncToDisk(file: string): Promise<void> {
-  const handle = await open(file, "r+");
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
+async function nextSegment(session: Session, position: Position, progress: Progress): Promise<Segment> {
+  for (let attempt = 1; ; attempt++) {
+    const found = await requestSegment(session, position);
+    if (typeof found !== "string") return found;
+    const reason = position.home === undefined ? found : `home ${position.home}: ${found}`;
+    if (attempt === ATTEMPTS_MAX) throw new CliError(EXIT.unavailable, reason);
+    progress.note(`retrying: ${printable(reason)}`);
+    await sleep(PAUSE_MS * 2 ** attempt, session.signal);
   }
 }
 
-interface SegmentRequest extends Position {
-  readonly file: string;
-  readonly namespace: string | undefined;
-  /** The length of the valid part of the file, in bytes. */
-  readonly start: number;
-}
-
-/**
- * Requests one segment. Returns the segment, or why this attempt failed. Throws errors that would occur again at the
- * next attempt.
- */
-async function nextSegment(
-  session: Session,
-  { file, namespace, start, home, cursor }: SegmentRequest,
-): Promise<Segment | string> {
+/** Returns the segment, or why this attempt failed. Throws errors that would occur again at the next attempt. */
+async function requestSegment(session: Session, { home, cursor }: Position): Promise<Segment | string> {
+  const { signal, options } = session;
   const admin = await session.admin(home);
-  await truncate(file, start);
   const query = new URLSearchParams();
-  if (namespace !== undefined) query.set("namespace", namespace);
+  if (options.namespace !== undefined) query.set("namespace", options.namespace);
   if (cursor !== null) query.set("cursor", cursor);
   try {
-    const { signal } = session;
     const body = await admin.stream({ method: "GET", path: `/admin/v1/export?${query}` }, { signal });
-    await pipeline(Readable.fromWeb(body as never), createWriteStream(file, { flags: "r+", start }), { signal });
+    return await unlessAborted(receivedSegment(body, cursor), signal);
   } catch (error) {
-    session.signal.throwIfAborted();
-    const isFinal = error instanceof HaloUnauthorizedError || error instanceof HaloInvalidRequestError;
-    if (isFinal || isDiskError(error)) throw error;
-    return messageOf(error);
+    signal.throwIfAborted();
+    if (error instanceof HaloUnauthorizedError || error instanceof HaloInvalidRequestError) throw error;
+    return error instanceof Error ? error.message : String(error);
   }
-  const segment = receivedSegment(await scanSegments((await openAsBlob(file)).slice(start)), cursor);
-  return typeof segment === "string" ? segment : { ...segment, start };
-}
-
-function isDiskError(error: unknown): boolean {
-  return (
-    !(error instanceof HaloError) &&
-    error instanceof Error &&
-    ["ENOSPC", "EACCES", "EDQUOT", "EIO"].includes((error as NodeJS.ErrnoException).code ?? "")
-  );
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

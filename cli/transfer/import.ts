@@ -1,19 +1,19 @@
 // `halo-cache import`: checks the whole file, then sends one segment after another. So a file that is truncated, altered or of a
 // newer format changes nothing. After an interruption, the import can be repeated from the start.
 
-import { openAsBlob } from "node:fs";
-import { setTimeout as pause } from "node:timers/promises";
 import { errorOfReply, type HaloError, HaloNetworkError, type Problem } from "../../client/errors.ts";
 import { parseBody } from "../../client/json.ts";
+import { sleep } from "../../client/retry.ts";
 import { type HaloResponse, readBytes } from "../../client/transport.ts";
 import { type Home, homeOfCluster } from "../../routing/regions/homes.ts";
 import type { SettingTexts } from "../../settings/portable.ts";
 import { type ImportMode, type ImportReply, importReplySchema } from "../../worker/admin/admin-schemas.ts";
 import { checked } from "../admin.ts";
 import { CliError, EXIT, usageError } from "../exit.ts";
+import { type Input, inputName, openInput } from "../files/input.ts";
 import { type HomeRow, readHomes, selectorOf } from "../homes.ts";
 import type { Session } from "../session.ts";
-import { positionAfter, type Segment, type SegmentScan, scanSegments } from "../shared/segments.ts";
+import { positionAfter, type Segment, SegmentReader, select } from "../shared/segments.ts";
 import { printable } from "../terminal/escape.ts";
 import { Progress } from "../terminal/progress.ts";
 import { formatCount } from "../terminal/units.ts";
@@ -39,44 +39,108 @@ const ATTEMPTS_MAX = 5;
 /** The base of the pause after a failed attempt, in milliseconds. The pause doubles with each further attempt. */
 const PAUSE_MS = 1_000;
 
+/** What the check of a file has found. The counts cover only the selected home and namespace. */
+interface Contents {
+  readonly first: Segment;
+  /** The homes that a file of several homes lists. */
+  readonly homes: readonly Home[] | undefined;
+  /** The name of the exported main home, if the file has one. */
+  readonly mainHome: Home | undefined;
+  readonly segments: number;
+  readonly entries: number;
+}
+
+/** Returns the home that receives the data of an exported home. */
+type Route = (home: Home | undefined) => Home | undefined;
+
 export async function importFrom(session: Session, file: string, options: ImportOptions): Promise<void> {
   const { out } = session;
-  const { mode, skip = 0, settings, env } = options;
-  const blob = await openAsBlob(file).catch((error: NodeJS.ErrnoException) => {
-    throw new CliError(EXIT.failed, `${file} cannot be read: ${error.code ?? error.message}`);
-  });
-  if (await isBulkFile(blob)) return await importBulk(session, file, options);
-  const scan = await checkedScan(file, blob);
-  const exported = supportedSettings(scan.segments[0]?.settings, (text) => out.note(text));
+  const { skip = 0, settings, env } = options;
+  const input = await openInput(session, file);
+  if (await isBulkFile(input)) return await importBulk(session, input, options);
+  const contents = await checkFile(session, input);
+  const { first, segments, entries } = contents;
+  const exported = supportedSettings(first.settings, (text) => out.note(text));
   if (settings !== undefined) return printChanged(session, settings, await writeSettings(exported, settings, env));
-  const segments = await routed(session, file, scan);
+  const route = await routeOf(session, inputName(file), contents);
+  const { namespace } = session.options;
+  if (namespace !== undefined && namespace !== first.namespace && entries === 0)
+    throw usageError(`${inputName(file)} has no entry of the namespace "${namespace}"; nothing was sent`);
+  if (skip > segments) throw usageError(`--skip is ${skip}: expected at most ${segments}, the number of segments`);
   const otherSettings = await differingSettings(session, exported);
   if (otherSettings.length > 0) {
     out.note(`the export has different values for ${otherSettings.join(", ")}: --settings <file> imports them`);
   }
-  const progress = new Progress(out, "entries");
-  const total = segments.reduce((sum, { entries }) => sum + entries, 0);
+  const sum = await sendFile(session, input, { ...options, route, total: entries });
+  if (out.isJson) return out.json({ file, namespace, segments, ...sum, otherSettings });
+  const counts = (["stored", "skipped", "expired"] as const).map((name) => `${formatCount(sum[name])} ${name}`);
+  out.line(`${counts.join(", ")}${namespace ? ` in the namespace ${printable(namespace)}` : ""}`);
+}
+
+async function checkFile(session: Session, input: Input): Promise<Contents> {
+  const reader = new SegmentReader();
+  const counts = { segments: 0, entries: 0 };
+  let first: Segment | undefined;
+  let mainHome: Home | undefined;
+  for await (const segment of reader.segments(input.read())) {
+    first ??= segment;
+    if (homeOfCluster(segment.cluster) === undefined) mainHome = segment.home;
+    if (!isOfSelectedHome(session, reader, segment)) continue;
+    counts.segments += 1;
+    counts.entries += select(segment, session.options.namespace).entries;
+  }
+  const fault = faultOf(reader);
+  if (fault === undefined && first !== undefined) return { first, homes: reader.homes, mainHome, ...counts };
+  throw new CliError(EXIT.failed, `malformed-import: ${inputName(input.file)}: ${fault}; nothing was sent`);
+}
+
+function faultOf({ fault, homes, last }: SegmentReader): string | undefined {
+  return fault ?? (positionAfter(homes, last) === undefined ? undefined : "the export is incomplete");
+}
+
+function isOfSelectedHome({ home }: Session, { homes }: SegmentReader, segment: Segment): boolean {
+  return home === undefined || homes === undefined || segment.home === home;
+}
+
+async function sendFile(
+  session: Session,
+  input: Input,
+  { mode, skip = 0, route, total }: ImportOptions & { readonly route: Route; readonly total: number },
+): Promise<Counts> {
+  const reader = new SegmentReader();
+  const progress = new Progress(session.out, "entries");
   const sum = { entries: 0, stored: 0, skipped: 0, expired: 0 };
-  let passed = segments.slice(0, skip).reduce((before, { entries }) => before + entries, 0);
   // The segments of a large value need the same key, by which its entry finds its parts.
-  const idempotencyKey = crypto.randomUUID();
-  let resumeAt = skip;
+  const common = { mode, progress, idempotencyKey: crypto.randomUUID() };
+  let [segments, passed, resumeAt] = [0, 0, skip];
   try {
-    for (const [at, segment] of segments.entries()) {
-      if (at < skip) continue;
-      progress.at(passed, total);
-      const counts = await oneSegment(session, { blob, segment, mode, resumeAt, idempotencyKey, progress });
-      for (const name of ["entries", "stored", "skipped", "expired"] as const) sum[name] += counts[name];
-      passed += segment.entries;
-      if (segment.entries > 0) resumeAt = at + 1;
+    for await (const segment of reader.segments(input.read())) {
+      if (!isOfSelectedHome(session, reader, segment)) continue;
+      const { entries, isEmpty, body } = select(segment, session.options.namespace);
+      // The cluster audits the first and the last segment, so it gets those even if they are empty.
+      if (segments++ >= skip && (!isEmpty || segment.begins === null || segment.next === undefined)) {
+        progress.at(passed, total);
+        const counts = await oneSegment(session, {
+          ...common,
+          body: await body(),
+          home: route(segment.home),
+          resumeAt,
+        });
+        for (const name of ["entries", "stored", "skipped", "expired"] as const) sum[name] += counts[name];
+        if (entries > 0) resumeAt = segments;
+      }
+      passed += entries;
     }
     progress.at(passed, total);
+  } catch (error) {
+    if (!session.signal.aborted) throw error;
+    throw new CliError(EXIT.interrupted, `the import is incomplete; pass \`--skip ${resumeAt}\` to continue from here`);
   } finally {
     progress.end();
   }
-  if (out.isJson) return out.json({ file, segments: segments.length, ...sum, otherSettings });
-  const { stored, skipped, expired } = sum;
-  out.line(`${formatCount(stored)} stored, ${formatCount(skipped)} skipped, ${formatCount(expired)} expired`);
+  // Race: another program has written into the file since it was checked.
+  if (faultOf(reader) === undefined) return sum;
+  throw new CliError(EXIT.failed, `${input.file} changed during the import, which is incomplete: ${faultOf(reader)}`);
 }
 
 function printChanged({ out }: Session, file: string, changed: SettingTexts): void {
@@ -89,23 +153,22 @@ function printChanged({ out }: Session, file: string, changed: SettingTexts): vo
 }
 
 /**
- * Returns the segments to send, each with the home that receives it. That is its own home, unless --home chooses another
- * for the export of one home. Throws a usage error if the deployment lacks a home, before anything is sent.
+ * Each home receives its own data, unless --home chooses another for the export of one home. Throws a usage error if
+ * the deployment lacks a home, before anything is sent.
  */
-async function routed(session: Session, file: string, { homes, segments }: SegmentScan): Promise<readonly Segment[]> {
+async function routeOf(session: Session, file: string, { homes, first, mainHome }: Contents): Promise<Route> {
   const { home } = session;
   if (home !== undefined) {
-    if (homes === undefined) return segments.map((segment) => ({ ...segment, home }));
-    if (homes.includes(home)) return segments.filter((segment) => segment.home === home);
+    if (homes === undefined || homes.includes(home)) return () => home;
     throw usageError(`${file} has no home ${home}: expected one of ${homes.join(", ")}`);
   }
-  const wanted = [...new Set(segments.flatMap((segment) => segment.home ?? []))];
-  if (wanted.length === 0) return segments;
+  if (first.home === undefined) return () => undefined;
+  const wanted = homes ?? [first.home];
   const present = await readHomes(session);
   const missing = wanted.filter((name) => !present.some((row) => row.home === name));
   if (missing.length === 0) {
-    warnOfOtherMainHome(session, segments, present);
-    return segments.map((one) => ({ ...one, home: one.home && selectorOf(present, one.home) }));
+    warnOfOtherMainHome(session, mainHome, present);
+    return (exported) => exported && selectorOf(present, exported);
   }
   const choice = homes === undefined ? "another home to import into" : "one home of the file";
   throw usageError(
@@ -113,8 +176,7 @@ async function routed(session: Session, file: string, { homes, segments }: Segme
   );
 }
 
-function warnOfOtherMainHome({ out }: Session, segments: readonly Segment[], present: readonly HomeRow[]): void {
-  const exported = segments.find(({ cluster }) => homeOfCluster(cluster) === undefined)?.home;
+function warnOfOtherMainHome({ out }: Session, exported: Home | undefined, present: readonly HomeRow[]): void {
   const main = present.find(({ isMain }) => isMain)?.home;
   if (exported === undefined || exported === main) return;
   out.note(
@@ -122,20 +184,9 @@ function warnOfOtherMainHome({ out }: Session, segments: readonly Segment[], pre
   );
 }
 
-async function checkedScan(file: string, blob: Blob): Promise<SegmentScan> {
-  const scan = await scanSegments(blob);
-  const { homes, segments, fault } = scan;
-  if (fault !== undefined) throw new CliError(EXIT.failed, `malformed-import: ${file}: ${fault}; nothing was sent`);
-  if (positionAfter(homes, segments.at(-1)) === undefined) return scan;
-  throw new CliError(
-    EXIT.failed,
-    `malformed-import: ${file} is incomplete: finish it with \`npx halo-cache export --resume\`; nothing was sent`,
-  );
-}
-
 interface Sending {
-  readonly blob: Blob;
-  readonly segment: Segment;
+  readonly body: Uint8Array;
+  readonly home: Home | undefined;
   readonly mode: ImportMode;
   /** The segment at which another run can continue. It is never within a large value. */
   readonly resumeAt: number;
@@ -144,10 +195,9 @@ interface Sending {
 }
 
 async function oneSegment(session: Session, sending: Sending): Promise<Counts> {
-  const { blob, segment, resumeAt, idempotencyKey } = sending;
-  const body = blob.slice(segment.start, segment.start + segment.bytes);
+  const { resumeAt } = sending;
   for (let attempt = 1; ; attempt++) {
-    const found = await sendSegment(session, body, sending.mode, idempotencyKey, segment.home);
+    const found = await sendSegment(session, sending);
     if (!(found instanceof Error)) return found;
     const isTemporary = found.status === 503 || found instanceof HaloNetworkError;
     // The free plan's daily limit can end a large import. The user needs to know where to continue tomorrow.
@@ -157,7 +207,7 @@ async function oneSegment(session: Session, sending: Sending): Promise<Counts> {
       throw new CliError(EXIT.unavailable, `${found.message}; pass \`--skip ${resumeAt}\` to continue from here`);
     }
     sending.progress.note(`retrying: ${printable(found.message)}`);
-    await pause(PAUSE_MS * 2 ** attempt, undefined, { signal: session.signal });
+    await sleep(PAUSE_MS * 2 ** attempt, session.signal);
   }
 }
 
@@ -167,10 +217,7 @@ async function oneSegment(session: Session, sending: Sending): Promise<Counts> {
  */
 async function sendSegment(
   session: Session,
-  body: Blob,
-  mode: ImportMode,
-  idempotencyKey: string,
-  home: Home | undefined,
+  { body, mode, idempotencyKey, home }: Sending,
 ): Promise<Counts | HaloError> {
   let response: HaloResponse;
   try {

@@ -1,13 +1,14 @@
 // The settings in an export. They are variables of a deployment, which no request can change. So `halo-cache import --settings`
 // writes them into the file that the cluster is deployed from, and `halo-cache import` compares them with the cluster's.
 
-import { readFile, writeFile } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 import { parseEnv } from "node:util";
 import { validate } from "../../common/validate.ts";
 import { isPortable, type SettingTexts, settingsToChange } from "../../settings/portable.ts";
 import { readSetting } from "../../settings/read.ts";
 import { settingsSchema } from "../../worker/admin/backup/format.ts";
 import { CliError, EXIT, usageError } from "../exit.ts";
+import { ifMissing, OWNER_ONLY, writeText } from "../files/partial-file.ts";
 import { variablesOf } from "../init/requirements.ts";
 import { editedText, findConfiguration, writeConfiguration } from "../project/configuration.ts";
 import { checkEnvironment, placeOf } from "../project/environments.ts";
@@ -54,6 +55,7 @@ export async function differingSettings(session: Session, exported: unknown): Pr
 export async function writeSettings(exported: unknown, file: string, environment?: string): Promise<SettingTexts> {
   const wanted = checkedSettings(exported);
   if (/\.(?:toml|jsonc?)$/.test(file)) return await writeVars(wanted, file, environment);
+  if (environment !== undefined) throw usageError(`${file} has no Wrangler environments: remove --env`);
   if (file.endsWith(".env")) return await writeEnvFile(wanted, file);
   throw usageError(`--settings is ${file}: expected a Wrangler configuration, or a name that ends in .env`);
 }
@@ -87,17 +89,14 @@ async function writeVars(wanted: SettingTexts, file: string, environment: string
 
 /** Writes values without quotes, because `docker run --env-file` would take those as part of the value. */
 async function writeEnvFile(wanted: SettingTexts, file: string): Promise<SettingTexts> {
-  const text = await readFile(file, "utf8").catch((error: NodeJS.ErrnoException) => {
-    if (error.code === "ENOENT") return "";
-    throw error;
-  });
+  const text = (await readFile(file, "utf8").catch(ifMissing)) ?? "";
   const changed = settingsToChange(parseEnv(text), wanted);
   // Compose would replace `$HALO_TOKEN` in a value by the token, and cut the value at ` #`. Docker would do neither.
   const unsafe = linesOf(changed).find((line) => /\$| #/.test(line));
   if (unsafe !== undefined) throw new CliError(EXIT.failed, `${file} is not changed: quote and add ${unsafe} yourself`);
   const lines = text === "" ? [] : text.trimEnd().split("\n");
   const kept = lines.filter((line) => !Object.hasOwn(changed, line.split("=", 1)[0] ?? ""));
-  await writeFile(file, [...kept, ...linesOf(changed), ""].join("\n"), { mode: 0o600 });
+  await writeText(file, [...kept, ...linesOf(changed), ""].join("\n"), text === "" ? OWNER_ONLY : undefined);
   return changed;
 }
 

@@ -3,17 +3,20 @@
 
 import { isUtf8 } from "node:buffer";
 import { existsSync } from "node:fs";
-import { open, readFile, rename, rm } from "node:fs/promises";
 import * as z from "zod/mini";
 import { bytes } from "../../client/codec.ts";
 import { HaloPreconditionFailedError } from "../../client/errors.ts";
-import { nowSeconds, type Put, putOf } from "../../client/kv/arguments.ts";
+import { nowSeconds, type Put, putOf, VALUE_BYTES_MAX } from "../../client/kv/arguments.ts";
 import { KVStore, lifetimeOf, parseMetadata, type StoredEntry, storedOf } from "../../client/kv/store.ts";
 import { op } from "../../client/operation.ts";
 import { validate } from "../../common/validate.ts";
 import type { ImportMode } from "../../worker/admin/admin-schemas.ts";
 import { CliError, EXIT, usageError } from "../exit.ts";
+import { type Input, inputName } from "../files/input.ts";
+import { isStream, outputName, reportOutput, writeOutput } from "../files/output.ts";
+import { OWNER_ONLY, type Write } from "../files/partial-file.ts";
 import type { Session } from "../session.ts";
+import { jsonItems } from "../shared/json-items.ts";
 import { printable } from "../terminal/escape.ts";
 import { Progress } from "../terminal/progress.ts";
 import { formatCount, plural } from "../terminal/units.ts";
@@ -30,6 +33,13 @@ const CALL = { deadlineMs: 300_000 };
  * minute away, and the rest is for the upload.
  */
 const EXPIRING_SECONDS = 300;
+
+/** An import sends the values that it has read when they reach this size. */
+const PAGE_BYTES = 1024 * 1024;
+/** JSON takes up to six characters for a byte of a value. The rest is for the other fields. */
+const ITEM_CHARS_MAX = 7 * VALUE_BYTES_MAX;
+/** An import keeps the names of all keys in memory, to find the last item of each. */
+const KEYS_MAX = 10_000_000;
 
 /** The most names of unknown fields that a warning shows. */
 const UNKNOWN_FIELDS_MAX = 5;
@@ -52,68 +62,83 @@ const itemSchema = z.object({
 type Item = z.infer<typeof itemSchema>;
 
 /** Whether the file starts like a JSON array. Halo's own format starts with an object. */
-export async function isBulkFile(blob: Blob): Promise<boolean> {
-  for await (const text of blob.stream().pipeThrough(new TextDecoderStream()))
-    if (text.trim() !== "") return text.trimStart().startsWith("[");
+export async function isBulkFile(input: Input): Promise<boolean> {
+  for await (const chunk of input.read()) {
+    const text = new TextDecoder().decode(chunk).trimStart();
+    if (text !== "") return text.startsWith("[");
+  }
   return false;
 }
 
 /** Checks the whole file, then stores its keys. So an invalid file changes nothing. */
 export async function importBulk(
   session: Session,
-  file: string,
+  input: Input,
   { mode, skip, settings }: { readonly mode: ImportMode; readonly skip?: number; readonly settings?: string },
 ): Promise<void> {
   const { out, signal } = session;
   if (skip !== undefined || settings !== undefined)
     throw usageError("Wrangler's format has no segments or settings: remove --skip and --settings");
-  const { puts, unknownFields } = await checkedPuts(file);
+  const { lastItems, unknownFields } = await checkItems(input, signal);
   if (unknownFields.length > 0)
     out.note(
       `ignoring the fields ${printable(unknownFields.join(", "))}: expected only ${Object.keys(itemSchema.shape).join(", ")}`,
     );
   const store = new KVStore(await session.halo(undefined, CALL));
   const progress = new Progress(out, "entries");
-  const sum = { entries: puts.length, stored: 0, skipped: 0, expired: 0 };
+  const sum = { entries: lastItems.size, stored: 0, skipped: 0, expired: 0 };
   try {
-    for (let at = 0; at < puts.length; at += PAGE_KEYS) {
+    for await (const page of pagesOf(input, lastItems)) {
       signal.throwIfAborted();
-      const page = puts.slice(at, at + PAGE_KEYS);
       const live = page.filter(({ expiry }) => (expiry.expiration ?? Number.POSITIVE_INFINITY) > nowSeconds());
       sum.expired += page.length - live.length;
       for (const isStored of await writeAll(store, live, mode === "if-absent")) sum[isStored ? "stored" : "skipped"]++;
-      progress.at(at + page.length, puts.length);
+      progress.at(sum.stored + sum.skipped + sum.expired, sum.entries);
     }
   } finally {
     progress.end();
   }
-  if (out.isJson) return out.json({ file, namespace: store.name, ...sum });
+  if (out.isJson) return out.json({ file: input.file, namespace: store.name, ...sum });
   const counts = (["stored", "skipped", "expired"] as const).map((name) => `${formatCount(sum[name])} ${name}`);
   out.line(`${counts.join(", ")} in the namespace ${store.name}`);
 }
 
-/** Returns the writes of the file. As in KV, the last item of a key counts. */
-async function checkedPuts(file: string): Promise<{ puts: readonly Put[]; unknownFields: readonly string[] }> {
-  const puts = new Map<string, Put>();
+/** `lastItems` has the number of the last item of each key. As in KV, that item counts. */
+async function checkItems(input: Input, signal: AbortSignal) {
+  const lastItems = new Map<string, number>();
   const unknownFields = new Set<string>();
-  let place = file;
+  let at = 0;
   try {
-    // The decoder removes a byte order mark, as Wrangler does.
-    const items: unknown[] = JSON.parse(new TextDecoder().decode(await readFile(file)));
-    for (const [at, given] of items.entries()) {
-      place = `${file}, item ${at}`;
-      const put = await putOfItem(given);
-      puts.set(put.key, put);
+    for await (const given of jsonItems(input.read(), ITEM_CHARS_MAX)) {
+      lastItems.set((await putOfItem(given)).key, at++);
+      if (lastItems.size > KEYS_MAX) throw new Error(`expected at most ${formatCount(KEYS_MAX)} keys: split the file`);
       for (const field of Object.keys(given as Item))
         if (!Object.hasOwn(itemSchema.shape, field) && unknownFields.size < UNKNOWN_FIELDS_MAX)
           unknownFields.add(field);
     }
   } catch (error) {
+    signal.throwIfAborted();
+    const place = `${inputName(input.file)}, item ${at}`;
     // The message of a SyntaxError quotes the file, which may have secrets.
     const problem = error instanceof SyntaxError ? "expected a JSON array" : (error as Error).message;
     throw new CliError(EXIT.failed, `malformed-import: ${place}: ${problem}; nothing was sent`);
   }
-  return { puts: [...puts.values()], unknownFields: [...unknownFields] };
+  return { lastItems, unknownFields: [...unknownFields] };
+}
+
+async function* pagesOf(input: Input, lastItems: ReadonlyMap<string, number>): AsyncGenerator<readonly Put[]> {
+  const page: Put[] = [];
+  let [at, pageBytes] = [0, 0];
+  for await (const given of jsonItems(input.read(), ITEM_CHARS_MAX)) {
+    const put = await putOfItem(given);
+    if (lastItems.get(put.key) !== at++) continue;
+    page.push(put);
+    pageBytes += put.value.length;
+    if (page.length < PAGE_KEYS && pageBytes < PAGE_BYTES) continue;
+    yield page.splice(0);
+    pageBytes = 0;
+  }
+  if (page.length > 0) yield page;
 }
 
 async function putOfItem(given: unknown): Promise<Put> {
@@ -160,41 +185,33 @@ function batchesOf(puts: readonly Put[]): readonly (readonly Put[])[] {
   return batches;
 }
 
-/** Writes a draft and renames it, so that the file is complete if it exists. */
 export async function exportBulk(
   session: Session,
   file: string,
   { resume, force }: { readonly resume?: boolean; readonly force?: boolean },
 ): Promise<void> {
-  const { out, signal } = session;
+  const { signal } = session;
+  const out = reportOutput(session, file);
   if (resume === true) throw usageError("an export in Wrangler's format cannot be resumed: pass --force to repeat it");
-  if (existsSync(file) && force !== true)
+  if (!(await isStream(file)) && existsSync(file) && force !== true)
     throw new CliError(EXIT.conflict, `${file} exists: pass --force to replace it`);
   const store = new KVStore(await session.halo(undefined, CALL));
   const progress = new Progress(out, "entries");
   const sum = { entries: 0, expiring: 0, scalarMetadata: 0 };
-  const draft = `${file}.${crypto.randomUUID()}.partial`;
-  // Only the owner of the file may read it, because it holds the data of users.
-  const handle = await open(draft, "wx", 0o600);
-  try {
-    await handle.appendFile("[");
+  const produce = async (write: Write) => {
+    await write("[");
     for await (const [key, entry] of entriesOf(store)) {
       signal.throwIfAborted();
       if ((entry.expiration ?? Number.POSITIVE_INFINITY) < nowSeconds() + EXPIRING_SECONDS) sum.expiring++;
       else {
         if (typeof parseMetadata(entry.metadata) !== "object") sum.scalarMetadata++;
-        await handle.appendFile(`${sum.entries++ === 0 ? "" : ","}\n${JSON.stringify(itemOf(key, entry))}`);
+        await write(`${sum.entries++ === 0 ? "" : ","}\n${JSON.stringify(itemOf(key, entry))}`);
       }
       progress.at(sum.entries);
     }
-    await handle.appendFile("\n]\n");
-    await handle.sync();
-    await rename(draft, file);
-  } finally {
-    progress.end();
-    await handle.close();
-    await rm(draft, { force: true });
-  }
+    await write("\n]\n");
+  };
+  await writeOutput(session, file, produce, OWNER_ONLY).finally(() => progress.end());
   if (out.isJson) return out.json({ file, namespace: store.name, ...sum });
   if (sum.expiring > 0)
     out.note(`left out: ${plural(sum.expiring, "key", "keys")} with less than five minutes to live`);
@@ -202,7 +219,8 @@ export async function exportBulk(
     out.note(
       `Wrangler will refuse this file: the metadata of ${plural(sum.scalarMetadata, "key", "keys")} is not an object`,
     );
-  out.line(`${plural(sum.entries, "entry", "entries")} of the namespace ${store.name} in ${printable(file)}`);
+  const place = printable(outputName(file));
+  out.line(`${plural(sum.entries, "entry", "entries")} of the namespace ${store.name} in ${place}`);
 }
 
 async function* entriesOf(store: KVStore): AsyncGenerator<readonly [string, StoredEntry]> {

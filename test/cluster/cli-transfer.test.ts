@@ -1,7 +1,7 @@
 // `halo-cache export` and `halo-cache import` between real clusters of different shapes: what arrives, and what a file that is not whole does.
 
 import { execFile } from "node:child_process";
-import { copyFile, mkdir, readdir, readFile, stat, truncate, writeFile } from "node:fs/promises";
+import { copyFile, mkdir, readdir, readFile, rename, stat, truncate, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -55,7 +55,7 @@ describe("a cluster's values, exported and imported into a cluster of another sh
     expect((await stat(file)).mode & 0o777).toBe(0o600);
     const before = await readFile(file);
     const { status, stderr } = await run(from, ["export", file]);
-    expect([status, stderr]).toEqual([EXIT.conflict, expect.stringContaining("--resume")]);
+    expect([status, stderr]).toEqual([EXIT.conflict, expect.stringContaining("--force")]);
     expect(await readFile(file)).toEqual(before);
   });
 
@@ -68,8 +68,9 @@ describe("a cluster's values, exported and imported into a cluster of another sh
       EXIT.failed,
       expect.stringMatching(/malformed-import.*nothing was sent/),
     ]);
+    await rename(cut, `${cut}.partial`);
     expect((await run(from, ["export", cut, "--resume"])).stdout).toContain("23 entries");
-    expect((await run(from, ["export", cut, "--resume"])).stdout).toContain("23 entries");
+    expect((await run(from, ["export", cut, "--resume"])).status).toBe(EXIT.conflict);
   });
 
   test("a file that was altered changes nothing", async () => {

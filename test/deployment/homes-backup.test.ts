@@ -1,6 +1,6 @@
 // A backup covers every listed home, and an import restores each into its own home.
 
-import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdtemp, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
@@ -76,6 +76,7 @@ test("a file that is cut after any line is refused, and the export continues fro
   for (let kept = 0; kept < lines.length; kept++) {
     await writeFile(file, lines.slice(0, kept).join(""));
     expect(await importInto(target)).toMatchObject(refused(EXIT.failed, "nothing was sent"));
+    await rename(file, `${file}.partial`);
     expect((await exportTo("--resume")).stdout).toContain("3 entries of weur, enam, oc in");
   }
   await importInto(target);
@@ -113,13 +114,31 @@ test("between two homes, an export continues only with its own namespace and dep
   const other = platform.deploy({ ...FOUR_HOMES, HALO_REPLICAS: "1", HALO_CLUSTER: "staging" });
   await writeNames(other, USED);
   const heal = lose(source, "enam");
-  expect(await exportTo("--namespace", "a")).toMatchObject(refused(EXIT.unavailable, "--resume --namespace a`"));
+  expect(await exportTo("--namespace", "a")).toMatchObject(
+    refused(EXIT.unavailable, "repeat the command with --resume"),
+  );
   heal();
-  expect(await exportTo("--resume")).toMatchObject(refused(EXIT.usage, "the namespace a of the cluster halo,"));
+  expect(await exportTo("--resume")).toMatchObject(refused(EXIT.usage, "the namespace a of the cluster halo "));
   const foreign = await runCli(other, ["export", file, "--resume", "--namespace", "a"]);
   expect(foreign).toMatchObject(refused(EXIT.usage, "of the cluster staging"));
-  expect(await importInto(source)).toMatchObject(refused(EXIT.failed, "is incomplete"));
+  expect(await runCli(source, ["import", `${file}.partial`])).toMatchObject(refused(EXIT.failed, "is incomplete"));
   expect((await exportTo("--resume", "--namespace", "a")).stdout).toContain("3 entries of weur, enam, oc in");
+});
+
+test("the export of one home is not continued as the export of all", async () => {
+  await exportTo("--home", "oc");
+  await rename(file, `${file}.partial`);
+  for (const args of [[], ["--home", "enam"]])
+    expect(await exportTo("--resume", ...args)).toMatchObject(refused(EXIT.usage, "pass --home oc"));
+});
+
+test("one namespace is restored in every home, or in the selected one", async () => {
+  for (const home of USED) await clientOf(source, home).namespace("a").set("k", home);
+  await exportTo();
+  const target = deploy(USED.join());
+  expect((await importInto(target, "-n", "a", "--home", "oc")).stdout).toContain("1 stored, 0 skipped");
+  expect((await importInto(target, "-n", "a")).stdout).toContain("2 stored, 1 skipped");
+  expect(await valuesIn(target, USED)).toEqual([undefined, undefined, undefined]);
 });
 
 test("a file with the homes of two exports is refused", async () => {

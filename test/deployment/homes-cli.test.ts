@@ -57,7 +57,7 @@ test.for(
     [["status", "--home", "afr"], "unknown-home"],
     [["recover", "--from", "eeur", "--home", "oc"], "only the main home"],
     [["kv", "list", "CACHE", "--home", "oc"], "the binding selects the home"],
-    [["token", "new", "app", "--scope", "read", "--home", "oc"], "--for-home oc"],
+    [["token", "new", "app", "--scope", "read", "--home", "oc"], "--for-home"],
   ] as const),
 )("%j is refused", ([args, message]) =>
   withCluster(FOUR_HOMES, async (cluster) => {

@@ -43,6 +43,8 @@ export interface AdminDeps {
   readonly replicas: AdminPort;
   /** The unparsed settings, for exports. */
   readonly variables?: Variables | undefined;
+  /** Tells the exports of two Workers apart, whose clusters may have the same name. */
+  readonly deploymentTag?: (() => string) | undefined;
   /** Asks the Directory which replicas are healthy. */
   readonly readHealth?: (() => Promise<HealthView>) | undefined;
   /** Asks the Directory for the topology, or replicas while it is down. Absent: there is no Directory to ask. */

@@ -47,6 +47,11 @@ export function cacheSecret(env: HaloEnv, cluster: string): string {
   return String(directoryNamespace(env).idFromName(`${currentName(env, cluster)}:cache`));
 }
 
+/** Differs for each Worker, and is the same in all its homes and releases. Calls nothing. */
+export function deploymentId(env: HaloEnv): string {
+  return String(directoryNamespace(env).idFromName("halo:deployment"));
+}
+
 /** The id of the Directory's object. Calls nothing. */
 function directoryId(env: HaloEnv, cluster: string): string {
   return String(directoryNamespace(env).idFromName(currentName(env, cluster)));

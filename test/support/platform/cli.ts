@@ -26,11 +26,7 @@ export async function runCli({ deployment }: Cluster, args: readonly string[], t
     environment: { HALO_URL: ORIGIN, HALO_TOKEN: token },
     signal: new AbortController().signal,
   } as unknown as Surroundings;
-  vi.stubGlobal("fetch", async (url: string, init: RequestInit) => {
-    // Simulated time does not wait for the disk.
-    const body = init.body instanceof Blob ? await init.body.bytes() : init.body;
-    return await deployment.fetch(url, { ...init, body });
-  });
+  vi.stubGlobal("fetch", (url: string, init: RequestInit) => deployment.fetch(url, init));
   try {
     return { status: await run(createProgram(surroundings), surroundings, args), ...printed };
   } finally {

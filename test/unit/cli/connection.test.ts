@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { checkedToken, checkedUrl, chooseTarget } from "../../../cli/connection.ts";
-import { writePrivately } from "../../../cli/private-file.ts";
+import { writePrivately } from "../../../cli/files/partial-file.ts";
 import { userDirectory } from "../../../tools/local/project.ts";
 
 describe("the cluster of a command", () => {

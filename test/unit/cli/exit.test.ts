@@ -70,6 +70,12 @@ describe("a closed output", () => {
     expect(host.exit).toHaveBeenCalledWith(EXIT.ok);
   });
 
+  test("does not end the command if it only had the progress", () => {
+    const { host } = started();
+    host.stderr.emit("error", { code: "EPIPE" });
+    expect(host.exit).not.toHaveBeenCalled();
+  });
+
   test.each([
     ["SIGINT", "EPIPE"],
     ["SIGHUP", "EIO"],

@@ -2,9 +2,10 @@
 // altered.
 
 import { beforeAll, describe, expect, test } from "vitest";
-import { receivedSegment, scanSegments } from "../../../cli/shared/segments.ts";
+import { receivedSegment, type Segment, SegmentReader } from "../../../cli/shared/segments.ts";
 import { ALL_NAMESPACES, storedKey } from "../../../common/keys/keyspace.ts";
 import { exportSegment } from "../../../worker/admin/backup/exporter.ts";
+import { sealedSegment } from "../../../worker/admin/backup/segment-lines.ts";
 import { NOW_MS, StoreClient } from "../worker/store-client.ts";
 
 const SCOPE = { cluster: "tag", namespace: ALL_NAMESPACES, prefix: "" };
@@ -22,22 +23,31 @@ beforeAll(async () => {
 });
 
 const lines = () => text.split(/(?<=\n)/);
-const scanOf = (file: string) => scanSegments(new Blob([file]));
+const streamOf = (file: string) => new Blob([file]).stream();
+
+async function scanOf(file: string) {
+  const reader = new SegmentReader();
+  const segments: Segment[] = [];
+  for await (const segment of reader.segments(streamOf(file))) segments.push(segment);
+  return { segments, fault: reader.fault, bytes: reader.bytes };
+}
 
 describe("a file of an export", () => {
-  test("has its segments found, with their cluster, entries and place in the file", async () => {
-    const file = new Blob([text]);
-    const seen: number[] = [];
-    const { segments, fault } = await scanSegments(file, (bytes) => seen.push(bytes));
-    expect(fault).toBeUndefined();
-    expect(segments).toEqual([
-      { start: 0, bytes: file.size, entries: 90, cluster: "from-here", begins: null, next: undefined },
-    ]);
-    expect([seen.at(-1), seen.toSorted((one, other) => one - other)]).toEqual([file.size, seen]);
+  test("has its segments found, with their cluster and entries", async () => {
+    expect(await scanOf(text)).toMatchObject({
+      segments: [{ entries: 90, cluster: "from-here", begins: null, next: undefined }],
+      fault: undefined,
+      bytes: Buffer.byteLength(text),
+    });
+  });
+
+  test("is not taken for truncated if the disk cannot be read", async () => {
+    const failing = new ReadableStream({ pull: (controller) => controller.error(new Error("EIO")) });
+    await expect(new SegmentReader().segments(failing).next()).rejects.toThrow("EIO");
   });
 
   test.each([1, 100, 5_000])("is faulty if its last %i bytes are missing", async (missing) => {
-    expect((await scanSegments(new Blob([text]).slice(0, -missing))).fault).toMatch(/truncated/);
+    expect((await scanOf(text.slice(0, -missing))).fault).toMatch(/truncated/);
   });
 
   test.each([
@@ -76,12 +86,10 @@ describe("a file of an export", () => {
 });
 
 test("a received segment is refused if it begins elsewhere than requested, or ends where it begins", async () => {
-  const scan = await scanOf(text);
-  const [segment] = scan.segments;
-  if (segment === undefined) throw new Error("no segment");
-  expect(receivedSegment(scan, null)).toBe(segment);
-  expect(receivedSegment(scan, "elsewhere")).toContain("does not start at the requested cursor");
-  const stuck = { ...segment, next: null, stopped: "shard 0 does not answer" };
-  expect(receivedSegment({ segments: [stuck], fault: undefined }, null)).toBe("shard 0 does not answer");
-  expect(receivedSegment({ segments: [segment], fault: "line 7 is cut" }, null)).toBe("line 7 is cut");
+  expect(await receivedSegment(streamOf(text), null)).toMatchObject({ entries: 90 });
+  expect(await receivedSegment(streamOf(text), "elsewhere")).toContain("starts at another cursor");
+  const end = { type: "end", cursor: null, stopped: "shard 0 does not answer" };
+  const stuck = new TextDecoder().decode(await sealedSegment(text.split("\n", 1), end));
+  expect(await receivedSegment(streamOf(stuck), null)).toBe("shard 0 does not answer");
+  expect(await receivedSegment(streamOf(`${text}{`), null)).toContain("line 93 is incomplete");
 });

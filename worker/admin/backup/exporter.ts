@@ -38,6 +38,7 @@ export interface ExportStart {
 export interface ExportOptions {
   readonly scope: CursorScope;
   readonly cluster: string;
+  readonly deployment?: string | undefined;
   readonly home?: string | undefined;
   readonly start: ExportStart;
   readonly settings?: ExportHeader["settings"];
@@ -61,6 +62,7 @@ export async function exportSegment(deps: ExporterDeps, options: ExportOptions):
     halo: "export",
     version: FORMAT_VERSION,
     cluster,
+    deployment: options.deployment,
     home,
     namespace: isAll ? null : scope.namespace,
     startedMs: deps.now(),

@@ -37,6 +37,8 @@ export const headerSchema = z.lazy(() =>
     halo: z.literal("export"),
     version: z.int().check(z.minimum(1)),
     cluster: z.string(),
+    /** Differs between Workers, such as staging and production, so that neither continues an export of the other. */
+    deployment: z.optional(z.string()),
     /** The home that was exported. Absent: the request named none, so it is the main home. */
     home: z.optional(z.string()),
     /** The namespace that was exported. Null: all namespaces. */

@@ -52,7 +52,7 @@ export const backupRoutes = [
       const settings = portableSettings(deps.variables ?? {});
       const segment = await exportSegment(
         { client: deps.unguarded, now: deps.now },
-        { scope, cluster, home: c.var.home, start, settings },
+        { scope, cluster, deployment: deps.deploymentTag?.(), home: c.var.home, start, settings },
       );
       deps.memory.settle("reply", segment instanceof Uint8Array ? segment.byteLength : 0);
       if (!(segment instanceof Uint8Array)) return refusalReply(segment);

@@ -1,0 +1,80 @@
+// Says which global options each command uses, and refuses the others. An option that is ignored would let a command
+// change more than the user has selected, or another cluster.
+
+import type { Command } from "commander";
+import { type Environment, projectUse } from "./connection.ts";
+import { usageError } from "./exit.ts";
+import type { GlobalOptions } from "./session.ts";
+
+type Name = keyof GlobalOptions;
+
+/** `--yes` means that no question is asked, which also holds for a command that has none. */
+const PLAIN: readonly Name[] = ["json", "yes"];
+const PROJECT: readonly Name[] = [...PLAIN, "env", "config"];
+const BINDING: readonly Name[] = [...PROJECT, "local", "remote"];
+const DEPLOYMENT: readonly Name[] = [...BINDING, "url"];
+const HOME: readonly Name[] = [...DEPLOYMENT, "home"];
+const NAMESPACE: readonly Name[] = [...HOME, "namespace"];
+
+/** By the first word of the command. A command that is not listed takes no global option. */
+const USED: Readonly<Record<string, readonly Name[]>> = {
+  get: NAMESPACE,
+  set: NAMESPACE,
+  del: NAMESPACE,
+  scan: NAMESPACE,
+  count: NAMESPACE,
+  purge: NAMESPACE,
+  inspect: NAMESPACE,
+  export: NAMESPACE,
+  import: NAMESPACE,
+  status: HOME,
+  console: HOME,
+  resize: HOME,
+  replica: HOME,
+  repair: HOME,
+  home: HOME,
+  "hot-keys": HOME,
+  "slow-log": HOME,
+  pause: HOME,
+  resume: HOME,
+  verify: HOME,
+  doctor: HOME,
+  selftest: HOME,
+  recover: DEPLOYMENT,
+  kv: BINDING,
+  init: [...PROJECT, "home"],
+  token: PLAIN,
+  // These forms reach no cluster.
+  "doctor --offline": PROJECT,
+  "import --settings": [...PLAIN, "env"],
+};
+
+const ADVICE: Readonly<Record<string, string>> = {
+  "recover --home": "only the main home has a standby",
+  "kv --url": "the binding selects the cluster",
+  "kv --home": "the binding selects the home",
+  "kv --namespace": "the binding selects the namespace",
+  "token --home": "`token new --for-home` limits a token",
+  "token --namespace": "`token new --for-namespace` limits a token",
+};
+
+export function usesOption(command: Command, name: string): boolean {
+  return USED[formOf(command)]?.includes(name as Name) === true;
+}
+
+/** Throws a usage error if the command line has a global option that `command` does not use. */
+export function checkGlobalOptions(command: Command, given: GlobalOptions, environment: Environment): void {
+  const form = formOf(command);
+  const unused = Object.keys(given).find((name) => !usesOption(command, name));
+  if (unused !== undefined)
+    throw usageError(`\`${form}\` does not take --${unused}: ${ADVICE[`${form} --${unused}`] ?? "remove it"}`);
+  // HALO_URL is set for a whole shell, so a command that reaches no cluster ignores it. These would reach another one.
+  if (form === "kv" && projectUse(given, environment) === "unused")
+    throw usageError("`kv` uses the project's binding, and not HALO_URL: pass --remote or --local");
+}
+
+function formOf(command: Command): string {
+  if (command.parent?.parent) return formOf(command.parent);
+  const forms = Object.keys(command.opts()).map((option) => `${command.name()} --${option}`);
+  return forms.find((form) => form in USED) ?? command.name();
+}

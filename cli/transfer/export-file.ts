@@ -1,0 +1,111 @@
+// The file of an export. Segments go to FILE.partial, which becomes FILE when it is complete. So FILE is always a whole
+// backup, and only FILE.partial is ever resumed.
+
+import { existsSync } from "node:fs";
+import { lstat, open, rm } from "node:fs/promises";
+import type { Home } from "../../routing/regions/homes.ts";
+import { CliError, EXIT, usageError } from "../exit.ts";
+import { chunksOf } from "../files/input.ts";
+import { ifMissing, OWNER_ONLY, PartialFile } from "../files/partial-file.ts";
+import { readHomes } from "../homes.ts";
+import type { Session } from "../session.ts";
+import { FILE_STARTS, positionAfter, type Segment, SegmentReader, sourceOf } from "../shared/segments.ts";
+
+export interface FileOptions {
+  readonly resume?: boolean;
+  readonly force?: boolean;
+}
+
+/** How far an export has come. */
+export interface ExportState {
+  /** The homes to export, in order. None: the deployment has one home, which requests do not name. */
+  readonly homes: readonly Home[];
+  /** What every segment must be from, as `sourceOf` describes it. Absent: no segment has arrived yet. */
+  source?: string;
+  last?: Segment;
+  segments: number;
+  entries: number;
+  /** The length of the valid part of the file. */
+  bytes: number;
+}
+
+export interface ExportFile {
+  readonly partial: PartialFile;
+  readonly state: ExportState;
+}
+
+/** Chooses the homes of a new export. */
+export async function newExport(session: Session): Promise<ExportState> {
+  const empty = { segments: 0, entries: 0, bytes: 0 };
+  if (session.home !== undefined) return { ...empty, homes: [session.home] };
+  const homes = await readHomes(session);
+  return { ...empty, homes: homes.length === 1 ? [] : homes.map(({ home }) => home) };
+}
+
+/** Opens FILE.partial until the session ends. Throws if the export would replace a file without the user's consent. */
+export async function openExportFile(session: Session, file: string, options: FileOptions): Promise<ExportFile> {
+  const name = `${file}.partial`;
+  const found = await lstat(name).catch(ifMissing);
+  const resumes = options.resume === true && found !== undefined;
+  if (resumes && !(found.isFile() && (await startsLikeExport(name)))) throw notResumable(name);
+  if (options.force !== true) {
+    if (!resumes && (found?.size ?? 0) > 0)
+      throw new CliError(EXIT.conflict, `${name} exists: pass --resume to continue it, or --force to start again`);
+    // An export that was interrupted beside an earlier backup was started with --force.
+    if (existsSync(file) && !(resumes && (await startsLikeExport(file)))) {
+      const remark = options.resume === true && !resumes ? `, and there is no ${name} to resume` : "";
+      throw new CliError(EXIT.conflict, `${file} exists${remark}: pass --force to replace it`);
+    }
+  }
+  const resumed = resumes ? await reopen(session, name) : undefined;
+  if (resumed !== undefined) return resumed;
+  const state = await newExport(session);
+  if (found !== undefined) await rm(name, { force: true });
+  const partial = await PartialFile.create(name, OWNER_ONLY);
+  session.defer(() => partial.handle.close());
+  return { partial, state };
+}
+
+/** Undefined: the export was interrupted within its first segment. */
+async function reopen(session: Session, name: string): Promise<ExportFile | undefined> {
+  const partial = await PartialFile.reopen(name);
+  session.defer(() => partial.handle.close());
+  const reader = new SegmentReader();
+  const kept: Omit<ExportState, "homes"> = { segments: 0, entries: 0, bytes: 0 };
+  let first: Segment | undefined;
+  for await (const segment of reader.segments(chunksOf(partial.handle, session.signal))) {
+    first ??= segment;
+    // The final segment is requested again, so that no file is called complete without an answer from its cluster.
+    if (positionAfter(reader.homes, segment) === undefined) break;
+    kept.last = segment;
+    kept.segments += 1;
+    kept.entries += segment.entries;
+    kept.bytes = reader.bytes;
+  }
+  if (first === undefined) {
+    if (reader.isTruncated) return undefined;
+    throw notResumable(name);
+  }
+  const homes = reader.homes ?? (first.home === undefined ? [] : [first.home]);
+  const home = homes.length === 1 ? homes[0] : undefined;
+  if (session.home !== home) {
+    const advice = home === undefined ? "remove --home" : `pass --home ${home}`;
+    throw usageError(`${name} is an export of ${homes.join(", ") || "the main home"}: ${advice} to continue it`);
+  }
+  if (session.options.namespace !== first.namespace)
+    throw usageError(`${name} is an export of ${sourceOf(first)}: continue it with the same --namespace`);
+  session.out.note(`continuing the export that began at ${new Date(first.startedMs).toISOString()}`);
+  return { partial, state: { ...kept, homes, source: sourceOf(first) } };
+}
+
+/** A file that ends within its first bytes counts too. */
+async function startsLikeExport(file: string): Promise<boolean> {
+  const handle = await open(file);
+  const { buffer, bytesRead } = await handle.read().finally(() => handle.close());
+  const text = new TextDecoder().decode(buffer.subarray(0, bytesRead));
+  return FILE_STARTS.some((start) => start.startsWith(text.slice(0, start.length)));
+}
+
+function notResumable(name: string): CliError {
+  return new CliError(EXIT.conflict, `${name} is not an export that this version can continue: move or delete it`);
+}

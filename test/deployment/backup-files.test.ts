@@ -1,0 +1,104 @@
+// An export never harms an existing file, and an import changes only what the user has selected.
+
+import { mkdtemp, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import path from "node:path";
+import { afterEach, beforeEach, expect, test } from "vitest";
+import { EXIT } from "../../cli/exit.ts";
+import { runCli } from "../support/platform/cli.ts";
+import { type Cluster, Platform } from "../support/platform/fixture.ts";
+
+const SMALL = { HALO_SHARDS: "1", HALO_REPLICAS: "1" };
+let platform: Platform;
+let cluster: Cluster;
+let file: string;
+let partial: string;
+let backup: string;
+
+const exportTo = (...args: string[]) => runCli(cluster, ["export", file, ...args]);
+const importFrom = (...args: string[]) => runCli(cluster, ["import", file, "--mode", "overwrite", ...args]);
+const textOf = (name: string) => readFile(name, "utf8");
+const refused = (status: number, text: string) => ({ status, stderr: expect.stringContaining(text) });
+
+beforeEach(async () => {
+  file = path.join(await mkdtemp(path.join(tmpdir(), "halo-test-")), "backup.ndjson");
+  partial = `${file}.partial`;
+  platform = new Platform();
+  cluster = platform.deploy(SMALL);
+  await cluster.halo.setMany(Array.from({ length: 150 }, (_, at) => [`key ${at}`, "old"] as const));
+  await exportTo();
+  backup = await textOf(file);
+});
+
+afterEach(async () => {
+  platform.close();
+  await rm(path.dirname(file), { recursive: true });
+});
+
+test("an import restores only the selected namespace, with its large values", async () => {
+  const clients = [cluster.halo, cluster.halo.namespace("a"), cluster.halo.namespace("a.b")];
+  const lengths = () => Promise.all(clients.map(async (each) => (await each.get<string>("large"))?.length));
+  for (const each of clients) await each.set("large", "x".repeat(1_100_000));
+  await exportTo("--force");
+  for (const each of clients) await each.set("large", "new");
+  expect(await importFrom("-n", "b")).toMatchObject(refused(EXIT.usage, 'no entry of the namespace "b"'));
+  expect((await importFrom("-n", "a")).stdout).toBe("1 stored, 0 skipped, 0 expired in the namespace a\n");
+  expect(await lengths()).toEqual([3, 1_100_000, 3]);
+  expect((await importFrom("-n", "")).output).toContain("151 stored");
+  expect(await lengths()).toEqual([1_100_000, 1_100_000, 3]);
+});
+
+test("an import skips no more segments than there are, and refuses a file without its first", async () => {
+  expect((await importFrom("--skip", "1")).stdout).toMatch(/^50 stored/);
+  expect(await importFrom("--skip", "3")).toMatchObject(refused(EXIT.usage, "at most 2"));
+  await writeFile(file, backup.slice(backup.lastIndexOf('{"halo"')));
+  expect(await importFrom()).toMatchObject(refused(EXIT.failed, "segments are missing; nothing was sent"));
+});
+
+test("an export in an outage keeps the last backup, until --resume completes the new one", async () => {
+  await cluster.halo.set("more", 1);
+  cluster.deployment.onCall = () => {
+    throw new Error("Network connection lost.");
+  };
+  expect([(await exportTo("--force")).status, await textOf(file)]).toEqual([EXIT.unavailable, backup]);
+  cluster.deployment.onCall = () => undefined;
+  expect((await exportTo("--resume")).stdout).toContain("151 entries");
+  expect(await readdir(path.dirname(file))).toEqual(["backup.ndjson"]);
+});
+
+test("--resume calls no earlier export complete without asking the cluster", async () => {
+  expect(await exportTo("--resume")).toMatchObject(refused(EXIT.conflict, "to resume"));
+  await rename(file, partial);
+  await cluster.halo.set("more", 1);
+  expect(await exportTo()).toMatchObject(refused(EXIT.conflict, "pass --resume"));
+  expect((await exportTo("--resume")).stdout).toContain("151 entries");
+  expect((await importFrom()).stdout).toContain("151 stored");
+});
+
+test("--resume changes no file that it does not recognize", async () => {
+  const newer = backup.replace(/"version":\d+/, '"version":99');
+  for (const [ofFile, ofPartial] of [
+    ["notes", backup],
+    [backup, "notes"],
+    [backup, newer],
+  ] as const) {
+    await writeFile(file, ofFile);
+    await writeFile(partial, ofPartial);
+    expect((await exportTo("--resume")).status).toBe(EXIT.conflict);
+    expect([await textOf(file), await textOf(partial)]).toEqual([ofFile, ofPartial]);
+  }
+});
+
+test("another Worker does not continue an export, although its cluster has the same name", async () => {
+  await writeFile(partial, backup.slice(0, -9));
+  const staging = platform.deploy(SMALL);
+  staging.deployment.name = "staging";
+  expect(await runCli(staging, ["export", file, "--resume"])).toMatchObject(refused(EXIT.usage, "cannot continue"));
+  expect([await textOf(file), await textOf(partial)]).toEqual([backup, backup.slice(0, -9)]);
+});
+
+test("a value goes from a file into the cluster, and back", async () => {
+  await runCli(cluster, ["set", "copy", "--file", file]);
+  await runCli(cluster, ["get", "copy", "--output", partial]);
+  expect(await textOf(partial)).toBe(backup);
+});
