@@ -18,32 +18,32 @@ async function shell(script: string) {
   onTestFinished(stop);
   onTestFinished(() => rm(cwd, { recursive: true }));
   const setUp = `set -o pipefail; cli=("${process.execPath}" "${projectRoot}/cli/halo.js" --home weur)
-    halo() { "\${cli[@]}" "$@"; }; start() { "\${cli[@]}" "$@" & }`;
+    run() { "\${cli[@]}" "$@"; }; start() { "\${cli[@]}" "$@" & }`;
   const env = { PATH: process.env.PATH, XDG_CONFIG_HOME: cwd, ...environment };
   return { ...(await promisify(execFile)("bash", ["-c", `${setUp}\n${script}`], { cwd, env })), sent, received };
 }
 
 test.each([
-  "halo export - --json | halo import -",
-  "mkfifo pipe; start export pipe >&2; halo import pipe && wait $! && test -p pipe",
+  "run export - --json | run import -",
+  "mkfifo pipe; start export pipe >&2; run import pipe && wait $! && test -p pipe",
 ])("all bytes arrive with: %s", async (script) => {
   const { stdout, sent, received } = await shell(script);
   expect([stdout, received]).toEqual(["3 stored, 0 skipped, 0 expired\n", sent]);
 });
 
 test("a pipe that is cut fails the export, and the import sends nothing", async () => {
-  const { stdout, received } = await shell(`halo export - | head -n 3 | halo import -; echo "\${PIPESTATUS[*]}"`);
+  const { stdout, received } = await shell(`run export - | head -n 3 | run import -; echo "\${PIPESTATUS[*]}"`);
   expect([stdout, received.bytes]).toEqual(["1 0 1\n", 0]);
 });
 
 test("a full disk keeps the earlier file, and the export continues later", async () => {
-  const { stdout } = await shell(`echo old > all; (${FULL_DISK}; halo export all --force); echo $?; cat all
-    halo export all --force --resume >&2; halo import all; ls`);
+  const { stdout } = await shell(`echo old > all; (${FULL_DISK}; run export all --force); echo $?; cat all
+    run export all --force --resume >&2; run import all; ls`);
   expect(stdout).toBe("1\nold\n3 stored, 0 skipped, 0 expired\nall\n");
 });
 
 test("a full disk fails an export to a redirected output", async () => {
-  expect((await shell(`${FULL_DISK}; halo export - > all; echo $?`)).stdout).toBe("1\n");
+  expect((await shell(`${FULL_DISK}; run export - > all; echo $?`)).stdout).toBe("1\n");
 });
 
 test.each([
@@ -55,6 +55,6 @@ test.each([
 });
 
 test("a value comes from a pipe, and an endless input is refused", async () => {
-  const { stdout, received } = await shell("halo set a -f <(printf eggs) >&2; halo set a -f /dev/zero; echo $?");
+  const { stdout, received } = await shell("run set a -f <(printf eggs) >&2; run set a -f /dev/zero; echo $?");
   expect([stdout, received.bytes]).toEqual(["2\n", 4]);
 });
