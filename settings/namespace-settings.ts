@@ -11,11 +11,8 @@ export interface NamespaceSettings {
   /** Lifetime of values that are written without one, in milliseconds. Absent: they never expire. */
   readonly ttlMs?: number | undefined;
   readonly maxValueBytes?: number | undefined;
-  /**
-   * Quota: maximum number of bytes in the whole cluster, counted by `accountedBytes`. Each shard gets a part of the
-   * quota, by its share of the slots. Absent: no quota.
-   */
-  readonly quotaBytes?: number | undefined;
+  /** Quota: maximum number of bytes in each shard, counted by `accountedBytes`. Absent: no quota. */
+  readonly quotaBytesPerShard?: number | undefined;
   /**
    * Makes the namespace use only space that the others leave free, and at most this many bytes in one shard. It then evicts
    * only its own entries. Set for the proxy; HALO_NAMESPACES has no such field.
@@ -42,11 +39,6 @@ export function isEvictableNamespace(namespaces: Namespaces, namespace: string):
 /** Whether the namespace evicts its own entries to stay within its quota. */
 export function evictsForQuota(namespaces: Namespaces, namespace: string): boolean {
   return namespaces.get(namespace)?.evict ?? !isKVNamespace(namespace);
-}
-
-/** This shard's part of the quota; infinite if there is no quota. */
-export function shardQuotaBytes(settings: NamespaceSettings | undefined, slotShare: number): number {
-  return settings?.quotaBytes === undefined ? Number.POSITIVE_INFINITY : Math.ceil(settings.quotaBytes * slotShare);
 }
 
 /** Adds the namespace's default lifetime if `written` has none. */

@@ -1,6 +1,6 @@
 // Pure. HALO_NAMESPACES: settings of namespaces, by name. The empty name is the default namespace.
 //
-//   {"sessions": {"ttlMs": 1800000, "maxValueBytes": 65536}, "ledger": {"quotaBytes": 1000000000, "evict": false}}
+//   {"sessions": {"ttlMs": 1800000}, "ledger": {"quotaBytesPerShard": 1000000000, "evict": false}}
 
 import * as z from "zod/mini";
 import { DEFAULT_NAMESPACE, NAMESPACE_PATTERN } from "../common/keys/keyspace.ts";
@@ -12,11 +12,14 @@ import type { Namespaces } from "./namespace-settings.ts";
 /** The most namespaces in the variable, which the platform limits to 5 kB. */
 export const NAMED_NAMESPACES_MAX = 64;
 
+const EXPECTED_QUOTA_NAME = "expected quotaBytesPerShard: a quota applies to each shard, not to the whole cluster";
+
 const namespaceSchema = z.lazy(() =>
   z.strictObject({
     ttlMs: z.optional(z.int().check(z.minimum(1), z.maximum(TTL_MS_MAX))),
     maxValueBytes: z.optional(z.int().check(z.minimum(1), z.maximum(LARGE_VALUE_BYTES_MAX))),
-    quotaBytes: z.optional(z.int().check(z.minimum(1))),
+    quotaBytesPerShard: z.optional(z.int().check(z.minimum(1))),
+    quotaBytes: z.optional(z.never(EXPECTED_QUOTA_NAME)),
     evict: z.optional(z.boolean()),
     balance: z.optional(z.enum(BALANCE_POLICIES, EXPECTED_BALANCE_POLICY)),
   }),

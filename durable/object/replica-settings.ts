@@ -30,6 +30,6 @@ function namespacesOf(settings: ObjectSettings, budget: number): Namespaces {
   const { HALO_NAMESPACES: namespaces = NO_NAMESPACES } = settings;
   if (settings.HALO_ORIGIN === undefined) return namespaces;
   const given = namespaces.get(PROXY_NAMESPACE);
-  const spareBytesMax = given?.quotaBytes === undefined ? budget * PROXY_SHARE : budget;
+  const spareBytesMax = given?.quotaBytesPerShard === undefined ? budget * PROXY_SHARE : budget;
   return new Map(namespaces).set(PROXY_NAMESPACE, { ...given, spareBytesMax });
 }

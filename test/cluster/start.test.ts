@@ -122,7 +122,7 @@ describe("npm start", () => {
     "takes what namespaces may hold from the environment",
     async () => {
       const [put = ""] = await start({
-        HALO_NAMESPACES: '{"small": {"maxValueBytes": 5}, "full": {"quotaBytes": 1, "evict": false}}',
+        HALO_NAMESPACES: '{"small": {"maxValueBytes": 5}, "full": {"quotaBytesPerShard": 1, "evict": false}}',
       });
       const output = await curl(`${put} -H 'Halo-Namespace: small'`);
       expect(output).toMatch(/^HTTP\/1\.1 413 [\s\S]*the limit of its namespace/);

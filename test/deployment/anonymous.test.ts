@@ -50,41 +50,47 @@ test("a flood of large magic links stays within its share, and spares sessions a
 test.for(sweep(["custom", "secondary"]))(
   "a flood of unknown paths in %s storage leaves the limit of sign-ins in force",
   (kind) =>
-    withCluster({ ...SMALLEST, HALO_NAMESPACES: '{"anon.auth-limits": {"quotaBytes": 20000}}' }, async ({ halo }) => {
-      const storage = haloStorage(halo);
-      const auth = authOnSimulatedTime(storage, {
-        rateLimit: { window: 600, customStorage: kind === "custom" ? storage : undefined },
-      });
-      const ada = await auth.signUp("ada");
-      for (let path = 0; path < 250; path++) expect((await auth.send(`/unknown-${path}`)).status).toBe(404);
-      expect(await halo.namespace("anon.auth-limits").count()).toSatisfy((count) => count > 0 && count < 150);
-      expect((await auth.userOf(ada))?.name).toBe("ada");
-      const statuses = [];
-      const guess = { email: "ada@example.test", password: "a-wrong-guess" };
-      for (let sent = 0; sent < 4; sent++) statuses.push((await auth.send("/sign-in/email", "", guess)).status);
-      expect(statuses).toEqual([401, 401, 401, 429]);
-      expect(await halo.namespace("kv.better-auth").count()).toBe(2);
-    }),
+    withCluster(
+      { ...SMALLEST, HALO_NAMESPACES: '{"anon.auth-limits": {"quotaBytesPerShard": 20000}}' },
+      async ({ halo }) => {
+        const storage = haloStorage(halo);
+        const auth = authOnSimulatedTime(storage, {
+          rateLimit: { window: 600, customStorage: kind === "custom" ? storage : undefined },
+        });
+        const ada = await auth.signUp("ada");
+        for (let path = 0; path < 250; path++) expect((await auth.send(`/unknown-${path}`)).status).toBe(404);
+        expect(await halo.namespace("anon.auth-limits").count()).toSatisfy((count) => count > 0 && count < 150);
+        expect((await auth.userOf(ada))?.name).toBe("ada");
+        const statuses = [];
+        const guess = { email: "ada@example.test", password: "a-wrong-guess" };
+        for (let sent = 0; sent < 4; sent++) statuses.push((await auth.send("/sign-in/email", "", guess)).status);
+        expect(statuses).toEqual([401, 401, 401, 429]);
+        expect(await halo.namespace("kv.better-auth").count()).toBe(2);
+      },
+    ),
 );
 
 test.for(sweep([5, () => 5]))(
   "a flood of callers stays within the share of hono-rate-limiter with the limit %s",
   (limit) =>
-    withCluster({ ...SMALLEST, HALO_NAMESPACES: '{"anon.limits": {"quotaBytes": 20000}}' }, async ({ halo }) => {
-      const store = new HaloStore(halo, { prefix: "api" });
-      store.init({ limit, windowMs: 600_000 });
-      for (let caller = 0; caller < 250; caller++) await store.increment(`${caller}`);
-      expect(await halo.namespace("anon.limits").count()).toSatisfy((count) => count > 0 && count < 150);
-      for (let sent = 0; sent < 3; sent++) await store.increment("ada");
-      await store.decrement("ada");
-      expect((await store.get("ada"))?.totalHits).toBe(2);
-      await store.resetKey("ada");
-      expect(await store.get("ada")).toBeUndefined();
-    }),
+    withCluster(
+      { ...SMALLEST, HALO_NAMESPACES: '{"anon.limits": {"quotaBytesPerShard": 20000}}' },
+      async ({ halo }) => {
+        const store = new HaloStore(halo, { prefix: "api" });
+        store.init({ limit, windowMs: 600_000 });
+        for (let caller = 0; caller < 250; caller++) await store.increment(`${caller}`);
+        expect(await halo.namespace("anon.limits").count()).toSatisfy((count) => count > 0 && count < 150);
+        for (let sent = 0; sent < 3; sent++) await store.increment("ada");
+        await store.decrement("ada");
+        expect((await store.get("ada"))?.totalHits).toBe(2);
+        await store.resetKey("ada");
+        expect(await store.get("ada")).toBeUndefined();
+      },
+    ),
 );
 
 test("rate limits leave half of the share to values", () =>
-  withCluster({ ...SMALLEST, HALO_NAMESPACES: '{"anon": {"quotaBytes": 10000}}' }, async ({ halo }) => {
+  withCluster({ ...SMALLEST, HALO_NAMESPACES: '{"anon": {"quotaBytesPerShard": 10000}}' }, async ({ halo }) => {
     const anonymous = halo.namespace("anon");
     const flood = async () => {
       for (let key = 0; key < 500; key++) await anonymous.rateLimit(`${key}`, { limit: 1, windowMs: 600_000 });
@@ -94,7 +100,7 @@ test("rate limits leave half of the share to values", () =>
   }));
 
 test("of equal values, the oldest are evicted, so that a flood does not lock out new visitors", () =>
-  withCluster({ ...SMALLEST, HALO_NAMESPACES: '{"anon": {"quotaBytes": 30000}}' }, async ({ halo }) => {
+  withCluster({ ...SMALLEST, HALO_NAMESPACES: '{"anon": {"quotaBytesPerShard": 30000}}' }, async ({ halo }) => {
     const anonymous = halo.namespace("anon");
     for (let key = 0; key < 60; key++) await anonymous.set(`${100 + key}`, new Uint8Array(1_000), bytes);
     const keys = (await anonymous.scanPage()).items.map(({ key }) => Number(key));

@@ -60,7 +60,7 @@ describe.for([undefined, "user"])("in the namespace %s", (namespace) => {
 });
 
 test("a namespace over its quota evicts nothing of a namespace with a longer name", () => {
-  const HALO_NAMESPACES = JSON.stringify({ user: { quotaBytes: 1_048_576 } });
+  const HALO_NAMESPACES = JSON.stringify({ user: { quotaBytesPerShard: 1_048_576 } });
   return withCluster({ HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_NAMESPACES }, async ({ halo, time }) => {
     const value = "v".repeat(20_000);
     for (let at = 0; at < 20; at++) await halo.namespace("users").set(`${at}`, value, text);

@@ -277,7 +277,7 @@ export class World {
   /** Until the storm is over, too little for all slots in some worlds. Nothing is evicted there: clients are refused instead. */
   get storage(): StorageOptions {
     const { hasQuota, outcomeBytesMax, storageBytesMax } = this.config;
-    const quota = hasQuota === true ? { quotaBytes: storageBytesMax } : {};
+    const quota = hasQuota === true ? { quotaBytesPerShard: storageBytesMax } : {};
     const isTight = storageBytesMax !== undefined && this.isStormy;
     const options = isTight ? { storageBytesMax, namespaces: new Map([["", { evict: false, ...quota }]]) } : STORAGE;
     return { ...options, outcomeBytesMax };

@@ -20,13 +20,11 @@ import {
 import { chargedNamespaceOf, isPinnedKey, parsePartKey, partKey } from "../../../common/keys/keyspace.ts";
 import type { Lifetime } from "../../../common/keys/lifetime.ts";
 import { isDivisible, type Size } from "../../../routing/autopilot/demand.ts";
-import { SLOT_COUNT } from "../../../routing/slots.ts";
 import {
   evictsForQuota,
   isEvictableNamespace,
   type Namespaces,
   NO_NAMESPACES,
-  shardQuotaBytes,
   valueNamespaceOf,
   withDefaultLifetime,
 } from "../../../settings/namespace-settings.ts";
@@ -368,12 +366,13 @@ export class Admission {
     return [...this.#namespaces.keys(), ...this.#anonymous];
   }
 
-  /** This shard's part of the namespace's quota; infinite if there is no quota. */
+  /** The namespace's quota in each shard; infinite if there is no quota. */
   #quota(namespace: string): number {
-    const { options, ports, store } = this.#deps;
+    const { store } = this.#deps;
     const settings = this.#namespaces.get(namespace);
-    if (settings?.quotaBytes === undefined && isAnonymousNamespace(namespace)) return this.#bytesMax * ANONYMOUS_SHARE;
-    const quota = shardQuotaBytes(settings, ports.ownership.slotsOf(options.shard) / SLOT_COUNT);
+    if (settings?.quotaBytesPerShard === undefined && isAnonymousNamespace(namespace))
+      return this.#bytesMax * ANONYMOUS_SHARE;
+    const quota = settings?.quotaBytesPerShard ?? Number.POSITIVE_INFINITY;
     if (settings?.spareBytesMax === undefined) return quota;
     const spareBytes = this.#bytesMax * SPARE_FILL_SHARE - (this.#usedBytes - store.usage.of(namespace).bytes);
     return Math.max(0, Math.min(quota, settings.spareBytesMax, spareBytes));

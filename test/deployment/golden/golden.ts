@@ -14,7 +14,7 @@ export const VARIABLES: Variables = {
   HALO_SHARDS: "2",
   HALO_REPLICAS: "3",
   HALO_HOME: "weur,oc",
-  HALO_NAMESPACES: '{"garbage": {"quotaBytes": 1048576}}',
+  HALO_NAMESPACES: '{"garbage": {"quotaBytesPerShard": 524288}}',
 };
 /** Enough keys to have some on every shard. */
 export const KEYS = [..."abcdefgh"];

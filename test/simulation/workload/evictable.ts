@@ -9,7 +9,7 @@ import type { Actor, WorkloadObject } from "./actor.ts";
 import { BRIEF_NAMESPACE, BRIEF_TTL_MS } from "./lifetimes.ts";
 
 const NAMESPACE = "tight";
-/** Of the whole cluster: three or four of the values, or half as many in each of two shards. */
+/** Three or four of the values in each shard. */
 const QUOTA_BYTES = 1_600;
 const VALUE_BYTES = 300;
 const KEYS = 8;
@@ -18,7 +18,7 @@ const KEYS = 8;
 export const STORAGE: StorageOptions = {
   storageBytesMax: STORAGE_BYTES_MAX_DEFAULT,
   namespaces: new Map([
-    [NAMESPACE, { quotaBytes: QUOTA_BYTES }],
+    [NAMESPACE, { quotaBytesPerShard: QUOTA_BYTES }],
     [BRIEF_NAMESPACE, { ttlMs: BRIEF_TTL_MS }],
   ]),
 };

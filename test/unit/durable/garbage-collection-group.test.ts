@@ -156,7 +156,7 @@ describe("above the budget", () => {
   });
 
   test("a write to a no-evict namespace is refused as full, and changes nothing", async () => {
-    const storage = { storageBytesMax: 30_000, namespaces: new Map([["", { quotaBytes: 500, evict: false }]]) };
+    const storage = { storageBytesMax: 30_000, namespaces: new Map([["", { quotaBytesPerShard: 500, evict: false }]]) };
     const group = new ShardGroup({ storage });
     const leader = await group.lead(0);
     const replies = await fill(group, leader, 5);

@@ -354,7 +354,7 @@ describe("parts of large values", () => {
 
   test.each([
     ["a shard", NO_NAMESPACES],
-    ["a namespace that evicts nothing", new Map([["", { quotaBytes: 8_000, evict: false }]])],
+    ["a namespace that evicts nothing", new Map([["", { quotaBytesPerShard: 8_000, evict: false }]])],
   ])(
     "that replaced values have left fill %s for a short grace only, also while background work is paused",
     (_, namespaces) => {
@@ -505,7 +505,7 @@ describe("eviction", () => {
   });
 
   test("takes rows from a namespace above its quota, and not from others", () => {
-    const namespaces: Namespaces = new Map([["pages", { quotaBytes: 100 * 200 }]]);
+    const namespaces: Namespaces = new Map([["pages", { quotaBytesPerShard: 100 * 200 }]]);
     const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces });
     for (const number of range(300)) keeping.write(put(named(number)));
     for (const number of range(400)) {
@@ -522,8 +522,8 @@ describe("eviction", () => {
   });
 
   test("frees capacity for a value that is larger than the space between the watermarks, but not for one above the quota", () => {
-    const quotaBytes = 20_000;
-    const namespaces: Namespaces = new Map([["pages", { quotaBytes }]]);
+    const quotaBytesPerShard = 20_000;
+    const namespaces: Namespaces = new Map([["pages", { quotaBytesPerShard }]]);
     const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces });
     const page = (number: number, bytes = 3_000) =>
       put(storedKey("pages", named(number)), { value: new Uint8Array(bytes) });
@@ -536,13 +536,13 @@ describe("eviction", () => {
     // Once the value has got its room, no more is made for it.
     keeping.settle();
     expect(keeping.counters.rows_evicted).toBe(1);
-    expect(keeping.write(page(7, quotaBytes))).toMatchObject({ status: "full" });
+    expect(keeping.write(page(7, quotaBytesPerShard))).toMatchObject({ status: "full" });
     keeping.settle();
     expect(keeping.counters.rows_evicted).toBe(1);
   });
 
   test("of a no-evict namespace never happens: its quota refuses as full, its size limit as invalid, and its lifetime is the default", () => {
-    const settings = { quotaBytes: 1_000, evict: false, maxValueBytes: 200, ttlMs: 60_000 };
+    const settings = { quotaBytesPerShard: 1_000, evict: false, maxValueBytes: 200, ttlMs: 60_000 };
     const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces: new Map([["q", settings]]) });
     const key = (number: number) => storedKey("q", `${number}`);
     expect(keeping.write(put(key(0)))).toMatchObject({ kind: "stored", expiresMs: START_MS + 60_000 });
@@ -555,7 +555,7 @@ describe("eviction", () => {
   });
 
   test("a repeated write with its idempotency key gets the first outcome, although there is no capacity any more", () => {
-    const settings = { quotaBytes: 1_000, evict: false };
+    const settings = { quotaBytesPerShard: 1_000, evict: false };
     const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces: new Map([["q", settings]]) });
     const key = (number: number) => storedKey("q", `${number}`);
     const once = put(key(0), { idempotency: { id: "once", fingerprint: "f" } });
@@ -622,7 +622,7 @@ describe("eviction", () => {
   });
 
   test("a part needs capacity beside the old value, and none if it is already stored", () => {
-    const namespaces = new Map([["", { quotaBytes: 50_000, evict: false }]]);
+    const namespaces = new Map([["", { quotaBytesPerShard: 50_000, evict: false }]]);
     const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces });
     const target = { slot: slotOf("k"), key: "k" };
     const stage = (part: number) =>
@@ -670,7 +670,10 @@ describe("eviction", () => {
   });
 
   test("in a namespace above its quota counts the parts of an evicted value as removed, too", () => {
-    const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces: new Map([["", { quotaBytes: 100_000 }]]) });
+    const keeping = new CollectedShard({
+      storageBytesMax: 1e9,
+      namespaces: new Map([["", { quotaBytesPerShard: 100_000 }]]),
+    });
     keeping.apply({
       kind: "stage",
       slot: slotOf("big"),
@@ -689,7 +692,7 @@ describe("eviction", () => {
   test("is reported when it begins, once for each limit", () => {
     const keeping = new CollectedShard({
       storageBytesMax: 100_000,
-      namespaces: new Map([["q", { quotaBytes: 20_000 }]]),
+      namespaces: new Map([["q", { quotaBytesPerShard: 20_000 }]]),
     });
     const fill = (namespace: string, first: number, count: number) => {
       for (const number of range(count)) keeping.apply(put(storedKey(namespace, named(first + number))));
@@ -707,7 +710,7 @@ describe("eviction", () => {
   });
 
   test("does not pause for one namespace because another has nothing to evict", () => {
-    const namespaces: Namespaces = new Map(["stuck", "pages"].map((name) => [name, { quotaBytes: 20_000 }]));
+    const namespaces: Namespaces = new Map(["stuck", "pages"].map((name) => [name, { quotaBytesPerShard: 20_000 }]));
     const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces });
     const key = storedKey("stuck", "unfinished");
     keeping.apply({ kind: "stage", slot: slotOf(key), key, upload: "u", part: 0, value: new Uint8Array(19_800) });
@@ -723,7 +726,10 @@ describe("eviction", () => {
   });
 
   test("race: does not pause because the quota was reached when a pass had seen all rows", () => {
-    const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces: new Map([["", { quotaBytes: 20_000 }]]) });
+    const keeping = new CollectedShard({
+      storageBytesMax: 1e9,
+      namespaces: new Map([["", { quotaBytesPerShard: 20_000 }]]),
+    });
     keeping.apply(put("expiring", { ttlMs: 10 * PASS_PAUSE_MS }));
     keeping.settle();
     keeping.apply(put("new"));

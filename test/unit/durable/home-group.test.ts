@@ -115,7 +115,7 @@ describe("a group that sleeps", () => {
   });
 
   test("evicts for a write that finds no capacity, and becomes quiescent again", async () => {
-    const namespaces = new Map([["", { quotaBytes: 10_000 }]]);
+    const namespaces = new Map([["", { quotaBytesPerShard: 10_000 }]]);
     const { put, sleep } = await home({ storageBytesMax: 1_000_000, namespaces });
     for (const number of range(8)) await put(`k${number}`, "x".repeat(1_000));
     await sleep();

@@ -17,7 +17,7 @@ const ONE_WAY_MS = 18;
 const QUOTA_BYTES = 10_000;
 const QUOTA: StorageOptions = {
   storageBytesMax: 1_000_000,
-  namespaces: new Map([["", { quotaBytes: QUOTA_BYTES, evict: false }]]),
+  namespaces: new Map([["", { quotaBytesPerShard: QUOTA_BYTES, evict: false }]]),
 };
 
 async function home(storage?: StorageOptions) {

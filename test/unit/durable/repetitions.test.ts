@@ -129,7 +129,7 @@ const GATES: Readonly<Record<string, (world: World, leader: Host) => Promise<Hos
     return world.redeployed();
   },
   "the quota of the namespace is used up": (world) => {
-    world.storage.namespaces = new Map([["", { quotaBytes: 1, evict: false }]]);
+    world.storage.namespaces = new Map([["", { quotaBytesPerShard: 1, evict: false }]]);
     return world.redeployed();
   },
   "the namespace takes only smaller values": (world) => {

@@ -76,14 +76,14 @@ describe("locks and rate limits", () => {
     ["locks", (number: number) => lock(number)],
     ["rate limits", limit],
   ])("new %s are refused at the quota, and other namespaces can still write", async (_what, mutationOf) => {
-    const host = await start({ quotaBytes: 2_000 });
+    const host = await start({ quotaBytesPerShard: 2_000 });
     expect(await fill(host, mutationOf)).toBeGreaterThan(5);
     expect(host.replica.status().bytes).toBeLessThanOrEqual(2_000);
     expect(await write(host, put("k", 5_000, "other"))).toMatchObject({ kind: "stored" });
   });
 
   test("that exist keep working at the quota, and a released lock frees capacity", async () => {
-    const host = await start({ quotaBytes: 2_000 });
+    const host = await start({ quotaBytesPerShard: 2_000 });
     await write(host, limit("live"));
     await fill(host, (number) => lock(number));
     await keepBusy(host, 1_000);
@@ -102,7 +102,7 @@ describe("locks and rate limits", () => {
   });
 
   test("that have expired free capacity soon after a refusal", async () => {
-    const host = await start({ quotaBytes: 2_000 });
+    const host = await start({ quotaBytesPerShard: 2_000 });
     await fill(host, (number) => lock(number, 5_000));
     await keepBusy(host, 6_000);
     await write(host, lock("new"));
@@ -111,7 +111,7 @@ describe("locks and rate limits", () => {
   });
 
   test("are purged only by their own scope, which frees the quota; fencing tokens keep growing", async () => {
-    const host = await start({ quotaBytes: 2_000, evict: false });
+    const host = await start({ quotaBytesPerShard: 2_000, evict: false });
     for (const mutation of [put("k", 1), lock(0, HOUR_MS, "t2"), limit("l"), limit("l"), limit("l")])
       await write(host, mutation);
     await purge(host, { kind: "prefix", namespace: "t", prefix: "other" });
@@ -131,7 +131,7 @@ describe("locks and rate limits", () => {
 
 describe("a quota without eviction", () => {
   test("holds for the writes of one batch together", async () => {
-    const host = await start({ quotaBytes: 10_000, evict: false });
+    const host = await start({ quotaBytesPerShard: 10_000, evict: false });
     const kinds = await batch(
       host,
       range(50).map((number) => put(`${number}`, 1_000)),
@@ -140,12 +140,12 @@ describe("a quota without eviction", () => {
   });
 
   test("holds for appends", async () => {
-    const host = await start({ quotaBytes: 10_000, evict: false });
+    const host = await start({ quotaBytesPerShard: 10_000, evict: false });
     expect(await fill(host, () => ({ ...put("k", 1_000), kind: "append" }))).toBe(9);
   });
 
   test("counts idempotency records, and still lets deletes free capacity", async () => {
-    const host = await start({ quotaBytes: 10_000, evict: false });
+    const host = await start({ quotaBytesPerShard: 10_000, evict: false });
     expect(await fill(host, (number) => ({ ...put(`${number}`, 100), ...once(`put ${number}`) }))).toBeLessThan(55);
     expect(await write(host, { kind: "delete", ...at(put("0", 0).key), ...once("delete") })).toMatchObject({
       existed: true,
@@ -156,7 +156,7 @@ describe("a quota without eviction", () => {
 
 describe("writes that need an eviction", () => {
   test.for([1, 3])("wait for it and are not refused, with %i replicas", async (replicas) => {
-    const host = await start({ quotaBytes: 10_000 }, {}, replicas);
+    const host = await start({ quotaBytesPerShard: 10_000 }, {}, replicas);
     for (const number of range(30)) {
       expect(await write(host, put(`${number}`, 500 * (1 + (number % 5))))).toMatchObject({ kind: "stored" });
       expect(host.replica.status().bytes).toBeLessThanOrEqual(10_000);
@@ -164,7 +164,7 @@ describe("writes that need an eviction", () => {
   });
 
   test.for([1, 3])("wait for it in a batch too, and are applied once, with %i replicas", async (replicas) => {
-    const host = await start({ quotaBytes: 10_000 }, {}, replicas);
+    const host = await start({ quotaBytesPerShard: 10_000 }, {}, replicas);
     const count = { kind: "increment", ...at(storedKey("other", "n")), by: "1" } as const;
     for (const number of range(20)) {
       const operations = [count, put(`small ${number}`, 100), put(`${number}`, 500 * (1 + (number % 5)))];
@@ -175,7 +175,7 @@ describe("writes that need an eviction", () => {
   });
 
   test.for([1, 3])("are not refused for the parts of evicted values, with %i replicas", async (replicas) => {
-    const host = await start({ quotaBytes: 100_000 }, {}, replicas);
+    const host = await start({ quotaBytesPerShard: 100_000 }, {}, replicas);
     for (const number of range(20)) {
       const [head, upload] = [put(`${number}`, 0), `u${number}`];
       for (const part of range(3)) {
@@ -190,7 +190,7 @@ describe("writes that need an eviction", () => {
   });
 
   test("wait only in a limited number", async () => {
-    const host = await start({ quotaBytes: 10_000 }, {}, 3);
+    const host = await start({ quotaBytesPerShard: 10_000 }, {}, 3);
     for (const number of range(9)) await write(host, put(`old ${number}`, 1_000));
     const writes = range(3 * EVICTION_WAITERS_MAX).map((number) => put(`${number}`, 1_000));
     const replies = await host.group.clock.until(
@@ -201,7 +201,7 @@ describe("writes that need an eviction", () => {
 });
 
 test("a namespace that overshoots its quota evicts its own values, not those of others", async () => {
-  const host = await start({ quotaBytes: 5_000 }, { storageBytesMax: 100_000 });
+  const host = await start({ quotaBytesPerShard: 5_000 }, { storageBytesMax: 100_000 });
   const others = range(80).map((number) => put(`${number}`, 1_000, "other"));
   await batch(host, others);
   await batch(
@@ -214,7 +214,7 @@ test("a namespace that overshoots its quota evicts its own values, not those of 
 });
 
 test.each([
-  ["its namespace's quota", { quotaBytes: 2 * MIB }, 2],
+  ["its namespace's quota", { quotaBytesPerShard: 2 * MIB }, 2],
   ["the budget", {}, 8],
 ])(
   "large outcomes stay within their share of %s, and displace only those of their caller",

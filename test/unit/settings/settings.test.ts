@@ -243,10 +243,11 @@ describe("root tokens", () => {
 
 describe("HALO_NAMESPACES", () => {
   test("has settings by name, the empty one being the default namespace", () => {
-    const text = '{"sessions": {"ttlMs": 1800000, "maxValueBytes": 65536}, "": {"quotaBytes": 5, "evict": false}}';
+    const text =
+      '{"sessions": {"ttlMs": 1800000, "maxValueBytes": 65536}, "": {"quotaBytesPerShard": 5, "evict": false}}';
     const { HALO_NAMESPACES: namespaces } = settingsOf({ HALO_NAMESPACES: text });
     expect(namespaces?.get("sessions")).toEqual({ ttlMs: 1_800_000, maxValueBytes: 65536 });
-    expect(namespaces?.get("")).toEqual({ quotaBytes: 5, evict: false });
+    expect(namespaces?.get("")).toEqual({ quotaBytesPerShard: 5, evict: false });
   });
 
   test("may be a table of wrangler.toml instead of text", () => {
@@ -263,7 +264,8 @@ describe("HALO_NAMESPACES", () => {
     ['{"a": {"ttlMs": 1.5}}', "a.ttlMs"],
     ['{"a": {"ttlMs": 1e12}}', "a.ttlMs"],
     ['{"a": {"maxValueBytes": 27000000}}', "a.maxValueBytes"],
-    ['{"a": {"quotaBytes": -1}}', "a.quotaBytes"],
+    ['{"a": {"quotaBytesPerShard": -1}}', "a.quotaBytesPerShard"],
+    ['{"a": {"quotaBytes": 5}}', "a.quotaBytes: expected quotaBytesPerShard: a quota applies to each shard"],
     ['{"a": {"evict": "no"}}', "a.evict"],
     ['{"a": {"balance": "random"}}', "a.balance"],
     [

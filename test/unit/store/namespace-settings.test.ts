@@ -1,11 +1,5 @@
 import { expect, test } from "vitest";
-import { shardQuotaBytes, withDefaultLifetime } from "../../../settings/namespace-settings.ts";
-
-test("a shard's part of a quota is its share of the slots", () => {
-  expect(shardQuotaBytes({ quotaBytes: 1_000 }, 0.25)).toBe(250);
-  expect(shardQuotaBytes({}, 0.25)).toBe(Number.POSITIVE_INFINITY);
-  expect(shardQuotaBytes(undefined, 1)).toBe(Number.POSITIVE_INFINITY);
-});
+import { withDefaultLifetime } from "../../../settings/namespace-settings.ts";
 
 test("only values without a lifetime get the default one", () => {
   const settings = { ttlMs: 60_000 };

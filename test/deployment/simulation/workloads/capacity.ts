@@ -151,17 +151,21 @@ function drawTenant(
   budgetBytes: number,
 ): Tenant {
   const kind = drawVariant(random, { capacity: 2, anon: 1, kv: 1 });
-  const quotaBytes = budgetBytes === UNLIMITED || random.chance(0.25) ? random.pick([40_000, 100_000]) : undefined;
-  const limitBytes = quotaBytes ?? (kind === "anon" ? budgetBytes * ANONYMOUS_SHARE : UNLIMITED);
+  const quotaBytesPerShard =
+    budgetBytes === UNLIMITED || random.chance(0.25) ? random.pick([40_000, 100_000]) : undefined;
+  const limitBytes = quotaBytesPerShard ?? (kind === "anon" ? budgetBytes * ANONYMOUS_SHARE : UNLIMITED);
   const fullBytes = Math.min(limitBytes, budgetBytes);
   const valueBytes = Math.round(fullBytes * random.pick([0.04, 0.08, 0.15]));
   const table = { evict: [true, false], maxValueBytes: [valueBytes] };
   const settings = drawOptions<{ evict: boolean; maxValueBytes: number }>(random, table, 0.4);
-  const { namespace } = world.addSpace(`${kind}.${name}`, { ...settings, ...(quotaBytes && { quotaBytes }) });
+  const { namespace } = world.addSpace(`${kind}.${name}`, {
+    ...settings,
+    ...(quotaBytesPerShard && { quotaBytesPerShard }),
+  });
   return {
     space: { namespace, home },
     limitBytes,
-    hasQuota: quotaBytes !== undefined,
+    hasQuota: quotaBytesPerShard !== undefined,
     maxValueBytes: settings.maxValueBytes ?? UNLIMITED,
     evictsForQuota: settings.evict ?? kind !== "kv",
     evictsForBudget: settings.evict ?? kind === "capacity",

@@ -28,7 +28,7 @@ class Registers implements Workload {
   readonly #startMs: number;
 
   constructor(world: World, random: SeededRandom) {
-    const settings = { balance: BALANCE_POLICIES, evict: [true, false], quotaBytes: [50_000_000] };
+    const settings = { balance: BALANCE_POLICIES, evict: [true, false], quotaBytesPerShard: [50_000_000] };
     this.#world = world;
     this.#space = random.chance(0.3) ? world.addSpace("") : world.addSpace("registers", drawOptions(random, settings));
     this.#keys = random.shuffled(["a", "b/é", "{tag}:c", "{tag}:d", "e f?", "%2F"]).slice(0, 2 + random.below(5));

@@ -166,7 +166,7 @@ export const LIMITS: Readonly<Record<string, Scenario>> = {
     },
   },
   full: {
-    variables: { ...ONE_SHARD, HALO_NAMESPACES: '{"orders": {"quotaBytes": 1048576, "evict": false}}' },
+    variables: { ...ONE_SHARD, HALO_NAMESPACES: '{"orders": {"quotaBytesPerShard": 1048576, "evict": false}}' },
     async run(cluster, recorder) {
       const orders = cluster.halo.namespace("orders");
       let id = 0;

@@ -81,7 +81,7 @@ describe("a transaction", () => {
   });
 
   test("obeys the quota and the default lifetime in every shard", async () => {
-    const { shards, clock, a, b } = await scene({ quotaBytes: 3_000, evict: false, ttlMs: 60_000 });
+    const { shards, clock, a, b } = await scene({ quotaBytesPerShard: 3_000, evict: false, ttlMs: 60_000 });
     const large = { kind: "put", ...target(b), value: new Uint8Array(5_000), contentType: "" } as const;
     expect(await shards.run({ onSuccess: [add(a), large] })).toMatchObject({ status: "full" });
     await shards.run({ onSuccess: [add(a), add(b)] });
