@@ -156,7 +156,7 @@ export class Instance implements Caller {
         limits: world.limits,
         queue,
         moveLimits: world.config.moveLimits,
-        moveGiveUpMs: world.config.moveGiveUpMs,
+        moveGiveUp: world.config.moveGiveUp,
         hotKeyPerSecond: hotKeyPerSecond ?? Number.POSITIVE_INFINITY,
         settings: {
           HALO_REPLICA_REQUESTS_PER_SECOND: requestsPerSecondMax,

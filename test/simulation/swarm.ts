@@ -6,7 +6,7 @@ import { DEFAULT_TIMING, type ReplicaTiming } from "../../common/time/replica-ti
 import type { StorageLimits } from "../../durable/persistence/sql-storage.ts";
 import type { ReplicationLimits } from "../../durable/raft/config.ts";
 import type { CheckpointLimits } from "../../durable/shard/host/checkpoint-limits.ts";
-import type { MoveLimits } from "../../durable/shard/host/move-limits.ts";
+import type { GiveUpLimits, MoveLimits } from "../../durable/shard/host/move-limits.ts";
 import type { QueueLimits } from "../../durable/shard/host/queue-limits.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import type { ClusterConfig } from "../../routing/topology/cluster-config.ts";
@@ -201,7 +201,7 @@ export interface SwarmConfig {
   readonly queue?: QueueLimits | undefined;
   /** Limits of a chunk of a slot that moves. Absent: the defaults. */
   readonly moveLimits?: MoveLimits | undefined;
-  readonly moveGiveUpMs?: number | undefined;
+  readonly moveGiveUp?: GiveUpLimits | undefined;
   /** Bytes of the outcomes that a shard remembers. Absent: the default, which no simulation reaches. */
   readonly outcomeBytesMax?: number | undefined;
   /** Bytes of the values in one reply. Absent: the default. */
@@ -432,7 +432,7 @@ function resharding(world: SwarmConfig, random: SeededRandom): SwarmConfig {
     ...(isRead ? { readReplicas: FAR_REGIONS, edgeRegions: FAR_REGIONS } : {}),
     keysPerShard,
     moveLimits: copying(random.fork("copy")),
-    moveGiveUpMs: random.fork("give up").pick([undefined, 0, 0]),
+    moveGiveUp: random.fork("give up").chance(0.5) ? { silentMs: 0, rounds: 1 } : undefined,
     edgesStartStale: false,
     isPlain: false,
     reshards: true,

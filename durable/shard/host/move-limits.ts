@@ -29,3 +29,10 @@ export const DEFAULT_MOVE_LIMITS: MoveLimits = {
   chunkItemsMax: CHUNK_ITEMS_MAX,
   pageRows: PAGE_ROWS,
 };
+
+/** When a source gives up a target. Both limits must be reached. */
+export interface GiveUpLimits {
+  readonly silentMs: number;
+  /** Number of failed rounds of attempts. */
+  readonly rounds: number;
+}

@@ -12,7 +12,7 @@ import type { ReadonlyRaftNode } from "../../raft/raft-node.ts";
 import type { Store, StoreOptions } from "../../store/store.ts";
 import type { CheckpointLimits } from "./checkpoint-limits.ts";
 import type { IsolateMemory } from "./isolate-memory.ts";
-import type { MoveLimits } from "./move-limits.ts";
+import type { GiveUpLimits, MoveLimits } from "./move-limits.ts";
 import type { Ownership } from "./ownership.ts";
 import type { AutopilotPort, MovePort, ReplicaTransport, ShardPort, StandbyBacklog } from "./ports.ts";
 import type { QueueLimits } from "./queue-limits.ts";
@@ -41,8 +41,8 @@ export interface ShardReplicaOptions {
   readonly gathersWrites?: boolean | undefined;
   /** Limits for moving slots to another shard. */
   readonly moveLimits?: MoveLimits | undefined;
-  /** Default: GIVE_UP_MS. Simulations use less, so that their short faults get moves cancelled. */
-  readonly moveGiveUpMs?: number | undefined;
+  /** Simulations use lower limits, so that their short faults get moves cancelled. */
+  readonly moveGiveUp?: GiveUpLimits | undefined;
   /** Maximum work of one turn of a scan, in rows. Default: TURN_ROWS_MAX. */
   readonly scanTurnRows?: number | undefined;
   /** Accesses a second from which a key is hot. Default: HOT_KEY_PER_SECOND. */

@@ -3,6 +3,7 @@
 // Invariant: work without clients ends. Each target either takes another slot, or is given up after a limited time. A
 // decided move is never given up, but repeating it writes no log entry at the source, and does not keep the group awake.
 
+import type { GiveUpLimits } from "../host/move-limits.ts";
 import type { MoveTask } from "./move-plan.ts";
 
 /** Shortest pause after a failed task. */
@@ -42,7 +43,7 @@ interface FailingTarget {
 }
 
 export class MoveRetries {
-  readonly #giveUpMs: number;
+  readonly #giveUp: GiveUpLimits;
   /**
    * By slot and kind. Race: an attempt fails, and its slot is frozen or decided all the same. Writers then wait for a task
    * of another kind, which the attempt's pause must not delay.
@@ -51,8 +52,8 @@ export class MoveRetries {
   /** By shard. */
   readonly #targets = new Map<number, FailingTarget>();
 
-  constructor(giveUpMs = GIVE_UP_MS) {
-    this.#giveUpMs = giveUpMs;
+  constructor(giveUp: GiveUpLimits = { silentMs: GIVE_UP_MS, rounds: FAILED_ROUNDS_MIN }) {
+    this.#giveUp = giveUp;
   }
 
   clear(): void {
@@ -110,8 +111,8 @@ export class MoveRetries {
 
   isGivenUp(shard: number): boolean {
     const target = this.#targets.get(shard);
-    if (target === undefined || target.rounds < FAILED_ROUNDS_MIN) return false;
-    return target.lastMs - target.firstMs >= this.#giveUpMs * (target.isSilent ? 1 : ANSWERING_FACTOR);
+    if (target === undefined || target.rounds < this.#giveUp.rounds) return false;
+    return target.lastMs - target.firstMs >= this.#giveUp.silentMs * (target.isSilent ? 1 : ANSWERING_FACTOR);
   }
 }
 

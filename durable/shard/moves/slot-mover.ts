@@ -75,7 +75,7 @@ export const WAITING_MAX = 16;
 const CHECK_INTERVAL_MS = 20;
 
 interface SlotMoverDeps
-  extends Options<"moveGiveUpMs" | "moveLimits" | "shard">,
+  extends Options<"moveGiveUp" | "moveLimits" | "shard">,
     Ports<"moves" | "ownership" | "restart" | "storage" | "timers" | "wakeUp">,
     Services<"core" | "driver" | "store" | "guard" | "telemetry" | "admission" | "background"> {
   readonly commits: Pick<CommitPipeline, "hasWaitingPurge" | "mayChange" | "onApplied" | "submit">;
@@ -112,7 +112,7 @@ export class SlotMover {
   constructor(deps: SlotMoverDeps) {
     this.#deps = deps;
     this.#budget = new ChunkBudget((deps.options.moveLimits ?? DEFAULT_MOVE_LIMITS).chunkBytesTarget);
-    this.#retries = new MoveRetries(deps.options.moveGiveUpMs);
+    this.#retries = new MoveRetries(deps.options.moveGiveUp);
     this.#reports = new MoveReports(deps, {
       checkAfter: (ms) => this.#checkAfter(ms),
       checkNow: () => {
