@@ -32,6 +32,7 @@ import type { Options, Ports } from "../host/replica-options.ts";
 import type { Services } from "../mechanisms/services.ts";
 import type { LimitPath } from "../writes/limit-path.ts";
 import { ChunkBudget, type Reservation } from "./chunk-budget.ts";
+import { freezeLimitMs } from "./freeze-limit.ts";
 import { MoveCalls } from "./move-calls.ts";
 import { type MoveTask, moveTasks } from "./move-plan.ts";
 import { MoveReports } from "./move-reports.ts";
@@ -45,30 +46,10 @@ import { SlotTransfer } from "./slot-transfer.ts";
  * entries and calls, which are most of the cost of a small slot. Large ones take turns (chunk-budget.ts).
  */
 export const MOVES_AT_ONCE = 128;
-/**
- * Longest pause after a group of slots has moved. The pause is as long as the move was, so that clients get half of the
- * time.
- */
+/** Longest pause after a group of slots. It is as long as their move was, so that clients get half of the time. */
 const COOLDOWN_MS_MAX = 300;
 /** Maximum number of other tasks of one kind and one target that run at the same time. Each is a single step. */
 const SETTLED_AT_ONCE = MOVES_AT_ONCE;
-/**
- * Longest freeze of a slot at the first attempt. This is shorter than an edge waits for an answer. Later attempts may
- * take FREEZE_MS_MAX, in case the target is far away. If the freeze takes longer, the writers continue, and the move
- * starts again later.
- */
-export const FREEZE_MS_FIRST = 750;
-export const FREEZE_MS_MAX = 1_500;
-/**
- * A later attempt may also take this many times as long as the target's last answer. With a fixed limit, an overloaded
- * target would get no further slot, and the resize that adds more shards could never begin.
- */
-const FREEZE_PER_ANSWER = 1.5;
-/**
- * Any attempt may take this many times as long as the source's last commit. The freeze is a commit too, so a shorter limit
- * would keep an overloaded source from giving away the slots that overload it.
- */
-const FREEZE_PER_COMMIT = 2;
 /** Maximum number of waiting moves that the status lists. */
 export const WAITING_MAX = 16;
 /** Minimum time between two checks of the tasks. */
@@ -96,8 +77,8 @@ export class SlotMover {
   readonly #budget: ChunkBudget;
   readonly #reports: MoveReports;
   readonly #retries: MoveRetries;
-  /** By slot: number of freezes that have failed. */
-  readonly #failedFreezes = new Map<number, number>();
+  /** The slots of which a freeze has failed. */
+  readonly #failedFreezes = new Set<number>();
   /** By slot: why its rows could not be read at the last attempt. */
   readonly #damaged = new Map<number, string>();
   #calls: MoveCalls | undefined;
@@ -274,10 +255,7 @@ export class SlotMover {
     else driver.backgroundTurn();
   }
 
-  /**
-   * Checks the tasks after `ms`. There is one timer, for the earliest check. While the group is quiescent, the check
-   * waits until it wakes.
-   */
+  /** Checks the tasks after `ms`, unless the group is quiescent by then. There is one timer, for the earliest check. */
   #checkAfter(ms: number): void {
     const { core, driver, ports } = this.#deps;
     const atMs = ports.timers.now() + ms;
@@ -351,11 +329,7 @@ export class SlotMover {
     if (!this.#isPlanned(move)) throw new MoveInterrupted();
     const frozenMs = ports.timers.now();
     steps.isUrgent = true;
-    const failedFreezes = this.#failedFreezes.get(slot) ?? 0;
-    const freezeMs = Math.max(
-      failedFreezes === 0 ? FREEZE_MS_FIRST : Math.max(FREEZE_MS_MAX, FREEZE_PER_ANSWER * steps.answerMs),
-      FREEZE_PER_COMMIT * steps.commitMs,
-    );
+    const freezeMs = freezeLimitMs(!this.#failedFreezes.has(slot), steps);
     steps.frozenUntilMs = frozenMs + freezeMs;
     try {
       const isInTime = () => ports.timers.now() - frozenMs < freezeMs;
@@ -364,7 +338,7 @@ export class SlotMover {
       steps.frozenUntilMs = undefined;
     } catch (error) {
       steps.frozenUntilMs = undefined;
-      this.#failedFreezes.set(slot, failedFreezes + 1);
+      this.#failedFreezes.add(slot);
       if (error instanceof MoveInterrupted) await steps.own({ step: "thaw", ...id });
       throw error;
     }

@@ -8,9 +8,10 @@ import type { StorageOptions } from "../../../durable/shard/host/replica-options
 import { PASS_PAUSE_MS } from "../../../durable/shard/maintenance/garbage-collector.ts";
 import { WAKE_EVERY_MS } from "../../../durable/shard/mechanisms/request-guard.ts";
 import { CHUNKS_AT_ONCE } from "../../../durable/shard/moves/chunk-budget.ts";
+import { FREEZE_MS_FIRST, FREEZE_MS_MAX } from "../../../durable/shard/moves/freeze-limit.ts";
 import { TIMEOUT_MS } from "../../../durable/shard/moves/move-calls.ts";
 import { GIVE_UP_MS, RETRY_MS } from "../../../durable/shard/moves/move-retries.ts";
-import { FREEZE_MS_FIRST, FREEZE_MS_MAX, MOVES_AT_ONCE } from "../../../durable/shard/moves/slot-mover.ts";
+import { MOVES_AT_ONCE } from "../../../durable/shard/moves/slot-mover.ts";
 import { OWNER_WAIT_MS } from "../../../durable/shard/writes/write-path.ts";
 import { slotBitmap } from "../../../durable/store/state/slots.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
