@@ -40,16 +40,21 @@ interface PlanSettings extends Pick<ShapeSettings, "HALO_SHARDS" | "HALO_REPLICA
 }
 
 /**
- * HALO_SHARDS with its maximum lowered to the number of full shards, with replicas and standby, that fit into the plan's
- * storage in all homes together. A full account refuses the writes of all shards. The minimum is never lowered.
+ * The number of full shards, with replicas and standby, that fit into the plan's storage in all homes together. It may be
+ * infinite. A full account refuses the writes of all shards.
  */
-export function shardRangeOnPlan(settings: PlanSettings): ShardRange {
-  const { HALO_SHARDS: range, HALO_PLAN: plan } = settings;
+export function shardsOnPlan(settings: PlanSettings): number {
+  const { HALO_PLAN: plan } = settings;
   const { accountStorageBytes } = PLAN_LIMITS[plan];
-  if (accountStorageBytes === null) return range;
+  if (accountStorageBytes === null) return Number.POSITIVE_INFINITY;
   const objects = settings.HALO_HOME.length * settings.HALO_REPLICAS + (settings.HALO_STANDBY === "off" ? 0 : 1);
-  const fitting = Math.floor(accountStorageBytes / (objects * storageBudgetOf(plan, settings.HALO_STORAGE_BYTES_MAX)));
-  return { min: range.min, max: Math.max(range.min, Math.min(range.max, fitting)) };
+  return Math.floor(accountStorageBytes / (objects * storageBudgetOf(plan, settings.HALO_STORAGE_BYTES_MAX)));
+}
+
+/** HALO_SHARDS with its maximum lowered to `shardsOnPlan`. The minimum is never lowered. */
+export function shardRangeOnPlan(settings: PlanSettings): ShardRange {
+  const { min, max } = settings.HALO_SHARDS;
+  return { min, max: Math.max(min, Math.min(max, shardsOnPlan(settings))) };
 }
 
 /** What the autopilot converges to. */

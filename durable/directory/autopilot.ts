@@ -2,8 +2,8 @@
 // demand and when the cron trigger fires. So it follows one version of the settings at a time, and nothing changes while
 // the Directory is down.
 //
-// It only publishes topologies, by the same path as an operator. The shards' logs decide who owns a slot, so a wrong
-// decision costs money, but never data. Platform-free.
+// It only publishes topologies, by the same path as an operator. The shards' logs decide who owns a slot, so no
+// decision loses a write. But fewer shards hold less, so shrinking may evict cached values. Platform-free.
 
 import { cancellationAfter, mustWait, shouldRebalance } from "../../routing/autopilot/cancellation.ts";
 import {
@@ -13,13 +13,14 @@ import {
   type Situation,
   shardsToStore,
 } from "../../routing/autopilot/decision.ts";
-import { causesGrowth, type Demand, needOf } from "../../routing/autopilot/demand.ts";
+import { causesGrowth, type Demand, lastingShardsOf, needOf } from "../../routing/autopilot/demand.ts";
 import {
   type Bounds,
   firstMemory,
   type Memory,
   withBounds,
   withNeed,
+  withReport,
   withResize,
 } from "../../routing/autopilot/memory.ts";
 import type { Thresholds } from "../../routing/autopilot/thresholds.ts";
@@ -50,6 +51,8 @@ export interface AutopilotPorts extends TopologyChangePorts {
 export interface AutopilotOptions {
   readonly bounds: Bounds;
   readonly thresholds: Thresholds;
+  /** The most shards with so many replicas each that the account's storage holds. */
+  shardsOnPlan(replicas: number): number;
   /** As in `ClusterConfig`. */
   readonly regions: readonly Region[];
   readonly jurisdiction?: Jurisdiction | undefined;
@@ -79,12 +82,15 @@ export class Autopilot {
     const { thresholds } = this.#options;
     const topology = await this.#ports.read();
     const { epoch } = topology;
-    // Race: a report may arrive after the resize that has relieved its shard, and must not cause another one.
-    if (isResizing(topology) || slotsOfShard(topology, demand.shard).length !== demand.slots) {
-      return { epoch, isRecorded: false, retryAfterMs: thresholds.windowMs / 2 };
-    }
     const need = needOf(demand, thresholds);
-    const situation = this.#observe(topology, (memory, now) => withNeed(memory, need.shards, now, thresholds));
+    // Race: a report may arrive after the resize that has relieved its shard, and must not cause another one.
+    const isOutdated = isResizing(topology) || slotsOfShard(topology, demand.shard).length !== demand.slots;
+    const later = { epoch, isRecorded: false, retryAfterMs: thresholds.windowMs / 2 };
+    if (isOutdated && demand.kind === "size") return later;
+    // Race: a load may end before the resize that it has caused. It has lasted all the same.
+    const [shards, lasted] = [isOutdated ? 1 : need.shards, lastingShardsOf(demand, need)];
+    const situation = this.#observe(topology, (memory, now) => withReport(memory, shards, lasted, now, thresholds));
+    if (isOutdated) return later;
     const choice = decideShards({ ...situation, demand }, thresholds);
     const published = choice && (await this.#resize(topology, choice));
     const isStuck = causesGrowth(need) && (choice?.count === situation.shards || this.#ports.isPaused());
@@ -92,7 +98,7 @@ export class Autopilot {
     return { epoch: published ?? epoch, isRecorded: true, retryAfterMs };
   }
 
-  /** Takes one step towards the settings, or halves a cluster that is too large. `callers`: the cron trigger's settings. */
+  /** Takes one step towards the settings, or shrinks a cluster that is too large. `callers`: the cron trigger's settings. */
   async review(callers: Bounds): Promise<void> {
     const { bounds, thresholds } = this.#options;
     const topology = await this.#ports.read();
@@ -102,9 +108,28 @@ export class Autopilot {
     const choice = wanted !== undefined && wanted.count < situation.shards ? await this.#reduction(topology) : wanted;
     if (choice !== undefined && (await this.#resize(topology, choice)) !== undefined) return;
     if (shouldRebalance(situation.memory, topology, situation.now) && (await this.#rebalance(topology))) return;
+    await this.#reviewReplicas(topology, situation);
+  }
+
+  async #reviewReplicas(topology: Topology, situation: Situation): Promise<void> {
     const counts = topology.shards.map(({ replicas }) => replicas.length);
-    const replicas = decideReplicas(situation, counts, thresholds);
-    if (replicas !== undefined) await this.#carryOut(topology, this.#replicasPlan(counts, replicas));
+    const choice = decideReplicas(situation, counts, this.#options.thresholds);
+    if (choice === undefined) return;
+    const plan = this.#replicasPlan(counts, choice);
+    // Race: more replicas lower the plan's maximum of shards, but shards go only once the settings have settled, and
+    // keep their rows until they are wiped.
+    const fitting = this.#shardsOnPlan(topology);
+    if (choice.count > Math.min(...counts) && counts.length + (topology.retired?.length ?? 0) > fitting) {
+      const reason = `the plan's storage holds only ${counted(fitting, "such shard")}, so the cluster must shrink first`;
+      this.#ports.log({ action: `did not ${plan.intent}`, reason });
+    } else await this.#carryOut(topology, plan);
+  }
+
+  /** The minimum of HALO_SHARDS overrides the plan, but only for the number of replicas that is set beside it. */
+  #shardsOnPlan({ shards }: Topology): number {
+    const { bounds, shardsOnPlan } = this.#options;
+    const present = Math.min(...shards.map(({ replicas }) => replicas.length));
+    return present > bounds.replicas ? shardsOnPlan(present) : Math.max(bounds.min, shardsOnPlan(bounds.replicas));
   }
 
   /** Called when a topology was published by an operator or a health check. */
@@ -145,7 +170,7 @@ export class Autopilot {
     const known = stored ?? firstMemory(bounds, shards, now, thresholds);
     const memory = update(withBounds(known, bounds, bounds, now, thresholds), now);
     if (memory !== stored) this.#ports.store(memory);
-    return { now, shards, memory };
+    return { now, shards, memory, shardsOnPlan: this.#shardsOnPlan(topology) };
   }
 
   /** Measures the data of all shards, and decides again. A cluster with a silent shard does not shrink. */
@@ -225,7 +250,6 @@ export class Autopilot {
       if (ports.isPaused()) return { status: "invalid", problem: PAUSED };
       const reply = await ports.publish(next, expectedEpoch);
       if (reply.status !== "ok") return reply;
-      this.#observe(next, (memory, now) => ({ ...memory, changedAt: now }));
       ports.log({ action: done, reason });
       resolve(reply.topology.epoch);
       return reply;

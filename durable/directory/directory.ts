@@ -28,7 +28,7 @@ import { type CancelCause, withCancelled, withCompleted, withSettled } from "../
 import { buildTopology, type SlotMove, type Topology } from "../../routing/topology/topology.ts";
 import { successorProblem } from "../../routing/topology/topology-change.ts";
 import { parseMoves, parseTopology, type TopologyResult } from "../../routing/topology/topology-parser.ts";
-import { boundsOf, clusterOf } from "../../settings/cluster.ts";
+import { boundsOf, clusterOf, shardsOnPlan } from "../../settings/cluster.ts";
 import { settingsOfHome } from "../../settings/homes.ts";
 import { type ObjectSettings, objectSettings, type Variables } from "../../settings/read.ts";
 import { FormatGate } from "../persistence/format-gate.ts";
@@ -194,6 +194,7 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
     this.#autopilot = new Autopilot(this.#autopilotPorts(), {
       bounds: boundsOf(settings),
       thresholds: THRESHOLDS,
+      shardsOnPlan: (replicas) => shardsOnPlan({ ...this.#deployment, HALO_REPLICAS: replicas }),
       regions: this.#config.regions,
       jurisdiction: settings.HALO_JURISDICTION,
     });

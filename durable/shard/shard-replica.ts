@@ -143,12 +143,13 @@ export class ShardReplica {
   }
 
   batch(request: BatchRequest): Promise<BatchReply> {
-    return this.#inFlow(flowOfBatch(request.level, request.operations), request, (ranked) => this.#batch(ranked));
+    return this.#inFlow(flowOfBatch(request.level, request.operations), request, this.#batch.bind(this));
   }
 
-  #batch(request: BatchRequest): Promise<BatchReply> {
+  #batch(request: BatchRequest, isHot?: true): Promise<BatchReply> {
     const { batches, requestTimer } = this.#parts;
-    const shed = this.#admit(request, request.operations);
+    // No split divides the calls of a hot batch, so they count as those of a hot key.
+    const shed = this.#admit(request, isHot ? request.operations.slice(0, 1) : request.operations);
     if (shed !== undefined) return Promise.resolve(batches.withFirstAnswers(request, shed));
     const hasWrites = request.operations.some(({ kind }) => kind !== "get");
     if (!hasWrites && request.level === "strong") this.#parts.quorum.noteStrongRead();
@@ -368,13 +369,13 @@ export class ShardReplica {
   #inFlow<Request extends ShardHeader, Reply extends object>(
     flow: string,
     request: Request,
-    serve: (request: Request) => Reply,
+    serve: (request: Request, isHot?: true) => Reply,
   ): Reply {
     const { urgency = DEFAULT_URGENCY } = request;
     const startedMs = this.#nowMs;
     // A contended lock is a hot key, and only its release lets the waiting callers go on.
     if (urgency === FINISHING_URGENCY || !this.#flows.note(flow, startedMs)) return serve(request);
-    const reply = serve({ ...request, urgency: Math.max(urgency, HOT_KEY_URGENCY) });
+    const reply = serve({ ...request, urgency: Math.max(urgency, HOT_KEY_URGENCY) }, true);
     const marked = (ready: object): HotMark => ({ ...ready, hotHeldMs: Math.max(0, this.#nowMs - startedMs) });
     return (reply instanceof Promise ? reply.then(marked) : marked(reply)) as Reply;
   }

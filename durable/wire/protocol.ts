@@ -65,7 +65,7 @@ export interface ShardHeader {
    * ignores the field. Absent: the sender has no reason to doubt the leader.
    */
   readonly suspectedTerm?: number | undefined;
-  /** Number of requests that the sender has refused since its last call, because this replica was overloaded. Absent: 0. */
+  /** Number of the sender's calls to this replica that were refused as overloaded, and not reported yet. Absent: 0. */
   readonly refusals?: number | undefined;
   /**
    * The fingerprint of the sender's topology, if it follows from the variables alone. If the guess is wrong, the replica

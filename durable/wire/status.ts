@@ -73,7 +73,7 @@ export interface ReplicaStatus {
   /** Milliseconds until the leader's lease ends; 0 if this replica is not the leader. */
   readonly leaseRemainingMs: number;
   readonly quiesced: boolean;
-  /** Set if edges have refused requests within the last minute because this replica was overloaded. */
+  /** Set if this replica has been at its capacity, or had calls refused as overloaded, within the last minute. */
   readonly isOverloaded?: true | undefined;
   /** Set if the replica has rows of an unfinished slot move, which may have been cancelled. */
   readonly isImporting?: true | undefined;

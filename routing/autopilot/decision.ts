@@ -1,5 +1,5 @@
 // Pure. Decides how many shards the cluster should have, and how many replicas each. The cluster grows at once. It shrinks
-// slowly, from the remembered maximum of its needs and never from a momentary sample (cockroachdb/cockroach#41317).
+// later, to the remembered maximum of its needs and never to a momentary sample (cockroachdb/cockroach#41317).
 
 import { EVICTION_STOP_SHARE } from "../../common/keys/budget.ts";
 import { causesGrowth, type Demand, needOf } from "./demand.ts";
@@ -13,6 +13,8 @@ export interface Situation {
   readonly memory: Memory;
   /** What a replica has just measured. Absent: the cron trigger asks. */
   readonly demand?: Demand | undefined;
+  /** The most shards that the account's storage holds, with the present replicas and with the wanted ones. Absent: any. */
+  readonly shardsOnPlan?: number | undefined;
   /** Absent: the shards count as empty. */
   readonly stored?: Stored | undefined;
 }
@@ -39,9 +41,13 @@ export function decideShards(situation: Situation, thresholds: Thresholds): Choi
   const { demand } = situation;
   if (demand !== undefined) return growth(situation, demand, thresholds);
   const { min, max } = situation.memory.bounds;
-  if (situation.shards < min) return { count: min, reason: `HALO_SHARDS has a minimum of ${min}` };
+  if (situation.shards < min) {
+    // The surplus replicas of a lowered HALO_REPLICAS must go first.
+    const fits = min <= (situation.shardsOnPlan ?? min);
+    return fits ? { count: min, reason: `HALO_SHARDS has a minimum of ${min}` } : undefined;
+  }
   if (!isSettled(situation, thresholds)) return undefined;
-  return situation.shards > max ? descent(situation, thresholds) : halving(situation, thresholds);
+  return situation.shards > max ? descent(situation, thresholds) : shrinking(situation, thresholds);
 }
 
 /** `counts`: the number of replicas of each shard. Undefined: they are right, or must not change yet. */
@@ -75,9 +81,13 @@ function shardsToKeep(stored: Stored | undefined, shards: number, thresholds: Th
   return room <= 0 ? shards : Math.min(shards, Math.max(1, Math.ceil((kept - tag) / room)));
 }
 
-function growth({ shards, memory }: Situation, demand: Demand, thresholds: Thresholds): Choice | undefined {
+function growth(
+  { shards, memory, shardsOnPlan }: Situation,
+  demand: Demand,
+  thresholds: Thresholds,
+): Choice | undefined {
   const need = needOf(demand, thresholds);
-  const { max } = memory.bounds;
+  const max = Math.min(memory.bounds.max, shardsOnPlan ?? Number.POSITIVE_INFINITY);
   if (need.cause === "hot_key" && demand.kind === "load") {
     const slot = `slot ${demand.busiestSlot} of shard ${demand.shard}`;
     return { count: shards, reason: `a hot key in ${slot} gets most of the calls, and no split can divide them` };
@@ -112,13 +122,12 @@ function descent({ shards, memory, stored }: Situation, thresholds: Thresholds):
 }
 
 /** All data counts here, so that a wrong decision evicts nothing. */
-function halving({ now, shards, memory, stored }: Situation, thresholds: Thresholds): Choice | undefined {
-  if (now - memory.changedAt < thresholds.shrinkEveryMs) return undefined;
-  const count = Math.max(memory.bounds.min, Math.floor(shards / 2));
-  const needed = Math.max(peakOf(memory, now), shardsToStore(stored, shards, thresholds));
-  if (count === shards || needed > count) return undefined;
-  const hours = Math.round(thresholds.memoryMs / 3_600_000);
-  return { count, reason: `load and data have needed no more than ${count} for ${hours} hours` };
+function shrinking({ now, shards, memory, stored }: Situation, thresholds: Thresholds): Choice | undefined {
+  const { min } = memory.bounds;
+  const count = Math.max(min, peakOf(memory, now), shardsToStore(stored, shards, thresholds));
+  // A smaller saving is not worth the moves, and the next rise would undo it.
+  if (count >= shards || count > Math.max(min, shards / 2)) return undefined;
+  return { count, reason: `the lasting load and the data need no more than ${count}` };
 }
 
 function isSettled({ now, memory }: Situation, { settleMs }: Thresholds): boolean {

@@ -8,13 +8,15 @@ import type { Thresholds } from "./thresholds.ts";
 export interface Load {
   readonly calls: number;
   /**
-   * The calls that more shards would divide. Calls for the busiest slot would stay together, and every shard would get
-   * the calls that cover many slots.
+   * The calls that more shards would divide evenly. Those in `busiest` and `hot` would stay with their slots, and every
+   * shard would get the calls that cover many slots.
    */
   readonly divisible: number;
   /** The calls for the busiest slot. */
   readonly busiest: number;
-  /** Requests that edges have refused because this replica was overloaded. */
+  /** The calls for other slots that get far more than their share. */
+  readonly hot: number;
+  /** The calls that the replica, or the platform in front of it, has refused as overloaded. */
   readonly refused: number;
   /** `divisible` in the last window alone. It sets the size of a step, because the window before may predate a rise. */
   readonly latest: number;
@@ -29,6 +31,8 @@ interface Sample {
 export interface LoadDemand extends Sample, Load {
   readonly kind: "load";
   readonly busiestSlot: number;
+  /** The most shards that a recent load has needed, unless it was a burst. Absent: 1. */
+  readonly lastingShards?: number | undefined;
 }
 
 export interface Size {
@@ -52,29 +56,47 @@ export interface Need {
 }
 
 export function needOf(demand: Demand, thresholds: Thresholds): Need {
-  const shardsAt = (factor: number) => Math.max(1, Math.round((factor * SLOT_COUNT) / demand.slots));
-  if (demand.kind === "size") {
-    if (!isDivisible(demand, thresholds)) return { shards: 1, cause: "large_slot" };
-    const shards = shardsAt(demand.share / thresholds.targetStorageShare);
-    return demand.share > thresholds.growStorageShare ? { shards, cause: "size" } : { shards };
-  }
-  const { calls, divisible, busiest, refused, latest } = demand;
-  const { growCallsPerSecond, targetCallsPerSecond, overloadStepMin, overloadStepMax } = thresholds;
-  const isRefusing = refused > thresholds.refusedShare * calls;
-  const isHotKey = busiest > calls / 2;
+  if (demand.kind === "load") return needOfLoad(demand, thresholds);
+  if (!isDivisible(demand, thresholds)) return { shards: 1, cause: "large_slot" };
+  const shards = shardsAt(demand, demand.share / thresholds.targetStorageShare);
+  return demand.share > thresholds.growStorageShare ? { shards, cause: "size" } : { shards };
+}
+
+/** The need that has lasted. That of data always counts, because data does not pass like a burst. */
+export function lastingShardsOf(demand: Demand, need: Need): number {
+  return demand.kind === "size" ? need.shards : (demand.lastingShards ?? 1);
+}
+
+function needOfLoad(demand: LoadDemand, thresholds: Thresholds): Need {
+  const { calls, divisible, busiest, hot, refused, latest } = demand;
+  const { growCallsPerSecond, targetCallsPerSecond, overloadStepMin, overloadStepMax, hotShardsMax } = thresholds;
+  const isRefusing = calls >= thresholds.refusingCallsPerSecondMin && refused > thresholds.refusedShare * calls;
+  const isHotKey = busiest + hot > calls / 2;
   const stepMin = latest >= thresholds.saturatedCallsPerSecond ? thresholds.saturatedStep : 0;
   if (isRefusing && !isHotKey) {
     // The replica serves no more than `calls`, even if that is below the guidance.
     const target = Math.min(targetCallsPerSecond, calls / overloadStepMin);
     const step = Math.min((calls + refused) / target, overloadStepMax);
-    return { shards: shardsAt(Math.max(stepMin, step)), cause: "overload" };
+    return { shards: shardsAt(demand, Math.max(stepMin, step)), cause: "overload" };
   }
   if (divisible > growCallsPerSecond) {
-    return { shards: shardsAt(Math.max(stepMin, latest / targetCallsPerSecond)), cause: "load" };
+    return { shards: shardsAt(demand, Math.max(stepMin, latest / targetCallsPerSecond)), cause: "load" };
+  }
+  if (divisible + hot > growCallsPerSecond && shardsAt(demand, 2) <= hotShardsMax) {
+    const apart = shardsAt(demand, (divisible + hot) / targetCallsPerSecond);
+    return { shards: Math.min(apart, hotShardsMax), cause: "load" };
   }
   // Calls that cover several slots cause no growth, but fewer shards would each get more of their work.
-  const shards = shardsAt(Math.max(divisible, calls - busiest) / targetCallsPerSecond);
+  const evenly = shardsAt(demand, Math.max(divisible, calls - busiest - hot) / targetCallsPerSecond);
+  // Race: once hot keys are apart, each looks like the only one. Shrinking would join them, and cause the same growth again.
+  const keptApart = Math.min(shardsAt(demand, Math.min(1, calls / growCallsPerSecond)), hotShardsMax);
+  const shards = Math.max(evenly, keptApart);
   return isHotKey && (isRefusing || calls > growCallsPerSecond) ? { shards, cause: "hot_key" } : { shards };
+}
+
+/** The size of the cluster if each shard like the sampled one became `factor` shards. */
+function shardsAt({ slots }: Sample, factor: number): number {
+  return Math.max(1, Math.round((factor * SLOT_COUNT) / slots));
 }
 
 export function causesGrowth({ cause }: Need): boolean {

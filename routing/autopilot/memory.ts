@@ -20,8 +20,6 @@ export interface Memory {
   readonly bounds: Bounds;
   /** When other settings than `bounds` were last seen. */
   readonly editedAt: number;
-  /** When the number of shards or replicas last changed. */
-  readonly changedAt: number;
   /** The needs that are the maximum now, or will be once greater ones have expired. At most one expires per report interval. */
   readonly peaks: readonly Peak[];
   /** Absent: no move was ever cancelled. */
@@ -30,10 +28,10 @@ export interface Memory {
 
 /** Nothing is known about the past, so the present number of shards counts as needed. */
 export function firstMemory(bounds: Bounds, shards: number, now: number, thresholds: Thresholds): Memory {
-  return withNeed({ bounds, editedAt: now, changedAt: now, peaks: [] }, shards, now, thresholds);
+  return withNeed({ bounds, editedAt: now, peaks: [] }, shards, now, thresholds);
 }
 
-/** The greatest number of shards that was needed within `memoryMs`. */
+/** The greatest number of shards among the remembered needs. */
 export function peakOf({ peaks }: Memory, now: number): number {
   return Math.max(1, ...peaks.filter(({ expiresAt }) => expiresAt > now).map(({ shards }) => shards));
 }
@@ -43,8 +41,20 @@ export function withNeed(memory: Memory, shards: number, now: number, thresholds
   const { memoryMs, reportEveryMs } = thresholds;
   const expiresAt = Math.ceil((now + memoryMs) / reportEveryMs) * reportEveryMs;
   if (shards <= 1 || memory.peaks.some((peak) => peak.shards >= shards && peak.expiresAt >= expiresAt)) return memory;
-  const greater = memory.peaks.filter((peak) => peak.shards > shards && peak.expiresAt > now);
-  return { ...memory, peaks: [...greater, { shards, expiresAt }] };
+  const others = memory.peaks.filter((peak) => peak.expiresAt > (peak.shards > shards ? now : expiresAt));
+  return { ...memory, peaks: [...others, { shards, expiresAt }] };
+}
+
+/** Remembers what a replica needs now for a short time, and the need that has `lasted` for `memoryMs`. */
+export function withReport(
+  memory: Memory,
+  shards: number,
+  lasted: number,
+  now: number,
+  thresholds: Thresholds,
+): Memory {
+  const briefly = { ...thresholds, memoryMs: thresholds.burstMemoryMs };
+  return withNeed(withNeed(memory, lasted, now, thresholds), shards, now, briefly);
 }
 
 /**
@@ -59,7 +69,7 @@ export function withBounds(memory: Memory, own: Bounds, callers: Bounds, now: nu
 
 /** An operator's resize replaces the remembered needs. */
 export function withResize(memory: Memory, shards: number, now: number, thresholds: Thresholds): Memory {
-  return withNeed({ ...memory, changedAt: now, peaks: [] }, shards, now, thresholds);
+  return withNeed({ ...memory, peaks: [] }, shards, now, thresholds);
 }
 
 function isSame(one: Bounds, other: Bounds): boolean {

@@ -1,5 +1,5 @@
 // Pure. Every threshold by which a cluster sizes itself. The rates rest on Cloudflare's guidance, not on measurement: an
-// object serves about 1,000 calls a second, and 200 to 500 if they write. So refusals cause growth at any rate.
+// object serves about 1,000 calls a second, and 200 to 500 if they write. So refusals cause growth at lower rates too.
 
 const HOUR_MS = 3_600_000;
 
@@ -16,8 +16,12 @@ export const THRESHOLDS = {
   saturatedCallsPerSecond: 0.8 * OBJECT_CALLS_PER_SECOND,
   /** It must leave the new shards below their capacity: overloaded ones take slots slowly, which delays the next resize. */
   saturatedStep: 16,
-  /** A replica is overloaded if more than this share of its requests is refused. */
+  /** A replica is overloaded if more than this share of its calls is refused, by itself or by the platform. */
   refusedShare: 0.01,
+  /** Refusals at a lower rate than this come from an incident of the platform, which more shards would not end. */
+  refusingCallsPerSecondMin: 0.15 * OBJECT_CALLS_PER_SECOND,
+  /** Hot keys are no sample of the other shards. Separating them from each other justifies at most this many shards. */
+  hotShardsMax: 16,
   /** The least and the greatest factor by which an overloaded cluster grows. */
   overloadStepMin: 4,
   overloadStepMax: 16,
@@ -29,14 +33,17 @@ export const THRESHOLDS = {
   divisibleStorageShareMin: 0.1,
   /** The share of each shard's budget that a resize aims for. */
   targetStorageShare: 0.35,
-  /** How long the greatest need, and an operator's resize, are remembered. It spans a weekend. */
+  /** A load has lasted if it has filled `lastingMs` of the last `historyMs`. Any other is a burst. */
+  lastingMs: 30_000,
+  historyMs: 120_000,
+  /** How long the need of a burst is remembered. It exceeds `reportEveryMs`, so that hourly bursts keep their shards. */
+  burstMemoryMs: 2 * HOUR_MS,
+  /** How long a lasting need, and an operator's resize, are remembered. It spans a weekend. */
   memoryMs: 78 * HOUR_MS,
   /** A replica repeats an unchanged need after this time. */
   reportEveryMs: HOUR_MS,
   /** A replica whose report cannot cause a resize repeats it after this time. */
   retryMs: 60_000,
-  /** Minimum time between a resize and the next halving. */
-  shrinkEveryMs: 12 * HOUR_MS,
   /** Edited settings remove shards or replicas only after they have been the same for this long. */
   settleMs: HOUR_MS / 4,
 };

@@ -1,5 +1,5 @@
-// Pure. Counts the requests that an edge has refused because a replica was overloaded. The replica never sees them, so the
-// edge reports them with its next call, and the autopilot learns the real demand.
+// Pure. Counts the calls that a replica, or the platform in front of it, has refused as overloaded. The edge reports them
+// with its next call, for the autopilot. The edge's own refusals never count: it answers one error with many of them.
 
 /** Refusals are forgotten once the last one is this old. It is longer than an edge's pause after a refusal. */
 export const REFUSALS_KEPT_MS = 2_000;

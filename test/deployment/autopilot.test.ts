@@ -3,7 +3,7 @@
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { haloKV } from "../../client/kv/index.ts";
 import { THRESHOLDS } from "../../routing/autopilot/thresholds.ts";
-import { sweep } from "../support/effort.ts";
+import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import { limitCapacity } from "../support/platform/capacity.ts";
 import type { Variables } from "../support/platform/deployment.ts";
 import { type Cluster, Platform } from "../support/platform/fixture.ts";
@@ -74,22 +74,36 @@ describe("load", () => {
     expect(cluster.deployment.log.filter((line) => line.includes("autopilot_decision"))).toHaveLength(1);
   });
 
-  test("the platform's refusals cause growth at a rate below the threshold", async () => {
-    const cluster = deploy({});
-    await cluster.halo.set("kept", 1);
+  const QUEUED = "Durable Object is overloaded. Too many requests queued.";
+  test.for([
+    ["at a substantial rate cause growth", QUEUED, 15, 4],
+    ["at a low rate cause none", QUEUED, 5, 1],
+    ["for the account's load cause none", PLATFORM_ERRORS.accountLoad, 15, 1],
+  ] as const)("the platform's refusals %s", async ([, message, perSecond, shards]) => {
+    const cluster = await start({ HALO_SHARDS: "1-64" });
     let calls = 0;
     cluster.deployment.onCall = ({ method }) => {
-      if (method !== "ask" || calls++ % 4 > 0) return;
-      throw Object.assign(new Error("Durable Object is overloaded. Too many requests queued."), { overloaded: true });
+      if (method === "ask" && ++calls % 10 === 0) throw Object.assign(new Error(message), { overloaded: true });
     };
-    const halo = cluster.deployment.client({ retry: { attemptsMax: 1 } });
-    await runTraffic(
-      cluster.time,
-      15,
-      () => 40,
-      () => halo.increment(`${Math.random()}`),
-    );
-    expect((await decisionsOf(cluster))[0]).toMatch(/^grew from 1 to 4 shards: .* refused as overloaded/);
+    for (let at = 0; at < 12 * perSecond; at++) {
+      const halo = cluster.deployment.client({ retry: { attemptsMax: 1 } }, undefined, at % 8);
+      halo.increment(`${at}`).catch(() => undefined);
+      await cluster.time.pass(1_000 / perSecond);
+    }
+    cluster.deployment.onCall = () => undefined;
+    expect((await shapeOf(cluster)).length).toBeOneOf(shards === 1 ? [1] : [shards, shards + 1]);
+  });
+
+  test.for([
+    ["a burst is undone within hours, in one step", 7, 1],
+    ["a load that has lasted keeps its shards", 40, 0],
+  ] as const)("%s", async ([, seconds, shrinks]) => {
+    const cluster = await start();
+    await cluster.run(seconds, 36);
+    expect((await shapeOf(cluster)).length).toBeGreaterThan(1);
+    await runCron(cluster, 3, THRESHOLDS.burstMemoryMs);
+    const shrunk = (await decisionsOf(cluster)).filter((decision) => decision.startsWith("shrank"));
+    expect(shrunk).toEqual(Array(shrinks).fill(expect.stringContaining("to 1 shard")));
   });
 
   test("with the Directory down, requests go on and nothing changes until it is back", async () => {
@@ -249,17 +263,23 @@ describe("the cron trigger", () => {
     expect(await cluster.halo.getMany(keys)).toEqual([4, 4, 4, 4]);
   });
 
-  test.for(sweep([4, 5]))("waits between two halvings of %i shards", async (shards) => {
-    const cluster = deploy({ HALO_SHARDS: `1-${shards}` });
-    await cluster.operator.change({ kind: "resize", shards });
-    await cluster.time.pass(2 * THRESHOLDS.memoryMs);
-    for (const left of [2, 1]) {
-      await runCron(cluster, 3, THRESHOLDS.shrinkEveryMs / 2.5);
-      expect(await shapeOf(cluster)).toHaveLength(left);
-    }
+  test("race: on the free plan, shards go before replicas are added, and the reverse", async () => {
+    const cluster = deploy({ HALO_PLAN: "free", HALO_SHARDS: "1-64", HALO_STANDBY: "auto" });
+    await cluster.operator.change({ kind: "resize", shards: 3 });
+    cluster.deployment.deploy({ HALO_REPLICAS: "3" });
+    await runCron(cluster, 6);
+    cluster.deployment.deploy({ HALO_REPLICAS: "1", HALO_SHARDS: "3-64" });
+    await runCron(cluster, 6);
+    expect((await decisionsOf(cluster)).map((decision) => decision.split(":")[0])).toEqual([
+      "did not give each shard 3 replicas",
+      "shrank from 3 to 2 shards",
+      "gave each shard 3 replicas",
+      "gave each shard 1 replica",
+      "grew from 2 to 3 shards",
+    ]);
   });
 
-  test("remembers an operator's resize, and then halves the cluster unless a shard is silent", async () => {
+  test("remembers an operator's resize, and then shrinks the cluster unless a shard is silent", async () => {
     const cluster = deploy({});
     await cluster.halo.set("kept", 1);
     await cluster.operator.change({ kind: "resize", shards: 2 });

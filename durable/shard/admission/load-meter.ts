@@ -4,11 +4,19 @@
 
 import type { Load } from "../../../routing/autopilot/demand.ts";
 
+/** A slot is hot if it gets this share of a window's calls, and this many times the mean of the shard's slots. */
+const HOT_SHARE = 0.05;
+const HOT_PER_MEAN = 4;
+/** Fewer calls may be chance. */
+const HOT_CALLS_MIN = 5;
+
 export interface MeasuredLoad extends Load {
   readonly busiestSlot: number;
 }
 
 export class LoadMeter {
+  /** The shard's number of slots. A change needs a new meter. */
+  readonly slots: number;
   readonly #windowMs: number;
   /** Has at most SLOT_COUNT entries. */
   readonly #bySlot = new Map<number, number>();
@@ -17,7 +25,8 @@ export class LoadMeter {
   #refused = 0;
   #previous: Load | undefined;
 
-  constructor(windowMs: number) {
+  constructor(windowMs: number, slots: number) {
+    this.slots = slots;
     this.#windowMs = windowMs;
   }
 
@@ -35,11 +44,6 @@ export class LoadMeter {
     return load;
   }
 
-  /** Discards all counts. */
-  reset(): void {
-    this.#startedAt = Number.NEGATIVE_INFINITY;
-  }
-
   #endWindow(elapsedMs: number, now: number): MeasuredLoad | undefined {
     const previous = this.#previous;
     const current = elapsedMs > 0 && Number.isFinite(elapsedMs) ? this.#loadWithin(elapsedMs) : undefined;
@@ -54,6 +58,7 @@ export class LoadMeter {
       calls: lower("calls"),
       divisible: lower("divisible"),
       busiest: lower("busiest"),
+      hot: lower("hot"),
       refused: lower("refused"),
       latest: current.latest,
       busiestSlot: current.busiestSlot,
@@ -66,13 +71,17 @@ export class LoadMeter {
       inSlots += calls;
       if (calls > busiest) [busiestSlot, busiest] = [slot, calls];
     }
+    const hotCalls = Math.max(HOT_CALLS_MIN, inSlots * Math.max(HOT_SHARE, HOT_PER_MEAN / this.slots));
+    let hot = 0;
+    for (const [slot, calls] of this.#bySlot) if (slot !== busiestSlot && calls >= hotCalls) hot += calls;
     const perSecond = (count: number) => (count * 1_000) / elapsedMs;
     return {
       calls: perSecond(this.#calls),
-      divisible: perSecond(inSlots - busiest),
+      divisible: perSecond(inSlots - busiest - hot),
       busiest: perSecond(busiest),
+      hot: perSecond(hot),
       refused: perSecond(this.#refused),
-      latest: perSecond(inSlots - busiest),
+      latest: perSecond(inSlots - busiest - hot),
       busiestSlot,
     };
   }

@@ -2,8 +2,16 @@
 // timer, and no request waits for it: calls end the windows of the load, and the leader's turns check the size.
 // Platform-free.
 
-import { causesGrowth, type Demand, isDivisible, type Need, needOf } from "../../../routing/autopilot/demand.ts";
+import {
+  causesGrowth,
+  type Demand,
+  isDivisible,
+  lastingShardsOf,
+  type Need,
+  needOf,
+} from "../../../routing/autopilot/demand.ts";
 import type { ShardHeader } from "../../wire/protocol.ts";
+import { LastingNeed } from "../admission/lasting-need.ts";
 import { LoadMeter } from "../admission/load-meter.ts";
 import type { AutopilotPort } from "../host/ports.ts";
 import type { Options, Ports } from "../host/replica-options.ts";
@@ -16,7 +24,7 @@ const RISE_FACTOR = 1.25;
 const RETRY_WINDOWS = 5;
 /** Minimum time between two checks of the size, which visit every namespace. */
 const SIZE_CHECK_INTERVAL_MS = 250;
-/** How long a replica counts as overloaded after its last refusals. */
+/** How long a replica counts as overloaded after the last sign of it. */
 const OVERLOAD_MEMORY_MS = 60_000;
 
 type DemandReporterDeps = Options<"shard"> & Ports<"ownership" | "timers"> & Services<"core" | "admission">;
@@ -25,12 +33,11 @@ export class DemandReporter {
   readonly #deps: DemandReporterDeps;
   readonly #autopilot: AutopilotPort;
   readonly #collector: Pick<GarbageCollector, "mayHoldMovedRows">;
-  readonly #meter: LoadMeter;
-  /** The shard's number of slots while the meter has counted. */
-  #slots = 0;
+  readonly #lasting: LastingNeed;
+  #meter: LoadMeter | undefined;
   #overloadedAt = Number.NEGATIVE_INFINITY;
   #sizeCheckedAt = Number.NEGATIVE_INFINITY;
-  #last: (Need & { readonly reportedAt: number }) | undefined;
+  #last: (Need & { readonly lasted: number; readonly reportedAt: number }) | undefined;
   /** When the next report may be sent. */
   #nextAt = Number.NEGATIVE_INFINITY;
 
@@ -38,7 +45,7 @@ export class DemandReporter {
     this.#deps = deps;
     this.#autopilot = autopilot;
     this.#collector = collector;
-    this.#meter = new LoadMeter(autopilot.thresholds.windowMs);
+    this.#lasting = new LastingNeed(autopilot.thresholds);
   }
 
   /** Counts a call from an edge. `slot`: undefined if the call covers several. */
@@ -48,16 +55,21 @@ export class DemandReporter {
     // Race: after a split, outdated edges and the platform's queue still deliver calls for slots that have left.
     if (slot !== undefined && !ports.ownership.lists(shard, slot)) return;
     const slots = ports.ownership.slotsOf(shard);
-    if (slots !== this.#slots) this.#meter.reset();
-    this.#slots = slots;
+    if (slots === 0) return;
+    const { thresholds } = this.#autopilot;
+    if (this.#meter?.slots !== slots) this.#meter = new LoadMeter(thresholds.windowMs, slots);
     const now = ports.timers.now();
+    this.#lasting.noteCall(slots, now);
     const load = this.#meter.note(slot, refusals, now);
     if (load === undefined) return;
-    if (load.refused > this.#autopilot.thresholds.refusedShare * load.calls) this.#overloadedAt = now;
-    this.#maybeReport({ kind: "load", shard, slots, ...load }, now);
+    const isSaturated = load.calls >= thresholds.saturatedCallsPerSecond;
+    if (isSaturated || load.refused > thresholds.refusedShare * load.calls) this.#overloadedAt = now;
+    const demand = { kind: "load", shard, slots, ...load } as const;
+    const lastingShards = this.#lasting.noteNeed(demand, needOf(demand, thresholds).shards, now);
+    this.#maybeReport({ ...demand, lastingShards }, now);
   }
 
-  /** Whether edges have lately refused requests because this replica was overloaded. */
+  /** Whether this replica has lately been at its capacity, or had calls refused. */
   get isOverloaded(): boolean {
     return this.#deps.ports.timers.now() - this.#overloadedAt < OVERLOAD_MEMORY_MS;
   }
@@ -89,8 +101,9 @@ export class DemandReporter {
     if (demand.slots === 0 || now < this.#nextAt) return;
     const { report, thresholds } = this.#autopilot;
     const need = needOf(demand, thresholds);
-    if (!causesGrowth(need) && !this.#isNews(need, now)) return;
-    this.#last = { ...need, reportedAt: now };
+    const lasted = lastingShardsOf(demand, need);
+    if (!causesGrowth(need) && !this.#isNews(need, lasted, now)) return;
+    this.#last = { ...need, lasted, reportedAt: now };
     // The Directory may never answer, so the pause begins with the call.
     this.#nextAt = now + RETRY_WINDOWS * thresholds.windowMs;
     report(demand).then(
@@ -105,11 +118,12 @@ export class DemandReporter {
   }
 
   /** Whether the autopilot should remember or log a need that causes no growth. */
-  #isNews({ shards, cause }: Need, now: number): boolean {
+  #isNews({ shards, cause }: Need, lasted: number, now: number): boolean {
     const { range, thresholds } = this.#autopilot;
-    if (cause === undefined && shards <= range.min) return false;
+    if (cause === undefined && Math.max(shards, lasted) <= range.min) return false;
     const last = this.#last;
     if (last === undefined || now - last.reportedAt >= thresholds.reportEveryMs) return true;
-    return shards > last.shards * RISE_FACTOR || (cause !== undefined && last.cause === undefined);
+    const hasRisen = shards > last.shards * RISE_FACTOR || lasted > last.lasted * RISE_FACTOR;
+    return hasRisen || (cause !== undefined && last.cause === undefined);
   }
 }

@@ -14,8 +14,6 @@ const ofKind =
 export const KNOWN_FAILURES: Readonly<Record<string, Condition>> = {
   // The autopilot and backups.
   "A quota depends on the number of shards": ofKind("quota depends on the shards"),
-  "Refusals cause growth at any rate": ({ kind, message }) => kind === "grows without load" && /refused/.test(message),
-  "A short burst keeps its shards for days": ofKind("a burst lasts"),
   "A filled cache never shrinks": ({ kind, message }) => kind === "does not shrink" && /with a cache/.test(message),
   "A former standby keeps its data": ofKind("former standby has data"),
   "Versions start again after a restore": ofKind("version falls in a new cluster"),

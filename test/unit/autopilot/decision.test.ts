@@ -8,7 +8,14 @@ import {
 } from "../../../durable/wire/decision-log.ts";
 import { decideReplicas, decideShards, type Situation } from "../../../routing/autopilot/decision.ts";
 import { type Demand, type Load, needOf } from "../../../routing/autopilot/demand.ts";
-import { type Bounds, firstMemory, peakOf, withBounds, withNeed } from "../../../routing/autopilot/memory.ts";
+import {
+  type Bounds,
+  firstMemory,
+  peakOf,
+  withBounds,
+  withNeed,
+  withReport,
+} from "../../../routing/autopilot/memory.ts";
 import { THRESHOLDS } from "../../../routing/autopilot/thresholds.ts";
 
 const HOUR_MS = 3_600_000;
@@ -16,7 +23,7 @@ const DEFAULT: Bounds = { min: 1, max: 64, replicas: 3 };
 
 const load = (shards: number, calls: number, more: Partial<Load> = {}): Demand => ({
   ...{ kind: "load", shard: 0, slots: 1_024 / shards, busiestSlot: 17 },
-  ...{ calls, divisible: calls, busiest: 0, refused: 0, latest: more.divisible ?? calls, ...more },
+  ...{ calls, divisible: calls, busiest: 0, hot: 0, refused: 0, latest: more.divisible ?? calls, ...more },
 });
 const size = (shards: number, share: number): Demand => ({ kind: "size", shard: 0, slots: 1_024 / shards, share });
 
@@ -31,10 +38,13 @@ describe("growth", () => {
     ["a rise within the first window", 1, load(1, 410, { latest: 790 }), 4],
     ["a burst in the last window", 1, load(1, 100, { latest: 1_000 }), undefined],
     ["a saturated shard", 2, load(2, 1_000), 32],
-    ["refusals at a low rate", 2, load(2, 100, { refused: 2 }), 8],
+    ["refusals at a substantial rate", 2, load(2, 150, { refused: 2 }), 8],
+    ["refusals at a low rate", 2, load(2, 149, { refused: 50 }), undefined],
+    ["five hot keys", 1, load(1, 1_000, { divisible: 0, busiest: 200, hot: 800, refused: 500 }), 4],
+    ["hot keys that still share one of 16 shards", 16, load(16, 1_000, { divisible: 0, busiest: 500, hot: 500 }), 16],
     ["rare refusals", 2, load(2, 300, { refused: 2 }), undefined],
     ["refusals that show the demand", 1, load(1, 700, { refused: 1_400 }), 12],
-    ["a replica that serves next to nothing", 1, load(1, 1, { refused: 5_000 }), 16],
+    ["a replica that serves next to nothing", 1, load(1, 1, { refused: 5_000 }), undefined],
     ["scans, which every shard would get", 1, load(1, 900, { divisible: 0 }), undefined],
     ["load beside a hot key", 1, load(1, 990, { divisible: 410, busiest: 580 }), 2],
     ["70% of the budget", 2, size(2, 0.7), undefined],
@@ -56,6 +66,11 @@ describe("growth", () => {
 
   test("one step takes a saturated shard to ten times its capacity, although no refusal has reached it yet", () => {
     expect(decided(1, { demand: load(1, 1_000) })?.count).toBeGreaterThan(10);
+  });
+
+  test("the plan's storage limits growth while there are surplus replicas", () => {
+    expect(decided(1, { demand: load(1, 1_000), shardsOnPlan: 2 })?.count).toBe(2);
+    expect(decided(2, { shardsOnPlan: 2 }, { min: 5, max: 5, replicas: 1 })).toBeUndefined();
   });
 
   test("only a large step is urgent", () => {
@@ -96,14 +111,25 @@ describe("shrinking", () => {
       memory = withNeed(memory, needAt(hour), now, THRESHOLDS);
       const { count } = decideShards({ now, shards, memory, ...more }, THRESHOLDS) ?? {};
       if (count === undefined) continue;
-      [shards, memory] = [count, { ...memory, changedAt: now }];
+      shards = count;
       changes.push([hour, count]);
     }
     return changes;
   }
 
-  test("an idle cluster halves after 78 hours, and then every 12", () => {
-    expect(changesWithin(9, () => 1).join(" ")).toBe("78,8 90,4 102,2 114,1");
+  test("an idle cluster shrinks after 78 hours, in one step", () => {
+    expect(changesWithin(9, () => 1).join(" ")).toBe("78,1");
+  });
+
+  test("a burst is undone after two hours, but does not displace the need that has lasted", () => {
+    const steady = withNeed(firstMemory(DEFAULT, 1, 0, THRESHOLDS), 3, 0, THRESHOLDS);
+    const memory = withReport(steady, 48, 1, 0, THRESHOLDS);
+    expect([1, 2].map((hours) => decided(48, { now: hours * HOUR_MS, memory })?.count)).toEqual([undefined, 3]);
+  });
+
+  test("race: hot keys that growth has separated stay apart", () => {
+    const { shards } = needOf(load(16, 500, { divisible: 0, busiest: 500 }), THRESHOLDS);
+    expect(changesWithin(9, () => shards)).toEqual([]);
   });
 
   test("one busy hour on each working day keeps the shards over the weekend", () => {
@@ -111,9 +137,9 @@ describe("shrinking", () => {
   });
 
   test("it stops at the daily peak, at the minimum, and before data would be evicted", () => {
-    expect(changesWithin(9, (hour) => (hour % 24 === 0 ? 3 : 1)).at(-1)).toEqual([90, 4]);
-    expect(changesWithin(9, () => 1, {}, { ...DEFAULT, min: 3 }).at(-1)).toEqual([102, 3]);
-    expect(changesWithin(9, () => 1, { stored: { all: 2, kept: 0, keptMax: 0 } }).at(-1)).toEqual([78, 8]);
+    expect(changesWithin(9, (hour) => (hour % 24 === 0 ? 3 : 1)).at(-1)).toEqual([78, 3]);
+    expect(changesWithin(9, () => 1, {}, { ...DEFAULT, min: 3 }).at(-1)).toEqual([78, 3]);
+    expect(changesWithin(9, () => 1, { stored: { all: 2, kept: 0, keptMax: 0 } }).at(-1)).toEqual([78, 6]);
   });
 
   test("batches over several slots keep the shards that they load", () => {
@@ -123,7 +149,7 @@ describe("shrinking", () => {
 
   test("it merges no data into a shard that a large hash tag would make split again", () => {
     expect(changesWithin(9, () => 1, { stored: { all: 2.6, kept: 2.6, keptMax: 0.68 } })).toEqual([]);
-    expect(changesWithin(9, () => 1, { stored: { all: 2.6, kept: 2.6, keptMax: 0.17 } })).toEqual([[78, 8]]);
+    expect(changesWithin(9, () => 1, { stored: { all: 2.6, kept: 2.6, keptMax: 0.17 } })).toEqual([[78, 7]]);
   });
 
   test("the memory has the maximum of the last 78 hours, in a bounded list", () => {

@@ -232,27 +232,31 @@ export class CallRound<Result extends CallResult> {
     return leader !== undefined && (leader !== this.#known.leader || term !== this.#known.term);
   }
 
-  /** Notes that the replica, or the platform in front of it, sheds requests. */
+  /** Notes that the replica has shed a call, and will shed more. */
   noteShed(member: GroupMember, forMs: number, fromUrgency: number): void {
+    this.#countRefusal(member);
+    this.#backOff(member, forMs, fromUrgency);
+  }
+
+  #backOff(member: GroupMember, forMs: number, fromUrgency: number): void {
     const nowMs = this.#context.now();
     member.shedding = { untilMs: nowMs + forMs, fromUrgency };
     if (this.needsLeader) this.group.onShed(member, nowMs);
   }
 
   /** The platform sheds without regard to urgency. If it has shed a hot key's call, only that key backs off. */
-  noteShedByPlatform({ member, startedMs }: Attempt): void {
+  noteShedByPlatform({ member, startedMs }: Attempt, isAccountLoad: boolean): void {
     const { now, throttle, times } = this.#context;
+    if (!isAccountLoad) this.#countRefusal(member);
     const window = throttle.windowOf(this.#plan.flow);
     window?.onShed(startedMs);
-    if (window === undefined) this.noteShed(member, times.overloadedRetryAfterMs, 0);
+    if (window === undefined) this.#backOff(member, times.overloadedRetryAfterMs, 0);
     else if (this.needsLeader) this.group.onShed(member, now());
   }
 
-  /** Counts a request that ends as `overloaded`, unless it only waits for space or for a contended key. */
-  noteRefused(nowMs: number): void {
-    const { leader } = this.group;
-    const isShedding = nowMs < (leader?.shedding?.untilMs ?? Number.NEGATIVE_INFINITY);
-    if (isShedding || this.#isOverloaded(nowMs)) leader?.refusals.add(nowMs);
+  /** A hot key's refusals are no reason for the cluster to grow. */
+  #countRefusal({ refusals }: GroupMember): void {
+    if (this.#context.throttle.windowOf(this.#plan.flow) === undefined) refusals.add(this.#context.now());
   }
 
   /** Whether to reject the request at the edge, because the replica currently sheds requests of this urgency. */

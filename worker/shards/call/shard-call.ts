@@ -20,7 +20,7 @@ import type { CallContext, CallPlan, CallResult } from "./call-plan.ts";
 import { type Attempt, CallRound, currentGroup, estimatorOf, isHedged, isWrite, NEVER } from "./call-round.ts";
 import type { GroupMember } from "./group-member.ts";
 import { learnFromReply } from "./learn-from-reply.ts";
-import { classifyTransportError } from "./transport-errors.ts";
+import { classifyTransportError, isAccountLoad } from "./transport-errors.ts";
 
 const BROKEN_REASON = "the connection to the replica broke";
 
@@ -308,7 +308,7 @@ export class ShardCall<Result extends CallResult> {
     const isExcused = isBroken && (this.#plan.isRepeatable || !maybeDelivered) && member.health.excuseError();
     if (kind === "overloaded") {
       counts.overloaded++;
-      this.#round.noteShedByPlatform(attempt);
+      this.#round.noteShedByPlatform(attempt, isAccountLoad(error));
     } else if (isBroken && !isExcused) this.#onFailure(attempt, "refused", nowMs);
     else counts.refused++;
     if (!this.#attempts.settle(attempt)) return;
@@ -455,7 +455,6 @@ export class ShardCall<Result extends CallResult> {
   #finish(result: Result | FinalRefusal, answeredBy?: GroupMember): void {
     this.#isDone = true;
     this.#cancelTimer?.();
-    if (result.status === "overloaded") this.#round.noteRefused(this.#context.now());
     // Attempts that have lost to another replica count as silence. Race: a late result overtakes its own repetition.
     for (const { member, startedMs } of this.#attempts.all)
       if (member !== answeredBy) member.health.onFailure("silent", startedMs, this.#context.now());

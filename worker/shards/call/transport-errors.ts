@@ -19,12 +19,14 @@ export interface TransportFailure {
   readonly maybeDelivered: boolean;
 }
 
+const ACCOUNT_LOAD = /^Your account is generating too much load on Durable Objects/;
+
 /** The errors with which the platform turns a call away before it reaches the object. */
 const NEVER_RAN: readonly RegExp[] = [
   // Cloudflare's documentation, Durable Objects, "Troubleshooting".
   /^Durable Object is overloaded\. (Too many requests queued|Too much data queued|Requests queued for too long)/,
   /^Durable Object is overloaded\. Too many requests for the same object/,
-  /^Your account is generating too much load on Durable Objects/,
+  ACCOUNT_LOAD,
   // Durable Objects, "Pricing": beyond a daily limit of the free plan, further operations of that kind fail. Rows are not
   // listed here, because the object runs out of them in mid-call.
   /^Exceeded allowed (volume of requests|duration) in Durable Objects free tier/,
@@ -38,6 +40,11 @@ const NEVER_CONNECTED = /^Worker ".*" not found|connection refused|ECONNREFUSED/
 
 /** The runtime sets `remote` on these errors, although no code of Halo threw them. */
 const CONNECTION_LOST = /network connection lost|disconnected|connection reset/i;
+
+/** Whether the limit is that of the whole account. More objects would only add to its load. */
+export function isAccountLoad(error: unknown): boolean {
+  return ACCOUNT_LOAD.test(String(Object(error).message));
+}
 
 export function classifyTransportError(error: unknown): TransportFailure {
   const { message, durableObjectReset, overloaded, remote, retryable }: Record<string, unknown> = Object(error);

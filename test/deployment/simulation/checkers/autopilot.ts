@@ -15,6 +15,10 @@ import type { World } from "../world.ts";
 /** Checks each decision and each wipe as it is stored. */
 export function watchAutopilot(world: World): void {
   const written = new Set<string>();
+  world.onCall.add(({ method, args }) => {
+    if (method === "reportDemand" && Object(args[0]).lastingShards > world.settings.HALO_SHARDS.min)
+      world.count("lasting load");
+  });
   world.onCommit.add(({ object, changes }) => {
     written.add(object.name);
     if (changes.includes("decisions")) checkDecision(world, object);

@@ -18,6 +18,9 @@ export const MINUTE_MS = 60_000;
 export const HOUR_MS = 60 * MINUTE_MS;
 export const CRON_MS = 10 * MINUTE_MS;
 
+const RESTING_CRON_MS = 12 * HOUR_MS;
+/** After these disturbances, the autopilot takes the number of shards for a lasting need. */
+const KEEPS_SIZE = /resize|scale|edit|kept|rollout|recov|lost_directory/;
 /** Each run of the cron trigger takes one step, and some steps wait for 15 minutes. */
 const CRON_RUNS_MAX = 18;
 /** The time in which work that has begun must end, or back off. */
@@ -114,14 +117,13 @@ export async function checkRest(world: World): Promise<boolean> {
   const { min } = world.settings.HALO_SHARDS;
   const tooLarge = () =>
     topologiesOf(world).find(([, { shards }]) => shards.length > min && !needsShardsForData(world));
-  const wasResized = world.health.disturbances.some(({ kind }) => /resize|scale|edit|kept|rollout|recov/.test(kind));
-  const endMs = world.nowMs + THRESHOLDS.memoryMs + 4 * THRESHOLDS.shrinkEveryMs;
+  const wasResized = world.health.disturbances.some(({ kind }) => KEEPS_SIZE.test(kind));
+  const endMs = world.nowMs + THRESHOLDS.memoryMs + 2 * RESTING_CRON_MS;
   for (let run = 1; tooLarge() !== undefined && world.nowMs < endMs; run++) {
-    if (!(await idle(world, THRESHOLDS.shrinkEveryMs))) return false;
+    if (!(await idle(world, RESTING_CRON_MS))) return false;
     await runCron(world);
     if (topologiesOf(world).some(([, topology]) => isChanging(topology)) && !(await settle(world))) return false;
-    // No load of a run lasts for more than a minute.
-    if (run === 2 && !wasResized && tooLarge() !== undefined)
+    if (run === 2 && !wasResized && world.counts["lasting load"] === undefined && tooLarge() !== undefined)
       world.violation("convergence", "a burst lasts", `${tooLarge()?.[0]} keeps its shards a day after a short load`);
   }
   if (tooLarge() !== undefined)
@@ -160,7 +162,7 @@ function checkObjects(world: World): void {
 
 /** Each growth for load needs a rate that is substantial for one object. */
 export function checkGrowth(world: World): void {
-  const perSecondMin = THRESHOLDS.targetCallsPerSecond / (world.isScaledDown ? LOAD_SCALE : 1) / 2;
+  const perSecondMin = THRESHOLDS.refusingCallsPerSecondMin / (world.isScaledDown ? LOAD_SCALE : 1);
   for (const { event, action, reason, atMs } of world.log) {
     const [, perSecond] = /gets (\d+) calls a second/.exec(`${reason}`) ?? [];
     if (event === "autopilot_decision" && `${action}`.startsWith("grew") && Number(perSecond) < perSecondMin)
