@@ -23,6 +23,7 @@ import { guessedView } from "../../routing/topology/bootstrap-topology.ts";
 import type { ClusterConfig } from "../../routing/topology/cluster-config.ts";
 import type { Incarnation } from "../../routing/topology/incarnation.ts";
 import { recoveredTopology } from "../../routing/topology/recovery.ts";
+import { restoredTopology } from "../../routing/topology/restoration.ts";
 import { parseWiped, type RetiredReplica, withWiped } from "../../routing/topology/retired-shards.ts";
 import { type CancelCause, withCancelled, withCompleted, withSettled } from "../../routing/topology/slot-moves.ts";
 import { buildTopology, type SlotMove, type Topology } from "../../routing/topology/topology.ts";
@@ -42,10 +43,11 @@ import type { DirectoryRpc } from "../wire/stubs/directory-rpc.ts";
 import { assertInJurisdiction } from "../wire/stubs/namespaces.ts";
 import { readStandbys } from "../wire/stubs/standbys.ts";
 import { placementSearchPortsOn, statusOn, tellOn } from "../wire/stubs/topology-admin.ts";
-import { survivingTopology, TopologySearch } from "../wire/stubs/topology-search.ts";
+import { TopologySearch } from "../wire/stubs/topology-search.ts";
 import type { MovesReply, PublishReply } from "../wire/topology-replies.ts";
 import type { RegistrationAnswer, VoterIdentity } from "../wire/voter-registration.ts";
 import { Autopilot, type AutopilotPorts } from "./autopilot.ts";
+import { TopologySurvey } from "./topology-survey.ts";
 import { markVotersUnknown, recordVoter } from "./voter-registry.ts";
 
 /** Keys in the object's key-value storage. itty-durable stores the document under a key of its own. */
@@ -181,7 +183,7 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
   readonly #incarnation: Incarnation;
   readonly #autopilot: Autopilot;
   /** The search for a topology that replicas still have. All first calls share it. */
-  #surviving: Promise<Topology | undefined> | undefined;
+  #survey: TopologySurvey | undefined;
 
   constructor(ctx: DurableObjectState, env: Variables) {
     super(ctx, env);
@@ -370,20 +372,23 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
       throw new ExpectedError(`${name} cannot begin with the variables of another cluster or incarnation`);
     }
     const first = buildTopology(this.#config);
-    this.#surviving ??= survivingTopology(this.env, this.#timers, first);
-    const surviving = await this.#surviving;
+    this.#survey ??= new TopologySurvey(this.env, settingsOfHome(this.#deployment, this.#home), this.#timers, first);
+    const surviving = await this.#survey.find();
     if (surviving !== undefined) markVotersUnknown(this.#storage, surviving);
-    await this.#call("begin", [surviving ?? (await this.#firstTopology(first))]);
+    await this.#call("begin", [
+      surviving === undefined ? await this.#firstTopology(first) : restoredTopology(surviving),
+    ]);
     if (kv.get(BEGUN_KEY) !== undefined) return;
     putWithFormat(this.#storage, BEGUN_KEY, true);
     if (surviving !== undefined) {
       const action = `restored the topology of epoch ${surviving.epoch} from the replicas`;
       this.#logDecision({ action, reason: "the Directory had lost its storage" });
+    } else if (from === undefined && this.#home === undefined) {
+      this.ctx.waitUntil(
+        this.#noteStart().catch((error) => logIfUnexpected(error, { operation: "directory.background" })),
+      );
     }
-    if (surviving !== undefined || from !== undefined || this.#home !== undefined) return;
-    this.ctx.waitUntil(
-      this.#noteStart().catch((error) => logIfUnexpected(error, { operation: "directory.background" })),
-    );
+    await this.#survey.distribute(this.#gate.enter().read());
   }
 
   async #firstTopology(first: Topology): Promise<Topology> {

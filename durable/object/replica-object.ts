@@ -177,6 +177,10 @@ export class ReplicaObject extends DurableObject<Variables> implements ReplicaRp
     return this.#enter(name).storedTopology();
   }
 
+  async storeTopology(name: string, ...args: Args<"storeTopology">) {
+    return this.#enter(name).storeTopology(...args);
+  }
+
   async registerVoter(name: string, ...args: Args<"registerVoter">) {
     return this.#enter(name).registerVoter(...args);
   }

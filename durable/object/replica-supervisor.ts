@@ -355,6 +355,11 @@ export class ReplicaSupervisor {
     return this.ctx.storage.kv.get<Topology>(TOPOLOGY_KEY) ?? null;
   }
 
+  storeTopology(topology: Topology): void {
+    // Race: during a gradual deployment, this object may run with the variables of another cluster.
+    if (topology.cluster === this.#ownership.view.topology.cluster) this.#topology.take(topology);
+  }
+
   registerVoter(voter: VoterIdentity): RegistrationAnswer {
     return this.#voterGate.record(voter);
   }

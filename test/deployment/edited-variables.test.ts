@@ -4,6 +4,7 @@
 import { describe, expect, test } from "vitest";
 import type { Halo } from "../../client/index.ts";
 import { slotOf } from "../../routing/slots.ts";
+import { restoredTopology } from "../../routing/topology/restoration.ts";
 import { sweep } from "../support/effort.ts";
 import type { Variables } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
@@ -70,7 +71,7 @@ describe.for(sweep(EDITS))("after an edit to %o", (edit) => {
       operator.object(DIRECTORY).close();
       deployment.objects.delete(DIRECTORY);
       for (const key of KEYS) expect(await newIsolate(cluster).get(key)).toBe(key);
-      expect((await operator.admin.topology()).topology).toEqual(before);
+      expect((await operator.admin.topology()).topology).toEqual(restoredTopology(before));
       expect(deployment.log.filter((line) => line.includes('"cluster_started"'))).toHaveLength(1);
     }));
 

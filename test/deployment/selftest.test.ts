@@ -137,7 +137,9 @@ test("the probe refuses unbounded work and unknown replicas", () =>
     await expect(probe({ kind: "start", objects: ["halo:halo:s0:r0:g0"] })).rejects.toThrow("malformed-body");
     const unknown = { kind: "round_trip", from: "halo:halo:s9:r0:g0", to: "a", samples: 1 };
     await expect(probe(unknown)).rejects.toThrow("unknown-replica");
-    // A new Directory asks the first replica whether the cluster is new.
+    // A new Directory asks the first shard whether the cluster is new.
     const replicas = [...deployment.objects.values()].filter(({ className }) => className === "HaloReplica");
-    expect(replicas.map(({ name, stored }) => [name, stored.tables])).toEqual([["halo:halo:s0:r0:g1", []]]);
+    expect(replicas.map(({ name, stored }) => [name, stored.tables])).toEqual(
+      [0, 1, 2].map((replica) => [`halo:halo:s0:r${replica}:g1`, []]),
+    );
   }));

@@ -75,6 +75,8 @@ export interface ReplicaRpc extends Rpc.DurableObjectBranded {
   readStandby(name: string, after: SnapshotCursor | undefined): Promise<StandbyPart>;
   /** The newest topology that this object has stored. Null: it has none. Starts no replica, and writes nothing. */
   storedTopology(name: string): Promise<Topology | null>;
+  /** Stores the first topology of a new or restored Directory, unless this object has a newer one. Starts no replica. */
+  storeTopology(name: string, topology: Topology): Promise<void>;
   /** Records the storage ID of another initial voter, unless this object has one for it. Starts no replica. */
   registerVoter(name: string, voter: VoterIdentity): Promise<RegistrationAnswer>;
   /** Whether this replica's log lists `member` as a voter. */

@@ -4,10 +4,9 @@ import { ExpectedError } from "../../../common/expected-error.ts";
 import { platformLimitOf } from "../../../common/platform-limits.ts";
 import { inTime } from "../../../common/time/in-time.ts";
 import type { ReplicaTimers } from "../../../common/time/port.ts";
-import { incarnationStartOf } from "../../../routing/topology/incarnation.ts";
 import type { Topology } from "../../../routing/topology/topology.ts";
 import { topologySources } from "../../../routing/topology/topology-sources.ts";
-import { type ReplicaView, TopologyView } from "../../../routing/topology/topology-view.ts";
+import type { ReplicaView, TopologyView } from "../../../routing/topology/topology-view.ts";
 import type { ObjectSettings } from "../../../settings/read.ts";
 import { disposed } from "../disposed.ts";
 import { createDirectoryClient } from "./directory-client.ts";
@@ -23,36 +22,7 @@ const SEARCH_MS_MAX = 3_000;
 /** Minimum time between two searches among the same replicas. It protects read replicas during an outage. */
 export const SEARCH_PAUSE_MS = 10_000;
 
-/** How long a Directory without a topology waits for a replica. The first request of a new cluster waits for it. */
-const SURVIVOR_MS_MAX = 1_000;
-
-/**
- * Returns the newest topology that replicas have stored, for a Directory that has none. Undefined: the cluster is new, or
- * its first replica is silent. `first`: the topology that follows from the variables. Every cluster has the first replica
- * of that, which keeps a topology even after its removal. So a new cluster costs one call. Never rejects.
- */
-export async function survivingTopology(
-  env: HaloEnv,
-  timers: Pick<ReplicaTimers, "after">,
-  first: Topology,
-): Promise<Topology | undefined> {
-  const replicasOf = (topology: Topology) => new TopologyView(topology).shards.flatMap(({ replicas }) => replicas);
-  const asked = new Set<string>();
-  let newest: Topology | undefined;
-  const ask = async (replica: ReplicaView): Promise<void> => {
-    asked.add(replica.name);
-    const stored = await inTime(storedTopologyOf(env, replica), SURVIVOR_MS_MAX, timers);
-    const isOwn = stored?.cluster === first.cluster && incarnationStartOf(stored.epoch) === first.epoch;
-    if (isOwn && stored.epoch > (newest?.epoch ?? -1)) newest = stored;
-  };
-  for (let next = replicasOf(first).slice(0, 1); next.length > 0; ) {
-    await Promise.all(next.map(ask));
-    next = newest === undefined ? [] : replicasOf(newest).filter(({ name }) => !asked.has(name));
-  }
-  return newest;
-}
-
-async function storedTopologyOf(env: HaloEnv, replica: ReplicaView): Promise<Topology | null> {
+export async function storedTopologyOf(env: HaloEnv, replica: ReplicaView): Promise<Topology | null> {
   return disposed(await stubOf(env, replica).storedTopology(replica.name));
 }
 

@@ -75,6 +75,15 @@ export class HealthRecord {
     );
   }
 
+  /** Whether the home's Directory had lost its storage by that time, and had not restored a topology yet. */
+  isDirectoryEmpty(home: Region, atMs: number): boolean {
+    const last = this.#topologies.all.findLast((one) => one.home === home && one.atMs <= atMs);
+    if (last === undefined) return false;
+    return this.disturbances
+      .filter(({ kind, fromMs }) => kind === "lost_directory" && fromMs >= last.atMs && fromMs <= atMs)
+      .some(({ machines }) => machines[0]?.startsWith(`halo:${last.topology.cluster}:`));
+  }
+
   of(call: Subject): Health {
     const active = this.during(call.startMs, call.endMs);
     const own = active.filter(({ machines }) => machines === "all" || machines.includes(call.edge));
@@ -91,7 +100,9 @@ export class HealthRecord {
     if (first === undefined) return [failed.size > 0 ? "down" : "degraded"];
     const { cluster } = first;
     const history = this.#topologies.all.filter((one) => one.home === home && one.atMs <= call.endMs);
-    const isDirectoryDown = [...failed].some((name) => name.startsWith(`halo:${cluster}:directory`));
+    // A Directory without storage needs the replicas of every shard.
+    const needed = this.isDirectoryEmpty(home, call.startMs - AFTERMATH_MS) ? "" : "directory";
+    const isDirectoryDown = [...failed].some((name) => name.startsWith(`halo:${cluster}:${needed}`));
     const lacksRecords = isDirectoryDown || this.during(0, call.endMs).some(({ kind }) => kind === "lost_directory");
     const isUnregistered = (name: string) => (this.registeredAtMs.get(name) ?? call.startMs) >= call.startMs;
     const isChanging = topologies.length > 1 || first.moves !== undefined;

@@ -17,10 +17,6 @@ export const KNOWN_FAILURES: Readonly<Record<string, Condition>> = {
   "A filled cache never shrinks": ({ kind, message }) => kind === "does not shrink" && /with a cache/.test(message),
   "A former standby keeps its data": ofKind("former standby has data"),
   "Versions start again after a restore": ofKind("version falls in a new cluster"),
-
-  // These lose or cut off data, so they explain many kinds of later violation.
-  "A Directory without storage begins a second cluster, or forgets an epoch": ({ after }, earlier) =>
-    after.includes("lost_directory") && earlier.some(({ kind }) => kind === "topology forks"),
 };
 
 export function knownFailureOf(violation: Violation, earlier: readonly Violation[]): string | undefined {

@@ -197,14 +197,10 @@ export class World {
     const { cluster, epoch } = topology;
     this.timeline.noteTopology(this.nowMs, topology);
     const earlier = this.topologies.all.map((one) => one.topology).filter((one) => one.cluster === cluster);
-    if (epoch === incarnationStartOf(epoch) && earlier.some((one) => one.epoch > epoch))
-      this.violation("safety", "topology forks", `${cluster} begins again with epoch ${epoch}`);
     if (earlier.some((one) => one.epoch === epoch && !isDeepStrictEqual(one, topology)))
       this.violation("safety", "topology forks", `${cluster} has two topologies with epoch ${epoch}`);
-    // An edge that has the later topology goes on calling a shard that no longer exists.
-    const later = earlier.filter((one) => one.epoch > epoch && incarnationStartOf(one.epoch) <= epoch);
-    if (later.some((one) => one.shards.length > topology.shards.length))
-      this.violation("safety", "topology forks", `${cluster} forgets a shard, and returns to epoch ${epoch}`);
+    if (earlier.some((one) => one.epoch > epoch && incarnationStartOf(one.epoch) <= epoch))
+      this.violation("safety", "topology forks", `${cluster} returns to epoch ${epoch}`);
   }
 
   #observe(): void {
