@@ -60,7 +60,7 @@ describe("load", () => {
     const cluster = await start({ HALO_SHARDS: "1-8" });
     expect(failedShare(await cluster.run(25, 26))).toBe(0);
     expect(await decisionsOf(cluster)).toEqual([
-      expect.stringMatching(/^grew from 1 to [23] shards: shard 0 gets \d+ calls/),
+      expect.stringMatching(/^grew from 1 to [24] shards: shard 0 gets \d+ calls/),
     ]);
     expect(await cluster.halo.get("kept")).toBe(1);
   });
