@@ -23,6 +23,9 @@ interface StatusDeps
   readonly activity: ActivityMeter;
 }
 
+/** By store: the counts after the last tail. Repeating that work for each status would delay the election. */
+const tailUsages = new WeakMap<StatusDeps["store"], { readonly tail: string; readonly usage: UsageCounter }>();
+
 /**
  * The counts of keys and bytes. A replica without a leader includes the entries that it has not applied, because after
  * hibernation it applies its last write only with the next request.
@@ -33,9 +36,13 @@ export function latestUsage({ core, store }: StatusDeps): UsageCounter {
   const isApplying = leader !== undefined && !quiescent && core.metaAt(appliedIndex)?.term === term;
   // The log of a read-only replica may end with entries that are not stored.
   if (appliedIndex >= lastIndex || isReadOnly || isApplying) return store.usage;
+  const tail = `${appliedIndex} ${lastIndex} ${core.status.lastTerm}`;
+  const known = tailUsages.get(store);
+  if (known?.tail === tail) return known.usage;
   const withTail = () => {
     const fork = store.fork();
     for (const { kind, data } of logTail(core) ?? []) if (kind === "batch") fork.apply(decodeBatch(data));
+    tailUsages.set(store, { tail, usage: fork.usage });
     return fork.usage;
   };
   return intactOrUndefined(withTail) ?? store.usage;

@@ -7,6 +7,8 @@ import type { Refusal, ShardHeader, WriteReply } from "./protocol.ts";
 /** Sent by the leader of a slot's source to the leader of its target. Contains the next step of the target, or rows. */
 export interface MoveRequest extends ShardHeader, TargetStep {
   readonly deadlineMs: number;
+  /** Whether writers wait for these steps. The target then takes them at once. */
+  readonly isUrgent?: boolean | undefined;
   /** Steps for other slots in the same call, at most MORE_STEPS_MAX. */
   readonly more?: readonly TargetStep[] | undefined;
 }
@@ -31,6 +33,8 @@ export interface ArrivalSize {
 
 export type MoveReply =
   | StepReply
+  /** The leader has taken none of the steps, because it is importing other rows. The source repeats the call. */
+  | { readonly status: "busy" }
   /** The replies to a request with several steps, in the same order. */
   | { readonly status: "each"; readonly replies: readonly StepReply[] };
 

@@ -83,7 +83,7 @@ const FIELDS: Readonly<Record<Call, object>> = {
   scan: fieldsOf<ScanRequest>({ ...FRESHNESS, ...LISTING, slots: true, limit: true, what: true, bytesMax: true }),
   purge: fieldsOf<PurgeRequest>({ scopes: true, isSoft: true, attempt: true, deadlineMs: true, owner: true }),
   part: fieldsOf<PartRequest>({ ...KEY, upload: true, part: true }),
-  move: fieldsOf<MoveRequest>({ ...TARGET_STEP, deadlineMs: true, more: true }),
+  move: fieldsOf<MoveRequest>({ ...TARGET_STEP, deadlineMs: true, isUrgent: true, more: true }),
   transact: fieldsOf<StepRequest>({ step: true, deadlineMs: true, mayWait: true, voteBytesMax: true }),
 };
 

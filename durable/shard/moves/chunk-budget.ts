@@ -1,5 +1,7 @@
-// Bounds the memory of the moves that a source runs at the same time. A move reserves space for a whole chunk, and gives
+// Bounds the bytes and rows of the moves that a source runs at once. A move reserves space for a whole chunk, and gives
 // back what its slot turns out not to need. So many small slots move at once, but only a few large ones. Platform-free.
+
+import type { MoveLimits } from "../host/move-limits.ts";
 
 /** The budget, in whole chunks. */
 export const CHUNKS_AT_ONCE = 8;
@@ -7,19 +9,21 @@ export const CHUNKS_AT_ONCE = 8;
 const HELD_SHARE_MIN = 1 / 32;
 
 export interface Reservation {
-  /** Gives back all but `bytes`. */
-  lowerTo(bytes: number): void;
+  /** Gives back all but the share of a chunk that `bytes` or `items` take, whichever is larger. */
+  lowerTo(bytes: number, items: number): void;
   release(): void;
 }
 
 export class ChunkBudget {
   readonly #chunkBytes: number;
+  readonly #itemBytes: number;
   /** In order of arrival. There is at most one for each running move. */
   readonly #waiting: ((reservation: Reservation) => void)[] = [];
   #heldBytes = 0;
 
-  constructor(chunkBytes: number) {
-    this.#chunkBytes = chunkBytes;
+  constructor({ chunkBytesTarget, chunkItemsMax }: MoveLimits) {
+    this.#chunkBytes = chunkBytesTarget;
+    this.#itemBytes = chunkBytesTarget / chunkItemsMax;
   }
 
   get heldBytes(): number {
@@ -43,7 +47,8 @@ export class ChunkBudget {
         this.#admit();
       };
       this.#waiting.shift()?.({
-        lowerTo: (bytes) => keep(Math.ceil(Math.max(bytes, HELD_SHARE_MIN * this.#chunkBytes))),
+        lowerTo: (bytes, items) =>
+          keep(Math.ceil(Math.max(bytes, items * this.#itemBytes, HELD_SHARE_MIN * this.#chunkBytes))),
         release: () => keep(0),
       });
     }

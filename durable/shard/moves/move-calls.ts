@@ -2,10 +2,9 @@
 // come during a call wait for the next one. Steps of a frozen slot have calls of their own, so they never wait for the
 // rows of another slot. Platform-free.
 
-import { inTime } from "../../../common/time/in-time.ts";
+import { inTime, pause } from "../../../common/time/in-time.ts";
 import { LatencyEstimator } from "../../../common/time/latency-estimator.ts";
 import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
-import { mutationBytes } from "../../store/mutations.ts";
 import {
   MORE_STEPS_MAX,
   type MoveReply,
@@ -16,22 +15,25 @@ import {
 import { laterTerm, PROTOCOL_VERSION } from "../../wire/protocol.ts";
 import type { MovePort } from "../host/ports.ts";
 import type { Ports } from "../host/replica-options.ts";
+import { shareOfCall } from "./call-size.ts";
 
 /**
  * How long a replica of the target may take to answer a step for which writers wait. After that, the next replica is
  * called as well. The time is longer if the target usually takes longer.
  */
 export const TIMEOUT_MS = 250;
-/** Maximum size of one call: as much as a log entry holds. A single larger step still makes a call. */
-const CALL_BYTES_MAX = 1024 * 1024;
-/** Maximum number of rows in one call, so that applying them takes little time. */
-const CALL_ROWS_MAX = 4_096;
+/** Pause before a call to a busy target is repeated. It doubles, because many sources may share one target. */
+const BUSY_PAUSE_MS = { min: 100, max: 1_000 };
+/** A call counts as unanswered once its target has been busy for this long. */
+export const BUSY_MS_MAX = 30_000;
+
+type CallSteps = Pick<MoveRequest, keyof TargetStep | "more">;
 
 interface QueuedStep {
   readonly step: TargetStep;
-  readonly bytes: number;
-  /** When the caller stops waiting. */
-  readonly untilMs: number;
+  readonly share: number;
+  /** How long a call that begins at `nowMs` may take. */
+  leftMs(nowMs: number): number;
   settle(reply: StepReply | undefined): void;
 }
 
@@ -65,14 +67,16 @@ export class MoveCalls {
 
   /**
    * Sends a step to a shard and returns the reply. Undefined: none of the shard's replicas leads, or none has answered
-   * within `ms`. The step may arrive twice.
+   * within `ms`. The step may arrive twice. Unless the step is urgent, `ms` begins with its call: waiting behind other
+   * rows is not a failure, and sending the step again would only add to them.
    */
   ask(to: number, step: TargetStep, isUrgent: boolean, ms: number): Promise<StepReply | undefined> {
     const { ports } = this.#deps;
     const lane = this.#lane(to, isUrgent);
-    const bytes = mutationBytes(step.mutation) + (step.followedBy === undefined ? 0 : mutationBytes(step.followedBy));
+    const share = shareOfCall(step);
     const untilMs = ports.timers.now() + ms;
-    const reply = new Promise<StepReply | undefined>((settle) => lane.waiting.push({ step, bytes, untilMs, settle }));
+    const leftMs = (nowMs: number) => (isUrgent ? untilMs - nowMs : ms);
+    const reply = new Promise<StepReply | undefined>((settle) => lane.waiting.push({ step, share, leftMs, settle }));
     if (!lane.isCalling) {
       lane.isCalling = true;
       // Makes the call a moment later, so that steps submitted together share it.
@@ -80,7 +84,7 @@ export class MoveCalls {
         .then(() => this.#run(lane))
         .catch(ports.restart);
     }
-    return inTime(reply, ms, ports.timers);
+    return isUrgent ? inTime(reply, ms, ports.timers) : reply;
   }
 
   #lane(to: number, isUrgent: boolean): Lane {
@@ -96,28 +100,37 @@ export class MoveCalls {
     while (lane.waiting.length > 0 && this.#isCurrent()) {
       const nowMs = this.#deps.ports.timers.now();
       // Steps whose callers have given up must not reach the target.
-      lane.waiting = lane.waiting.filter(({ untilMs }) => untilMs > nowMs);
+      lane.waiting = lane.waiting.filter(({ leftMs }) => leftMs(nowMs) > 0);
       const asked = takeFrom(lane);
       const [first, ...more] = asked;
       if (first === undefined) break;
-      const ms = Math.max(...asked.map(({ untilMs }) => untilMs)) - nowMs;
-      const steps: Pick<MoveRequest, keyof TargetStep | "more"> =
-        more.length === 0 ? first.step : { ...first.step, more: more.map(({ step }) => step) };
-      const reply = await this.#call(lane, steps, ms);
+      const ms = Math.max(...asked.map(({ leftMs }) => leftMs(nowMs)));
+      const steps = more.length === 0 ? first.step : { ...first.step, more: more.map(({ step }) => step) };
+      const reply = await this.#callWhileBusy(lane, steps, ms);
       for (const [at, { settle }] of asked.entries()) settle(reply?.status === "each" ? reply.replies[at] : reply);
+      // The waiting steps fail too. Otherwise a silent target would cost one timeout for each of their calls.
+      if (reply === undefined && !lane.isUrgent) break;
     }
+    for (const { settle } of lane.waiting.splice(0)) settle(undefined);
     lane.isCalling = false;
+  }
+
+  async #callWhileBusy(lane: Lane, steps: CallSteps, ms: number) {
+    const { timers } = this.#deps.ports;
+    const endMs = timers.now() + BUSY_MS_MAX;
+    for (let pauseMs = BUSY_PAUSE_MS.min; this.#isCurrent() && timers.now() < endMs; pauseMs *= 2) {
+      const reply = await this.#call(lane, steps, ms);
+      if (reply?.status !== "busy") return reply;
+      await pause(Math.min(pauseMs, BUSY_PAUSE_MS.max), timers);
+    }
+    return undefined;
   }
 
   /**
    * Calls the target's replicas one after the other, the last known leader first. If writers wait, the next replica is
    * called even before a slow one has answered, because the slow one may be dead.
    */
-  #call(
-    { to, isUrgent }: Lane,
-    steps: Pick<MoveRequest, keyof TargetStep | "more">,
-    ms: number,
-  ): Promise<MoveReply | undefined> {
+  #call({ to, isUrgent }: Lane, steps: CallSteps, ms: number): Promise<MoveReply | undefined> {
     const { ownership, timers } = this.#deps.ports;
     const replicas = ownership.view.shard(to)?.replicas ?? [];
     const known = this.#first.get(to);
@@ -143,18 +156,15 @@ export class MoveCalls {
         const askedMs = timers.now();
         const leftMs = Math.max(0, endMs - askedMs);
         if (isUrgent) cancelTimeout = timers.after(answers.timeoutMs(askedMs), askNext);
-        inTime(
-          this.#port.send(replica, { ...this.#headerFor(replica), ...steps, suspectedTerm, deadlineMs: leftMs }),
-          leftMs,
-          timers,
-        ).then((reply) => {
+        const request = { ...this.#headerFor(replica), ...steps, isUrgent, suspectedTerm, deadlineMs: leftMs };
+        inTime(this.#port.send(replica, request), leftMs, timers).then((reply) => {
           open -= 1;
           if (reply?.status === "ok" || reply?.status === "each") answers.onReply(timers.now() - askedMs, timers.now());
           if (!isOver) heard(replica, reply);
         }, reject);
       };
       const heard = (replica: ReplicaView, reply: MoveReply | undefined): void => {
-        const leads = reply?.status === "ok" || reply?.status === "each";
+        const leads = reply?.status === "ok" || reply?.status === "each" || reply?.status === "busy";
         if (leads) this.#first.set(to, replica.replica);
         // Race: a replica that hangs uses up the time of the whole call, so the next call must begin with another.
         else if (reply === undefined && left[0] !== undefined) this.#first.set(to, left[0].replica);
@@ -178,15 +188,10 @@ export class MoveCalls {
 }
 
 function takeFrom(lane: Lane): readonly QueuedStep[] {
-  let bytes = 0;
-  let rows = 0;
-  let count = 0;
+  let [share, count] = [0, 0];
   for (const asked of lane.waiting) {
-    bytes += asked.bytes;
-    for (const mutation of [asked.step.mutation, asked.step.followedBy]) {
-      if (mutation?.kind === "import") rows += mutation.rows.length;
-    }
-    if (count > 0 && (bytes > CALL_BYTES_MAX || rows > CALL_ROWS_MAX || count > MORE_STEPS_MAX)) break;
+    share += asked.share;
+    if (count > 0 && (share > 1 || count > MORE_STEPS_MAX)) break;
     count++;
   }
   return lane.waiting.splice(0, count);

@@ -6,8 +6,10 @@ import type { ImportMutation, MoveId, MoveMutation } from "../../store/commands/
 import { mutationBytes } from "../../store/mutations.ts";
 import type { CommitPipeline } from "../commit/commit-pipeline.ts";
 import type { Services } from "../mechanisms/services.ts";
+import { itemsOf } from "./call-size.ts";
 import type { Reservation } from "./chunk-budget.ts";
 import { MoveInterrupted, NoCapacity, type Steps } from "./move-steps.ts";
+import type { ReadPace } from "./read-pace.ts";
 import type { SlotTransfer, Total } from "./slot-transfer.ts";
 
 /**
@@ -25,12 +27,14 @@ export class MoveSender {
   readonly #steps: Steps;
   readonly #id: MoveId;
   readonly #transfer: SlotTransfer;
+  readonly #pace: ReadPace;
 
-  constructor(deps: MoveSenderDeps, steps: Steps, id: MoveId, transfer: SlotTransfer) {
+  constructor(deps: MoveSenderDeps, steps: Steps, id: MoveId, transfer: SlotTransfer, pace: ReadPace) {
     this.#deps = deps;
     this.#steps = steps;
     this.#id = id;
     this.#transfer = transfer;
+    this.#pace = pace;
   }
 
   /**
@@ -39,15 +43,15 @@ export class MoveSender {
    */
   async begin(from: number, reservation: Reservation): Promise<void> {
     const walk = this.#transfer.size((key) => this.#deps.admission.isKept(key));
-    let at = walk.next();
-    while (at.done !== true) {
-      await this.#steps.pause(0);
-      at = walk.next();
-    }
-    const chunk = this.#transfer.next();
+    let at = await this.#paced(() => walk.next());
+    while (at.done !== true) at = await this.#paced(() => walk.next());
+    const chunk = await this.#paced(() => this.#transfer.next());
     const first = chunk && ({ kind: "import", ...this.#id, ...chunk } as const);
-    // The size of the rows leaves out the idempotency records, which the chunk of a small slot includes.
-    reservation.lowerTo(Math.max(at.value.bytes, first === undefined ? 0 : mutationBytes(first)));
+    // A slot with further pages keeps its whole reservation. The size of the rows leaves out the idempotency records,
+    // which the chunk includes.
+    if (first !== undefined && this.#transfer.hasReadAll) {
+      reservation.lowerTo(Math.max(at.value.bytes, mutationBytes(first)), itemsOf(first));
+    }
     try {
       await this.#steps.targetDone({
         mutation: { kind: "move", step: "import", ...this.#id, from },
@@ -72,16 +76,24 @@ export class MoveSender {
       if (this.#transfer.isOverrun) throw new MoveInterrupted();
       if (this.#transfer.hasReadAll && due <= 0) {
         round++;
-        await this.#recheck();
+        while (await this.#paced(() => this.#transfer.recheckPage()));
         due = this.#transfer.changed;
       }
-      const chunk = this.#transfer.next();
+      const chunk = await this.#paced(() => this.#transfer.next());
       if (chunk === undefined) return;
-      const sent = chunk.rows.length + chunk.removals.length + chunk.records.length;
       // A record that has expired meanwhile is never sent.
-      due = Math.min(due - sent, this.#transfer.changed);
+      due = Math.min(due - itemsOf(chunk), this.#transfer.changed);
       await this.#steps.targetDone({ mutation: { kind: "import", ...this.#id, ...chunk } });
     }
+  }
+
+  /** Reads of a frozen slot do not come here, because writers wait for them. The chunk budget limits those. */
+  #paced<T>(read: () => T): Promise<T> {
+    return this.#pace.run(this.#transfer, () => {
+      // Race: the leadership may have ended during the pause, and a snapshot may have replaced the store.
+      this.#steps.check();
+      return read();
+    });
   }
 
   /**
@@ -121,7 +133,7 @@ export class MoveSender {
   }
 
   /** Finds the rows that purges have changed. That needs no call to the target. */
-  async #recheck(isInTime = () => true): Promise<void> {
+  async #recheck(isInTime: () => boolean): Promise<void> {
     while (this.#transfer.recheckPage()) {
       await this.#steps.pause(0);
       if (!isInTime()) throw new MoveInterrupted();

@@ -17,6 +17,8 @@ import {
 import type { CommitPipeline } from "../commit/commit-pipeline.ts";
 import type { Options, Ports } from "../host/replica-options.ts";
 import type { Services } from "../mechanisms/services.ts";
+import { shareOfCall } from "./call-size.ts";
+import { ImportGate } from "./import-gate.ts";
 import { isAbandoned } from "./move-plan.ts";
 
 /** The steps that a source sends to the target. */
@@ -50,9 +52,13 @@ export class MoveTarget {
    * budget.
    */
   readonly #reservations = new Map<number, ArrivalSize & Pick<MoveId, "move" | "attempt">>();
+  readonly #gate: ImportGate;
+  /** The end of the log when a step last timed out in this leadership. */
+  #overdueIndex = 0;
 
   constructor(deps: MoveTargetDeps) {
     this.#deps = deps;
+    this.#gate = new ImportGate(deps.ports.timers);
   }
 
   /** Number of unfinished imports with a reservation. */
@@ -63,6 +69,7 @@ export class MoveTarget {
 
   leadershipChanged(): void {
     this.#reservations.clear();
+    this.#overdueIndex = 0;
   }
 
   /** Puts the steps of one call into this shard's own log. */
@@ -83,10 +90,25 @@ export class MoveTarget {
     const deadlineMs = ports.timers.now() + request.deadlineMs;
     const elsewhere = core.status.role === "leader" ? undefined : await leadership.require(deadlineMs);
     if (elsewhere !== undefined) return elsewhere;
+    if (request.isUrgent === true) return this.#submitAll(steps, deadlineMs);
+    const share = steps.reduce((sum, step) => sum + shareOfCall(step), 0);
+    // The other half of the time is for the commit.
+    const waitMs = Math.max(0, deadlineMs - ports.timers.now()) / 2;
+    const reply = await this.#gate.run(share, waitMs, async () => {
+      const { role, appliedIndex, lastIndex } = core.status;
+      // Race: the leadership may have ended while the call waited.
+      if (role !== "leader") return leadership.notLeader();
+      // Race: a call that has timed out has left the gate, but its rows are still on their way to the followers.
+      return appliedIndex < Math.min(this.#overdueIndex, lastIndex) ? undefined : this.#submitAll(steps, deadlineMs);
+    });
+    return reply ?? { status: "busy" };
+  }
+
+  async #submitAll(steps: readonly TargetStep[], deadlineMs: number): Promise<MoveReply> {
     // All steps are queued in this turn, so that they share a log entry.
     const replies = steps.map((step) => this.#noCapacity(step) ?? this.#submit(step, deadlineMs));
-    if (more.length > 0) return { status: "each", replies: await Promise.all(replies) };
-    return replies[0] ?? leadership.unavailable("the step was not taken");
+    if (steps.length > 1) return { status: "each", replies: await Promise.all(replies) };
+    return replies[0] ?? this.#deps.leadership.unavailable("the step was not taken");
   }
 
   async #submit(step: TargetStep, deadlineMs: number): Promise<StepReply> {
@@ -104,8 +126,9 @@ export class MoveTarget {
       if (isOwned && outcome.kind === "move" && outcome.isDone) telemetry.count("slots_taken");
       return { status: "ok", outcome };
     }
-    if (result?.status === "unknown") return { status: "unknown", reason: result.reason, term: core.status.term };
-    return leadership.notApplied("the step was not taken");
+    if (result?.status !== "unknown") return leadership.notApplied("the step was not taken");
+    this.#overdueIndex = core.status.lastIndex;
+    return { status: "unknown", reason: result.reason, term: core.status.term };
   }
 
   /**

@@ -39,6 +39,7 @@ import { MoveReports } from "./move-reports.ts";
 import { MoveRetries, RETRY_MS } from "./move-retries.ts";
 import { MoveSender } from "./move-sender.ts";
 import { MoveInterrupted, NoCapacity, Steps, TargetSilent } from "./move-steps.ts";
+import { ReadPace } from "./read-pace.ts";
 import { SlotTransfer } from "./slot-transfer.ts";
 
 /**
@@ -75,6 +76,7 @@ export class SlotMover {
   readonly #running = new Map<number, RunningTask>();
   readonly #transfers = new Map<number, SlotTransfer>();
   readonly #budget: ChunkBudget;
+  readonly #pace: ReadPace;
   readonly #reports: MoveReports;
   readonly #retries: MoveRetries;
   /** The slots of which a freeze has failed. */
@@ -92,7 +94,8 @@ export class SlotMover {
 
   constructor(deps: SlotMoverDeps) {
     this.#deps = deps;
-    this.#budget = new ChunkBudget((deps.options.moveLimits ?? DEFAULT_MOVE_LIMITS).chunkBytesTarget);
+    this.#budget = new ChunkBudget(deps.options.moveLimits ?? DEFAULT_MOVE_LIMITS);
+    this.#pace = new ReadPace(deps.ports.timers);
     this.#retries = new MoveRetries(deps.options.moveGiveUp);
     this.#reports = new MoveReports(deps, {
       checkAfter: (ms) => this.#checkAfter(ms),
@@ -322,7 +325,7 @@ export class SlotMover {
     const { ports } = this.#deps;
     const transfer = new SlotTransfer(this.#deps.store, ports.storage, slot, this.#deps.options.moveLimits);
     this.#transfers.set(slot, transfer);
-    const sender = new MoveSender(this.#deps, steps, id, transfer);
+    const sender = new MoveSender(this.#deps, steps, id, transfer, this.#pace);
     await sender.begin(from, reservation);
     await sender.catchUp();
     await this.#untilFreezable(steps, slot);

@@ -17,6 +17,7 @@ import { accountedBytes, entryBytes, idempotencyRecordBytes, removalBytes } from
 import type { Store } from "../../store/store.ts";
 import type { ArrivalSize } from "../../wire/move-protocol.ts";
 import { CHANGED_MAX, DEFAULT_MOVE_LIMITS, LAST_ITEMS_MAX, type MoveLimits } from "../host/move-limits.ts";
+import { itemsOf } from "./call-size.ts";
 
 export type Chunk = Pick<ImportMutation, "chunk" | "rows" | "removals" | "records">;
 
@@ -34,6 +35,7 @@ export class SlotTransfer {
   readonly #reader: RowReader;
   readonly #limits: MoveLimits;
   #chunks = 0;
+  #reads = 0;
   /** Keys whose current rows are to be sent. */
   readonly #changed = new Set<string>();
   readonly #changedRecords = new Map<string, RecordName>();
@@ -63,6 +65,11 @@ export class SlotTransfer {
    */
   get changed(): number {
     return this.#changed.size + this.#changedRecords.size;
+  }
+
+  /** Number of times that a row, its head or a record was read. */
+  get reads(): number {
+    return this.#reads;
   }
 
   /** Whether all rows and records were read once. */
@@ -131,6 +138,7 @@ export class SlotTransfer {
     // Records go into the same chunk if they fit, so a small slot needs only one.
     if (this.#nextKey === undefined && this.#nextRecord !== undefined) this.#walkRecords(chunk, this.#nextRecord);
     this.#takeChanged(chunk);
+    this.#reads += itemsOf(chunk);
     return chunk;
   }
 
@@ -141,10 +149,16 @@ export class SlotTransfer {
   recheckPage(): boolean {
     if (this.#recheckKey === undefined && this.#isPurged) this.#beginRecheck();
     if (this.#recheckKey === undefined) return false;
-    const heads = this.#reader.heads(this.slot, this.#recheckKey, this.#limits.pageRows);
+    const heads = this.#page(this.#recheckKey);
     for (const head of heads) if (!this.#store.isUnwritten(head.key)) this.#recheck(head);
     this.#recheckKey = this.#nextPage(heads);
     return this.#recheckKey !== undefined;
+  }
+
+  #page(from: string): readonly EntryHead[] {
+    const heads = this.#reader.heads(this.slot, from, this.#limits.pageRows);
+    this.#reads += heads.length;
+    return heads;
   }
 
   /** The key at which the next page starts. Undefined: `heads` was the last page. */
@@ -154,7 +168,7 @@ export class SlotTransfer {
   }
 
   #walkRows(chunk: ChunkBuilder, from: string): void {
-    const heads = this.#reader.heads(this.slot, from, this.#limits.pageRows);
+    const heads = this.#page(from);
     for (const { key } of heads) {
       if (chunk.isFull) return;
       this.#nextKey = keyAfter(key);
@@ -166,6 +180,7 @@ export class SlotTransfer {
 
   #walkRecords(chunk: ChunkBuilder, from: RecordName): void {
     const records = this.#reader.records(this.slot, from, this.#limits.pageRows);
+    this.#reads += records.length;
     for (const { key, id } of records) {
       if (chunk.isFull) return;
       this.#nextRecord = { key, id };
@@ -242,7 +257,7 @@ export class SlotTransfer {
       if (shown !== undefined) yield shown;
     }
     for (let from: string | undefined = ""; from !== undefined; ) {
-      const heads = this.#reader.heads(this.slot, from, this.#limits.pageRows);
+      const heads = this.#page(from);
       for (const head of heads) {
         if (seen.has(head.key) || this.#store.isUnwritten(head.key)) continue;
         const shown = shardMetadata.survivor(head);
@@ -268,8 +283,7 @@ class ChunkBuilder implements Chunk {
   }
 
   get isFull(): boolean {
-    const items = this.rows.length + this.removals.length + this.records.length;
-    return items >= this.#limits.chunkItemsMax || this.#bytes >= this.#limits.chunkBytesTarget;
+    return itemsOf(this) >= this.#limits.chunkItemsMax || this.#bytes >= this.#limits.chunkBytesTarget;
   }
 
   addRow(row: Entry): void {

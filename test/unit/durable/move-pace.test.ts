@@ -1,0 +1,161 @@
+// Moves yield to heartbeats and requests. Computing takes no virtual time, so these tests count the work instead.
+
+import { expect, test, vi } from "vitest";
+import { CHUNK_ITEMS_MAX, DEFAULT_MOVE_LIMITS } from "../../../durable/shard/host/move-limits.ts";
+import type { MovePort } from "../../../durable/shard/host/ports.ts";
+import { CALL_ITEMS_MAX, itemsOf } from "../../../durable/shard/moves/call-size.ts";
+import { CHUNKS_AT_ONCE } from "../../../durable/shard/moves/chunk-budget.ts";
+import { ImportGate, WAITING_CALLS_MAX } from "../../../durable/shard/moves/import-gate.ts";
+import { BUSY_MS_MAX } from "../../../durable/shard/moves/move-calls.ts";
+import { READS_PER_TURN } from "../../../durable/shard/moves/read-pace.ts";
+import { decodeBatch } from "../../../durable/store/batch-codec.ts";
+import { Store } from "../../../durable/store/store.ts";
+import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
+import { slotOf } from "../../../routing/slots.ts";
+import { withLists } from "../../../routing/topology/slot-moves.ts";
+import { slotsOfShard } from "../../../routing/topology/topology.ts";
+import { ManualClock } from "../../support/manual-clock.ts";
+import { type Host, restarted, ShardGroup } from "./shard-group.ts";
+
+const SLOT_ROWS = 160;
+
+function tagIn(slot: number): string {
+  for (let number = 0; ; number++) if (slotOf(`{${number}}`) === slot) return `{${number}}`;
+}
+
+/** Whole shards without a Directory. `give` fills slots, and `start` begins their moves. */
+async function cluster(shards: number) {
+  const clock = new ManualClock();
+  const leaders: Host[] = [];
+  const leader = (shard: number) => leaders[shard] as Host;
+  const unreachable = () => Promise.reject(new Error("unreachable"));
+  const port = { send: unreachable, learned: () => undefined };
+  const moves: MovePort = {
+    ...port,
+    send: ({ name }, request) => leaders.find((host) => host.name === name)?.replica.move(request) ?? unreachable(),
+    completeMoves: unreachable,
+    cancelMoves: unreachable,
+    settleCancelled: unreachable,
+  };
+  for (let shard = 0; shard < shards; shard++) {
+    const group = new ShardGroup({ shards, moves, among: { shard, clock, port } });
+    leaders.push(await group.lead(0, tagIn(group.topology.slots.indexOf(shard))));
+  }
+  const { topology } = leader(0).group;
+  const planned: { slot: number; from: number; to: number; epoch: number }[] = [];
+  const give = async (from: number, slots: number, to: (at: number) => number) => {
+    for (const [at, slot] of slotsOfShard(topology, from).slice(0, slots).entries()) {
+      const tag = tagIn(slot);
+      await clock.until(Promise.all(Array.from({ length: SLOT_ROWS }, (_, row) => leader(from).put(tag + row, "v"))));
+      planned.push({ slot, from, to: to(at), epoch: 1 });
+    }
+  };
+  const start = () => {
+    const next = withLists(topology, planned, []);
+    for (const host of leaders.flatMap(({ group }) => group.hosts)) {
+      if (host.ownership.install(next)) host.replica.topologyChanged();
+    }
+  };
+  const count = (name: "slots_taken" | "migrations_aborted") =>
+    leaders.reduce((sum, { replica }) => sum + replica.status().counters[name], 0);
+  return { clock, leader, moves, give, start, count };
+}
+
+function importedAfter({ disk }: Host, after: number): number {
+  return disk.appended
+    .flatMap(({ index, kind, data }) => (index > after && kind === "batch" ? decodeBatch(data).mutations : []))
+    .reduce((sum, mutation) => sum + (mutation.kind === "import" ? itemsOf(mutation) : 0), 0);
+}
+
+test("a target of many sources has at most one call's rows uncommitted, and stores each row once", async () => {
+  const { clock, leader, give, start, count } = await cluster(9);
+  for (let from = 1; from <= 8; from++) await give(from, 6, () => 0);
+  let most = 0;
+  start();
+  await clock.when(() => {
+    most = Math.max(most, importedAfter(leader(0), leader(0).replica.status().commitIndex));
+    return leader(0).replica.status().counters.slots_taken === 48;
+  });
+  expect(most).toBe(CALL_ITEMS_MAX - (CALL_ITEMS_MAX % SLOT_ROWS));
+  expect([importedAfter(leader(0), 0), count("migrations_aborted")]).toEqual([48 * SLOT_ROWS, 0]);
+});
+
+test("a source of many targets limits the rows that it reads without a pause, and those that it holds", async () => {
+  const { clock, leader, moves, give, start } = await cluster(5);
+  await give(0, 40, (at) => 1 + (at % 4));
+  moves.send = () => new Promise(() => undefined);
+  const times: number[] = [];
+  const { find } = Store.prototype;
+  using _ = vi.spyOn(Store.prototype, "find").mockImplementation(function (this: Store, slot, key) {
+    times.push(clock.nowMs);
+    return find.call(this, slot, key);
+  });
+  start();
+  await clock.pass(1_500);
+  const most = Math.max(...[...Map.groupBy(times, (ms) => ms).values()].map(({ length }) => length));
+  expect(most).toBeLessThan(READS_PER_TURN + DEFAULT_MOVE_LIMITS.pageRows);
+  expect(times.length).toBeGreaterThan((CHUNKS_AT_ONCE - 1) * CHUNK_ITEMS_MAX);
+  expect(times.length).toBeLessThanOrEqual(CHUNKS_AT_ONCE * CHUNK_ITEMS_MAX);
+  expect(leader(0).failures).toEqual([]);
+});
+
+test("rows that wait behind others for longer than a step may take are sent once", async () => {
+  const { clock, leader, moves, give, start, count } = await cluster(2);
+  await give(1, 18, () => 0);
+  const { send } = moves;
+  moves.send = async (replica, request) => {
+    if (!request.isUrgent) await new Promise<void>((resolve) => clock.after(900, resolve));
+    return send(replica, request);
+  };
+  start();
+  await clock.when(() => count("slots_taken") === 18);
+  expect([importedAfter(leader(0), 0), count("migrations_aborted")]).toEqual([18 * SLOT_ROWS, 0]);
+});
+
+test("a busy target fails no move, unless it stays busy", async () => {
+  const { clock, moves, give, start, count } = await cluster(2);
+  await give(1, 1, () => 0);
+  moves.send = async () => ({ status: "busy" });
+  start();
+  await clock.pass(BUSY_MS_MAX);
+  expect(count("migrations_aborted")).toBe(0);
+  await clock.pass(3 * BUSY_MS_MAX);
+  expect(count("migrations_aborted")).toBe(1);
+});
+
+test("race: while a call that has timed out is uncommitted, the target takes only urgent steps", async () => {
+  const { clock, leader } = await cluster(2);
+  const { group, name, replica } = leader(0);
+  const slot = group.topology.slots.indexOf(1);
+  const mutation = { kind: "move", step: "import", slot, move: 1, attempt: 1, from: 1 } as const;
+  const size = { bytes: 0, keptBytes: 0 };
+  const request = { v: PROTOCOL_VERSION, to: name, epoch: 0, deadlineMs: 10, mutation, size };
+  for (const follower of [1, 2]) group.host(follower).crash();
+  const statuses: string[] = [];
+  for (const isUrgent of [false, false, true]) {
+    statuses.push((await clock.until(replica.move({ ...request, isUrgent }))).status);
+  }
+  expect(statuses).toEqual(["unknown", "busy", "unknown"]);
+});
+
+test("the gate pauses for as long as a call took, and refuses calls that are too many or too late", async () => {
+  const clock = new ManualClock();
+  const gate = new ImportGate({ now: () => clock.nowMs, after: (ms, run) => clock.after(ms, run) });
+  const startMs = clock.nowMs;
+  const work = () => new Promise<string>((resolve) => clock.after(50, () => resolve("done")));
+  const ends = Array.from({ length: WAITING_CALLS_MAX + 2 }, () =>
+    gate.run(1, 320, work).then((result = "refused") => `${result} ${clock.nowMs - startMs}`),
+  );
+  await clock.pass(1_000);
+  expect(await Promise.all(ends)).toEqual(["done 50", "done 150", "done 250", "done 350", "refused 320", "refused 0"]);
+  expect(clock.pending).toBe(0);
+});
+
+test("a replica without a leader applies its last entries once, however often its status is read", async () => {
+  const { clock, leader } = await cluster(1);
+  await clock.until(leader(0).put("key", "value"));
+  const { replica } = restarted(leader(0));
+  using fork = vi.spyOn(Store.prototype, "fork");
+  expect([replica.status().keys, replica.status().keys]).toEqual([1, 1]);
+  expect(fork).toHaveBeenCalledOnce();
+});
