@@ -47,3 +47,24 @@ test.for(sweep(FLOODS))("%s of a hot key from %d isolates soon fail no other key
     await send(any());
   }),
 );
+
+const WRITES: readonly (readonly [name: string, shardsMax: number, send: (halo: Halo) => Promise<unknown>])[] = [
+  ["three hot counters", 16, (halo) => halo.increment(`hot${Math.floor(3 * Math.random())}`)],
+  ["a hot batch over two slots", 1, (halo) => halo.setMany(Object.entries({ x: 1, y: 2 }))],
+];
+
+test.for(sweep(WRITES))("with %s, other keys are served by at most %d shards", ([, shardsMax, send]) =>
+  withCluster({ HALO_SHARDS: "1-64", HALO_REPLICAS: "1", HALO_STANDBY: "off" }, async (cluster) => {
+    const { deployment, halo, operator, time } = cluster;
+    limitCapacity(deployment, SCALE);
+    await halo.set("first", 1);
+    const any = () => deployment.client({ retry: { attemptsMax: 1 } }, undefined, Math.floor(Math.random() * 3));
+    const run = (perSecond: number, one: () => Promise<unknown>) => runTraffic(time, SECONDS, () => perSecond, one);
+    const [, others] = await Promise.all([
+      run(2 * CAPACITY, () => send(any())),
+      run(3, () => any().set(`other:${Math.random()}`, 1)),
+    ]);
+    expect(failedShare(others.slice(LEARNING_SECONDS))).toBe(0);
+    expect((await operator.published()).shards.length).toBeLessThanOrEqual(shardsMax);
+  }),
+);
