@@ -2,6 +2,7 @@
 
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { haloKV } from "../../client/kv/index.ts";
+import { unpack } from "../../durable/wire/codec.ts";
 import { THRESHOLDS } from "../../routing/autopilot/thresholds.ts";
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import { limitCapacity } from "../support/platform/capacity.ts";
@@ -92,6 +93,19 @@ describe("load", () => {
     }
     cluster.deployment.onCall = () => undefined;
     expect((await shapeOf(cluster)).length).toBeOneOf(shards === 1 ? [1] : [shards, shards + 1]);
+  });
+
+  test("an edge reports the platform's refusal, but not its own that follow", async () => {
+    const cluster = await start();
+    let [calls, reported] = [0, 0];
+    cluster.deployment.onCall = ({ method, args }) => {
+      if (method !== "ask") return;
+      if (calls++ === 0) throw Object.assign(new Error(QUEUED), { overloaded: true });
+      reported += unpack<{ refusals?: number }>(args[1] as never).refusals ?? 0;
+    };
+    const [first] = await cluster.run(3, 15);
+    expect(first?.failed).toBeGreaterThan(1);
+    expect(reported).toBe(1);
   });
 
   test.for([

@@ -7,6 +7,7 @@ import { isReadReplica } from "../../../../routing/topology/read-replicas.ts";
 import { parseReplicaName } from "../../../../routing/topology/replica-name.ts";
 import { standbyRegionOf } from "../../../../routing/topology/standby.ts";
 import type { Topology } from "../../../../routing/topology/topology.ts";
+import { shardsOnPlan } from "../../../../settings/cluster.ts";
 import type { ClusterView } from "../../../../worker/admin/admin-schemas.ts";
 import { runCron } from "../faults/operations.ts";
 import { objectsOf } from "../faults/strike.ts";
@@ -97,6 +98,8 @@ function shapeProblem(world: World): string | undefined {
     if (isChanging(topology)) return `${home} has ${(moves ?? cancelled) ? "slots to move" : "objects to wipe"}`;
     const max = needsShardsForData(world) ? shards.length : range.max;
     if (shards.length < range.min || shards.length > max) return `${home} has ${shards.length} shards`;
+    // The plan's storage has no room for more replicas of the shards that the data needs.
+    if (shards.length > Math.max(range.min, shardsOnPlan(world.settings))) continue;
     if (shards.some(({ replicas }) => replicas.length !== HALO_REPLICAS)) return `${home} ignores HALO_REPLICAS`;
   }
   return undefined;
