@@ -22,6 +22,7 @@ import type { Region } from "../../routing/regions/region.ts";
 import { guessedView } from "../../routing/topology/bootstrap-topology.ts";
 import type { ClusterConfig } from "../../routing/topology/cluster-config.ts";
 import type { Incarnation } from "../../routing/topology/incarnation.ts";
+import { readReplicaIn } from "../../routing/topology/read-replicas.ts";
 import { recoveredTopology } from "../../routing/topology/recovery.ts";
 import { restoredTopology } from "../../routing/topology/restoration.ts";
 import { parseWiped, type RetiredReplica, withWiped } from "../../routing/topology/retired-shards.ts";
@@ -47,6 +48,7 @@ import { TopologySearch } from "../wire/stubs/topology-search.ts";
 import type { MovesReply, PublishReply } from "../wire/topology-replies.ts";
 import type { RegistrationAnswer, VoterIdentity } from "../wire/voter-registration.ts";
 import { Autopilot, type AutopilotPorts } from "./autopilot.ts";
+import { markStandbysUnknown, registeredStandbys, updateStandbys } from "./standby-registry.ts";
 import { TopologySurvey } from "./topology-survey.ts";
 import { markVotersUnknown, recordVoter } from "./voter-registry.ts";
 
@@ -283,7 +285,9 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
     const pausedUntilMs = this.#storage.kv.get<number>(PAUSED_KEY) ?? 0;
     const started = this.#storage.kv.get<ClusterStart>(STARTED_KEY);
     const decisions = this.#storage.kv.get<LoggedDecision[]>(DECISIONS_KEY);
+    const standbys = registeredStandbys(this.#storage);
     return {
+      ...(standbys.length === 0 ? {} : { standbys }),
       ...(decisions === undefined ? {} : { decisions }),
       ...(started === undefined ? {} : { started }),
       ...(healthCheck === undefined ? {} : { healthCheck }),
@@ -354,6 +358,10 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
     return (await this.#call("settleWiped", [wiped])) as MovesReply;
   }
 
+  async updateStandbys(added: readonly string[], removed: readonly string[]): Promise<boolean> {
+    return updateStandbys(this.#storage, added, removed);
+  }
+
   override async fetch(): Promise<Response> {
     return new Response("The Directory answers no HTTP requests.\n", { status: 404 });
   }
@@ -375,6 +383,7 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
     this.#survey ??= new TopologySurvey(this.env, settingsOfHome(this.#deployment, this.#home), this.#timers, first);
     const surviving = await this.#survey.find();
     if (surviving !== undefined) markVotersUnknown(this.#storage, surviving);
+    if (surviving !== undefined && this.#home === undefined) markStandbysUnknown(this.#storage, surviving);
     await this.#call("begin", [
       surviving === undefined ? await this.#firstTopology(first) : restoredTopology(surviving),
     ]);
@@ -422,7 +431,10 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
       log.error("recovery_blocked", { from, shards: silent });
       throw new ExpectedError(`the recovery waits for the standbys of these shards in ${from}: ${silent.join(", ")}`);
     }
-    return recoveredTopology(topology, buildTopology(this.#config), standbys, abandoned);
+    const recovered = recoveredTopology(topology, buildTopology(this.#config), standbys, abandoned);
+    const sources = recovered.shards.map(({ shard }) => readReplicaIn(from, { ...known, shard }).name);
+    updateStandbys(this.#storage, sources);
+    return recovered;
   }
 
   /**

@@ -9,6 +9,9 @@ export const UNREAD_MS = 24 * 3_600_000;
 /** Minimum time between two changes of the alarm, because each writes a row. */
 const POSTPONE_EVERY_MS = 3_600_000;
 
+/** Race: an alarm that is just due must not be postponed. One that is this late counts as lost. */
+const OVERDUE_MS = 300_000;
+
 export type AlarmStorage = Pick<DurableObjectStorage, "getAlarm" | "setAlarm" | "deleteAlarm" | "deleteAll">;
 
 export class IdleExpiry {
@@ -38,6 +41,13 @@ export class IdleExpiry {
     const storedMs = isUnknown ? await this.#storage.getAlarm() : null;
     if (storedMs !== null && storedMs - nowMs >= UNREAD_MS) this.#atMs = storedMs;
     else await this.#setAlarm(atMs);
+  }
+
+  /** Sets the alarm, unless one is pending. The platform may leave an alarm in the past, and never run it. */
+  async ensureAlarm(nowMs: number): Promise<void> {
+    if (((await this.#storage.getAlarm()) ?? 0) > nowMs - OVERDUE_MS) return;
+    this.#atMs = undefined;
+    await this.noteUse(nowMs);
   }
 
   /** If a limit refuses the write, the next attempt follows after POSTPONE_EVERY_MS. */

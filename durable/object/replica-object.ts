@@ -165,6 +165,10 @@ export class ReplicaObject extends DurableObject<Variables> implements ReplicaRp
     return this.#enter(args[0]).retire(...args);
   }
 
+  async expireStandby(name: string) {
+    return this.#enter(name).expireStandby();
+  }
+
   async repair(...args: Args<"repair">) {
     return this.#enter(args[0].to).repair(...args);
   }

@@ -11,6 +11,7 @@ import { log } from "../../common/telemetry/log.ts";
 import { SLOW_ENTRIES_MAX, type SlowEntry } from "../../common/telemetry/slow-log.ts";
 import { inTime } from "../../common/time/in-time.ts";
 import type { ObjectTimers } from "../../common/time/object-timers.ts";
+import { hedged, retrying } from "../../common/time/retry.ts";
 import { homeOfCluster, homeOfObject } from "../../routing/regions/homes.ts";
 import { bootstrapTopologyOf, fingerprintOf, startingTopology } from "../../routing/topology/bootstrap-topology.ts";
 import { edgeTopologyOf } from "../../routing/topology/edge-topology.ts";
@@ -32,7 +33,7 @@ import type { ShardReplica } from "../shard/shard-replica.ts";
 import { standbyPart } from "../shard/standby/takeover.ts";
 import { MalformedBytesError } from "../store/schema/framing.ts";
 import type { Packed } from "../wire/codec.ts";
-import { COLO_WAIT_MS, PING_DEADLINE_MS } from "../wire/health-protocol.ts";
+import { COLO_WAIT_MS, PING_ATTEMPT_MS, PING_DEADLINE_MS, REPLICA_ATTEMPTS_MAX } from "../wire/health-protocol.ts";
 import { limitRefusal } from "../wire/limit-refusal.ts";
 import type { MoveReply, MoveRequest } from "../wire/move-protocol.ts";
 import type { PeerMessage, Pong, SnapshotPart, SnapshotPartReply, StandbyPart } from "../wire/peer-message.ts";
@@ -69,7 +70,7 @@ import { Retirement } from "./retirement.ts";
 import { ShardRepairer } from "./shard-repairer.ts";
 import { type ScheduledSync, StandbyAlarm } from "./standby-alarm.ts";
 import { TopologyGate } from "./topology-gate.ts";
-import { TopologyWatch } from "./topology-watch.ts";
+import { READ_DEADLINE_MS, TopologyWatch } from "./topology-watch.ts";
 import { VoterGate } from "./voter-gate.ts";
 
 /** Key in the object's key-value storage: the newest topology that this object has seen. Absent in a new object. */
@@ -239,7 +240,18 @@ export class ReplicaSupervisor {
     if (identity === undefined || !isOfIncarnation(identity, this.#ownership.view.topology)) return false;
     // No leader tells a former standby that its home has moved, or that its shard was removed.
     if (this.#isStandby(name)) await this.#topology.refresh();
-    return !this.#isStandby(name);
+    if (!this.#isStandby(name)) return true;
+    // Without an alarm, only the Directory's list leads to this object (standby-registry.ts).
+    const listing = createDirectoryClient(this.env, identity.cluster).updateStandbys([name], []);
+    if (!(await inTime(listing, READ_DEADLINE_MS, this.#timers)))
+      await this.#idleExpiry.ensureAlarm(this.#timers.now());
+    return false;
+  }
+
+  async expireStandby(): Promise<boolean> {
+    if (this.storedTopology() === null) return true;
+    await this.#idleExpiry.ensureAlarm(this.#timers.now());
+    return false;
   }
 
   #isStandby(name: string): boolean {
@@ -300,8 +312,9 @@ export class ReplicaSupervisor {
 
   async reaches(name: string, member: string): Promise<boolean> {
     await this.#replica(name);
-    const ping = this.#open?.transport.ping(member);
-    return ping !== undefined && (await inTime(ping, PING_DEADLINE_MS, this.#timers)) !== undefined;
+    const retry = hedged(retrying(this.#timers, REPLICA_ATTEMPTS_MAX), this.#timers, PING_ATTEMPT_MS, member);
+    const ping = retry(async () => this.#open?.transport.ping(member));
+    return (await inTime(ping, PING_DEADLINE_MS, this.#timers)) !== undefined;
   }
 
   async forward(name: string, member: string, call: EdgeCall, packed: Packed): Promise<Packed> {

@@ -426,6 +426,10 @@ export class Store implements MoveWorkspace {
       case "forget_purges":
         this.shardMetadata.forgetPurges(mutation.revision);
         return { kind: "purged", revision: mutation.revision };
+      case "raise_revision":
+        if (mutation.revision > this.#revision) this.shardMetadata.refuseFillsBefore(mutation.revision);
+        this.raiseTo(mutation.revision);
+        return { kind: "purged", revision: this.#revision };
       case "forget_outcomes":
         this.outcomeQueues.trim(mutation.bytesMax, mutation.namespace);
         return { kind: "reclaimed", rows: 0 };

@@ -11,6 +11,10 @@ export { limitOf } from "../persistence/port/storage-limit.ts";
 export const ANSWER_DEADLINE_MS = 2_000;
 /** How long a replica waits for a peer's answer to a test call. It must report the failure within ANSWER_DEADLINE_MS. */
 export const PING_DEADLINE_MS = 1_500;
+/** A test call is sent again after this time, which exceeds the round trip between any two regions. */
+export const PING_ATTEMPT_MS = 400;
+/** The attempts of a call to a replica that fails at once. They share one deadline. */
+export const REPLICA_ATTEMPTS_MAX = 4;
 /** How long a status waits for the replica's data centre. A slow page must not make the replica look unreachable. */
 export const COLO_WAIT_MS = 300;
 
@@ -49,6 +53,8 @@ export interface HealthView {
   readonly pausedUntilMs?: number | undefined;
   /** For each shard, when a replica last reported a refused write, by the Directory's clock. Absent: none has. */
   readonly refusedWrites?: readonly RefusedWrite[] | undefined;
+  /** Names of the present and former standbys that may hold data. Absent: none is known. */
+  readonly standbys?: readonly string[] | undefined;
 }
 
 export interface RefusedWrite {

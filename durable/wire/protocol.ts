@@ -387,6 +387,8 @@ export interface ScanOk {
   readonly next?: string | undefined;
   /** Size of the next item, if the page has ended because that item did not fit. */
   readonly nextBytes?: number | undefined;
+  /** The highest version or fencing token that the shard has issued. */
+  readonly revision: number;
   /** Slots of the request that the page does not cover, because they have moved. Absent: it covers all. */
   readonly moved?: readonly MovedSlot[] | undefined;
   readonly level: ConsistencyLevel;
@@ -398,6 +400,8 @@ export type ScanReply = ScanOk | Refusal;
 
 export interface PurgeRequest extends ShardHeader {
   readonly scopes: readonly PurgeScope[];
+  /** Makes all later versions of the shard higher than this. With it, `scopes` may be empty. */
+  readonly versionFloor?: number | undefined;
   readonly isSoft: boolean;
   /** The same in all retries of one round. Absent: the purge must not be repeated. */
   readonly attempt?: PurgeAttempt | undefined;

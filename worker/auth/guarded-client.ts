@@ -62,6 +62,7 @@ export function guardedClient(
     part: async (slot, key, upload, part) => onKey("read", key) ?? client.part(slot, key, upload, part),
     // The call names no key, so it needs no permission for keys.
     leader: (shard) => client.leader(shard),
+    raiseVersions: () => Promise.reject(new Error("halo: only an import raises versions, with the unguarded client")),
     purge: async (scopes, isSoft, _owner, id) => {
       // The route has already checked the whole purge. A refusal here, shard by shard, would leave the purge half done.
       if (purgeRefusal(principal, scopes) !== undefined)

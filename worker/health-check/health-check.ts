@@ -17,16 +17,18 @@ import {
 } from "../../durable/wire/health-protocol.ts";
 import { haveFormerLeft } from "../../durable/wire/stubs/former-replicas.ts";
 import { newestStatus } from "../../durable/wire/stubs/voters-alive.ts";
+import { quorumSize } from "../../routing/topology/quorum.ts";
 import { memberId, replicaName } from "../../routing/topology/replica-name.ts";
 import { isResizing } from "../../routing/topology/resize.ts";
 import type { RetiredReplica } from "../../routing/topology/retired-shards.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
-import { type ReplicaView, type ShardView, TopologyView } from "../../routing/topology/topology-view.ts";
+import { type ShardView, TopologyView } from "../../routing/topology/topology-view.ts";
 import { agreementOf } from "./agreement.ts";
 import { HEALTH_CHECK_SHARDS_MAX, type ShardBudget } from "./budget.ts";
 import { isStorageFault } from "./diagnosis.ts";
 import { type Examination, examine, type ShardStatuses } from "./examination.ts";
 import { type FailedReplicaOptions, failingIn, hasLearner, replaceFailedReplicas } from "./failed-replicas.ts";
+import { expireFormerStandbys, type FormerStandbyPorts, type StandbyOptions } from "./former-standbys.ts";
 import { place, planPlacement } from "./placement.ts";
 import { type ReplacementPorts, Replacer } from "./replacement.ts";
 
@@ -36,13 +38,8 @@ import { type ReplacementPorts, Replacer } from "./replacement.ts";
  */
 const SHARDS_AT_ONCE = 2;
 
-export interface HealthCheckPorts extends ReplacementPorts {
+export interface HealthCheckPorts extends ReplacementPorts, FormerStandbyPorts {
   record(record: HealthCheckRecord): Promise<void>;
-  /**
-   * Tells a former replica, or an object of a removed shard, to delete its data. The object first checks that itself.
-   * Returns true once it holds no data. May be repeated. Never rejects.
-   */
-  wipe(replica: ReplicaView, epoch: number): Promise<boolean>;
   /**
    * Removes `wiped` from the document's list of objects to wipe. Rejects if the Directory does not answer. A later
    * health check then asks the objects again.
@@ -59,7 +56,7 @@ export interface HealthCheckResult extends HealthCheckRecord {
   readonly isUnrecorded?: true;
 }
 
-export interface HealthCheckOptions extends FailedReplicaOptions {
+export interface HealthCheckOptions extends FailedReplicaOptions, StandbyOptions {
   /** Default: the whole budget of the paid plan. */
   readonly budget?: ShardBudget | undefined;
 }
@@ -89,6 +86,8 @@ export async function healthCheck(
   const limit = await recordOrLimit(ports, { ...found, ...progress });
   if (!isPaused) await replaceFailedReplicas(ports, replacer, options, found, statuses, topology);
   if (limit === undefined) await place(ports, replacer, topology, plan);
+  const replicated = statuses.filter((one) => isReplicated(one, last, found)).map(({ shard }) => shard.shard);
+  await expireFormerStandbys(ports, options, topology, health.standbys ?? [], replicated);
   // The quota is the account's, so it has probably stopped the replicas too, and they had no way to report that.
   const reported = limit === "quota" ? (await examineShards(ports, view, turn, health, true)).found : found;
   const { replaced } = replacer;
@@ -176,6 +175,12 @@ function keepsFormerReplicas({ shard, answers, faults }: ShardStatuses): boolean
 /** The target of a cancelled move drops its rows once it learns the topology. */
 function hasImports({ answers }: ShardStatuses): boolean {
   return [...answers.values()].some(({ isImporting }) => isImporting);
+}
+
+/** Whether the shard has all its voters, and its standby has what was written before the `last` health check. */
+function isReplicated(one: Examination, last: HealthCheckRecord | undefined, { atMs }: HealthCheckRecord): boolean {
+  const isWhole = one.commitProblem === undefined && underReplicated(one).length === 0;
+  return isWhole && last !== undefined && areStandbysWithin(atMs - last.atMs, [one]);
 }
 
 function hasOpenTransactions({ answers }: ShardStatuses): boolean {
@@ -288,7 +293,12 @@ async function wipeRetired(
 /**
  * Whether no standby is more than `ms` behind. Race: until the standbys have the slots of a removed shard, its own standby
  * has their only copy outside the home. A recovery finds that standby only while the document lists the shard.
+ * Only a majority of each shard is sure to know of its lag.
  */
 function areStandbysWithin(ms: number, statuses: readonly ShardStatuses[]): boolean {
-  return statuses.every(({ answers }) => [...answers.values()].every(({ standby }) => (standby?.behindMs ?? 0) <= ms));
+  return statuses.every(
+    ({ shard, answers }) =>
+      answers.size >= quorumSize(shard.replicas.length) &&
+      [...answers.values()].every(({ standby }) => (standby?.behindMs ?? 0) <= ms),
+  );
 }

@@ -6,44 +6,64 @@ import { createTimers } from "../../common/time/timers.ts";
 import { ANSWER_DEADLINE_MS, limitOf } from "../../durable/wire/health-protocol.ts";
 import { createDirectoryClient } from "../../durable/wire/stubs/directory-client.ts";
 import type { HaloEnv } from "../../durable/wire/stubs/namespaces.ts";
-import { stubOf } from "../../durable/wire/stubs/namespaces.ts";
-import {
-  changeTopology,
-  placementSearchPortsOn,
-  statusOn,
-  wakeSources,
-} from "../../durable/wire/stubs/topology-admin.ts";
+import { jurisdictionOf, stubOf } from "../../durable/wire/stubs/namespaces.ts";
+import { placementSearchPortsOn, statusOn, tellOn } from "../../durable/wire/stubs/topology-admin.ts";
+import { publishChange, tellSources } from "../../durable/wire/stubs/topology-changes.ts";
 import { homeOfCluster } from "../../routing/regions/homes.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
+import type { ReplicaView } from "../../routing/topology/topology-view.ts";
+import { HEALTH_CHECK_SHARDS_MAX, type ShardBudget } from "./budget.ts";
 import type { HealthCheckPorts } from "./health-check.ts";
+import { directoryRetry, replicaRetry, twiceIfSilent } from "./retries.ts";
 
 /** `begun`: a read of the topology that the caller has just made. It replaces the first one. */
-export function healthCheckPorts(env: HaloEnv, cluster: string, begun?: Promise<Topology>): HealthCheckPorts {
+export function healthCheckPorts(
+  env: HaloEnv,
+  cluster: string,
+  begun?: Promise<Topology>,
+  budget: ShardBudget = HEALTH_CHECK_SHARDS_MAX.paid,
+): HealthCheckPorts {
   const unused = begun === undefined ? [] : [begun];
   const directory = createDirectoryClient(env, cluster);
   const home = homeOfCluster(cluster);
   const timers = createTimers();
-  const call = <T>(answer: Promise<T>) => inTime(answer, ANSWER_DEADLINE_MS, timers);
+  const ask = directoryRetry(timers, cluster);
+  const retry = replicaRetry(timers, budget);
+  const twice = twiceIfSilent(timers);
+  const call = <T>(send: () => Promise<T>) => twice(() => inTime(retry(send), ANSWER_DEADLINE_MS, timers));
+  const tell = tellOn(env, timers, retry);
+  const changePorts = {
+    read: () => ask(directory.read),
+    // Race: if only the reply is lost, the repetition conflicts. The next health check then wakes the shard.
+    publish: (topology: Topology, epoch: number) => ask(() => directory.publish(topology, epoch)),
+    tell: async (replica: ReplicaView, epoch: number) =>
+      (await twice(async () => (await tell(replica, epoch)) || undefined)) ?? false,
+    status: statusOn(env, timers, {}, retry),
+  };
   return {
     ...placementSearchPortsOn(env, timers),
     sleep: (ms) => pause(ms, timers),
-    noteDecision: (decision) => call(directory.noteDecision(decision)),
-    topology: () => unused.pop() ?? directory.read(),
-    health: () => directory.health(),
+    noteDecision: (decision) => call(() => directory.noteDecision(decision)),
+    topology: () => unused.pop() ?? changePorts.read(),
+    health: () => ask(directory.health),
     record: (record) => {
       for (const found of record.diverged ?? []) log.error("replicas_diverged", { ...found, home });
-      return directory.noteHealthCheck(record);
+      return ask(() => directory.noteHealthCheck(record));
     },
-    status: (replica, options) => statusOn(env, timers, { wantsStates: true, wantsColo: true, ...options })(replica),
-    reaches: (probe, member) => call(stubOf(env, probe).reaches(probe.name, member)),
-    wipe: async (replica, epoch) => (await call(stubOf(env, replica).retire(replica.name, epoch))) === "wiped",
+    status: (replica, options) =>
+      twice(() => statusOn(env, timers, { wantsStates: true, wantsColo: true, ...options }, retry)(replica)),
+    reaches: (probe, member) => call(() => stubOf(env, probe).reaches(probe.name, member)),
+    wipe: async (replica, epoch) => (await call(() => stubOf(env, replica).retire(replica.name, epoch))) === "wiped",
     settleWiped: async (wiped) => {
-      await directory.settleWiped(wiped);
+      await ask(() => directory.settleWiped(wiped));
     },
-    wakeUp: (topology, others) => wakeSources(env, topology, others),
+    expireStandby: async (standby) => (await call(() => stubOf(env, standby).expireStandby(standby.name))) === true,
+    updateStandbys: (added, removed) => call(() => directory.updateStandbys(added, removed)),
+    wakeUp: (topology, others) => tellSources(changePorts.tell, topology, others),
     replace: async (replacement, epoch, conditions) => {
       const change = { kind: "replace_replica", ...replacement } as const;
-      const reply = await changeTopology(env, cluster, change, epoch, conditions).catch((error: unknown) => {
+      const all = { ...conditions, jurisdiction: jurisdictionOf(env) };
+      const reply = await publishChange(changePorts, change, epoch, all).catch((error: unknown) => {
         if (limitOf(error) === undefined) throw error;
         return { status: "full" } as const;
       });

@@ -18,9 +18,10 @@ import { readSettings, type Settings, type Variables } from "../../settings/read
 import { type ShardBudget, shareOfHome } from "./budget.ts";
 import { type HealthCheckResult, healthCheck } from "./health-check.ts";
 import { healthCheckPorts } from "./ports.ts";
+import { directoryRetry } from "./retries.ts";
 
-/** How long a silent Directory delays the homes after it. A recovery waits up to 30 s for a standby. */
-const DIRECTORY_MS_MAX = 40_000;
+/** A review may measure every shard, and place new ones. */
+const REVIEW_ATTEMPT_MS = 30_000;
 /** The time for all homes together. The platform ends a cron invocation after 15 minutes. */
 export const ALL_HOMES_MS_MAX = 840_000;
 
@@ -77,8 +78,7 @@ async function checkHomes(env: Variables, withinMs: number, onBegun: () => void)
 
 /** Rejects if the Directory fails, or does not answer in time. */
 function readTopology(env: Variables, { HALO_CLUSTER }: Settings): Promise<Topology> {
-  const read = createDirectoryClient(env, HALO_CLUSTER).read();
-  return within(read, DIRECTORY_MS_MAX, `the Directory of ${HALO_CLUSTER} did not answer`);
+  return directoryRetry(createTimers(), HALO_CLUSTER)(createDirectoryClient(env, HALO_CLUSTER).read);
 }
 
 /** Settles like `work`, or rejects after `ms`. */
@@ -92,9 +92,10 @@ async function checkAndLog(
   topology: Promise<Topology>,
   budget: ShardBudget,
 ): Promise<void> {
-  const { HALO_CLUSTER: cluster } = settings;
-  const options = { regions: regionsIn(settings.HALO_JURISDICTION), budget };
-  const result = await healthCheck(healthCheckPorts(env, cluster, topology), options).catch(notBegun);
+  const { HALO_CLUSTER: cluster, HALO_STANDBY: standby } = settings;
+  const { abandoned } = settings.HALO_INCARNATION;
+  const options = { regions: regionsIn(settings.HALO_JURISDICTION), budget, standby, abandoned };
+  const result = await healthCheck(healthCheckPorts(env, cluster, topology, budget), options).catch(notBegun);
   const { unreachable, faulty, underReplicated, cannotCommit, replaced, isUnrecorded } = result;
   for (const { name, fault } of faulty) log.error("replica_faulty", { replica: name, fault });
   for (const blocked of cannotCommit) log.error("shard_cannot_commit", { ...blocked, home: homeOfCluster(cluster) });
@@ -107,12 +108,11 @@ async function checkAndLog(
     replaced,
     unrecorded: isUnrecorded,
   });
-  await createDirectoryClient(env, cluster)
-    .reviewSize(boundsOf(settings))
-    .catch((error: unknown) => {
-      // A Directory at a storage limit cannot publish, and the health check has reported the limit.
-      if (limitOf(error) === undefined) throw error;
-    });
+  const ask = directoryRetry(createTimers(), cluster, REVIEW_ATTEMPT_MS);
+  await ask(() => createDirectoryClient(env, cluster).reviewSize(boundsOf(settings))).catch((error: unknown) => {
+    // A Directory at a storage limit cannot publish, and the health check has reported the limit.
+    if (limitOf(error) === undefined) throw error;
+  });
 }
 
 type Findings = Pick<

@@ -17,6 +17,8 @@ import { ALL_HOMES_MS_MAX, runHealthCheck, validSettings } from "./run.ts";
 const START_MS_MAX = 5_000;
 /** The time for a runner's reply, after the time for its work. */
 const REPLY_MS_MAX = 5_000;
+/** A call that hangs must leave time for the next runner. A check begins no replacement after five minutes. */
+const RUNNER_MS_MAX = 360_000;
 
 export class DirectoryAndRunner extends Directory {
   /** A health check may take minutes, so only this call shows early that the object hangs. */
@@ -63,7 +65,8 @@ async function delegate(env: Variables): Promise<void> {
     const runner = directoryNamespace(env).getByName(name, options) as unknown as DirectoryAndRunner;
     if (await inTime(runner.ping(), START_MS_MAX, timers)) {
       // Race: the reply is lost, and the next runner begins while this one still works. Health checks may overlap.
-      const failure = await inTime(runner.runHealthCheck(leftMs()), leftMs() + REPLY_MS_MAX, timers);
+      const waitMs = Math.min(RUNNER_MS_MAX, leftMs() + REPLY_MS_MAX);
+      const failure = await inTime(runner.runHealthCheck(leftMs()), waitMs, timers);
       if (failure === null) return;
       if (failure !== undefined) throw new ExpectedError(failure);
     }

@@ -82,6 +82,8 @@ export interface ScanPage {
   readonly items: readonly ScanItem[];
   /** `position` of the next page; absent: this is the last page. Any other page may be short, or empty. */
   readonly next?: string | undefined;
+  /** The highest version or fencing token that any shard has issued. */
+  readonly revision: number;
   /** The replicas that answered, one for each call. */
   readonly from: readonly ServedBy[];
   /** The weakest consistency level of the shards' answers. */
@@ -125,6 +127,8 @@ export interface Operations {
    * id.
    */
   purge(scopes: readonly PurgeScope[], isSoft: boolean, owner?: string, id?: string): Promise<readonly ShardPurge[]>;
+  /** Makes all later versions and fencing tokens of every shard higher than `floor`. May be repeated. */
+  raiseVersions(floor: number): Promise<readonly ShardPurge[]>;
   /**
    * Returns the leader of the shard, after the leader itself has confirmed its role under its lease. Wakes a quiescent
    * group.

@@ -109,7 +109,16 @@ export class ScanPath {
     let [count, work, bytesLeft] = [0, 0, bytesMax];
     const page = (nextKey?: string, nextBytes?: number): ScanOk => {
       const next = nextKey && positionBefore(nextKey, reverse);
-      return { status: "ok", items, count, next, nextBytes, ...time, from: access.servedBy() };
+      return {
+        status: "ok",
+        items,
+        count,
+        next,
+        nextBytes,
+        revision: store.revision,
+        ...time,
+        from: access.servedBy(),
+      };
     };
     for (const { indexKey, head } of store.index(rangeOf(request), reverse)) {
       if (work >= (options.scanTurnRows ?? TURN_ROWS_MAX)) return page(indexKey);

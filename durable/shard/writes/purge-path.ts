@@ -32,13 +32,14 @@ export class PurgePath {
   /** Removes what is in the scopes and was written before the purge. Each scope is one mutation. */
   async purge(request: PurgeRequest): Promise<PurgeReply> {
     const { core, options, ports } = this.#deps;
-    const { isSoft, scopes, owner } = request;
-    const isCountable = scopes.length >= 1 && scopes.length <= PURGE_SCOPES_MAX;
+    const { isSoft, scopes, owner, versionFloor } = request;
     const mutations = scopes.map((scope, at): Mutation => {
       // The id names the shard, because a move copies idempotency records to another shard, which has its own purge to do.
       const attempt = request.attempt && { ...request.attempt, id: `${request.attempt.id} ${options.shard} ${at}` };
       return { kind: "purge", scope, isSoft, owner, attempt };
     });
+    if (versionFloor !== undefined) mutations.push({ kind: "raise_revision", revision: versionFloor });
+    const isCountable = mutations.length >= 1 && scopes.length <= PURGE_SCOPES_MAX;
     const problem = isCountable
       ? mutations.map(mutationProblem).find((found) => found !== undefined)
       : `scopes: expected 1 to ${PURGE_SCOPES_MAX}`;

@@ -1,4 +1,4 @@
-// Pure. The mutations that add and drop range tombstones. The store applies them.
+// Pure. The mutations that add and drop range tombstones, or raise the revision. The store applies them.
 
 import { DEFAULT_NAMESPACE, NAMESPACE_PATTERN } from "../../../common/keys/keyspace.ts";
 import { keyLengthProblem, owner, requestId, tagField } from "../model/header.ts";
@@ -34,3 +34,6 @@ export type PurgeMutation = InternalMutation<typeof PURGE>;
 
 /** Drops the tombstones up to this revision. The leader proposes it when they no longer cover any row. */
 export const FORGET_PURGES = variant("forget_purges", { revision: count() });
+
+/** Makes all later versions higher than `revision`. An import sends it to every shard, in the way of a purge. */
+export const RAISE_REVISION = variant("raise_revision", { revision: count() });

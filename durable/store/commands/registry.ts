@@ -40,6 +40,7 @@ const KINDS = {
   20: "abort",
   21: "forget",
   24: "forget_outcomes",
+  25: "raise_revision",
 } as const;
 type NumberedKind = (typeof KINDS)[keyof typeof KINDS];
 

@@ -5,7 +5,7 @@ import type { GetOperation } from "../model/mutation.ts";
 import type { Outcome, Success } from "../model/outcomes.ts";
 import { Union } from "../schema/fields.ts";
 import type { InternalMutation, MutationOf } from "./command.ts";
-import { FORGET_PURGES, PURGE } from "./purge.ts";
+import { FORGET_PURGES, PURGE, RAISE_REVISION } from "./purge.ts";
 import { FORGET_OUTCOMES, RECLAIM } from "./reclaim.ts";
 import { byKind, numbered, OPERATIONS, STANDALONE_COMMANDS } from "./registry.ts";
 import { SLOT_MUTATIONS } from "./slot-mutation.ts";
@@ -13,7 +13,15 @@ import { transaction } from "./transaction.ts";
 import { TRANSACTION_STEPS } from "./transaction-steps.ts";
 
 export const COMMANDS = [...OPERATIONS, ...STANDALONE_COMMANDS, transaction] as const;
-const INTERNAL = [PURGE, FORGET_PURGES, RECLAIM, FORGET_OUTCOMES, ...SLOT_MUTATIONS, ...TRANSACTION_STEPS] as const;
+const INTERNAL = [
+  PURGE,
+  FORGET_PURGES,
+  RAISE_REVISION,
+  RECLAIM,
+  FORGET_OUTCOMES,
+  ...SLOT_MUTATIONS,
+  ...TRANSACTION_STEPS,
+] as const;
 
 /** The mutations that an edge sends. Each has a command. */
 export type KeyMutation = MutationOf<(typeof COMMANDS)[number]>;

@@ -251,6 +251,14 @@ export class ShardMetadata {
     return tags === undefined ? this.#newestPurge() <= since : !this.#isPurgedSince({ slot, key }, tags, since);
   }
 
+  /**
+   * Called when the revision jumps. Race: a token has only the low bits of its revision, so one from before a purge could
+   * look newer than the purge. It may also be that of another cluster, whose purges are unknown.
+   */
+  refuseFillsBefore(revision: number): void {
+    this.#forgottenPurge = Math.max(this.#forgottenPurge, revision);
+  }
+
   #newestPurge(): number {
     let newest = this.#forgottenPurge;
     for (const record of this.#tombstones()) newest = Math.max(newest, newestOf(record));

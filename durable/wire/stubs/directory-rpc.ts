@@ -27,4 +27,6 @@ export interface DirectoryRpc extends Rpc.DurableObjectBranded {
   cancelMoves(moves: readonly SlotMove[], cause: CancelCause): Promise<MovesReply>;
   settleCancelled(moves: readonly SlotMove[]): Promise<MovesReply>;
   settleWiped(wiped: readonly RetiredReplica[]): Promise<MovesReply>;
+  /** Changes the list of standbys (standby-registry.ts). Returns whether all of `added` are listed. */
+  updateStandbys(added: readonly string[], removed: readonly string[]): Promise<boolean>;
 }

@@ -69,6 +69,11 @@ export interface ReplicaRpc extends Rpc.DurableObjectBranded {
    * Directory's document confirms that. A former replica also asks the listed ones whether it has left their group.
    */
   retire(name: string, epoch: number): Promise<RetireReply>;
+  /**
+   * Makes sure that this former standby has an alarm, which deletes its data after a day without use.
+   * Returns whether the object is empty. Starts no replica.
+   */
+  expireStandby(name: string): Promise<boolean>;
   /** Runs a part of a shard repair on this voter. The first call may fail, because it ends the running replica. */
   repair(request: ShardRepairRequest): Promise<ShardRepairReply>;
   /** Returns a chunk of this standby's data for a repair. The standby keeps running. */

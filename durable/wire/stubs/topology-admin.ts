@@ -3,6 +3,7 @@
 import { isolateId } from "../../../common/isolate.ts";
 import { inTime } from "../../../common/time/in-time.ts";
 import type { ReplicaTimers } from "../../../common/time/port.ts";
+import type { Retry } from "../../../common/time/retry.ts";
 import { createTimers } from "../../../common/time/timers.ts";
 import type { Topology } from "../../../routing/topology/topology.ts";
 import type { TopologyChange } from "../../../routing/topology/topology-change.ts";
@@ -22,6 +23,8 @@ import { type ChangeConditions, publishChange, tellSources } from "./topology-ch
  * its peers.
  */
 const TELL_DEADLINE_MS = 2_000;
+
+const ONCE: Retry = (call) => call();
 
 /**
  * Carries out an operator's change, in a Worker. `expectedEpoch`: epoch of the topology on which the operator based the decision.
@@ -56,9 +59,13 @@ export function wakeSources(env: HaloEnv, topology: Topology, others?: readonly 
   return tellSources(tellOn(env, createTimers()), topology, others);
 }
 
-export function tellOn(env: HaloEnv, timers: ReplicaTimers): (replica: ReplicaView, epoch: number) => Promise<boolean> {
+export function tellOn(
+  env: HaloEnv,
+  timers: ReplicaTimers,
+  retry = ONCE,
+): (replica: ReplicaView, epoch: number) => Promise<boolean> {
   return async (replica, epoch) => {
-    const told = stubOf(env, replica).topologyChanged(replica.name, epoch);
+    const told = retry(() => stubOf(env, replica).topologyChanged(replica.name, epoch));
     return (await inTime(told, TELL_DEADLINE_MS, timers, () => "silent")) !== "silent";
   };
 }
@@ -71,9 +78,11 @@ export function statusOn(
   env: HaloEnv,
   timers: ReplicaTimers,
   wanted: Pick<StatusRequest, "testsWrite" | "wantsColo" | "wantsStates" | "wantsUsage"> = {},
+  retry = ONCE,
 ): (replica: ReplicaView) => Promise<ReplicaStatus | undefined> {
   return (replica) => {
     const request = { v: PROTOCOL_VERSION, to: replica.name, isolate: isolateId(), ...wanted };
-    return inTime(stubOf(env, replica).status(request).then(disposed), ANSWER_DEADLINE_MS, timers);
+    const status = retry(() => stubOf(env, replica).status(request).then(disposed));
+    return inTime(status, ANSWER_DEADLINE_MS, timers);
   };
 }

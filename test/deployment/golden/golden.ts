@@ -78,6 +78,7 @@ export async function valuesIn(halo: Halo): Promise<Record<string, string | null
 /** Runs every feature and every kind of background work, then stops the cluster in the middle of a transaction. */
 export async function recordCluster(cluster: Cluster): Promise<Golden> {
   const { deployment, halo, operator, time } = cluster;
+  await operator.import(await operator.export());
   await leaveGarbage(cluster);
   const features = Object.entries({ ...FEATURES, lifetimes, "many keys": manyKeys, "deleted namespace": purgeAll });
   const namespaces = features.map(([name]) => name.replaceAll(" ", "-"));

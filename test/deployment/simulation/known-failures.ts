@@ -15,8 +15,6 @@ export const KNOWN_FAILURES: Readonly<Record<string, Condition>> = {
   // The autopilot and backups.
   "A quota depends on the number of shards": ofKind("quota depends on the shards"),
   "A filled cache never shrinks": ({ kind, message }) => kind === "does not shrink" && /with a cache/.test(message),
-  "A former standby keeps its data": ofKind("former standby has data"),
-  "Versions start again after a restore": ofKind("version falls in a new cluster"),
 };
 
 export function knownFailureOf(violation: Violation, earlier: readonly Violation[]): string | undefined {

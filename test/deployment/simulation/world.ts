@@ -47,10 +47,10 @@ export class World {
   readonly topologies: Topologies;
   readonly health: HealthRecord;
   readonly timeline: Timeline;
-  /** The objects of incarnations that a recovery has ended. They keep their data. */
+  /** The objects of incarnations that a recovery has ended. They may have the only copy of its last writes. */
   readonly abandoned: ObjectHost[] = [];
-  /** The names of the objects to which a voter has shipped its log as to a standby. */
-  readonly standbys = new Set<string>();
+  /** The requests of imports. Each may invalidate the fill leases of its home. */
+  readonly imports: Pick<Call, "space" | "startMs" | "endMs">[] = [];
   readonly calls: Call[] = [];
   readonly log: LogEntry[] = [];
   readonly violations: Violation[] = [];
@@ -207,7 +207,6 @@ export class World {
     const { deployment } = this;
     deployment.onCall = (call) => {
       this.timeline.noteMessage(this.nowMs, call);
-      if (Object(call.args[1]).ack === "durable") this.standbys.add(call.to);
       return [...this.onCall].map((observer) => observer(call)).find((result) => result instanceof Promise);
     };
     deployment.onCommit = (commit) => {

@@ -42,7 +42,7 @@ test("probes share a running check, and its success for a second", async () => {
 test("the check reaches Halo even if its host is the proxy's", async () => {
   const variables = { HALO_ORIGIN: "https://origin.test", HALO_ORIGIN_HOSTS: "localhost" };
   const { app, port } = setUp(variables);
-  port.onScan = () => ({ status: "ok", items: [], count: 0, level: "strong", clockMs: 1, from: from(0) });
+  port.onScan = () => ({ status: "ok", items: [], revision: 0, count: 0, level: "strong", clockMs: 1, from: from(0) });
   port.onWrite = () => ({ status: "ok", outcome: { kind: "deleted", existed: false }, from: from(0), clockMs: 1 });
   expect(await readiness.check(async (request) => await app.fetch(request))).toBeUndefined();
 });

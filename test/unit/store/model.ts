@@ -209,6 +209,10 @@ export class StoreModel {
         return { kind: "purged", revision: this.revision };
       case "forget_purges":
         return this.#forget(mutation.revision);
+      case "raise_revision":
+        if (mutation.revision > this.revision)
+          [this.revision, this.forgottenPurge] = [mutation.revision, mutation.revision];
+        return { kind: "purged", revision: this.revision };
       case "forget_outcomes":
         this.#forgetOutcomes(mutation.bytesMax, mutation.namespace);
         return { kind: "reclaimed", rows: 0 };

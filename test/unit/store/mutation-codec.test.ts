@@ -72,6 +72,7 @@ const MUTATIONS: readonly (readonly [string, Mutation])[] = [
   ["a reclaim", { kind: "reclaim", rows: [{ ...K, version: 4 }] }],
   ["an eviction", { kind: "reclaim", rows: [{ ...K, version: 4 }], evicts: true }],
   ["a softening", { kind: "reclaim", rows: [{ ...K, version: 4 }], softens: true }],
+  ["raising the revision", { kind: "raise_revision", revision: 2 ** 49 }],
   ["forgetting purges", { kind: "forget_purges", revision: 4 }],
 ];
 /** More fields than any mutation has. */

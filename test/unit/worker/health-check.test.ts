@@ -71,6 +71,8 @@ class Cluster implements HealthCheckPorts {
   topology = async () => this.document;
   health = async () => ({ healthCheck: this.kept, pausedUntilMs: this.pausedUntilMs });
   probe = async () => undefined;
+  expireStandby = async () => true;
+  updateStandbys = async () => undefined;
   sleep = async () => undefined;
   noteDecision = async (decision: Decision) => void this.decisions.push(decision);
   record = async (record: HealthCheckRecord) => {

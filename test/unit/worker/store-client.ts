@@ -75,7 +75,12 @@ export class StoreClient {
     const last = items.length < rows.length ? items.at(-1) : undefined;
     const next = last && positionAfter(indexKeyOf(last.key));
     const refusal = items[0] === undefined ? undefined : this.refuse({ kind: "get", ...items[0] });
-    return refusal ?? { status: "ok", items, next, from: [from(0)], level: "strong" };
+    return refusal ?? { status: "ok", items, next, revision: this.store.revision, from: [from(0)], level: "strong" };
+  };
+
+  raiseVersions: Operations["raiseVersions"] = async (revision) => {
+    const outcomes = this.store.apply({ stampMs: this.nowMs, mutations: [{ kind: "raise_revision", revision }] });
+    return [{ shard: 0, result: { status: "ok", outcomes, from: from(0) } }];
   };
 
   part: Operations["part"] = async (slot, key, upload, part) => {

@@ -246,6 +246,7 @@ describe("the guard", () => {
       "reviewSize",
       "settleCancelled",
       "settleWiped",
+      "updateStandbys",
     ]);
   });
 

@@ -51,6 +51,7 @@ interface Content {
   /** Undefined: the export is complete. */
   readonly next: ExportStart | undefined;
   readonly stopped?: string;
+  readonly revision?: number;
 }
 
 /** Returns the bytes of the segment, or the refusal of a shard. */
@@ -71,9 +72,10 @@ export async function exportSegment(deps: ExporterDeps, options: ExportOptions):
   };
   const content = await (start.within === undefined ? readPage(deps, options) : readPart(deps, options, start.within));
   if ("status" in content) return content;
-  const { lines, entries, next, stopped } = content;
+  const { lines, entries, next, stopped, revision } = content;
+  const first = JSON.stringify(cursor === null ? { ...header, revision } : header);
   const ending = { complete: next === undefined, cursor: cursorOf(scope, next ?? {}), stopped };
-  return sealedSegment([JSON.stringify(header), ...lines], { type: "end", entries, endedMs: deps.now(), ...ending });
+  return sealedSegment([first, ...lines], { type: "end", entries, endedMs: deps.now(), ...ending });
 }
 
 /** Reads entries up to the limits of a page, or up to the first large value. */
@@ -81,16 +83,22 @@ async function readPage({ client }: ExporterDeps, { scope, start }: ExportOption
   const limits = { limit: SEGMENT_ENTRIES_MAX, replyBytesMax: SEGMENT_BYTES_MAX };
   const page = await client.scan({ ...queryOf(scope, start), ...limits, withValues: true, includesStale: true });
   if (page.status !== "ok") return page;
+  const { revision } = page;
   const lines: string[] = [];
   for (const item of page.items) {
     if (item.extras?.parts !== undefined) {
       const next = { position: positionBefore(indexKeyOf(item.key)), within: { part: 0, identity: identityOf(item) } };
-      return { lines, entries: lines.length, next };
+      return { lines, entries: lines.length, revision, next };
     }
     if (item.value === undefined) throw new Error("halo: a scan with values has returned an entry without one");
     lines.push(lineOf(entryOf(item), item.value));
   }
-  return { lines, entries: lines.length, next: page.next === undefined ? undefined : { position: page.next } };
+  return {
+    lines,
+    entries: lines.length,
+    revision,
+    next: page.next === undefined ? undefined : { position: page.next },
+  };
 }
 
 /** Reads one part of a large value. The entry follows its last part. */

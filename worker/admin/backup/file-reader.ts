@@ -31,6 +31,7 @@ export type ContentLine = ExportEntry | ExportPart;
 
 /** Confirmed lines, in order, with their digest. */
 export interface Segment {
+  readonly header: ExportHeader;
   readonly lines: readonly ContentLine[];
   readonly sha256: string;
   /** The cursor at which the segment begins. Null: it begins with the first key. */
@@ -85,7 +86,7 @@ export class FileReader {
       case "content":
         return this.#keep(bytes, text);
       case "end":
-        return this.#confirm(text);
+        return this.#confirm(this.#header, text);
     }
   }
 
@@ -114,7 +115,7 @@ export class FileReader {
     return isLong ? this.#refuse("is in a segment that is too long") : undefined;
   }
 
-  async #confirm(text: string): Promise<Segment | undefined> {
+  async #confirm(header: ExportHeader, text: string): Promise<Segment | undefined> {
     const found = validate(endSchema, jsonOf(text));
     if (!found.success) return this.#refuse("is not the end of a segment");
     const { sha256, entries } = found.data;
@@ -131,10 +132,9 @@ export class FileReader {
     this.#texts = [];
     const counted = lines.filter(({ type }) => type === "entry").length;
     if (counted !== entries) return this.#refuse(`counts ${entries} entries; there were ${counted}`);
-    const start = this.#header?.cursor ?? null;
     this.#header = undefined;
     this.#lastEnd = found.data;
-    return { lines, sha256, start, end: found.data };
+    return { header, lines, sha256, start: header.cursor, end: found.data };
   }
 
   #refuse(what: string): undefined {

@@ -46,6 +46,8 @@ export const headerSchema = z.lazy(() =>
     startedMs: time,
     /** The cursor at which the segment begins. Null: it begins with the first key. */
     cursor: z.nullable(z.string()),
+    /** Only in the first segment: the highest version or fencing token that the cluster had issued. */
+    revision: z.optional(z.int().check(z.minimum(0))),
     /** Only in the first segment. Absent in the export of one namespace, whose reader must not learn of the others. */
     settings: z.optional(settingsSchema),
   }),
@@ -76,7 +78,7 @@ export const entrySchema = z.lazy(() =>
     parts: z.optional(z.int().check(z.minimum(1))),
     size: z.int().check(z.minimum(0)),
     contentType: z.string(),
-    /** The version in the exporting cluster. The importing cluster assigns a new one. */
+    /** The version in the exporting cluster. The importing cluster assigns a higher one. */
     version: z.int().check(z.minimum(0)),
     modifiedMs: time,
     expiresMs: z.optional(time),

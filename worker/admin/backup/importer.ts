@@ -21,6 +21,7 @@ import type { PutMutation } from "../../../durable/wire/commands.ts";
 import type { BatchItem } from "../../../durable/wire/protocol.ts";
 import { sha256Hex } from "../../auth/scoped-tokens.ts";
 import { type KeyTarget, targetIn } from "../../http/key-target.ts";
+import { problemOfRefusal } from "../../router/replies.ts";
 import type { FinalRefusal, Operations } from "../../shards/operations.ts";
 import { type RetryingWriter, writeWithRetries } from "../../shards/retrying-write.ts";
 import { problemOfStage, type ReceivedValue } from "../../v1/kv/large-value.ts";
@@ -29,6 +30,7 @@ import { fromBase64 } from "../../v1/schemas/values.ts";
 import type { ImportMode, ImportReply } from "../admin-schemas.ts";
 import { type ContentLine, FileReader, type Segment } from "./file-reader.ts";
 import type { ExportEntry, ExportPart } from "./format.ts";
+import { versionFloorOf } from "./version-floor.ts";
 
 /**
  * The most attempts of a write that its shard sheds, or for which the shard has no leader. Together they take about
@@ -53,7 +55,7 @@ const PARTS_MISSING =
   "an entry comes without the parts of its value; send its segments in order, with the same Idempotency-Key";
 
 export interface ImporterDeps extends RetryingWriter {
-  readonly client: Pick<Operations, "batch"> & RetryingWriter["client"];
+  readonly client: Pick<Operations, "batch" | "raiseVersions"> & RetryingWriter["client"];
   /** The number of shards. A batch may call each of them. */
   readonly shards: number;
   now(): number;
@@ -108,12 +110,22 @@ export class Importer {
   async run(body: ReadableStream<Uint8Array>): Promise<Problem | undefined> {
     const reader = new FileReader();
     for await (const segment of reader.segments(body)) {
-      const failure = await this.#take(segment);
+      const failure = (await this.#raiseVersions(segment)) ?? (await this.#take(segment));
       if (failure !== undefined) return failure;
     }
     if (reader.fault !== undefined) return problem(reader.fault.slug, reader.fault.detail);
     if (this.#isApplying) return undefined;
     return problem("malformed-import", "resume: there is no segment of this digest in the file; nothing was done");
+  }
+
+  /** Precedes the first write of a file. So an import that resumes after any segment has done it already. */
+  async #raiseVersions(segment: Segment): Promise<Problem | undefined> {
+    if (segment.start !== null || !this.#isApplying) return undefined;
+    for (const { result } of await this.#deps.client.raiseVersions(versionFloorOf(segment, this.#deps.now()))) {
+      if (result.status === "unknown") return problem("unknown-outcome", result.reason);
+      if (result.status !== "ok") return problemOfRefusal(result);
+    }
+    return undefined;
   }
 
   async #take({ lines, sha256, start, end }: Segment): Promise<Problem | undefined> {

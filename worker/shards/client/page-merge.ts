@@ -42,6 +42,7 @@ export class PageMerge<Shard> {
   readonly #unfinished = new Map<Shard, Unfinished<Shard>>();
   readonly #replies: Pick<ScanOk, "from" | "level">[] = [];
   #rounds = 0;
+  #revision = 0;
 
   constructor(query: ScanQuery) {
     this.#query = query;
@@ -58,10 +59,11 @@ export class PageMerge<Shard> {
   add(replies: readonly (readonly [shard: Shard, page: ScanOk])[]): readonly PageRequest<Shard>[] {
     const { limit, reverse } = this.#query;
     const held = [...this.#held];
-    for (const [shard, { items, next, nextBytes = 0, from, level }] of replies) {
+    for (const [shard, { items, next, nextBytes = 0, from, level, revision }] of replies) {
       for (const item of items) held.push({ item, after: positionAfter(indexKeyOf(item.key), reverse) });
       if (next === undefined) this.#unfinished.delete(shard);
       else this.#unfinished.set(shard, { shard, position: next, nextBytes });
+      this.#revision = Math.max(this.#revision, revision);
       this.#replies.push({ from, level });
     }
     this.#isCut ||= held.length > limit;
@@ -76,6 +78,7 @@ export class PageMerge<Shard> {
       status: "ok",
       items: this.#itemsBefore(horizon),
       next: horizon ?? (hasMore ? this.#held.at(-1)?.after : undefined),
+      revision: this.#revision,
       from: this.#replies.map(({ from }) => from),
       level: weakest(this.#replies.map(({ level }) => level)),
     };

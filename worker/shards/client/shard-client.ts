@@ -132,6 +132,9 @@ export function createShardClient(deps: ShardClientDeps): ShardClient {
     scan: (query) => scanShards(requests, topology, query),
     count: (query) => countShards(requests, topology, query),
     purge: (scopes, isSoft, owner, id = newId()) => purgeShards(requests, topology, { scopes, isSoft, owner, id }),
+    // Race: a slot may move to a shard that this edge does not know. A purge reaches that shard too.
+    raiseVersions: (versionFloor) =>
+      purgeShards(requests, topology, { scopes: [], isSoft: false, versionFloor, id: newId() }),
     part: (slot, key, upload, part) => requests.part(slot, key, upload, part),
     async leader(shard) {
       const { view } = topology;

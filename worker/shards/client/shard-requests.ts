@@ -75,7 +75,9 @@ export interface ShardSlots {
   readonly view: TopologyView;
 }
 
-export type ShardPurgeRequest = Pick<PurgeRequest, "scopes" | "isSoft" | "owner"> & { readonly attempt: PurgeAttempt };
+export type ShardPurgeRequest = Pick<PurgeRequest, "scopes" | "isSoft" | "owner" | "versionFloor"> & {
+  readonly attempt: PurgeAttempt;
+};
 
 type ReadPlan = Omit<CallPlan<never>, "slot" | "send" | "unknown" | "afterRetry">;
 

@@ -158,8 +158,7 @@ function checkObjects(world: World): void {
       world.violation("safety", "outside the jurisdiction", key);
     if (world.abandoned.includes(object) || needed.includes(object)) continue;
     const tables = object.stored.tables.filter((table) => /log_|segment_/.test(table));
-    const kind = world.standbys.has(object.name) ? "former standby has data" : "removed object has data";
-    if (tables.length > 0) world.violation("convergence", kind, `${key}: ${tables}`);
+    if (tables.length > 0) world.violation("convergence", "removed object has data", `${key}: ${tables}`);
   }
 }
 

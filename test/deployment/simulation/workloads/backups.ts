@@ -241,7 +241,10 @@ class Backups implements Workload {
     for (const { body, ...query } of drawRequests(random, backup.segments)) {
       const line = `POST /admin/v1/import?${new URLSearchParams({ ...named, ...query })}`;
       const send = async () => this.#bodyOf(await httpCall(world, visit, { space, line, body, headers }));
+      const request = { space, startMs: world.nowMs, endMs: NEVER };
+      world.imports.push(request);
       const reply = (await send()) ?? (await send());
+      request.endMs = world.nowMs;
       if (reply === undefined) return;
       const { stored, skipped, expired } = JSON.parse(reply) as ImportReply;
       counted += stored + skipped + expired;
@@ -270,7 +273,7 @@ class Backups implements Workload {
       const value = this.#values.get(saved.value) ?? null;
       this.#check("wrong entry in a new cluster", saved.key, found, [value], { ...call, endMs: world.nowMs });
     }
-    const lower = pairs.find(({ saved, found }) => found !== undefined && found.version < saved.version);
+    const lower = pairs.find(({ saved, found }) => found !== undefined && found.version <= saved.version);
     if (lower !== undefined)
       world.violation("safety", "version falls in a new cluster", `${lower.saved.version} to ${lower.found?.version}`);
     world.count("import into a new cluster");

@@ -2,6 +2,7 @@
 
 import type { Region } from "../../../../routing/regions/region.ts";
 import { type Call, failureOf, settledMs } from "../call.ts";
+import { AFTERMATH_MS } from "../health.ts";
 import type { Visit } from "../visit.ts";
 import type { World } from "../world.ts";
 
@@ -27,7 +28,10 @@ export function mayApply(call: Call, fromMs: number, untilMs: number): boolean {
 
 /** Whether nothing has disturbed the call's shards or its edge between the two times. */
 export function isCalm(world: World, call: Call, startMs = call.startMs, endMs = call.endMs): boolean {
-  return world.health.of({ ...call, startMs, endMs }) === "healthy";
+  const hasImport = world.imports.some(
+    (one) => one.space.home === call.space.home && one.startMs <= endMs && one.endMs + AFTERMATH_MS >= startMs,
+  );
+  return !hasImport && world.health.of({ ...call, startMs, endMs }) === "healthy";
 }
 
 /** Whether the request has run out of subrequests, even after its calls had returned. */

@@ -37,7 +37,15 @@ describe("every administrative act that changes something", () => {
 
   test.each(acts)("%s %s is recorded, whether carried out or refused", async (method, path, body, action) => {
     const { call, audited, port } = setUp();
-    port.onScan = () => ({ status: "ok", items: [], count: 0, level: "strong", clockMs: 1, from: from(0) });
+    port.onScan = () => ({
+      status: "ok",
+      items: [],
+      revision: 0,
+      count: 0,
+      level: "strong",
+      clockMs: 1,
+      from: from(0),
+    });
     port.onPurge = () => ({ status: "ok", outcomes: [{ kind: "purged", revision: 1 }], from: from(0) });
     port.onStatus = connectionLost;
     await call(method, path, {}, body);

@@ -24,6 +24,7 @@ function recorder() {
       : [mutation.key];
   const client: ShardClient = {
     breakers: () => [],
+    raiseVersions: async () => [],
     read: async ({ key }) => note(key),
     write: async (mutation) => note(...keysOf(mutation)),
     batch: async (operations) => {

@@ -20,7 +20,15 @@ function edge() {
   const state = { leader: 0, term: 1 };
   world.port.onScan = ({ replica }): ScanReply =>
     replica === state.leader
-      ? { status: "ok", items: [], count: 0, level: "strong", clockMs: 1, from: from(replica, "leader", state.term) }
+      ? {
+          status: "ok",
+          items: [],
+          revision: 0,
+          count: 0,
+          level: "strong",
+          clockMs: 1,
+          from: from(replica, "leader", state.term),
+        }
       : { status: "not_leader", leader: state.leader, term: state.term };
   const lead = (replica: number): void => {
     state.leader = replica;

@@ -37,7 +37,7 @@ function edge() {
   port.onRead = (_, { key }) => readOk(from(0), { entry: key.endsWith("parts") ? inParts : entry });
   port.onFill = () => ({ ...answered, entry });
   port.onPart = () => ({ ...answered, bytes: value });
-  port.onScan = () => ({ ...answered, count: 1, items: [{ ...entry, slot: 0, key: "k" }] });
+  port.onScan = () => ({ ...answered, revision: 0, count: 1, items: [{ ...entry, slot: 0, key: "k" }] });
   port.onWrite = (_, { mutation }) => {
     if (mutation.kind === "transaction")
       return {

@@ -250,6 +250,7 @@ describe("a scan", () => {
     return {
       status: "ok",
       items: what === "count" ? [] : items,
+      revision: 0,
       count: items.length,
       next,
       level: "strong",

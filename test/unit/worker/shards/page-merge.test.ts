@@ -31,7 +31,7 @@ function clusterOf(shards: number, rows: readonly Row[], rowsMax = Number.POSITI
     const range = rangeOf({ ...query, position });
     const own = (byShard.get(shard) ?? []).filter(({ key }) => isInRange(indexKeyOf(key), range));
     const items: ScanItem[] = [];
-    const page = { status: "ok", items, count: 0, level: "strong", clockMs: 0, from: from(0) } as const;
+    const page = { status: "ok", items, revision: 0, count: 0, level: "strong", clockMs: 0, from: from(0) } as const;
     let left = bytesMax;
     for (const [at, { key, bytes, isDead }] of (query.reverse ? own.reverse() : own).entries()) {
       const next = positionBefore(indexKeyOf(key), query.reverse);

@@ -1,0 +1,48 @@
+// Invariant: a single failed call neither ends a health check nor counts against a replica. In an incident, a share of
+// all calls fails for hours, and that is when repairs are needed. Platform-free.
+
+import { isProgrammingError, referencedErrorId } from "../../common/telemetry/error-details.ts";
+import type { ReplicaTimers } from "../../common/time/port.ts";
+import { hedged, type Retry, retrying } from "../../common/time/retry.ts";
+import { ANSWER_DEADLINE_MS, limitOf, REPLICA_ATTEMPTS_MAX } from "../../durable/wire/health-protocol.ts";
+import { classifyTransportError } from "../shards/call/transport-errors.ts";
+import type { ShardBudget } from "./budget.ts";
+
+/** If half of all calls fail, one request to the Directory in 1,000 does. */
+const DIRECTORY_ATTEMPTS_MAX = 10;
+/** All attempts together outlast the 30 s for which a recovery waits for a standby. */
+const DIRECTORY_ATTEMPT_MS = 4_000;
+/** Repeated calls to replicas, for each shard of the budget. They count towards the plan's limit of calls. */
+const RETRIES_PER_SHARD_MAX = 8;
+/** A health check waits twice for silent replicas only for this long, so that time is left for replacements. */
+const SECOND_WAITS_MS_MAX = 90_000;
+
+export function directoryRetry(timers: ReplicaTimers, cluster: string, attemptMs = DIRECTORY_ATTEMPT_MS): Retry {
+  const retry = retrying(timers, DIRECTORY_ATTEMPTS_MAX, isTransient);
+  return hedged(retry, timers, attemptMs, `the Directory of ${cluster}`);
+}
+
+/** The returned function asks a replica again if the first call has hung until its deadline. */
+export function twiceIfSilent(timers: ReplicaTimers): Retry {
+  const endsAt = timers.now() + SECOND_WAITS_MS_MAX;
+  return async (ask) => {
+    const askedAt = timers.now();
+    const answer = await ask();
+    const hasHung = answer === undefined && timers.now() - askedAt > ANSWER_DEADLINE_MS / 2;
+    return hasHung && askedAt < endsAt ? ask() : answer;
+  };
+}
+
+/** All calls of one health check share the returned function. An error of the replica's own code is its answer. */
+export function replicaRetry(timers: ReplicaTimers, { examined }: ShardBudget): Retry {
+  let retriesLeft = examined * RETRIES_PER_SHARD_MAX;
+  const isLost = (error: unknown) => isTransient(error) && classifyTransportError(error).kind !== "failed";
+  return retrying(timers, REPLICA_ATTEMPTS_MAX, (error) => isLost(error) && retriesLeft-- > 0);
+}
+
+/** Limits and bugs would fail the next attempt too. */
+function isTransient(error: unknown): boolean {
+  const { kind } = classifyTransportError(error);
+  if (kind === "limit" || kind === "quota" || limitOf(error) !== undefined) return false;
+  return !isProgrammingError(error) && referencedErrorId(error) === undefined;
+}
