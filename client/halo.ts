@@ -894,7 +894,7 @@ export class Halo {
   }
 
   /**
-   * Runs `work` as one strictly serializable transaction over up to 128 keys on up to 16 shards, and returns its
+   * Runs `work` as one strictly serializable transaction over up to 128 keys on any shards, and returns its
    * result. Reads go to the cluster at once. Writes stay in the client, and are committed together when `work` returns.
    *
    * **`work` may run more than once**: if a key that it has read changes before the commit, it runs again. So it should
@@ -924,7 +924,7 @@ export class Halo {
   /**
    * Runs a transaction whose operations are known in advance, in one request. If all comparisons hold, Halo applies the
    * operations of `onSuccess`, and otherwise those of `onFailure`. If one of these operations fails, none is applied.
-   * The keys may be on up to 16 shards.
+   * The keys may be on any shards.
    *
    * If `op.get` finds a value that it cannot decode, its result is a `HaloDecodeError`. The call does not reject,
    * because the transaction has committed.

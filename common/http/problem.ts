@@ -19,7 +19,6 @@ export const PROBLEMS = {
   "malformed-cursor": { status: 400, title: "Invalid cursor" },
   "duplicate-key": { status: 400, title: "Duplicate key in transaction" },
   "too-many-operations": { status: 400, title: "Transaction too large" },
-  "too-many-shards": { status: 400, title: "Transaction spans too many shards" },
   "body-too-large": { status: 413, title: "Request body too large" },
   "range-not-satisfiable": { status: 416, title: "Range not satisfiable" },
   "malformed-ttl": { status: 400, title: "Invalid TTL" },

@@ -67,9 +67,8 @@ export const LIMIT_MAX = 1_000_000_000;
 
 /** Maximum number of comparisons in a transaction, and of operations in each of its two branches. */
 export const TRANSACTION_OPERATIONS_MAX = 128;
-/** Maximum number of different keys in a transaction, and of their shards. Each shard costs two log entries. */
+/** Maximum number of different keys in a transaction, and so of its shards. Each shard costs two log entries. */
 export const TRANSACTION_KEYS_MAX = 128;
-export const TRANSACTION_SHARDS_MAX = 16;
 /** Longest time from the begin of a transaction to its decision. */
 export const TRANSACTION_MS_MAX = 10_000;
 /** Maximum number of bytes of all values that a transaction sends. */
@@ -100,6 +99,8 @@ export const INTENTS_BYTES_MAX = 4 * 1024 * 1024;
 export const INTENT_TIMEOUT_MS = 1_000;
 /** Number of commit records at which a shard begins no more transactions. They fit into one log entry of a move. */
 export const COMMIT_RECORDS_MAX = 2_048;
+/** The same for the participants that those records list together. */
+export const COMMIT_PARTICIPANTS_MAX = 16 * COMMIT_RECORDS_MAX;
 
 /** Maximum length of a content type. Every registered media type with its parameters is shorter. */
 export const CONTENT_TYPE_BYTES_MAX = 255;

@@ -241,10 +241,9 @@ export function laterTerm(term: number | undefined, reply: object | undefined): 
 
 /**
  * Why a request is `invalid`. `damaged`: it needs data that the shard's only voter cannot read, so a retry would not help.
- * `value_too_large`: the value is larger than its namespace allows.
- * `too_many_shards`: a transaction spans too many shards. Absent: another reason.
+ * `value_too_large`: the value is larger than its namespace allows. Absent: another reason.
  */
-export type InvalidCode = "damaged" | "value_too_large" | "too_many_shards";
+export type InvalidCode = "damaged" | "value_too_large";
 
 export interface ReadOk extends NearCacheFields {
   readonly status: "ok";

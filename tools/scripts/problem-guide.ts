@@ -267,11 +267,6 @@ const REQUEST = {
     meaning: "A transaction has more than 128 different keys, or more than 128 items in one list.",
     action: "Divide the transaction. Use a batch if the operations need not be atomic.",
   },
-  "too-many-shards": {
-    meaning:
-      "The keys of a transaction are in more than 16 shards. The same transaction may have worked before the cluster grew.",
-    action: "Give related keys the same hash tag, as in `{user:42}:cart`. Such keys are always in one shard.",
-  },
   "range-not-satisfiable": {
     meaning: "The requested byte range starts after the end of the value.",
     action: "Request a range within the value. `Content-Range` has its size.",

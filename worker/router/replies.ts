@@ -29,7 +29,6 @@ export const TABLE_RETRY_AFTER_SECONDS = 5;
 const INVALID_PROBLEMS = {
   damaged: "unavailable",
   value_too_large: "value-too-large",
-  too_many_shards: "too-many-shards",
 } as const satisfies Record<InvalidCode, ProblemSlug>;
 
 /** Builds the reply for a problem. `members`: extra members of its JSON (RFC 9457, section 3.2). */

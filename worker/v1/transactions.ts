@@ -72,7 +72,6 @@ export const transactionRoutes = [
       "value-too-large",
       "duplicate-key",
       "too-many-operations",
-      "too-many-shards",
       "transaction-failed",
     ],
     handler(c) {

@@ -2,11 +2,11 @@
 // pays one round trip, as for any write. docs/understand/transactions.md explains the protocol. Platform-free.
 
 import { invariant } from "../../../common/invariant.ts";
-import { COMMIT_RECORDS_MAX, TRANSACTION_MS_MAX, TRANSACTION_SHARDS_MAX } from "../../../common/keys/limits.ts";
+import { COMMIT_PARTICIPANTS_MAX, COMMIT_RECORDS_MAX, TRANSACTION_MS_MAX } from "../../../common/keys/limits.ts";
 import { pause } from "../../../common/time/in-time.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import type { TransactionMutation } from "../../store/command.ts";
-import { isReadOnly, keysOf, placeOf, targetsOf } from "../../store/commands/transaction.ts";
+import { isReadOnly, keysOf, targetsOf } from "../../store/commands/transaction.ts";
 import { mutationBytes, mutationProblem } from "../../store/mutations.ts";
 import { Shares } from "../../store/state/shares.ts";
 import type { Refusal, WriteReply, WriteRequest } from "../../wire/protocol.ts";
@@ -19,7 +19,7 @@ import type { WritePath } from "../writes/write-path.ts";
 import { CommitAttempt, type Plan } from "./attempt.ts";
 import { Contention } from "./contention.ts";
 import type { PartReader } from "./part-reader.ts";
-import { type Part, partsOf } from "./parts.ts";
+import { partsOf } from "./parts.ts";
 import { ReadAttempt, replyOf } from "./read-attempt.ts";
 import { RESEND_MS, type ShardCalls } from "./shard-calls.ts";
 
@@ -60,6 +60,8 @@ export class Coordinator {
   readonly #lockedForReading = new Set<string>();
   readonly #contention = new Contention();
   #attempts = 0;
+  /** Each key of a running transaction may become a participant in a commit record. */
+  #runningKeys = 0;
   running = 0;
 
   constructor(deps: CoordinatorDeps, reader: PartReader, calls: ShardCalls) {
@@ -98,19 +100,18 @@ export class Coordinator {
     const bytes = mutationBytes(whole);
     const elsewhere = await this.#deps.commits.leadFor(bytes, deadlineMs, request.urgency);
     if (elsewhere !== undefined) return elsewhere;
-    const { records } = this.#deps.store.shardMetadata.transactions;
+    const keys = keysOf(whole).length;
     // A caller's readers have a share of their own, so they leave capacity for its writers, even those of an
     // administrator.
     const owner = isReadOnly(whole) ? `${whole.owner} reads` : whole.owner;
-    if (!this.#shares.hasCapacity(owner, bytes) || records.size + this.running >= COMMIT_RECORDS_MAX) {
-      return OVERLOADED;
-    }
+    if (!this.#shares.hasCapacity(owner, bytes) || !this.#hasCapacityForRecord(keys)) return OVERLOADED;
     const { commits, ports } = this.#deps;
     const leave = needsNoEntry(whole) ? undefined : this.#contention.admit(whole, ports.timers.now(), commits.commitMs);
     if (typeof leave === "number") return { status: "overloaded", retryAfterMs: leave };
     this.#shares.take(owner, bytes);
     this.#deps.locks.bytes += bytes;
     this.running++;
+    this.#runningKeys += keys;
     try {
       return await this.#commit(request, whole, deadlineMs);
     } finally {
@@ -118,7 +119,15 @@ export class Coordinator {
       this.#shares.giveBack(owner, bytes);
       this.#deps.locks.bytes -= bytes;
       this.running--;
+      this.#runningKeys -= keys;
     }
+  }
+
+  #hasCapacityForRecord(keys: number): boolean {
+    const { records } = this.#deps.store.shardMetadata.transactions;
+    let participants = this.#runningKeys + keys;
+    for (const record of records.values()) participants += record.participants.length;
+    return records.size + this.running < COMMIT_RECORDS_MAX && participants <= COMMIT_PARTICIPANTS_MAX;
   }
 
   /**
@@ -137,8 +146,6 @@ export class Coordinator {
       if (core.status.role !== "leader") return this.#deps.leadership.notLeader();
       const [first, ...others] = partsOf(whole, (slot) => this.#calls.ownerOf(slot));
       invariant(first?.shard === options.shard, "the shard of the first key coordinates");
-      const refusal = shardsRefusal(whole, others);
-      if (refusal !== undefined) return refusal;
       // A slot that is on its way here counts as this shard's, but cannot be used yet.
       if (targetsOf(first.transaction).every(({ slot }) => this.#deps.guard.ownerRefusal(slot) === undefined)) {
         const id = `${options.shard}.${core.status.term}.${++this.#attempts}`;
@@ -200,12 +207,4 @@ function needsNoEntry(whole: TransactionMutation): boolean {
 function slotProblem(whole: TransactionMutation): string | undefined {
   const wrong = targetsOf(whole).find(({ slot, key }) => slot !== slotOf(key));
   return wrong && `slot ${wrong.slot} is not the slot of the key`;
-}
-
-function shardsRefusal(whole: TransactionMutation, others: readonly Part[]): Refusal | undefined {
-  const surplus = others[TRANSACTION_SHARDS_MAX - 1];
-  if (surplus === undefined) return undefined;
-  const place = placeOf(whole, ({ key }) => key === surplus.transaction.key);
-  const reason = `${place}: expected keys of at most ${TRANSACTION_SHARDS_MAX} shards; give related keys one hash tag`;
-  return { status: "invalid", code: "too_many_shards", reason };
 }

@@ -1,7 +1,7 @@
 // Pure. Encodes the rows of the store: entries, idempotency records and metadata records. Checkpoints, snapshots and
 // slot moves use these encodings.
 
-import { INTENT_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_SHARDS_MAX } from "../../../common/keys/limits.ts";
+import { INTENT_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../../../common/keys/limits.ts";
 import type {
   Entry,
   EntryExtras,
@@ -90,7 +90,7 @@ export const slotBitmapField: Field<Uint8Array> = {
 
 export const ATTEMPT = new Row<Attempt>({ id: requestId, slot: count(), since: count() });
 const participant = new Row<Participant>({ slot: count(), stamp: count() });
-export const PARTICIPANTS = listOf(participant, TRANSACTION_SHARDS_MAX, PAIR_BYTES);
+export const PARTICIPANTS = listOf(participant, TRANSACTION_KEYS_MAX, PAIR_BYTES);
 
 /** A variant whose fields are checked against the type of the metadata record. */
 function record<Kind extends MetadataRecord["kind"]>(

@@ -1,7 +1,7 @@
 // Transactions over several groups of replicas: the usual path, contention, failures, and what meets an intent.
 
 import { describe, expect, test } from "vitest";
-import { INTENT_TIMEOUT_MS, TRANSACTION_SHARDS_MAX } from "../../../../common/keys/limits.ts";
+import { INTENT_TIMEOUT_MS, TRANSACTION_KEYS_MAX } from "../../../../common/keys/limits.ts";
 import { slotBitmap } from "../../../../durable/store/state/slots.ts";
 import type { StepRequest } from "../../../../durable/wire/transaction-step.ts";
 import { slotOf } from "../../../../routing/slots.ts";
@@ -101,12 +101,11 @@ describe("a transaction", () => {
     expect(await shards.values(a, b, c)).toEqual([undefined, undefined, undefined]);
   });
 
-  test("may have 16 shards, and is refused with the first key of the 17th", async () => {
-    const shards = new Shards(TRANSACTION_SHARDS_MAX + 1);
-    const onSuccess = shards.groups.map(({ shard }) => add(shards.keyIn(shard)));
-    const refusal = { code: "too_many_shards", reason: expect.stringMatching(/^then\[16\]/) };
-    expect([await shards.run({ onSuccess }), shards.sent]).toMatchObject([refusal, []]);
-    expect(await shards.run({ onSuccess: onSuccess.slice(1) })).toMatchObject(DONE);
+  test("may have each of its keys in another shard, so that growth never makes it invalid", async () => {
+    const shards = new Shards(TRANSACTION_KEYS_MAX);
+    const keys = shards.groups.map(({ shard }) => shards.keyIn(shard));
+    expect(await shards.run({ onSuccess: keys.map((key) => add(key)) })).toMatchObject(DONE);
+    expect(await shards.values(...keys)).toEqual(keys.map(() => "1"));
   });
 
   test("needs no abort to get keys that others want in another order", async () => {
