@@ -62,5 +62,10 @@ export const NAMESPACE_OUTCOME_BYTES_MIN = 1024 * 1024;
 /** Records are cut to this share of their limit, so that many writes pass before the next log entry has to cut them. */
 export const OUTCOMES_TRIM_SHARE = 7 / 8;
 
+/** Slot moves fill a quota up to here. That leaves space for idempotency records, and starts no eviction. */
+export const MOVED_QUOTA_SHARE = (1 - OUTCOMES_SHARE) * EVICTION_STOP_SHARE;
+/** How far writes may exceed the budget while eviction catches up with moved slots. It covers several calls of a move. */
+export const MOVE_OVERDRAFT_BYTES = 8 * 1024 * 1024;
+
 /** Largest size of the log, as a share of the budget. It comes on top of the budget. */
 export const LOG_SHARE = 1 / 4;

@@ -6,13 +6,7 @@
 // decision loses a write. But fewer shards hold less, so shrinking may evict cached values. Platform-free.
 
 import { cancellationAfter, mustWait, shouldRebalance } from "../../routing/autopilot/cancellation.ts";
-import {
-  type Choice,
-  decideReplicas,
-  decideShards,
-  type Situation,
-  shardsToStore,
-} from "../../routing/autopilot/decision.ts";
+import { type Choice, decideReplicas, decideShards, type Situation } from "../../routing/autopilot/decision.ts";
 import { causesGrowth, type Demand, lastingShardsOf, needOf } from "../../routing/autopilot/demand.ts";
 import {
   type Bounds,
@@ -23,6 +17,7 @@ import {
   withReport,
   withResize,
 } from "../../routing/autopilot/memory.ts";
+import { needToStore } from "../../routing/autopilot/stored.ts";
 import type { Thresholds } from "../../routing/autopilot/thresholds.ts";
 import type { Jurisdiction } from "../../routing/regions/jurisdiction.ts";
 import type { Region } from "../../routing/regions/region.ts";
@@ -34,6 +29,7 @@ import { type ReplicaView, TopologyView } from "../../routing/topology/topology-
 import type { DemandReply } from "../wire/autopilot-protocol.ts";
 import type { Decision } from "../wire/decision-log.ts";
 import type { ReplicaStatus } from "../wire/protocol.ts";
+import type { StorageUsage } from "../wire/status.ts";
 import { publishChange, type TopologyChangePorts } from "../wire/stubs/topology-changes.ts";
 
 export interface AutopilotPorts extends TopologyChangePorts {
@@ -105,7 +101,8 @@ export class Autopilot {
     const situation = this.#observe(topology, (memory, now) => withBounds(memory, bounds, callers, now, thresholds));
     if (isResizing(topology)) return;
     const wanted = decideShards(situation, thresholds);
-    const choice = wanted !== undefined && wanted.count < situation.shards ? await this.#reduction(topology) : wanted;
+    const choice =
+      wanted !== undefined && wanted.count < situation.shards ? await this.#reduction(topology, wanted) : wanted;
     if (choice !== undefined && (await this.#resize(topology, choice)) !== undefined) return;
     if (shouldRebalance(situation.memory, topology, situation.now) && (await this.#rebalance(topology))) return;
     await this.#reviewReplicas(topology, situation);
@@ -148,7 +145,7 @@ export class Autopilot {
     });
     const reason =
       cause === "no_room"
-        ? "a target shard has no room for data that cannot be evicted"
+        ? "a target shard has no room for data that cannot be evicted, or a namespace would not fit"
         : `the moves to shard ${move.to} kept failing`;
     this.#ports.log({ action: `cancelled slot moves of the resize in epoch ${move.epoch}`, reason });
   }
@@ -174,9 +171,9 @@ export class Autopilot {
   }
 
   /** Measures the data of all shards, and decides again. A cluster with a silent shard does not shrink. */
-  async #reduction(topology: Topology): Promise<Choice | undefined> {
+  async #reduction(topology: Topology, wanted: Choice): Promise<Choice | undefined> {
     const { thresholds } = this.#options;
-    const stored = { all: 0, kept: 0, keptMax: 0 };
+    const stored: StorageUsage[] = [];
     for (const { shard, replicas } of new TopologyView(topology).shards) {
       const statuses = await Promise.all(replicas.map((replica) => this.#ports.status(replica)));
       const [newest] = statuses
@@ -185,18 +182,14 @@ export class Autopilot {
       if (newest?.usage === undefined) {
         return { count: topology.shards.length, reason: `fewer would do, but shard ${shard} does not answer` };
       }
-      // A replica that has hibernated has not applied the end of its log yet.
-      const unapplied = newest.appliedIndex < newest.lastIndex ? newest.logBytes : 0;
-      const { usedBytes, keptBytes, budgetBytes } = newest.usage;
-      stored.all += (usedBytes + unapplied) / budgetBytes;
-      const kept = (keptBytes + unapplied) / budgetBytes;
-      stored.kept += kept;
-      stored.keptMax = Math.max(stored.keptMax, kept);
+      stored.push(newest.usage);
     }
     // The remembered need spares the next runs of the cron trigger this measurement.
-    const needed = shardsToStore(stored, topology.shards.length, thresholds);
-    const situation = this.#observe(topology, (memory, now) => withNeed(memory, needed, now, thresholds));
-    return decideShards({ ...situation, stored }, thresholds);
+    const needed = needToStore(stored, thresholds);
+    const situation = this.#observe(topology, (memory, now) => withNeed(memory, needed.shards, now, thresholds));
+    const choice = decideShards({ ...situation, stored }, thresholds);
+    if (needed.shards <= wanted.count || situation.shards > situation.memory.bounds.max) return choice;
+    return { count: choice?.count ?? situation.shards, reason: `fewer would do, but ${needed.reason}` };
   }
 
   /** Returns the published epoch. Undefined: nothing was published. */

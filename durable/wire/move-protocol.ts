@@ -29,6 +29,15 @@ export interface ArrivalSize {
   readonly bytes: number;
   /** The part of `bytes` that can never be evicted. */
   readonly keptBytes: number;
+  /** `sourceQuotaShare`: the share of its quota that the namespace uses in the whole source. Absent: none. */
+  readonly namespaces?: readonly (NamespaceSize & { readonly sourceQuotaShare: number })[] | undefined;
+}
+
+export interface NamespaceSize {
+  readonly namespace: string;
+  readonly bytes: number;
+  /** The part of `bytes` that is in locks and rate limits. */
+  readonly pinnedBytes: number;
 }
 
 export type MoveReply =

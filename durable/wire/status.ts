@@ -158,7 +158,13 @@ export interface StorageUsage {
   /** The budget that the unevictable data needs. Locks and rate limits need more than their size (PINNED_SHARE). */
   readonly keptBytes: number;
   readonly budgetBytes: number;
-  readonly namespaces: readonly { readonly namespace: string; readonly keys: number; readonly bytes: number }[];
+  readonly namespaces: readonly {
+    readonly namespace: string;
+    readonly keys: number;
+    readonly bytes: number;
+    /** The share of its quota that the namespace uses. 0: it has none. */
+    readonly quotaShare: number;
+  }[];
 }
 
 /** What a replica knows of the shard's standby. */

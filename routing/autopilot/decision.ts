@@ -1,9 +1,9 @@
 // Pure. Decides how many shards the cluster should have, and how many replicas each. The cluster grows at once. It shrinks
 // later, to the remembered maximum of its needs and never to a momentary sample (cockroachdb/cockroach#41317).
 
-import { EVICTION_STOP_SHARE } from "../../common/keys/budget.ts";
 import { causesGrowth, type Demand, needOf } from "./demand.ts";
 import { type Memory, peakOf } from "./memory.ts";
+import { needToFit, needToStore, type Stored, shardsAfterOneStep } from "./stored.ts";
 import type { Thresholds } from "./thresholds.ts";
 
 export interface Situation {
@@ -17,15 +17,6 @@ export interface Situation {
   readonly shardsOnPlan?: number | undefined;
   /** Absent: the shards count as empty. */
   readonly stored?: Stored | undefined;
-}
-
-/** The data of the cluster, in budgets of one shard. */
-export interface Stored {
-  readonly all: number;
-  /** The part that cannot be evicted. */
-  readonly kept: number;
-  /** The most of `kept` that one shard has. */
-  readonly keptMax: number;
 }
 
 /** `count` may be the present number. `reason` then says why that stays, in words that do not vary with the load. */
@@ -62,25 +53,6 @@ export function decideReplicas(
   return { count: replicas, reason: `HALO_REPLICAS is ${replicas}` };
 }
 
-/** The number of shards that hold the data of the present `shards` without evicting any. */
-export function shardsToStore(stored: Stored | undefined, shards: number, thresholds: Thresholds): number {
-  const evenly = Math.round((stored?.all ?? 0) / thresholds.targetStorageShare);
-  return Math.max(evenly, shardsToKeep(stored, shards, thresholds));
-}
-
-/**
- * The fewest of the present `shards` that hold the unevictable data, and would not be split again. What the fullest shard
- * has more than the others may be one hash tag, which stays together.
- */
-function shardsToKeep(stored: Stored | undefined, shards: number, thresholds: Thresholds): number {
-  if (stored === undefined || shards === 1) return 1;
-  const { growStorageShare, divisibleStorageShareMin } = thresholds;
-  const { kept, keptMax } = stored;
-  const tag = Math.max(0, keptMax - (kept - keptMax) / (shards - 1));
-  const room = Math.min(Math.max(growStorageShare - tag, divisibleStorageShareMin), EVICTION_STOP_SHARE - tag);
-  return room <= 0 ? shards : Math.min(shards, Math.max(1, Math.ceil((kept - tag) / room)));
-}
-
 function growth(
   { shards, memory, shardsOnPlan }: Situation,
   demand: Demand,
@@ -114,19 +86,18 @@ function measured(demand: Demand): string {
   return `gets ${Math.round(Math.max(demand.calls, demand.latest))} calls a second${refused}`;
 }
 
-/** Follows a lowered maximum, as far as the data that cannot be evicted allows. */
-function descent({ shards, memory, stored }: Situation, thresholds: Thresholds): Choice {
+/** Follows a lowered maximum, as far as the data allows. */
+function descent({ memory, stored = [] }: Situation, thresholds: Thresholds): Choice {
   const { max } = memory.bounds;
-  const fitting = shardsToKeep(stored, shards, thresholds);
+  const fitting = needToFit(stored, thresholds);
+  const count = Math.max(max, fitting.shards, shardsAfterOneStep(stored));
   const reason = `HALO_SHARDS has a maximum of ${max}`;
-  if (fitting <= max) return { count: max, reason };
-  return { count: fitting, reason: `${reason}, but the data that cannot be evicted needs more shards` };
+  return { count, reason: fitting.shards <= max ? reason : `${reason}, but ${fitting.reason}` };
 }
 
-/** All data counts here, so that a wrong decision evicts nothing. */
-function shrinking({ now, shards, memory, stored }: Situation, thresholds: Thresholds): Choice | undefined {
+function shrinking({ now, shards, memory, stored = [] }: Situation, thresholds: Thresholds): Choice | undefined {
   const { min } = memory.bounds;
-  const count = Math.max(min, peakOf(memory, now), shardsToStore(stored, shards, thresholds));
+  const count = Math.max(min, peakOf(memory, now), needToStore(stored, thresholds).shards, shardsAfterOneStep(stored));
   // A smaller saving is not worth the moves, and the next rise would undo it.
   if (count >= shards || count > Math.max(min, shards / 2)) return undefined;
   return { count, reason: `the lasting load and the data need no more than ${count}` };

@@ -191,7 +191,7 @@ describe("size", () => {
   });
 
   test("race: the rows that a split has left behind cause no 507", async () => {
-    const namespaces = { kept: { evict: false, quotaBytesPerShard: 900_000 } };
+    const namespaces = { kept: { evict: false, quotaBytesPerShard: 650_000 } };
     const cluster = start({ HALO_SHARDS: "1-2", HALO_NAMESPACES: JSON.stringify(namespaces) });
     const kept = cluster.halo.namespace("kept");
     for (let at = 0; at < 55; at++) await kept.set(`${at}`, VALUE);

@@ -36,7 +36,7 @@ import { StorageBrokenError, StorageLimitError } from "./sim-storage.ts";
 import type { SwarmConfig } from "./swarm.ts";
 import type { Trace, TracePart } from "./trace.ts";
 import { drawTransactions } from "./transactions/workload.ts";
-import { STORAGE } from "./workload/evictable.ts";
+import { storageFor } from "./workload/evictable.ts";
 import {
   drawBoundariesWorkload,
   drawBulkyWorkload,
@@ -279,7 +279,9 @@ export class World {
     const { hasQuota, outcomeBytesMax, storageBytesMax } = this.config;
     const quota = hasQuota === true ? { quotaBytesPerShard: storageBytesMax } : {};
     const isTight = storageBytesMax !== undefined && this.isStormy;
-    const options = isTight ? { storageBytesMax, namespaces: new Map([["", { evict: false, ...quota }]]) } : STORAGE;
+    const options = isTight
+      ? { storageBytesMax, namespaces: new Map([["", { evict: false, ...quota }]]) }
+      : storageFor(this.config.cluster.shards);
     return { ...options, outcomeBytesMax };
   }
 

@@ -7,9 +7,9 @@
 
 import { isAnonymousNamespace } from "../../../common/keys/anonymous-namespace.ts";
 import {
-  ANONYMOUS_SHARE,
   EVICTION_START_SHARE,
   EVICTION_STOP_SHARE,
+  MOVE_OVERDRAFT_BYTES,
   NAMESPACE_OUTCOME_BYTES_MIN,
   OUTCOMES_SHARE,
   OUTCOMES_TRIM_SHARE,
@@ -46,6 +46,7 @@ import type { ShardReplicaOptions, ShardReplicaPorts, StorageOptions } from "../
 import { DatabaseSpace } from "./database-space.ts";
 import { OpenUploads } from "./open-uploads.ts";
 import { SlotSizes } from "./slot-sizes.ts";
+import { budgetForPinned, namespacesProblem, quotaOf, quotaShareOf, unevictableBytes } from "./storage-limits.ts";
 
 export const DEFAULT_STORAGE_OPTIONS: StorageOptions = {
   storageBytesMax: STORAGE_BYTES_MAX_DEFAULT,
@@ -79,6 +80,7 @@ interface AdmissionDeps {
 
 export class Admission {
   readonly #deps: AdmissionDeps;
+  readonly #storage: StorageOptions;
   readonly #bytesMax: number;
   readonly #outcomeBytesMax: number;
   readonly #namespaces: Namespaces;
@@ -116,7 +118,8 @@ export class Admission {
   readonly uploads: OpenUploads;
 
   constructor(deps: AdmissionDeps) {
-    const { storageBytesMax, namespaces, outcomeBytesMax } = deps.options.storage ?? DEFAULT_STORAGE_OPTIONS;
+    this.#storage = deps.options.storage ?? DEFAULT_STORAGE_OPTIONS;
+    const { storageBytesMax, namespaces, outcomeBytesMax } = this.#storage;
     this.#deps = deps;
     this.space = new DatabaseSpace(deps);
     this.uploads = new OpenUploads(deps);
@@ -333,10 +336,24 @@ export class Admission {
     return found;
   }
 
-  storageUsage(counts: Store["usage"]): StorageUsage {
-    const namespaces = counts.all().map(({ namespace, keys, bytes }) => ({ namespace, keys, bytes }));
+  /** The share of its quota that the namespace uses. */
+  quotaShare(namespace: string): number {
+    return quotaShareOf(this.#storage, this.#deps.store.usage.of(namespace));
+  }
+
+  /** Whether the shard is above its budget, and eviction can change that. */
+  get isEvictionBehind(): boolean {
+    return this.#usedBytes > this.#bytesMax && this.evictableBytes > 0;
+  }
+
+  storageUsage(counts = this.#deps.store.usage): StorageUsage {
+    const sizes = counts.all();
+    const namespaces = sizes.map((size) => {
+      const { namespace, keys, bytes } = size;
+      return { namespace, keys, bytes, quotaShare: quotaShareOf(this.#storage, size) };
+    });
     const usedBytes = this.#usedBytes + counts.bytes - this.#deps.store.usage.bytes;
-    const keptBytes = Math.max(this.#usedBytes - this.evictableBytes, Math.round(this.keptShare * this.#bytesMax));
+    const keptBytes = Math.max(unevictableBytes(this.#storage, sizes), budgetForPinned(sizes));
     return { usedBytes, keptBytes, budgetBytes: this.#bytesMax, namespaces };
   }
 
@@ -370,9 +387,7 @@ export class Admission {
   #quota(namespace: string): number {
     const { store } = this.#deps;
     const settings = this.#namespaces.get(namespace);
-    if (settings?.quotaBytesPerShard === undefined && isAnonymousNamespace(namespace))
-      return this.#bytesMax * ANONYMOUS_SHARE;
-    const quota = settings?.quotaBytesPerShard ?? Number.POSITIVE_INFINITY;
+    const quota = quotaOf(this.#storage, namespace);
     if (settings?.spareBytesMax === undefined) return quota;
     const spareBytes = this.#bytesMax * SPARE_FILL_SHARE - (this.#usedBytes - store.usage.of(namespace).bytes);
     return Math.max(0, Math.min(quota, settings.spareBytesMax, spareBytes));
@@ -386,18 +401,17 @@ export class Admission {
 
   /**
    * Why this shard has no space for a slot, in addition to the reserved imports in `promised`. Undefined: the slot
-   * fits. Rows that may be evicted do not count, here or in the slot. A shard that evicts is always nearly full, and
-   * could otherwise never take a slot. Quotas do not count either: they limit what clients add to the cluster, and a
-   * move adds nothing.
+   * fits. Rows that may be evicted do not count towards the budget, here or in the slot. A shard that evicts is always
+   * nearly full, and could otherwise never take a slot. `isNewShard`: the resize that moves the slot has added this shard.
    */
-  arrivalProblem(size: ArrivalSize, promised: readonly ArrivalSize[]): string | undefined {
-    const { usage } = this.#deps.store;
+  arrivalProblem(size: ArrivalSize, promised: readonly ArrivalSize[], isNewShard = false): string | undefined {
     if (this.space.isFull()) return LIMIT_REASONS.full;
+    const held = this.#deps.store.usage.all();
+    const expected = promised.flatMap(({ namespaces = [] }) => namespaces);
+    const problem = namespacesProblem(this.#storage, [...held, ...expected], size, isNewShard);
+    if (problem !== undefined) return problem;
     const coming = [size, ...promised];
-    const keptBytes = usage
-      .all()
-      .filter(({ namespace }) => !isEvictableNamespace(this.#namespaces, namespace))
-      .reduce((sum, { bytes, pinnedBytes }) => sum + bytes - pinnedBytes, usage.pinnedBytes);
+    const keptBytes = unevictableBytes(this.#storage, held);
     const bytes = this.#usedBytes + coming.reduce((sum, each) => sum + each.bytes, 0);
     const least = keptBytes + coming.reduce((sum, each) => sum + each.keptBytes, 0);
     if (bytes <= this.#bytesMax || least <= this.#bytesMax * EVICTION_STOP_SHARE) return undefined;
@@ -477,6 +491,9 @@ export class Admission {
     if (this.#usedBytes + addedInAll <= this.#bytesMax) return undefined;
     // The counters answer at once. A pass over the rows of a large shard takes minutes to find the same.
     const fitsAfterEviction = this.#usedBytes - this.evictableBytes + addedInAll <= this.#bytesMax;
+    // Race: the slots of a filled cache arrive before eviction has made space for them. The move then waits, not the client.
+    const mayOverdraw = this.hasMovedSlots && this.#usedBytes + addedInAll <= this.#bytesMax + MOVE_OVERDRAFT_BYTES;
+    if (fitsAfterEviction && mayOverdraw) return undefined;
     if (fitsAfterEviction && !this.isExhausted) return EVICTION_IS_BEHIND;
     // Evictable data never causes growth, even if an eviction scan has failed to find it.
     if (!fitsAfterEviction && this.maySplit) return SPLIT_IS_BEHIND;

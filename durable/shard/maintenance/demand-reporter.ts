@@ -26,6 +26,8 @@ const RETRY_WINDOWS = 5;
 const SIZE_CHECK_INTERVAL_MS = 250;
 /** How long a replica counts as overloaded after the last sign of it. */
 const OVERLOAD_MEMORY_MS = 60_000;
+/** A shard that uses more than this share of a limit removes the rows of moved slots at once. */
+const PROMPT_COLLECTION_SHARE = 0.1;
 
 type DemandReporterDeps = Options<"shard"> & Ports<"ownership" | "timers"> & Services<"core" | "admission">;
 
@@ -36,6 +38,7 @@ export class DemandReporter {
   readonly #lasting: LastingNeed;
   #meter: LoadMeter | undefined;
   #overloadedAt = Number.NEGATIVE_INFINITY;
+  #hasGivenSlots = false;
   #sizeCheckedAt = Number.NEGATIVE_INFINITY;
   #last: (Need & { readonly lasted: number; readonly reportedAt: number }) | undefined;
   /** When the next report may be sent. */
@@ -81,8 +84,10 @@ export class DemandReporter {
     // refusals that they cause may lead to the next split.
     const isExact = !this.#collector.mayHoldMovedRows;
     admission.isSplitAwaited &&= isExact;
+    this.#hasGivenSlots = !isExact && (this.#hasGivenSlots || admission.isGivingSlots);
     if (Math.abs(now - this.#sizeCheckedAt) < SIZE_CHECK_INTERVAL_MS) return;
     this.#sizeCheckedAt = now;
+    if (this.#hasGivenSlots && !admission.isGivingSlots) this.#collectMovedRows();
     const share = admission.isSplitAwaited ? 1 : admission.keptShare;
     admission.isSplitAwaited = false;
     if (share <= this.#autopilot.thresholds.growStorageShare) return;
@@ -95,6 +100,14 @@ export class DemandReporter {
     const size = { ...admission.size, share };
     admission.slotSizes.isRecountWanted ||= !isDivisible(size, this.#autopilot.thresholds);
     this.#maybeReport({ kind: "size", shard, slots: ports.ownership.slotsOf(shard), ...size }, now);
+  }
+
+  /** An idle shard would keep these rows. They would then count twice, and prevent the cluster from shrinking again. */
+  #collectMovedRows(): void {
+    const { admission } = this.#deps;
+    const { keptBytes, budgetBytes, namespaces } = admission.storageUsage();
+    const shares = [keptBytes / budgetBytes, ...namespaces.map(({ quotaShare }) => quotaShare)];
+    if (shares.some((share) => share > PROMPT_COLLECTION_SHARE)) admission.awaitPass();
   }
 
   #maybeReport(demand: Demand, now: number): void {

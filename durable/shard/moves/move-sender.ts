@@ -6,6 +6,7 @@ import type { ImportMutation, MoveId, MoveMutation } from "../../store/commands/
 import { mutationBytes } from "../../store/mutations.ts";
 import type { CommitPipeline } from "../commit/commit-pipeline.ts";
 import type { Services } from "../mechanisms/services.ts";
+import { ArrivalCounter } from "./arrival-counter.ts";
 import { itemsOf } from "./call-size.ts";
 import type { Reservation } from "./chunk-budget.ts";
 import { MoveInterrupted, NoCapacity, type Steps } from "./move-steps.ts";
@@ -42,7 +43,7 @@ export class MoveSender {
    * in its own log.
    */
   async begin(from: number, reservation: Reservation): Promise<void> {
-    const walk = this.#transfer.size((key) => this.#deps.admission.isKept(key));
+    const walk = this.#transfer.size(new ArrivalCounter(this.#deps.admission));
     let at = await this.#paced(() => walk.next());
     while (at.done !== true) at = await this.#paced(() => walk.next());
     const chunk = await this.#paced(() => this.#transfer.next());

@@ -5,7 +5,6 @@
 // the source cancels it there. Space that is reserved for other imports counts as used.
 
 import type { ImportMutation, MoveId, MoveMutation, MoveStep } from "../../store/commands/slot-mutation.ts";
-import { accountedBytes } from "../../store/model/sizes.ts";
 import {
   type ArrivalSize,
   MORE_STEPS_MAX,
@@ -17,9 +16,16 @@ import {
 import type { CommitPipeline } from "../commit/commit-pipeline.ts";
 import type { Options, Ports } from "../host/replica-options.ts";
 import type { Services } from "../mechanisms/services.ts";
+import { ArrivalCounter } from "./arrival-counter.ts";
 import { shareOfCall } from "./call-size.ts";
 import { ImportGate } from "./import-gate.ts";
 import { isAbandoned } from "./move-plan.ts";
+
+/**
+ * Time between two calls with rows while eviction is behind. They do not stop, because rows become evictable only once their
+ * whole slot has arrived.
+ */
+const EVICTION_WAIT_MS = 1_000;
 
 /** The steps that a source sends to the target. */
 const TARGET_STEPS: ReadonlySet<MoveStep["step"]> = new Set(["import", "seal", "own"]);
@@ -49,12 +55,13 @@ export class MoveTarget {
   /**
    * Space reserved for imports, by slot: the bytes that are still to arrive. A new leader does not know its
    * predecessor's reservations. So the imports that were running then, one group of slots for each source, may exceed the
-   * budget.
+   * budget or a quota.
    */
   readonly #reservations = new Map<number, ArrivalSize & Pick<MoveId, "move" | "attempt">>();
   readonly #gate: ImportGate;
   /** The end of the log when a step last timed out in this leadership. */
   #overdueIndex = 0;
+  #lastImportMs = Number.NEGATIVE_INFINITY;
 
   constructor(deps: MoveTargetDeps) {
     this.#deps = deps;
@@ -99,7 +106,12 @@ export class MoveTarget {
       // Race: the leadership may have ended while the call waited.
       if (role !== "leader") return leadership.notLeader();
       // Race: a call that has timed out has left the gate, but its rows are still on their way to the followers.
-      return appliedIndex < Math.min(this.#overdueIndex, lastIndex) ? undefined : this.#submitAll(steps, deadlineMs);
+      if (appliedIndex < Math.min(this.#overdueIndex, lastIndex)) return undefined;
+      const nowMs = ports.timers.now();
+      if (this.#deps.admission.isEvictionBehind && Math.abs(nowMs - this.#lastImportMs) < EVICTION_WAIT_MS)
+        return undefined;
+      this.#lastImportMs = nowMs;
+      return this.#submitAll(steps, deadlineMs);
     });
     return reply ?? { status: "busy" };
   }
@@ -122,6 +134,7 @@ export class MoveTarget {
       // The outcome of the last mutation stands for all of them. It is a refusal if an earlier mutation was refused. If
       // the same mutations were applied before, it is a success again.
       const { outcome } = result;
+      for (const mutation of mutations) if (mutation.kind === "import") this.#noteArrival(mutation);
       const isOwned = mutations.some((mutation) => mutation.kind === "move" && mutation.step === "own");
       if (isOwned && outcome.kind === "move" && outcome.isDone) telemetry.count("slots_taken");
       return { status: "ok", outcome };
@@ -135,20 +148,22 @@ export class MoveTarget {
    * Refuses an import that does not fit. Race: two sources may ask at the same time. Nothing is awaited between the
    * check and the reservation, so the second check counts the first reservation.
    */
-  #noCapacity({ mutation, followedBy, size }: TargetStep): StepReply | undefined {
+  #noCapacity({ mutation, size }: TargetStep): StepReply | undefined {
     const { slot } = mutation;
     this.#forgetArrived();
-    if (mutation.kind === "import") {
-      this.#noteArrival(mutation);
-      return undefined;
-    }
-    if (mutation.step !== "import") return undefined;
+    if (mutation.kind === "import" || mutation.step !== "import") return undefined;
     if (size === undefined) return { status: "invalid", reason: "size: required with the step import" };
     this.#reservations.delete(slot);
-    const reason = this.#deps.admission.arrivalProblem(size, [...this.#reservations.values()]);
-    if (reason !== undefined) return { status: "full", reason };
+    const { admission, options, ports } = this.#deps;
+    const placement = ports.ownership.view.topology.shards.find(({ shard }) => shard === options.shard);
+    const isNewShard = placement?.createdIn === mutation.move;
+    const reason = admission.arrivalProblem(size, [...this.#reservations.values()], isNewShard);
+    if (reason !== undefined) {
+      // Dead rows may hold the space, which the next resize then finds free.
+      admission.requestCapacity();
+      return { status: "full", reason };
+    }
     this.#reservations.set(slot, { ...size, move: mutation.move, attempt: mutation.attempt });
-    if (followedBy?.kind === "import") this.#noteArrival(followedBy);
     return undefined;
   }
 
@@ -168,15 +183,12 @@ export class MoveTarget {
     }
   }
 
-  #noteArrival({ slot, rows }: ImportMutation): void {
+  /** Race: rows count as used only once they are applied, so they stay reserved until then. */
+  #noteArrival({ slot, move, attempt, rows }: ImportMutation): void {
     const reservation = this.#reservations.get(slot);
-    if (reservation === undefined) return;
-    let { bytes, keptBytes } = reservation;
-    for (const row of rows) {
-      const arrived = accountedBytes(row);
-      bytes -= arrived;
-      if (this.#deps.admission.isKept(row.key)) keptBytes -= arrived;
-    }
-    this.#reservations.set(slot, { ...reservation, bytes: Math.max(0, bytes), keptBytes: Math.max(0, keptBytes) });
+    if (reservation?.move !== move || reservation.attempt !== attempt) return;
+    const arrived = new ArrivalCounter(this.#deps.admission);
+    for (const row of rows) arrived.add(row);
+    this.#reservations.set(slot, { ...arrived.restOf(reservation), move, attempt });
   }
 }

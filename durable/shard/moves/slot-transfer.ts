@@ -13,10 +13,11 @@ import type { Mutation } from "../../store/command.ts";
 import { rowDigest } from "../../store/commands/moves.ts";
 import type { ImportMutation } from "../../store/commands/slot-mutation.ts";
 import type { CheckpointReader, Entry, EntryHead, IdempotencyRecord, RecordName } from "../../store/model/entry.ts";
-import { accountedBytes, entryBytes, idempotencyRecordBytes, removalBytes } from "../../store/model/sizes.ts";
+import { entryBytes, idempotencyRecordBytes, removalBytes } from "../../store/model/sizes.ts";
 import type { Store } from "../../store/store.ts";
 import type { ArrivalSize } from "../../wire/move-protocol.ts";
 import { CHANGED_MAX, DEFAULT_MOVE_LIMITS, LAST_ITEMS_MAX, type MoveLimits } from "../host/move-limits.ts";
+import type { ArrivalCounter } from "./arrival-counter.ts";
 import { itemsOf } from "./call-size.ts";
 
 export type Chunk = Pick<ImportMutation, "chunk" | "rows" | "removals" | "records">;
@@ -214,18 +215,12 @@ export class SlotTransfer {
    * The space that the target needs for the slot, as budgets count it. This is an estimate, because writes go on.
    * Yields between steps, so that the caller can let other work run.
    */
-  *size(isKept: (key: string) => boolean): Generator<undefined, ArrivalSize> {
-    let bytes = 0;
-    let keptBytes = 0;
+  *size(counter: ArrivalCounter): Generator<undefined, ArrivalSize> {
     for (const at of this.#shownHeads()) {
       if (at === undefined) yield undefined;
-      else {
-        const accounted = accountedBytes(at);
-        bytes += accounted;
-        if (isKept(at.key)) keptBytes += accounted;
-      }
+      else counter.add(at);
     }
-    return { bytes, keptBytes };
+    return counter.size;
   }
 
   /**

@@ -13,8 +13,6 @@ const ofKind =
 
 export const KNOWN_FAILURES: Readonly<Record<string, Condition>> = {
   // The autopilot and backups.
-  "A quota depends on the number of shards": ofKind("quota depends on the shards"),
-  "A filled cache never shrinks": ({ kind, message }) => kind === "does not shrink" && /with a cache/.test(message),
 };
 
 export function knownFailureOf(violation: Violation, earlier: readonly Violation[]): string | undefined {

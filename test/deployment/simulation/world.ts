@@ -65,6 +65,8 @@ export class World {
   readonly onClose = new Set<() => void>();
   /** What a workload stores in a lowered storage budget. Undefined: the budget is ample. */
   filledWith: "a cache" | "unevictable data" | undefined;
+  /** Whether a workload fills a namespace that has a quota or is unevictable. Nothing else may prevent shrinking. */
+  hasLimitedData = false;
   #visits = 0;
 
   constructor(seed: number, time: VirtualTime, onLine?: (line: string) => void) {

@@ -9,19 +9,19 @@ import type { Actor, WorkloadObject } from "./actor.ts";
 import { BRIEF_NAMESPACE, BRIEF_TTL_MS } from "./lifetimes.ts";
 
 const NAMESPACE = "tight";
-/** Three or four of the values in each shard. */
+/** Divided among the first shards: three or four of the values, or half as many in each of two shards. */
 const QUOTA_BYTES = 1_600;
 const VALUE_BYTES = 300;
 const KEYS = 8;
 
 /** What the replicas of every world are told. */
-export const STORAGE: StorageOptions = {
+export const storageFor = (shards: number): StorageOptions => ({
   storageBytesMax: STORAGE_BYTES_MAX_DEFAULT,
   namespaces: new Map([
-    [NAMESPACE, { quotaBytesPerShard: QUOTA_BYTES }],
+    [NAMESPACE, { quotaBytesPerShard: Math.ceil(QUOTA_BYTES / shards) }],
     [BRIEF_NAMESPACE, { ttlMs: BRIEF_TTL_MS }],
   ]),
-};
+});
 
 export class Evictable implements WorkloadObject {
   readonly name = NAMESPACE;

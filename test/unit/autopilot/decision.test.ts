@@ -31,6 +31,14 @@ function decided(shards: number, more: Partial<Situation>, bounds = DEFAULT) {
   return decideShards({ now: 0, shards, memory: firstMemory(bounds, shards, 0, THRESHOLDS), ...more }, THRESHOLDS);
 }
 
+/** Shards with `kept` budgets of unevictable data, of which the first has `fullest`. */
+function storing(shards: number, kept: number, fullest = kept / shards) {
+  return Array.from({ length: shards }, (_, at) => {
+    const keptBytes = at === 0 ? fullest : (kept - fullest) / (shards - 1);
+    return { usedBytes: keptBytes, keptBytes, budgetBytes: 1, namespaces: [] };
+  });
+}
+
 describe("growth", () => {
   test.each([
     ["400 calls a second", 1, load(1, 400), undefined],
@@ -137,10 +145,10 @@ describe("shrinking", () => {
     expect(changesWithin(28, (hour) => (hour % 24 === 0 && (hour / 24) % 7 < 5 ? 9 : 1))).toEqual([]);
   });
 
-  test("it stops at the daily peak, at the minimum, and before data would be evicted", () => {
+  test("it stops at the daily peak, at the minimum, and at what the unevictable data needs", () => {
     expect(changesWithin(9, (hour) => (hour % 24 === 0 ? 3 : 1)).at(-1)).toEqual([78, 3]);
     expect(changesWithin(9, () => 1, {}, { ...DEFAULT, min: 3 }).at(-1)).toEqual([78, 3]);
-    expect(changesWithin(9, () => 1, { stored: { all: 2, kept: 0, keptMax: 0 } }).at(-1)).toEqual([78, 6]);
+    expect(changesWithin(9, () => 1, { stored: storing(16, 2) }).at(-1)).toEqual([78, 6]);
   });
 
   test("batches over several slots keep the shards that they load", () => {
@@ -149,8 +157,8 @@ describe("shrinking", () => {
   });
 
   test("it merges no data into a shard that a large hash tag would make split again", () => {
-    expect(changesWithin(9, () => 1, { stored: { all: 2.6, kept: 2.6, keptMax: 0.68 } })).toEqual([]);
-    expect(changesWithin(9, () => 1, { stored: { all: 2.6, kept: 2.6, keptMax: 0.17 } })).toEqual([[78, 7]]);
+    expect(changesWithin(9, () => 1, { stored: storing(16, 2.6, 0.68) })).toEqual([]);
+    expect(changesWithin(9, () => 1, { stored: storing(16, 2.6, 0.17) })).toEqual([[78, 7]]);
   });
 
   test("the memory has the maximum of the last 78 hours, in a bounded list", () => {
@@ -175,8 +183,7 @@ describe("edited settings", () => {
   ];
 
   test("a lowered maximum leaves enough shards for the data that cannot be evicted", () => {
-    const at = (kept: number) =>
-      decided(8, { now: HOUR_MS, stored: { all: 8, kept, keptMax: kept / 8 } }, small)?.count;
+    const at = (kept: number) => decided(8, { now: HOUR_MS, stored: storing(8, kept) }, small)?.count;
     expect([at(0), at(2), at(7)]).toEqual([2, 3, 8]);
   });
 

@@ -495,7 +495,8 @@ describe("a leader that is to give a slot away", () => {
     elsewhere.plan(key);
     await clock.when(() => elsewhere.reports.length > 0);
     const { bytes } = leader.replica.status();
-    expect(elsewhere.sizes).toEqual([{ bytes, keptBytes: bytes }]);
+    const namespaces = [{ namespace: "", bytes, pinnedBytes: 0, sourceQuotaShare: 0 }];
+    expect(elsewhere.sizes).toEqual([{ bytes, keptBytes: bytes, namespaces }]);
   });
 
   test.each(["seal", "own"])(

@@ -59,7 +59,7 @@ async function usageOf(deps: EdgeDeps, { shard, replicas }: ShardView, name: str
 
 function viewOf(listed: readonly ShardView[], usages: readonly (StorageUsage | undefined)[]): NamespacesView {
   const view: NamespacesView = { namespaces: [], shards: [], unanswered: [] };
-  const sums = new Map<string, StorageUsage["namespaces"][number]>();
+  const sums = new Map<string, NamespacesView["namespaces"][number]>();
   for (const [at, { shard }] of listed.entries()) {
     const usage = usages[at];
     if (usage === undefined) view.unanswered.push(shard);

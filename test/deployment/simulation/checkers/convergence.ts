@@ -172,9 +172,10 @@ export function checkGrowth(world: World): void {
   }
 }
 
-function needsShardsForData({ log, filledWith }: World): boolean {
+function needsShardsForData({ log, filledWith, hasLimitedData }: World): boolean {
   if (filledWith === "unevictable data") return true;
-  return log.some(({ event, reason }) => event === "autopilot_decision" && /cannot be evicted/.test(`${reason}`));
+  const reasons = log.filter(({ event }) => event === "autopilot_decision").map(({ reason }) => `${reason}`);
+  return reasons.some((text) => /no room/.test(text) || (hasLimitedData && /cannot be evicted|its quota/.test(text)));
 }
 
 function topologiesOf({ homes, topologies }: World): readonly (readonly [Region, Topology])[] {

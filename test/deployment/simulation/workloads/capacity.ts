@@ -30,6 +30,7 @@ class Capacity implements Workload {
       drawTenant(world, random, { namespace: name, home }, budgetBytes),
     );
     this.#ledger = new Ledger(world, home, budgetBytes);
+    world.hasLimitedData = this.#tenants.some((one) => !one.evictsForBudget || one.limitBytes !== UNLIMITED);
     if (budgetBytes === UNLIMITED) return;
     world.deployment.setVariables({ HALO_STORAGE_BYTES_MAX: `${budgetBytes}` });
     const kept = this.#tenants.reduce((sum, one) => sum + (one.evictsForBudget ? 0 : one.targetBytes), 0);
@@ -165,7 +166,6 @@ function drawTenant(
   return {
     space: { namespace, home },
     limitBytes,
-    hasQuota: quotaBytesPerShard !== undefined,
     maxValueBytes: settings.maxValueBytes ?? UNLIMITED,
     evictsForQuota: settings.evict ?? kind !== "kv",
     evictsForBudget: settings.evict ?? kind === "capacity",

@@ -1,7 +1,7 @@
 // Transactions over several groups of replicas: the usual path, contention, failures, and what meets an intent.
 
 import { describe, expect, test } from "vitest";
-import { INTENT_TIMEOUT_MS, TRANSACTION_KEYS_MAX } from "../../../../common/keys/limits.ts";
+import { INTENT_TIMEOUT_MS } from "../../../../common/keys/limits.ts";
 import { slotBitmap } from "../../../../durable/store/state/slots.ts";
 import type { StepRequest } from "../../../../durable/wire/transaction-step.ts";
 import { slotOf } from "../../../../routing/slots.ts";
@@ -102,7 +102,7 @@ describe("a transaction", () => {
   });
 
   test("may have each of its keys in another shard, so that growth never makes it invalid", async () => {
-    const shards = new Shards(TRANSACTION_KEYS_MAX);
+    const shards = new Shards(32);
     const keys = shards.groups.map(({ shard }) => shards.keyIn(shard));
     expect(await shards.run({ onSuccess: keys.map((key) => add(key)) })).toMatchObject(DONE);
     expect(await shards.values(...keys)).toEqual(keys.map(() => "1"));

@@ -4,7 +4,7 @@
 import { storedKey } from "../../../../../common/keys/keyspace.ts";
 import type { Region } from "../../../../../routing/regions/region.ts";
 import { slotOf } from "../../../../../routing/slots.ts";
-import type { Topology } from "../../../../../routing/topology/topology.ts";
+import type { SlotMove, Topology } from "../../../../../routing/topology/topology.ts";
 import { type Call, type Space, settledMs } from "../../call.ts";
 import type { World } from "../../world.ts";
 import { mustInclude } from "../freshness.ts";
@@ -13,7 +13,6 @@ export interface Tenant {
   readonly space: Space;
   /** Its quota, or its share of the budget if it is anonymous. Infinite: it has neither. */
   readonly limitBytes: number;
-  readonly hasQuota: boolean;
   readonly maxValueBytes: number;
   readonly evictsForQuota: boolean;
   readonly evictsForBudget: boolean;
@@ -42,8 +41,8 @@ interface Read {
   readonly boundMs?: number;
 }
 
-/** The limits that a write may have reached. `share`: its shard's part of the quota, or any part after a resize. */
-type Pressure = Readonly<Record<"quota" | "share" | "budget", boolean>>;
+/** The limits that a write may have reached. */
+type Pressure = Readonly<Record<"quota" | "budget", boolean>>;
 
 /** The share of a limit that is certain to be usable. Idempotency records take an eighth, and eviction starts early. */
 const USABLE_SHARE = 0.8;
@@ -89,30 +88,43 @@ export class Ledger {
     const beside = first === undefined || topologies.some(({ moves }) => moves) ? held : inShardOf(item, held, first);
     // A retry is counted again while its first attempt is in flight.
     const retried = beside.filter((one) => one.put.endMs >= put.startMs && one.put.endMs - one.put.startMs > 500);
-    const ownBytes = bytesOf([...beside, ...retried].filter((one) => one.tenant === tenant));
+    const counted = new Set([...beside, ...this.#leftBehind(item, topologies)]);
+    const ownBytes = bytesOf([...counted, ...retried].filter((one) => one.tenant === tenant));
     const sizes = this.#sizesUntil(untilMs);
-    const shareBytes = tenant.limitBytes / (tenant.hasQuota ? Math.max(1, ...sizes) : 1);
     const loadBytes = ROW_BYTES * this.#world.calls.filter(({ space }) => space.namespace === "load").length;
     // The rows of slots that have left count until they are collected.
     const stored = sizes.length > 1 ? this.items.filter((one) => one.put.startMs <= untilMs) : beside;
     return {
       quota: ownBytes > USABLE_SHARE * tenant.limitBytes,
-      share: ownBytes > USABLE_SHARE * shareBytes || (sizes.length > 1 && Number.isFinite(shareBytes)),
       budget: bytesOf(stored) + loadBytes > USABLE_SHARE * this.#budgetBytes,
     };
   }
 
-  #judgeWrite({ put, size, tenant }: Item, { quota, share, budget }: Pressure): void {
+  /** The items of which a move may have left a row in the shard of `item`. Such rows count until they are collected. */
+  #leftBehind(item: Item, during: readonly Topology[]): readonly Item[] {
+    const [untilMs, slot] = [settledMs(item.put), slotOfItem(item)];
+    const targets = during.flatMap(({ moves = [] }) => moves.filter((move) => move.slot === slot).map(({ to }) => to));
+    const shards = new Set([...targets, ...during.map(({ slots }) => slots[slot])]);
+    return this.items.filter((other) => {
+      const { put, removal } = other;
+      if (other.tenant !== item.tenant || put.startMs > untilMs || put.outcome === "refused") return false;
+      const goneMs = Math.min(untilMs, removal?.outcome === "ok" ? removal.endMs : untilMs);
+      const moved = slotOfItem(other);
+      const isNear = (move: SlotMove) => move.slot === moved && (shards.has(move.from) || shards.has(move.to));
+      return this.#world.topologies.during(this.#home, put.startMs, goneMs).some(({ moves }) => moves?.some(isNear));
+    });
+  }
+
+  #judgeWrite({ put, size, tenant }: Item, { quota, budget }: Pressure): void {
     const { error, exhausted } = put;
     if (size > tenant.maxValueBytes && put.outcome === "ok") this.#report("value above its limit", put);
     if (size > tenant.maxValueBytes || error === undefined || exhausted !== undefined) return;
     const isFull = /quota of the namespace|storage budget/.test(error.message);
     if (isFull) this.#world.count("write refused for space");
     if (!isFull && this.#world.health.of(put) !== "healthy") return;
-    if (!quota && !budget) this.#report(share ? "quota depends on the shards" : "refused within its limits", put);
+    if (!quota && !budget) this.#report("refused within its limits", put);
     const isCache = tenant.evictsForBudget && this.#world.filledWith !== "unevictable data";
-    if (isFull && isCache && (!share || `${this.#sizesUntil(put.endMs)}` === "1"))
-      this.#report("a full cache refuses", put);
+    if (isFull && isCache) this.#report("a full cache refuses", put);
   }
 
   /** A write that fills most of a shard with unevictable data, outside any hash tag, makes the cluster grow. */
@@ -175,12 +187,9 @@ export class Ledger {
     const isOverBudget =
       earlier.some(([, { budget }]) => budget) ||
       (isResized && bytesOf(earlier.map(([item]) => item)) > USABLE_SHARE * this.#budgetBytes);
-    const hasLimit = tenant.evictsForQuota && Number.isFinite(tenant.limitBytes);
     if (!tenant.evictsForQuota) this.#world.violation("safety", "unevictable value is lost", key, { call });
     else if ((tenant.evictsForBudget && isOverBudget) || own.some(({ quota }) => quota))
       this.#world.count("value evicted");
-    else if (hasLimit && (isResized || own.some(({ share }) => share)))
-      this.#report("quota depends on the shards", call, key);
     else this.#report("evicted within its limits", call, key);
   }
 
@@ -195,8 +204,9 @@ export class Ledger {
   }
 }
 
+const slotOfItem = ({ tenant, key }: Item) => slotOf(storedKey(tenant.space.namespace, key));
+
 function inShardOf(item: Item, items: readonly Item[], { slots }: Topology): readonly Item[] {
-  const shardOf = ({ tenant, key }: Item) => slots[slotOf(storedKey(tenant.space.namespace, key))];
-  const shard = shardOf(item);
-  return items.filter((other) => shardOf(other) === shard);
+  const shard = slots[slotOfItem(item)];
+  return items.filter((other) => slots[slotOfItem(other)] === shard);
 }

@@ -1,0 +1,73 @@
+// Pure. Compares data with the limits of one shard. None of them depends on the number of shards or slots.
+//
+// Invariant: what fitted before a resize fits after it. The autopilot plans with the shares that shards report. It cannot
+// see single slots, and an operator can bypass it, so the target of each move also checks that slot. Only the values of
+// evictable namespaces may have to give way, and only to the storage budget.
+
+import { isAnonymousNamespace } from "../../../common/keys/anonymous-namespace.ts";
+import { ANONYMOUS_SHARE, MOVED_QUOTA_SHARE, PINNED_SHARE } from "../../../common/keys/budget.ts";
+import { NAMESPACES_MAX } from "../../../common/keys/limits.ts";
+import { isEvictableNamespace } from "../../../settings/namespace-settings.ts";
+import type { ArrivalSize, NamespaceSize } from "../../wire/move-protocol.ts";
+import type { StorageOptions } from "../host/replica-options.ts";
+
+/** The namespace's quota in each shard, in bytes. Infinite: it has none. */
+export function quotaOf({ namespaces, storageBytesMax }: StorageOptions, namespace: string): number {
+  const byDefault = isAnonymousNamespace(namespace) ? storageBytesMax * ANONYMOUS_SHARE : Number.POSITIVE_INFINITY;
+  return namespaces.get(namespace)?.quotaBytesPerShard ?? byDefault;
+}
+
+/** The share of its quota that the namespace uses. 0 if the budget is the tighter limit. */
+export function quotaShareOf(options: StorageOptions, { namespace, bytes, pinnedBytes }: NamespaceSize): number {
+  const quota = quotaOf(options, namespace);
+  if (quota >= options.storageBytesMax) return 0;
+  return Math.max(bytes, isAnonymousNamespace(namespace) ? pinnedBytes / PINNED_SHARE : 0) / quota;
+}
+
+/** The bytes that a full shard cannot evict. */
+export function unevictableBytes({ namespaces }: StorageOptions, sizes: readonly NamespaceSize[]): number {
+  return sizes.reduce(
+    (sum, { namespace, bytes, pinnedBytes }) =>
+      sum + (isEvictableNamespace(namespaces, namespace) ? pinnedBytes : bytes),
+    0,
+  );
+}
+
+/** The budget that the locks and rate limits need: a namespace may hold only as much of PINNED_SHARE as stays free. */
+export function budgetForPinned(sizes: readonly NamespaceSize[]): number {
+  const pinned = sizes.map(({ pinnedBytes }) => pinnedBytes);
+  return pinned.reduce((sum, bytes) => sum + bytes, Math.max(0, ...pinned)) / PINNED_SHARE;
+}
+
+/** Why the namespaces of a slot do not fit beside those that the shard holds or expects. Undefined: they fit. */
+export function namespacesProblem(
+  options: StorageOptions,
+  held: readonly NamespaceSize[],
+  { namespaces: arriving = [] }: ArrivalSize,
+  isNewShard: boolean,
+): string | undefined {
+  const totals = new Map<string, NamespaceSize>();
+  for (const size of held) addSize(totals, size);
+  const countBefore = totals.size;
+  for (const size of arriving) {
+    const total = addSize(totals, size);
+    // A new shard may get as full as the source is. Otherwise a filled or lowered quota would prevent growth.
+    const shareMax = Math.max(MOVED_QUOTA_SHARE, isNewShard ? size.sourceQuotaShare : 0);
+    if (total.bytes > size.bytes && quotaShareOf(options, total) > shareMax)
+      return `the namespace "${size.namespace}" would not fit into its quota`;
+  }
+  if (totals.size > Math.max(countBefore, NAMESPACES_MAX)) return `a shard holds at most ${NAMESPACES_MAX} namespaces`;
+  const addsPinned = arriving.some(({ pinnedBytes }) => pinnedBytes > 0);
+  if (addsPinned && budgetForPinned([...totals.values()]) > options.storageBytesMax)
+    return "the locks and rate limits would not fit into their share of the storage budget";
+  return undefined;
+}
+
+/** Returns the new total of the namespace. */
+export function addSize(totals: Map<string, NamespaceSize>, added: NamespaceSize): NamespaceSize {
+  const { namespace } = added;
+  const { bytes = 0, pinnedBytes = 0 } = totals.get(namespace) ?? {};
+  const total = { namespace, bytes: bytes + added.bytes, pinnedBytes: pinnedBytes + added.pinnedBytes };
+  totals.set(namespace, total);
+  return total;
+}
