@@ -8,7 +8,7 @@ import { DEFAULT_TIMING, type ReplicaTiming } from "../../common/time/replica-ti
 export interface ReplicationLimits {
   /** Maximum number of unanswered appends from a leader to one follower. */
   readonly appendsInFlightMax: number;
-  /** Maximum size of the entries in one append. A single entry may be larger. */
+  /** Maximum size of the entries in one append. A single entry may be larger. Members get less (leader.ts). */
   readonly appendBytesMax: number;
   /** Maximum size of the uncommitted entries. The leader refuses proposals beyond it. */
   readonly uncommittedBytesMax: number;

@@ -14,6 +14,11 @@ import { becomeFollower } from "./transitions.ts";
  */
 const QUIESCE_TIMEOUT = 3;
 
+/** Maximum size of the entries in a probe. For a member that is down, they are read and sent again with each heartbeat. */
+export const PROBE_BYTES_MAX = 64 * 1024;
+/** The same for other appends. A member that catches up applies each of them in one turn, in which it answers nothing. */
+export const CATCH_UP_BYTES_MAX = 512 * 1024;
+
 export function addRead(replica: RaftState, leader: LeaderState, id: number): void {
   if (leader.leaseHeld(replica)) {
     replica.outbox.answerRead({ id, index: replica.commitIndex });
@@ -138,7 +143,8 @@ function sendAppend(replica: RaftState, leader: LeaderState, progress: Progress)
   const prevIndex = progress.state === "snapshot" ? 0 : progress.next - 1;
   const prevTerm = log.term(prevIndex);
   const hasCapacity = mayGetEntries(replica, leader, progress);
-  const entries = hasCapacity ? log.slice(progress.next, log.lastIndex, config.appendBytesMax) : [];
+  const bytesMax = Math.min(config.appendBytesMax, progress.state === "probe" ? PROBE_BYTES_MAX : CATCH_UP_BYTES_MAX);
+  const entries = hasCapacity ? log.slice(progress.next, log.lastIndex, bytesMax) : [];
   if (prevTerm === undefined || entries === undefined) {
     progress.becomeSnapshot();
     replica.outbox.needSnapshot(progress.id);

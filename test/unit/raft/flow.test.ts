@@ -1,6 +1,7 @@
 // How the leader sends its log to the followers: windows, probes, broken connections, snapshots.
 
 import { describe, expect, test } from "vitest";
+import { CATCH_UP_BYTES_MAX, PROBE_BYTES_MAX } from "../../../durable/raft/leader.ts";
 import { wantsSnapshot } from "../../../durable/raft/raft-node.ts";
 import { append, CoreGroup, entry, type Node, only, T } from "./core-group.ts";
 
@@ -124,6 +125,22 @@ describe("the window", () => {
       return message.kind === "append" && message.to === "b" ? [message.entries.length] : [];
     });
     expect(sizes).toEqual([1, 2]);
+  });
+
+  test("a member that is far behind gets a small probe, and then the rest in parts", () => {
+    const group = new CoreGroup();
+    const leader = group.elect("a");
+    const part = CATCH_UP_BYTES_MAX / PROBE_BYTES_MAX;
+    for (let count = 0; count <= 2 * part; count++) leader.propose("x".repeat(PROBE_BYTES_MAX - 1_000));
+    group.deliver(({ to }) => to === "b");
+    group.take("append", "b");
+    leader.act((core, nowMs) => core.reportUnreachable("b", nowMs));
+    const sizes = new Map<number, number>();
+    group.deliver((message) => {
+      if (message.kind === "append" && message.to === "b") sizes.set(message.sequence, message.entries.length);
+      return false;
+    });
+    expect([...sizes.values()]).toEqual([1, part, part]);
   });
 
   test("a member that has not answered a probe gets no second one", () => {
