@@ -74,9 +74,9 @@ function growth(
     return { count: shards, reason: `the ${what} needs more shards, but the maximum is ${max}` };
   }
   const isUrgent = need.shards >= thresholds.urgentStep * shards;
-  // A rate of two seconds is too noisy for finer steps. With them, the same peak ends at another size each time.
-  const wanted = need.cause === "load" ? 2 ** Math.round(Math.log2(need.shards)) : need.shards;
-  const count = Math.min(max, Math.max(wanted, 2 * shards));
+  // A rate of two seconds is noisy, and may be too low. So a need is raised to a power of two that is near.
+  const rounded = need.cause === "load" ? 2 ** Math.round(Math.log2(need.shards)) : 0;
+  const count = Math.min(max, Math.max(need.shards, rounded, 2 * shards));
   return { count, reason: `shard ${demand.shard} ${measured(demand)}`, isUrgent };
 }
 

@@ -44,6 +44,7 @@ describe("growth", () => {
     ["400 calls a second", 1, load(1, 400), undefined],
     ["401 calls a second", 1, load(1, 401), 2],
     ["a need between two powers of two", 1, load(1, 520), 4],
+    ["a need just above a power of two", 16, load(16, 500), 40],
     ["a rise within the first window", 1, load(1, 410, { latest: 790 }), 4],
     ["a burst in the last window", 1, load(1, 100, { latest: 1_000 }), undefined],
     ["a saturated shard", 2, load(2, 1_000), 32],
