@@ -58,7 +58,7 @@ test("growth keeps every namespace, and the rows that it leaves behind do not pr
     for (const namespace of LIMITED) await expectKeptAndWritable(cluster, namespace, 35);
   }));
 
-test.for(LIMITED)("race: the slots of a resize by hand arrive together, and do not overfill %s", (namespace) =>
+test.for(LIMITED)("a resize by hand does not overfill %s", (namespace) =>
   withShards(2, async (cluster) => {
     await fill(cluster, namespace, 60);
     await resize(cluster, 1);

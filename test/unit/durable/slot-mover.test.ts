@@ -632,10 +632,10 @@ describe("a leader that gets a slot from another shard", () => {
   const MAX = 10_000;
 
   /** Plays shard 1 as the source of its slots, one after the other. */
-  async function target(evict: boolean) {
+  async function target(evict: boolean, quotaBytesPerShard?: number) {
     const { elsewhere, leader, clock } = await begun({
       storageBytesMax: MAX,
-      namespaces: new Map([["", { evict }]]),
+      namespaces: new Map([["", { evict, quotaBytesPerShard }]]),
     });
     const theirs = [...elsewhere.topology.slots.keys()].filter((slot) => elsewhere.topology.slots[slot] === 1);
     const send = (mutation: MoveRequest["mutation"], size = NOTHING): Promise<MoveReply> =>
@@ -732,6 +732,38 @@ describe("a leader that gets a slot from another shard", () => {
     const kept = [slot, theirs[2] ?? -1].map((one) => ({ slot: one, from: 1, to: 0, epoch: 1 }));
     elsewhere.publish(withLists(elsewhere.topology, kept, []));
     expect(await bring(2, 3_000)).toMatchObject(TAKEN);
+  });
+
+  /** One call that begins the import of each slot, with its only row. */
+  function importing(to: string, slots: readonly number[], bytes: number): MoveRequest {
+    const stepOf = (slot = -1) => {
+      const id = { slot, move: 1, attempt: 1 };
+      const value = new Uint8Array(bytes);
+      const row = { slot, key: keyIn(slot), value, contentType: "t", version: 1, createdMs: 1, modifiedMs: 1 };
+      return {
+        mutation: { kind: "move", step: "import", ...id, from: 1 },
+        followedBy: { kind: "import", ...id, chunk: 1, rows: [row], removals: [], records: [] },
+        size: { bytes, keptBytes: 0, namespaces: [{ namespace: "", bytes, pinnedBytes: 0, sourceQuotaShare: 0 }] },
+      } as const;
+    };
+    const more = slots.slice(1).map(stepOf);
+    return { v: PROTOCOL_VERSION, to, epoch: 0, deadlineMs: 2_000, ...stepOf(slots[0]), more };
+  }
+
+  test("race: rows that are not applied yet count towards a quota", async () => {
+    const { leader, clock, theirs } = await target(true, 5_000);
+    const reply = await clock.until(leader.replica.move(importing(leader.name, theirs.slice(0, 2), 3_000)));
+    expect(reply).toMatchObject({ replies: [TAKEN, { status: "full" }] });
+  });
+
+  test("race: while eviction is behind the arriving rows, the move waits and clients do not", async () => {
+    const { elsewhere, leader, clock, theirs, bring } = await target(true);
+    await clock.until(leader.replica.move(importing(leader.name, theirs.slice(0, 1), MAX)));
+    expect(await bring(1, 1)).toEqual({ status: "busy" });
+    const own = keyIn(elsewhere.topology.slots.indexOf(0));
+    expect(await clock.until(leader.put(own, "v".repeat(100)))).toMatchObject({ status: "ok" });
+    await clock.pass(1_000);
+    expect(await bring(1, 1)).toMatchObject(TAKEN);
   });
 
   test("takes a slot that does not fit if it can evict rows for it", async () => {
