@@ -17,8 +17,9 @@ const FREEZE_PER_ANSWER = 1.5;
 /**
  * Any attempt may take this many times as long as the source's last commit. The freeze is a commit too, so a shorter limit
  * would keep an overloaded source from giving away the slots that overload it.
+ * It often takes two commits, because the freezes for many targets do not all fit among the batches in flight.
  */
-const FREEZE_PER_COMMIT = 2;
+const FREEZE_PER_COMMIT = 4;
 
 export function freezeLimitMs(isFirst: boolean, { answerMs, commitMs }: Pick<Steps, "answerMs" | "commitMs">): number {
   const forTarget = isFirst ? FREEZE_MS_FIRST : Math.max(FREEZE_MS_MAX, FREEZE_PER_ANSWER * answerMs);

@@ -79,10 +79,9 @@ export class MoveCalls {
     const reply = new Promise<StepReply | undefined>((settle) => lane.waiting.push({ step, share, leftMs, settle }));
     if (!lane.isCalling) {
       lane.isCalling = true;
-      // Makes the call a moment later, so that steps submitted together share it.
-      Promise.resolve()
-        .then(() => this.#run(lane))
-        .catch(ports.restart);
+      // Makes the call a moment later, so that steps submitted together share it. Rows wait for a timer, because
+      // the slots of a group are read one after the other.
+      (isUrgent ? Promise.resolve() : pause(0, ports.timers)).then(() => this.#run(lane)).catch(ports.restart);
     }
     return isUrgent ? inTime(reply, ms, ports.timers) : reply;
   }

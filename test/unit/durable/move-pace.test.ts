@@ -57,7 +57,7 @@ async function cluster(shards: number) {
     }
   };
   const count = (name: "slots_taken" | "migrations_aborted") =>
-    leaders.reduce((sum, { replica }) => sum + replica.status().counters[name], 0);
+    leaders.reduce((sum, { replica }) => sum + (replica.status().counters[name] ?? 0), 0);
   return { clock, leader, moves, give, start, count };
 }
 
