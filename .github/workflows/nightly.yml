@@ -1,5 +1,5 @@
 # Searches fresh seeds with both simulators, because the gate always runs the same ones. Each search starts at a random
-# seed, and prints the command that replays a failure.
+# seed, and prints the command that replays a failure. Also compares the simulated benchmarks with their recorded results.
 name: Nightly
 
 on:
@@ -43,3 +43,24 @@ jobs:
           path: |
             search.json
             search.log
+
+  bench:
+    name: bench ${{ matrix.command }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        command: [world, transactions, trickle, autopilot, hits]
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 24
+      - run: npm ci
+      - name: Compare with the recorded results
+        env:
+          COMMAND: ${{ matrix.command }}
+        run: npm run bench -- "$COMMAND" --check

@@ -23,20 +23,20 @@ export class Application {
   readonly #scale: number;
   readonly #clients: readonly Halo[];
 
-  private constructor(stage: Stage, scale: number) {
+  private constructor(stage: Stage, scale: number, isolates: number) {
     this.#stage = stage;
     this.#scale = scale;
-    this.#clients = Array.from({ length: Math.ceil(ISOLATES / scale) }, (_, isolate) =>
+    this.#clients = Array.from({ length: Math.ceil(isolates / scale) }, (_, isolate) =>
       stage.deployment.client({ retry: { attemptsMax: 1 } }, undefined, isolate),
     );
   }
 
-  /** Gives the platform its capacity, and stores some values. */
-  static async start(stage: Stage, scale: number): Promise<Application> {
+  /** Gives the platform its capacity, and stores some values. `isolates`: their unscaled number. */
+  static async start(stage: Stage, scale: number, isolates = ISOLATES): Promise<Application> {
     limitCapacity(stage.deployment, scale);
     const entries = Array.from({ length: STORED_KEYS }, (_, at) => [`value:${at}`, VALUE] as const);
     await stage.deployment.client().setMany(entries);
-    return new Application(stage, scale);
+    return new Application(stage, scale, isolates);
   }
 
   /** `perSecond`: the unscaled rate. */

@@ -20,6 +20,6 @@ export const idle: Scenario = {
         while ((await operator.published()).shards.length > 1 && days() < DAYS_MAX) await time.pass(HOUR_MS / 2);
         return { days_to_one_shard: days(), ...sizeOf(stage) };
       },
-      HOUR_MS,
+      { cronMs: HOUR_MS },
     ),
 };

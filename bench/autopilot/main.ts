@@ -2,22 +2,26 @@
 // only requests and its cron trigger. Each scenario has a file in this folder. Exit status 0: every target is met.
 
 import { command, JSON_FILE, text, UsageError, whole, writeJson } from "../harness/command.ts";
-import { RECORD, report } from "../harness/report.ts";
+import { CHECK, RECORD, report } from "../harness/report.ts";
 import { type Finding, found, judge, target } from "../harness/targets.ts";
 import { dataCentre } from "./data-centre.ts";
 import { fill } from "./fill.ts";
 import { idle } from "./idle.ts";
+import { manyIsolates } from "./many-isolates.ts";
 import { newIsolate } from "./new-isolate.ts";
 import { ramp } from "./ramp.ts";
 import type { Scenario } from "./scenario.ts";
 import { step3, step10 } from "./step.ts";
 import { week } from "./week.ts";
+import { wellFilled } from "./well-filled.ts";
 
 /** By their key in the JSON. */
 const SCENARIOS: Readonly<Record<string, Scenario>> = {
   ramp,
   step3,
   step10,
+  well_filled: wellFilled,
+  many_isolates: manyIsolates,
   fill,
   week,
   idle,
@@ -33,10 +37,11 @@ const OPTIONS = {
   steadySeconds: whole(20, "end a step after so long without failures or a resize; 600 runs its whole ten minutes"),
   seed: whole(1, "seed of the simulation"),
   json: JSON_FILE,
+  check: CHECK,
   record: RECORD,
 };
 
-export const autopilot = command("autopilot", OPTIONS, async ({ only, json, record, ...options }) => {
+export const autopilot = command("autopilot", OPTIONS, async ({ only, json, check, record, ...options }) => {
   const chosen = (only?.split(",") ?? Object.keys(SCENARIOS)).map((name) => [name, scenarioNamed(name)] as const);
   const measured: Record<string, object> = {};
   const findings: Record<string, Finding> = {};
@@ -59,7 +64,7 @@ export const autopilot = command("autopilot", OPTIONS, async ({ only, json, reco
   writeJson(json, result);
   const targets = [...chosen.flatMap(([, scenario]) => scenario.targets), LOST];
   const verdicts = judge(targets, { ...findings, acknowledged_lost: found(lost) });
-  return report("autopilot", verdicts, record, { isPartial: only !== undefined });
+  return report("autopilot", verdicts, record, { check, isPartial: only !== undefined });
 });
 
 function scenarioNamed(name: string): Scenario {

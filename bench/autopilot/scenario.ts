@@ -3,6 +3,7 @@
 
 import type { Halo } from "../../client/index.ts";
 import { Deployment, type Variables } from "../../test/support/platform/deployment.ts";
+import { Infrastructure, STEADY_PROFILE } from "../../test/support/platform/infrastructure.ts";
 import { Operator } from "../../test/support/platform/operator.ts";
 import { VirtualTime } from "../../test/support/platform/virtual-time.ts";
 import type { Target } from "../harness/targets.ts";
@@ -45,11 +46,11 @@ export async function onPlatform(
   seed: number,
   variables: Variables,
   measure: (stage: Stage) => Promise<Outcome["figures"]>,
-  cronMs = CRON_MS,
+  { cronMs = CRON_MS, profile = STEADY_PROFILE } = {},
 ): Promise<Outcome> {
   const time = new VirtualTime();
   const uninstall = time.install(seed);
-  const deployment = new Deployment(time, { HALO_SHARDS: "", ...variables });
+  const deployment = new Deployment(time, { HALO_SHARDS: "", ...variables }, new Infrastructure(time, { profile }));
   const runCron = (): void => {
     cancelCron = time.after(cronMs, runCron);
     // A run fails while the Directory is down, as it would on the platform.

@@ -2,22 +2,30 @@
 
 import { OBJECT_CALLS_PER_SECOND } from "../../test/support/platform/capacity.ts";
 import { failedShare, type Second } from "../../test/support/platform/traffic.ts";
-import { target } from "../harness/targets.ts";
+import { noisy, target } from "../harness/targets.ts";
 import { Application } from "./application.ts";
-import { onPlatform, type Scenario, sizeOf } from "./scenario.ts";
+import { onPlatform, type Scenario, type Stage, sizeOf } from "./scenario.ts";
 
 const SECONDS = 600;
 
 export const step3: Scenario = {
-  targets: [target("step3.recovered_s", "step to 3 × capacity: seconds until under 1% fail", { most: 20 }, "")],
+  targets: [target("step3.recovered_s", "step to 3 × capacity: seconds until under 1% fail", { most: 20 }, "")].map(
+    noisy,
+  ),
   run: step(3),
 };
 
 export const step10: Scenario = {
   targets: [
-    target("step10.recovered_s", "step to 10 × capacity: seconds until under 1% fail", { most: 30 }, ""),
+    target(
+      "step10.recovered_s",
+      "step to 10 × capacity: seconds until under 1% fail",
+      { most: 30 },
+      "",
+      "It was 26 before moves were paced and the rules for growth changed. Two resizes instead of three did not help.",
+    ),
     target("step10.shards", "step to 10 × capacity: shards once the cluster is steady", { most: 64 }, ""),
-  ],
+  ].map(noisy),
   run: step(10),
 };
 
@@ -25,15 +33,20 @@ function step(factor: number): Scenario["run"] {
   return ({ seed, scale, steadySeconds }) =>
     onPlatform(seed, {}, async (stage) => {
       const application = await Application.start(stage, scale);
-      await application.run(10, () => 100);
-      let [resizes, resizedAtSecond] = [0, 0];
-      const isOver = (counts: readonly Second[]) => {
-        if (sizeOf(stage).resizes > resizes) [resizes, resizedAtSecond] = [sizeOf(stage).resizes, counts.length];
-        return counts.length - Math.max(resizedAtSecond, recoverySeconds(counts)) >= steadySeconds;
-      };
-      const counts = await application.run(SECONDS, () => factor * OBJECT_CALLS_PER_SECOND, { isOver });
-      return { recovered_s: recoverySeconds(counts), seconds: counts.length, ...sizeOf(stage) };
+      return measureStep(stage, application, factor, steadySeconds);
     });
+}
+
+/** Sends a light load, and then `factor` times the capacity of one shard until the cluster is steady. */
+export async function measureStep(stage: Stage, application: Application, factor: number, steadySeconds: number) {
+  await application.run(10, () => 100);
+  let [resizes, resizedAtSecond] = [0, 0];
+  const isOver = (counts: readonly Second[]) => {
+    if (sizeOf(stage).resizes > resizes) [resizes, resizedAtSecond] = [sizeOf(stage).resizes, counts.length];
+    return counts.length - Math.max(resizedAtSecond, recoverySeconds(counts)) >= steadySeconds;
+  };
+  const counts = await application.run(SECONDS, () => factor * OBJECT_CALLS_PER_SECOND, { isOver });
+  return { recovered_s: recoverySeconds(counts), seconds: counts.length, ...sizeOf(stage) };
 }
 
 /** In every later second, less than 1% of the requests that begin fail. */

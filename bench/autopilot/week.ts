@@ -30,6 +30,6 @@ export const week: Scenario = {
         const size = sizeOf(stage);
         return { resizes_after_day_one: size.resizes - onDayOne, ...size };
       },
-      HOUR_MS,
+      { cronMs: HOUR_MS },
     ),
 };

@@ -1,4 +1,4 @@
-// Prints the verdicts of a command, and records them in the table of results.
+// Prints the verdicts of a command, and records them in the table of results or compares them with it.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { flag } from "./command.ts";
@@ -8,20 +8,56 @@ import { boundText, formatNumber, type Verdict, verdictLine } from "./targets.ts
 const PAGE = "bench/README.md";
 
 export const RECORD = flag(`replace this command's rows in the table of ${PAGE}`);
+export const CHECK = flag(`run the simulated parts, and fail only if a result is worse than in the table of ${PAGE}`);
 
-/** Returns the exit status: 0 if every target is met. `name`: the command. `isPartial`: only some of its targets ran. */
+/** A result may worsen by this share of its recorded value or of its target, whichever is larger. */
+const SLIP_SHARE_MAX = { usual: 0.1, noisy: 0.5 };
+
+/**
+ * Returns the exit status: 0 if every target is met or, with `check`, if no result has slipped. `name`: the command.
+ * `isPartial`: only some of its targets ran.
+ */
 export function report(
   name: string,
   verdicts: readonly Verdict[],
   record: boolean,
-  { isPartial = false } = {},
+  { check = false, isPartial = false } = {},
 ): number {
   console.log(`\n${align(verdicts.map(verdictLine))}`);
-  if (record) {
-    const file = new URL(`../../${PAGE}`, import.meta.url);
-    writeFileSync(file, (isPartial ? withSomeResults : withResults)(readFileSync(file, "utf8"), name, verdicts));
-  }
-  return verdicts.every(({ state }) => state === "met" || state === "measured") ? 0 : 1;
+  const file = new URL(`../../${PAGE}`, import.meta.url);
+  const page = readFileSync(file, "utf8");
+  if (record) writeFileSync(file, (isPartial ? withSomeResults : withResults)(page, name, verdicts));
+  if (!check) return verdicts.every(({ state }) => state === "met" || state === "measured") ? 0 : 1;
+  const slips = slipsOf(page, name, verdicts);
+  console.log(`\n${slips.length} results are worse than in ${PAGE}.`);
+  for (const slip of slips) console.log(`  ${slip}`);
+  return slips.length === 0 ? 0 : 1;
+}
+
+/** Describes each result that is worse than its row in the table, or has no row. */
+export function slipsOf(page: string, name: string, verdicts: readonly Verdict[]): string[] {
+  const lines = page.split("\n");
+  return verdicts.flatMap((verdict) => {
+    const row = lines.find((line) => isRowOf(line, name, verdict));
+    const recorded = row?.split("|")[4]?.trim() ?? "nothing";
+    if (holds(verdict, recorded)) return [];
+    const [, result] = cellsOf({ ...verdict, tried: undefined });
+    return `${verdict.title}: ${result} (recorded: ${recorded})`;
+  });
+}
+
+/** `recorded`: the cell of the table. Without a target, a lower figure is better. */
+function holds({ bound, finding, state, isNoisy }: Verdict, recorded: string): boolean {
+  if ("reason" in finding || (state === "missed" && !recorded.includes("**missed**"))) return false;
+  const [before, now] = [Number.parseFloat(recorded), finding.value.median];
+  const worseBy = bound?.least === undefined ? now - before : before - now;
+  const share = isNoisy === true ? SLIP_SHARE_MAX.noisy : SLIP_SHARE_MAX.usual;
+  // If either figure is missing, this compares NaN and is false.
+  return worseBy <= share * Math.max(before, bound?.most ?? bound?.least ?? 0);
+}
+
+function isRowOf(line: string, name: string, { title }: Verdict): boolean {
+  return line.startsWith(`| ${name} | ${title} |`);
 }
 
 /** Replaces the table rows whose first cell is the command's name. Throws if the page has none. */
@@ -41,7 +77,7 @@ export function withResults(page: string, name: string, verdicts: readonly Verdi
 export function withSomeResults(page: string, name: string, verdicts: readonly Verdict[]): string {
   const lines = page.split("\n");
   for (const verdict of verdicts) {
-    const at = lines.findIndex((line) => line.startsWith(`| ${name} | ${verdict.title} |`));
+    const at = lines.findIndex((line) => isRowOf(line, name, verdict));
     if (at === -1) throw new Error(`${PAGE} has no row "${verdict.title}": record the whole command once`);
     lines[at] = rowOf(name, verdict);
   }

@@ -14,6 +14,12 @@ export interface Target {
   readonly unit: "×" | "ms" | "rows" | "";
   /** What was tried to meet the target. The table of results shows it while the target is missed. */
   readonly tried?: string | undefined;
+  /** Whether the result varies widely between seeds, and so with any change of the code. */
+  readonly isNoisy?: boolean;
+}
+
+export function noisy(target: Target): Target {
+  return { ...target, isNoisy: true };
 }
 
 export function target(id: string, title: string, bound: Bound, unit: Target["unit"] = "×", tried?: string): Target {

@@ -2,7 +2,7 @@
 // All parts but `workerd` are simulated. Exit status 0: every target is met.
 
 import { command, JSON_FILE, someOf, whole, writeJson } from "../harness/command.ts";
-import { RECORD, report } from "../harness/report.ts";
+import { CHECK, RECORD, report } from "../harness/report.ts";
 import { type Finding, figure, found, judge, target } from "../harness/targets.ts";
 import { measureVolume } from "../world/applications.ts";
 import { each } from "../world/comparison.ts";
@@ -42,12 +42,14 @@ const OPTIONS = {
   only: someOf(PART_NAMES, "run only these parts"),
   seed: whole(1, "seed of the simulated deployments"),
   json: JSON_FILE,
+  check: CHECK,
   record: { ...RECORD, help: "write the figures of the parts that run into bench/README.md and docs/" },
 };
 
-export const hits = command("hits", OPTIONS, async ({ only, seed, json, record }) => {
+export const hits = command("hits", OPTIONS, async ({ only, seed, json, check, record }) => {
   const findings: Record<string, Finding> = {};
-  const measured = await each(only ?? PART_NAMES, async (name) => {
+  const names = only ?? PART_NAMES.filter((name) => !check || name !== "workerd");
+  const measured = await each(names, async (name) => {
     const figures = await PARTS[name](seed);
     console.log(`${name} (${name === "workerd" ? "measured" : "simulated"}): ${JSON.stringify(figures)}`);
     for (const [key, value] of Object.entries(figures))
@@ -57,5 +59,5 @@ export const hits = command("hits", OPTIONS, async ({ only, seed, json, record }
   writeJson(json, measured);
   if (record) recordHits(measured);
   const targets = TARGETS.filter(({ id }) => Object.keys(measured).some((name) => id.startsWith(`${name}.`)));
-  return report("hits", judge(targets, findings), record, { isPartial: only !== undefined });
+  return report("hits", judge(targets, findings), record, { check, isPartial: names.length < PART_NAMES.length });
 });

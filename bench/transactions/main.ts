@@ -2,7 +2,7 @@
 // shard. The figures come from the simulator, so they are the same on every machine. Exit status 0: every target is met.
 
 import { amount, command, JSON_FILE, whole, writeJson } from "../harness/command.ts";
-import { RECORD, report } from "../harness/report.ts";
+import { CHECK, RECORD, report } from "../harness/report.ts";
 import { align, round, spread } from "../harness/statistics.ts";
 import { judge, target } from "../harness/targets.ts";
 import { blind, HOT_CLIENTS, HOT_KEYS, onHotKeys, optimistic, withoutConflicts } from "./loads.ts";
@@ -35,10 +35,11 @@ const OPTIONS = {
   requests: whole(300, "transactions without conflicts"),
   seconds: amount(5, "simulated seconds of each load on hot keys"),
   json: JSON_FILE,
+  check: CHECK,
   record: RECORD,
 };
 
-export const transactions = command("transactions", OPTIONS, async ({ requests, seconds, json, record }) => {
+export const transactions = command("transactions", OPTIONS, async ({ requests, seconds, json, check, record }) => {
   const busy = await withoutConflicts(requests, 0);
   const single = await withoutConflicts(requests, SINGLE_PAUSE_MS);
   const hot = {
@@ -73,7 +74,7 @@ export const transactions = command("transactions", OPTIONS, async ({ requests, 
     hot,
     targets: Object.fromEntries(verdicts.map(({ id, state }) => [id, state])),
   });
-  return report("transactions", verdicts, record);
+  return report("transactions", verdicts, record, { check });
 });
 
 function tableOf(title: string, rows: Readonly<Record<string, object>>): string {

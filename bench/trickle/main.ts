@@ -9,7 +9,7 @@ import { Edge } from "../../test/simulation/edge.ts";
 import { Trace } from "../../test/simulation/trace.ts";
 import { World } from "../../test/simulation/world.ts";
 import { command, JSON_FILE, whole, writeJson } from "../harness/command.ts";
-import { RECORD, report } from "../harness/report.ts";
+import { CHECK, RECORD, report } from "../harness/report.ts";
 import { align, round } from "../harness/statistics.ts";
 import { found, judge, type Target, target } from "../harness/targets.ts";
 import { healthy, JITTER_MS } from "../world/planet.ts";
@@ -54,7 +54,8 @@ const TARGETS: readonly Target[] = [
     "PUT every 10 s, extra $/day",
     { most: 0.05 },
     "",
-    "It was 0.047 before quorum reads; nothing was tried.",
+    "It was 0.052 when only the leader set an alarm for the standby. Followers now set one too, at two rows each, " +
+      "so that a lost leader cannot leave the standby behind. No cheaper design was tried.",
   ),
   target("idle", "idle, $/day", { most: 0 }, ""),
 ];
@@ -63,9 +64,14 @@ interface Figures extends Usage {
   readonly dollars_a_day: number;
 }
 
-const OPTIONS = { seconds: whole(3_600, "simulated seconds of each trickle"), json: JSON_FILE, record: RECORD };
+const OPTIONS = {
+  seconds: whole(3_600, "simulated seconds of each trickle"),
+  json: JSON_FILE,
+  check: CHECK,
+  record: RECORD,
+};
 
-export const trickle = command("trickle", OPTIONS, async ({ seconds, json, record }) => {
+export const trickle = command("trickle", OPTIONS, async ({ seconds, json, check, record }) => {
   const measured: Record<string, Figures> = {};
   for (const [name, { streams }] of Object.entries(TRICKLES)) measured[name] = await measure(streams, seconds);
   const { put, strong_get: gets } = measured;
@@ -84,7 +90,7 @@ export const trickle = command("trickle", OPTIONS, async ({ seconds, json, recor
     found(dollars_a_day, `$${dollars_a_day.toFixed(4)}: ${calls} calls, ${rows} rows`),
   ]);
   writeJson(json, figures);
-  return report("trickle", judge(TARGETS, Object.fromEntries(findings)), record);
+  return report("trickle", judge(TARGETS, Object.fromEntries(findings)), record, { check });
 });
 
 /** Figures for a day, measured for `seconds`. */

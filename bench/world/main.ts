@@ -5,7 +5,7 @@
 
 import type { Region } from "../../routing/regions/region.ts";
 import { command, JSON_FILE, type Option, someOf, UsageError, writeJson } from "../harness/command.ts";
-import { RECORD, report } from "../harness/report.ts";
+import { CHECK, RECORD, report } from "../harness/report.ts";
 import { align, rounded, spread } from "../harness/statistics.ts";
 import { judge, type Verdict } from "../harness/targets.ts";
 import { applicationsTable, measureApplications } from "./applications.ts";
@@ -85,12 +85,14 @@ const OPTIONS = {
   only: someOf(SECTION_NAMES, "run only these sections"),
   fault: someOf(FAULTS, "run only these faults"),
   json: JSON_FILE,
+  check: CHECK,
   record: { ...RECORD, help: "write the figures of the sections that run into the README and docs/" },
 };
 
-export const world = command("world", OPTIONS, async ({ only, json, record, ...wanted }) => {
+export const world = command("world", OPTIONS, async ({ only, json, check, record, ...wanted }) => {
   if (record && wanted.fault !== undefined) throw new UsageError("--record needs all faults: use --only faults.");
-  const names = only ?? (wanted.fault === undefined ? SECTION_NAMES : (["faults"] as const));
+  const all = SECTION_NAMES.filter((name) => !check || name !== "startup");
+  const names = only ?? (wanted.fault === undefined ? all : (["faults"] as const));
   const sections: Section[] = [];
   const comparison = {};
   for (const name of names) {
@@ -103,7 +105,7 @@ export const world = command("world", OPTIONS, async ({ only, json, record, ...w
   const targets = Object.fromEntries(verdicts.map(({ id, state }) => [id, state]));
   writeJson(json, Object.assign({ targets }, ...sections.map((each) => each.json)));
   if (record) recordComparison(comparison);
-  return report("world", verdicts, record, { isPartial: only !== undefined });
+  return report("world", verdicts, record, { check, isPartial: only !== undefined });
 });
 
 function section<T extends object>(
