@@ -8,7 +8,6 @@ import { combinedHash } from "../../simulation/trace.ts";
 import { EVENT_NAMES } from "./checkers/true-errors.ts";
 import type { FaultKind } from "./faults/kinds.ts";
 import { FAULT_KINDS } from "./faults/storm.ts";
-import { KNOWN_FAILURES } from "./known-failures.ts";
 import { productFiles } from "./reach.ts";
 import { failureText } from "./report.ts";
 import { search } from "./search.ts";
@@ -39,7 +38,6 @@ const options = { workloads: flags.workload, faults: flags.fault?.filter((kind) 
 async function replay(seed: number): Promise<number> {
   const report = await simulateDeployment(seed, { ...options, onLine: console.log });
   console.log(`\n${failureText(report, options) ?? `Seed ${seed} passes.\n${report.description}`}`);
-  for (const name of report.known) console.log(`Known failure: ${name}`);
   console.log(`Trace: ${report.traceHash}`);
   return report.failures.length;
 }
@@ -69,11 +67,6 @@ function printResults(results: ReturnType<typeof resultsOf>): void {
   list("Product files never reached", results.unreached_files);
   list("Log events never reached", results.unreached_events);
   list("Faults never injected", results.unreached_faults);
-  console.log("\nKnown failures (runs, first seed):");
-  for (const [name, [first, ...others]] of Object.entries(results.known_failures)) {
-    if (first !== undefined)
-      console.log(`${String(1 + others.length).padStart(6)} ${String(first).padStart(10)}  ${name}`);
-  }
   const { runs, failures, failed_seeds, wall_seconds } = results;
   console.log(
     `\n${runs} runs in ${wall_seconds} s, ${failures} failed${failures > 0 ? `: ${failed_seeds.join(", ")}` : ""}`,
@@ -81,20 +74,15 @@ function printResults(results: ReturnType<typeof resultsOf>): void {
 }
 
 function resultsOf(reports: readonly RunReport[], reached: ReadonlySet<string>) {
-  const seedsWith = (has: (report: RunReport) => boolean) => reports.filter(has).map(({ seed }) => seed);
-  const failed = seedsWith(({ failures }) => failures.length > 0);
+  const failed = reports.filter(({ failures }) => failures.length > 0).map(({ seed }) => seed);
   const counts: Record<string, number> = {};
   for (const [name, count] of reports.flatMap((report) => Object.entries(report.counts)).sort()) {
     counts[name] = (counts[name] ?? 0) + count;
   }
-  const known = Object.keys(KNOWN_FAILURES).map(
-    (name) => [name, seedsWith((one) => one.known.includes(name))] as const,
-  );
   return {
     runs: reports.length,
     failures: failed.length,
     failed_seeds: failed,
-    known_failures: Object.fromEntries(known),
     unreached_files: productFiles().filter((file) => !reached.has(file)),
     unreached_events: EVENT_NAMES.filter((event) => counts[`event ${event}`] === undefined),
     unreached_faults: FAULT_KINDS.filter((kind) => counts[`fault ${kind}`] === undefined),

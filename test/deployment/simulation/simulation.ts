@@ -13,7 +13,6 @@ import type { FaultKind } from "./faults/kinds.ts";
 import { Storm } from "./faults/storm.ts";
 import { AFTERMATH_MS } from "./health.ts";
 import { INTERLUDES, touchShards } from "./interludes.ts";
-import { knownFailureOf } from "./known-failures.ts";
 import type { Violation } from "./violation.ts";
 import { WORKLOADS } from "./workloads/list.ts";
 import type { Workload } from "./workloads/workload.ts";
@@ -38,10 +37,8 @@ export interface RunReport {
   /** What the seed has drawn. */
   readonly description: string;
   readonly traceHash: string;
-  /** The first violation of each kind, with its timeline, unless it is a known failure. */
+  /** The first violation of each kind, with its timeline. */
   readonly failures: readonly { readonly kind: string; readonly text: string }[];
-  /** The names of the known failures that have occurred. */
-  readonly known: readonly string[];
   /** Faults, log events and the results of calls. */
   readonly counts: Readonly<Record<string, number>>;
 }
@@ -149,13 +146,11 @@ function reportOf(world: World): Omit<RunReport, "seed" | "description"> {
   const { timeline, counts } = world;
   for (const { event } of world.log) world.count(`event ${event}`);
   const violations = world.violations.toSorted((left, right) => left.atMs - right.atMs);
-  const byName = Map.groupBy(violations, (one, at) => knownFailureOf(one, violations.slice(0, at + 1)));
-  const byKind = Map.groupBy(byName.get(undefined) ?? [], ({ checker, kind }) => `${checker}: ${kind}`);
+  const byKind = Map.groupBy(violations, ({ checker, kind }) => `${checker}: ${kind}`);
   const failures = [...byKind].map(([kind, all]) => {
     const first = all[0] as Violation;
     const title = `${kind}, at ${timeline.format(first.atMs)} s (${all.length} in all): ${first.message}`;
     return { kind, text: [title, ...timeline.excerpt(first)].join("\n") };
   });
-  const known = [...byName.keys()].filter((name) => name !== undefined);
-  return { traceHash: timeline.hash, failures, known, counts };
+  return { traceHash: timeline.hash, failures, counts };
 }

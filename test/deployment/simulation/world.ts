@@ -189,10 +189,7 @@ export class World {
   violation(checker: Checker, kind: string, message: string, where: { call?: Call; atMs?: number } = {}): void {
     const { call } = where;
     const atMs = where.atMs ?? Math.min(this.nowMs, call?.endMs ?? this.nowMs);
-    const since = (ms: number) => (call ? this.health.concerning(call, ms, atMs) : this.health.during(ms, atMs));
-    const kindsSince = (ms: number) => [...new Set(since(ms).map((one) => one.kind))];
-    const [during, after] = [kindsSince(call?.startMs ?? atMs), kindsSince(0)];
-    this.violations.push({ checker, kind, message, atMs, during, after, call });
+    this.violations.push({ checker, kind, message, atMs, call });
   }
 
   #noteTopology(topology: Topology): void {
