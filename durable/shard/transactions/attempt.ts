@@ -8,7 +8,6 @@ import { invariant } from "../../../common/invariant.ts";
 import type { TransactionMutation } from "../../store/command.ts";
 import { keysOf } from "../../store/commands/transaction.ts";
 import type { DecideMutation, Votes } from "../../store/commands/transaction-steps.ts";
-import { bytesReturned } from "../../store/model/sizes.ts";
 import type { Attempt } from "../../store/model/transaction-records.ts";
 import { mutationBytes } from "../../store/mutations.ts";
 import type { Refusal, WriteReply } from "../../wire/protocol.ts";
@@ -19,6 +18,10 @@ import type { Services } from "../mechanisms/services.ts";
 import type { WritePath } from "../writes/write-path.ts";
 import { type Ballot, type Part, votesOf } from "./parts.ts";
 import { type ShardCalls, STEP_MS_MAX } from "./shard-calls.ts";
+import type { VoteSizes } from "./vote-sizes.ts";
+
+/** Each round takes a commit. With more rounds, the first intents would count as abandoned before the decision. */
+const ROUNDS_MAX = 16;
 
 export interface Plan {
   readonly attempt: Attempt;
@@ -29,6 +32,7 @@ export interface Plan {
   readonly urgency: number | undefined;
   /** Maximum number of bytes of the values in all votes together. */
   readonly voteBytesMax: number;
+  readonly voteSizes: VoteSizes;
 }
 
 export const TOO_LARGE: Refusal = {
@@ -66,7 +70,7 @@ export class CommitAttempt {
   /** Returns the reply for the client. Undefined: nothing was changed, and another attempt may succeed. */
   async run(isParallel: boolean): Promise<WriteReply | undefined> {
     try {
-      await (isParallel ? this.#prepareAtOnce() : this.#prepareInOrder());
+      await (isParallel ? this.#prepareAtOnce([this.#plan.own, ...this.#plan.others]) : this.#prepareInOrder());
       const reply = await this.#decide();
       // Race: a decision that is not known to be applied may still commit. The participants then ask for the record.
       if (reply?.status !== "unknown") this.#abortUnlessCommitted();
@@ -81,19 +85,23 @@ export class CommitAttempt {
     this.#latch = undefined;
   }
 
-  async #prepareAtOnce(): Promise<void> {
-    const { own, others } = this.#plan;
-    if (!(await this.#latchOwn())) return;
-    const highest = Math.max(own.shard, ...others.map(({ shard }) => shard));
-    const bytesEach = Math.floor(this.#plan.voteBytesMax / others.length);
-    await Promise.all(others.map((part) => this.#prepare(part, part.shard === highest, bytesEach)));
+  /** Returns whether further parts are worth preparing. */
+  async #prepareAtOnce(parts: readonly Part[]): Promise<boolean> {
+    const { own, voteBytesMax, voteSizes } = this.#plan;
+    if (parts.includes(own) && !(await this.#latchOwn())) return false;
+    const others = parts.filter((part) => part !== own);
+    const highest = Math.max(...parts.map(({ shard }) => shard));
+    const bytesOf = voteSizes.divide(voteBytesMax - this.voteBytes, others);
+    const prepared = others.map((part) => this.#prepare(part, part.shard === highest, bytesOf(part)));
+    return (await Promise.all(prepared)).every(Boolean);
   }
 
   async #prepareInOrder(): Promise<void> {
     const { own, others } = this.#plan;
-    for (const part of [own, ...others].sort((one, other) => one.shard - other.shard)) {
-      const bytesLeft = this.#plan.voteBytesMax - this.voteBytes;
-      if (!(await (part === own ? this.#latchOwn() : this.#prepare(part, true, bytesLeft)))) return;
+    const parts = [own, ...others].sort((one, other) => one.shard - other.shard);
+    const count = Math.ceil(parts.length / ROUNDS_MAX);
+    for (let at = 0; at < parts.length; at += count) {
+      if (!(await this.#prepareAtOnce(parts.slice(at, at + count)))) return;
     }
   }
 
@@ -113,12 +121,11 @@ export class CommitAttempt {
     const answer = await this.#calls.ask(part.shard, { step, mayWait, voteBytesMax, urgency }, untilMs);
     // Race: whatever the answer, an earlier delivery of the step may have made an intent.
     this.#prepared.add(part);
+    if (answer?.status === "ok") this.voteBytes += this.#plan.voteSizes.note(part, answer.outcome);
     // `shedFrom` would make the edge avoid this shard, which is not overloaded.
     if (answer?.status === "overloaded") this.#refusal = { ...answer, shedFrom: undefined };
     else if (answer?.status !== "ok") this.#refusal ??= answer;
-    else if (answer.outcome.kind === "too_large") this.voteBytes += answer.outcome.bytes;
     else if (answer.outcome.kind === "vote") {
-      this.voteBytes += bytesReturned(answer.outcome);
       this.#ballots.push({ part, vote: answer.outcome });
       if (answer.outcome.stamp !== undefined) return true;
       this.#prepared.delete(part);

@@ -22,6 +22,7 @@ import type { PartReader } from "./part-reader.ts";
 import { partsOf } from "./parts.ts";
 import { ReadAttempt, replyOf } from "./read-attempt.ts";
 import { RESEND_MS, type ShardCalls } from "./shard-calls.ts";
+import { VoteSizes } from "./vote-sizes.ts";
 
 /** Maximum number of transactions that one replica coordinates at a time, and of their bytes. */
 export const COORDINATED_MAX = 1_024;
@@ -131,14 +132,15 @@ export class Coordinator {
   }
 
   /**
-   * The first attempt prepares all parts at once. Later ones queue at one shard after the other, so they cannot starve.
+   * The first attempt prepares all parts at once. Later ones queue at the shards in order, so that they do not starve.
    * A read-only transaction takes no locks, unless writers keep changing its keys.
    */
   async #commit(request: WriteRequest, whole: TransactionMutation, deadlineMs: number): Promise<WriteReply> {
     const { core, options, ports } = this.#deps;
     let voteBytesMax = SMALL_VOTES_BYTES;
     let conflicts = 0;
-    let isParallel = true;
+    const voteSizes = new VoteSizes();
+    const { urgency } = request;
     for (let failed = 0; ports.timers.now() < deadlineMs; failed++) {
       // Race: during the last attempt, a repetition may have committed, or the slot or the leadership may have moved.
       const known = this.#deps.writes.firstAnswer(request) ?? this.#deps.guard.ownerRefusal(whole.slot);
@@ -150,28 +152,27 @@ export class Coordinator {
       if (targetsOf(first.transaction).every(({ slot }) => this.#deps.guard.ownerRefusal(slot) === undefined)) {
         const id = `${options.shard}.${core.status.term}.${++this.#attempts}`;
         const attempt = { id, slot: whole.slot, since: this.#deps.store.revision };
-        const plan = { attempt, whole, own: first, others, deadlineMs, urgency: request.urgency, voteBytesMax };
+        const plan = { attempt, whole, own: first, others, deadlineMs, urgency, voteBytesMax, voteSizes };
         // Of the readers of a key, one at a time takes locks. So a writer never queues behind many of them.
         const mayLock =
           conflicts >= CONFLICTS_BEFORE_LOCKING && !keysOf(whole).some((key) => this.#lockedForReading.has(key));
         const tried = await this.#withCapacityForVotes(plan, () =>
-          needsNoEntry(whole) && !mayLock ? this.#tryReading(plan, isParallel) : this.#tryLocking(plan, failed === 0),
+          needsNoEntry(whole) && !mayLock ? this.#tryReading(plan) : this.#tryLocking(plan, failed === 0),
         );
         if (tried.reply !== undefined) return tried.reply;
         if (tried.hasConflict === true) conflicts++;
         const { voteBytes = 0 } = tried;
         // Race: the values may grow before the next attempt. Doubling keeps the attempts few.
         if (voteBytes > voteBytesMax) voteBytesMax = Math.min(2 * voteBytes, BATCH_BYTES_MAX);
-        isParallel &&= tried.hasConflict === true;
       }
       if (failed > 0) await pause(Math.min(RESEND_MS * failed, deadlineMs - ports.timers.now()), ports.timers);
     }
     return this.#deps.leadership.notApplied("the transaction did not get the keys of all its shards in time");
   }
 
-  async #tryReading(plan: Plan, isParallel: boolean): Promise<Tried> {
+  async #tryReading(plan: Plan): Promise<Tried> {
     const attempt = new ReadAttempt(this.#deps, this.#reader, this.#calls, plan);
-    const reply = await attempt.run(isParallel);
+    const reply = await attempt.run();
     return { reply, voteBytes: attempt.voteBytes, hasConflict: attempt.hasConflict };
   }
 

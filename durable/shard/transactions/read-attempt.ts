@@ -8,7 +8,6 @@
 import { invariant } from "../../../common/invariant.ts";
 import type { TransactionMutation } from "../../store/command.ts";
 import { commitBranch } from "../../store/commands/transaction.ts";
-import { bytesReturned } from "../../store/model/sizes.ts";
 import type { Store } from "../../store/store.ts";
 import type { Refusal, WriteReply } from "../../wire/protocol.ts";
 import { BATCH_BYTES_MAX } from "../host/queue-limits.ts";
@@ -45,28 +44,21 @@ export class ReadAttempt {
     this.#plan = plan;
   }
 
-  /**
-   * Returns the reply for the client. Undefined: another attempt may succeed. `isParallel`: whether the other shards are
-   * asked for values at once, each for an equal share of `voteBytesMax`.
-   */
-  async run(isParallel: boolean): Promise<WriteReply | undefined> {
+  /** Returns the reply for the client. Undefined: another attempt may succeed. */
+  async run(): Promise<WriteReply | undefined> {
     const { own, others, whole } = this.#plan;
     const first = others.length > 1 ? [own, ...others] : [own];
     const versions = await Promise.all(first.map((part) => this.#read(part, true)));
-    const last = versions.every(Boolean) && (await this.#readOthers(isParallel)) && (await this.#read(own, false));
+    const last = versions.every(Boolean) && (await this.#readOthers()) && (await this.#read(own, false));
     invariant(!last || this.#ballots.length === others.length + 1, "a snapshot has one result from each shard");
     if (last) return replyOf(this.#deps.store, whole, this.#ballots, last);
     return this.#refusal ?? (this.voteBytes > BATCH_BYTES_MAX ? TOO_LARGE : undefined);
   }
 
-  async #readOthers(isParallel: boolean): Promise<boolean> {
-    const { others, voteBytesMax } = this.#plan;
-    if (isParallel) {
-      const bytesEach = Math.floor(voteBytesMax / others.length);
-      return (await Promise.all(others.map((part) => this.#read(part, false, bytesEach)))).every(Boolean);
-    }
-    for (const part of others) if (!(await this.#read(part, false, voteBytesMax - this.voteBytes))) return false;
-    return true;
+  async #readOthers(): Promise<boolean> {
+    const { others, voteBytesMax, voteSizes } = this.#plan;
+    const bytesOf = voteSizes.divide(voteBytesMax, others);
+    return (await Promise.all(others.map((part) => this.#read(part, false, bytesOf(part))))).every(Boolean);
   }
 
   /** Undefined: the attempt has failed. */
@@ -82,7 +74,7 @@ export class ReadAttempt {
     if (answer?.status === "invalid") this.#refusal = answer;
     if (answer?.status !== "ok") return undefined;
     const { outcome, versions } = answer;
-    if (part !== own) this.voteBytes += outcome.kind === "too_large" ? outcome.bytes : bytesReturned(outcome);
+    if (part !== own && !omitsResults) this.voteBytes += this.#plan.voteSizes.note(part, outcome);
     if (outcome.kind !== "vote") return undefined;
     if (omitsResults) this.#versions.set(part, versions);
     else this.#ballots.push({ part, vote: outcome });

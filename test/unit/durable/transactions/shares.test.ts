@@ -3,6 +3,7 @@
 import { serialize } from "node:v8";
 import { expect, test, vi } from "vitest";
 import { INTENT_TIMEOUT_MS, VALUE_BYTES_MAX } from "../../../../common/keys/limits.ts";
+import { pause } from "../../../../common/time/in-time.ts";
 import { BATCH_BYTES_MAX } from "../../../../durable/shard/host/queue-limits.ts";
 import { LOCK_WAITERS_MAX } from "../../../../durable/shard/mechanisms/lock-queue.ts";
 import { bytesReturned } from "../../../../durable/store/model/sizes.ts";
@@ -89,4 +90,15 @@ test("a prepare beyond its token's share of intents is not logged, and has capac
   expect((await prepare("fourth", "greedy")).kind).toBe("conflict");
   await shards.clock.pass(INTENT_TIMEOUT_MS);
   expect((await prepare("fifth", "greedy")).kind).toBe("vote");
+});
+
+test("a transaction over many shards repeats its attempt before its first intents count as abandoned", async () => {
+  const { shards, a, gets } = await scene(100_000, ...Array(31).fill(1));
+  const deliver = shards.deliver.bind(shards);
+  shards.deliver = (request) => pause(40, shards.clock).then(() => deliver(request));
+  for (const first of [add(a), getOf(a)]) {
+    const reply = await shards.run({ onSuccess: [first, ...gets] });
+    expect(reply).toMatchObject({ outcome: { succeeded: true } });
+  }
+  expect(shards.sent.filter(({ step }) => step.kind === "abort")).toEqual([]);
 });
