@@ -22,7 +22,6 @@ import type { Region } from "../../routing/regions/region.ts";
 import { guessedView } from "../../routing/topology/bootstrap-topology.ts";
 import type { ClusterConfig } from "../../routing/topology/cluster-config.ts";
 import type { Incarnation } from "../../routing/topology/incarnation.ts";
-import { readReplicaIn } from "../../routing/topology/read-replicas.ts";
 import { recoveredTopology } from "../../routing/topology/recovery.ts";
 import { restoredTopology } from "../../routing/topology/restoration.ts";
 import { parseWiped, type RetiredReplica, withWiped } from "../../routing/topology/retired-shards.ts";
@@ -431,10 +430,7 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
       log.error("recovery_blocked", { from, shards: silent });
       throw new ExpectedError(`the recovery waits for the standbys of these shards in ${from}: ${silent.join(", ")}`);
     }
-    const recovered = recoveredTopology(topology, buildTopology(this.#config), standbys, abandoned);
-    const sources = recovered.shards.map(({ shard }) => readReplicaIn(from, { ...known, shard }).name);
-    updateStandbys(this.#storage, sources);
-    return recovered;
+    return recoveredTopology(topology, buildTopology(this.#config), standbys, abandoned);
   }
 
   /**

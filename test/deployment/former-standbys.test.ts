@@ -1,6 +1,8 @@
 // An object that is no longer a standby deletes its data, however long it was idle, and whichever call fails.
 
 import { expect, test } from "vitest";
+import { refuseWithoutStandbys } from "../../cli/recover.ts";
+import { standbysSchema } from "../../worker/admin/admin-schemas.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
 const VARIABLES = { HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_STANDBY: "enam" };
@@ -63,17 +65,14 @@ test.for(["cannot register", "misses its alarm and a health check", "is forgotte
     }),
 );
 
-test("race: the standby of a lost home is deleted only after the new home has all its data", () =>
-  withCluster(VARIABLES, async (cluster) => {
-    const { deployment, halo, operator } = cluster;
-    const standby = await fill(cluster);
+test("the standbys of a lost home stay, so that a recovery with one stuck shard can be repeated", () =>
+  withCluster({ ...VARIABLES, HALO_SHARDS: "2" }, async (cluster) => {
+    const { deployment, operator, time } = cluster;
+    const { name } = await fill(cluster);
     await operator.loseHomeAndRecover("enam");
-    await cluster.time.until(standby.call("handOver", [standby.name, undefined]));
-    deployment.onCall = ({ method }) => method === "handOver" && Promise.reject(new Error("Network connection lost."));
-    await runChecks(cluster);
-    expect(standby.stored.tables).not.toEqual([]);
-    deployment.onCall = () => undefined;
-    await runChecks(cluster);
-    expect(standby.stored.tables).toEqual([]);
-    expect(await halo.count()).toBe(8);
+    deployment.onCall = ({ method, to }) =>
+      method === "handOver" && to === name && Promise.reject(new Error("Network connection lost."));
+    for (let run = 0; run < 4; run++) await deployment.cron().then(() => time.pass(600_000));
+    const view = await operator.admin.read("/admin/v1/standbys?region=enam&abandon=1", standbysSchema);
+    expect(() => refuseWithoutStandbys(view, "enam")).not.toThrow();
   }));

@@ -1,5 +1,6 @@
 // Makes former standbys delete their data. Each stays in the Directory's list (durable/directory/standby-registry.ts)
-// until it has answered that it is empty, so a failed call only delays that. Platform-free.
+// until it has answered that it is empty, so a failed call only delays that. The standbys of a lost home stay,
+// because a repeated `recover` reads them. Platform-free.
 
 import { REGIONS } from "../../routing/regions/region.ts";
 import { FIRST_READ_REPLICA, isOfIncarnation } from "../../routing/topology/read-replicas.ts";
@@ -13,11 +14,6 @@ const FORMER_STANDBYS_MAX = 32;
 
 export interface FormerStandbyPorts {
   now(): number;
-  /**
-   * Tells a former replica, or an object of a removed shard, to delete its data. The object first checks that itself.
-   * Returns true once it holds no data. May be repeated. Never rejects.
-   */
-  wipe(replica: ReplicaView, epoch: number): Promise<boolean>;
   /** Calls `expireStandby` of the object. Returns true once it holds no data. Never rejects. */
   expireStandby(standby: ReplicaView): Promise<boolean>;
   /** Changes the Directory's list. Never rejects, because the next health check finds the same changes. */
@@ -27,38 +23,28 @@ export interface FormerStandbyPorts {
 export interface StandbyOptions {
   /** HALO_STANDBY. Default: `off`. */
   readonly standby?: StandbyRegion | undefined;
-  /** The shards that the last recovery has given up. Their old standbys may have the last copy. */
-  readonly abandoned?: readonly number[] | undefined;
 }
 
-/** `replicated`: the shards that were just found to have all their voters, and a standby that is not far behind. */
 export async function expireFormerStandbys(
   ports: FormerStandbyPorts,
-  { standby = "off", abandoned = [] }: StandbyOptions,
+  { standby = "off" }: StandbyOptions,
   topology: Topology,
   listed: readonly string[],
-  replicated: readonly number[],
 ): Promise<void> {
   const { cluster, epoch, shards } = topology;
   const current = shards.flatMap(
     ({ shard, replicas }) => standbyOf(standby, { cluster, shard, epoch }, replicas)?.name ?? [],
   );
-  // Race: a shard may still be reading the standby of the lost home, or have its data on only one replica.
-  const isRecovered = (shard: number) =>
-    !abandoned.includes(shard) && (replicated.includes(shard) || shards.every((one) => one.shard !== shard));
   const former = listed.flatMap((name) => {
     const identity = parseReplicaName(name);
     const region = identity && REGIONS[identity.replica - FIRST_READ_REPLICA];
     if (identity === undefined || region === undefined || current.includes(name)) return [];
-    return isOfIncarnation(identity, topology) || isRecovered(identity.shard) ? [{ ...identity, region, name }] : [];
+    return isOfIncarnation(identity, topology) ? [{ ...identity, region, name }] : [];
   });
   // The start varies, so that objects that stay listed do not hold up the others.
   const start = Math.floor(ports.now()) % Math.max(1, former.length);
   const chosen = [...former.slice(start), ...former.slice(0, start)].slice(0, FORMER_STANDBYS_MAX);
-  // No topology lists a standby of the lost home, so it agrees to `wipe` only if it has handed over its data.
-  const areEmpty = await Promise.all(
-    chosen.map((one) => (isOfIncarnation(one, topology) ? ports.expireStandby(one) : ports.wipe(one, 0))),
-  );
+  const areEmpty = await Promise.all(chosen.map((one) => ports.expireStandby(one)));
   const removed = chosen.filter((_, at) => areEmpty[at]).map(({ name }) => name);
   // A standby registers itself when its alarm fires, but the platform may lose that alarm.
   const added = current.filter((name) => !listed.includes(name));

@@ -22,7 +22,7 @@ import { memberId, replicaName } from "../../routing/topology/replica-name.ts";
 import { isResizing } from "../../routing/topology/resize.ts";
 import type { RetiredReplica } from "../../routing/topology/retired-shards.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
-import { type ShardView, TopologyView } from "../../routing/topology/topology-view.ts";
+import { type ReplicaView, type ShardView, TopologyView } from "../../routing/topology/topology-view.ts";
 import { agreementOf } from "./agreement.ts";
 import { HEALTH_CHECK_SHARDS_MAX, type ShardBudget } from "./budget.ts";
 import { isStorageFault } from "./diagnosis.ts";
@@ -40,6 +40,11 @@ const SHARDS_AT_ONCE = 2;
 
 export interface HealthCheckPorts extends ReplacementPorts, FormerStandbyPorts {
   record(record: HealthCheckRecord): Promise<void>;
+  /**
+   * Tells a former replica, or an object of a removed shard, to delete its data. The object first checks that itself.
+   * Returns true once it holds no data. May be repeated. Never rejects.
+   */
+  wipe(replica: ReplicaView, epoch: number): Promise<boolean>;
   /**
    * Removes `wiped` from the document's list of objects to wipe. Rejects if the Directory does not answer. A later
    * health check then asks the objects again.
@@ -86,8 +91,7 @@ export async function healthCheck(
   const limit = await recordOrLimit(ports, { ...found, ...progress });
   if (!isPaused) await replaceFailedReplicas(ports, replacer, options, found, statuses, topology);
   if (limit === undefined) await place(ports, replacer, topology, plan);
-  const replicated = statuses.filter((one) => isReplicated(one, last, found)).map(({ shard }) => shard.shard);
-  await expireFormerStandbys(ports, options, topology, health.standbys ?? [], replicated);
+  await expireFormerStandbys(ports, options, topology, health.standbys ?? []);
   // The quota is the account's, so it has probably stopped the replicas too, and they had no way to report that.
   const reported = limit === "quota" ? (await examineShards(ports, view, turn, health, true)).found : found;
   const { replaced } = replacer;
@@ -175,12 +179,6 @@ function keepsFormerReplicas({ shard, answers, faults }: ShardStatuses): boolean
 /** The target of a cancelled move drops its rows once it learns the topology. */
 function hasImports({ answers }: ShardStatuses): boolean {
   return [...answers.values()].some(({ isImporting }) => isImporting);
-}
-
-/** Whether the shard has all its voters, and its standby has what was written before the `last` health check. */
-function isReplicated(one: Examination, last: HealthCheckRecord | undefined, { atMs }: HealthCheckRecord): boolean {
-  const isWhole = one.commitProblem === undefined && underReplicated(one).length === 0;
-  return isWhole && last !== undefined && areStandbysWithin(atMs - last.atMs, [one]);
 }
 
 function hasOpenTransactions({ answers }: ShardStatuses): boolean {

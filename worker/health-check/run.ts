@@ -93,8 +93,7 @@ async function checkAndLog(
   budget: ShardBudget,
 ): Promise<void> {
   const { HALO_CLUSTER: cluster, HALO_STANDBY: standby } = settings;
-  const { abandoned } = settings.HALO_INCARNATION;
-  const options = { regions: regionsIn(settings.HALO_JURISDICTION), budget, standby, abandoned };
+  const options = { regions: regionsIn(settings.HALO_JURISDICTION), budget, standby };
   const result = await healthCheck(healthCheckPorts(env, cluster, topology, budget), options).catch(notBegun);
   const { unreachable, faulty, underReplicated, cannotCommit, replaced, isUnrecorded } = result;
   for (const { name, fault } of faulty) log.error("replica_faulty", { replica: name, fault });
