@@ -5,7 +5,7 @@ import type { ReplicaTimers } from "./port.ts";
 /**
  * Resolves with the value of `call`. If `call` rejects or takes longer than `ms`, resolves with the result of
  * `otherwise`, or with undefined if there is no `otherwise`. `otherwise` gets the error; after a timeout there is none.
- * Never rejects.
+ * Rejects only if the result of `otherwise` does.
  */
 export function inTime<T, Other = undefined>(
   call: Promise<T>,
@@ -14,7 +14,12 @@ export function inTime<T, Other = undefined>(
   otherwise?: (error?: unknown) => Other,
 ): Promise<T | Other> {
   return new Promise((resolve) => {
-    const fail = (error?: unknown): void => resolve(otherwise?.(error) as Other);
+    let hasFailed = false;
+    const fail = (error?: unknown): void => {
+      // Race: the call may reject after the timeout. A second result of `otherwise` would have no handler.
+      if (!hasFailed) resolve(otherwise?.(error) as Other);
+      hasFailed = true;
+    };
     const cancel = timers.after(ms, () => fail());
     call.then(
       (value) => {
