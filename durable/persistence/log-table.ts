@@ -24,6 +24,8 @@ export const DEFAULT_LOG_LIMITS: LogTableLimits = {
   rowBytes: 1024 * 1024,
 };
 
+const FIRST_PAGE_ROWS = 2;
+
 export class LogTable {
   readonly #storage: SqlPort;
   readonly #sql: MeteredSql;
@@ -74,9 +76,20 @@ export class LogTable {
     for (const [at, table] of this.#tables.entries()) {
       const first = Math.max(start, table);
       if (first > to || (this.#tables[at + 1] ?? Number.POSITIVE_INFINITY) <= start) continue;
-      for (const record of this.#read(table, first, to - first + 1, condition)) {
+      for (const record of this.#pages(table, first, to, condition)) {
         if (record.index >= start && record.index <= to) yield record;
       }
+    }
+  }
+
+  /** Reads pages of growing size, so that a caller that stops early has not read megabytes for nothing. */
+  *#pages(table: number, from: number, to: number, condition: string): Generator<LogRecord> {
+    for (let [next, pageRows] = [from, FIRST_PAGE_ROWS]; next <= to; pageRows *= 4) {
+      const limit = Math.min(pageRows, to - next + 1);
+      const records = this.#read(table, next, limit, condition);
+      yield* records;
+      if (records.length < limit) return;
+      next = (records.at(-1)?.index ?? to) + 1;
     }
   }
 

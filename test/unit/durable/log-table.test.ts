@@ -31,6 +31,15 @@ test("entries that are stored together take as few rows as their size allows", (
   expect([rowsFor(100, 0, 100), rowsFor(500_000, 500_000, 1_500_000, 1)]).toEqual([1, 3]);
 });
 
+test("a read with a limit of bytes does not read the rest of a long log", () => {
+  const log = new SqlReplicaStorage(new SqliteDisk().open(), MEMBERS);
+  for (let index = 1; index <= 100; index++) log.appendLog([entry(index, 1, 30_000)], 0);
+  const before = log.rowsRead;
+  expect(log.entries(1, 100, 50_000)).toHaveLength(1);
+  expect(log.rowsRead - before).toBe(2);
+  expect(log.entries(1, 100, ALL)).toHaveLength(100);
+});
+
 test("the log is a list, also if it is cut or compacted inside a row", () => {
   const sizes = fc.array(fc.nat(300), { minLength: 1, maxLength: 6 });
   const step = fc.record({ sizes, cut: fc.nat(4), compacted: fc.nat(2), restarts: fc.boolean() });
