@@ -21,6 +21,7 @@ import {
   MERGE_PAUSE_MS,
   withinBudget,
 } from "../host/checkpoint-limits.ts";
+import { DIRTY_BYTES_MIN } from "../host/isolate-memory.ts";
 import type { PendingWork } from "../host/pending-work.ts";
 import type { Options, Ports } from "../host/replica-options.ts";
 import type { Services } from "../mechanisms/services.ts";
@@ -68,6 +69,8 @@ export class Checkpoints {
   #keepsLog = false;
   /** Whether a checkpoint was saved in the middle of a turn, where the core's log must not change. */
   #isCompactionDue = false;
+  /** Size of the unwritten changes when the replica was last within its share of memory, since the last checkpoint. */
+  #fittingBytes = 0;
   #wasQuiescent = false;
   #isMerging = false;
   /** Writes the current checkpoint. Undefined: no checkpoint is being written, or a snapshot has replaced its state. */
@@ -128,7 +131,14 @@ export class Checkpoints {
    * `isShortOfMemory`: the replica is above its share of the isolate.
    */
   applied(index: number, isShortOfMemory = false): void {
-    if (!isShortOfMemory && this.#deps.store.dirtyBytes < dirtyBytesMax(this.#limits)) return;
+    const { dirtyBytes } = this.#deps.store;
+    if (!isShortOfMemory) this.#fittingBytes = dirtyBytes;
+    if (dirtyBytes < Math.min(this.#fittingBytes + DIRTY_BYTES_MIN, dirtyBytesMax(this.#limits))) {
+      // Race: a resize lowers the shares of all replicas in an isolate at once. If each wrote its whole checkpoint in one
+      // turn, none would answer for seconds. So a replica that hardly grows writes it in slices.
+      if (isShortOfMemory && !this.#isDue && !this.#isPaused) this.#schedule(true);
+      return;
+    }
     const save = (): void => {
       if (this.#writer !== undefined) this.#finish(this.#writer);
       this.#finish(this.#begin(index));
@@ -188,7 +198,7 @@ export class Checkpoints {
   #maybeSchedule(isFull: boolean): void {
     if (this.#isDue) return;
     const { core, driver, options, ports, store } = this.#deps;
-    const { storage, timers } = ports;
+    const { storage } = ports;
     const limits = this.#limits;
     const { dirtyKeys, dirtyBytes } = store;
     const newLogBytes = storage.logBytes - this.#logBytesKept;
@@ -202,11 +212,15 @@ export class Checkpoints {
       // Deleted values take little memory, but keep their space until a checkpoint has the deletions.
       Math.max(dirtyBytes, storage.checkpointState.bytes - store.usage.bytes) >= limits.dirtyBytes ||
       ((newLogBytes >= limits.logBytes || isLeftBehind) && core.status.appliedIndex > storage.checkpointIndex);
-    if (!this.#isDueWhileQuiescent() && !isDue) return;
+    if (this.#isDueWhileQuiescent() || isDue) this.#schedule(isDue);
+  }
+
+  /** `isNeeded` is false if the checkpoint only shortens the next start. */
+  #schedule(isNeeded: boolean): void {
     this.#isDue = true;
-    this.#keepsLog = !isDue;
+    this.#keepsLog = !isNeeded;
     // Writes the checkpoint in a turn of its own, so that replies do not wait for its flush.
-    timers.after(isDue ? 0 : CHECKPOINT_PAUSE_MS, () => this.#take());
+    this.#deps.ports.timers.after(isNeeded ? 0 : CHECKPOINT_PAUSE_MS, () => this.#take());
   }
 
   #freesSpace(): boolean {
@@ -310,6 +324,7 @@ export class Checkpoints {
   }
 
   #end(): void {
+    this.#fittingBytes = 0;
     this.#writer = undefined;
     this.#isDue = false;
     this.#mergeLater();

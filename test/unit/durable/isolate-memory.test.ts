@@ -45,6 +45,17 @@ test("five replicas stay within the budget together, and give the same replies a
   expect(await entriesOf(tight)).toEqual(await entriesOf(plenty));
 });
 
+test("race: a replica whose share shrinks answers first, and then frees its memory in slices", async () => {
+  const shard = await shardIn({ retained: 12 * MIB }, 1);
+  const { group, leader, memory } = shard;
+  await load(shard);
+  for (const at of range(3)) memory.retained.hold({ caller: `new ${at}`, durationMs: MEMORY_RESERVATION_MS }, 3 * MIB);
+  expect(await group.clock.until(leader.put("small", "v"))).toMatchObject({ status: "ok" });
+  expect(leader.storage.checkpointIndex).toBe(0);
+  await group.clock.pass(300);
+  expect(leader.storage.checkpointIndex).toBeGreaterThan(40);
+});
+
 test("race: replicas that end without any cleanup stop counting, and one that only serves reads does not", async () => {
   const shard = await shardIn({ retained: 32 * MIB });
   const { group, leader, memory } = shard;
