@@ -5,6 +5,7 @@ import { invariant } from "../../../common/invariant.ts";
 import { hash32 } from "../../../routing/hash.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import type { Entry, IdempotencyRecord, StoredRow } from "../model/entry.ts";
+import { REVISION_JUMP } from "../model/entry.ts";
 import type { Outcome } from "../model/outcomes.ts";
 import type { SlotRecord } from "../state/slots.ts";
 import type { Workspace } from "../state/workspace.ts";
@@ -173,6 +174,8 @@ function own(work: MoveWorkspace, { revision, records = [], ...id }: OwnStep): T
   const owned = advance(work, id, ["sealed"], "owned");
   if (typeof owned === "string") return owned;
   for (const record of records) work.shardMetadata.transactions.set(record);
+  // Race: an import has raised the source, and has not reached this shard yet.
+  if (revision - work.revision >= REVISION_JUMP) work.shardMetadata.refuseFillsBefore(revision);
   work.raiseTo(revision);
   // Values that are being loaded under fill leases of the source are refused, because its purges are not known here.
   // This revision is above all those of the source.

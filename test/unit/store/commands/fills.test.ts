@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import type { Mutation, PurgeScope } from "../../../../durable/store/command.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../../durable/store/store.ts";
+import { INCARNATION_STRIDE } from "../../../../routing/topology/incarnation.ts";
 import {
   append,
   increment,
@@ -120,6 +121,20 @@ describe("a loaded value", () => {
     shard.do(purge(tag("t")));
     shard.do({ kind: "move", step: "seal", ...move, chunks: 0, rows: 0, digest: 0 });
     expect(shard.do({ kind: "move", step: "own", ...move, revision: 500 })).toMatchObject({ isDone: true });
+    expect(shard.do(fill(token, { tags: ["t"] }))).toEqual({ kind: "fill_refused" });
+    expect(shard.do(fill(tokenNow(shard)))).toMatchObject({ kind: "stored" });
+  });
+
+  it("race: stays refused after a purge, when a slot arrives from a shard that an import has raised first", () => {
+    const move = { slot: 8 * (Math.floor(SLOT / 8) + 1), move: 1, attempt: 1 };
+    shard.do({ kind: "bootstrap_slots", slots: new Uint8Array(128).fill(255, 0, move.slot / 8) });
+    const token = tokenNow(shard);
+    shard.do(purge(tag("t")));
+    shard.do({ kind: "move", step: "import", ...move, from: 1 });
+    shard.do({ kind: "move", step: "seal", ...move, chunks: 0, rows: 0, digest: 0 });
+    expect(shard.do({ kind: "move", step: "own", ...move, revision: INCARNATION_STRIDE })).toMatchObject({
+      isDone: true,
+    });
     expect(shard.do(fill(token, { tags: ["t"] }))).toEqual({ kind: "fill_refused" });
     expect(shard.do(fill(tokenNow(shard)))).toMatchObject({ kind: "stored" });
   });
