@@ -108,7 +108,7 @@ const BY_CLASS: readonly (readonly [new (details: never) => HaloError, ExitCode]
   [HaloInvalidRequestError, EXIT.usage],
 ];
 
-function exitCodeOf(error: unknown): ExitCode {
+export function exitCodeOf(error: unknown): ExitCode {
   if (error instanceof CliError) return error.exitCode;
   if (error instanceof Error && error.name === "AbortError") return EXIT.interrupted;
   // Status 422 means that the change is invalid in any state of the cluster. So the request is wrong.

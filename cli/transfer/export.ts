@@ -3,7 +3,7 @@
 
 import { existsSync } from "node:fs";
 import { HaloInvalidRequestError, HaloUnauthorizedError } from "../../client/errors.ts";
-import { sleep } from "../../client/retry.ts";
+import { onAbort, sleep } from "../../client/retry.ts";
 import { CliError, EXIT, unlessAborted, usageError } from "../exit.ts";
 import { isStream, outputName, reportOutput, writeOutput } from "../files/output.ts";
 import { linkTargetOf, type Write } from "../files/partial-file.ts";
@@ -30,6 +30,8 @@ export interface ExportOptions extends FileOptions {
 const ATTEMPTS_MAX = 5;
 /** The base of the pause after a failed attempt, in milliseconds. The pause doubles with each further failure. */
 const PAUSE_MS = 500;
+
+const OTHER_SOURCE = "select the same cluster; after a recovery, start again with --force and without --resume";
 
 export async function exportTo(session: Session, file: string, options: ExportOptions): Promise<void> {
   if (options.format === "wrangler") return await exportBulk(session, file, options);
@@ -94,7 +96,9 @@ async function copySegments(session: Session, state: ExportState, write: Write):
       const segment = await nextSegment(session, position, progress);
       state.source ??= sourceOf(segment);
       if (sourceOf(segment) !== state.source)
-        throw usageError(`the export began with ${state.source}, and cannot continue with ${sourceOf(segment)}`);
+        throw usageError(
+          `the export began with ${state.source}, and cannot continue with ${sourceOf(segment)}: ${OTHER_SOURCE}`,
+        );
       // The file of one home has only segments, so it can be sent to POST /admin/v1/import as it is.
       const list = state.last === undefined && state.homes.length > 1 ? homesLine(state.homes) : "";
       const content = Buffer.concat([Buffer.from(list), ...segment.lines]);
@@ -132,12 +136,17 @@ async function requestSegment(session: Session, { home, cursor }: Position): Pro
   const query = new URLSearchParams();
   if (options.namespace !== undefined) query.set("namespace", options.namespace);
   if (cursor !== null) query.set("cursor", cursor);
+  // A streamed call listens to its signal for ever, so the session's own would collect a listener for each segment.
+  const request = new AbortController();
+  const stopListening = onAbort(signal, (reason) => request.abort(reason));
   try {
-    const body = await admin.stream({ method: "GET", path: `/admin/v1/export?${query}` }, { signal });
+    const body = await admin.stream({ method: "GET", path: `/admin/v1/export?${query}` }, { signal: request.signal });
     return await unlessAborted(receivedSegment(body, cursor), signal);
   } catch (error) {
     signal.throwIfAborted();
     if (error instanceof HaloUnauthorizedError || error instanceof HaloInvalidRequestError) throw error;
     return error instanceof Error ? error.message : String(error);
+  } finally {
+    stopListening();
   }
 }

@@ -9,7 +9,7 @@ import { type Home, homeOfCluster } from "../../routing/regions/homes.ts";
 import type { SettingTexts } from "../../settings/portable.ts";
 import { type ImportMode, type ImportReply, importReplySchema } from "../../worker/admin/admin-schemas.ts";
 import { checked } from "../admin.ts";
-import { CliError, EXIT, usageError } from "../exit.ts";
+import { CliError, EXIT, exitCodeOf, usageError } from "../exit.ts";
 import { type Input, inputName, openInput } from "../files/input.ts";
 import { type HomeRow, readHomes, selectorOf } from "../homes.ts";
 import type { Session } from "../session.ts";
@@ -117,7 +117,7 @@ async function sendFile(
     for await (const segment of reader.segments(input.read())) {
       if (!isOfSelectedHome(session, reader, segment)) continue;
       const { entries, isEmpty, body } = select(segment, session.options.namespace);
-      // The cluster audits the first and the last segment, so it gets those even if they are empty.
+      // The first segment raises the versions, and the last is audited. So both are sent even if they are empty.
       if (segments++ >= skip && (!isEmpty || segment.begins === null || segment.next === undefined)) {
         progress.at(passed, total);
         const counts = await oneSegment(session, {
@@ -134,13 +134,17 @@ async function sendFile(
     progress.at(passed, total);
   } catch (error) {
     if (!session.signal.aborted) throw error;
-    throw new CliError(EXIT.interrupted, `the import is incomplete; pass \`--skip ${resumeAt}\` to continue from here`);
+    throw new CliError(EXIT.interrupted, incompleteAt(resumeAt));
   } finally {
     progress.end();
   }
   // Race: another program has written into the file since it was checked.
   if (faultOf(reader) === undefined) return sum;
   throw new CliError(EXIT.failed, `${input.file} changed during the import, which is incomplete: ${faultOf(reader)}`);
+}
+
+function incompleteAt(resumeAt: number): string {
+  return `the import is incomplete; pass \`--skip ${resumeAt}\` to continue from here`;
 }
 
 function printChanged({ out }: Session, file: string, changed: SettingTexts): void {
@@ -200,11 +204,12 @@ async function oneSegment(session: Session, sending: Sending): Promise<Counts> {
     const found = await sendSegment(session, sending);
     if (!(found instanceof Error)) return found;
     const isTemporary = found.status === 503 || found instanceof HaloNetworkError;
-    // The free plan's daily limit can end a large import. The user needs to know where to continue tomorrow.
-    if (!isTemporary && resumeAt > 0) sending.progress.note(`\`--skip ${resumeAt}\` continues from here`);
-    if (!isTemporary) throw found;
-    if (attempt === ATTEMPTS_MAX) {
-      throw new CliError(EXIT.unavailable, `${found.message}; pass \`--skip ${resumeAt}\` to continue from here`);
+    // Even the first segment may be stored in part when the space runs out.
+    if (!isTemporary && resumeAt === 0 && found.status !== 507) throw found;
+    if (!isTemporary || attempt === ATTEMPTS_MAX) {
+      // The cluster says this of one write, but it is not true of the import.
+      const reason = found.message.replace("; nothing was changed", "");
+      throw new CliError(isTemporary ? EXIT.unavailable : exitCodeOf(found), `${reason}; ${incompleteAt(resumeAt)}`);
     }
     sending.progress.note(`retrying: ${printable(found.message)}`);
     await sleep(PAUSE_MS * 2 ** attempt, session.signal);

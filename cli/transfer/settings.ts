@@ -36,6 +36,11 @@ export function supportedSettings(exported: unknown, note: (text: string) => voi
     settings.HALO_NAMESPACES = namespaces;
     note("the export's HALO_NAMESPACES has the field reads, which this version lacks: it is left out");
   }
+  const renamed = namespaces?.replaceAll(/"quotaBytes":(?=\d)/g, '"quotaBytesPerShard":');
+  if (renamed !== undefined && renamed !== namespaces) {
+    settings.HALO_NAMESPACES = renamed;
+    note("the export's HALO_NAMESPACES has quotaBytes, which this version lacks: quotaBytesPerShard takes its value");
+  }
   return settings;
 }
 

@@ -1,5 +1,6 @@
 // An export never harms an existing file, and an import changes only what the user has selected.
 
+import { getEventListeners } from "node:events";
 import { mkdtemp, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -95,6 +96,45 @@ test("another Worker does not continue an export, although its cluster has the s
   staging.deployment.name = "staging";
   expect(await runCli(staging, ["export", file, "--resume"])).toMatchObject(refused(EXIT.usage, "cannot continue"));
   expect([await textOf(file), await textOf(partial)]).toEqual([backup, backup.slice(0, -9)]);
+});
+
+test("race: an export does not continue after a recovery, whose versions its first segment does not cover", async () => {
+  cluster = platform.deploy({ ...SMALL, HALO_STANDBY: "enam" });
+  await cluster.halo.setMany(Array.from({ length: 150 }, (_, at) => [`key ${at}`, "old"] as const));
+  await exportTo("--force");
+  await rename(file, partial);
+  await cluster.time.pass(120_000);
+  await cluster.operator.loseHomeAndRecover("enam");
+  expect(await exportTo("--resume")).toMatchObject(refused(EXIT.usage, "start again"));
+  expect((await exportTo("--force")).stdout).toContain("150 entries");
+});
+
+test("versions rise in a new cluster, after an import of one namespace that was interrupted and continued", async () => {
+  const { version } = await cluster.halo.namespace("z").set("key", "restored");
+  await exportTo("--force");
+  cluster = platform.deploy(SMALL);
+  cluster.deployment.onCall = ({ args }) =>
+    args[0] === "purge" && Promise.reject(new Error("Network connection lost."));
+  const [advice = ""] = /--skip \d+/.exec((await importFrom("-n", "z")).stderr) ?? [];
+  cluster.deployment.onCall = () => undefined;
+  expect((await importFrom("-n", "z", ...advice.split(" "))).stdout).toMatch(/^1 stored/);
+  expect((await cluster.halo.namespace("z").getEntry("key"))?.version).toBeGreaterThan(version);
+});
+
+test("segments leave no listeners behind, whose memory would grow with the file", async () => {
+  const { signal } = new AbortController();
+  await runCli(cluster, ["export", file, "--force"], undefined, signal);
+  expect(getEventListeners(signal, "abort")).toEqual([]);
+});
+
+test("an import that reaches a quota says that it is incomplete", async () => {
+  const namespaces = { "": { evict: false, quotaBytesPerShard: 65_536 } };
+  await cluster.halo.set("large", "x".repeat(100_000));
+  await exportTo("--force");
+  cluster = platform.deploy({ ...SMALL, HALO_NAMESPACES: JSON.stringify(namespaces) });
+  const result = await importFrom();
+  expect(result).toMatchObject(refused(EXIT.failed, "the import is incomplete; pass `--skip 1`"));
+  expect(result.stderr).not.toContain("nothing was changed");
 });
 
 test("a value goes from a file into the cluster, and back", async () => {

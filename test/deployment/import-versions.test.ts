@@ -1,6 +1,7 @@
 // After an import, every shard issues versions and fencing tokens above all those of the exporting cluster.
 
 import { afterEach, beforeEach, expect, test } from "vitest";
+import { sealedSegment } from "../../worker/admin/backup/segment-lines.ts";
 import { type Cluster, Platform } from "../support/platform/fixture.ts";
 
 const SMALL = { HALO_SHARDS: "1-3", HALO_REPLICAS: "1", HALO_STANDBY: "enam" };
@@ -68,4 +69,20 @@ test("race: a value that was loaded before an import is not stored after it", as
   const { halo, operator } = platform.deploy(SMALL);
   await halo.getOrSet("key", async () => operator.import(await operator.export()));
   expect(await halo.get("key")).toBeUndefined();
+});
+
+test("a forged revision is refused, or leaves versions exact and rising", async () => {
+  const cluster = platform.deploy(SMALL);
+  const send = async (revision: unknown) => {
+    const header = { halo: "export", version: 1, cluster: "a", namespace: null, startedMs: 0, cursor: null, revision };
+    const end = { type: "end", entries: 0, endedMs: 0, complete: true, cursor: null };
+    await cluster.operator.import(new TextDecoder().decode(await sealedSegment([JSON.stringify(header)], end)));
+  };
+  for (const revision of [-1, 0.5, 2 ** 53, "1"]) await expect(send(revision)).rejects.toThrow(/malformed-import/);
+  await send(Number.MAX_SAFE_INTEGER);
+  const earlier = await issue(cluster);
+  cluster.deployment.deploy();
+  await expectAbove(cluster, earlier);
+  await cluster.halo.getOrSet("key", () => "loaded");
+  expect(await cluster.halo.get("key")).toBe("loaded");
 });

@@ -48,9 +48,10 @@ export function cacheSecret(env: HaloEnv, cluster: string): string {
   return String(directoryNamespace(env).idFromName(`${currentName(env, cluster)}:cache`));
 }
 
-/** Differs for each Worker, and is the same in all its homes and releases. Calls nothing. */
+/** Differs for each Worker and incarnation, and is the same in all homes and releases. Calls nothing. */
 export function deploymentId(env: HaloEnv): string {
-  return String(directoryNamespace(env).idFromName("halo:deployment"));
+  const incarnation = settingOf(env, "HALO_INCARNATION")?.number ?? 1;
+  return String(directoryNamespace(env).idFromName(`halo:deployment:${incarnation}`));
 }
 
 /** The id of the Directory's object. Calls nothing. */

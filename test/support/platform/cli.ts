@@ -9,7 +9,12 @@ import { ORIGIN, TOKEN } from "./deployment.ts";
 import type { Cluster } from "./fixture.ts";
 
 /** Returns the exit code, and what the command has printed. `output` has both streams, as on a terminal. */
-export async function runCli({ deployment }: Cluster, args: readonly string[], token = TOKEN) {
+export async function runCli(
+  { deployment }: Cluster,
+  args: readonly string[],
+  token = TOKEN,
+  signal = new AbortController().signal,
+) {
   const printed = { stdout: "", stderr: "", output: "" };
   const stream = (name: "stdout" | "stderr") =>
     Object.assign(new PassThrough(), {
@@ -24,7 +29,7 @@ export async function runCli({ deployment }: Cluster, args: readonly string[], t
     stdout: stream("stdout"),
     stderr: stream("stderr"),
     environment: { HALO_URL: ORIGIN, HALO_TOKEN: token },
-    signal: new AbortController().signal,
+    signal,
   } as unknown as Surroundings;
   vi.stubGlobal("fetch", (url: string, init: RequestInit) => deployment.fetch(url, init));
   try {

@@ -5,6 +5,7 @@ import { existsSync, globSync, readFileSync } from "node:fs";
 import path from "node:path";
 import type { Command } from "commander";
 import { describe, expect, test } from "vitest";
+import { usesOption } from "../../../cli/global-options.ts";
 import { createProgram } from "../../../cli/program.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { TABLES, withTables } from "../../../tools/scripts/reference-tables.ts";
@@ -69,7 +70,8 @@ function isCommand([name = "", ...words]: readonly string[], parent: Command = p
   const command = parent.commands.find((each) => each.name() === name);
   if (command === undefined) return name.startsWith("<") || name === "help";
   if (command.commands.length > 0 && words[0]) return isCommand(words, command);
-  const known = [...command.options, ...program.options].flatMap(({ long, short }) => [long, short]);
+  const global = program.options.filter((option) => usesOption(command, option.name()));
+  const known = [...command.options, ...global].flatMap(({ long, short }) => [long, short]);
   return words.filter((word) => /^--?[a-z]/.test(word)).every((option) => known.includes(option));
 }
 

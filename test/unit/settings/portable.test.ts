@@ -61,3 +61,12 @@ test("an export with a setting that no longer exists can be imported", () => {
   expect(supportedSettings(exported, (text) => notes.push(text))).toEqual({ HALO_SLOW_MS: "1" });
   expect(notes).toHaveLength(2);
 });
+
+test("the quota of an older export applies to each shard, so that its data fits", () => {
+  const notes: string[] = [];
+  const exported = { HALO_NAMESPACES: '{"quotaBytes":{"quotaBytes":500000}}' };
+  expect(supportedSettings(exported, (text) => notes.push(text))).toEqual({
+    HALO_NAMESPACES: '{"quotaBytes":{"quotaBytesPerShard":500000}}',
+  });
+  expect(notes).toHaveLength(1);
+});

@@ -37,7 +37,10 @@ export const headerSchema = z.lazy(() =>
     halo: z.literal("export"),
     version: z.int().check(z.minimum(1)),
     cluster: z.string(),
-    /** Differs between Workers, such as staging and production, so that neither continues an export of the other. */
+    /**
+     * Differs between Workers, such as staging and production, so that neither continues an export of the other. It also
+     * changes with a recovery, whose versions are far above the `revision` of the first segment.
+     */
     deployment: z.optional(z.string()),
     /** The home that was exported. Absent: the request named none, so it is the main home. */
     home: z.optional(z.string()),
