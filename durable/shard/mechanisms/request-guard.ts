@@ -33,6 +33,8 @@ interface RequestGuardDeps {
 export class RequestGuard {
   readonly #deps: RequestGuardDeps;
   #wokenMs = Number.NEGATIVE_INFINITY;
+  /** The slot for which this follower last refused a request, because it had not applied the slot's arrival. */
+  #awaitedSlot: number | undefined;
 
   constructor(deps: RequestGuardDeps) {
     this.#deps = deps;
@@ -73,9 +75,24 @@ export class RequestGuard {
     if (isOwned && slots.ownedSince(slot) >= movedAt) return undefined;
     const hasLeft = this.#unrecordedMove(slot) !== undefined;
     if (hasLeft || (!isListed && !slots.isArriving(slot))) return this.#wrongOwner();
-    if (core.status.role !== "leader") return this.#deps.leadership.notLeader();
+    if (core.status.role !== "leader") {
+      this.#awaitedSlot = slot;
+      return this.#deps.leadership.notLeader();
+    }
     this.#wakeSourceOf(slot);
     return this.#deps.leadership.unavailable("the slot is on its way to this shard");
+  }
+
+  /**
+   * Whether this follower has yet to apply the arrival of `slot`, or of the slot for which it last refused a request. That
+   * may be any slot of a batch, a scan or a transaction. Each refusal counts once.
+   */
+  awaitsArrival(slot: number | undefined): boolean {
+    const isAwaited = [slot, this.#awaitedSlot].some(
+      (one) => one !== undefined && this.ownerRefusal(one)?.status === "not_leader",
+    );
+    this.#awaitedSlot = undefined;
+    return isAwaited;
   }
 
   /** The refusal of a write whose slot has moved. The slot may have come back since. */

@@ -96,9 +96,7 @@ export class GroupWaker {
     if (nowMs - this.#lastWokenMs < WAKE_INTERVAL_MS) return;
     // Race: the newest log entries gave the slot to this shard, but all replicas restarted before they knew that these
     // are committed. Then every replica refuses requests for the slot, and only an election can commit the entries.
-    const isBehind =
-      core.status.isVoter && slot !== undefined && this.#deps.guard.ownerRefusal(slot)?.status === "not_leader";
-    if (isBehind) {
+    if (core.status.isVoter && this.#deps.guard.awaitsArrival(slot)) {
       this.#lastWokenMs = nowMs;
       this.#wake();
     }
