@@ -21,6 +21,7 @@ import { needToStore } from "../../routing/autopilot/stored.ts";
 import type { Thresholds } from "../../routing/autopilot/thresholds.ts";
 import type { Jurisdiction } from "../../routing/regions/jurisdiction.ts";
 import type { Region } from "../../routing/regions/region.ts";
+import { quorumSize } from "../../routing/topology/quorum.ts";
 import { isResizing, remainingShards } from "../../routing/topology/resize.ts";
 import type { CancelCause } from "../../routing/topology/slot-moves.ts";
 import { type SlotMove, slotsOfShard, type Topology } from "../../routing/topology/topology.ts";
@@ -152,6 +153,11 @@ export class Autopilot {
 
   /** Returns whether it has published the moves. */
   async #rebalance(topology: Topology): Promise<boolean> {
+    // The failed target of a shrink would become a source. Its moves could not be cancelled, and would block every resize.
+    for (const { replicas } of new TopologyView(topology).shards) {
+      const statuses = await Promise.all(replicas.map((replica) => this.#ports.status(replica)));
+      if (statuses.filter(Boolean).length < quorumSize(replicas.length)) return false;
+    }
     const change = { kind: "resize", shards: topology.shards.length } as const;
     const reason = "a cancelled resize has left them uneven";
     const plan = { change, done: "rebalanced the slots", intent: "rebalance the slots", reason };

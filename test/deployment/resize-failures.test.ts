@@ -111,3 +111,29 @@ test("a source that is down keeps its moves at no cost, while the other source f
     await runCron(cluster, 1);
     expect(isResizing(await cluster.operator.published())).toBe(false);
   }));
+
+test("a shrink that failed halfway is not reversed, because its silent target would block every resize as a source", () =>
+  withKeys({ HALO_SHARDS: "2" }, async (cluster) => {
+    const { deployment, operator, time } = cluster;
+    await deployment.cron();
+    deployment.deploy({ HALO_SHARDS: "1" });
+    let heal = (): void => undefined;
+    const owned = new Set<number>();
+    deployment.onCall = ({ method, args }) => {
+      const request = args[0] as MoveRequest;
+      for (const { mutation } of method === "move" ? [request, ...(request.more ?? [])] : []) {
+        if (mutation.kind === "move" && mutation.step === "own") owned.add(mutation.slot);
+      }
+      if (owned.size >= 256) heal = cutOff(cluster, /:s0:/, "import");
+    };
+    await operator.publish({ kind: "resize", shards: 1 });
+    await time.pass(120_000);
+    await runCron(cluster, 8);
+    const topology = await operator.published();
+    expect([isUneven(topology), isResizing(topology)]).toEqual([true, false]);
+    heal();
+    await runCron(cluster, 1);
+    expect((await operator.published()).shards.length).toBe(1);
+    // Race: the target has hibernated, and needs an election to apply its last slots. The first key is in none of them.
+    expect(await cluster.halo.getMany(KEYS)).toEqual(KEYS);
+  }));
