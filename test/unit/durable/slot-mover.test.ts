@@ -549,6 +549,17 @@ describe("a leader that is to give a slot away", () => {
     expect(leader.replica.status().counters.migrations_aborted).toBe(0);
   });
 
+  test("race: the freeze of an overloaded source takes three times as long as its last commit", async () => {
+    const { elsewhere, leader, key, clock } = await begun();
+    elsewhere.group.network.oneWayMs = 0.2 * FREEZE_MS_FIRST;
+    elsewhere.onStep = (step) => {
+      if (step === "import") elsewhere.group.network.oneWayMs = 0.6 * FREEZE_MS_FIRST;
+    };
+    elsewhere.plan(key);
+    await clock.when(() => elsewhere.reports.length > 0);
+    expect(leader.replica.status().counters.migrations_aborted).toBe(0);
+  });
+
   test("waits longer after each freeze in vain, and makes the later freezes longer than the first", async () => {
     const { elsewhere, leader, key, clock } = await begun();
     const sealedMs: number[] = [];
