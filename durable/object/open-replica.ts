@@ -106,6 +106,7 @@ export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name
       diverged: (found) => log.error("replica_diverged", { leader: name, ...found }),
       autopilot: autopilotPort(host),
       moves: movePort(host, stubs),
+      hasPlan: (peer, epoch) => stubs.call(peer, (stub) => stub.hasPlan(peer.name, epoch)),
       shards: {
         send: async (to, request) => unpack(await stubs.call(to, (stub) => stub.transact(pack(request)))),
         learned: (newer) => topology.take(newer),

@@ -185,6 +185,10 @@ export class ReplicaObject extends DurableObject<Variables> implements ReplicaRp
     return this.#enter(name).storeTopology(...args);
   }
 
+  async hasPlan(name: string, ...args: Args<"hasPlan">) {
+    return this.#enter(name).hasPlan(...args);
+  }
+
   async registerVoter(name: string, ...args: Args<"registerVoter">) {
     return this.#enter(name).registerVoter(...args);
   }

@@ -373,6 +373,12 @@ export class ReplicaSupervisor {
     if (topology.cluster === this.#ownership.view.topology.cluster) this.#topology.take(topology);
   }
 
+  async hasPlan(epoch: number): Promise<boolean> {
+    await this.#topology.heard(epoch);
+    // Race: a higher epoch proves nothing, because it may be that of a restored Directory that has forgotten the plan.
+    return this.#ownership.view.topology.moves?.some((move) => move.epoch === epoch) === true;
+  }
+
   registerVoter(voter: VoterIdentity): RegistrationAnswer {
     return this.#voterGate.record(voter);
   }

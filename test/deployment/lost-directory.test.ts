@@ -131,3 +131,31 @@ test("a resize finishes if the Directory is lost while slots move", () =>
     await operator.untilSettled();
     expect([(await operator.published()).shards.length, await halo.getMany(KEYS)]).toEqual([2, KEYS]);
   }));
+
+test("race: only the source's leader has learned of a resize, and it is silent when the Directory is lost", () =>
+  withCluster(GROWING, async (cluster) => {
+    const { deployment, halo, operator, time } = cluster;
+    await store(cluster);
+    deployment.onCall = ({ from, to }) => {
+      if (to === DIRECTORY && /:s0:r[12]:/.test(from)) throw new Error("Network connection lost.");
+    };
+    await operator.publish({ kind: "resize", shards: 2 });
+    await time.pass(5_000);
+    erase(cluster, DIRECTORY);
+    cutOff(cluster, /:s0:r0:/);
+    expect((await operator.published()).shards.length).toBe(1);
+    cutOff(cluster);
+    deployment.deploy({});
+    await deployment.cron();
+    expect(await halo.getMany(KEYS)).toEqual(KEYS);
+  }));
+
+test("a resize does not wait for a follower of its source that hangs", () =>
+  withCluster(GROWING, async (cluster) => {
+    const { deployment, operator, time } = cluster;
+    await store(cluster);
+    deployment.onCall = ({ to }) => (to.includes(":s0:r1:") ? new Promise(() => undefined) : undefined);
+    await operator.publish({ kind: "resize", shards: 2 });
+    await time.pass(3_000);
+    expect((await operator.published()).slots).toContain(1);
+  }));

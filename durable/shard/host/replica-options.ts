@@ -3,6 +3,7 @@
 import type { ReplicaTimers } from "../../../common/time/port.ts";
 import type { ReplicaTiming } from "../../../common/time/replica-timing.ts";
 import type { Region } from "../../../routing/regions/region.ts";
+import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
 import type { Namespaces } from "../../../settings/namespace-settings.ts";
 import type { ObjectSettings } from "../../../settings/read.ts";
 import type { ReplicaStorage } from "../../persistence/port/replica-storage.ts";
@@ -119,6 +120,8 @@ export interface ShardReplicaPorts {
   readonly diverged?: ((found: { member: string; index: number; isRebuilt: boolean }) => void) | undefined;
   /** What this shard needs to give slots to other shards. Absent: it gives none away. */
   readonly moves?: MovePort | undefined;
+  /** Calls `ReplicaRpc.hasPlan` of a peer. Absent: the Directory never loses its storage. */
+  readonly hasPlan?: ((peer: ReplicaView, epoch: number) => Promise<boolean>) | undefined;
   /** Absent: the cluster does not size itself. */
   readonly autopilot?: AutopilotPort | undefined;
   /** Absent: the cluster has one shard. */

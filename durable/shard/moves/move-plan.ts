@@ -7,7 +7,8 @@
 //
 // A cancellation needs nothing from the target. It is safe because of three invariants:
 // 1. The source's log has `out` or `cancel` for a move, never both. After `cancel`, it never begins that move again.
-// 2. The topology lists a move until the source reports `cancel` in its own log, or `own` in the target's.
+// 2. The topology lists a move until the source reports `cancel` in its own log, or `own` in the target's. For a
+//    decided move, that holds even if the Directory loses its storage (plan-quorum.ts).
 // 3. The target drops an import only by a topology that is as new as the move, and no longer lists it.
 
 import type { SlotMove } from "../../../routing/topology/topology.ts";

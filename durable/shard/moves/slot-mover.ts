@@ -39,6 +39,7 @@ import { MoveReports } from "./move-reports.ts";
 import { MoveRetries, RETRY_MS } from "./move-retries.ts";
 import { MoveSender } from "./move-sender.ts";
 import { MoveInterrupted, NoCapacity, Steps, TargetSilent } from "./move-steps.ts";
+import { PlanQuorum } from "./plan-quorum.ts";
 import { ReadPace } from "./read-pace.ts";
 import { SlotTransfer } from "./slot-transfer.ts";
 
@@ -57,8 +58,8 @@ export const WAITING_MAX = 16;
 const CHECK_INTERVAL_MS = 20;
 
 interface SlotMoverDeps
-  extends Options<"moveGiveUp" | "moveLimits" | "shard">,
-    Ports<"moves" | "ownership" | "restart" | "storage" | "timers" | "wakeUp">,
+  extends Options<"moveGiveUp" | "moveLimits" | "name" | "shard">,
+    Ports<"hasPlan" | "moves" | "ownership" | "restart" | "storage" | "timers" | "wakeUp">,
     Services<"core" | "driver" | "store" | "guard" | "telemetry" | "admission" | "background"> {
   readonly commits: Pick<CommitPipeline, "hasWaitingPurge" | "mayChange" | "onApplied" | "submit">;
   readonly limits: Pick<LimitPath, "isSettled">;
@@ -77,6 +78,7 @@ export class SlotMover {
   readonly #transfers = new Map<number, SlotTransfer>();
   readonly #budget: ChunkBudget;
   readonly #pace: ReadPace;
+  readonly #plan: PlanQuorum;
   readonly #reports: MoveReports;
   readonly #retries: MoveRetries;
   /** The slots of which a freeze has failed. */
@@ -96,6 +98,7 @@ export class SlotMover {
     this.#deps = deps;
     this.#budget = new ChunkBudget(deps.options.moveLimits ?? DEFAULT_MOVE_LIMITS);
     this.#pace = new ReadPace(deps.ports.timers);
+    this.#plan = new PlanQuorum(deps);
     this.#retries = new MoveRetries(deps.options.moveGiveUp);
     this.#reports = new MoveReports(deps, {
       checkAfter: (ms) => this.#checkAfter(ms),
@@ -306,7 +309,9 @@ export class SlotMover {
 
   async #give(steps: Steps, { move, isTrial }: RunningTask): Promise<void> {
     const { slot, epoch, to } = move;
+    const isPlanStored = this.#plan.isStored(move);
     const { attempt } = await steps.ownDone({ step: "begin", slot, move: epoch, to });
+    if (!(await isPlanStored)) throw new MoveInterrupted();
     const reservation = await this.#budget.reserve();
     try {
       // Race: while the move waited for its turn, the leadership may have ended, or an operator may have paused moves.
@@ -329,7 +334,8 @@ export class SlotMover {
     await sender.begin(from, reservation);
     await sender.catchUp();
     await this.#untilFreezable(steps, slot);
-    if (!this.#isPlanned(move)) throw new MoveInterrupted();
+    // After the freeze, finishing the move is as fast as cancelling it.
+    if (!this.#plan.isWanted(move)) throw new MoveInterrupted();
     const frozenMs = ports.timers.now();
     steps.isUrgent = true;
     const freezeMs = freezeLimitMs(!this.#failedFreezes.has(slot), steps);
@@ -350,15 +356,6 @@ export class SlotMover {
     this.#deps.telemetry.count("slots_given");
     await this.#finish(steps, move);
     this.#longestPauseMs = Math.max(this.#longestPauseMs, ports.timers.now() - frozenMs);
-  }
-
-  /**
-   * Whether the topology still wants the move. This is not checked after the freeze, because finishing the move is then
-   * as fast as cancelling it.
-   */
-  #isPlanned({ slot, epoch, from }: SlotMove): boolean {
-    const { view } = this.#deps.ports.ownership;
-    return view.movesFrom(from).some((listed) => listed.slot === slot && listed.epoch === epoch);
   }
 
   /** Waits until no purge is pending and all in-memory allowances of the slot's rate limits are settled in the log. */

@@ -82,6 +82,8 @@ export interface ReplicaRpc extends Rpc.DurableObjectBranded {
   storedTopology(name: string): Promise<Topology | null>;
   /** Stores the first topology of a new or restored Directory, unless this object has a newer one. Starts no replica. */
   storeTopology(name: string, topology: Topology): Promise<void>;
+  /** Whether the stored topology has moves that `epoch` planned. Asks the Directory if it is older. Starts no replica. */
+  hasPlan(name: string, epoch: number): Promise<boolean>;
   /** Records the storage ID of another initial voter, unless this object has one for it. Starts no replica. */
   registerVoter(name: string, voter: VoterIdentity): Promise<RegistrationAnswer>;
   /** Whether this replica's log lists `member` as a voter. */
