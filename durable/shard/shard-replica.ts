@@ -365,7 +365,7 @@ export class ShardReplica {
     return shed;
   }
 
-  /** Serves a request. In a hot flow, it loses urgency, so that other keys keep their capacity, and its reply is marked. */
+  /** Serves a request, and adds its `HotMark`. In a hot flow, it loses urgency, so that other keys keep their capacity. */
   #inFlow<Request extends ShardHeader, Reply extends object>(
     flow: string,
     request: Request,
@@ -374,9 +374,12 @@ export class ShardReplica {
     const { urgency = DEFAULT_URGENCY } = request;
     const startedMs = this.#nowMs;
     // A contended lock is a hot key, and only its release lets the waiting callers go on.
-    if (urgency === FINISHING_URGENCY || !this.#flows.note(flow, startedMs)) return serve(request);
-    const reply = serve({ ...request, urgency: Math.max(urgency, HOT_KEY_URGENCY) }, true);
-    const marked = (ready: object): HotMark => ({ ...ready, hotHeldMs: Math.max(0, this.#nowMs - startedMs) });
+    if (urgency === FINISHING_URGENCY) return serve(request);
+    const isHot = this.#flows.note(flow, startedMs);
+    if (!isHot && !this.#flows.isBusy) return serve(request);
+    const reply = isHot ? serve({ ...request, urgency: Math.max(urgency, HOT_KEY_URGENCY) }, true) : serve(request);
+    const mark: keyof HotMark = isHot ? "hotHeldMs" : "busyHeldMs";
+    const marked = (ready: object): HotMark => ({ ...ready, [mark]: Math.max(0, this.#nowMs - startedMs) });
     return (reply instanceof Promise ? reply.then(marked) : marked(reply)) as Reply;
   }
 

@@ -3,10 +3,12 @@
 
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 
-/** What a replica adds to each reply in a hot flow. */
+/** What a replica adds to each reply in a hot flow, and to the others while it is busy. */
 export interface HotMark {
   /** How long the call took inside the replica. The rest of its time is the network and the platform's queue. */
   readonly hotHeldMs?: number | undefined;
+  /** The same time, if the flow is not hot, but all such flows together may fill the queue (health/call-window.ts). */
+  readonly busyHeldMs?: number | undefined;
 }
 
 /** Writes are a flow of their own, so that a key can still be changed while its reads are shed. */

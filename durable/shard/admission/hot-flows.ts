@@ -8,6 +8,8 @@ const WINDOW_MS = 1_000;
 const HOT_SHARE = 0.2;
 /** Fewer calls may be chance, however low the capacity is. */
 const HOT_CALLS_MIN = 12;
+/** The same measure for all other flows together. An object that writes may be at its capacity from this rate on. */
+const BUSY_CALLS = Math.max(HOT_CALLS_MIN, 0.5 * OBJECT_CALLS_PER_SECOND);
 /** A window counts its first flows only. A hot one is very probably among them, at the latest in its second window. */
 export const COUNTED_FLOWS_MAX = 256;
 
@@ -16,6 +18,8 @@ export class HotFlows {
   #window = Number.NEGATIVE_INFINITY;
   #current = new Map<string, number>();
   #previous = new Map<string, number>();
+  /** The calls outside hot flows. */
+  #others = { current: 0, previous: 0 };
 
   /** `perSecondMax`: the replica's limit of requests, which may be infinite. */
   constructor(perSecondMax: number) {
@@ -26,12 +30,21 @@ export class HotFlows {
   note(flow: string, nowMs: number): boolean {
     const window = Math.floor(nowMs / WINDOW_MS);
     if (window !== this.#window) {
-      this.#previous = window === this.#window + 1 ? this.#current : new Map();
+      const isNext = window === this.#window + 1;
+      this.#others = { current: 0, previous: isNext ? this.#others.current : 0 };
+      this.#previous = isNext ? this.#current : new Map();
       this.#current = new Map();
       this.#window = window;
     }
     const calls = (this.#current.get(flow) ?? 0) + 1;
     if (calls > 1 || this.#current.size < COUNTED_FLOWS_MAX) this.#current.set(flow, calls);
-    return calls + (this.#previous.get(flow) ?? 0) >= this.#hotCalls;
+    const isHot = calls + (this.#previous.get(flow) ?? 0) >= this.#hotCalls;
+    if (!isHot) this.#others.current++;
+    return isHot;
+  }
+
+  /** Whether the calls outside hot flows, up to the last one, are enough to explain a queue. */
+  get isBusy(): boolean {
+    return this.#others.current + this.#others.previous >= BUSY_CALLS;
   }
 }

@@ -63,6 +63,9 @@ const SHED_PROBE_SHARE = 0.1;
  */
 export const ELECTION_ROUNDS = 3;
 
+/** A request with this share of its time left is never too late, because only a call can measure the queue again. */
+const NEW_REQUEST_SHARE = 0.9;
+
 export const NEVER = Number.POSITIVE_INFINITY;
 
 /** What the edge knows about a group. Once it knows more, a request that no replica could serve may succeed. */
@@ -187,7 +190,15 @@ export class CallRound<Result extends CallResult> {
 
   /** Whether the leader is overloaded, and its answer would probably come after the deadline. */
   isHopeless(deadlineAtMs: number, nowMs: number): boolean {
-    return deadlineAtMs - nowMs < OVERDUE_MS && this.#isOverloaded(nowMs);
+    if (deadlineAtMs - nowMs >= OVERDUE_MS) return false;
+    const { leader } = this.group;
+    return this.#isOverloaded(nowMs) || (leader !== undefined && this.isTooLate(leader, deadlineAtMs, nowMs));
+  }
+
+  /** Whether the call would still be in the replica's queue at the deadline, and so take its capacity in vain. */
+  isTooLate(member: GroupMember, deadlineAtMs: number, nowMs: number): boolean {
+    const neededMs = Math.min(member.window.queueMs(nowMs), NEW_REQUEST_SHARE * this.#context.times.deadlineMs);
+    return this.needsLeader && Math.max(0, deadlineAtMs - nowMs) < neededMs;
   }
 
   #isOverloaded(nowMs: number): boolean {
@@ -195,11 +206,12 @@ export class CallRound<Result extends CallResult> {
     return leader !== undefined && this.#windowOf(leader)?.isFull(nowMs) === true;
   }
 
-  /** Undefined: any replica may answer, or the leader may hold the request on purpose. */
+  /** Undefined: any replica may answer, or the leader may hold the request on purpose and is not congested. */
   #windowOf(member: GroupMember): CallWindow | undefined {
     const { waitsMs = 0, waitsForOthers = false } = this.#plan;
     const mayBeHeld = member === this.group.leader && (waitsMs > 0 || waitsForOthers);
-    return this.needsLeader && !mayBeHeld ? member.window : undefined;
+    const isExempt = mayBeHeld && !member.window.isCongested(this.#context.now());
+    return this.needsLeader && !isExempt ? member.window : undefined;
   }
 
   /** Whether a replica other than the leader may answer, and has not been asked yet. */
@@ -273,8 +285,8 @@ export class CallRound<Result extends CallResult> {
     const { group } = this;
     const timeoutMs = this.#timeoutMs(member, nowMs);
     const wakingMs = this.#wakingMs(member, nowMs);
-    // Silence behind a hot key's queue is no failure, and further calls would only lengthen that queue.
-    const expectedMs = waitsMs + wakingMs + group.queueAllowanceMs(nowMs);
+    // Silence behind a known queue is no failure, and further calls would only lengthen that queue.
+    const expectedMs = waitsMs + wakingMs + group.queueAllowanceMs(member, nowMs);
     // A quiescent leader has no lease, so it asks its distant followers before it answers a strong read.
     const needsQuorum = wakingMs > 0 && this.#order === undefined && !isWrite(this.#plan);
     // Hibernated objects have to start first, which can take long on a busy machine. So a request that

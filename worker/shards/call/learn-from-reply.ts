@@ -10,22 +10,23 @@ import { QUEUE_TARGET_MS } from "./hot-key-throttle.ts";
 /** The round trip of an edge that does not know its region: about the longest between two regions. */
 const UNKNOWN_ROUND_TRIP_MS = 250;
 
-/** Notes how long a call has waited in the platform's queue, if the replica has marked its flow as hot. */
+/** Notes how long a call has waited in the platform's queue, if the replica has marked its reply. */
 export function learnQueue(
   { now, throttle }: CallContext,
   { group, member, startedMs }: Pick<Attempt, "group" | "member" | "startedMs">,
   flow: string | undefined,
   reply: { readonly status: string } & HotMark,
 ): void {
-  const { hotHeldMs, status } = reply;
+  const { busyHeldMs, hotHeldMs, status } = reply;
   const travelMs = ROUND_TRIP_MARGIN * member.roundTripMs || UNKNOWN_ROUND_TRIP_MS;
+  if (busyHeldMs !== undefined) member.window.onQueued(startedMs, now(), now() - startedMs - busyHeldMs - travelMs);
   const queuedMs = hotHeldMs === undefined ? undefined : now() - startedMs - hotHeldMs - travelMs;
   // A prompt refusal says nothing about the leader's queue. A slow one counts, because heartbeats wait in its queue.
   if ((status === "not_leader" || status === "unavailable") && (queuedMs ?? 0) <= QUEUE_TARGET_MS) return;
   if (queuedMs !== undefined) group.noteQueue(queuedMs, now());
   else if (member === group.leader) group.limitQueue(now() - startedMs - travelMs);
   // The queue explains the silence that may have opened the replica's breaker.
-  if (queuedMs !== undefined && queuedMs > QUEUE_TARGET_MS) member.health.reset();
+  if ((queuedMs ?? member.window.queueMs(now())) > QUEUE_TARGET_MS) member.health.reset();
   if (flow !== undefined) throttle.onReply(flow, startedMs, queuedMs);
 }
 

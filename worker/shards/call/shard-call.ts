@@ -91,7 +91,8 @@ export class ShardCall<Result extends CallResult> {
       return;
     }
     const next = this.#round.choose(nowMs);
-    if (next !== undefined && this.#round.maySend(next, nowMs, budget)) this.#send(next, nowMs);
+    const isInTime = next !== undefined && !this.#round.isTooLate(next, this.#deadlineAtMs, nowMs);
+    if (isInTime && this.#round.maySend(next, nowMs, budget)) this.#send(next, nowMs);
     else if (this.#round.isHopeless(this.#deadlineAtMs, nowMs)) this.#onOverloaded(overloadedRetryAfterMs);
     else this.#pause(nowMs);
   }

@@ -138,7 +138,7 @@ export class ShardGroup {
   /** Counts a request as part of the backlog. Returns the function that ends it. */
   beginRequest(nowMs: number): () => void {
     const backlog = this.#requests.count(nowMs);
-    for (const { window } of this.members) window.onRequest(backlog);
+    for (const { window } of this.members) window.onRequest(backlog, nowMs);
     return this.#requests.begin(nowMs);
   }
 
@@ -152,9 +152,10 @@ export class ShardGroup {
     this.#queue.ms = Math.max(0, Math.min(this.#queue.ms, ms));
   }
 
-  /** How long a call may wait in the queue that a hot key has lately caused, which may have doubled. 0: there is none. */
-  queueAllowanceMs(nowMs: number): number {
-    return nowMs - this.#queue.measuredMs < HOT_MEMORY_MS ? 2 * this.#queue.ms : 0;
+  /** How long a call may wait in the queue that was lately measured, which may have doubled. 0: there is none. */
+  queueAllowanceMs({ window }: GroupMember, nowMs: number): number {
+    const ofHotKeyMs = nowMs - this.#queue.measuredMs < HOT_MEMORY_MS ? this.#queue.ms : 0;
+    return 2 * Math.max(ofHotKeyMs, window.queueMs(nowMs));
   }
 
   askLeaderUntil(untilMs: number): void {
@@ -267,7 +268,7 @@ export class ShardGroup {
   /** Notes that a replica did not answer. If it was the leader, the next request asks a follower, which checks it. */
   onFailure(member: GroupMember, { kind, startedMs, isPing = false }: FailedCall, nowMs: number): void {
     // Race: the call left before the edge knew of the queue, so its timeout was too short.
-    if (kind === "silent" && nowMs - startedMs < this.queueAllowanceMs(nowMs)) return;
+    if (kind === "silent" && nowMs - startedMs < this.queueAllowanceMs(member, nowMs)) return;
     if (!member.route.onFailure(startedMs, nowMs, isPing && member === this.#leader)) return;
     member.health.onFailure(kind, startedMs, nowMs);
     // Race: the replica was still a follower when the edge asked it. It was silent because it held the call during the

@@ -49,6 +49,8 @@ export class QuorumFirst {
     const group = this.#groupOf(read);
     const startedMs = context.now();
     if (group === undefined || startedMs < group.askLeaderUntilMs) return fallBack(context);
+    // Commits wait in the followers' queues, so quorum reads would keep an overloaded shard from splitting.
+    if (group.members.some(({ window }) => window.isCongested(startedMs))) return fallBack(context);
     // Only calls to the leader are throttled. A key that was merely popular must not cost an idle group an election.
     const window = context.throttle.windowOf(flowOfBatch("strong", read.query.keys));
     if (window !== undefined && (window.isLimited || group.isAwake(startedMs))) return fallBack(context);
