@@ -36,6 +36,8 @@ export const SOFTEN_BYTES_MAX = 1024 * 1024;
  * takes 80 s in a busy shard.
  */
 export const SLICE_INTERVAL_MS = 80;
+/** The same while slots move. The moves need the time, and a pass must follow the last of them in any case. */
+const RESIZE_INTERVAL_MS = 1_000;
 /** Pause between two passes. While the group is awake, dead rows stay at most for this pause and one pass. */
 export const PASS_PAUSE_MS = 60_000;
 /**
@@ -68,7 +70,7 @@ interface PassResult {
   readonly hasOrphans: boolean;
 }
 
-type GarbageCollectorDeps = Ports<"storage" | "evictionStarted"> &
+type GarbageCollectorDeps = Ports<"ownership" | "storage" | "evictionStarted"> &
   Services<"damage" | "core" | "store" | "telemetry" | "admission" | "eviction" | "fills" | "locks" | "background">;
 
 export class GarbageCollector {
@@ -142,7 +144,7 @@ export class GarbageCollector {
     const wantsCapacity = mustEvict || this.#mayOrphansHoldSpace(nowMs);
     if (!wantsCapacity && this.#deps.background.isPaused(nowMs)) return;
     if (!wantsCapacity && this.#maybeSample(nowMs)) return;
-    if (!mustEvict && nowMs - this.#lastSliceMs < SLICE_INTERVAL_MS) return;
+    if (!mustEvict && nowMs - this.#lastSliceMs < this.#sliceIntervalMs) return;
     if (this.#pass === undefined && !wantsCapacity && !this.#isPassDue(nowMs)) return;
     if (mustEvict || this.#deps.admission.isCapacityAwaited) core.wake(nowMs);
     this.#lastSliceMs = nowMs;
@@ -171,6 +173,13 @@ export class GarbageCollector {
     this.#deps.telemetry.count("rows_reclaimed", dead.length);
     this.#removals.propose([{ kind: "reclaim", rows: dead.map(nameOf) }], nowMs);
     return true;
+  }
+
+  get #sliceIntervalMs(): number {
+    const { admission, ports, store } = this.#deps;
+    const isAwaited =
+      admission.isCapacityAwaited || admission.hasRefusedForSpace || store.shardMetadata.isHalfFullOfPurges;
+    return ports.ownership.view.topology.moves === undefined || isAwaited ? SLICE_INTERVAL_MS : RESIZE_INTERVAL_MS;
   }
 
   get #isEvicting(): boolean {

@@ -8,7 +8,7 @@ import type { ReplicaTimers } from "../../../common/time/port.ts";
 /** Maximum size of the calls that wait, in full calls. It bounds their memory. */
 export const WAITING_CALLS_MAX = 4;
 /** A finished call keeps its share for as long as it took, within these limits. So clients get half of the time. */
-const REST_MS = { min: 10, max: 300 };
+const REST_MS = { min: 10, max: 1_000 };
 
 interface Call {
   readonly share: number;

@@ -7,7 +7,7 @@ import type { ReplicaTimers } from "../../../common/time/port.ts";
 /** Number of reads after which a pause begins. The step that reaches this number is finished first. */
 export const READS_PER_TURN = 1_024;
 /** About as long as those reads take. */
-const PAUSE_MS = 10;
+const PAUSE_MS = 40;
 
 export class ReadPace {
   readonly #timers: ReplicaTimers;

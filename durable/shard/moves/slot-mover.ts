@@ -85,6 +85,7 @@ export class SlotMover {
   readonly #failedFreezes = new Set<number>();
   /** By slot: why its rows could not be read at the last attempt. */
   readonly #damaged = new Map<number, string>();
+  #planned: { readonly inputs: readonly unknown[]; readonly tasks: readonly MoveTask[] } = { inputs: [], tasks: [] };
   #calls: MoveCalls | undefined;
   #leadership = 0;
   #lastCheckMs = Number.NEGATIVE_INFINITY;
@@ -169,9 +170,14 @@ export class SlotMover {
     this.#startTasks(ports.moves, nowMs);
   }
 
+  /** Every request asks for these, and finding them takes a pass over up to 1,024 slots. */
   #tasks(): readonly MoveTask[] {
     const { options, ports, store } = this.#deps;
-    return moveTasks(options.shard, ports.ownership.view, store.shardMetadata.slots);
+    const [{ view }, { slots }] = [ports.ownership, store.shardMetadata];
+    const inputs = [view, slots, slots.changes, slots.isBootstrapped];
+    if (inputs.some((input, at) => input !== this.#planned.inputs[at]))
+      this.#planned = { inputs, tasks: moveTasks(options.shard, view, slots) };
+    return this.#planned.tasks;
   }
 
   #startTasks(port: MovePort, nowMs: number): void {
