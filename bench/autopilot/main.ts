@@ -7,7 +7,6 @@ import { type Finding, found, judge, target } from "../harness/targets.ts";
 import { dataCentre } from "./data-centre.ts";
 import { fill } from "./fill.ts";
 import { idle } from "./idle.ts";
-import { manyIsolates } from "./many-isolates.ts";
 import { newIsolate } from "./new-isolate.ts";
 import { ramp } from "./ramp.ts";
 import type { Scenario } from "./scenario.ts";
@@ -21,7 +20,6 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   step3,
   step10,
   well_filled: wellFilled,
-  many_isolates: manyIsolates,
   fill,
   week,
   idle,

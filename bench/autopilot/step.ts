@@ -17,13 +17,7 @@ export const step3: Scenario = {
 
 export const step10: Scenario = {
   targets: [
-    target(
-      "step10.recovered_s",
-      "step to 10 × capacity: seconds until under 1% fail",
-      { most: 30 },
-      "",
-      "It was 26 before moves were paced and the rules for growth changed. Two resizes instead of three did not help.",
-    ),
+    target("step10.recovered_s", "step to 10 × capacity: seconds until under 1% fail", { most: 30 }, ""),
     target("step10.shards", "step to 10 × capacity: shards once the cluster is steady", { most: 64 }, ""),
   ].map(noisy),
   run: step(10),

@@ -1,5 +1,5 @@
-// The step to three times the capacity, on a shard that holds 250 MB, and with bytes that take time to send. Neither the
-// data nor the bandwidth is scaled.
+// The step to three times the capacity, from many isolates, on a shard that holds 250 MB, and with bytes that take time
+// to send. Neither the data nor the bandwidth is scaled.
 
 import { bytes } from "../../client/index.ts";
 import { STEADY_PROFILE } from "../../test/support/platform/infrastructure.ts";
@@ -10,6 +10,7 @@ import { onPlatform, type Scenario, type Stage, sizeOf } from "./scenario.ts";
 import { measureStep } from "./step.ts";
 
 const FACTOR = 3;
+const ISOLATES = 1_600;
 const VALUES = 1_000;
 const VALUE_BYTES = 250_000;
 /** It keeps the writes that fill the shard below the threshold for growth. */
@@ -19,12 +20,20 @@ const REST_MS = 120_000;
 const PROFILE = { ...STEADY_PROFILE, bytesPerSecond: profileNamed("paid").bytesPerSecond };
 
 export const wellFilled: Scenario = {
-  targets: [noisy(figure("well_filled.recovered_s", "step to 3 × capacity, 250 MB: seconds until under 1% fail", ""))],
+  targets: [
+    noisy(
+      figure(
+        "well_filled.recovered_s",
+        "step to 3 × capacity, 250 MB, 1,600 isolates: seconds until under 1% fail",
+        "",
+      ),
+    ),
+  ],
   async run({ seed, scale, steadySeconds }) {
     let lost = 0;
     const run = async (stage: Stage) => {
       const { deployment, operator, time } = stage;
-      const application = await Application.start(stage, scale);
+      const application = await Application.start(stage, scale, ISOLATES);
       const halo = deployment.client({ namespace: "stock" });
       for (let at = 0; at < VALUES; at++) {
         await halo.set(`item:${at}`, new Uint8Array(VALUE_BYTES).fill(at), bytes);
