@@ -19,6 +19,7 @@ export class ChunkBudget {
   readonly #itemBytes: number;
   /** In order of arrival. There is at most one for each running move. */
   readonly #waiting: ((reservation: Reservation) => void)[] = [];
+  #reservedBytes = 0;
   #heldBytes = 0;
 
   constructor({ chunkBytesTarget, chunkItemsMax }: MoveLimits) {
@@ -26,6 +27,7 @@ export class ChunkBudget {
     this.#itemBytes = chunkBytesTarget / chunkItemsMax;
   }
 
+  /** The memory in use. Small rows reserve several times as much, which must not take the share of other replicas. */
   get heldBytes(): number {
     return this.#heldBytes;
   }
@@ -38,18 +40,21 @@ export class ChunkBudget {
   }
 
   #admit(): void {
-    while (this.#waiting.length > 0 && this.#heldBytes + this.#chunkBytes <= CHUNKS_AT_ONCE * this.#chunkBytes) {
-      let held = this.#chunkBytes;
+    while (this.#waiting.length > 0 && this.#reservedBytes + this.#chunkBytes <= CHUNKS_AT_ONCE * this.#chunkBytes) {
+      let [reserved, held] = [this.#chunkBytes, this.#chunkBytes];
+      this.#reservedBytes += reserved;
       this.#heldBytes += held;
-      const keep = (bytes: number) => {
-        this.#heldBytes -= Math.max(0, held - bytes);
-        held = Math.min(held, bytes);
+      const keep = (bytes: number, reservedMin: number) => {
+        const [nextReserved, nextHeld] = [Math.min(reserved, Math.max(bytes, reservedMin)), Math.min(held, bytes)];
+        this.#reservedBytes -= reserved - nextReserved;
+        this.#heldBytes -= held - nextHeld;
+        [reserved, held] = [nextReserved, nextHeld];
         this.#admit();
       };
       this.#waiting.shift()?.({
         lowerTo: (bytes, items) =>
-          keep(Math.ceil(Math.max(bytes, items * this.#itemBytes, HELD_SHARE_MIN * this.#chunkBytes))),
-        release: () => keep(0),
+          keep(Math.ceil(Math.max(bytes, HELD_SHARE_MIN * this.#chunkBytes)), Math.ceil(items * this.#itemBytes)),
+        release: () => keep(0, 0),
       });
     }
   }
