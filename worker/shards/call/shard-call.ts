@@ -15,11 +15,13 @@ import type { Refusal } from "../../../durable/wire/protocol.ts";
 import type { RequestBudget } from "../../../routing/balancing/request-budget.ts";
 import type { FailureKind } from "../../../routing/health/replica-health.ts";
 import type { FinalRefusal, Redirect } from "../operations.ts";
+import { TOPOLOGY_UNSTABLE } from "../shard-answers.ts";
 import { Attempts } from "./attempts.ts";
 import type { CallContext, CallPlan, CallResult } from "./call-plan.ts";
 import { type Attempt, CallRound, currentGroup, estimatorOf, isHedged, isWrite, NEVER } from "./call-round.ts";
 import type { GroupMember } from "./group-member.ts";
 import { learnFromReply } from "./learn-from-reply.ts";
+import type { ShardGroup } from "./shard-group.ts";
 import { classifyTransportError, isAccountLoad } from "./transport-errors.ts";
 
 const BROKEN_REASON = "the connection to the replica broke";
@@ -48,12 +50,10 @@ export class ShardCall<Result extends CallResult> {
   /** The id of the last logged error that has failed an attempt. */
   #errorId: string | undefined;
 
-  private constructor(context: CallContext, plan: CallPlan<Result>, nowMs: number) {
+  private constructor(context: CallContext, plan: CallPlan<Result>, group: ShardGroup, nowMs: number) {
     this.#context = context;
     this.#plan = plan;
     this.#deadlineAtMs = nowMs + context.times.deadlineMs + (plan.waitsMs ?? 0);
-    const group = currentGroup(context, plan);
-    if (group === undefined) throw new Error(`halo: a call to shard ${plan.shard}, which the topology does not have`);
     this.#round = new CallRound(context, plan, group);
   }
 
@@ -62,11 +62,13 @@ export class ShardCall<Result extends CallResult> {
    * is a result.
    */
   static async run<Result extends CallResult>(context: CallContext, plan: CallPlan<Result>) {
+    const group = currentGroup(context, plan);
+    // Race: a cancelled resize has removed the shard since the caller chose it, as between the two passes of a purge.
+    if (group === undefined) return TOPOLOGY_UNSTABLE;
     const nowMs = context.now();
     context.retries.noteRequest();
-    const call = new ShardCall(context, plan, nowMs);
+    const call = new ShardCall(context, plan, group, nowMs);
     if (isHedged(plan, context)) context.hedges.noteRequest();
-    const { group } = call.#round;
     // A request that waits on purpose is no sign of overload.
     const end = (plan.waitsMs ?? 0) > 0 ? undefined : group.beginRequest(nowMs);
     call.#proceed(nowMs);
