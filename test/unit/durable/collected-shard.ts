@@ -54,6 +54,7 @@ export class CollectedShard {
       return { index: this.core.status.lastIndex, term: 1 };
     },
   };
+  readonly topology: { moves?: readonly object[] } = {};
   nowMs = START_MS;
 
   constructor(storage?: StorageOptions) {
@@ -69,7 +70,7 @@ export class CollectedShard {
       ports: {
         storage: this.table,
         timers: { now: () => this.nowMs },
-        ownership: { slotsOf: () => SLOT_COUNT },
+        ownership: { slotsOf: () => SLOT_COUNT, view: { topology: this.topology } },
         evictionStarted: (namespace: string) => this.evictionReports.push(namespace),
       },
     };

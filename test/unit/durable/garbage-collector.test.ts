@@ -46,6 +46,15 @@ describe("expired rows", () => {
     expect(keeping.table.headReads).toBe(reads);
   });
 
+  test("are removed at one slice a second while slots move", () => {
+    const keeping = new CollectedShard();
+    keeping.apply(...range(1_000).map((number) => put(`k${number}`, { ttlMs: TTL_MS })));
+    keeping.topology.moves = [{}];
+    keeping.nowMs += TTL_MS;
+    for (const endMs = keeping.nowMs + 1_500; keeping.nowMs < endMs; keeping.commit()) keeping.turn();
+    expect(keeping.counters.rows_reclaimed).toBe(2 * SLICE_ROWS);
+  });
+
   test("never go early, and a shard without new expired rows is not walked over again", () => {
     const keeping = new CollectedShard();
     keeping.apply(...range(10).map((number) => put(`k${number}`, { ttlMs: 10 * PASS_PAUSE_MS })));
