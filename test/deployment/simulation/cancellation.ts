@@ -28,8 +28,12 @@ export async function cancelResize(world: World, random: SeededRandom): Promise<
   target.heal();
   disturbance.untilMs = world.nowMs;
   world.count("resize with a failed target");
+  if (!hasRested || !(await settle(world))) return false;
+  const { epoch } = current();
   // On the free plan, a shard may be examined only in every second health check.
-  if (!hasRested || !(await settle(world)) || !(await settle(world))) return false;
+  if (!(await settle(world))) return false;
+  // After a rebalancing, a target that has hibernated applies its last `own` again only when a health check wakes it.
+  if (current().epoch !== epoch && !((await settle(world)) && (await settle(world)))) return false;
   for (const { shard } of current().shards) await checkImports(world, listedOf(current(), shard));
   return true;
 }
