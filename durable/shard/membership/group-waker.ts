@@ -40,8 +40,10 @@ export class GroupWaker {
    * check also uses this to wake a group with unfinished transactions.
    */
   topologyChanged(): void {
-    const { transactions } = this.#deps.store.shardMetadata;
-    if (this.#deps.members.isSettled && this.#deps.mover.isSettled && transactions.isEmpty) return;
+    const { slots, transactions } = this.#deps.store.shardMetadata;
+    // Race: all replicas hibernated before they stored that the last `own` is committed. Only a leader can apply it again.
+    const isBehind = slots.hasArriving && this.#deps.ports.ownership.view.topology.moves === undefined;
+    if (this.#deps.members.isSettled && this.#deps.mover.isSettled && transactions.isEmpty && !isBehind) return;
     this.#deps.mover.resume();
     this.#wakesWhenElected = this.#deps.core.status.role !== "leader";
     this.#wake();
