@@ -62,7 +62,9 @@ describe("a chaos run", () => {
   beforeAll(async () => {
     recorder = await Recorder.open(historyFile());
     // Race: an alarm for the standby elects a leader, and could do so in every shard just after the idle period.
-    const started = await startDistantCluster("home", 3, { vars: { HALO_STANDBY_SECONDS: "3600" } });
+    // Race: each kill resets the count of reads that earns a read replica, so a short run might never get one.
+    const vars = { HALO_STANDBY_SECONDS: "3600", HALO_READ_REPLICAS: "enam" };
+    const started = await startDistantCluster("home", 3, { vars });
     ({ cluster } = started);
     try {
       run = await runChaos(cluster, started.network, {
