@@ -213,3 +213,22 @@ describe("the store in the background", () => {
       await settle();
     }));
 });
+
+test.each([
+  ["strong", "quorumRead"],
+  ["eventual", "read"],
+] as const)("the wait of a %s fill includes the time of its %s", (consistency, slowCall) =>
+  withCluster(ONE_SHARD, async ({ deployment, halo, time }) => {
+    await halo.set("other", 1);
+    const loading = halo.getOrSet("k", () => new Promise((resolve) => time.after(9_000, () => resolve(1))));
+    await time.pass(4_000);
+    const waits: number[] = [];
+    deployment.onCall = ({ args }) => {
+      if (args[0] === "fill") waits.push(unpack<{ waitMs: number }>(args[1] as never).waitMs);
+      return args[0] === slowCall ? new Promise<void>((resolve) => time.after(100, resolve)) : undefined;
+    };
+    await deployment.client({}, "weur", 1).getOrSet("k", () => 2, { consistency, waitMs: 300, onWaitTimeout: "load" });
+    expect(waits[0]).toBeLessThanOrEqual(200);
+    await loading;
+  }),
+);

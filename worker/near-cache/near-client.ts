@@ -60,11 +60,13 @@ async function strongRead(client: ShardClient, reads: NearReads, own: OwnWrites,
 async function fill(client: ShardClient, reads: NearReads, own: OwnWrites, options: FillOptions): Promise<FillResult> {
   const { slot, key, level = "strong", boundMs, urgency, isEarly } = options;
   const read = { slot, key, level, boundMs, urgency };
+  const startedMs = own.clock.now();
   if (level !== "strong" && !isEarly && !reads.hasLapsed(read)) {
     const found = await reads.read(read);
     if (found.status !== "ok" || hasFreshValue(found)) return found;
   }
-  const result = await client.fill(options);
+  // Race: after a slow read, a full wait for another's load would outlast the caller, which would then load too.
+  const result = await client.fill({ ...options, waitedMs: own.clock.now() - startedMs });
   const known = reads.store.peek(key);
   if (known === undefined || result.status !== "ok" || !hasFreshValue(result)) return result;
   const isReplaced = (result.entry?.version ?? 0) > (known.answer.entry?.version ?? 0);

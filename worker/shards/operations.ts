@@ -109,6 +109,8 @@ export interface FillOptions extends Pick<ShardCallOptions, "urgency">, Partial<
   readonly key: string;
   readonly leaseMs: number;
   readonly waitMs: number;
+  /** The part of `waitMs` that has passed. It is separate, because only fills with equal `waitMs` share calls. */
+  readonly waitedMs?: number | undefined;
   readonly isEarly: boolean;
   readonly holder: string;
   /** Id of the token whose share of the shard's tables the fill lease uses. Absent: an administrator. */

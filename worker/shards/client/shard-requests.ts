@@ -263,7 +263,8 @@ export class ShardRequests {
     const { slot, key, leaseMs, waitMs, isEarly, holder, owner, urgency } = options;
     const fields = { slot, key, leaseMs, isEarly, holder, owner };
     const endMs = context.now() + waitMs;
-    const askLeader = async (within: CallContext, ms = waitMs, waits = 1): Promise<FillOk | FinalRefusal> => {
+    const leftMs = (limitMs: number) => Math.min(limitMs, Math.max(0, Math.ceil(endMs - context.now())));
+    const askLeader = async (within: CallContext, ms = leftMs(waitMs), waits = 1): Promise<FillOk | FinalRefusal> => {
       const reply = await throttledCall<FillOk | FinalRefusal>(within, {
         slot,
         order: leaderOnly,
@@ -277,8 +278,7 @@ export class ShardRequests {
       });
       if (reply.status !== "ok" || reply.fill?.state !== "free") return reply;
       // Asking again shows the shard that this request has not ended. A call that does not wait is the last.
-      const leftMs = waits < FILL_WAITS_MAX ? Math.min(ms, Math.max(0, Math.ceil(endMs - context.now()))) : 0;
-      return await askLeader(context, leftMs, waits + 1);
+      return await askLeader(context, waits < FILL_WAITS_MAX ? leftMs(ms) : 0, waits + 1);
     };
     if (isEarly) return askLeader(context);
     const query = { keys: [{ slot, key }], counts: "hits", fill: defined({ leaseMs, waitMs, holder, owner }) } as const;

@@ -61,11 +61,11 @@ export class SharedReads implements Requests {
    * has asked would take the shard for down, and load the value too.
    */
   async fill(options: FillOptions): Promise<FillOk | FinalRefusal> {
-    const { key, waitMs, holder } = options;
-    // Race: the reply with the lease was lost, and its holder asks again. Only its own call gets that lease.
-    if (options.isEarly || this.#holders.peek(holder)) return this.#fillAlone(options);
-    const startedMs = this.#context.now();
+    const { key, waitMs, waitedMs = 0, holder } = options;
+    const startedMs = this.#context.now() - waitedMs;
     const leftMs = () => Math.max(0, waitMs - Math.floor(Math.abs(this.#context.now() - startedMs)));
+    // Race: the reply with the lease was lost, and its holder asks again. Only its own call gets that lease.
+    if (options.isEarly || this.#holders.peek(holder)) return this.#fillAlone({ ...options, waitMs: leftMs() });
     let hasSent = false;
     const reader: Reader<undefined, FillOk | FinalRefusal> = {
       id: idOf(options, waitMs, key),
