@@ -232,3 +232,23 @@ test.each([
     await loading;
   }),
 );
+
+test("race: callers that follow a new leader wait only for the rest of their time, so that only one of them loads", () =>
+  withCluster(ONE_SHARD, async ({ deployment, halo, operator, time }) => {
+    await halo.set("other", 1);
+    let loads = 0;
+    const load = () => {
+      loads++;
+      return new Promise((resolve) => time.after(8_000, () => resolve(1)));
+    };
+    const first = halo.getOrSet("k", load);
+    await time.pass(500);
+    const errors: HaloError[] = [];
+    const onError = (error: HaloError) => void errors.push(error);
+    const waiting = [1, 2, 3].map((isolate) => deployment.client({ onError }, "weur", isolate).getOrSet("k", load));
+    await time.pass(4_000);
+    // The first lease ends with the leadership.
+    await operator.transferLeadership(0, 1);
+    await Promise.all([first, ...waiting]);
+    expect({ loads, errors: errors.map(({ slug }) => slug) }).toEqual({ loads: 2, errors: [] });
+  }));

@@ -273,8 +273,9 @@ export class ShardRequests {
         waitsMs: ms,
         flow: flowOf("strong", key),
         urgency,
+        // Race: the leader changes during the wait. A second full wait would outlast the caller, which would load too.
         send: (address, route) =>
-          port.fill(address, defined({ ...header(address, route, options), ...fields, waitMs: ms })),
+          port.fill(address, defined({ ...header(address, route, options), ...fields, waitMs: leftMs(ms) })),
       });
       if (reply.status !== "ok" || reply.fill?.state !== "free") return reply;
       // Asking again shows the shard that this request has not ended. A call that does not wait is the last.
