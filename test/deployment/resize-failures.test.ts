@@ -137,3 +137,26 @@ test("a shrink that failed halfway is not reversed, because its silent target wo
     // Race: the target has hibernated, and needs an election to apply its last slots. The first key is in none of them.
     expect(await cluster.halo.getMany(KEYS)).toEqual(KEYS);
   }));
+
+test("race: a health check wakes a target that has hibernated before it stored that its last slot is committed", () =>
+  withCluster({ HALO_SHARDS: "2", HALO_STANDBY: "off" }, async ({ deployment, halo, operator, time }) => {
+    await halo.set("k", 1);
+    const names = (await operator.shards()).flatMap(({ replicas }) => replicas.map(({ name }) => name));
+    const importing = async () => {
+      await operator.untilHibernated();
+      const statuses = await Promise.all(names.map((name) => operator.status(name)));
+      return statuses.filter(({ isImporting }) => isImporting).length;
+    };
+    // The target is quiescent when `own` arrives, so it stores no commit index after that entry.
+    const arrivalMs = time.nowMs + 8_000;
+    deployment.onCall = ({ method, args }) => {
+      const { mutation } = (method === "move" ? args[0] : {}) as Partial<MoveRequest>;
+      const isOwn = mutation?.kind === "move" && mutation.step === "own";
+      if (isOwn && time.nowMs < arrivalMs) throw new Error("Network connection lost.");
+    };
+    await operator.change({ kind: "move_slots", key: "k", to: (owner) => 1 - owner });
+    expect(await importing()).toBe(3);
+    await deployment.cron();
+    await time.pass(10_000);
+    expect(await importing()).toBe(0);
+  }));

@@ -499,6 +499,28 @@ describe("a purge", () => {
     expect(purged.filter((one) => one.startsWith("2"))).toEqual(["2 in 1"]);
   });
 
+  test("race: starts over if a cancelled resize removes a target between the two passes", async () => {
+    const three = moved(3, 0);
+    const { client, port, topology } = setUp({
+      ...three,
+      moves: [{ slot: three.slots.indexOf(0), from: 0, to: 3, epoch: 1 }],
+    });
+    const firstPass = Promise.withResolvers<void>();
+    const purged: string[] = [];
+    port.onPurge = async ({ shard }, { epoch }) => {
+      purged.push(`${shard} in ${epoch}`);
+      if (shard === 0) await firstPass.promise;
+      return { status: "ok", outcomes: [{ kind: "purged", revision: 1 }], from: from(0, "leader", 1, 1, shard) };
+    };
+    const pending = client.purge(scopes, false);
+    await settle();
+    expect(purged.splice(0)).toContain("3 in 1");
+    topology.maybeInstall({ ...three, epoch: 2, shards: three.shards.slice(0, 3) });
+    firstPass.resolve();
+    expect((await pending).map(({ result }) => result.status)).toEqual(["ok", "ok", "ok"]);
+    expect(purged).toEqual(["0 in 2", "1 in 2", "2 in 2"]);
+  });
+
   test("returns the result of each shard", async () => {
     const { client, port, clock } = setUp();
     port.onPurge = ({ shard }) =>
