@@ -8,22 +8,21 @@ import type { GlobalOptions } from "./session.ts";
 
 type Name = keyof GlobalOptions;
 
-/** `--yes` means that no question is asked, which also holds for a command that has none. */
-const PLAIN: readonly Name[] = ["json", "yes"];
+const PLAIN: readonly Name[] = ["json"];
 const PROJECT: readonly Name[] = [...PLAIN, "env", "config"];
 const BINDING: readonly Name[] = [...PROJECT, "local", "remote"];
 const DEPLOYMENT: readonly Name[] = [...BINDING, "url"];
 const HOME: readonly Name[] = [...DEPLOYMENT, "home"];
 const NAMESPACE: readonly Name[] = [...HOME, "namespace"];
 
-/** By the first word of the command. A command that is not listed takes no global option. */
+/** A subcommand without a row has that of its parent. Any other command that is not listed takes no global option. */
 const USED: Readonly<Record<string, readonly Name[]>> = {
   get: NAMESPACE,
   set: NAMESPACE,
   del: NAMESPACE,
   scan: NAMESPACE,
   count: NAMESPACE,
-  purge: NAMESPACE,
+  purge: [...NAMESPACE, "yes"],
   inspect: NAMESPACE,
   export: NAMESPACE,
   import: NAMESPACE,
@@ -31,18 +30,21 @@ const USED: Readonly<Record<string, readonly Name[]>> = {
   console: HOME,
   resize: HOME,
   replica: HOME,
-  repair: HOME,
-  home: HOME,
+  "replica replace": [...HOME, "yes"],
+  repair: [...HOME, "yes"],
+  home: [...HOME, "yes"],
   "hot-keys": HOME,
   "slow-log": HOME,
   pause: HOME,
   resume: HOME,
   verify: HOME,
   doctor: HOME,
-  selftest: HOME,
-  recover: DEPLOYMENT,
+  selftest: [...HOME, "yes"],
+  recover: [...DEPLOYMENT, "yes"],
   kv: BINDING,
-  init: [...PROJECT, "home"],
+  "kv backfill": [...BINDING, "yes"],
+  "kv finish": [...BINDING, "yes"],
+  init: [...PROJECT, "home", "yes"],
   token: PLAIN,
   // These forms reach no cluster.
   "doctor --offline": PROJECT,
@@ -59,22 +61,26 @@ const ADVICE: Readonly<Record<string, string>> = {
 };
 
 export function usesOption(command: Command, name: string): boolean {
-  return USED[formOf(command)]?.includes(name as Name) === true;
+  return (USED[formOf(command)] ?? USED[firstWordOf(command)])?.includes(name as Name) === true;
 }
 
 /** Throws a usage error if the command line has a global option that `command` does not use. */
 export function checkGlobalOptions(command: Command, given: GlobalOptions, environment: Environment): void {
-  const form = formOf(command);
+  const [form, word] = [formOf(command), firstWordOf(command)];
   const unused = Object.keys(given).find((name) => !usesOption(command, name));
   if (unused !== undefined)
-    throw usageError(`\`${form}\` does not take --${unused}: ${ADVICE[`${form} --${unused}`] ?? "remove it"}`);
+    throw usageError(`\`${form}\` does not take --${unused}: ${ADVICE[`${word} --${unused}`] ?? "remove it"}`);
   // HALO_URL is set for a whole shell, so a command that reaches no cluster ignores it. These would reach another one.
-  if (form === "kv" && projectUse(given, environment) === "unused")
+  if (word === "kv" && projectUse(given, environment) === "unused")
     throw usageError("`kv` uses the project's binding, and not HALO_URL: pass --remote or --local");
 }
 
+function firstWordOf(command: Command): string {
+  return command.parent?.parent ? command.parent.name() : command.name();
+}
+
 function formOf(command: Command): string {
-  if (command.parent?.parent) return formOf(command.parent);
+  if (command.parent?.parent) return `${command.parent.name()} ${command.name()}`;
   const forms = Object.keys(command.opts()).map((option) => `${command.name()} --${option}`);
   return forms.find((form) => form in USED) ?? command.name();
 }

@@ -9,6 +9,7 @@ import path from "node:path";
 import { expect } from "vitest";
 import { EXIT } from "../../../cli/exit.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
+import { halo } from "../cli.ts";
 import { type Block, blocksOf, HEADING_OR_BLOCK, readPage } from "../procedure.ts";
 import { runCli } from "./cli.ts";
 import type { Variables } from "./deployment.ts";
@@ -94,8 +95,10 @@ export class Reader {
       const env = { PATH: process.env.PATH, BACKUP_PASSPHRASE: "passphrase of the test" };
       return execFileSync("sh", ["-ec", command], { env, encoding: "utf8" });
     }
+    const args = command.split(" ").slice(2);
     // `--yes` stands for the answer to a question.
-    const { status, output } = await runCli(this.#redeploying(), [...command.split(" ").slice(2), "--yes"]);
+    if ((await halo([...args, "--help"])).stdout.includes("--yes")) args.push("--yes");
+    const { status, output } = await runCli(this.#redeploying(), args);
     expect(status, `${command}\n${output}`).toBe(expected);
     return output;
   }

@@ -19,10 +19,21 @@ test.each([
   ["import all --settings halo.env", "--namespace shop"],
   ["import all --settings wrangler.json", "--config other.json"],
   ["completion bash", "--json"],
+  ["export all", "--yes"],
+  ["replica transfer 0 1", "--yes"],
+  ["kv status", "--yes"],
 ])("`%s` refuses %s, in any position", async (command, option) => {
   const stderr = expect.stringContaining(`does not take ${option.split(" ")[0]}:`);
   for (const line of [`${command} ${option}`, `${option} ${command}`])
     expect(await halo(line.split(" "))).toEqual({ status: EXIT.usage, stdout: "", stderr });
+});
+
+test("only the commands that can ask a question take --yes", () => {
+  const names = createProgram({} as never)
+    .commands.flatMap((command) => (command.commands.length > 0 ? command.commands : [command]))
+    .filter((command) => usesOption(command, "yes"))
+    .map((command) => command.name());
+  expect(names).toEqual(["purge", "replace", "repair", "move", "recover", "backfill", "finish", "selftest", "init"]);
 });
 
 test("every command is listed, except those for shell completion", () => {
