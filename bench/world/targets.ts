@@ -39,11 +39,18 @@ export const TARGETS: readonly Target[] = [
     "write gap after a kill",
     { most: 250 },
     "ms",
-    "The election and the first commit take several calls and writes; waiting for redirected writes gained nothing.",
+    "It was 249 ms with two durable writes fewer: a candidate now stores its vote before it asks for others, " +
+      "and a term begins with an empty entry.",
   ),
   target("elections", `elections/hour, ${HOUR_JITTER_MS} ms jitter`, { most: 0 }, ""),
   target("calls_per_read", "remote: replication calls per read", { most: 0.05 }, ""),
-  target("unread_calls", "region without readers: calls/minute", { most: 2 }, ""),
+  target(
+    "unread_calls",
+    "region without readers: calls/minute",
+    { most: 2 },
+    "",
+    "Followers now check that the standby has each write.",
+  ),
 ];
 
 export function findingsOf(figures: Figures): Findings {
