@@ -32,6 +32,10 @@ export async function startStandIn({ segments, valueBytes }: { segments: number;
         resumed: 0,
       });
     }
+    if (request.url?.startsWith("/admin/v1/namespaces")) {
+      const namespaces = [{ namespace: "", keys: segments, bytes: received.bytes }];
+      return JSON.stringify({ namespaces, shards: [], unanswered: [] });
+    }
     const cursor = new URL(request.url ?? "", "http://localhost").searchParams.get("cursor");
     const next = Number(cursor) + 1;
     const home = request.headers["halo-home"];

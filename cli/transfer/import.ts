@@ -17,6 +17,7 @@ import { positionAfter, type Segment, SegmentReader, select } from "../shared/se
 import { printable } from "../terminal/escape.ts";
 import { Progress } from "../terminal/progress.ts";
 import { formatCount } from "../terminal/units.ts";
+import { warnOfMissingKeys } from "./missing-keys.ts";
 import { differingSettings, linesOf, supportedSettings, writeSettings } from "./settings.ts";
 import { importBulk, isBulkFile } from "./wrangler-bulk.ts";
 
@@ -71,7 +72,8 @@ export async function importFrom(session: Session, file: string, options: Import
   if (otherSettings.length > 0) {
     out.note(`the export has different values for ${otherSettings.join(", ")}: --settings <file> imports them`);
   }
-  const sum = await sendFile(session, input, { ...options, route, total: entries });
+  const { sum, keysByHome } = await sendFile(session, input, { ...options, route, total: entries });
+  for (const [home, keys] of keysByHome) await warnOfMissingKeys(session, home, keys);
   if (out.isJson) return out.json({ file, namespace, segments, ...sum, otherSettings });
   const counts = (["stored", "skipped", "expired"] as const).map((name) => `${formatCount(sum[name])} ${name}`);
   out.line(`${counts.join(", ")}${namespace ? ` in the namespace ${printable(namespace)}` : ""}`);
@@ -106,10 +108,11 @@ async function sendFile(
   session: Session,
   input: Input,
   { mode, skip = 0, route, total }: ImportOptions & { readonly route: Route; readonly total: number },
-): Promise<Counts> {
+): Promise<{ sum: Counts; keysByHome: ReadonlyMap<Home | undefined, number> }> {
   const reader = new SegmentReader();
   const progress = new Progress(session.out, "entries");
   const sum = { entries: 0, stored: 0, skipped: 0, expired: 0 };
+  const keysByHome = new Map<Home | undefined, number>();
   // The segments of a large value need the same key, by which its entry finds its parts.
   const common = { mode, progress, idempotencyKey: crypto.randomUUID() };
   let [segments, passed, resumeAt] = [0, 0, skip];
@@ -120,12 +123,9 @@ async function sendFile(
       // The first segment raises the versions, and the last is audited. So both are sent even if they are empty.
       if (segments++ >= skip && (!isEmpty || segment.begins === null || segment.next === undefined)) {
         progress.at(passed, total);
-        const counts = await oneSegment(session, {
-          ...common,
-          body: await body(),
-          home: route(segment.home),
-          resumeAt,
-        });
+        const home = route(segment.home);
+        const counts = await oneSegment(session, { ...common, body: await body(), home, resumeAt });
+        keysByHome.set(home, (keysByHome.get(home) ?? 0) + counts.stored + counts.skipped);
         for (const name of ["entries", "stored", "skipped", "expired"] as const) sum[name] += counts[name];
         if (entries > 0) resumeAt = segments;
       }
@@ -139,7 +139,7 @@ async function sendFile(
     progress.end();
   }
   // Race: another program has written into the file since it was checked.
-  if (faultOf(reader) === undefined) return sum;
+  if (faultOf(reader) === undefined) return { sum, keysByHome };
   throw new CliError(EXIT.failed, `${input.file} changed during the import, which is incomplete: ${faultOf(reader)}`);
 }
 

@@ -1,7 +1,8 @@
 // An export never harms an existing file, and an import changes only what the user has selected.
 
 import { getEventListeners } from "node:events";
-import { mkdtemp, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { truncateSync, writeFileSync } from "node:fs";
+import { mkdtemp, readdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
@@ -135,6 +136,52 @@ test("an import that reaches a quota says that it is incomplete", async () => {
   const result = await importFrom();
   expect(result).toMatchObject(refused(EXIT.failed, "the import is incomplete; pass `--skip 1`"));
   expect(result.stderr).not.toContain("nothing was changed");
+});
+
+test("an import warns if the cluster has evicted its values, and not after the cluster has grown", async () => {
+  for (let at = 0; at < 40; at++) await cluster.halo.namespace("a").set(`key ${at}`, "x".repeat(50_000));
+  await exportTo("--force");
+  const HALO_NAMESPACES = JSON.stringify({ a: { quotaBytesPerShard: 1_500_000 } });
+  cluster = platform.deploy({ ...SMALL, HALO_SHARDS: "1-3", HALO_NAMESPACES });
+  expect((await importFrom()).stderr).toContain("of 190 imported keys no longer exist");
+  expect((await importFrom("-n", "a")).stderr).toContain("of 40 imported keys no longer exist");
+  await cluster.operator.publish({ kind: "resize", shards: 3 });
+  await cluster.operator.untilSettled();
+  expect(await importFrom()).toMatchObject({ status: EXIT.ok, stderr: expect.not.stringContaining("keys") });
+});
+
+test("an import that stops within a large value continues at its first part", async () => {
+  await cluster.halo.namespace("a").set("large", "x".repeat(2_200_000));
+  await exportTo("--force", "-n", "a");
+  cluster = platform.deploy(SMALL);
+  const hasEntry = async ({ body }: RequestInit) => (await new Response(body).text()).includes('"type":"entry"');
+  const fetch = async (url: string, init: RequestInit) =>
+    (await hasEntry(init)) ? Promise.reject(new Error("lost")) : cluster.deployment.fetch(url, init);
+  const { stderr } = await runCli({ deployment: { fetch } } as unknown as Cluster, ["import", file]);
+  const [advice = ""] = /--skip \d+/.exec(stderr) ?? [];
+  expect((await importFrom(...advice.split(" "))).stdout).toMatch(/^1 stored/);
+});
+
+test("race: an import fails if its file is cut after the check", async () => {
+  await cluster.halo.set("large", "x".repeat(500_000));
+  await exportTo("--force");
+  cluster.deployment.onCall = () => truncateSync(file, 400_000);
+  expect(await importFrom()).toMatchObject(refused(EXIT.failed, "changed during the import"));
+});
+
+test("race: an export keeps a file that another program has created meanwhile", async () => {
+  await rm(file);
+  cluster.deployment.onCall = () => writeFileSync(file, "notes");
+  expect([(await exportTo()).status, await textOf(file)]).toEqual([EXIT.conflict, "notes"]);
+});
+
+test("only its owner can read an export", async () => {
+  expect((await stat(file)).mode & 0o777).toBe(0o600);
+});
+
+test("--resume refuses another namespace, and says how to continue", async () => {
+  await rename(file, partial);
+  expect(await exportTo("--resume", "-n", "a")).toMatchObject(refused(EXIT.usage, "with the same --namespace"));
 });
 
 test("a value goes from a file into the cluster, and back", async () => {
