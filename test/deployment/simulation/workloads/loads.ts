@@ -25,7 +25,7 @@ const OPTIONS: OptionTable<Omit<GetOrSetOptions, keyof StoreOptions>> = {
   deadlineMs: [],
   signal: [],
   waitUntil: [],
-  // The visit's client has it.
+  // The call's client has it.
   onError: [],
 };
 
@@ -126,11 +126,15 @@ class Loads implements Workload {
     const { options, role } = this.#drawOptions(visit);
     const { signal, tags, metadata, expiresAt, slidingMs, ...defaults } = options;
     const usesDefaults = visit.random.chance(0.3);
-    const halo = this.#client(visit, space, route, usesDefaults ? defaults : {});
+    let read: Read;
+    // Race: the store in `waitUntil` fails during the visit's next call, which is not to blame.
+    const onError = (error: CallError) => {
+      if (!Number.isFinite(read.call.endMs)) read.call.hidden.push(error);
+    };
+    const halo = this.#client(visit, space, route, { onError, ...(usesDefaults && defaults) });
     const given = usesDefaults ? { signal, tags, metadata, expiresAt, slidingMs } : options;
     const label = `getOrSet ${key} (${route}${options.waitUntil ? ", waitUntil" : ""})`;
     const expects = ["Aborted"];
-    let read: Read;
     const explain = (error: CallError) => {
       if (error.name === "OriginError" || error.slug === "loader-timeout") return { source: "failed" } as const;
       if (error.slug === "fill-wait-timeout") return { source: "gave up" } as const;
