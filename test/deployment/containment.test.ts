@@ -1,8 +1,10 @@
 // A failed shard, a broken route or the limit of one caller affects only the calls that it concerns.
 
 import { describe, expect, test } from "vitest";
+import { type Halo, op } from "../../client/index.ts";
 import { slotOf } from "../../routing/slots.ts";
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
+import { SHARD_CLIENT_DEFAULTS } from "../../worker/shards/client/shard-client.ts";
 import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { callsDuring } from "../support/platform/homes.ts";
@@ -107,6 +109,22 @@ test.for(sweep(KINDS))("a follower forwards calls while those from edges to the 
     await time.pass(500);
     const calls = await callsDuring(cluster, () => client.set("last", 2));
     expect(calls.filter(({ method }) => method === "forward")).toEqual([]);
+  }),
+);
+
+test.for<[string, (halo: Halo) => Promise<unknown>]>([
+  ["transaction", (halo) => halo.transaction({ onSuccess: [op.set("a", 1), op.set("b", 2)] })],
+  ["purge", (halo) => halo.purge({ tags: ["t"] })],
+  ["count", (halo) => halo.count({ consistency: "strong" })],
+  ["getOrSet", (halo) => halo.getOrSet("a", () => 1, { onUnavailable: "throw" })],
+])("a %s finds the route through a follower without the help of other calls", ([, call]) =>
+  withCluster(ONE_SHARD, async ({ deployment, halo, operator, time }) => {
+    await halo.set("first", 1);
+    const [shard] = await operator.shards();
+    await time.pass(7_000);
+    deployment.onCall = ({ from, to }) => (from === "edge" && to === shard?.leader ? FAULTS.hang() : undefined);
+    expect((await timed(() => call(halo))).ms).toBeLessThan(SHARD_CLIENT_DEFAULTS.deadlineMs);
+    deployment.onCall = () => undefined;
   }),
 );
 

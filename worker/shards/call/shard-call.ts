@@ -413,8 +413,11 @@ export class ShardCall<Result extends CallResult> {
       return;
     }
     attempt.isSilent = true;
-    // This call asks the followers next. They check the leader, and name its successor.
-    if (this.#plan.waitsForOthers === true && this.#plan.isRepeatable && member === group.leader) return;
+    // This call asks the followers next. They name the leader's successor, or forward the call if only the route fails.
+    if (this.#plan.waitsForOthers === true && this.#plan.isRepeatable && member === group.leader) {
+      member.route.onFailure(startedMs, nowMs, false);
+      return;
+    }
     estimatorOf(this.#plan, member).onTimeout(startedMs, nowMs);
     this.#onFailure(attempt, "silent", nowMs);
   }
