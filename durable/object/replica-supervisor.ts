@@ -216,10 +216,15 @@ export class ReplicaSupervisor {
   }
 
   async reaches(name: string, member: string): Promise<boolean> {
-    const { timers } = this.#parts;
+    const { ownership, timers, topology } = this.#parts;
     await this.#lifecycle.replica(name);
+    const shard = parseReplicaName(name)?.shard;
     const retry = hedged(retrying(timers, REPLICA_ATTEMPTS_MAX), timers, PING_ATTEMPT_MS, member);
-    const ping = retry(async () => this.#lifecycle.open?.transport.ping(member));
+    const ping = retry(async () => {
+      // Race: this replica has missed the topology that added the member, which would then count as faulty.
+      if (shard !== undefined && ownership.peer(shard, member) === undefined) await topology.refresh();
+      return this.#lifecycle.open?.transport.ping(member);
+    });
     return (await inTime(ping, PING_DEADLINE_MS, timers)) !== undefined;
   }
 

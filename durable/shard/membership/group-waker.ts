@@ -40,12 +40,16 @@ export class GroupWaker {
    * check also uses this to wake a group with unfinished transactions.
    */
   topologyChanged(): void {
-    const { slots, transactions } = this.#deps.store.shardMetadata;
+    const { core, members, mover, options, ports, store } = this.#deps;
+    const { slots, transactions } = store.shardMetadata;
+    const { view } = ports.ownership;
     // Race: all replicas hibernated before they stored that the last `own` is committed. Only a leader can apply it again.
-    const isBehind = slots.hasArriving && this.#deps.ports.ownership.view.topology.moves === undefined;
-    if (this.#deps.members.isSettled && this.#deps.mover.isSettled && transactions.isEmpty && !isBehind) return;
-    this.#deps.mover.resume();
-    this.#wakesWhenElected = this.#deps.core.status.role !== "leader";
+    const isBehind = slots.hasArriving && view.topology.moves === undefined;
+    // Race: another voter has missed the replacement of all its peers, so it cannot call any replica that could lead.
+    const hasFormer = core.status.isVoter && (view.shard(options.shard)?.former ?? []).length > 0;
+    if (members.isSettled && mover.isSettled && transactions.isEmpty && !isBehind && !hasFormer) return;
+    mover.resume();
+    this.#wakesWhenElected = core.status.role !== "leader";
     this.#wake();
   }
 
