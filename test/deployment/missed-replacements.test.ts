@@ -6,7 +6,11 @@ import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 const ONE_SHARD = { HALO_SHARDS: "1", HALO_STANDBY: "off" };
 const CRON_MS = 600_000;
 
-/** Replaces the replicas in turn, while the calls that `isCut` selects fail. Returns the topology's shard at the end. */
+async function runHealthChecks({ deployment, time }: Cluster): Promise<void> {
+  for (let run = 0; run < 4; run++) await deployment.cron().then(() => time.pass(CRON_MS));
+}
+
+/** Replaces the replicas in turn, and runs `afterwards`, while the calls that `isCut` selects fail. */
 async function replaceDuring(
   cluster: Cluster,
   replicas: number[],
@@ -26,7 +30,7 @@ async function replaceDuring(
   await afterwards?.();
   await time.pass(CRON_MS);
   deployment.onCall = () => undefined;
-  for (let run = 0; run < 4; run++) await deployment.cron().then(() => time.pass(CRON_MS));
+  await runHealthChecks(cluster);
   const [{ former, replicas: listed = [] } = {}] = (await operator.published()).shards;
   return { former, generations: listed.map(({ generation }) => generation) };
 }
@@ -46,4 +50,11 @@ test("race: no voter has heard of the successor, which must not count as faulty"
     const isCut = (from: string) => from.endsWith(":g1");
     expect(await replaceDuring(cluster, [1], isCut)).toEqual({ former: undefined, generations: [1, 2, 1] });
     expect(cluster.deployment.log.filter((line) => line.includes("replica_faulty"))).toEqual([]);
+  }));
+
+test("a successor is not replaced again while its peers cannot read the topology", () =>
+  withCluster(ONE_SHARD, async (cluster) => {
+    const isCut = (from: string, to: string) => from.endsWith(":g1") && to.endsWith(":directory");
+    const shard = await replaceDuring(cluster, [1], isCut, () => runHealthChecks(cluster));
+    expect(shard).toEqual({ former: undefined, generations: [1, 2, 1] });
   }));

@@ -66,6 +66,9 @@ async function examineOnce(ports: ExaminationPorts, shard: ShardView, needsWrite
   const faults = new Map<string, ReplicaFault>();
   for (const member of members) {
     const fault = faultOf(member, members);
+    // Race: its peers cannot read the topology that lists it, so they would not reach its successor either.
+    const isUnknown = members.every((peer) => peer === member || peer.status.epoch < (shard.since ?? 0));
+    if (fault === "inbound" && isUnknown) continue;
     if (fault !== undefined && answers.has(member.name)) faults.set(member.name, fault);
   }
   return { shard, answers, faults, commitProblem: commitProblem(voters, members) };
