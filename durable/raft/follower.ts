@@ -21,6 +21,7 @@ export function handleAppend(replica: RaftState, message: AppendMessage): void {
     message.term > replica.term || replica.role !== "leader",
     `two leaders in term ${message.term}: ${message.from} and ${replica.id}`,
   );
+  const wasSuspected = message.term === replica.term && replica.leaderSequence > 0 && replica.leader === undefined;
   followLeader(replica, message);
 
   const accepted = acceptEntries(replica, message);
@@ -31,7 +32,7 @@ export function handleAppend(replica: RaftState, message: AppendMessage): void {
     if (message.quiesce) quiesce(replica, message);
     else grantLease(replica, message.leaseMs);
   }
-  replyToAppend(replica, message, accepted);
+  replyToAppend(replica, message, accepted, wasSuspected);
 }
 
 function noteContact(replica: RaftState, message: AppendMessage, isAccepted: boolean): void {
@@ -122,7 +123,8 @@ function quiesce(replica: RaftState, message: AppendMessage): void {
   replica.leaseGrantedUntilMs = Number.NEGATIVE_INFINITY;
 }
 
-function replyToAppend(replica: RaftState, message: AppendMessage, { success, at, damaged }: Accepted): void {
+function replyToAppend(replica: RaftState, message: AppendMessage, accepted: Accepted, wasSuspected = false): void {
+  const { success, at, damaged } = accepted;
   const hasReaders = replica.nowMs - replica.followerReadMs < READERS_STAY_MS;
   // A reply promises that entries are durable here, and grants a lease. Only the live instance may do so.
   replica.outbox.requireFenceCheck();
@@ -139,6 +141,7 @@ function replyToAppend(replica: RaftState, message: AppendMessage, { success, at
     clockMs: replica.nowMs,
     instance: replica.instance,
     ...(hasReaders ? { hasReaders } : {}),
+    ...(wasSuspected ? { wasSuspected } : {}),
     ...(replica.log.lost === undefined ? {} : { lost: true }),
     ...(damaged === undefined ? {} : { damaged }),
   });

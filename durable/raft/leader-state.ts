@@ -84,6 +84,8 @@ export class LeaderState {
   renewalFromMs = Number.POSITIVE_INFINITY;
   /** When this leader last served a client. */
   usedMs = Number.NEGATIVE_INFINITY;
+  /** When this leader sent the last append that has ended a follower's suspicion. */
+  suspectedMs = Number.NEGATIVE_INFINITY;
   /**
    * Commit index from which on reads may be answered. It is `leadership.startIndex`, unless the whole log was committed
    * when the term began. Each entry that is proposed while the group is quiescent raises it.
@@ -217,13 +219,14 @@ export class LeaderState {
       const pausedMs = Math.max(progress.triedMs, this.#proposedMs);
       return isBehind ? pausedMs + replica.config.leaseMs : Number.POSITIVE_INFINITY;
     }
-    const isNeeded =
-      progress.unansweredSinceMs !== undefined ||
-      progress.match < replica.log.lastIndex ||
-      Math.max(replica.lastActivityMs, this.usedMs) > progress.triedMs ||
-      this.timing.watchesMembers ||
-      this.roundTripMs(replica) >= FAR_ROUND_TRIP_MS;
-    return isNeeded ? progress.triedMs + replica.config.heartbeatMs : Number.POSITIVE_INFINITY;
+    const nextMs = progress.triedMs + replica.config.heartbeatMs;
+    const isUsed = Math.max(replica.lastActivityMs, this.usedMs) > progress.triedMs;
+    if (isUsed || progress.match < replica.log.lastIndex || this.timing.watchesMembers) return nextMs;
+    // Race: no call reaches this leader, but its own calls work, and its heartbeats would end every campaign. A distant
+    // member always has one that is unanswered, so only a late answer counts.
+    if (this.suspectedMs > this.usedMs) return Math.max(nextMs, progress.lateFromMs);
+    const isNeeded = progress.unansweredSinceMs !== undefined || this.roundTripMs(replica) >= FAR_ROUND_TRIP_MS;
+    return isNeeded ? nextMs : Number.POSITIVE_INFINITY;
   }
 
   /** When the leader of a group of one must renew its own lease. Infinite: no client has used the lease since. */

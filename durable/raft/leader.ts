@@ -68,6 +68,7 @@ export function handleAppendReply(replica: RaftState, message: AppendReplyMessag
   progress.noteAnswered(message, replica.nowMs);
   progress.isPaused = false;
   progress.hasReaders = message.hasReaders === true;
+  if (message.wasSuspected === true) leader.suspectedMs = Math.max(leader.suspectedMs, message.sentAtMs);
   progress.noteClock(message.instance, message.clockMs);
   progress.ackedSentAtMs = Math.max(progress.ackedSentAtMs, message.sentAtMs);
   progress.ackedSequence = Math.max(progress.ackedSequence, message.sequence);

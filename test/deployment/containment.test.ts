@@ -5,6 +5,7 @@ import { type Halo, op } from "../../client/index.ts";
 import { slotOf } from "../../routing/slots.ts";
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import { SHARD_CLIENT_DEFAULTS } from "../../worker/shards/client/shard-client.ts";
+import { overloaded } from "../simulation/call-errors.ts";
 import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { callsDuring } from "../support/platform/homes.ts";
@@ -127,6 +128,16 @@ test.for<[string, (halo: Halo) => Promise<unknown>]>([
     deployment.onCall = () => undefined;
   }),
 );
+
+test("race: the heartbeats of a distant leader that no call reaches do not prevent an election", () =>
+  withCluster({ ...ONE_SHARD, HALO_PLACEMENT: "spread", HALO_QUIESCE_MS: "60000" }, async (cluster) => {
+    const { deployment, halo, operator } = cluster;
+    await halo.set("k", 1);
+    const [shard] = await operator.shards();
+    deployment.onCall = ({ to }) => (to === shard?.leader ? Promise.reject(overloaded()) : undefined);
+    await halo.set("k", 2);
+    expect(await halo.get("k")).toBe(2);
+  }));
 
 test.for([
   ["Too many API requests by single Worker invocation.", /subrequests/],
