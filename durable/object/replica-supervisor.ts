@@ -315,9 +315,14 @@ export class ReplicaSupervisor {
   }
 
   async repair(request: ShardRepairRequest): Promise<ShardRepairReply> {
-    const { gate, repairer } = this.#parts;
+    const { gate, repairer, standbyAlarm } = this.#parts;
     await gate.pass(request.to);
-    if (this.#lifecycle.open === undefined) return repairer.step(request);
+    if (this.#lifecycle.open === undefined) {
+      const reply = await repairer.step(request);
+      // The repair has begun a new log, and there may be no later write that sends it to the standby.
+      if (reply.status === "repaired") standbyAlarm.syncAtNextStart();
+      return reply;
+    }
     repairer.hold();
     this.#lifecycle.end("this replica restarts for a shard repair");
     return { status: "working" };

@@ -54,6 +54,11 @@ export class StandbyAlarm {
     if (this.isNew(setting)) tryWrite(() => this.#storage.kv.put(SETTING_KEY, setting));
   }
 
+  /** Makes the next start of the replica sync the standby, as after a change of the setting. */
+  syncAtNextStart(): void {
+    tryWrite(() => void this.#storage.kv.delete(SETTING_KEY));
+  }
+
   /**
    * Reads the alarm that an earlier instance has set. Must have resolved before the replica starts, so that `schedule`
    * can write without an await. Race: a crash during that await would keep a write and lose its alarm.

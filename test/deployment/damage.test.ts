@@ -200,6 +200,19 @@ describe("the only replica", () => {
       expect(await read(cluster, "later")).toBe("2");
     }));
 
+  test("sends the repaired data to its standby without a further write", () =>
+    withDamage({ ...ONE, ...WITH_STANDBY }, async (cluster) => {
+      const [object] = (await voters(cluster)) as [ObjectHost];
+      damageEverywhere(object, markOf(200));
+      expect(await read(cluster, keyOf(200))).toMatch(/^failed/);
+      await repair(cluster);
+      const receivers = new Set<string>();
+      cluster.deployment.onCall = ({ method, to }) => method === "receiveSnapshotPart" && receivers.add(to);
+      await cluster.deployment.cron();
+      await untilStandbyHasAll(cluster);
+      expect([...receivers]).toEqual([expect.stringMatching(/:s0:r\d{3}:/)]);
+    }));
+
   test("keeps a slot with a damaged block until it is repaired", () =>
     withDamage({ ...ONE, HALO_SHARDS: "2" }, async (cluster) => {
       const { operator } = cluster;

@@ -101,7 +101,8 @@ export const INTERLUDES = {
     // An export reads most blocks, and may break off at the damaged one.
     await world.admin(world.homes[0], "export").catch(() => undefined);
     const { status, text } = await world.admin(world.homes[0], `shards/${shard.shard}/repair`, { accept: "nothing" });
-    const isNoticed = world.log.some(({ event, atMs }) => /_damaged/.test(event) && atMs >= disturbance.fromMs);
+    const logged = world.log.filter(({ atMs }) => atMs >= disturbance.fromMs);
+    const isNoticed = logged.some(({ event }) => /_damaged|replica_recovers/.test(event));
     if (status === 200) world.count("repair");
     else if (isNoticed) world.violation("convergence", "repair fails", text);
     else damage.undo();
