@@ -57,7 +57,7 @@ describe("a leader without clients", () => {
     expect(sentBy(leader)).toHaveLength(6);
   });
 
-  test("renews its lease all the time if the round trips are long", () => {
+  test("renews its lease all the time if the round trips are long, but not between a suspicion and its next client", () => {
     const group = new CoreGroup();
     const leader = group.node("a");
     leader.act((core, nowMs) => {
@@ -78,5 +78,19 @@ describe("a leader without clients", () => {
       expect(group.outbox.map(({ to }) => to)).toEqual(["b", "c"]);
       answerLate();
     }
+    const countBeats = () =>
+      Array.from({ length: 5 }, () => {
+        group.nowMs += T.heartbeatMs;
+        leader.tick();
+        const { length } = group.outbox;
+        answerLate();
+        return length;
+      });
+    group.node("b").act((core, nowMs) => core.suspect(core.status.term, nowMs));
+    expect(countBeats()).toEqual([2, 0, 0, 0, 0]);
+    leader.propose("x");
+    answerLate();
+    answerLate();
+    expect(countBeats()).toEqual([2, 2, 2, 2, 2]);
   });
 });
