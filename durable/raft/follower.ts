@@ -21,8 +21,9 @@ export function handleAppend(replica: RaftState, message: AppendMessage): void {
     message.term > replica.term || replica.role !== "leader",
     `two leaders in term ${message.term}: ${message.from} and ${replica.id}`,
   );
-  const wasSuspected = message.term === replica.term && replica.leaderSequence > 0 && replica.leader === undefined;
   followLeader(replica, message);
+  const wasSuspected = replica.isLeaderReported;
+  replica.isLeaderReported = false;
 
   const accepted = acceptEntries(replica, message);
   const isNewest = message.sequence > replica.leaderSequence;

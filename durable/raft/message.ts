@@ -120,7 +120,7 @@ export interface AppendReplyMessage extends MessageHeader {
   readonly instance: string;
   /** Present if clients have recently read at the receiver. */
   readonly hasReaders?: true | undefined;
-  /** Present if the receiver has suspected this leader since its previous append, usually because of a caller's report. */
+  /** Present if a caller has told the receiver, since the previous append, that it has tried this leader in vain. */
   readonly wasSuspected?: true | undefined;
   /**
    * If refused: the receiver has lost entries that it had acknowledged. The leader must not rely on its earlier

@@ -248,7 +248,10 @@ export class RaftNode {
    */
   suspect(term: number, nowMs: number): void {
     const replica = this.#change(nowMs);
-    if (term >= replica.term && replica.role !== "leader") suspect(replica);
+    if (term < replica.term || replica.role === "leader") return;
+    // Race: before its first append, the caller has only met the election.
+    replica.isLeaderReported = replica.leaderSequence > 0;
+    suspect(replica);
   }
 
   /**

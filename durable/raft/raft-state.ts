@@ -97,6 +97,8 @@ export class RaftState {
   readonly campaignFromMs: number;
   /** Highest sequence number in the messages of this term's leader. */
   leaderSequence = 0;
+  /** Whether a caller has tried this term's leader in vain since that leader's last append. */
+  isLeaderReported = false;
   contact: LeaderContact = { freshAsOfMs: Number.NEGATIVE_INFINITY };
   /** When a client or leader last needed this replica. If that is long ago, it quiesces after a failed election. */
   lastActivityMs: number;
@@ -186,6 +188,7 @@ export class RaftState {
     this.term = term;
     this.vote = undefined;
     this.leaderSequence = 0;
+    this.isLeaderReported = false;
   }
 
   /**
