@@ -264,7 +264,7 @@ export class ShardRequests {
     const fields = { slot, key, leaseMs, isEarly, holder, owner };
     const endMs = context.now() + waitMs;
     const leftMs = (limitMs: number) => Math.min(limitMs, Math.max(0, Math.ceil(endMs - context.now())));
-    const askLeader = async (within: CallContext, ms = leftMs(waitMs), waits = 1): Promise<FillOk | FinalRefusal> => {
+    const askLeader = async (within: CallContext, ms = waitMs, waits = 1): Promise<FillOk | FinalRefusal> => {
       const reply = await throttledCall<FillOk | FinalRefusal>(within, {
         slot,
         order: leaderOnly,
