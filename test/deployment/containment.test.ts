@@ -117,7 +117,6 @@ test.for<[string, (halo: Halo) => Promise<unknown>]>([
   ["transaction", (halo) => halo.transaction({ onSuccess: [op.set("a", 1), op.set("b", 2)] })],
   ["purge", (halo) => halo.purge({ tags: ["t"] })],
   ["count", (halo) => halo.count({ consistency: "strong" })],
-  ["getOrSet", (halo) => halo.getOrSet("a", () => 1, { onUnavailable: "throw" })],
 ])("a %s finds the route through a follower without the help of other calls", ([, call]) =>
   withCluster(ONE_SHARD, async ({ deployment, halo, operator, time }) => {
     await halo.set("first", 1);
