@@ -117,6 +117,10 @@ test.for<[string, (halo: Halo) => Promise<unknown>]>([
   ["transaction", (halo) => halo.transaction({ onSuccess: [op.set("a", 1), op.set("b", 2)] })],
   ["purge", (halo) => halo.purge({ tags: ["t"] })],
   ["count", (halo) => halo.count({ consistency: "strong" })],
+  ["getOrSet", (halo) => halo.getOrSet("a", () => 1, { onUnavailable: "throw" })],
+  ["getOrSet that does not wait", (halo) => halo.getOrSet("a", () => 1, { onUnavailable: "throw", waitMs: 0 })],
+  ["getOrSet that waits long", (halo) => halo.getOrSet("a", () => 1, { onUnavailable: "throw", waitMs: 8_000 })],
+  ["lock", (halo) => halo.lock("a").acquire({ ttlMs: 10_000 })],
 ])("a %s finds the route through a follower without the help of other calls", ([, call]) =>
   withCluster(ONE_SHARD, async ({ deployment, halo, operator, time }) => {
     await halo.set("first", 1);
@@ -125,6 +129,34 @@ test.for<[string, (halo: Halo) => Promise<unknown>]>([
     deployment.onCall = ({ from, to }) => (from === "edge" && to === shard?.leader ? FAULTS.hang() : undefined);
     expect((await timed(() => call(halo))).ms).toBeLessThan(SHARD_CLIENT_DEFAULTS.deadlineMs);
     deployment.onCall = () => undefined;
+  }),
+);
+
+test.for([
+  ["answers late", 2_200],
+  ["is lost", 60_000],
+] as const)("race: a fill still waits for another caller's value if its first call to the leader %s", ([, delayMs]) =>
+  withCluster(ONE_SHARD, async ({ deployment, halo, operator, time }) => {
+    await halo.set("first", 1);
+    const [shard] = await operator.shards();
+    const options = { onUnavailable: "throw", waitMs: 8_000 } as const;
+    const loaded = Promise.withResolvers<string>();
+    const first = halo.getOrSet("k", () => loaded.promise, options);
+    await time.pass(500);
+    const called: string[] = [];
+    deployment.onCall = ({ from, to }) => {
+      if (from !== "edge") return undefined;
+      const isFirst = to === shard?.leader && !called.includes(to);
+      called.push(to);
+      return isFirst ? time.pass(delayMs) : undefined;
+    };
+    const second = deployment.client().getOrSet("k", () => "second", options);
+    await time.pass(4_000);
+    // The waiting fill must not poll the followers.
+    expect(called).toContain(shard?.leader);
+    expect(called.filter((to) => to !== shard?.leader).length).toBeLessThan(10);
+    loaded.resolve("first");
+    expect([await first, await second]).toEqual(["first", "first"]);
   }),
 );
 

@@ -92,5 +92,20 @@ describe("a leader without clients", () => {
     answerLate();
     answerLate();
     expect(countBeats()).toEqual([2, 2, 2, 2, 2]);
+    // A suspected leader still checks its quorum: it resigns if its last heartbeats stay unanswered.
+    group.node("b").act((core, nowMs) => core.suspect(core.status.term, nowMs));
+    group.nowMs += T.heartbeatMs;
+    leader.tick();
+    const reported = group.outbox.splice(0);
+    group.nowMs += T.heartbeatMs;
+    leader.tick();
+    expect(group.outbox.splice(0, Number.POSITIVE_INFINITY, ...reported)).toHaveLength(2);
+    answerLate();
+    expect(leader.core.status.role).toBe("leader");
+    for (let waitedMs = 0; waitedMs < 5_000; waitedMs += T.heartbeatMs) {
+      group.nowMs += T.heartbeatMs;
+      leader.tick();
+    }
+    expect(leader.core.status.role).not.toBe("leader");
   });
 });

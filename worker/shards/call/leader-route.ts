@@ -19,6 +19,8 @@ interface Failures {
   lastMs: number;
   /** When a follower first confirmed the leader. Absent: none has. */
   confirmedMs?: number;
+  /** That follower, until a later call fails. */
+  confirmedBy?: ReplicaAddress | undefined;
   forwarding?: { readonly via: ReplicaAddress; readonly sinceMs: number } | undefined;
 }
 
@@ -26,10 +28,14 @@ export class LeaderRoute {
   /** Undefined: no call has failed since the replica was last reached. */
   #failures: Failures | undefined;
 
-  /** Returns the follower that forwards calls, or undefined if they go directly. */
-  via(nowMs: number): ReplicaAddress | undefined {
+  /**
+   * Returns the follower that forwards a call, or undefined if it goes directly. A call that the leader may hold is
+   * forwarded from the first confirmation on: it would notice a broken route only after its wait, when its caller is gone.
+   */
+  via(nowMs: number, mayBeHeld = false): ReplicaAddress | undefined {
     const failures = this.#failures;
-    return failures !== undefined && nowMs < failures.lastMs + FORWARD_MS ? failures.forwarding?.via : undefined;
+    if (failures === undefined || nowMs >= failures.lastMs + FORWARD_MS) return undefined;
+    return failures.forwarding?.via ?? (mayBeHeld ? failures.confirmedBy : undefined);
   }
 
   /** Called when a direct call is answered, even late, and when a call is shed. */
@@ -47,6 +53,7 @@ export class LeaderRoute {
     const isBypassed = this.via(nowMs) !== undefined && (isPing || startedMs < (failures.forwarding?.sinceMs ?? 0));
     failures.lastMs = nowMs;
     if (!isBypassed) failures.forwarding = undefined;
+    if (!isPing && startedMs >= (failures.confirmedMs ?? 0)) failures.confirmedBy = undefined;
     return !isBypassed;
   }
 
@@ -54,7 +61,10 @@ export class LeaderRoute {
   onConfirmed(follower: ReplicaAddress, nowMs: number): void {
     const failures = this.#failures;
     if (failures === undefined) return;
-    failures.confirmedMs ??= nowMs;
+    if (failures.confirmedMs === undefined) {
+      failures.confirmedMs = nowMs;
+      failures.confirmedBy = follower;
+    }
     if (nowMs >= failures.confirmedMs + UNREACHED_MS) failures.forwarding ??= { via: follower, sinceMs: nowMs };
   }
 }
