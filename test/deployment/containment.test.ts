@@ -132,6 +132,39 @@ test.for<[string, (halo: Halo) => Promise<unknown>]>([
   }),
 );
 
+describe("a rate limit, which has only one attempt, on a route to the leader that hangs", () => {
+  /** Returns the outcomes of nine calls. During the sixth, the followers answer `delayMs` late. */
+  async function outcomesOf({ deployment, halo, operator, time }: Cluster, delayMs = 0): Promise<string[]> {
+    await halo.set("first", 1);
+    const [shard] = await operator.shards();
+    const outcomes: string[] = [];
+    deployment.onCall = ({ from, to, method }) => {
+      if (from === "edge" && to === shard?.leader) return FAULTS.hang();
+      if (from !== "edge" || outcomes.length !== 5 || delayMs === 0) return undefined;
+      // The followers' confirmation of the leader comes after the next call has begun.
+      return time.pass(method === "forward" ? delayMs : 10 * delayMs);
+    };
+    const client = deployment.client({ onError() {} });
+    while (outcomes.length < 9) {
+      const call = client.rateLimit("k", { limit: 100, windowMs: 1_000 }, { onUnavailable: "throw" });
+      outcomes.push(await call.then(({ allowed }) => (allowed ? "allowed" : "refused")).catch(({ slug }) => slug));
+      await time.pass(1_000);
+    }
+    deployment.onCall = () => undefined;
+    return outcomes;
+  }
+
+  test("goes through a follower from the second call on", () =>
+    withCluster(ONE_SHARD, async (cluster) => {
+      expect(await outcomesOf(cluster)).toEqual(["unknown-outcome", ...Array(8).fill("allowed")]);
+    }));
+
+  test("race: keeps that follower if it forwards a call so late that it has counted as silent", () =>
+    withCluster(ONE_SHARD, async (cluster) => {
+      expect((await outcomesOf(cluster, 1_200)).slice(1)).toEqual(Array(8).fill("allowed"));
+    }));
+});
+
 test.for([
   ["answers late", 2_200],
   ["is lost", 60_000],

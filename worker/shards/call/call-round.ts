@@ -300,7 +300,7 @@ export class CallRound<Result extends CallResult> {
     return {
       group,
       member,
-      address: group.routeTo(member, nowMs, this.needsLeader && this.#plan.waitsMs !== undefined),
+      address: group.routeTo(member, nowMs, this.needsLeader && (this.#plan.waitsMs !== undefined || !isRepeatable)),
       startedMs: nowMs,
       silentAtMs: nowMs + timeoutMs + expectedMs,
       silenceMs: timeoutMs + expectedMs,

@@ -29,13 +29,14 @@ export class LeaderRoute {
   #failures: Failures | undefined;
 
   /**
-   * Returns the follower that forwards a call, or undefined if it goes directly. A call that the leader may hold is
-   * forwarded from the first confirmation on: it would notice a broken route only after its wait, when its caller is gone.
+   * Returns the follower that forwards a call, or undefined if it goes directly. A call with only one attempt is
+   * forwarded from the first confirmation on. That is a write that cannot be repeated, or a call that the leader may hold,
+   * which would notice a broken route only after its wait, when its caller is gone.
    */
-  via(nowMs: number, mayBeHeld = false): ReplicaAddress | undefined {
+  via(nowMs: number, hasOneAttempt = false): ReplicaAddress | undefined {
     const failures = this.#failures;
     if (failures === undefined || nowMs >= failures.lastMs + FORWARD_MS) return undefined;
-    return failures.forwarding?.via ?? (mayBeHeld ? failures.confirmedBy : undefined);
+    return failures.forwarding?.via ?? (hasOneAttempt ? failures.confirmedBy : undefined);
   }
 
   /** Called when a direct call is answered, even late, and when a call is shed. */

@@ -41,6 +41,8 @@ export function learnFromReply<Result extends CallResult>(
   learnQueue(context, { group, member, startedMs }, plan.flow, reply);
   member.health.onReply();
   if (address.via === undefined) member.route.onReached();
+  // Race: this call was so slow that it has counted as a failure, which has ended the forwarding.
+  else if (reply.status === "ok") member.route.onConfirmed(address.via, nowMs);
   window?.onEnd(startedMs, nowMs);
   const { boundMs } = plan;
   if (boundMs !== undefined && reply.status === "not_leader") member.lag.onRefused(boundMs, nowMs);

@@ -202,8 +202,8 @@ export class ShardGroup {
   }
 
   /** Returns the address for a call to the replica. It names a follower if only that reaches the leader. */
-  routeTo(member: GroupMember, nowMs: number, mayBeHeld = false): ReplicaAddress {
-    const via = member === this.#leader ? member.route.via(nowMs, mayBeHeld) : undefined;
+  routeTo(member: GroupMember, nowMs: number, hasOneAttempt = false): ReplicaAddress {
+    const via = member === this.#leader ? member.route.via(nowMs, hasOneAttempt) : undefined;
     return via === undefined || this.memberNamed(via.name) === undefined ? member.address : { ...member.address, via };
   }
 
