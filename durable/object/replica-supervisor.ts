@@ -318,10 +318,10 @@ export class ReplicaSupervisor {
     const { gate, repairer, standbyAlarm } = this.#parts;
     await gate.pass(request.to);
     if (this.#lifecycle.open === undefined) {
-      const reply = await repairer.step(request);
-      // The repair has begun a new log, and there may be no later write that sends it to the standby.
-      if (reply.status === "repaired") standbyAlarm.syncAtNextStart();
-      return reply;
+      // A repair begins a new log, and there may be no later write that sends it to the standby. Race: the object may
+      // crash right after the repair's last commit, so this comes first.
+      standbyAlarm.syncAtNextStart();
+      return await repairer.step(request);
     }
     repairer.hold();
     this.#lifecycle.end("this replica restarts for a shard repair");

@@ -79,9 +79,9 @@ export class ShardRepair {
 
   /** Yields after each part of the checkpoint. A missing standby counts as empty, because a young log still has every write. */
   async *run(readStandby: ReadStandby = async () => emptyStandbyPart()): AsyncGenerator<void, ShardRepairEnd> {
-    // Race: another repair has finished since the caller asked for the status, and the group may have moved on.
+    // Race: a repair has finished since the caller asked for the status, and the group may have moved on.
     if (this.#storage.hardState.lost === undefined && this.#storage.damagedSlots === undefined)
-      return { status: "refused", reason: "the replica is not damaged" };
+      return { status: "intact" };
     const first = await readStandby(undefined);
     const own = this.#own.isDamaged ? undefined : this.#ownReplay();
     const ownEnd = own === undefined ? 0 : this.#own.saved.index + own.length;

@@ -29,6 +29,8 @@ export interface ShardRepairResult {
 export type ShardRepairReply =
   /** Call again with the same request. */
   | { readonly status: "working" }
+  /** A repair has already finished. It may be the caller's own, whose reply was lost. */
+  | { readonly status: "intact" }
   /** Nothing was changed. */
   | { readonly status: "refused"; readonly reason: string }
   | ({ readonly status: "repaired" } & ShardRepairResult);

@@ -200,17 +200,45 @@ describe("the only replica", () => {
       expect(await read(cluster, "later")).toBe("2");
     }));
 
-  test("sends the repaired data to its standby without a further write", () =>
+  test.for([
+    ["", 0],
+    [", also if it crashes before it has noted that", 1],
+  ] as const)("sends the repaired data to its standby without a further write%s", ([, crashes]) =>
     withDamage({ ...ONE, ...WITH_STANDBY }, async (cluster) => {
       const [object] = (await voters(cluster)) as [ObjectHost];
       damageEverywhere(object, markOf(200));
       expect(await read(cluster, keyOf(200))).toMatch(/^failed/);
+      let crashed = 0;
+      cluster.deployment.onCommit = ({ changes }) => {
+        if (crashed === crashes || !changes.includes("standby_setting")) return undefined;
+        crashed += 1;
+        return "before";
+      };
       await repair(cluster);
       const receivers = new Set<string>();
       cluster.deployment.onCall = ({ method, to }) => method === "receiveSnapshotPart" && receivers.add(to);
       await cluster.deployment.cron();
       await untilStandbyHasAll(cluster);
-      expect([...receivers]).toEqual([expect.stringMatching(/:s0:r\d{3}:/)]);
+      expect([crashed, ...receivers]).toEqual([crashes, expect.stringMatching(/:s0:r\d{3}:/)]);
+    }),
+  );
+
+  test("race: a repair whose last reply is lost does not claim that nothing was changed", () =>
+    withDamage(ONE, async (cluster) => {
+      const [object] = (await voters(cluster)) as [ObjectHost];
+      damageEverywhere(object, markOf(200));
+      expect(await read(cluster, keyOf(200))).toMatch(/^failed/);
+      const call = object.call.bind(object);
+      object.call = async (...args) => {
+        const reply = await call(...args);
+        if (Object(reply).status === "repaired") throw new Error(PLATFORM_ERRORS.connectionLost);
+        return reply;
+      };
+      await expect(repair(cluster, "everything")).rejects.toMatchObject({
+        slug: "unknown-outcome",
+        message: expect.stringContaining("shard_repaired"),
+      });
+      expect(await read(cluster, keyOf(200))).toBe("absent");
     }));
 
   test("keeps a slot with a damaged block until it is repaired", () =>

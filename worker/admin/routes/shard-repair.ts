@@ -14,6 +14,7 @@ const CALLS_MAX = 400;
 /** Maximum number of calls that may fail. One or two do, because the object restarts without its replica. */
 const FAILED_CALLS_MAX = 5;
 const RETRY_MS = 200;
+const LOST_RESULT = "the result did not arrive: the log event shard_repaired says whether data was lost";
 
 /** The statuses of the shard's listed replicas. Undefined: one does not answer. */
 async function statusesOf(
@@ -59,12 +60,14 @@ export async function repairShard(
       const { source, keys, lostSlots, lostEntries } = reply;
       return parsed({ source, keys, lostSlots, lostEntries });
     }
+    if (reply?.status === "intact")
+      return refused("unknown-outcome", `shard ${shard.shard} has been repaired, but ${LOST_RESULT}`);
     if (reply !== undefined) continue;
     failed += 1;
     await pause(RETRY_MS, deps.timers);
   }
   return refused(
-    "unavailable",
+    "unknown-outcome",
     `${placed.name} has not confirmed the shard repair: check the shard's status, and try again`,
   );
 }

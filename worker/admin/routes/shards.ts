@@ -80,7 +80,7 @@ export const shardRoutes = [
     responses: {
       200: { description: "The shard was rebuilt. The body says what was lost.", body: shardRepairReplySchema },
     },
-    problems: ["unavailable", "unknown-shard", "nothing-to-change", "repair-refused"],
+    problems: ["unavailable", "unknown-outcome", "unknown-shard", "nothing-to-change", "repair-refused"],
     async handler(c) {
       const { deps, waitUntil } = c.var;
       const shard = orThrow(await readShard(deps, c.req.param("shard")));
