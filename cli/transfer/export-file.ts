@@ -48,16 +48,17 @@ export async function openExportFile(session: Session, file: string, options: Fi
   const found = await lstat(name).catch(ifMissing);
   const resumes = options.resume === true && found !== undefined;
   if (resumes && !(found.isFile() && (await startsLikeExport(name)))) throw notResumable(name);
+  const resumed = resumes ? await reopen(session, name) : undefined;
   if (options.force !== true) {
     if (!resumes && (found?.size ?? 0) > 0)
       throw new CliError(EXIT.conflict, `${name} exists: pass --resume to continue it, or --force to start again`);
-    // An export that was interrupted beside an earlier backup was started with --force.
-    if (existsSync(file) && !(resumes && (await startsLikeExport(file)))) {
+    // An export that was interrupted beside an earlier backup was started with --force. Without its first segment,
+    // nothing shows that this command selects the same data.
+    if (existsSync(file) && !(resumed !== undefined && (await startsLikeExport(file)))) {
       const remark = options.resume === true && !resumes ? `, and there is no ${name} to resume` : "";
       throw new CliError(EXIT.conflict, `${file} exists${remark}: pass --force to replace it`);
     }
   }
-  const resumed = resumes ? await reopen(session, name) : undefined;
   if (resumed !== undefined) return resumed;
   const state = await newExport(session);
   if (found !== undefined) await rm(name, { force: true });

@@ -64,7 +64,10 @@ test("an export in an outage keeps the last backup, until --resume completes the
   };
   expect([(await exportTo("--force")).status, await textOf(file)]).toEqual([EXIT.unavailable, backup]);
   cluster.deployment.onCall = () => undefined;
-  expect((await exportTo("--resume")).stdout).toContain("151 entries");
+  // The partial file is empty, so nothing shows that this command continues the same export.
+  expect(await exportTo("--resume", "-n", "other")).toMatchObject(refused(EXIT.conflict, "pass --force"));
+  expect(await textOf(file)).toBe(backup);
+  expect((await exportTo("--force", "--resume")).stdout).toContain("151 entries");
   expect(await readdir(path.dirname(file))).toEqual(["backup.ndjson"]);
 });
 
