@@ -2,7 +2,7 @@
 
 import { Core } from "./core.ts";
 import type { Defaults } from "./defaults.ts";
-import { invalid } from "./errors.ts";
+import { invalid, shown } from "./errors.ts";
 import { FALLBACK_AFTER_MS } from "./fallback.ts";
 import { defined } from "./given.ts";
 import { stateOf } from "./isolate-state.ts";
@@ -97,6 +97,9 @@ const NAMES = {
 export function createCore(given: HaloOptions): Core {
   // The core does not get the token, because `console.log(halo)` prints the core.
   const { transport, binding, url, token, fetch, retry, ...options } = known<AnyOptions>(given ?? {}, NAMES);
+  // A header would turn `null` into the namespace "null", which all callers without a tenant would share.
+  if (options.namespace !== undefined && typeof options.namespace !== "string")
+    throw invalid("malformed-namespace", `the namespace is ${shown(options.namespace)}: expected a string`);
   const bindingWaitUntil = Object(binding)[WAIT_UNTIL];
   return new Core({
     ...DEFAULTS,

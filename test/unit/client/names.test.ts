@@ -9,6 +9,8 @@ test("a namespace that tenants could share by mistake is refused", () => {
   const halo = createTestHalo();
   for (const name of [undefined, null, "", " a", 7])
     expect(() => halo.namespace(name as never)).toThrow(HaloInvalidRequestError);
+  for (const name of [null, 7, false])
+    expect(() => createTestHalo({ namespace: name as never })).toThrow(HaloInvalidRequestError);
   for (const parent of [halo.namespace("a").at("weur"), createTestHalo({ namespace: "a" })])
     expect(() => parent.namespace("b")).toThrow(HaloInvalidRequestError);
 });
