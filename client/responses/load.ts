@@ -241,15 +241,18 @@ export class Load {
     const isRefused = typeof verdict === "string";
     const fields = without(head.fields, [...hopByHop(head.fields.get("connection")), "age", "set-cookie"]);
     const shown = { ...stored, fields, bornMs: Date.now(), ageSeconds: isRefused ? 0 : verdict.ageSeconds };
-    const reply = await this.#replyWith(shown, response, isRefused ? `${this.#note}; detail=${verdict}` : this.#note);
+    // Without the fill lease, this caller can only remove the stale response, so that the next caller loads it.
+    const isRenewed = !isRefused && ttlSeconds(stored) <= 0 && ttlSeconds(verdict) > 0;
+    const isLeftToNext = isRenewed && !entry.hasFillLease && entry.place.value?.stale === undefined;
+    const detail = isRefused ? `; detail=${verdict}` : isLeftToNext ? "; detail=not-loader" : "";
+    const reply = await this.#replyWith(shown, response, this.#note + detail);
     if (reply === undefined) return undefined;
     if (isRefused) await inBackground(exchange, entry.hasFillLease ? entry.markPass(verdict) : this.#remove());
     else if (entry.hasFillLease) {
       // The body stays, so it keeps its tags, even if this caller names others.
       const tags = [...new Set([...stored.tags, ...verdict.tags])];
       await inBackground(exchange, this.#save({ ...stored, ...verdict, tags, graceSeconds: undefined }));
-    } else if (ttlSeconds(stored) <= 0 && ttlSeconds(verdict) > 0 && entry.place.value?.stale === undefined)
-      await inBackground(exchange, entry.remove());
+    } else if (isLeftToNext) await inBackground(exchange, entry.remove());
     return reply;
   }
 
