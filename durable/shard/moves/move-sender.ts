@@ -93,6 +93,8 @@ export class MoveSender {
     return this.#pace.run(this.#transfer, () => {
       // Race: the leadership may have ended during the pause, and a snapshot may have replaced the store.
       this.#steps.check();
+      // Race: without clients, the group would become quiescent while the rows of large slots are counted.
+      this.#steps.noteProgress();
       return read();
     });
   }

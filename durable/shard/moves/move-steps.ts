@@ -73,7 +73,7 @@ export class Steps {
     const result = results.at(-1);
     if (result?.status !== "applied" || result.outcome.kind !== "move") throw new MoveInterrupted();
     this.commitMs = ports.timers.now() - sentAt;
-    this.#noteProgress();
+    this.noteProgress();
     return result.outcome;
   }
 
@@ -96,7 +96,7 @@ export class Steps {
       if (reply?.status === "ok") {
         if (reply.outcome.kind !== "move" || !reply.outcome.isDone) throw new MoveInterrupted();
         this.answerMs = this.#deps.ports.timers.now() - sentAt;
-        this.#noteProgress();
+        this.noteProgress();
         return;
       }
       if (sent >= SENDS_MAX) throw this.frozenUntilMs === undefined ? new TargetSilent() : new MoveInterrupted();
@@ -134,7 +134,7 @@ export class Steps {
    * Progress keeps the group awake. Race: the group became quiescent while this step waited for a slow
    * target. Without a wake-up, the finished move would not be reported.
    */
-  #noteProgress(): void {
+  noteProgress(): void {
     const { core, driver, ports } = this.#deps;
     if (core.status.quiescent) driver.turn((nowMs) => core.wake(nowMs));
     else core.noteActivity("work", ports.timers.now());

@@ -25,7 +25,7 @@ import { UnreadableError } from "../../persistence/port/damage.ts";
 import type { MoveId } from "../../store/commands/slot-mutation.ts";
 import type { MoveStatus, WaitingMove } from "../../wire/protocol.ts";
 import type { CommitPipeline } from "../commit/commit-pipeline.ts";
-import { DEFAULT_MOVE_LIMITS } from "../host/move-limits.ts";
+import { CHUNK_ITEMS_MAX, DEFAULT_MOVE_LIMITS } from "../host/move-limits.ts";
 import type { PendingWork } from "../host/pending-work.ts";
 import type { MovePort } from "../host/ports.ts";
 import type { Options, Ports } from "../host/replica-options.ts";
@@ -61,7 +61,7 @@ interface SlotMoverDeps
   extends Options<"moveGiveUp" | "moveLimits" | "name" | "shard">,
     Ports<"hasPlan" | "moves" | "ownership" | "restart" | "storage" | "timers" | "wakeUp">,
     Services<"core" | "driver" | "store" | "guard" | "telemetry" | "admission" | "background"> {
-  readonly commits: Pick<CommitPipeline, "hasWaitingPurge" | "mayChange" | "onApplied" | "submit">;
+  readonly commits: Pick<CommitPipeline, "commitMs" | "hasWaitingPurge" | "mayChange" | "onApplied" | "submit">;
   readonly limits: Pick<LimitPath, "isSettled">;
 }
 
@@ -98,7 +98,10 @@ export class SlotMover {
   constructor(deps: SlotMoverDeps) {
     this.#deps = deps;
     this.#budget = new ChunkBudget(deps.options.moveLimits ?? DEFAULT_MOVE_LIMITS);
-    this.#pace = new ReadPace(deps.ports.timers);
+    this.#pace = new ReadPace(deps.ports.timers, {
+      commitMs: () => deps.commits.commitMs,
+      hasBacklog: () => [...this.#transfers.values()].some(({ changed }) => changed > CHUNK_ITEMS_MAX),
+    });
     this.#plan = new PlanQuorum(deps);
     this.#retries = new MoveRetries(deps.options.moveGiveUp);
     this.#reports = new MoveReports(deps, {
@@ -317,6 +320,7 @@ export class SlotMover {
     const { slot, epoch, to } = move;
     const isPlanStored = this.#plan.isStored(move);
     const { attempt } = await steps.ownDone({ step: "begin", slot, move: epoch, to });
+    this.#pace.noteCommit(steps.commitMs);
     if (!(await isPlanStored)) throw new MoveInterrupted();
     const reservation = await this.#budget.reserve();
     try {

@@ -7,7 +7,8 @@ import { CALL_ITEMS_MAX, itemsOf } from "../../../durable/shard/moves/call-size.
 import { CHUNKS_AT_ONCE } from "../../../durable/shard/moves/chunk-budget.ts";
 import { ImportGate, WAITING_CALLS_MAX } from "../../../durable/shard/moves/import-gate.ts";
 import { BUSY_MS_MAX } from "../../../durable/shard/moves/move-calls.ts";
-import { READS_PER_TURN } from "../../../durable/shard/moves/read-pace.ts";
+import { READS_PER_TURN, ReadPace } from "../../../durable/shard/moves/read-pace.ts";
+import { SlotTransfer } from "../../../durable/shard/moves/slot-transfer.ts";
 import { decodeBatch } from "../../../durable/store/batch-codec.ts";
 import { Store } from "../../../durable/store/store.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
@@ -15,7 +16,7 @@ import { slotOf } from "../../../routing/slots.ts";
 import { withLists } from "../../../routing/topology/slot-moves.ts";
 import { slotsOfShard } from "../../../routing/topology/topology.ts";
 import { ManualClock } from "../../support/manual-clock.ts";
-import { type Host, restarted, ShardGroup } from "./shard-group.ts";
+import { type Host, restarted, ShardGroup, T } from "./shard-group.ts";
 
 const SLOT_ROWS = 160;
 
@@ -97,6 +98,82 @@ test("a source of many targets limits the rows that it reads without a pause, an
   expect(times.length).toBeGreaterThan((CHUNKS_AT_ONCE - 1) * CHUNK_ITEMS_MAX);
   expect(times.length).toBeLessThanOrEqual(CHUNKS_AT_ONCE * CHUNK_ITEMS_MAX);
   expect(leader(0).failures).toEqual([]);
+});
+
+// A commit takes the round trip to a follower, and the 4 ms for which its batch waits for more writes.
+test.each([
+  { oneWayMs: 1, pauseMs: 40 },
+  { oneWayMs: 50, pauseMs: 208 },
+  { oneWayMs: 300, pauseMs: 1_000 },
+])("a source whose followers are $oneWayMs ms away pauses for $pauseMs ms between turns", async (row) => {
+  const { clock, leader, moves, give, start } = await cluster(2);
+  await give(0, 20, () => 1);
+  moves.send = () => new Promise(() => undefined);
+  leader(0).group.network.oneWayMs = row.oneWayMs;
+  const times = new Set<number>();
+  const { find } = Store.prototype;
+  using _ = vi.spyOn(Store.prototype, "find").mockImplementation(function (this: Store, slot, key) {
+    times.add(clock.nowMs);
+    return find.call(this, slot, key);
+  });
+  start();
+  await clock.when(() => times.size >= 2);
+  const [first = 0, second = 0] = times;
+  expect(second - first).toBe(row.pauseMs);
+});
+
+test("one slow commit lengthens the pauses for five seconds, and then the mean counts again", async () => {
+  const clock = new ManualClock();
+  const timers = { now: () => clock.nowMs, after: (ms: number, run: () => void) => clock.after(ms, run) };
+  const pace = new ReadPace(timers, { commitMs: () => 30, hasBacklog: () => false });
+  const counter = { reads: 0 };
+  const startMs = clock.nowMs;
+  const turn = () => {
+    counter.reads += READS_PER_TURN;
+    return clock.nowMs - startMs;
+  };
+  pace.noteCommit(700);
+  const turns = await clock.until(Promise.all(Array.from({ length: 8 }, () => pace.run(counter, turn))));
+  expect(turns).toEqual([0, 1_000, 2_000, 3_000, 4_000, 5_000, 5_060, 5_120]);
+});
+
+/** Starts to move a slot of a source with distant followers. Counting its rows takes `turns` turns. */
+async function slowCount(turns: number, changed: number) {
+  const { clock, leader, give, start } = await cluster(2);
+  await give(0, 1, () => 1);
+  leader(0).group.network.oneWayMs = 300;
+  const times: number[] = [];
+  const isQuiescent: boolean[] = [];
+  const { size } = SlotTransfer.prototype;
+  using _reads = vi
+    .spyOn(SlotTransfer.prototype, "reads", "get")
+    .mockImplementation(() => times.length * READS_PER_TURN);
+  using _changed = vi.spyOn(SlotTransfer.prototype, "changed", "get").mockReturnValue(changed);
+  using _size = vi.spyOn(SlotTransfer.prototype, "size").mockImplementation(function* (this: SlotTransfer, counter) {
+    while (times.length < turns) {
+      times.push(clock.nowMs);
+      isQuiescent.push(leader(0).replica.status().quiesced);
+      yield;
+    }
+    return yield* size.call(this, counter);
+  });
+  start();
+  await clock.when(() => times.length === turns);
+  return { times, isQuiescent };
+}
+
+test("a slot with more changes than a chunk holds gets the shortest pauses, so that its move can catch up", async () => {
+  const pauseWith = async (changed: number) => {
+    const [first = 0, second = 0] = (await slowCount(2, changed)).times;
+    return second - first;
+  };
+  expect([await pauseWith(CHUNK_ITEMS_MAX), await pauseWith(CHUNK_ITEMS_MAX + 1)]).toEqual([1_000, 40]);
+});
+
+test("race: a source without clients stays awake while it counts the rows of a large slot", async () => {
+  const { times, isQuiescent } = await slowCount(200, 0);
+  expect((times.at(-1) ?? 0) - (times[0] ?? 0)).toBeGreaterThan(2 * T.quiesceAfterMs);
+  expect(isQuiescent).not.toContain(true);
 });
 
 test("rows that wait behind others for longer than a step may take are sent once", async () => {
