@@ -17,6 +17,8 @@ export interface CallSpec {
   readonly needs: readonly string[] | "home" | "homes";
   /** What the names stand for. Default: values. */
   readonly of?: "lock" | "limit" | undefined;
+  /** For a transaction: the key whose shard coordinates it. */
+  readonly coordinator?: string | undefined;
   readonly kind: "read" | "write";
   /**
    * Decides the documented time (docs/use/outages.md). A `client` call has 15 s, and outlasts any faulty minority. A

@@ -68,6 +68,17 @@ export class Visit {
     return new this.app.Halo({ onError, ...options, ...connections[this.edge.connection] });
   }
 
+  /**
+   * Returns an `onError` for a client that is made within a call. Race: its work in `waitUntil` fails during the visit's
+   * next call, which is not to blame.
+   */
+  onErrorOfOpenCalls(): (error: CallError) => void {
+    const calls = [...this.#open];
+    return (error) => {
+      for (const call of calls) if (this.#open.has(call)) call.hidden.push(error);
+    };
+  }
+
   client({ namespace, home }: Space, options: ClientOptions = {}): Halo {
     const halo = this.rootClient({ ...(namespace !== "" && { namespace }), ...options });
     return this.#world.homes.length === 1 && this.random.chance(0.8) ? halo : halo.at(home);

@@ -1,7 +1,8 @@
 // Containment: a call whose own shards have a reachable majority succeeds within its documented time, whatever happens to
 // other shards, homes or callers. The client gives up after that time, so a late call is a failed one.
 
-import { failureOf } from "../call.ts";
+import { INTENT_TIMEOUT_MS } from "../../../../common/keys/limits.ts";
+import { type Call, failureOf } from "../call.ts";
 import type { World } from "../world.ts";
 
 export function checkContainment(world: World): void {
@@ -12,6 +13,22 @@ export function checkContainment(world: World): void {
     world.count(`call while ${health}`);
     const failure = failureOf(call);
     if (failure === undefined || health === "down" || (health === "degraded" && role !== "client")) continue;
+    if (world.calls.some((other) => mayBlock(world, other, call))) continue;
     world.violation("containment", `${health} call fails`, `${label}: ${failure.message}`, { call });
   }
+}
+
+/**
+ * Whether `transaction` may keep a key of `call` locked. That takes a coordinator whose shard went down before it told the
+ * participants, and is down during the call (docs/use/consistency.md).
+ */
+function mayBlock({ health }: World, transaction: Call, call: Call): boolean {
+  const { coordinator, space, needs: locked, startMs, endMs } = transaction;
+  if (coordinator === undefined || startMs > call.endMs || typeof call.needs === "string") return false;
+  if (space.home !== call.space.home || space.namespace !== call.space.namespace) return false;
+  if (!call.needs.some((key) => locked.includes(key))) return false;
+  const needs = [coordinator];
+  // The coordinator replies before it tells the participants.
+  const whileCommitting = { ...transaction, needs, endMs: Math.min(endMs + INTENT_TIMEOUT_MS, call.endMs) };
+  return health.of(whileCommitting) === "down" && health.of({ ...call, needs }) === "down";
 }

@@ -187,7 +187,8 @@ class Responses implements Workload {
     const { app, invocation } = visit;
     const { waitUntil, isolate } = invocation;
     if (this.#front === "proxy") return isolate.worker.default.fetch(request, isolate.ports.env(), { waitUntil });
-    const halo = visit.rootClient({ namespace: this.#namespace, consistency: this.#consistency });
+    const onError = visit.onErrorOfOpenCalls();
+    const halo = visit.rootClient({ namespace: this.#namespace, consistency: this.#consistency, onError });
     const options = { ...this.#policy, tags: visit.random.chance(0.5) ? ["site"] : () => ["site"] };
     if (this.#front === "fetch") {
       const cache = app.httpCache(this.#isNear ? halo.near(request) : halo);

@@ -46,7 +46,9 @@ export async function sendWrites(visit: Visit, history: History, method: WriteMe
     return JSON.stringify(results);
   };
   const role = attemptMs === undefined ? "client" : "impatient";
-  const { error } = await visit.call({ label, space, needs, kind: "write", role, expects: ANSWERS }, send, (call) => {
+  const coordinator = method === "onSuccess" || method === "onFailure" ? first.key : undefined;
+  const spec = { label, space, needs, coordinator, kind: "write", role, expects: ANSWERS } as const;
+  const { error } = await visit.call(spec, send, (call) => {
     attempts = writes.map(() => ({ call }));
     for (const [at, write] of writes.entries()) write.attempts.push(attempts[at] as Attempt);
     // These methods read the value first, which renews a sliding lifetime.
