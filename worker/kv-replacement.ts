@@ -85,8 +85,12 @@ function replacementOf(binding: object): KVReplacement | undefined {
   const known = registrations.get(binding);
   if (known === undefined) register({ ...env });
   // An `env` without any setting comes from the application's own `withEnv`, and says nothing about the deployment.
-  else if (known.setting !== textOf(env.HALO_KV) && hasSettings(env))
+  else if (known.setting !== textOf(env.HALO_KV) && hasSettings(env)) {
+    // Race: a module has stored the binding, and its isolate survives the deployment that removes it. That KV is stale.
+    if (known.replacement !== undefined && !isKVBinding(env[known.name]))
+      throw new TypeError(`the KV binding ${known.name} was removed: expected it to be read from the current env`);
     registrations.set(binding, registrationOf(env, known.name));
+  }
   return registrations.get(binding)?.replacement;
 }
 

@@ -7,9 +7,10 @@ import { parseEnv } from "node:util";
 import type { ClusterConfig } from "../../routing/topology/cluster-config.ts";
 import { clusterOf } from "../../settings/cluster.ts";
 import { readSetting, readSettings, SETTING_NAMES, type Settings } from "../../settings/read.ts";
+import { unknownVariables } from "../../settings/unknown.ts";
 import { CliError } from "../exit.ts";
-import { EXPORT_LINE, kvLines } from "../init/entry-lines.ts";
-import { bindingsIn, KV_ENTRYPOINT } from "../init/replace-kv.ts";
+import { EXPORT_LINE, kvLines, SEPARATE_CRON } from "../init/entry-lines.ts";
+import { bindingsIn, KV_ENTRYPOINT, lastStepOf } from "../init/replace-kv.ts";
 import {
   CLASSES,
   ENTRYPOINT,
@@ -31,6 +32,7 @@ import { named, realPathOf, textOf } from "../project/files.ts";
 import { isRefusal, readWithWrangler } from "../project/wrangler.ts";
 import { plural } from "../terminal/units.ts";
 import { type Check, fail, pass, skip, warn } from "./check.ts";
+import { triggerOfOwnJob } from "./own-job.ts";
 
 const GROUP_AND_OTHER_BITS = 0o077;
 
@@ -56,13 +58,14 @@ export async function checkConfiguration(found: Configuration, environment?: str
     const read = readSettings(variablesOf(config, undefined));
     const checks = [
       ...(read.ok ? [configured(read.settings)] : [misconfigured(read.problems.join("; "))]),
-      ...unknown(config),
+      ...unknown([...Object.keys(variablesOf(config, undefined)), ...(await secretNamesIn(directory, suffix))]),
+      ...finishedMigrations(config),
       ...problemsOf(config, undefined).map(({ text, remedy }) =>
         fail("platform", text, `change it to ${lineFor(found.file, [remedy])}`),
       ),
       declared(config, found.file),
       exported(config, entry),
-      scheduled(config, entry, found.file),
+      await scheduled(config, entry, found.file),
       ...invocationLogs(config, found.file, environment),
       ...secrets,
     ];
@@ -94,22 +97,36 @@ function configured(settings: Settings): Check {
   return pass("configuration", replicas === 1 ? `${shape}: a shard is unavailable while its object is down` : shape);
 }
 
-/** Finds variables that Halo does not know. A misspelt variable has no effect, and only this check reports it. */
-function unknown(config: Config): Check[] {
-  const names = Object.keys(variablesOf(config, undefined));
-  const unknownNames = names.filter(
-    (name) => name.startsWith("HALO_") && !SETTING_NAMES.some((known) => known === name),
-  );
-  if (unknownNames.length === 0) return [];
-  return [
-    warn("variables", `Halo has no setting ${unknownNames.join(", ")}`, "docs/operate/settings.md lists the names"),
-  ];
+function unknown(names: readonly string[]): Check[] {
+  const found = unknownVariables([...new Set(names)]);
+  if (found.length === 0) return [];
+  return [warn("variables", `Halo has no setting ${found.join(", ")}`, "docs/operate/settings.md lists the names")];
+}
+
+async function secretNamesIn(directory: string, suffix: string): Promise<readonly string[]> {
+  const text = await textOf(path.join(directory, `.dev.vars${suffix}`)).catch(() => undefined);
+  return Object.keys(parseEnv(text ?? ""));
+}
+
+/** Finds the entries of HALO_KV whose migration has ended. Their stale KV namespace is still bound. */
+function finishedMigrations(config: Config): Check[] {
+  const read = readSetting("HALO_KV", variablesOf(config, undefined).HALO_KV);
+  const entries = (read.ok ? (read.value as Settings["HALO_KV"]) : undefined) ?? [];
+  return [...entries]
+    .filter(([, entry]) => entry.read === undefined)
+    .map(([name, entry]) =>
+      warn(
+        "KV migration",
+        `${name} still binds a stale KV namespace, from which deleted keys can return`,
+        `after \`npx halo-cache kv finish ${name}\`, ${lastStepOf(name, entry)}`,
+      ),
+    );
 }
 
 function declared(config: Config, file: string): Check {
   const missing = undeclaredClasses(config, undefined);
   if (missing.length === 0) return pass("classes", `${CLASSES.join(" and ")} are declared`);
-  const wanted = { environment: undefined, variables: {}, knowsExports: true };
+  const wanted = { environment: undefined, variables: {} };
   const lines = missingParts(config, wanted).filter(
     ({ path: [field] }) => field === "exports" || field === "migrations",
   );
@@ -140,11 +157,20 @@ function exported(config: Config, entry: Entry): Check {
   return fail("entry", `${main} does not export all of Halo's classes`, `it needs the line: ${kvLine ?? EXPORT_LINE}`);
 }
 
-function scheduled(config: Config, { scheduled: handler, main }: Entry, file: string): Check {
+async function scheduled(config: Config, entry: Entry, file: string): Promise<Check> {
+  const { scheduled: handler, main } = entry;
   const crons = cronsOf(config);
   if (crons.length === 0) {
     const line = lineFor(file, [{ path: ["triggers", "crons"], item: HEALTH_CHECK_CRON }]);
     return warn("health check", "no cron trigger: idle shards are not checked", `add ${line}`);
+  }
+  const shared = await triggerOfOwnJob(crons, entry, path.dirname(file));
+  if (shared !== undefined) {
+    const text = `Halo's trigger ${shared} would run the \`scheduled\` handler in ${main} every ten minutes`;
+    const line = `if (controller.cron === "${shared}") return halo.scheduled(controller, env, ctx);`;
+    // The usual form of the trigger may also be the user's own.
+    const other = "if your job needs that trigger too, choose by `controller.cron` there; otherwise ";
+    return fail("health check", text, `${shared === SEPARATE_CRON ? "" : other}begin the handler with: ${line}`);
   }
   if (handler === "halo" || handler === "calls-halo") return pass("health check", `scheduled: ${crons.join("; ")}`);
   const advice = "call `halo.scheduled(controller, env, ctx)` there; `npx halo-cache init` prints the lines";

@@ -72,6 +72,9 @@ export function checkPlacement({ shards }: ClusterView): Check {
   }
   const shared = sharedMajorityText(shards);
   if (shared !== undefined) return warn(name, shared, PLACEMENT_ADVICE);
+  const single = shards.filter(({ replicas }) => replicas.length === 1);
+  // This is no warning, because the free plan allows nothing else.
+  if (single.length > 0) return skip(name, `there is no failover with one replica, as in ${shardNames(single)}`);
   if (isUnknown) return pass(name, `no voters are known to share an isolate; ${UNKNOWN_DATA_CENTRES}`);
   return pass(name, "no voters of a shard share an isolate, and no majority shares a data centre");
 }

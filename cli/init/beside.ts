@@ -7,16 +7,25 @@ import { usageError } from "../exit.ts";
 import { type Change, type Config, fieldAt } from "../project/change.ts";
 import { type Configuration, configurationsIn, lineFor } from "../project/configuration.ts";
 import { readEntry } from "../project/entry.ts";
-import { checkEnvironment, environmentsOf, isPages, placeOf, valueIn, workerNameOf } from "../project/environments.ts";
+import {
+  checkEnvironment,
+  environmentsOf,
+  isPages,
+  ownPlaceOf,
+  placeOf,
+  valueIn,
+  workerNameOf,
+} from "../project/environments.ts";
 import { named } from "../project/files.ts";
 import { parseJsonc } from "../project/jsonc.ts";
-import { knowsExports } from "../project/wrangler.ts";
+import { runnableDate } from "../project/wrangler.ts";
 import type { Session } from "../session.ts";
 import { asksForHttp, chooseSize, type InitOptions, nameProblem, type Questions } from "./answers.ts";
+import { DATE_TESTED } from "./compatibility.ts";
 import { pendingNotes } from "./other-environments.ts";
 import { consoleCommand, evictionNotes, jurisdictionNotes, type Plan, planConfiguration } from "./plan.ts";
 import { bindingsIn, KV_ENTRYPOINT, planReplacement, type Replacement } from "./replace-kv.ts";
-import { DATE_TESTED, ENTRYPOINT, listAt, missingParts, requiredSecret, settingsOf } from "./requirements.ts";
+import { ENTRYPOINT, listAt, missingParts, requiredSecret, settingsOf } from "./requirements.ts";
 import { assertRpc } from "./rpc.ts";
 import { planSecrets } from "./secrets.ts";
 
@@ -45,7 +54,8 @@ export async function planBeside(
   const variables = await chooseSize(questions, options, current, isNew);
   const isOpen = options.http ?? (isNew && (await asksForHttp(questions)));
   const changes = [
-    ...missingParts(config, { environment, variables, knowsExports: knowsExports(worker.file) }),
+    ...accountChanges(app, config, environment),
+    ...missingParts(config, { environment, variables }),
     ...(isOpen ? requiredSecret(config, environment) : []),
     ...(await kvChanges(worker, environment, kv)),
   ];
@@ -69,6 +79,15 @@ export async function planBeside(
     ],
     next: nextCommands(worker, app, options, secrets?.deployed),
   };
+}
+
+/** A service binding reaches only Workers of the same account, so Halo's Worker gets the application's. */
+function accountChanges(app: Configuration | undefined, config: Config, environment?: string): readonly Change[] {
+  return ["account_id", "compliance_region"].flatMap((field) => {
+    const value = valueIn(app?.config, environment, field);
+    const isMissing = typeof value === "string" && valueIn(config, environment, field) !== value;
+    return isMissing ? [{ path: ownPlaceOf(environment, field), value }] : [];
+  });
 }
 
 /** Gives Halo's Worker the entrypoint HaloKV, and the KV binding that the migration reads and writes. */
@@ -122,7 +141,7 @@ async function workerConfiguration(app: Configuration | undefined, options: Init
     ["$schema", path.posix.join(upTo(directory, "node_modules/wrangler"), "config-schema.json")],
     ["name", name],
     ["main", upTo(directory, WORKER)],
-    ["compatibility_date", DATE_TESTED],
+    ["compatibility_date", runnableDate(file, DATE_TESTED)],
     // Keeping function names slows each cold start. This Worker has only Halo's code, which does not read them.
     ["keep_names", false],
   ];

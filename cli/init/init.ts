@@ -8,10 +8,10 @@ import { type Configuration, findConfiguration, lineFor } from "../project/confi
 import { type Entry, readEntry } from "../project/entry.ts";
 import { checkEnvironment, isPages, ownPlaceOf, valueIn, workerNameOf } from "../project/environments.ts";
 import { named } from "../project/files.ts";
-import { knowsExports } from "../project/wrangler.ts";
 import type { Session } from "../session.ts";
 import { asksForHttp, chooseSize, type InitOptions, nameProblem, Questions } from "./answers.ts";
 import { planBeside } from "./beside.ts";
+import { chooseForDate } from "./early-date.ts";
 import { BASE_PATH, cronFor, entryLines } from "./entry-lines.ts";
 import { environmentNotes, shieldEnvironments } from "./other-environments.ts";
 import { applyPlan, consoleCommand, evictionNotes, jurisdictionNotes, type Plan, planConfiguration } from "./plan.ts";
@@ -28,8 +28,9 @@ import {
   undeclaredClasses,
   withoutInvocationLogs,
 } from "./requirements.ts";
-import { assertRpc } from "./rpc.ts";
+import { assertRpc, rpcRefusal } from "./rpc.ts";
 import { planSecrets } from "./secrets.ts";
+import { testPoolNotes } from "./test-pool.ts";
 
 const BESIDE = "`npx halo-cache init --beside`";
 
@@ -40,7 +41,8 @@ export async function init(session: Session, given: InitOptions): Promise<void> 
   checkEnvironment(found?.config, options.env);
   const questions = new Questions(session);
   const plan = await (options.beside === true ? planBeside : planInside)(session, questions, found, options);
-  await applyPlan(session, questions, plan, options.dryRun === true);
+  const notes = [...plan.notes, ...(found === undefined ? [] : testPoolNotes(found.file))];
+  await applyPlan(session, questions, { ...plan, notes }, options.dryRun === true);
 }
 
 /** Plans Halo as a part of the user's Worker. */
@@ -58,7 +60,10 @@ async function planInside(
   }
   const [config, environment] = [found.config ?? {}, options.env];
   const entry = await readEntry(found, [...CLASSES, ENTRYPOINT], environment);
-  assertCanHostHalo(found, entry, options);
+  assertCanExportHalo(found, entry, options);
+  const date = await chooseForDate(questions, config, environment);
+  if (date === "beside") return await planBeside(session, questions, found, options);
+  assertNoProblem({ ...found, config: found.config && changed(config, date.changes) }, options);
   const name = await chosenName(questions, config, entry, options);
   const current = settingsOf(config, environment);
   const isNew = current.HALO_REPLICAS === undefined;
@@ -66,8 +71,9 @@ async function planInside(
   const isOpen = options.http ?? (entry.isHalo || (isNew && (await asksForHttp(questions))));
 
   const crons = listAt(valueIn(config, environment, "triggers"), ["crons"]);
-  const wanted = { environment, variables, cron: cronFor(entry, crons), knowsExports: knowsExports(found.file) };
-  const own = [...name, ...missingParts(config, wanted), ...(isOpen ? requiredSecret(config, environment) : [])];
+  const wanted = { environment, variables, cron: cronFor(entry, crons) };
+  const secret = isOpen ? requiredSecret(config, environment) : [];
+  const own = [...name, ...date.changes, ...missingParts(config, wanted), ...secret];
   const changes = [...own, ...shieldEnvironments(config, own), ...kv.changes];
   const edits = await planConfiguration(session, found, changes);
   const secrets = isOpen ? await planSecrets(found, options) : undefined;
@@ -79,6 +85,7 @@ async function planInside(
     edits: [...edits, ...kv.edits, ...(secrets?.edits ?? [])],
     advice: { place: entry.main, lines: entryLines(entry, crons, isOpen, options.replaceKv !== undefined) },
     notes: [
+      ...date.notes,
       ...(isNew && !entry.isHalo ? [OBJECTS_NOTE] : []),
       ...(undeclaredClasses(config, environment).length > 0 && !entry.isHalo ? [ROLLBACK_NOTE] : []),
       ...(isNew ? evictionNotes(options) : jurisdictionNotes(current, variables)),
@@ -107,12 +114,12 @@ const TRIGGERS_NOTE =
   "The next deployment replaces the cron triggers that were set in the dashboard: add those to the configuration.";
 const RENAME_NOTE = "Another HALO_CLUSTER starts an empty cluster. If this one is deployed, revert the change.";
 
-/** Throws if this Worker cannot host Halo. The error says what the user can do. */
-function assertCanHostHalo(found: Configuration, entry: Entry, options: InitOptions): void {
-  const { file, config } = found;
+/** Throws if this Worker's entry file cannot export Halo's classes. The error says what the user can do. */
+function assertCanExportHalo(found: Configuration, entry: Entry, options: InitOptions): void {
+  const { config } = found;
   if (config === undefined) return;
-  assertRpc(found, options.env, "client");
   const beside = besideCommand(options);
+  if (isPages(config) || entry.obstacle !== undefined) assertRpc(found, options.env, "client");
   if (isPages(config)) throw usageError(`a Pages project cannot define Durable Objects: run ${beside}`);
   if (entry.obstacle !== undefined)
     throw usageError(`${entry.obstacle}, so it cannot export Halo's classes: run ${beside} for a Worker of its own`);
@@ -120,10 +127,16 @@ function assertCanHostHalo(found: Configuration, entry: Entry, options: InitOpti
     throw usageError(
       `${entry.main} already defines a class named ${entry.ownClass}: rename it, because Halo exports that name`,
     );
-  const [problem] = problemsOf(config, options.env);
+}
+
+/** Throws if a value in the configuration keeps Halo from running. The error offers --beside only if that would work. */
+function assertNoProblem(found: Configuration, options: InitOptions): void {
+  const { file, config } = found;
+  const [problem] = config === undefined ? [] : problemsOf(config, options.env);
   if (problem === undefined) return;
   const line = lineFor(file, [problem.remedy]);
-  throw usageError(`${path.basename(file)}: ${problem.text}: change it to ${line}, or run ${beside}`);
+  const beside = rpcRefusal(found, options.env, "client") === undefined ? `, or run ${besideCommand(options)}` : "";
+  throw usageError(`${path.basename(file)}: ${problem.text}: change it to ${line}${beside}`);
 }
 
 /** Returns the command that makes the same change with Halo in a separate Worker. */

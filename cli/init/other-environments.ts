@@ -3,9 +3,10 @@
 // An environment that runs the same entry file inherits Halo, as Wrangler's users expect. Any other would fail to
 // deploy, or run its `scheduled` handler on Halo's trigger. So it gets the present values as its own.
 
-import { type Change, type Config, changed } from "../project/change.ts";
+import { type Change, type Config, changed, type Json } from "../project/change.ts";
 import { copyOfInherited, environmentsOf, inherits, ownPlaceOf, valueIn } from "../project/environments.ts";
-import { hasExportedObjects, listAt, problemsOf, variablesOf } from "./requirements.ts";
+import { DATE_MIN } from "./compatibility.ts";
+import { hasExportedObjects, listAt, problemsOf, undeclaredClasses, variablesOf } from "./requirements.ts";
 
 /** The inherited fields that `init` changes, and the value that means the same as none. */
 const EMPTY = {
@@ -15,18 +16,28 @@ const EMPTY = {
   triggers: {},
   minify: false,
   upload_source_maps: false,
+  compatibility_flags: [],
+  // Without a date, Wrangler uses a recent one.
+  compatibility_date: DATE_MIN,
 } as const;
 
 /** Returns the changes that keep `changes` of the top level from the environments that cannot inherit them. */
 export function shieldEnvironments(config: Config, changes: readonly Change[]): readonly Change[] {
   const after = changed(config, changes) ?? config;
   const touched = Object.entries(EMPTY).filter(([field]) => changes.some(({ path }) => path[0] === field));
+  // Older versions of workerd refuse a flag that is the default at the environment's own date.
+  const addsFlags = touched.some(([field]) => field === "compatibility_flags");
+  const hasOwnDate = (environment: string) => !inherits(config, environment, "compatibility_date");
   return environmentsOf(config)
-    .filter((environment) => !canInherit(after, environment))
+    .filter((environment) => !canInherit(after, environment) || (addsFlags && hasOwnDate(environment)))
     .flatMap((environment) =>
       touched
         .filter(([field]) => inherits(config, environment, field))
         .flatMap(([field, value]) => {
+          const present = config[field];
+          // Flags are one value, and not a list of tables.
+          if (field.startsWith("compatibility_") && present !== undefined)
+            return [{ path: ownPlaceOf(environment, field), value: present as Json }];
           const copy = copyOfInherited(config, environment, field);
           return copy.length > 0 ? copy : [{ path: ownPlaceOf(environment, field), value }];
         }),
@@ -36,7 +47,8 @@ export function shieldEnvironments(config: Config, changes: readonly Change[]): 
 function canInherit(config: Config, environment: string): boolean {
   const value = (field: string) => valueIn(config, environment, field);
   const hasBoth = listAt(value("migrations"), []).length > 0 && hasExportedObjects(value("exports"));
-  return value("main") === config.main && !hasBoth && problemsOf(config, environment).length === 0;
+  const hasClasses = undeclaredClasses(config, environment).length === 0;
+  return value("main") === config.main && hasClasses && !hasBoth && problemsOf(config, environment).length === 0;
 }
 
 /** Returns what the user must know about the environments after the change of `environment`, one sentence each. */

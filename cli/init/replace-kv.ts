@@ -48,10 +48,19 @@ export function kvServiceIn(config: Config, environment: string | undefined, nam
 }
 
 /** Returns the entries of HALO_KV. Throws a usage error if it is invalid. */
-function listedIn(config: Config, environment: string | undefined): ReadonlyMap<string, KVReplacement> {
+export function listedIn(config: Config, environment: string | undefined): ReadonlyMap<string, KVReplacement> {
   const read = readSetting("HALO_KV", variablesOf(config, environment).HALO_KV);
   if (!read.ok) throw usageError(read.problem);
   return (read.value as Settings["HALO_KV"]) ?? new Map();
+}
+
+/** The last step of a migration for an entry of HALO_KV. After it, code that still uses the KV binding throws. */
+export function lastStepOf(name: string, { namespace, home }: KVReplacement): string {
+  const place = `the namespace ${namespace}${home === undefined ? "" : ` and the home ${home}`}`;
+  return (
+    `move the code to haloKV or a service binding, with ${place}; ` +
+    `then remove the KV binding ${name} and its entry in HALO_KV together, and deploy`
+  );
 }
 
 export function bindingsIn(config: Config, environment: string | undefined, field: string): readonly Config[] {

@@ -4,6 +4,7 @@
 import { textOf } from "../../settings/read.ts";
 import { type Change, type Config, fieldAt, isObject } from "../project/change.ts";
 import { copyOfInherited, ownPlaceOf, placeOf, valueIn } from "../project/environments.ts";
+import { dateRemedies } from "./compatibility.ts";
 
 /** Classes of Halo's Durable Objects. The entry file exports them. */
 export const CLASSES: readonly string[] = ["HaloReplica", "HaloDirectory"];
@@ -13,13 +14,6 @@ export const ADMIN_ENTRYPOINT = "HaloAdmin";
 export const ADMIN_EXPORT_LINE = `export { ${ADMIN_ENTRYPOINT} } from "halo-cache/worker";`;
 export const HEALTH_CHECK_CRON = "*/10 * * * *";
 export const TOKEN_VARIABLE = "HALO_TOKEN";
-/**
- * The earliest compatibility date, from which `ctx.exports` has the classes of the Worker. The flag
- * `enable_ctx_exports` is no substitute: earlier dates also turn off RPC and more.
- */
-const DATE_MIN = "2025-11-17";
-/** The compatibility date with which Halo is tested. */
-export const DATE_TESTED = "2026-11-01";
 /** Compatibility flags with which Halo does not run, and what each of them takes away. */
 const INCOMPATIBLE_FLAGS: ReadonlyMap<unknown, string> = new Map([
   ["python_workers", "a JavaScript entry file"],
@@ -40,8 +34,6 @@ export interface InitOptions {
   readonly variables: Readonly<Record<string, string>>;
   /** The cron trigger of the health check. Default: `HEALTH_CHECK_CRON`. */
   readonly cron?: string;
-  /** Whether the user's Wrangler knows the field `exports`. Older versions do not. */
-  readonly knowsExports: boolean;
 }
 
 /**
@@ -138,15 +130,15 @@ function classesAfter(migrations: readonly unknown[]): ReadonlySet<unknown> {
 }
 
 /**
- * Returns the changes that declare Halo's missing classes, in `exports` if possible. They go into `migrations` if the
- * project's Wrangler is too old for `exports`, or if the configuration has migrations: Wrangler refuses a configuration
- * with both.
+ * Returns the changes that declare Halo's missing classes. They go into `migrations`, unless the configuration already
+ * has objects in `exports`. A Worker that was deployed with `exports` cannot return to migrations, and has no gradual
+ * deployments (https://developers.cloudflare.com/durable-objects/reference/durable-objects-migrations/).
  */
-function missingClasses(config: Config, { environment, knowsExports }: InitOptions): readonly Change[] {
+function missingClasses(config: Config, { environment }: InitOptions): readonly Change[] {
   const missing = undeclaredClasses(config, environment);
   if (missing.length === 0) return [];
   const migrations = listAt(valueIn(config, environment, "migrations"), []);
-  if (migrations.length === 0 && knowsExports) {
+  if (hasExportedObjects(valueIn(config, environment, "exports"))) {
     const added = missing.map((name) => ({ path: [...ownPlaceOf(environment, "exports"), name], value: DECLARATION }));
     return [...copyOfInherited(config, environment, "exports"), ...added];
   }
@@ -181,18 +173,16 @@ export interface Problem {
 export function problemsOf(config: Config, environment: string | undefined): readonly Problem[] {
   const place = (field: string) => placeOf(config, environment, field);
   return [
-    ...dateProblem(config, place),
+    ...dateProblem(config, environment),
     ...flagProblems(config, place),
     ...CLASSES.flatMap((name) => storageProblem(config, place, name)),
   ];
 }
 
-function dateProblem(config: Config, place: (field: string) => readonly string[]): readonly Problem[] {
-  const date = fieldAt(config, place("compatibility_date"));
-  if (typeof date === "string" && date >= DATE_MIN) return [];
-  const found = date === undefined ? "there is no compatibility date" : `the compatibility date is ${date}`;
-  const remedy = { path: place("compatibility_date"), value: DATE_TESTED };
-  return [{ text: `${found}, and Halo needs ${DATE_MIN} or later`, remedy }];
+function dateProblem(config: Config, environment: string | undefined): readonly Problem[] {
+  const remedies = dateRemedies(config, environment);
+  if (remedies === undefined) return [];
+  return (remedies.flags?.changes ?? remedies.date).map((remedy) => ({ text: remedies.text, remedy }));
 }
 
 function flagProblems(config: Config, place: (field: string) => readonly string[]): readonly Problem[] {

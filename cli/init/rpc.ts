@@ -6,16 +6,24 @@ import { usageError } from "../exit.ts";
 import type { Json } from "../project/change.ts";
 import { type Configuration, lineFor } from "../project/configuration.ts";
 import { placeOf, valueIn } from "../project/environments.ts";
-import { DATE_TESTED, listAt } from "./requirements.ts";
-
-/** Before this compatibility date, a service binding has no RPC, and `get`, `put` and `delete` send HTTP requests. */
-const RPC_DATE_MIN = "2024-04-03";
+import { RPC_DATE_MIN } from "./compatibility.ts";
+import { listAt } from "./requirements.ts";
 
 /**
  * Throws a usage error with the line to change, unless the application can use the binding. `client`: the binding to
  * HaloEntrypoint. `kv`: one to HaloKV, which also needs the names `get`, `put` and `delete`.
  */
 export function assertRpc(app: Configuration, environment: string | undefined, binding: "client" | "kv"): void {
+  const refusal = rpcRefusal(app, environment, binding);
+  if (refusal !== undefined) throw refusal;
+}
+
+/** Returns the error that `assertRpc` throws. Undefined: there is none. */
+export function rpcRefusal(
+  app: Configuration,
+  environment: string | undefined,
+  binding: "client" | "kv",
+): Error | undefined {
   const { file, config } = app;
   const refusal = (need: string, field: string, value: Json) => {
     const line = lineFor(file, [{ path: placeOf(config, environment, field), value }]);
@@ -32,8 +40,10 @@ export function assertRpc(app: Configuration, environment: string | undefined, b
   // Without a date, Wrangler uses a recent one for development, and refuses to deploy.
   const isOld = String(valueIn(config, environment, "compatibility_date") ?? RPC_DATE_MIN) < RPC_DATE_MIN;
   if (isOld && !needed.every((flag) => flags.includes(flag)))
-    throw refusal(`and so a compatibility date of ${RPC_DATE_MIN} or later`, "compatibility_date", DATE_TESTED);
+    return refusal(`and so a compatibility date of ${RPC_DATE_MIN} or later`, "compatibility_date", RPC_DATE_MIN);
   const against = flags.find((flag) => ruledOut.includes(flag));
   const others = flags.filter((flag) => !ruledOut.includes(flag));
-  if (against !== undefined) throw refusal(`which the flag ${against} rules out`, "compatibility_flags", others);
+  return against === undefined
+    ? undefined
+    : refusal(`which the flag ${against} rules out`, "compatibility_flags", others);
 }

@@ -1,8 +1,9 @@
 // `halo-cache kv status`: the phase of each migration, and its next step forwards and back (docs/use/migrate-from-kv.md).
 
 import type { KVMigrationStatus } from "../../client/kv/jobs.ts";
+import type { KVReplacement } from "../../settings/kv-replacements.ts";
 import { EXIT, usageError } from "../exit.ts";
-import { bindingsIn } from "../init/replace-kv.ts";
+import { bindingsIn, lastStepOf, listedIn } from "../init/replace-kv.ts";
 import { findConfiguration } from "../project/configuration.ts";
 import { checkEnvironment } from "../project/environments.ts";
 import { named } from "../project/files.ts";
@@ -50,7 +51,7 @@ export async function showStatus(session: Session, name: string | undefined): Pr
   const reports: Report[] = [];
   for (const binding of names) {
     const state = plain.includes(binding) ? "kv-only" : await deployedState(session, binding);
-    reports.push(reportOf(binding, state, options));
+    reports.push(reportOf(binding, state, options, listedIn(config, undefined).get(binding)));
   }
   if (out.isJson) return out.json(reports);
   for (const [at, { binding, phase, summary, forwards, back }] of reports.entries()) {
@@ -69,8 +70,16 @@ async function deployedState(session: Session, binding: string): Promise<Binding
   return await called(EXIT.unavailable, () => service.migrationStatus());
 }
 
-/** The commands in a report repeat `selection`. Without it, a copied command would act on production. */
-export function reportOf(binding: string, state: BindingState, selection: Selection = {}): Report {
+/**
+ * The commands in a report repeat `selection`. Without it, a copied command would act on production. `listed`: the
+ * binding's entry in HALO_KV; undefined for a service binding.
+ */
+export function reportOf(
+  binding: string,
+  state: BindingState,
+  selection: Selection = {},
+  listed?: KVReplacement,
+): Report {
   const { config, env, local } = selection;
   const project = `${config ? ` --config ${named(config)}` : ""}${env ? ` --env ${env}` : ""}`;
   const run = (command: string) => {
@@ -83,7 +92,8 @@ export function reportOf(binding: string, state: BindingState, selection: Select
     return { ...common, phase: 0, summary: "only KV is used", forwards, back: null };
   }
   if (state === "markers-left" || state === "halo-only") {
-    const forwards = state === "halo-only" ? "nothing is left to do" : `${run("kv finish")} to remove the markers`;
+    const last = listed === undefined ? "nothing is left to do" : lastStepOf(binding, listed);
+    const forwards = state === "halo-only" ? last : `${run("kv finish")} to remove the markers`;
     // A marker says that KV has the key, so a reconciliation would not export that key to the new namespace.
     const first = state === "halo-only" ? "" : `${run("kv finish")}; then `;
     const back = `${first}bind a new, empty KV namespace, set "read" to "halo", deploy, and ${run("kv reconcile")}`;

@@ -28,14 +28,17 @@ export function changeToml(text: string, change: Change): string {
   const { path } = change;
   const found = valueAt(top, path);
   if (found !== undefined) return changedValue(text, found, change);
+  // TOML allows no header for a table within an inline table.
+  const depth = path.findLastIndex((_, at) => at > 0 && valueAt(top, path.slice(0, at)) !== undefined);
+  const above = depth === -1 ? undefined : valueAt(top, path.slice(0, depth));
+  const value = "item" in change ? [change.item] : change.value;
+  if (above?.type === "TOMLInlineTable") {
+    const nested = path.slice(depth + 1).reduceRight<Json>((inner, key) => ({ [key]: inner }), value);
+    return added(text, above, assignment(path[depth], nested));
+  }
   const isTables = "item" in change && isObject(change.item);
   if (isTables) return withTable(text, `[[${nameOf(path)}]]`, change.item);
-  const value = "item" in change ? [change.item] : change.value;
-  if (isObject(value)) {
-    const parent = valueAt(top, path.slice(0, -1));
-    if (parent?.type === "TOMLInlineTable") return added(text, parent, assignment(path.at(-1), value));
-    return withTable(text, `[${nameOf(path)}]`, value);
-  }
+  if (isObject(value)) return withTable(text, `[${nameOf(path)}]`, value);
   return withAssignment(text, top, path, value);
 }
 
@@ -47,8 +50,6 @@ function changedValue(text: string, found: AST.TOMLContentNode, change: Change):
 /** Adds the field at the end of its table. */
 function withAssignment(text: string, top: AST.TOMLTopLevelTable, path: Path, value: Json): string {
   const above = path.slice(0, -1);
-  const inline = valueAt(top, above);
-  if (inline?.type === "TOMLInlineTable") return added(text, inline, assignment(path.at(-1), value));
   const dotted = withDottedKeys(top, above);
   const line = `${nameOf(path.slice(dotted === undefined ? -1 : headerOf(dotted).length))} = ${printToml(value)}`;
   const table = dotted ?? tablesOf(top).find((each) => each.kind === "standard" && isSamePath(each.resolvedKey, above));

@@ -3,6 +3,7 @@
 
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
+import { existsSync, readFileSync } from "node:fs";
 import { rm, writeFile } from "node:fs/promises";
 import { createRequire } from "node:module";
 import path from "node:path";
@@ -15,8 +16,8 @@ import type { Configuration } from "./configuration.ts";
 import { environmentsOf } from "./environments.ts";
 import { named } from "./files.ts";
 
-/** The first version that knows the field `exports`. */
-const EXPORTS_SINCE = [4, 107] as const;
+/** The oldest version that Halo supports. package.json has it in `peerDependencies`. */
+export const WRANGLER_MIN = "4.107.0";
 
 interface Wrangler {
   unstable_readConfig(args: { config: string; env?: string | undefined }, options: { hideWarnings: boolean }): Config;
@@ -105,16 +106,31 @@ export async function deployWithWrangler(
   throw new CliError(EXIT.failed, `the deployment failed; the configuration is changed: ${advice}`);
 }
 
+/** `version`: an exact version, or a range that begins with one. */
+export function isSupportedWrangler(version: string): boolean {
+  return version.replace(/^\D+/, "").localeCompare(WRANGLER_MIN, "en", { numeric: true }) >= 0;
+}
+
+interface Manifest {
+  readonly dependencies?: Readonly<Record<string, string>>;
+}
+
 /**
- * Whether the project's Wrangler knows the field `exports`. True if Wrangler is not installed, because the user will
- * install a new version.
+ * Returns the package.json of a package that is installed in the project of the configuration. Undefined: there is none.
+ * It searches the folders itself, because many packages do not export that file.
  */
-export function knowsExports(file: string): boolean {
-  const manifest = resolved(file, "wrangler/package.json");
-  if (manifest === undefined) return true;
-  const { version } = createRequire(file)(manifest) as { readonly version: string };
-  const [major = 0, minor = 0] = version.split(".").map(Number);
-  return major > EXPORTS_SINCE[0] || (major === EXPORTS_SINCE[0] && minor >= EXPORTS_SINCE[1]);
+export function manifestOf(file: string, name: string): Manifest | undefined {
+  const candidates = (createRequire(file).resolve.paths(name) ?? []).map((at) => path.join(at, name, "package.json"));
+  const found = candidates.find((each) => existsSync(each));
+  return found === undefined ? undefined : JSON.parse(readFileSync(found, "utf8"));
+}
+
+/** Returns `wanted`, or the latest compatibility date that the project's Wrangler can run if that is earlier. */
+export function runnableDate(file: string, wanted: string): string {
+  // A version of workerd has the form 1.YYYYMMDD.N.
+  const parts = /\.(\d{4})(\d\d)(\d\d)\./.exec(manifestOf(file, "wrangler")?.dependencies?.workerd ?? "");
+  const latest = parts?.slice(1).join("-") ?? wanted;
+  return latest < wanted ? latest : wanted;
 }
 
 /**

@@ -8,7 +8,7 @@ import { mkdtemp, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { CliError, END_SIGNALS, EXIT } from "../exit.ts";
-import { DATE_TESTED } from "../init/requirements.ts";
+import { DATE_MIN } from "../init/compatibility.ts";
 import { type Config, isObject } from "../project/change.ts";
 import type { Configuration } from "../project/configuration.ts";
 import { checkEnvironment } from "../project/environments.ts";
@@ -53,7 +53,8 @@ export async function openBinding(
 export function proxyConfigOf(config: Config, binding: Config): Config {
   return {
     name: "halo-command",
-    compatibility_date: DATE_TESTED,
+    // An older Wrangler does not know a recent date.
+    compatibility_date: DATE_MIN,
     account_id: config.account_id,
     compliance_region: config.compliance_region,
     services: [binding],

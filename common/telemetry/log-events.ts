@@ -253,6 +253,12 @@ const CLIENT = {
 /** The container writes these itself (tools/container/log.ts). */
 const CONTAINER = {
   started: { level: "info", meaning: "The cluster is ready.", effect: "It serves requests.", action: NOTHING },
+  unknown_variable: {
+    level: "warn",
+    meaning: "The environment has a `variable` that begins with `HALO_`, but is no setting.",
+    effect: "It has no effect.",
+    action: "Correct its name. [Settings](settings.md) lists the names.",
+  },
   stopping: {
     level: "info",
     meaning: "The container has received a signal.",

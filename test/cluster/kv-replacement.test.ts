@@ -59,6 +59,11 @@ test.each([
   expect(await get("/source")).toEqual(source);
 });
 
+test("race: a stored binding throws after the last step of a migration, instead of reading KV", TIMEOUT, async () => {
+  const get = await start({ SESSIONS: { namespace } });
+  expect(await get("/unbound")).toContain("TypeError: the KV binding SESSIONS was removed");
+});
+
 test("a stored binding follows HALO_KV in an isolate that survives deployments", TIMEOUT, async () => {
   const get = await start({});
   expect(await get("/redeployed")).toBe("written");

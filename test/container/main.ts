@@ -2,7 +2,7 @@
 // packages buildah, mmdebstrap and runc. Takes some minutes, so `npm test` does not run it.
 
 import { strict as assert } from "node:assert";
-import { execFile } from "node:child_process";
+import { execFile, spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { chown, mkdir, mkdtemp, writeFile } from "node:fs/promises";
 import path from "node:path";
@@ -39,6 +39,12 @@ const ONE_SHARD_DISK_BYTES = 3 * 64 * 1024 * 1024;
 const VALUE_BYTES = 600_000;
 
 const { values } = parseArgs({ options: { base: { type: "string" } } });
+const programs = ["buildah", "runc", ...(values.base === undefined ? ["mmdebstrap"] : [])];
+const missing = programs.filter((program) => spawnSync(program, ["--version"]).error !== undefined);
+if (missing.length > 0) {
+  console.error(`this test needs ${missing.join(", ")}: on Debian, run \`apt-get install ${missing.join(" ")}\``);
+  process.exit(2);
+}
 await mkdir(stateDir, { recursive: true });
 const directory = await mkdtemp(path.join(stateDir, "container-"));
 const images = new Images(directory);
@@ -245,7 +251,7 @@ try {
     });
     assert.match(container.run("halo-cache", "get", "slow"), new RegExp(UPLOADED));
     assert.equal(container.run("sh", "-c", 'grep -rlF -e "$HALO_TOKEN" /data || true'), "");
-    assert.match(container.run("halo-cache", "export", "--force", "/data/tmp/backup.ndjson"), /complete and verified/);
+    assert.match(container.run("halo-cache", "export", "--force", "/data/backup.ndjson"), /complete and verified/);
   });
   console.log("the container works");
 } catch (error) {

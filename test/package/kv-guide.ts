@@ -141,6 +141,13 @@ async function addHalo(project: UserProject, guide: Reader): Promise<void> {
   await project.checkTypes(TYPES);
 }
 
+async function removeBinding(project: UserProject, guide: Reader): Promise<void> {
+  const code = read(project, "src/index.ts").replaceAll("env.SESSIONS", "sessions()");
+  await project.write("src/index.ts", `${guide.code("8. Remove the KV binding")}\n${code}`);
+  const { kv_namespaces: _, vars, ...config } = JSON.parse(read(project, "wrangler.jsonc"));
+  await project.write("wrangler.jsonc", JSON.stringify({ ...config, vars: { ...vars, HALO_KV: undefined } }));
+}
+
 export async function migrateInside(project: UserProject): Promise<void> {
   const [app, guide] = [new Application(project), new Reader(project)];
   const configure = (from: string | RegExp, to: string) => () => edit(project, "wrangler.jsonc", from, to);
@@ -174,6 +181,10 @@ export async function migrateInside(project: UserProject): Promise<void> {
   await guide.run("7. Delete the markers");
   await guide.run("7. Delete the markers", 1);
   await app.expectEntries();
+
+  await app.deploy(() => removeBinding(project, guide));
+  await app.expectEntries();
+  await app.write();
   expect([...guide.unused]).toEqual([blockOf(SERVICE_BINDING)]);
 
   await app.deploy(async () => undefined, "src/library.ts");

@@ -110,7 +110,7 @@ test("an existing Hono Worker caches, keeps its data over a restart, and serves 
   await project.run("npx", "halo-cache", "init", "--yes", "--plan", "free");
   const configured = await readFile(path.join(project.directory, "wrangler.jsonc"), "utf8");
   expect(configured).toContain("// Prices are in cents.");
-  expect(configured).toContain('"exports"');
+  expect(configured).toContain('"migrations"');
   await project.run("npx", "halo-cache", "init", "--yes");
   expect(await readFile(path.join(project.directory, "wrangler.jsonc"), "utf8")).toBe(configured);
 

@@ -53,7 +53,7 @@ describe("the layout for Deploy to Cloudflare", () => {
   test("names no account, no address and no resource that only its author has", () => {
     const text = read("wrangler.toml");
     expect(text).not.toMatch(/^\s*(?:account_id|zone_id|routes?|id|database_id|store_id)\s*=/m);
-    expect(text.match(/^storage = "sqlite"$/gm)).toHaveLength(2);
+    expect(text).toContain('new_sqlite_classes = ["HaloReplica", "HaloDirectory"]');
   });
 
   test("has a lock file that `npx node tools/scripts/complete-lock.ts` has written: no address of a registry, no warning of the user's Node", () => {

@@ -1,9 +1,9 @@
 // The directory with everything that a container keeps. It has the layout of `npm start --data DIR`, so either can use
 // the other's data.
 //
-//   data/     the databases of all replicas        format   which versions of Halo can read them
-//   token     the root token, if none was given    lock     held while a Halo uses the directory
-//   tmp/      removed at each start                shape    the settings that created the cluster
+//   data/       the databases of all replicas        format   which versions of Halo can read them
+//   token       the root token, if none was given    lock     held while a Halo uses the directory
+//   .halo-tmp/  removed at each start                shape    the settings that created the cluster
 
 import { access, constants, mkdir, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import path from "node:path";
@@ -13,6 +13,9 @@ import { ConfigError } from "../local/config-error.ts";
 
 /** The layout of the directory. Each database in it has its own format (common/format.ts). */
 export const DATA_FORMAT = 1;
+
+/** The volume may have a `tmp/` of the user. Only a folder with this name is removed. */
+const TEMPORARY = ".halo-tmp";
 
 /** A start needs this much free space. With less, the first writes would fail. */
 const FREE_BYTES_MIN = 16 * 1024 * 1024;
@@ -42,7 +45,7 @@ export async function openDataDirectory(directory: string, shape: Shape): Promis
     release = lock(directory);
     await checkFormat(directory);
     const shapeText = await checkShape(directory, shape);
-    const [databases, temporary] = [path.join(directory, "data/do"), path.join(directory, "tmp")];
+    const [databases, temporary] = [path.join(directory, "data/do"), path.join(directory, TEMPORARY)];
     await rm(temporary, { recursive: true, force: true });
     for (const each of [temporary, databases]) await mkdir(each, { recursive: true, mode: 0o700 });
     // A backup that root has restored may belong to root.

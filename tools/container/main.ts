@@ -6,6 +6,7 @@ import { readFile } from "node:fs/promises";
 import { createServer } from "node:net";
 import { VERSION } from "../../common/version.ts";
 import { readSetting, readSettings } from "../../settings/read.ts";
+import { unknownInEnvironment } from "../../settings/unknown.ts";
 import { untilAskedToEnd } from "../local/command.ts";
 import { ConfigError } from "../local/config-error.ts";
 import { LOOPBACK } from "../local/ports.ts";
@@ -30,6 +31,7 @@ async function main(environment: NodeJS.ProcessEnv): Promise<void> {
   const asked = untilAskedToEnd();
   const defaults = JSON.parse(await readFile(new URL("defaults.json", import.meta.url), "utf8"));
   const given: Record<string, string> = { ...defaults, ...(await variablesOf(environment)) };
+  for (const variable of unknownInEnvironment(Object.keys(environment))) log("unknown_variable", { variable });
   const read = readSettings(given);
   if (!read.ok) throw new ConfigError(read.problems.join("; "));
   const port = await freePort(environment.PORT ?? PORT_DEFAULT);

@@ -4,6 +4,7 @@
 import type { ClusterConfig } from "../../routing/topology/cluster-config.ts";
 import { clusterOf } from "../../settings/cluster.ts";
 import { readSettings, SETTING_NAMES, type Settings } from "../../settings/read.ts";
+import { unknownInEnvironment } from "../../settings/unknown.ts";
 import { ConfigError } from "./config-error.ts";
 import { readWorkerConfig, TOKEN_VARIABLE, type WorkerConfig } from "./worker-config.ts";
 
@@ -48,8 +49,13 @@ export function clusterConfig(options: ClusterOptions): CheckedConfig {
  */
 const NOT_FROM_ENVIRONMENT: ReadonlySet<string> = new Set(["HALO_TOKEN", "HALO_TOKEN_PREVIOUS"]);
 
-/** Returns the settings in a command's environment. They apply to the local cluster that the command starts. */
+/**
+ * Returns the settings in a command's environment. They apply to the local cluster that the command starts. Prints a
+ * warning for each misspelt one.
+ */
 export function variablesFrom(environment: Readonly<Record<string, string | undefined>>): Record<string, string> {
+  for (const name of unknownInEnvironment(Object.keys(environment)))
+    console.error(`warning: Halo has no setting ${name}: docs/operate/settings.md lists the names`);
   const variables: Record<string, string> = {};
   for (const name of SETTING_NAMES) {
     const value = environment[name];

@@ -117,7 +117,7 @@ function unrestricted(env: HaloEnv, binding: string, className: string): unknown
 
 function problemWith(className: string): string | undefined {
   if (exports === undefined)
-    return 'expected "compatibility_date": "2025-11-17" or later in the Wrangler configuration';
+    return 'expected "compatibility_date": "2025-11-17" or later in the Wrangler configuration, or the flags that `npx halo-cache init` adds';
   const found = exported(className);
   if (found === undefined) {
     return `the Worker's entry file does not export ${className}: add \`export { ${REPLICA_CLASS}, ${DIRECTORY_CLASS}, HaloEntrypoint } from "halo-cache/worker"\``;

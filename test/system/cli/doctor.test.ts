@@ -137,6 +137,13 @@ describe("what is wrong", () => {
     });
   }
 
+  test("one replica is reported as having no failover", () => {
+    expect(check("placement", { shards: [shardView({ replicas: [replicaView({})] })] })).toMatchObject({
+      verdict: "skip",
+      text: "there is no failover with one replica, as in shard 0",
+    });
+  });
+
   test("a majority in one data centre is reported, even if it was placed in different regions", () => {
     const spread = ["weur", "eeur", "enam"];
     const replicas = spread.map((region, replica) =>
@@ -262,8 +269,8 @@ migrations = [{ tag = "v1", new_sqlite_classes = ["HaloReplica", "HaloDirectory"
     await writeFile(file, 'name = "app"\nmain = "index.ts"\ncompatibility_date = "2025-01-01"\n');
     const failed = (await check()).filter(({ verdict }) => verdict === "fail");
     expect(failed.map(({ name, advice }) => [name, advice])).toEqual([
-      ["platform", 'change it to compatibility_date = "2026-11-01"'],
-      ["classes", expect.stringContaining('[exports.HaloReplica] type = "durable-object" storage = "sqlite"')],
+      ["platform", 'change it to compatibility_flags = ["request_cf_overrides_cache_rules", "enable_ctx_exports"]'],
+      ["classes", expect.stringContaining('[[migrations]] tag = "halo-1" new_sqlite_classes')],
       ["entry", expect.stringContaining("export { HaloReplica, HaloDirectory, HaloEntrypoint, HaloAdmin }")],
     ]);
   });

@@ -47,7 +47,7 @@ describe("--replace-kv", () => {
 
 describe("--beside is recommended", () => {
   test.each([
-    ["an old date", { compatibility_date: "2025-01-01" }],
+    ["a flag against Halo", { compatibility_flags: ["disable_ctx_exports"] }],
     ["a Pages project", PAGES],
   ])("for %s, with the options that make it succeed", async (_what, config) => {
     const project = await createProject(withKV("SESSIONS", config));
@@ -57,8 +57,8 @@ describe("--beside is recommended", () => {
   });
 
   test.each([
-    ["a date without RPC", { compatibility_date: "2023-05-18" }, '"compatibility_date": "2026-'],
-    ["a generated entry with such a date", { main: "dist/a.js", compatibility_date: "2023-05-18" }, '"2026-'],
+    ["a date without RPC", { compatibility_date: "2023-05-18" }, '"compatibility_date": "202'],
+    ["a generated entry with such a date", { main: "dist/a.js", compatibility_date: "2023-05-18" }, '"2024-04-03"'],
     ["a flag against RPC", { compatibility_flags: ["no_rpc", "nodejs_compat"] }, '["nodejs_compat"]'],
   ])("not for %s, where it fails too", async (_what, config, line) => {
     const project = await createProject(withKV("SESSIONS", config));

@@ -15,7 +15,7 @@ describe("a Worker that cannot host Halo", () => {
     [{ main: "src/entry.py", ...flags("python_workers") }, "is not JavaScript"],
     [{ main: "src/old.js" }, "Service Worker format"],
     [{ no_bundle: true }, "no_bundle"],
-    [{ compatibility_date: "2025-01-01", ...flags("enable_ctx_exports") }, "needs 2025-11-17 or later"],
+    [{ compatibility_date: "2024-01-01", ...flags("rpc", "enable_ctx_exports") }, "needs 2025-11-17 or later"],
     [flags("nodejs_compat", "disable_ctx_exports"), "disable_ctx_exports"],
     [flags("disallow_importable_env"), "disallow_importable_env"],
     [flags("url_original"), "url_original"],

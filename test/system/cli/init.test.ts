@@ -48,16 +48,15 @@ const init = (name: string, args: readonly string[] = [], answers?: readonly Ans
   halo(["init", "--config", path.join(directory, name), ...args], answers);
 
 describe("an existing Worker", () => {
-  test("gets exports, the health check and the size of the free plan, and its owner the lines for the entry", async () => {
+  test("gets a migration, the health check and the size of the free plan, and its owner the lines for the entry", async () => {
     await write("wrangler.jsonc", JSONC);
     const { status, stdout } = await init("wrangler.jsonc");
     expect(status, stdout).toBe(EXIT.ok);
-    const declared = { type: "durable-object", storage: "sqlite" };
     expect(parseJsonc(await read("wrangler.jsonc"))).toEqual({
       name: "app",
       main: "src/index.ts",
       compatibility_date: "2026-11-01",
-      exports: { HaloReplica: declared, HaloDirectory: declared },
+      migrations: [{ tag: "halo-1", new_sqlite_classes: ["HaloReplica", "HaloDirectory"] }],
       triggers: { crons: ["*/10 * * * *"] },
       observability: { enabled: false, logs: { invocation_logs: false } },
       minify: true,
@@ -101,11 +100,18 @@ describe("an existing Worker", () => {
     });
   });
 
-  test("with an older Wrangler gets a migration too", async () => {
-    await write("wrangler.jsonc", JSONC);
-    await write("node_modules/wrangler/package.json", '{ "name": "wrangler", "version": "4.106.0" }');
+  test("with objects in exports gets Halo's classes there, because Wrangler refuses both fields", async () => {
+    const declared = { type: "durable-object", storage: "sqlite" };
+    await write(
+      "wrangler.jsonc",
+      JSONC.replace('"vars"', `"exports": { "Room": ${JSON.stringify(declared)} },\n  "vars"`),
+    );
     await init("wrangler.jsonc");
-    expect(parseJsonc(await read("wrangler.jsonc"))).toMatchObject({ migrations: [{ tag: "halo-1" }] });
+    const { exports, migrations } = parseJsonc(await read("wrangler.jsonc")) ?? {};
+    expect([exports, migrations]).toEqual([
+      { Room: declared, HaloReplica: declared, HaloDirectory: declared },
+      undefined,
+    ]);
   });
 
   test.each([
@@ -144,7 +150,7 @@ export default { scheduled: halo.scheduled };`,
   test("is only shown the difference by --dry-run", async () => {
     await write("wrangler.jsonc", JSONC);
     const { stdout } = await init("wrangler.jsonc", ["--dry-run", "--http"]);
-    expect(stdout).toContain('+  "exports": {');
+    expect(stdout).toContain('+  "migrations": [');
     expect([await read("wrangler.jsonc"), existsSync(path.join(directory, ".halo"))]).toEqual([JSONC, false]);
   });
 });
@@ -228,10 +234,10 @@ describe("bad input", () => {
     [
       "an old date",
       "wrangler.jsonc",
-      JSONC.replace("2026-11-01", "2025-01-01"),
-      /change it to "compatibility_date": "2026/,
+      JSONC.replace("2026-11-01", "2024-01-01"),
+      /change it to "compatibility_date": "2025-11-17"/,
     ],
-    ["no date", "wrangler.toml", 'main = "src/index.ts"\n', /change it to compatibility_date = "2026-11-01"/],
+    ["no date", "wrangler.toml", 'main = "src/index.ts"\n', /change it to compatibility_date = "2025-11-17"/],
     [
       "a class of the same name with other storage",
       "wrangler.toml",
@@ -271,7 +277,7 @@ describe("bad input", () => {
       await write("wrangler.jsonc", text);
       const { status, stdout, stderr } = await init("wrangler.jsonc");
       expect([status, await read("wrangler.jsonc")]).toEqual([EXIT.failed, text]);
-      expect(stdout).toContain('  "exports": {\n    "HaloReplica": { "type": "durable-object"');
+      expect(stdout).toContain('"new_sqlite_classes": ["HaloReplica", "HaloDirectory"]');
       expect(stderr).toContain("add the lines above");
     }
   });
@@ -295,7 +301,7 @@ describe("--beside", () => {
     expect(parseJsonc(await read("halo/wrangler.jsonc"))).toMatchObject({
       name: "app-halo",
       main: "../node_modules/halo-cache/dist/worker.js",
-      exports: { HaloReplica: { storage: "sqlite" }, HaloDirectory: { storage: "sqlite" } },
+      migrations: [{ new_sqlite_classes: ["HaloReplica", "HaloDirectory"] }],
       vars: { HALO_REPLICAS: "1" },
     });
     const services = [{ binding: "HALO", service: "app-halo", entrypoint: "HaloEntrypoint" }];

@@ -4,7 +4,8 @@ import { existsSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { parseEnv } from "node:util";
 import { describe, expect, test } from "vitest";
-import { CLASSES, DATE_TESTED, missingParts, problemsOf, variablesOf } from "../../../cli/init/requirements.ts";
+import { DATE_TESTED } from "../../../cli/init/compatibility.ts";
+import { CLASSES, missingParts, problemsOf, variablesOf } from "../../../cli/init/requirements.ts";
 import { findConfiguration } from "../../../cli/project/configuration.ts";
 import { readEntry } from "../../../cli/project/entry.ts";
 import { readSettings } from "../../../settings/read.ts";
@@ -20,7 +21,7 @@ const config = found?.config ?? {};
 describe("template/", () => {
   test("needs nothing that `init` would add", async () => {
     const variables = { HALO_SHARDS: "1-64", HALO_REPLICAS: "1", HALO_HOME: "weur" };
-    expect(missingParts(config, { environment: undefined, variables, knowsExports: true })).toEqual([]);
+    expect(missingParts(config, { environment: undefined, variables })).toEqual([]);
     expect(problemsOf(config, undefined)).toEqual([]);
     expect(found && (await readEntry(found, CLASSES))).toMatchObject({ isHalo: true, obstacle: undefined });
   });

@@ -1,7 +1,8 @@
 // The versions that docs/operate/compatibility.md promises are those of the code.
 
 import { expect, test } from "vitest";
-import { DATE_TESTED, problemsOf } from "../../../cli/init/requirements.ts";
+import { DATE_TESTED } from "../../../cli/init/compatibility.ts";
+import { problemsOf } from "../../../cli/init/requirements.ts";
 import { FORMATS } from "../../../common/format.ts";
 import { readPage } from "../../support/procedure.ts";
 

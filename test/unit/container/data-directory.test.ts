@@ -1,6 +1,6 @@
 // Which directories a container accepts, and that a refused one stays as it was.
 
-import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
@@ -30,6 +30,13 @@ test("only one Halo can use a directory at a time", async () => {
   const second = await openDataDirectory(directory, SHAPE);
   expect(await readdir(second.temporary)).toEqual([]);
   second.release();
+});
+
+test("a folder tmp of the user is kept", async () => {
+  await mkdir(path.join(directory, "tmp"));
+  await writeFile(path.join(directory, "tmp/backup"), "");
+  (await openDataDirectory(directory, SHAPE)).release();
+  expect(await readdir(path.join(directory, "tmp"))).toEqual(["backup"]);
 });
 
 test("a directory of a newer Halo, or with a damaged format, is refused and unchanged", async () => {

@@ -4,6 +4,7 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { unknownInEnvironment } from "../../../settings/unknown.ts";
 import { variablesOf } from "../../../tools/container/variables.ts";
 
 const TOKEN = "token-of-the-container";
@@ -28,6 +29,13 @@ test("settings come from the environment, and secrets also from files", async ()
   const others = { PATH: "/bin", HALO_SHARDS_FILE: file, HALO_PORT: "tcp://10.0.0.1:8787" };
   const given = { HALO_SHARDS: "2", HALO_TOKEN_FILE: file, ...others };
   expect(await variablesOf(given)).toEqual({ HALO_SHARDS: "2", HALO_TOKEN: TOKEN });
+});
+
+test("a misspelt setting is found among the variables that the container and Kubernetes use", () => {
+  const known = ["PATH", "HALO_SHARDS", "HALO_TOKEN_FILE", "HALO_DATA", "HALO_URL"];
+  const kubernetes = ["HALO_PORT", "HALO_SERVICE_HOST", "HALO_SERVICE_PORT_HTTP", "HALO_CACHE_PORT_8787_TCP_ADDR"];
+  const misspelt = ["HALO_SHARD", "HALO_SHARDS_FILE"];
+  expect(unknownInEnvironment([...known, ...kubernetes, ...misspelt])).toEqual(misspelt);
 });
 
 test("a secret that is missing, empty or given twice is refused, and never quoted", async () => {

@@ -328,6 +328,12 @@ test.each([
   });
 });
 
+test("a finished binding in HALO_KV is asked to leave it, because its stale KV namespace is still bound", () => {
+  expect(reportOf("A", "halo-only", {}, { namespace: "kv.a", home: "enam" }).forwards).toMatch(
+    /haloKV .* kv\.a and the home enam; then remove the KV binding A and its entry in HALO_KV together/,
+  );
+});
+
 test("the commands in a status act on the same deployment as the status", () => {
   const selection = { env: "staging", local: true };
   expect(reportOf("A", "markers-left", selection).back).toMatch(/kv finish A --env staging --local`; then bind/);

@@ -103,6 +103,10 @@ const app = new Hono<{ Bindings: Env }>()
     await put("5 removed", env);
     return json("written");
   })
+  .get("/unbound", async ({ env, json }) => {
+    await env.PLAIN.put("session", "stale");
+    return json(await withEnv({ ...env, HALO_KV: undefined, SESSIONS: env.HALO }, () => storedBinding.get("session")));
+  })
   .get("/transferred", async ({ env, json }) => {
     await env.SESSIONS.put("bytes", "value");
     const read = async () => {

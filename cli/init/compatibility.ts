@@ -1,0 +1,56 @@
+// Pure. The compatibility dates and flags with which Halo runs, and the changes that make a configuration have them.
+// Source: https://developers.cloudflare.com/workers/configuration/compatibility-flags/
+
+import type { Change, Config } from "../project/change.ts";
+import { ownPlaceOf, valueIn } from "../project/environments.ts";
+
+/** The earliest compatibility date at which Halo needs no flag. */
+export const DATE_MIN = "2025-11-17";
+/** The compatibility date with which Halo is tested. */
+export const DATE_TESTED = "2026-11-01";
+/** Before this compatibility date, a service binding has no RPC, and `get`, `put` and `delete` send HTTP requests. */
+export const RPC_DATE_MIN = "2024-04-03";
+
+/** The flags that Halo needs from RPC_DATE_MIN on, each with the date from which it is the default. */
+const NEEDED_FLAGS: readonly (readonly [flag: string, defaultSince: string])[] = [
+  ["handle_cross_request_promise_resolution", "2024-10-14"],
+  // Without it, a zone's Cache Rules could serve a response that Halo has purged.
+  ["request_cf_overrides_cache_rules", "2025-04-02"],
+  ["enable_ctx_exports", DATE_MIN],
+];
+
+/** Returns the flags with which Halo runs at this date. Undefined: the date is missing, or too early for any flags. */
+export function neededFlags(date: unknown): readonly string[] | undefined {
+  if (typeof date !== "string" || date < RPC_DATE_MIN) return undefined;
+  return NEEDED_FLAGS.filter(([, since]) => date < since).map(([flag]) => flag);
+}
+
+/** The ways to correct a compatibility date that is too early. Each changes only the given environment. */
+export interface DateRemedies {
+  /** What is wrong: a sentence without its full stop. */
+  readonly text: string;
+  /** Adds the missing flags, and keeps the date. Undefined: flags do not suffice. */
+  readonly flags: { readonly names: readonly string[]; readonly changes: readonly Change[] } | undefined;
+  /** Raises the date to DATE_MIN. */
+  readonly date: readonly Change[];
+}
+
+/** Undefined: Halo runs with the environment's date and flags. */
+export function dateRemedies(config: Config, environment: string | undefined): DateRemedies | undefined {
+  const date = valueIn(config, environment, "compatibility_date");
+  const listed = valueIn(config, environment, "compatibility_flags");
+  const flags = Array.isArray(listed) ? listed.map(String) : [];
+  const names = neededFlags(date)?.filter((flag) => !flags.includes(flag));
+  if (names?.length === 0) return undefined;
+  const found = date === undefined ? "there is no compatibility date" : `the compatibility date is ${date}`;
+  const path = ownPlaceOf(environment, "compatibility_flags");
+  return {
+    text: `${found}, and Halo needs ${DATE_MIN} or later${names ? `, or ${flagsText(names)}` : ""}`,
+    flags: names && { names, changes: [{ path, value: [...flags, ...names] }] },
+    date: [{ path: ownPlaceOf(environment, "compatibility_date"), value: DATE_MIN }],
+  };
+}
+
+export function flagsText(names: readonly string[]): string {
+  return `the flag${names.length === 1 ? "" : "s"} ${names.join(", ")}`;
+}

@@ -1,0 +1,162 @@
+// `init` and `doctor` in projects that were not written for Halo: early dates, older tools, and jobs of their own.
+
+import { describe, expect, test } from "vitest";
+import { EXIT } from "../../../cli/exit.ts";
+import { SEPARATE_CRON } from "../../../cli/init/entry-lines.ts";
+import { readWithWrangler } from "../../../cli/project/wrangler.ts";
+import { halo } from "../../support/cli.ts";
+import { createProject, type Project, refusalOf } from "./init-project.ts";
+
+const configOf = ({ file }: Project, environment = "") => readWithWrangler(file, environment);
+const doctor = async ({ file }: Project) => (await halo(["doctor", "--offline", "--config", file])).stdout;
+const answered = ({ file }: Project, ...answers: readonly string[]) =>
+  halo(["init", "--config", file], [...answers, "free", "weur", "n", "y"]);
+
+describe("an early compatibility date", () => {
+  const EARLY = { compatibility_date: "2025-06-01", compatibility_flags: ["nodejs_compat"] };
+
+  test.each([
+    ["2025-11-16", ["enable_ctx_exports"]],
+    ["2025-04-01", ["request_cf_overrides_cache_rules", "enable_ctx_exports"]],
+    [
+      "2024-04-03",
+      ["handle_cross_request_promise_resolution", "request_cf_overrides_cache_rules", "enable_ctx_exports"],
+    ],
+  ])("%s stays without a terminal, and gets the flags %j", async (date, flags) => {
+    const project = await createProject({ ...EARLY, compatibility_date: date });
+    expect(await doctor(project)).toMatch(/✗ platform .* or the flag/);
+    expect((await project.init()).stdout).toContain("Your compatibility date stays");
+    expect(await configOf(project)).toMatchObject({
+      compatibility_date: date,
+      compatibility_flags: ["nodejs_compat", ...flags],
+    });
+    expect(await doctor(project)).not.toContain("platform");
+    expect((await project.init()).stdout).toContain("nothing to change");
+  });
+
+  test("is raised to the minimum if the user chooses that", async () => {
+    const project = await createProject(EARLY);
+    const { stderr } = await answered(project, "later", "date");
+    expect(stderr).toMatch(/flags .*Recommended.*\n +date .*\n +beside /);
+    expect(stderr).toContain("expected flags or date or beside");
+    expect(await configOf(project)).toMatchObject({ ...EARLY, compatibility_date: "2025-11-17" });
+  });
+
+  test("stays as it is if the user chooses a separate Worker", async () => {
+    const project = await createProject(EARLY);
+    await answered(project, "beside");
+    expect(await configOf(project)).toMatchObject({ ...EARLY, migrations: [], services: [{ binding: "HALO" }] });
+  });
+
+  test("without RPC is raised only at a terminal, and --beside is not offered", async () => {
+    const project = await createProject({ compatibility_date: "2024-04-02" });
+    expect(await refusalOf(project)).toMatch(/change it to "compatibility_date": "2025-11-17"\n$/);
+    expect((await answered(project, "")).stderr).not.toContain("beside");
+    expect(await configOf(project)).toMatchObject({ compatibility_date: "2025-11-17" });
+  });
+
+  test.each(["flags", "date"])("corrected by %s changes no environment with another entry file", async (way) => {
+    const project = await createProject({ ...EARLY, env: { jobs: { main: "src/jobs.ts" } } });
+    expect(await answered(project, way)).toMatchObject({ status: EXIT.ok });
+    expect(await configOf(project, "jobs")).toMatchObject(EARLY);
+  });
+
+  test("gives no flag to an environment that has a later date", async () => {
+    const project = await createProject({ ...EARLY, env: { live: { compatibility_date: "2026-01-01" } } });
+    await project.init();
+    expect((await configOf(project, "live")).compatibility_flags).toEqual(EARLY.compatibility_flags);
+  });
+
+  test("of one environment is corrected there", async () => {
+    const project = await createProject({ ...EARLY, env: { live: {} } });
+    await project.init("--env", "live");
+    expect(await configOf(project)).toMatchObject(EARLY);
+    expect((await configOf(project, "live")).compatibility_flags).toEqual(["nodejs_compat", "enable_ctx_exports"]);
+  });
+});
+
+describe("--beside", () => {
+  const besideOf = (project: Project, environment = "") =>
+    readWithWrangler(project.at("halo/wrangler.jsonc"), environment);
+
+  test("puts Halo's Worker into the account of each environment", async () => {
+    const project = await createProject({ account_id: "top", env: { staging: {}, live: { account_id: "own" } } });
+    const accounts = [];
+    for (const environment of ["staging", "", "live"]) {
+      await project.init("--beside", "--env", environment);
+      accounts.push((await besideOf(project, environment)).account_id);
+    }
+    expect(accounts).toEqual(["top", "top", "own"]);
+  });
+
+  test("writes a date that the project's Wrangler can run", async () => {
+    const manifest = JSON.stringify({ dependencies: { workerd: "1.20260811.1" } });
+    const project = await createProject({}, { "node_modules/wrangler/package.json": manifest });
+    await project.init("--beside");
+    expect(await project.read("halo/wrangler.jsonc")).toContain('"compatibility_date": "2026-08-11"');
+  });
+});
+
+test.each([
+  ['vars = { UNITS = "metric" }', ""],
+  ['env = { live = { vars = { UNITS = "metric" }, kv_namespaces = [{ binding = "KV", id = "1" }] } }', "live"],
+])("--replace-kv edits the inline table in %s", async (line, environment) => {
+  const head = 'name = "app"\nmain = "src/index.ts"\ncompatibility_date = "2026-11-01"\n';
+  const project = await createProject(`${head}kv_namespaces = [{ binding = "KV", id = "1" }]\n${line}\n`);
+  expect(await project.init("--replace-kv", "KV", "--env", environment)).toMatchObject({ status: EXIT.ok });
+  expect((await configOf(project, environment)).vars).toMatchObject({
+    UNITS: "metric",
+    HALO_KV: { KV: { read: "kv" } },
+  });
+});
+
+test.each([
+  ["4.35.0", true],
+  ["4.107.0", false],
+])("a test pool with Wrangler %s gets a warning: %s", async (wrangler, isWarned) => {
+  const manifest = JSON.stringify({ dependencies: { wrangler } });
+  const project = await createProject({}, { "node_modules/@cloudflare/vitest-pool-workers/package.json": manifest });
+  expect((await project.init()).stdout.includes(`Your tests run on Wrangler ${wrangler}`)).toBe(isWarned);
+});
+
+describe("doctor", () => {
+  const IMPORT = 'import * as halo from "halo-cache/worker";\n';
+  const CALL = "halo.scheduled(controller, env, ctx)";
+
+  test.each([
+    ["✗", "export default { scheduled() { job(); } };"],
+    ["✗", 'import { job } from "./cron";\nexport default { scheduled({ cron }) { job(cron); } };'],
+    ["✗", 'export { default } from "./app";'],
+    ["✗", `${IMPORT}export default { scheduled(controller, env, ctx) { ${CALL}; job(); } };`],
+    [
+      "✓",
+      `${IMPORT}export default { scheduled(controller, env, ctx) { if (controller.cron === "${SEPARATE_CRON}") return ${CALL}; job(); } };`,
+    ],
+  ])("says %s about Halo's trigger beside a daily job in %j", async (symbol, entry) => {
+    const project = await createProject(
+      { triggers: { crons: ["0 3 * * *", SEPARATE_CRON] } },
+      { "src/index.ts": entry },
+    );
+    expect(await doctor(project)).toContain(`${symbol} health check`);
+  });
+
+  test("does not fail a handler in another file that chooses by the trigger", async () => {
+    const files = {
+      "src/index.ts": 'export { default } from "./app.js";',
+      "src/app.ts": 'export default { scheduled(event) { switch (event.cron) { case "0 3 * * *": job(); } } };',
+    };
+    const project = await createProject({ triggers: { crons: ["0 3 * * *", SEPARATE_CRON] } }, files);
+    expect(await doctor(project)).toContain("! health check");
+  });
+
+  test("asks for the last step of a KV migration, and only at its end", async () => {
+    const HALO_KV = { A: { namespace: "kv.a", home: "enam" }, B: { namespace: "kv.b", read: "halo" } };
+    const printed = await doctor(await createProject({ vars: { HALO_KV } }));
+    expect(printed).toMatch(/! KV migration +A still binds.*\n.*namespace kv\.a and the home enam/);
+    expect(printed).not.toContain("B still binds");
+  });
+
+  test("warns of a misspelt secret", async () => {
+    expect(await doctor(await createProject({}, { ".dev.vars": "HALO_TOKN=a\n" }))).toContain("no setting HALO_TOKN");
+  });
+});
