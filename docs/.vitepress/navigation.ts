@@ -78,15 +78,14 @@ export function navigation({ recipes, entryPoints, http }: Found): readonly Sect
     {
       title: "Understand",
       items: inFolder("understand", [
+        "failover",
         "architecture",
-        "replication",
-        "transactions",
         "near-cache",
+        "transactions",
         "correctness",
-        "mutants",
         "benchmarks",
       ]),
     },
-    { title: "Project", items: ["CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "bench/README.md"] },
+    { title: "Project", items: ["CHANGELOG.md", "SECURITY.md"] },
   ];
 }

@@ -1,6 +1,6 @@
 // Pure. Strong reads from a majority of the voters: the messages, and the rule by which an edge accepts a result. After
 // Charapko, Ailijiang and Demirbas, "Linearizable Quorum Reads in Paxos" (HotStorage 2019). The proof is in
-// docs/understand/replication.md.
+// durable/REPLICATION.md.
 
 import { quorumSize } from "../../routing/topology/quorum.ts";
 import type {

@@ -1,7 +1,7 @@
 // Pure. Decides whether an object with empty storage is a new voter, or one that has lost its storage.
 //
 // Invariant: at most one storage ID of each voter is ever admitted, because any two sets of answers that admit a voter
-// share a registrar. "Voters without storage" in docs/understand/replication.md has the argument.
+// share a registrar. "Voters without storage" in durable/REPLICATION.md has the argument.
 
 import { ExpectedError } from "../../common/expected-error.ts";
 import { earliestEpochOf } from "../../routing/topology/candidate.ts";

@@ -1,5 +1,5 @@
 // Pure. What a Directory without a topology may conclude from the answers of replicas: that the cluster is new, or from
-// which topology it continues. "A Directory without storage" in docs/understand/replication.md has the argument.
+// which topology it continues. "A Directory without storage" in durable/REPLICATION.md has the argument.
 //
 // Invariant: any stored topology wins, and silence never counts as "nothing stored".
 

@@ -84,7 +84,7 @@ const SECTIONS: readonly Section[] = [
   },
   {
     title: "Replication",
-    text: "You rarely need to change these times. [Replication](../understand/replication.md) explains leader leases and quiescence.",
+    text: "You rarely need to change these times. [How Halo works](../understand/architecture.md) explains leader leases and quiescence.",
     names: ["HALO_LEASE_MS", "HALO_QUIESCE_MS"],
   },
   {

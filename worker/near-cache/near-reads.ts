@@ -1,4 +1,4 @@
-// The way of a read below `strong`. docs/understand/near-cache.md explains it.
+// The way of a read below `strong`. worker/near-cache/README.md explains it.
 //
 //   the isolate ──miss──▶ shared by concurrent readers: the data centre ──miss──▶ a replica
 //        └─ a hit on an ageing entry renews its shard's list in the background

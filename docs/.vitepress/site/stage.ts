@@ -64,7 +64,7 @@ function recipes(): readonly string[] {
 
 function assertListed(listed: readonly string[]): void {
   const exclude = (name: string) => path.basename(name) === "node_modules";
-  const missing = globSync(["*.md", "docs/**/*.md", "examples/*/README.md"], { cwd: ROOT, exclude })
+  const missing = globSync(["docs/**/*.md", "examples/*/README.md"], { cwd: ROOT, exclude })
     .map((file) => file.replaceAll("\\", "/"))
     .filter((file) => file !== NO_RECIPE && !listed.includes(file));
   if (missing.length === 0) return;

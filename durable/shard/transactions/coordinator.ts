@@ -1,5 +1,5 @@
 // Runs transactions whose keys are in several shards. The leader of the first key's shard coordinates, so a distant edge
-// pays one round trip, as for any write. docs/understand/transactions.md explains the protocol. Platform-free.
+// pays one round trip, as for any write. README.md in this folder explains the protocol. Platform-free.
 
 import { invariant } from "../../../common/invariant.ts";
 import { COMMIT_PARTICIPANTS_MAX, COMMIT_RECORDS_MAX, TRANSACTION_MS_MAX } from "../../../common/keys/limits.ts";

@@ -1,5 +1,5 @@
 // Pure. What a shard stores about transactions over several shards. These records are shard metadata, so checkpoints
-// and snapshots contain them. docs/understand/transactions.md explains the protocol.
+// and snapshots contain them. durable/shard/transactions/README.md explains the protocol.
 
 /** Identifies one attempt to commit a transaction. */
 export interface Attempt {

@@ -1,4 +1,4 @@
-// `npm run sim:deployment`: searches seeds, or replays one. docs/understand/correctness.md describes the simulation.
+// `npm run sim:deployment`: searches seeds, or replays one. test/README.md describes the simulation.
 
 import { randomInt } from "node:crypto";
 import { writeFileSync } from "node:fs";

@@ -1,4 +1,4 @@
-// A broken promise. docs/understand/correctness.md describes the checkers.
+// A broken promise. test/README.md describes the checkers.
 
 import type { Call } from "./call.ts";
 

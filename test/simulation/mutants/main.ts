@@ -1,6 +1,6 @@
 // npm run sim:mutants [-- --markdown FILE] [--json FILE] [--only NAME,NAME] [--budget N] [--jobs N] [--first-seed S]
 // Injects each hand-written mutant in turn and searches for a seed at which a checker fails. The exit status is 0 only if
-// all are caught within the budget. `--markdown` replaces the results in docs/understand/mutants.md.
+// all are caught within the budget. `--markdown` replaces the results in test/simulation/mutants/README.md.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";

@@ -9,7 +9,7 @@ import { readSetting, SETTING_NAMES } from "../../../settings/read.ts";
 import { type Block, blocksOfDocstrings, blocksOfPage, compile, find, read } from "./code-blocks.ts";
 
 const BLOCKS = [
-  ...find("{*.md,{docs,examples,bench}/**/*.md}").flatMap((file) => blocksOfPage(file, read(file))),
+  ...find("{*.md,{docs,examples,bench,durable,test,worker}/**/*.md}").flatMap((file) => blocksOfPage(file, read(file))),
   ...find("{client,worker,cli,testing,tools}/**/*.ts").flatMap((file) => blocksOfDocstrings(file, read(file))),
 ];
 

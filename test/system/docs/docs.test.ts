@@ -15,7 +15,7 @@ const exists = (file: string) => existsSync(path.join(projectRoot, file));
 const isInstalled = (name: string) => /^(?:node_modules|dist|\.\w+)$/.test(path.basename(name));
 const find = (pattern: string) => globSync(pattern, { cwd: projectRoot, exclude: isInstalled });
 
-const PAGES = find("{*.md,docs/**/*.md,examples/*.md,examples/!(template)/*.md,test/**/*.md}");
+const PAGES = find("{*.md,docs/**/*.md,examples/*.md,examples/!(template)/*.md,{bench,durable,test,worker}/**/*.md}");
 const SOURCES = find("**/*.{ts,tsx,txt,toml,json}").filter((file) => !import.meta.filename.endsWith(file));
 const FOLDERS = new Set(find("*/").map((folder) => folder.replace(/\/$/, "")));
 
@@ -45,9 +45,13 @@ function missingFiles(text: string): readonly string[] {
   return named.map(([, folder, rest]) => `${folder}${rest}`).filter((file) => !exists(file));
 }
 
-/** In code: `docs/page.md`, perhaps with the title of a section behind it. */
+/** In code: `docs/page.md` or notes beside the code, perhaps with the title of a section behind it. */
 function missingPages(text: string): readonly string[] {
-  const named = [...text.matchAll(/\b(docs\/[\w/-]+\.md)(?:,\s+(?:(?:\/\/|#|\*)\s+)?"([^"\n]+)")?/g)];
+  const named = [
+    ...text.matchAll(
+      /\b((?:docs|(?<!\/)(?:durable|test|worker))\/[\w/-]+\.md)(?:,\s+(?:(?:\/\/|#|\*)\s+)?"([^"\n]+)")?/g,
+    ),
+  ];
   return named
     .filter(([, page = "", title]) => !exists(page) || (title !== undefined && !read(page).includes(`# ${title}\n`)))
     .map(([found]) => found);

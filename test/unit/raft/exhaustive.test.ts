@@ -1,5 +1,5 @@
 // Every order of messages, timeouts, requests and crashes in small groups of the real Raft core, up to a depth. See
-// docs/understand/correctness.md, "Exhaustive search".
+// test/README.md, "Exhaustive search".
 
 import { expect, test } from "vitest";
 import { sweep } from "../../support/effort.ts";
