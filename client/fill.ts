@@ -1,5 +1,5 @@
-// getOrSet loads a missing value. The edge's fill lease lets only one caller load a key at a time (docs/use/api.md,
-// "Stampede protection").
+// getOrSet loads a missing value. The edge's fill lease lets only one caller load a key at a time
+// (docs/use/http/fills.md).
 //
 //   GET Halo-Fill: lease ─▶ fresh ───────────────────────▶ return it
 //                        ─▶ stale, held or backoff ──────▶ return it stale: another caller is loading, or loads fail

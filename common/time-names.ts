@@ -1,4 +1,4 @@
-// Pure. Durations end in `Ms` and instants in `At` (docs/use/client.md, "Times"). Other libraries have other names and
+// Pure. Durations end in `Ms` and instants in `At` (docs/reference/times.md, "Units"). Other libraries have other names and
 // units, so the error for an unknown name says which name and unit Halo has.
 
 const stemOf = (name: string) => name.replace(/(?:At)?(?:Ms|Millis|Milliseconds|Secs?|Seconds)?$/, "").toLowerCase();

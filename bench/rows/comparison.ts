@@ -1,5 +1,5 @@
 // Pure. What a million operations cost in dollars at list prices: on Halo as measured, and elsewhere as the price lists say.
-// docs/operate/cost.md shows this table. All clients come through a Worker, whose request is included. CPU time is not.
+// docs/reference/cost.md shows this table. All clients come through a Worker, whose request is included. CPU time is not.
 
 import prices from "../../common/list-prices.json" with { type: "json" };
 import { align } from "../harness/statistics.ts";

@@ -1,4 +1,4 @@
-// What three applications cost per month in Halo and in its alternatives, at list prices. docs/comparison.md shows the table.
+// What three applications cost per month in Halo and in its alternatives, at list prices. docs/pricing.md shows the table.
 
 import PRICES from "../../common/list-prices.json" with { type: "json" };
 import { measureZipf, ZIPF } from "../hits/zipf.ts";
@@ -14,7 +14,7 @@ const LEAD_IN_SECONDS = 15;
 const BOUNDED_ISOLATES = 50;
 /** Three voters and the standby. */
 const COPIES = 4;
-/** For one shard; see docs/operate/cost.md, "Idle costs". */
+/** For one shard; see docs/reference/cost.md, "Idle costs". */
 const HEALTH_CHECK_DOLLARS = 3 * 0.07;
 
 /** `shards`: as many as keep each well below the rate at which the cluster grows. `puts`: the length of the simulation. */

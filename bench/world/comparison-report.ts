@@ -42,8 +42,8 @@ const COLOURS = ["#3b6ea5", "#8fb3d9", "#9aa5b1"];
 /** The marked parts of the documentation that show these figures, by page and name. */
 export const PAGE_PARTS: Readonly<Record<string, Readonly<Record<string, (comparison: Comparison) => string>>>> = {
   "README.md": { comparison: readmeTable },
-  "docs/operate/cost.md": { traffic: monthlyTable },
-  "docs/comparison.md": { applications: applicationsTable },
+  "docs/reference/cost.md": { traffic: monthlyTable },
+  "docs/pricing.md": { applications: applicationsTable },
   "docs/understand/benchmarks.md": { speed: speedTable, failures: failureTable, regions: regionTable },
   "bench/README.md": {
     realistic: realisticTable,

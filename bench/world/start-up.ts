@@ -26,7 +26,7 @@ const LOADER = 'export default { fetch: () => import("worker.js").then(() => new
 
 /** Milliseconds of CPU time beyond those of an empty Worker, with one shard. */
 export interface StartUp {
-  /** The first Worker of docs/use/start.md. */
+  /** The first Worker of docs/use/install.md. */
   readonly embedded: number;
   /** A Worker that is only Halo, with the HTTP API and the console. */
   readonly standalone: number;
@@ -36,8 +36,8 @@ export interface StartUp {
 export async function measureStartUpCpuMs(): Promise<StartUp | null> {
   if (process.platform !== "linux") return null;
   execFileSync(process.execPath, ["tools/scripts/build-package.ts"], { cwd: projectRoot, stdio: "inherit" });
-  const [, guide] = /```ts\n(.*?)```/s.exec(readFileSync(path.join(projectRoot, "docs/use/start.md"), "utf8")) ?? [];
-  if (guide === undefined) throw new Error("expected a Worker in docs/use/start.md");
+  const [, guide] = /```ts\n(.*?)```/s.exec(readFileSync(path.join(projectRoot, "docs/use/install.md"), "utf8")) ?? [];
+  if (guide === undefined) throw new Error("expected a Worker in docs/use/install.md");
   const [embeddedCode, standaloneCode] = await Promise.all([bundle(guide), bundle(STANDALONE_WORKER)]);
   const directory = mkdtempSync(path.join(tmpdir(), "halo-start-up-"));
   try {

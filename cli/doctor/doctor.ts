@@ -188,7 +188,7 @@ function checkFailure(session: Session, error: unknown): Check {
     return fail(
       "reachable",
       text,
-      "a Worker with its own `fetch` handler must mount Halo on a path: see docs/use/start.md",
+      "a Worker with its own `fetch` handler must mount Halo on a path: see docs/use/http-access.md",
       exitCode,
     );
   }

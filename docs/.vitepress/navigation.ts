@@ -20,38 +20,89 @@ export const LABELS: Readonly<Record<string, string>> = {
 
 const inFolder = (folder: string, names: readonly string[]) => names.map((name) => `docs/${folder}/${name}.md`);
 
+const USER_SECTIONS: readonly Section[] = [
+  {
+    title: "Start",
+    items: ["README.md", "docs/use/install.md", "docs/tutorial.md", "docs/pricing.md", "docs/comparison.md"],
+  },
+  {
+    title: "Use the client",
+    items: inFolder("use", [
+      "client",
+      "values",
+      "caching",
+      "purge",
+      "counters",
+      "locks",
+      "rate-limits",
+      "transactions",
+      "conditional-writes",
+      "many-keys",
+      "codecs",
+      "namespaces",
+      "consistency",
+      "errors",
+      "outages",
+      "testing",
+    ]),
+  },
+  {
+    title: "Guides",
+    items: [
+      ...inFolder("use", ["beside", "responses", "kv", "migrate-from-kv", "adapters", "frameworks"]),
+      {
+        title: "Homes",
+        items: [
+          ...inFolder("use", ["homes", "homes/sessions", "homes/rate-limits", "homes/responses"]),
+          "docs/operate/homes.md",
+        ],
+      },
+      {
+        title: "Use Halo over HTTP",
+        items: inFolder("use", [
+          "http-access",
+          "api",
+          "http/writes",
+          "http/fills",
+          "http/many-keys",
+          "http/purge",
+          "http/locks",
+        ]),
+      },
+    ],
+  },
+];
+
+const DETAILS = inFolder("reference", [
+  "limits",
+  "times",
+  "get-or-set",
+  "edge-cases",
+  "homes",
+  "routes",
+  "headers",
+  "cost",
+]);
+
 export function navigation({ recipes, entryPoints, http }: Found): readonly Section[] {
   return [
-    { title: "Start", items: ["README.md", "docs/use/start.md", "docs/tutorial.md", "docs/comparison.md"] },
-    {
-      title: "Guides",
-      items: inFolder("use", [
-        "client",
-        "consistency",
-        "outages",
-        "testing",
-        "responses",
-        "kv",
-        "migrate-from-kv",
-        "adapters",
-        "frameworks",
-        "homes",
-        "api",
-      ]),
-    },
+    ...USER_SECTIONS,
     { title: "Recipes", items: recipes },
     {
       title: "Operate",
       items: inFolder("operate", [
         "first-deployment",
         "deploy",
+        "standalone",
+        "plan",
+        "jurisdictions",
+        "selftest",
+        "local-clusters",
         "security",
         "console",
         "metrics",
-        "cost",
         "sizing",
         "cluster",
-        "homes",
         "backup",
         "upgrade",
         "compatibility",
@@ -71,6 +122,7 @@ export function navigation({ recipes, entryPoints, http }: Found): readonly Sect
         "docs/reference/README.md",
         ...entryPoints,
         { title: "HTTP API", items: http },
+        { title: "Limits and details", items: DETAILS },
         ...inFolder("operate", ["cli", "settings"]),
         "docs/glossary.md",
       ],

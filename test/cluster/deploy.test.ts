@@ -1,4 +1,4 @@
-// The steps of docs/use/start.md and docs/operate/deploy.md that need no account: `halo-cache init` in projects of users, and
+// The steps of docs/use/install.md and docs/operate/deploy.md that need no account: `halo-cache init` in projects of users, and
 // what Wrangler makes of its result. The projects get the package's source instead of its build.
 
 import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
@@ -38,7 +38,7 @@ beforeEach(async () => {
     "node_modules/halo-cache/dist/worker.js",
     `export * from ${worker2};\nexport { default } from ${worker2};`,
   );
-  const start = await readFile(path.join(projectRoot, "docs/use/start.md"), "utf8");
+  const start = await readFile(path.join(projectRoot, "docs/use/install.md"), "utf8");
   await write("src/index.ts", /```ts\n(.*?)```/s.exec(start)?.[1] ?? "");
 });
 

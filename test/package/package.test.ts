@@ -13,10 +13,10 @@ import { newToken } from "../../tools/local/token.ts";
 import { REPORT_FILE, readPublicApi, reportOf } from "../../tools/scripts/public-api.ts";
 import { bundlesOnlyUsedParts } from "./bundles.ts";
 import { documentedOf, gapsOf } from "./docstrings.ts";
+import { blocksOf, LANGUAGES, TESTED } from "./install-pages.ts";
 import { migrateBeside, migrateInside } from "./kv-guide.ts";
 import { DEPENDENCIES, packInto, UserProject } from "./project.ts";
 import { locatesError } from "./source-maps.ts";
-import { blocksOf, LANGUAGES, TESTED } from "./start-page.ts";
 import { followTutorial, TUTORIAL_PACKAGES } from "./tutorial.ts";
 import { operateWithoutHttp } from "./without-http.ts";
 
@@ -158,7 +158,7 @@ test("a Worker with migrations and objects of its own counts in the cache", asyn
   expect(await (await fetch(`${again.url}/home`)).json()).toEqual({ visits: 2 });
 });
 
-describe("docs/use/start.md", () => {
+describe("docs/use/install.md, beside.md and http-access.md", () => {
   const paste = (project: UserProject, block: string) => project.run("sh", "-ec", block);
   const compile = async (project: UserProject, entry: string, ...args: readonly string[]) => {
     await project.write("src/index.ts", entry);
@@ -167,10 +167,10 @@ describe("docs/use/start.md", () => {
   };
   const textAt = async (url: string) => await (await fetch(url)).text();
 
-  test("has no block that these tests leave out", () => expect(LANGUAGES).toEqual(TESTED));
+  test("have no block that these tests leave out", () => expect(LANGUAGES).toEqual(TESTED));
 
-  test("steps 1, 3 and 4: Halo in a Worker, over HTTP, and from another Worker", async () => {
-    const [install = "", entry = "", twice = "", pages = ""] = blocksOf(1);
+  test("Halo in a Worker, over HTTP, and from another Worker", async () => {
+    const [install = "", entry = "", twice = "", pages = ""] = blocksOf("install");
     const project = await create("start", [...WORKER, "hono", "@types/node"]);
     await project.write("src/index.ts", entry);
     // The project has the package from its tarball.
@@ -182,7 +182,8 @@ describe("docs/use/start.md", () => {
     expect(printed).toBe(pages.replaceAll(/rendered at \d+/g, page));
     await first.stop();
 
-    const [open = "", honoEntry = "", access = "", curl, ofCurl, cli, ofCli, program = "", node, ofNode] = blocksOf(3);
+    const [open = "", honoEntry = "", access = "", curl, ofCurl, cli, ofCli, program = "", node, ofNode] =
+      blocksOf("http-access");
     await paste(project, open);
     await compile(project, honoEntry);
     const { url, stop } = await project.serve();
@@ -197,8 +198,7 @@ describe("docs/use/start.md", () => {
     expect(await outputOf(node)).toBe(ofNode);
     await stop();
 
-    const [binding = ""] = blocksOf(4);
-    const [, otherEntry = ""] = blocksOf(2);
+    const [, otherEntry = "", , binding = ""] = blocksOf("beside");
     await project.write("other.ts", otherEntry);
     await project.write(
       "other.toml",
@@ -207,8 +207,8 @@ describe("docs/use/start.md", () => {
     expect(await textAt((await project.serve("-c", "other.toml", "-c", "wrangler.jsonc")).url)).toBe(page);
   });
 
-  test("step 2: Halo beside a Worker, in `wrangler dev` and in Cloudflare's Vitest plugin", async () => {
-    const [commands = "", entry = "", vitestConfig = ""] = blocksOf(2);
+  test("Halo beside a Worker, in `wrangler dev` and in Cloudflare's Vitest plugin", async () => {
+    const [commands = "", entry = "", vitestConfig = ""] = blocksOf("beside");
     const [init = "", dev = ""] = commands.split("\n");
     const both = dev.replace("npx wrangler dev ", "").split(" ");
     const project = await create("beside", [...WORKER, "vitest", "@cloudflare/vitest-plugin", "@types/node"]);

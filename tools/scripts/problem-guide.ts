@@ -71,7 +71,7 @@ const CAPACITY = {
     change:
       "No, for a single write. A purge, an import or an administrative change keeps the part that it has finished.",
     action:
-      "Make fewer calls in one invocation, for example with `getMany` and `setMany`, or raise the [spending limit](cost.md).",
+      "Make fewer calls in one invocation, for example with `getMany` and `setMany`, or raise the [spending limit](../pricing.md).",
   },
   "table-full": {
     meaning:
@@ -107,7 +107,7 @@ const ACCESS = {
   "no-token-configured": {
     meaning: "The deployment has no token, so it refuses HTTP requests. Calls through a binding need none, and work.",
     action:
-      "Run `npx halo-cache init --http`, and deploy its [secrets](deploy.md#secrets). Restart `wrangler dev` if `.dev.vars` is new.",
+      "Run `npx halo-cache init --http`, and deploy its [secrets](standalone.md#secrets). Restart `wrangler dev` if `.dev.vars` is new.",
   },
   misconfigured: {
     meaning:

@@ -16,7 +16,8 @@ const OPERATIONS = ROUTES.flatMap(operationsOf);
 
 /** The functions that write the tables, by page, then by the name in the table's markers. */
 export const TABLES: Readonly<Record<string, Readonly<Record<string, () => string>>>> = {
-  "docs/use/api.md": { routes, headers },
+  "docs/reference/routes.md": { routes },
+  "docs/reference/headers.md": { headers },
   "docs/operate/errors.md": { problems: problemEntries, "client errors": clientErrorEntries },
   "docs/operate/cli.md": { commands },
   "docs/operate/logs.md": { events: eventEntries },

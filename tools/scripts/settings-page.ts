@@ -17,7 +17,15 @@ request fail, so check your configuration first:
 npx halo-cache doctor --offline
 \`\`\`
 
-A [local cluster](deploy.md#local-clusters) reads its settings from the environment, except for the root tokens.
+Some settings need care:
+
+|Setting|Effect of a change|
+|---|---|
+|\`HALO_SHARDS\`, \`HALO_REPLICAS\`|The cluster [follows it](sizing.md#edit-the-settings). This is safe at any time, also in a gradual deployment.|
+|\`HALO_CLUSTER\`, \`HALO_JURISDICTION\`|Halo starts an empty cluster.|
+|The region settings|No replica moves. [Move the running cluster](cluster.md#move-to-another-region) instead.|
+
+A [local cluster](local-clusters.md) reads its settings from the environment, except for the root tokens.
 
 A region is one of ${REGIONS.join(", ")}. A setting whose name ends
 in \`_MS\` is in milliseconds.
@@ -35,12 +43,12 @@ interface Section {
 const SECTIONS: readonly Section[] = [
   {
     title: "Size and storage",
-    text: "These settings decide how large a cluster may become. [Deploy](deploy.md#choose-the-size) helps you to choose them, and describes the fields of a [namespace](deploy.md#namespaces).",
+    text: "These settings decide how large a cluster may become. See [how to choose them](plan.md#choose-the-size), and the fields of a [namespace](../use/namespaces.md#configure-a-namespace).",
     names: ["HALO_PLAN", "HALO_SHARDS", "HALO_REPLICAS", "HALO_STORAGE_BYTES_MAX", "HALO_NAMESPACES"],
   },
   {
     title: "Name and location",
-    text: "Choose these before the first write. Editing a region later moves no replica: [move the cluster](cluster.md#move-to-another-region) instead. See also [the home region](deploy.md#choose-the-home-region), [several homes](homes.md) and [placement](cluster.md#placement).",
+    text: "Choose these before the first write. Editing a region later moves no replica: [move the cluster](cluster.md#move-to-another-region) instead. See also [the home region](../use/homes.md#choose-the-home-region), [several homes](homes.md) and [placement](cluster.md#placement).",
     names: ["HALO_CLUSTER", "HALO_JURISDICTION", "HALO_HOME", "HALO_PLACEMENT", "HALO_COLO_URL"],
   },
   {

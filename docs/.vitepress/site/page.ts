@@ -16,7 +16,7 @@ export function filesOf({ items }: Section): readonly string[] {
   return items.flatMap((item) => (typeof item === "string" ? item : filesOf(item)));
 }
 
-/** Returns the path of a page's Markdown in the site, such as `use/start.md` or `recipes/lock.md`. */
+/** Returns the path of a page's Markdown in the site, such as `use/install.md` or `recipes/lock.md`. */
 export function routeOf(file: string): string {
   if (file === "README.md") return "introduction.md";
   const recipe = /^examples\/(?:([^/]+)\/)?README\.md$/.exec(file);

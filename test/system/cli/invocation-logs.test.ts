@@ -84,6 +84,6 @@ test("init says that a full shard evicts, also with --beside", async () => {
 
 test("init and the docs say what objects take from a Worker, and how to avoid it", async () => {
   const { stdout } = await (await createProject({})).init();
-  for (const text of [stdout, readFileSync(path.join(projectRoot, "docs/use/start.md"), "utf8")])
+  for (const text of [stdout, readFileSync(path.join(projectRoot, "docs/use/beside.md"), "utf8")])
     expect(text).toMatch(/no version preview URLs.*restarts the cache.*\s.*--beside` avoids both/);
 });

@@ -1,4 +1,4 @@
-// docs/operate/cli.md names every exit code, and Wrangler accepts the configuration in docs/operate/deploy.md.
+// docs/operate/cli.md names every exit code, and Wrangler accepts the configuration in docs/operate/standalone.md.
 
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -21,8 +21,8 @@ describe("docs/operate/cli.md", () => {
   });
 });
 
-test("Wrangler knows and accepts each piece of configuration in docs/operate/deploy.md", async () => {
-  const page = await readFile(path.join(projectRoot, "docs/operate/deploy.md"), "utf8");
+test("Wrangler knows and accepts each piece of configuration in docs/operate/standalone.md", async () => {
+  const page = await readFile(path.join(projectRoot, "docs/operate/standalone.md"), "utf8");
   const schema = path.join(projectRoot, "node_modules/wrangler/config-schema.json");
   const known = JSON.parse(await readFile(schema, "utf8")).definitions.RawConfig.properties;
   const pieces = Array.from(page.matchAll(/```jsonc\n(.*?)```/gs), ([, piece = ""]) => piece);

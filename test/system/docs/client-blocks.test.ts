@@ -13,7 +13,24 @@ import { connect, URL_OF_TESTS } from "../../unit/client/connect.ts";
 import { blocksOfDocstrings, blocksOfPage, find, read } from "./code-blocks.ts";
 import { runBlock } from "./run-block.ts";
 
-const PAGES = ["README.md", "docs/use/client.md", "docs/use/consistency.md", "docs/use/outages.md"];
+const GUIDES = [
+  "client",
+  "values",
+  "caching",
+  "purge",
+  "counters",
+  "locks",
+  "rate-limits",
+  "transactions",
+  "conditional-writes",
+  "many-keys",
+  "codecs",
+  "namespaces",
+  "consistency",
+  "errors",
+  "outages",
+];
+const PAGES = ["README.md", ...GUIDES.map((name) => `docs/use/${name}.md`)];
 const SOURCES = find("{client/*.ts,client/kv/*.ts,client/adapters/http.ts,testing/*.ts}");
 
 const examples = [

@@ -22,7 +22,7 @@ function write(file: string, code: string): void {
   writeFileSync(path.join(directory, file), linked);
 }
 
-for (const page of ["responses", "homes", "adapters"])
+for (const page of ["responses", "homes", "homes/sessions", "adapters"])
   for (const { code } of blocksOf(page)) {
     const [, name] = /^\/\/ src\/(\S+)\n/.exec(code) ?? [];
     if (name !== undefined) write(`${page}/${name}`, code);
@@ -50,7 +50,7 @@ test("responses.md: the commands for the middleware print what the page shows", 
   expect(withoutTtl(printed)).toBe(withoutTtl(shown?.code));
 });
 
-describe("homes.md", async () => void (await load("homes/sessions.test.ts")));
+describe("homes/sessions.md", async () => void (await load("homes/sessions/sessions.test.ts")));
 
 describe("adapters.md", () => {
   test.each(["keyv", "bentocache", "cachified"])("%s stores the user in Halo", async (name) => {

@@ -1,4 +1,5 @@
-// The commands of docs/use/api.md run with curl, and the page shows their responses. `vitest -u` writes those.
+// The commands of docs/use/api.md and docs/use/http/ run with curl, each page on an empty Halo, and the pages show their
+// responses. `vitest -u` writes those.
 
 import { execFile } from "node:child_process";
 import { once } from "node:events";
@@ -11,9 +12,10 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { seedRandomness } from "../../support/platform/randomness.ts";
 import { TestEdge } from "../../unit/client/test-edge.ts";
-import { read } from "./code-blocks.ts";
+import { find, read } from "./code-blocks.ts";
 
-const PAGE = "docs/use/api.md";
+const FIRST_PAGE = "docs/use/api.md";
+const PAGES = [FIRST_PAGE, ...find("docs/use/http/*.md")];
 const EXAMPLE = /```sh\n([^`]*)```\n(?:\n```http\n([^`]*)```\n)?/g;
 
 /** Returns the URL of the edge on loopback. */
@@ -41,21 +43,25 @@ function shortened(output: string, shown: string): string {
   return responses.join("\n");
 }
 
-test("the examples of the HTTP API get the responses that the page shows", async () => {
+/** Defines the shell function that all other examples call. */
+const [[, SET_UP] = []] = read(FIRST_PAGE).matchAll(EXAMPLE);
+const examplesOf = (file: string) => [...read(file).matchAll(EXAMPLE)].filter(([, commands]) => commands !== SET_UP);
+
+test("the examples are found", () => expect(PAGES.flatMap(examplesOf).length).toBeGreaterThan(10));
+
+test.each(PAGES)("the examples of %s get the responses that the page shows", async (file) => {
   vi.useFakeTimers({ toFake: ["Date"], now: Date.UTC(2027, 0, 1) });
   onTestFinished(() => void vi.useRealTimers());
   onTestFinished(seedRandomness(1));
   const edge = new TestEdge();
   const env = { PATH: process.env.PATH, HALO_URL: await serve(edge), HALO_TOKEN: edge.token };
-  let page = read(PAGE);
-  const [setUp, ...examples] = page.matchAll(EXAMPLE);
-  expect(examples.length).toBeGreaterThan(10);
-  for (const [example, commands, shown = ""] of examples) {
-    const { stdout } = await promisify(execFile)("bash", ["-ec", `${setUp?.[1]}${commands}`], { env });
+  let page = read(file);
+  for (const [example, commands, shown = ""] of examplesOf(file)) {
+    const { stdout } = await promisify(execFile)("bash", ["-ec", `${SET_UP}${commands}`], { env });
     page = page.replace(
       example,
       () => `\`\`\`sh\n${commands}\`\`\`\n\n\`\`\`http\n${shortened(stdout, shown)}\`\`\`\n`,
     );
   }
-  await expect(page).toMatchFileSnapshot(path.join(projectRoot, PAGE));
+  await expect(page).toMatchFileSnapshot(path.join(projectRoot, file));
 });

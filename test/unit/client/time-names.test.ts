@@ -1,4 +1,4 @@
-// The rule for public times (docs/use/client.md, "Times"): durations end in `Ms`, and instants in `At`.
+// The rule for public times (docs/reference/times.md, "Units"): durations end in `Ms`, and instants in `At`.
 
 import { existsSync, readFileSync } from "node:fs";
 import path from "node:path";

@@ -4,7 +4,7 @@
 // has the label `home`.
 //
 // The replicas are asked in parallel, within a deadline. Asking loads a hibernating object and keeps it in memory for
-// ten more seconds (docs/operate/cost.md, "Idle costs"). With `replicas=none`, no replica is
+// ten more seconds (docs/reference/cost.md, "Idle costs"). With `replicas=none`, no replica is
 // asked.
 
 import * as z from "zod/mini";

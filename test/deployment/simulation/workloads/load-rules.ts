@@ -1,4 +1,4 @@
-// The rules of `getOrSet` for one key in one home (docs/use/client.md and docs/use/outages.md).
+// The rules of `getOrSet` for one key in one home (docs/reference/get-or-set.md and docs/use/outages.md).
 
 import type { Filled, GetOrSetOptions, StoreOptions } from "../../../../client/index.ts";
 import type { Region } from "../../../../routing/regions/region.ts";

@@ -1,4 +1,4 @@
-// The limits of docs/use/api.md that bad-input.test.ts does not test. One step beyond a limit gives its problem, and no
+// The limits of docs/reference/limits.md that bad-input.test.ts does not test. One step beyond a limit gives its problem, and no
 // replica is called. Limits that only a shard knows are reported as the shard reports them.
 
 import { describe, expect, test } from "vitest";

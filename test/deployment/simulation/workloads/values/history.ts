@@ -57,7 +57,7 @@ const CLOCK_ERROR_MS = 50;
 const LAG_MS = { healthy: 1_500, disturbed: 30_000 };
 /** docs/use/consistency.md: a minute, and the age of an entry in the near cache. */
 const EVENTUAL_MS = 62_000;
-/** docs/use/api.md: with more soft purges than this, a stale window may end early. */
+/** docs/use/http/purge.md: with more soft purges than this, a stale window may end early. */
 const EXACT_SOFT_PURGES = 4;
 
 export const resultOf = ({ call, result }: Attempt) => result ?? (call.outcome === "refused" ? "refused" : "unknown");
