@@ -26,7 +26,7 @@ const USED: Readonly<Record<string, readonly Name[]>> = {
   inspect: NAMESPACE,
   export: NAMESPACE,
   import: NAMESPACE,
-  status: HOME,
+  status: [...HOME, "verbose"],
   console: HOME,
   resize: HOME,
   replica: HOME,
@@ -38,7 +38,7 @@ const USED: Readonly<Record<string, readonly Name[]>> = {
   pause: HOME,
   resume: HOME,
   verify: HOME,
-  doctor: HOME,
+  doctor: [...HOME, "verbose"],
   selftest: [...HOME, "yes"],
   recover: [...DEPLOYMENT, "yes"],
   kv: BINDING,
@@ -47,7 +47,7 @@ const USED: Readonly<Record<string, readonly Name[]>> = {
   init: [...PROJECT, "home", "yes"],
   token: PLAIN,
   // These forms reach no cluster.
-  "doctor --offline": PROJECT,
+  "doctor --offline": [...PROJECT, "verbose"],
   "import --settings": [...PLAIN, "env"],
 };
 

@@ -66,6 +66,7 @@ export function createProgram(surroundings: Surroundings): Command {
     .description("Read, write and operate a Halo cluster")
     .version(VERSION, "-V, --version")
     .option("--json", "print JSON")
+    .option("--verbose", "also show internals, such as shards, terms, epochs and slots")
     .addOption(new Option("--local", "use the running `wrangler dev` of this project").conflicts(["remote", "url"]))
     .addOption(new Option("--remote", "use the deployment of this project; the default").conflicts(["url"]))
     .option("-e, --env <name>", "Wrangler environment")

@@ -156,7 +156,7 @@ export function refuseWithoutStandbys(
   region: Region,
 ): void {
   if (standbys.some(({ index }) => index > 0) || (standbys.length === 0 && abandoned.length > 0)) return;
-  const advice = "`npx halo-cache status` shows where the standby is, and --dry-run what another region has";
+  const advice = "`npx halo-cache status --verbose` shows where the standby is, and --dry-run what another region has";
   throw new CliError(EXIT.notFound, `${region} has no standby or read replica of any shard: ${advice}`);
 }
 

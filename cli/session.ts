@@ -25,6 +25,7 @@ export interface Surroundings {
 export interface GlobalOptions extends TargetOptions {
   readonly home?: string | undefined;
   readonly json?: boolean | undefined;
+  readonly verbose?: boolean | undefined;
   readonly yes?: boolean | undefined;
 }
 

@@ -68,7 +68,7 @@ export async function waitUntilSettled(session: Session, { epoch, until, total, 
     if (!session.signal.aborted) throw error;
     throw new CliError(
       EXIT.interrupted,
-      "stopped waiting, but the change continues: `npx halo-cache status` shows its progress",
+      "stopped waiting, but the change continues: `npx halo-cache status --verbose` shows its progress",
     );
   } finally {
     progress.end();

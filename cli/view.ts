@@ -2,8 +2,10 @@
 
 import { dataCentreOfMajority } from "../routing/topology/data-centres.ts";
 import type { ClusterView, ReplicaView, ShardView } from "../worker/admin/admin-schemas.ts";
-import { shardStatus } from "../worker/admin/shard-status.ts";
-import type { Cell, Paint } from "./terminal/table.ts";
+import { hasMajority } from "../worker/admin/shard-status.ts";
+
+/** The lag that counts as a problem, in log entries. Even under load, a healthy follower lags by less. */
+export const LAG_WARN = 1_000;
 
 export function slotsOf(pairs: ClusterView["moves"]["pending"]): number {
   return pairs.reduce((sum, { slots }) => sum + slots, 0);
@@ -17,26 +19,9 @@ export function waitingText({ waiting = [] }: ClusterView["moves"]): string | un
   return `slot ${first.slot} from shard ${first.from} to ${first.to}: ${first.reason}${others}`;
 }
 
-/** Returns the cells LEADER and FOLLOWERS of a shard's row. */
-export function replicaCells(shard: ShardView, paints: { readonly warning: Paint; readonly bad: Paint }): Cell[] {
-  const leader = shard.replicas.find(({ name }) => name === shard.leader);
-  const others = shard.replicas.filter((replica) => replica !== leader);
-  const followers = others.map(followerText).join("  ");
-  return [
-    leader === undefined ? { text: shardStatus(shard), paint: paints.warning } : placeOf(leader),
-    others.some(isSuspect) ? { text: followers, paint: paints.bad } : followers,
-  ];
-}
-
-function isSuspect({ health, error }: ReplicaView): boolean {
-  return health !== "alive" || error !== null;
-}
-
-function followerText(replica: ReplicaView): string {
-  if (replica.error !== null) return `${replica.region} ${replica.health}`;
-  const role = replica.role === "follower" ? "" : ` ${replica.role}`;
-  const health = replica.health === "alive" ? "" : ` ${replica.health}`;
-  return `${placeOf(replica)}${role}${health} (${replica.lag ?? "?"})`;
+/** The shards that own slots, and whose majority does not answer. */
+export function shardsDown({ shards }: ClusterView): readonly ShardView[] {
+  return shards.filter((shard) => shard.slots > 0 && !hasMajority(shard));
 }
 
 export function placeOf({ region, colo }: ReplicaView): string {
@@ -61,7 +46,8 @@ export function lateStandbys(shards: readonly Pick<ShardView, "shard" | "standby
 }
 
 export const UNKNOWN_DATA_CENTRES = "the replicas do not know their data centres, as outside Cloudflare";
-export const PLACEMENT_ADVICE = "the health check moves them apart, and `npx halo-cache status` shows its decisions";
+export const PLACEMENT_ADVICE =
+  "the health check moves them apart, and `npx halo-cache status --verbose` shows its decisions";
 
 /** Says which shards have a majority of their voters in one data centre. Undefined: none is known to. */
 export function sharedMajorityText(shards: ClusterView["shards"]): string | undefined {

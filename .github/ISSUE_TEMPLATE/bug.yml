@@ -45,5 +45,5 @@ body:
     id: diagnosis
     attributes:
       label: State of the cluster
-      description: Paste the output of `npx halo-cache doctor` and `npx halo-cache status`, and related log events.
+      description: Paste the output of `npx halo-cache doctor --verbose` and `npx halo-cache status --verbose`, and related log events.
       render: text

@@ -74,7 +74,7 @@ async function moveHome(session: Session, home: Region, options: MoveOptions): P
   const edit = isMain
     ? `${setting} and HALO_PLACEMENT to ${placement} in your configuration`
     : `${setting} in your configuration`;
-  out.note(`done, epoch ${epoch}; now set ${edit}`);
+  out.note(`done; now set ${edit}`);
 }
 
 /** The HALO_HOME that describes the deployment once the selected home runs in `region`. Every home keeps its name. */

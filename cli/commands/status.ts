@@ -1,40 +1,33 @@
-// `halo-cache status`: shows the current state of the cluster, or of each home.
+// `halo-cache status`: shows the health, keys and size of the cluster, or of each home. With --verbose, it also shows
+// the shards, the replicas and the autopilot's decisions.
 
 import type { Command } from "commander";
 import type { Home } from "../../routing/regions/homes.ts";
 import type { ClusterView, NamespacesView, ReplicaView, ShardView } from "../../worker/admin/admin-schemas.ts";
 import { problemOf } from "../../worker/admin/faults.ts";
-import { hasMajority } from "../../worker/admin/shard-status.ts";
+import { hasMajority, shardStatus } from "../../worker/admin/shard-status.ts";
 import { EXIT, endingOf } from "../exit.ts";
+import { healthOf } from "../health.ts";
 import { type HomeRow, readHomes, titleOf } from "../homes.ts";
 import type { Start } from "../run.ts";
 import type { Session } from "../session.ts";
 import { formatsText } from "../shared/formats.ts";
-import type { Output } from "../terminal/output.ts";
+import type { Output, Pair } from "../terminal/output.ts";
 import type { Cell, Paint } from "../terminal/table.ts";
 import { formatBytes, formatCount, formatDuration, plural } from "../terminal/units.ts";
-import { lateStandbys, placeOf, replicaCells, shardNames, slotsOf, standbyRegions, waitingText } from "../view.ts";
+import { lateStandbys, placeOf, shardNames, shardsDown, slotsOf, standbyRegions, waitingText } from "../view.ts";
 
 export function addStatus(program: Command, start: Start): void {
-  program
-    .command("status")
-    .description("show shards, leaders, lag and namespaces")
-    .option("--replicas", "show one line for each replica")
-    .action(start((session, { replicas }: { replicas?: boolean }) => status(session, replicas === true)));
+  program.command("status").description("show health, keys and size").action(start(status));
 }
 
-async function status(session: Session, withReplicas: boolean): Promise<void> {
+async function status(session: Session): Promise<void> {
   const { out } = session;
   const homes = session.home === undefined ? await readHomes(session) : [];
-  if (homes.length > 1) return await statusOfHomes(session, homes, withReplicas);
+  if (homes.length > 1) return await statusOfHomes(session, homes);
   const view = await readView(session, session.home);
   if (out.isJson) return out.json(view);
-  await printHome(session, session.home, view, withReplicas);
-}
-
-/** The shards that own slots, and whose majority does not answer. */
-function shardsDown({ shards }: ClusterView): readonly ShardView[] {
-  return shards.filter((shard) => shard.slots > 0 && !hasMajority(shard));
+  await printHome(session, session.home, view);
 }
 
 /** Reads the view of a home, and makes the command fail if a shard is down. */
@@ -49,7 +42,7 @@ async function readView(session: Session, home: Home | undefined): Promise<Clust
 }
 
 /** A home that fails hides no other. The first failure decides the exit code. */
-async function statusOfHomes(session: Session, homes: readonly HomeRow[], withReplicas: boolean): Promise<void> {
+async function statusOfHomes(session: Session, homes: readonly HomeRow[]): Promise<void> {
   const { out, signal } = session;
   const failed = (error: unknown): string => {
     signal.throwIfAborted();
@@ -66,30 +59,27 @@ async function statusOfHomes(session: Session, homes: readonly HomeRow[], withRe
   for (const [at, { view, error, ...row }] of found.entries()) {
     if (at > 0) out.line();
     out.line(out.paint("bold")(titleOf(row)));
-    const problem = view === undefined ? error : await printHome(session, row.home, view, withReplicas).catch(failed);
+    const problem = view === undefined ? error : await printHome(session, row.home, view).catch(failed);
     if (typeof problem === "string") out.line(out.paint("red")(problem));
   }
 }
 
-async function printHome(session: Session, home: Home | undefined, view: ClusterView, withReplicas: boolean) {
+async function printHome(session: Session, home: Home | undefined, view: ClusterView): Promise<void> {
   const { out, signal } = session;
-  printView(out, view, withReplicas);
-  if (withReplicas) return;
-  printDecisions(out, view);
+  if (session.options.verbose === true) printDetails(out, view);
+  else out.pairs(summaryOf(view));
   const { namespacesSchema } = await import("../../worker/admin/admin-schemas.ts");
   const admin = await session.admin(home);
   printNamespaces(out, await admin.read("/admin/v1/namespaces", namespacesSchema, { signal }));
 }
 
-export function printView(out: Output, view: ClusterView, withReplicas: boolean): void {
-  out.pairs(summaryOf(view));
+function printDetails(out: Output, view: ClusterView): void {
+  out.pairs(detailsOf(view));
   out.line();
-  if (withReplicas)
-    out.table(
-      REPLICA_COLUMNS,
-      view.shards.flatMap(({ replicas }) => replicas.map(replicaRow(out))),
-    );
-  else out.table(SHARD_COLUMNS, view.shards.map(shardRow(out)));
+  out.table(SHARD_COLUMNS, view.shards.map(shardRow(out)));
+  out.line();
+  out.table(REPLICA_COLUMNS, replicasOf(view).map(replicaRow(out)));
+  printDecisions(out, view);
 }
 
 const DECISION_ROWS_MAX = 8;
@@ -118,21 +108,52 @@ function printNamespaces(out: Output, { namespaces, shards }: NamespacesView): v
   out.table([{ title: "NAMESPACE" }, { title: "KEYS", align: "right" }, { title: "BYTES", align: "right" }], rows);
   if (namespaces.length > rows.length) out.line(`and ${plural(namespaces.length - rows.length, "smaller namespace")}`);
   const fullest = Math.max(...shards.map(({ usedBytes, budgetBytes }) => usedBytes / budgetBytes));
-  out.line(`the fullest shard uses ${Math.floor(100 * fullest)} % of its storage budget`);
+  out.line(`storage is ${Math.floor(100 * fullest)} % full`);
 }
 
-export function summaryOf(view: ClusterView): readonly (readonly [string, string])[] {
-  const { cluster, version, epoch, defaults, moves, underReplicated, background, shards } = view;
-  const replicas = shards.flatMap((shard) => shard.replicas);
-  const silent = replicas.filter(({ error }) => error !== null).length;
-  const pending = slotsOf(moves.pending);
-  const cancelled = slotsOf(moves.cancelled);
+function replicasOf({ shards }: ClusterView): readonly ReplicaView[] {
+  return shards.flatMap(({ replicas }) => replicas);
+}
+
+function reachableText(view: ClusterView): string {
+  const replicas = replicasOf(view);
+  return `${replicas.filter(({ error }) => error === null).length} of ${replicas.length} reachable`;
+}
+
+/** A shard of which no replica answers reports no keys, which must not look like a loss of data. */
+function dataText({ shards }: ClusterView): string {
+  const silent = shards.filter(({ replicas }) => replicas.every(({ error }) => error !== null));
+  if (silent.length === shards.length) return "unknown";
   const keys = shards.reduce((sum, shard) => sum + shard.keys, 0);
   const bytes = shards.reduce((sum, shard) => sum + shard.bytes, 0);
-  const pairs: [string, string][] = [
+  return `${plural(keys, "key")}, ${formatBytes(bytes)}${silent.length > 0 ? ", not counting unreachable keys" : ""}`;
+}
+
+/** The lines of the default output. They name no terms, epochs, slots or shards. */
+export function summaryOf(view: ClusterView): readonly Pair[] {
+  const { cluster, version, moves, background } = view;
+  const pairs: Pair[] = [
+    ...healthOf(view),
+    ["data", dataText(view)],
+    ["replicas", reachableText(view)],
+    ["cluster", `${cluster}, version ${version}`],
+  ];
+  if (slotsOf([...moves.pending, ...moves.cancelled]) > 0) pairs.push(["moving", "the keys are being redistributed"]);
+  if (background.paused) pairs.push(["background", "paused"]);
+  return pairs;
+}
+
+/** The lines that --verbose prints instead. */
+export function detailsOf(view: ClusterView): readonly Pair[] {
+  const { cluster, version, epoch, defaults, moves, underReplicated, background, shards } = view;
+  const replicas = replicasOf(view);
+  const pending = slotsOf(moves.pending);
+  const cancelled = slotsOf(moves.cancelled);
+  const pairs: Pair[] = [
+    ...healthOf(view),
+    ["data", dataText(view)],
+    ["replicas", `${reachableText(view)}, ${plural(shards.length, "shard")}`],
     ["cluster", `${cluster}, version ${version}, epoch ${epoch}`],
-    ["replicas", `${replicas.length - silent} of ${replicas.length} reachable, ${plural(shards.length, "shard")}`],
-    ["data", `${plural(keys, "key")}, ${formatBytes(bytes)}`],
     ["format", formatsText(replicas) ?? "unknown"],
     ["defaults", `${defaults.consistency}, ${defaults.balance}`],
   ];
@@ -172,7 +193,6 @@ const SHARD_COLUMNS = [
   { title: "BYTES", align: "right" },
   { title: "TERM", align: "right" },
   { title: "LEADER" },
-  { title: "FOLLOWERS (LAG)" },
 ] as const;
 
 function shardRow(out: Output): (shard: ShardView) => Cell[] {
@@ -183,8 +203,15 @@ function shardRow(out: Output): (shard: ShardView) => Cell[] {
     formatCount(shard.keys),
     formatBytes(shard.bytes),
     shard.term ?? "-",
-    ...replicaCells(shard, { warning: out.paint("yellow"), bad: out.paint("red") }),
+    leaderCell(out, shard),
   ];
+}
+
+function leaderCell(out: Output, shard: ShardView): Cell {
+  const leader = shard.replicas.find(({ name }) => name === shard.leader);
+  if (leader !== undefined) return placeOf(leader);
+  const text = shardStatus(shard);
+  return text === "quiescent" ? text : { text, paint: out.paint("yellow") };
 }
 
 const REPLICA_COLUMNS = [

@@ -106,7 +106,7 @@ async function waitForChange(session: Session, wanted: ChangeRequest, reply: Cha
   const view = await waitUntilSettled(session, wait);
   if (wanted.kind === "resize" && view.shards.length !== wanted.shards) {
     const found = `the cluster has ${plural(view.shards.length, "shard")}, not ${wanted.shards}`;
-    throw new CliError(EXIT.conflict, `${found}: \`npx halo-cache status\` shows why`);
+    throw new CliError(EXIT.conflict, `${found}: \`npx halo-cache status --verbose\` shows why`);
   }
   session.out.note(`done, epoch ${view.epoch}`);
 }

@@ -1,6 +1,7 @@
 // Pure. The result of a check: its verdict, what it found, and what to do.
 
 import type { ExitCode } from "../exit.ts";
+import { plural } from "../terminal/units.ts";
 
 export type Verdict = "pass" | "warn" | "fail" | "skip";
 
@@ -19,6 +20,20 @@ export interface Check {
 /** Marks a check as that of one home. The commands in its advice name the home, or they would change the main home. */
 export function inHome(check: Check, home: string): Check {
   return { ...check, home, advice: check.advice?.replaceAll(/`(npx halo-cache [^`]*)`/g, `\`$1 --home ${home}\``) };
+}
+
+/** The checks that speak of terms, epochs, slots or the log. */
+const INTERNAL = new Set(["format", "topology", "commits", "replication", "leaders", "lag", "slot ownership", "moves"]);
+
+/** Replaces the internal checks that have passed with one line for each home. */
+export function withoutInternals(checks: readonly Check[]): Check[] {
+  const passed = checks.filter(({ name, verdict }) => verdict === "pass" && INTERNAL.has(name));
+  return checks.flatMap((check) => {
+    if (!passed.includes(check)) return [check];
+    const ofHome = passed.filter(({ home }) => home === check.home);
+    const text = `${plural(ofHome.length, "check")} passed; --verbose lists them`;
+    return check === ofHome.at(-1) ? [{ ...check, name: "internals", text }] : [];
+  });
 }
 
 export function pass(name: string, text: string): Check {

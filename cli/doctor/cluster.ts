@@ -9,7 +9,7 @@ import { problemOf } from "../../worker/admin/faults.ts";
 import { shardStatus } from "../../worker/admin/shard-status.ts";
 import { refusesFormat } from "../shared/formats.ts";
 import { formatBytes, formatDuration, plural } from "../terminal/units.ts";
-import { shardNames, slotsOf, waitingText } from "../view.ts";
+import { LAG_WARN, shardNames, slotsOf, waitingText } from "../view.ts";
 import { type Check, fail, pass, skip, warn } from "./check.ts";
 import { checkStart } from "./cluster-start.ts";
 import { checkFormat } from "./format.ts";
@@ -46,8 +46,6 @@ const SKEW_FAIL_MS = 30_000;
  * The age at which the last health check is overdue: two of its ten-minute runs were missed.
  */
 const HEALTH_CHECK_AGE_MS_MAX = 30 * 60_000;
-/** The lag from which the check warns, in log entries. Even under load, a healthy follower lags by less. */
-const LAG_WARN = 1_000;
 const CAPACITY_WARN = 0.9;
 
 export function checkCluster(findings: ClusterFindings): Check[] {
@@ -165,7 +163,7 @@ function checkReplicas({ shards }: ClusterView): Check[] {
       ? fail(
           "leaders",
           `no leader in ${shardNames(leaderless)}`,
-          "an election takes under a second: retry, then check `npx halo-cache status --replicas`",
+          "an election takes under a second: retry, then check `npx halo-cache status --verbose`",
         )
       : pass(
           "leaders",
@@ -188,7 +186,7 @@ function checkLag({ shards }: ClusterView): Check {
   return warn(
     "lag",
     text,
-    "repeat `npx halo-cache status`; if the lag does not shrink, the replica is overloaded or too far away",
+    "repeat `npx halo-cache status --verbose`; if the lag does not shrink, the replica is overloaded or too far away",
   );
 }
 
@@ -213,7 +211,7 @@ function checkMoves({ moves }: ClusterView): Check {
     return warn("moves", `a move waits: ${waiting}`, "run `npx halo-cache repair <shard>`: see docs/operate/damage.md");
   }
   const text = `${plural(pending, "slot")} to move, ${cancelled} being cancelled`;
-  return warn("moves", text, "`npx halo-cache status` shows the progress");
+  return warn("moves", text, "`npx halo-cache status --verbose` shows the progress");
 }
 
 function checkBackground({ background }: ClusterView): Check {

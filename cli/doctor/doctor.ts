@@ -17,7 +17,7 @@ import type { Session } from "../session.ts";
 import { printable } from "../terminal/escape.ts";
 import { plural } from "../terminal/units.ts";
 import { BESIDE_CONFIGURATION } from "../wrangler/halo-project.ts";
-import { type Check, fail, inHome, pass, skip, type Verdict } from "./check.ts";
+import { type Check, fail, inHome, pass, skip, type Verdict, withoutInternals } from "./check.ts";
 import { checkCluster, type LocalConfig } from "./cluster.ts";
 import { type Configured, checkConfiguration } from "./configuration.ts";
 import { checkProxy } from "./proxy.ts";
@@ -43,9 +43,10 @@ export async function doctor(session: Session, options: DoctorOptions): Promise<
   const [first] = failed;
   if (first !== undefined) session.exitCode = first.exitCode ?? EXIT.failed;
   if (out.isJson) return out.json({ ok: first === undefined, checks });
-  for (const [at, check] of checks.entries()) {
-    if (check.home !== checks[at - 1]?.home) out.line();
-    if (check.home !== checks[at - 1]?.home && check.home) out.line(out.paint("bold")(`home ${check.home}`));
+  const shown = session.options.verbose === true ? checks : withoutInternals(checks);
+  for (const [at, check] of shown.entries()) {
+    if (check.home !== shown[at - 1]?.home) out.line();
+    if (check.home !== shown[at - 1]?.home && check.home) out.line(out.paint("bold")(`home ${check.home}`));
     printCheck(session, check);
   }
   const warned = checks.filter(({ verdict }) => verdict === "warn").length;

@@ -5,6 +5,8 @@ import { printable, printableJson } from "./escape.ts";
 import { type Cell, type Column, type Paint, tableLines } from "./table.ts";
 
 export type Stream = NodeJS.WriteStream;
+/** A name and its value. */
+export type Pair = readonly [name: string, value: string];
 type Style = "red" | "green" | "yellow" | "cyan" | "dim" | "bold";
 
 export class Output {
@@ -42,7 +44,7 @@ export class Output {
   }
 
   /** Writes names and their values in two columns. */
-  pairs(pairs: readonly (readonly [string, string])[]): void {
+  pairs(pairs: readonly Pair[]): void {
     const width = Math.max(...pairs.map(([name]) => name.length));
     for (const [name, value] of pairs) this.line(`${this.paint("dim")(name.padEnd(width))}  ${printable(value)}`);
   }

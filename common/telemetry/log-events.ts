@@ -65,7 +65,7 @@ const REPLICAS = {
     level: "info",
     meaning:
       "The cluster has decided by itself to [resize](sizing.md), or to replace or place a replica, or not to. `action` says what it did, and `reason` why.",
-    effect: "Requests go on. `status` and the console show the recent decisions.",
+    effect: "Requests go on. `status --verbose` and the console show the recent decisions.",
     action: "Nothing, unless `reason` names a limit or a hot key that keeps the cluster from growing.",
   },
   replica_diverged: {
@@ -162,7 +162,7 @@ const HEALTH_CHECK = {
   replacement_refused: {
     level: "error",
     meaning:
-      "The health check wanted to replace a replica, but the Directory has not accepted the change. `status` says why.",
+      "The health check wanted to replace a replica, but the Directory has not accepted the change. `status --verbose` says why.",
     effect: "The topology is unchanged. The next health check tries again.",
     action: "If it recurs, [replace the replica by hand](cluster.md#replace-a-replica), which shows the full error.",
   },

@@ -127,7 +127,7 @@ describe("halo-cache", () => {
       await vi.waitFor(async () => {
         const { status, stdout } = await halo(["doctor", "--config", file]);
         expect(status, stdout).toBe(EXIT.ok);
-        for (const name of ["configuration", "reachable", "token", "version", "replication", "replicas", "clock"]) {
+        for (const name of ["configuration", "reachable", "token", "version", "internals", "replicas", "clock"]) {
           expect(stdout).toMatch(new RegExp(`^✓ ${name} `, "m"));
         }
         expect(stdout).toMatch(/^\d+ checks, 0 failed, \d+ warnings?$/m);

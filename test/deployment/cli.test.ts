@@ -16,20 +16,21 @@ async function haloJson<T>(args: readonly string[]): Promise<T> {
 }
 
 describe("status", () => {
-  test("prints a line for each shard, and the cluster's view as JSON", async () => {
+  test("prints health, keys and size, and the cluster's view as JSON", async () => {
     const { status, stdout } = await halo(["status"]);
     expect(status).toBe(EXIT.ok);
-    expect(stdout).toMatch(/^cluster\s+halo, version 0\.1\.0, epoch 0$/m);
-    expect(stdout).toMatch(/^replicas\s+6 of 6 reachable, 2 shards$/m);
-    expect(stdout.split("\n").filter((line) => /^ +[01] {2}active/.test(line))).toHaveLength(2);
+    expect(stdout).toMatch(/^health +healthy\ndata +\d+ keys?, .*B\nreplicas +6 of 6 reachable$/m);
+    expect(stdout).not.toMatch(/term|epoch|slot|shard/i);
     // Not a terminal: nothing is coloured.
     expect(stdout).not.toContain("\u001b");
     const view = await haloJson<{ shards: { replicas: unknown[] }[] }>(["status"]);
     expect(view.shards.map(({ replicas }) => replicas.length)).toEqual([3, 3]);
   });
 
-  test("prints a line for each replica where that is asked for", async () => {
-    const { stdout } = await halo(["status", "--replicas"]);
+  test("prints a line for each shard and each replica with --verbose", async () => {
+    const { stdout } = await halo(["status", "--verbose"]);
+    expect(stdout).toMatch(/^cluster\s+halo, version 0\.1\.0, epoch 0$/m);
+    expect(stdout.split("\n").filter((line) => /^ +[01] {2}active/.test(line))).toHaveLength(2);
     expect(stdout.split("\n").filter((line) => /halo:halo:s[01]:r[012]:g1$/.test(line))).toHaveLength(6);
   });
 });

@@ -11,6 +11,7 @@ test.for(["1", "3"])("with %s replicas, status counts the last write before hibe
     await cluster.time.pass(5_000);
     await halo.setMany(Array.from({ length: 50 }, (_, at) => [`key-${at}`, at] as const));
     await cluster.time.pass(15_000);
-    expect((await runCli(cluster, ["status"])).output).toMatch(/data +51 keys.*quiescent.*links +51 /s);
+    const { output } = await runCli(cluster, ["status", "--verbose"]);
+    expect(output).toMatch(/^health +healthy\ndata +51 keys.*quiescent.*links +51 /s);
   }),
 );

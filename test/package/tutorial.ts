@@ -24,8 +24,8 @@ const VARYING = [
   /:\d+\/console#token=\S+/g,
   // The durations of Vitest.
   / \d+ms$|^ +(?:RUN|Start at|Duration) .*/gm,
-  // In `status`: sizes, the standby's lag, the leader of an idle shard, and a rate limit that expires.
-  /[\d.]+ (?:Ki)?B\b|(?<=^standby +\w+:).*|(?<=^ +0 +active +1024 ).*|^anon\.limits .*\n/gm,
+  // In `status`: sizes, and a rate limit that expires.
+  /[\d.]+ (?:Ki)?B\b|^anon\.limits .*\n/gm,
   // The versions in `scan`.
   /(?<=^link:\w+ +)\d+/gm,
 ];

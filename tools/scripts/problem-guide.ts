@@ -306,7 +306,7 @@ const ADMINISTRATION = {
   "epoch-conflict": {
     meaning:
       "The topology has changed since you read it. Another operator, the autopilot or a health check has published a change first.",
-    action: "Run `npx halo-cache status`, and repeat your change if it is still needed.",
+    action: "Run `npx halo-cache status --verbose`, and repeat your change if it is still needed.",
   },
   "moves-pending": {
     meaning: "The slots of an earlier resize are still moving, and only one resize runs at a time.",
@@ -323,11 +323,11 @@ const ADMINISTRATION = {
   },
   "unknown-shard": {
     meaning: "The cluster has no shard with this number. The autopilot may have removed it.",
-    action: "Look up the shards with `npx halo-cache status`. Their numbers start at 0 in each home.",
+    action: "Look up the shards with `npx halo-cache status --verbose`. Their numbers start at 0 in each home.",
   },
   "unknown-replica": {
     meaning: "The shard has no such replica.",
-    action: "Look up its number in the column `REPLICA` of `npx halo-cache status --replicas`.",
+    action: "Look up its number in the column `REPLICA` of `npx halo-cache status --verbose`.",
   },
   "unknown-region": {
     meaning: "The request names a region that this cluster cannot use, such as one outside `HALO_JURISDICTION`.",

@@ -20,6 +20,7 @@ test.each([
   ["import all --settings wrangler.json", "--config other.json"],
   ["completion bash", "--json"],
   ["export all", "--yes"],
+  ["get key", "--verbose"],
   ["replica transfer 0 1", "--yes"],
   ["kv status", "--yes"],
 ])("`%s` refuses %s, in any position", async (command, option) => {

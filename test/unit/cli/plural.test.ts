@@ -1,7 +1,7 @@
 // Messages about one thing have a noun in the singular.
 
 import { expect, test } from "vitest";
-import { summaryOf } from "../../../cli/commands/status.ts";
+import { detailsOf } from "../../../cli/commands/status.ts";
 import { checkCluster } from "../../../cli/doctor/cluster.ts";
 import { plural } from "../../../common/plural.ts";
 import type { ClusterView } from "../../../worker/admin/admin-schemas.ts";
@@ -24,7 +24,7 @@ function textsOf(replica: Parameters<typeof replicaView>[0]): readonly string[] 
   } as const;
   const local = { cluster, placement, hasHealthCheck: true, storageBytesMax: 1_000 };
   const findings = { view, askedMs: 0, answeredMs: 0, healthCheck: { atMs: 0 }, local, localVersion: "0.1.0" };
-  return [...summaryOf(view).flat(), ...checkCluster(findings).map(({ text }) => text)];
+  return [...detailsOf(view).flat(), ...checkCluster(findings).map(({ text }) => text)];
 }
 
 test("the commands say 1 shard, not 1 shards", () => {

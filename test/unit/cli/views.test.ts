@@ -1,18 +1,9 @@
-// What `status` and `--wait` show of the cluster's views.
+// What `--wait` shows of the cluster's views.
 
 import { describe, expect, test } from "vitest";
 import { remainingWork } from "../../../cli/settle.ts";
 import { progressText } from "../../../cli/terminal/progress.ts";
-import { replicaCells } from "../../../cli/view.ts";
-import { clusterView, replicaView, shardView } from "./view.ts";
-
-test("a shard's row has its leader and the lag of its followers, and marks a suspected replica", () => {
-  const paints = { warning: (text: string) => `?${text}`, bad: (text: string) => `!${text}` };
-  expect(replicaCells(shardView(), paints)).toEqual(["weur", "enam (0)  apac (0)"]);
-  const dead = replicaView({ replica: 2, health: "dead", error: "no answer", role: null, lag: null });
-  const shard = shardView({ replicas: [replicaView(), replicaView({ replica: 1 }), dead] });
-  expect(replicaCells(shard, paints)).toEqual(["weur", { text: "enam (0)  apac dead", paint: paints.bad }]);
-});
+import { clusterView } from "./view.ts";
 
 describe("a change", () => {
   const pair = { from: 0, to: 1, epoch: 5, slots: 3 };

@@ -51,7 +51,7 @@ export const REPLICA_FAILURES: Readonly<Record<string, Scenario>> = {
     async run(cluster, recorder) {
       await start(cluster);
       (await votersOf(cluster))[1].stop();
-      await recorder.command("status", "status --replicas");
+      await recorder.command("status", "status --verbose");
       await recorder.findings("doctor", EXIT.failed);
       await recorder.command("replace", "replica replace 0 1 --wait --yes");
       await recorder.findings("fixed", EXIT.ok);
@@ -65,7 +65,7 @@ export const REPLICA_FAILURES: Readonly<Record<string, Scenario>> = {
       await runCron(cluster, 3);
       await cluster.operator.untilSettled();
       await runCron(cluster, 1);
-      await recorder.command("status", "status");
+      await recorder.command("status", "status --verbose");
     },
   },
   "no-majority": {
@@ -87,7 +87,7 @@ export const REPLICA_FAILURES: Readonly<Record<string, Scenario>> = {
       cutCalls(cluster, () => true);
       await cluster.time.pass(2_000);
       await recorder.run("set greeting hello", EXIT.unknownOutcome);
-      await recorder.command("status", "status --replicas");
+      await recorder.command("status", "status --verbose");
       await recorder.findings("doctor", EXIT.failed);
       cutCalls(cluster, () => false);
       await recorder.run("set greeting hello");
@@ -115,7 +115,7 @@ export const REPLICA_FAILURES: Readonly<Record<string, Scenario>> = {
       const { name } = (await votersOf(cluster))[2];
       cutCalls(cluster, (_, to) => to === name);
       for (let at = 0; at < 100; at++) await cluster.halo.increment("visits");
-      await recorder.command("status", "status --replicas");
+      await recorder.command("status", "status --verbose");
       await recorder.findings("doctor", EXIT.failed);
     },
   },

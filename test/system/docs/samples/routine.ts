@@ -23,7 +23,7 @@ export const ROUTINE: Readonly<Record<string, Scenario>> = {
     async run(cluster, recorder) {
       await start(cluster);
       await recorder.command("status", "status");
-      await recorder.command("replicas", "status --replicas");
+      await recorder.command("replicas", "status --verbose");
       await recorder.command("doctor", "doctor");
       await recorder.command("set", "set greeting hello --ttl 60s");
       await recorder.command("get", "get greeting");
@@ -66,7 +66,7 @@ export const ROUTINE: Readonly<Record<string, Scenario>> = {
       await cluster.deployment.cron();
       await cluster.operator.untilSettled();
       await cluster.time.pass(CRON_MS / 2);
-      await recorder.command("status", "status");
+      await recorder.command("status", "status --verbose");
     },
   },
 };
