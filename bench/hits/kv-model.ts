@@ -3,7 +3,7 @@
 
 import type { Region } from "../../routing/regions/region.ts";
 import { regionRoundTripMs } from "../../routing/regions/region-distance.ts";
-import { CACHE_MATCH_MS } from "../../test/support/platform/data-centre-cache.ts";
+import { CACHE_MATCH_MS } from "../../tools/platform/profiles.ts";
 import { PLATFORM } from "../world/map.ts";
 import { KV_STORES } from "../world/peers.ts";
 import type { History } from "./history.ts";

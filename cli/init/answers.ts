@@ -171,7 +171,7 @@ export function asksForHttp(questions: Questions): Promise<boolean> {
   return questions.isYes("Enable HTTP access with a token? Only programs outside Cloudflare need it.", false);
 }
 
-function guessedRegion(): string | undefined {
+export function guessedRegion(): string | undefined {
   const now = new Date();
   // Summer time is never behind standard time, so the smaller offset of January and July is the standard one.
   const minutes = [0, 6].map((month) => -new Date(now.getFullYear(), month, 1).getTimezoneOffset());

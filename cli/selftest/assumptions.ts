@@ -1,5 +1,5 @@
 // Pure. Sets the result of each probe beside what Halo assumes, and says what follows from it.
-// docs/operate/first-deployment.md, "What to do with each result", has the longer advice.
+// docs/operate/first-deployment.md, "What to do with each result", explains the verdicts.
 
 import { THRESHOLDS } from "../../routing/autopilot/thresholds.ts";
 import { regionOfColo } from "../../routing/regions/colo-regions.ts";

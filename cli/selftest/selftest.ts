@@ -191,7 +191,7 @@ class Selftest {
     }
     work.signal.throwIfAborted();
     const skipped = this.#skipped.length === 0 ? "" : `; no time was left for ${this.#skipped.join(", ")}`;
-    this.#outcomes.measurements = outcomeOf(this.#measurementProblems, `--json prints the figures${skipped}`);
+    this.#outcomes.measurements = outcomeOf(this.#measurementProblems, `the report has the figures${skipped}`);
   }
 
   async #probe(): Promise<void> {

@@ -111,25 +111,3 @@ test(
   },
   TEST_TIMEOUT_MS,
 );
-
-test(
-  "the commands of docs/operate/first-deployment.md that need no account work in a clone",
-  async () => {
-    const page = await readFile(path.join(projectRoot, "docs/operate/first-deployment.md"), "utf8");
-    const argsOf = (start: string) => new RegExp(`^npx \\S+ (${start}.*)$`, "m").exec(page)?.[1]?.split(" ") ?? [start];
-    const halo = (start: string) => run("cli/halo.js", ...argsOf(start));
-    // The console is already built.
-    const configuration = await readFile(path.join(projectRoot, "wrangler.toml"), "utf8");
-    await write("wrangler.toml", configuration.replace(/^\[build\].*?\n\n/ms, ""));
-    await write("worker/index.ts", await readFile(path.join(projectRoot, "examples/template/src/index.ts"), "utf8"));
-
-    expect(await halo("init")).toContain(/```text\n(Next:.*?)```/s.exec(page)?.[1]);
-    expect(await deploy(...argsOf("deploy --secrets-file").slice(1))).toContain('env.HALO_PLAN ("paid")');
-    expect(await wrangler(...argsOf("delete"), "--dry-run")).toContain("--dry-run: exiting now");
-
-    await write(".halo/delete.json", /```json\n(.*?)```/s.exec(page)?.[1] ?? "");
-    await write(".halo/empty.js", /^echo '(.*)' > \.halo\/empty\.js$/m.exec(page)?.[1] ?? "");
-    await deploy(...argsOf("deploy --config").slice(1));
-  },
-  TEST_TIMEOUT_MS,
-);

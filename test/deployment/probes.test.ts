@@ -1,7 +1,6 @@
 // The probes of `halo-cache selftest`, on platforms with known limits. Each probe meets at least two, so it cannot pass by
 // repeating its assumption.
 
-import { readFile } from "node:fs/promises";
 import { describe, expect, test } from "vitest";
 import {
   bindingCallsFinding,
@@ -230,22 +229,12 @@ describe("saturation", () => {
   );
 });
 
-test("docs/operate/first-deployment.md shows the probes' real output", async () => {
-  const page = await readFile(new URL("../../docs/operate/first-deployment.md", import.meta.url), "utf8");
-  await withCluster({ ...PAID, HALO_SHARDS: "1" }, async (cluster) => {
-    const dataCentres = new DataCentres(cluster.deployment, 1, { AMS: 1, LHR: 1, CDG: 1 });
-    // The names of scratch objects are random, so their data centres must not depend on them.
-    cluster.deployment.dataCentres = {
-      of: (name) => (name.includes(":probe:") ? "AMS" : dataCentres.of(name)),
-      extraMs: () => 0,
-    };
+test("--saturate states its costs, and prints the rate beside its assumption", () =>
+  withCluster({ ...PAID, HALO_SHARDS: "1" }, async (cluster) => {
     cluster.deployment.createQueue = () => new CallQueue(1, 625);
     const { status, stdout, stderr } = await runCli(cluster, ["selftest", "--quick", "--saturate", "--yes"]);
     expect(status, stdout).toBe(0);
-    const [probes = "no probes"] = /^PROBE.*?\n\n.*?\n\n/ms.exec(stdout) ?? [];
-    const costs = stderr.match(/--(probe|saturate) .*/g) ?? [];
-    expect(costs).toHaveLength(2);
-    const verdicts = stdout.match(/^(pass|fail|not checked) .*/gm) ?? [];
-    for (const text of [probes.trim(), ...costs, ...verdicts]) expect(page).toContain(text);
-  });
-});
+    expect(stderr.match(/--(probe|saturate) .*\$0\.0\d/g)).toHaveLength(2);
+    expect(stdout).toMatch(/^calls a second to one object +800 or more +about 625 +differs$/m);
+    expect(stdout).toContain("- calls a second to one object: The autopilot grows at 400");
+  }));

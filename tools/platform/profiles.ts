@@ -143,6 +143,14 @@ export const PLATFORM: { readonly [Name in keyof Profile]: Row<Profile[Name]> } 
   objectGbSecondsPerDay: planLimit("objectGbSecondsPerDay", PRICING_PAGE),
 };
 
+/** The assumed time of a lookup in the Cache API: the cache is on another machine of the same data centre. */
+export const CACHE_MATCH_MS = 3;
+/**
+ * Whether the Cache API stores anything on workers.dev. This is the cautious assumption: Cloudflare documented that it
+ * does not, and removed that statement in February 2025 (cloudflare/cloudflare-docs#20411).
+ */
+export const HAS_CACHE_ON_WORKERS_DEV: boolean = false;
+
 /** The messages of the errors that production throws. */
 export const PLATFORM_ERRORS = {
   callDepth: "Subrequest depth limit exceeded. This request recursed through Workers too many times.",

@@ -1,8 +1,9 @@
 // The Cache API of a run. It promises nothing, so none of its faults excuses a wrong or failed call.
 
 import { REGIONS } from "../../../routing/regions/region.ts";
+import { CACHE_MATCH_MS } from "../../../tools/platform/profiles.ts";
 import type { SeededRandom } from "../../simulation/random.ts";
-import { CACHE_MATCH_MS, type Caches } from "../../support/platform/data-centre-cache.ts";
+import type { Caches } from "../../support/platform/data-centre-cache.ts";
 import { drawVariant } from "./draw.ts";
 import type { World } from "./world.ts";
 

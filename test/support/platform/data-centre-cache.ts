@@ -1,9 +1,7 @@
 // The Cache API of one data centre. Entries never expire.
 
+import { CACHE_MATCH_MS } from "../../../tools/platform/profiles.ts";
 import type { VirtualTime } from "./virtual-time.ts";
-
-/** Assumed time of a lookup: the cache is on another machine of the same data centre. */
-export const CACHE_MATCH_MS = 3;
 
 export interface Caches {
   open(name: string): Promise<{

@@ -5,6 +5,7 @@ import { Halo } from "../../../client/index.ts";
 import type { ClientOptions } from "../../../client/options.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 import { locationOf, regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
+import { HAS_CACHE_ON_WORKERS_DEV } from "../../../tools/platform/profiles.ts";
 import { connectionLost, overloaded } from "../../simulation/call-errors.ts";
 import { HANG_MS_MAX } from "../../simulation/network.ts";
 import { dataCentreCaches } from "./data-centre-cache.ts";
@@ -75,8 +76,8 @@ export class Deployment {
   variablesOf: (name: string, region: Region) => Variables | undefined = () => undefined;
   /** The region of the visitors of an edge. With Smart Placement, it differs from that of the edge. */
   visitorsOf: (edge: Region) => Region = (edge) => edge;
-  /** Whether the Cache API stores anything for edges that start from now on. False: as on workers.dev. */
-  hasCacheApi = false;
+  /** Whether the Cache API stores anything for edges that start from now on. Default: as on workers.dev. */
+  hasCacheApi = HAS_CACHE_ON_WORKERS_DEV;
   /** By `edgeMachine`: edges of one site share a data centre and its Cache API. Default: one site in each region. */
   readonly edgeSites = new Map<string, string>();
   /** What the trace page tells the edges in a region. Undefined: it does not answer. */

@@ -1,0 +1,26 @@
+// The Wrangler configuration of a trial Worker. It takes only the build settings and the classes from `wrangler.toml`,
+// so no route, account, binding or cron trigger of that file reaches the trial.
+
+import { readFileSync } from "node:fs";
+import path from "node:path";
+import { getStaticTOMLValue, parseTOML } from "toml-eslint-parser";
+import { projectRoot } from "../local/project.ts";
+import { CONFIG_FILE } from "../local/worker-config.ts";
+
+const COPIED_FIELDS = ["compatibility_date", "compatibility_flags", "minify", "keep_names", "migrations"];
+
+/** The smallest cluster with replication and with transactions across shards. It fits the free plan. */
+export function trialVariables(home: string): Record<string, string> {
+  return { HALO_PLAN: "free", HALO_SHARDS: "2", HALO_REPLICAS: "3", HALO_HOME: home };
+}
+
+export function trialConfig(name: string, vars: Readonly<Record<string, string>>): object {
+  const own = Object.entries(getStaticTOMLValue(parseTOML(readFileSync(CONFIG_FILE, "utf8"))));
+  return {
+    ...Object.fromEntries(own.filter(([field]) => COPIED_FIELDS.includes(field))),
+    name,
+    main: path.join(projectRoot, "tools/trial/worker.ts"),
+    workers_dev: true,
+    vars,
+  };
+}

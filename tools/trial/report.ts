@@ -1,0 +1,59 @@
+// The report of a trial, as text for people and as JSON. Neither has the token or the Worker's address.
+
+import { Writable } from "node:stream";
+import { stripVTControlCharacters } from "node:util";
+import { printReport, type Report } from "../../cli/selftest/report.ts";
+import { printable } from "../../cli/terminal/escape.ts";
+import { Output, type Stream } from "../../cli/terminal/output.ts";
+import { type Comparison, unmeasuredFigures } from "./comparison.ts";
+
+/** It extends the self-test's report, so `npm start -- --platform` accepts it too. */
+export interface TrialReport extends Report {
+  readonly version: string;
+  /** The time of the trial, in ISO 8601. */
+  readonly startedAt: string;
+  readonly account: "temporary" | "own";
+  readonly variables: Readonly<Record<string, string>>;
+  readonly comparisons: readonly Comparison[];
+}
+
+/** The message of a failed request may quote the address, whose subdomain identifies the account. */
+export function withoutSecrets(report: TrialReport, { url, token }: { url: string; token: string }): TrialReport {
+  const redact = (_key: string, value: unknown) =>
+    typeof value === "string" ? value.replaceAll(token, "[token]").replaceAll(new URL(url).hostname, "[host]") : value;
+  return JSON.parse(JSON.stringify(report, redact));
+}
+
+export function printTrialReport(out: Output, report: TrialReport): void {
+  const { version, startedAt, account, variables, comparisons } = report;
+  out.line(`Trial of Halo ${version} at ${startedAt}, in ${account === "own" ? "the user's" : "a temporary"} account`);
+  out.line(
+    Object.entries(variables)
+      .map(([name, value]) => `${name}=${value}`)
+      .join(" "),
+  );
+  // The comparisons below have the profile and the probes.
+  printReport(out, { ...report, profile: {}, probes: [] });
+  out.line();
+  out.table(
+    ["MEASUREMENT", "ASSUMED", "MEASURED", "VERDICT"].map((title) => ({ title })),
+    comparisons.map(({ title, assumed, measured, verdict }) => [title, assumed, measured, verdict]),
+  );
+  out.line();
+  for (const { title, consequence } of comparisons) if (consequence) out.line(printable(`- ${title}: ${consequence}`));
+  out.line(
+    `- The self-test has no result for these figures of the simulator: ${unmeasuredFigures(report).join(", ")}.`,
+  );
+}
+
+export function textOf(report: TrialReport): string {
+  let text = "";
+  const stream = new Writable({
+    write(chunk, _encoding, done) {
+      text += chunk;
+      done();
+    },
+  }) as Stream;
+  printTrialReport(new Output({ stdout: stream, stderr: stream, isJson: false }), report);
+  return stripVTControlCharacters(text);
+}

@@ -1,0 +1,179 @@
+// The steps of `npm run trial`: check the account, deploy, measure, write the report, and offer to clean up.
+
+import { randomBytes } from "node:crypto";
+import { mkdir, mkdtemp, writeFile } from "node:fs/promises";
+import path from "node:path";
+import type { Environment } from "../../cli/connection.ts";
+import { CliError, EXIT, type ExitCode, endingOf, usageError } from "../../cli/exit.ts";
+import { guessedRegion } from "../../cli/init/answers.ts";
+import { failuresOf } from "../../cli/selftest/report.ts";
+import { selftest } from "../../cli/selftest/selftest.ts";
+import { ask } from "../../cli/terminal/ask.ts";
+import { Output, type Stream } from "../../cli/terminal/output.ts";
+import { VERSION } from "../../common/version.ts";
+import { buildConsole } from "../../console/build.ts";
+import { projectRoot } from "../local/project.ts";
+import { newToken } from "../local/token.ts";
+import { measureCacheApi } from "./cache-api.ts";
+import { compareSelftest } from "./comparison.ts";
+import { trialConfig, trialVariables } from "./config.ts";
+import { printTrialReport, type TrialReport, textOf, withoutSecrets } from "./report.ts";
+import { type Address, ANSWER_MS_MAX, sendExperiment, untilAnswering } from "./requests.ts";
+import { isLoggedIn, type RunWrangler, TermsDeclined, TrialWorker } from "./wrangler.ts";
+
+export interface TrialOptions {
+  /** Whether to use the account that Wrangler is logged in to. Default: a temporary account. */
+  readonly account?: boolean | undefined;
+  readonly quick?: boolean | undefined;
+}
+
+export interface TrialHost {
+  readonly stdin: NodeJS.ReadStream;
+  readonly stdout: Stream;
+  readonly stderr: Stream;
+  readonly environment: Environment;
+  readonly wrangler: RunWrangler;
+  /** The folder for the report, and for Wrangler's files during the deployment. */
+  readonly directory: string;
+  /** Returns a signal that aborts at the next request to end the process. */
+  nextEndSignal(): AbortSignal;
+}
+
+/** With 64 random bits in its name, the Worker cannot replace an existing one. */
+const NAME_BYTES = 8;
+/** The home if the time zone names no place. */
+const HOME_DEFAULT = "weur";
+
+/** Never rejects. A measurement that differs from its assumption does not change the exit code. */
+export function runTrial(options: TrialOptions, host: TrialHost): Promise<ExitCode> {
+  return new Trial(options, host).run();
+}
+
+class Trial {
+  readonly #options: TrialOptions;
+  readonly #host: TrialHost;
+  readonly #out: Output;
+  readonly #signal: AbortSignal;
+  readonly #worker: TrialWorker;
+  readonly #name = `halo-trial-${randomBytes(NAME_BYTES).toString("hex")}`;
+  readonly #token = newToken();
+  readonly #variables = trialVariables(guessedRegion() ?? HOME_DEFAULT);
+  /** Even a deployment that fails may have uploaded the Worker. */
+  #mayExist = false;
+
+  constructor(options: TrialOptions, host: TrialHost) {
+    const { stdout, stderr, wrangler: run, environment } = host;
+    this.#options = options;
+    this.#host = host;
+    this.#out = new Output({ stdout, stderr, isJson: false });
+    this.#signal = host.nextEndSignal();
+    this.#worker = new TrialWorker({ name: this.#name, isTemporary: !options.account, run, environment });
+  }
+
+  async run(): Promise<ExitCode> {
+    let exitCode: ExitCode = EXIT.ok;
+    try {
+      await this.#checkAccount();
+      await this.#measure({ url: await this.#deploy(), token: this.#token });
+    } catch (error) {
+      if (error instanceof TermsDeclined) this.#mayExist = false;
+      const ending = endingOf(this.#signal.aborted ? this.#signal.reason : error, [this.#token]);
+      this.#out.note(ending.line);
+      exitCode = ending.exitCode;
+    }
+    const isClean = !this.#mayExist || (await this.#offerCleanUp());
+    return exitCode === EXIT.ok && !isClean ? EXIT.failed : exitCode;
+  }
+
+  /** Wrangler asks its questions only if both of these streams are a terminal. */
+  get #hasTerminal(): boolean {
+    return this.#host.stdin.isTTY === true && this.#host.stdout.isTTY === true;
+  }
+
+  async #checkAccount(): Promise<void> {
+    const { account = false } = this.#options;
+    if (!account && !this.#hasTerminal) {
+      throw usageError(
+        "a temporary account needs a terminal, because Wrangler would otherwise accept Cloudflare's terms for you: " +
+          "run the trial in a terminal, or use your own account with `npm run trial -- --account`",
+      );
+    }
+    if ((await isLoggedIn(this.#host.wrangler, this.#host.environment, this.#signal)) === account) return;
+    throw usageError(
+      account
+        ? "Wrangler is not logged in: run `npx wrangler login`, or leave out --account to use a temporary account"
+        : "Wrangler is logged in, and so refuses a temporary account: use your own with `npm run trial -- --account`, " +
+            "or run `npx wrangler logout` and unset CLOUDFLARE_API_TOKEN",
+    );
+  }
+
+  async #deploy(): Promise<string> {
+    const { directory } = this.#host;
+    const account = this.#options.account ? "your account" : "a temporary account";
+    this.#out.note(`Deploying the Worker ${this.#name} to ${account}, with its home in ${this.#variables.HALO_HOME}.`);
+    if (!this.#options.account)
+      this.#out.note("Wrangler prints a claim URL. Keep it secret: it gives that account away.");
+    const config = trialConfig(this.#name, this.#variables);
+    await buildConsole();
+    await mkdir(directory, { recursive: true });
+    this.#signal.throwIfAborted();
+    const files = await mkdtemp(path.join(directory, "deploy-"));
+    this.#mayExist = true;
+    return await this.#worker.deploy(config, this.#token, files, this.#signal);
+  }
+
+  async #measure(address: Address): Promise<void> {
+    const [signal, out, startedAt] = [this.#signal, this.#out, new Date().toISOString()];
+    out.note(`Waiting for the new address to answer, for at most ${ANSWER_MS_MAX / 60_000} minutes.`);
+    await untilAnswering(address, signal);
+    out.note("Measuring the Cache API.");
+    const cacheApi = await measureCacheApi((experiment) => sendExperiment(address, experiment, signal), signal);
+    out.note("Running `selftest --probe`.");
+    const options = { quick: this.#options.quick, probe: true, signal, onProgress: (line: string) => out.note(line) };
+    const found = await selftest({ ...address, fetch: (url, init) => fetch(url, init) }, options);
+
+    const comparisons = [...compareSelftest(found), ...cacheApi];
+    const account = this.#options.account ? "own" : "temporary";
+    const report = { version: VERSION, startedAt, account, variables: this.#variables, comparisons, ...found } as const;
+    await this.#publish(withoutSecrets(report, address));
+    signal.throwIfAborted();
+    const failures = failuresOf(found);
+    if (failures.length > 0) throw new CliError(EXIT.failed, `the self-test failed: ${failures.join("; ")}`);
+  }
+
+  async #publish(report: TrialReport): Promise<void> {
+    this.#out.line();
+    printTrialReport(this.#out, report);
+    const file = path.join(this.#host.directory, this.#name);
+    await writeFile(`${file}.txt`, textOf(report));
+    await writeFile(`${file}.json`, `${JSON.stringify(report, undefined, 2)}\n`);
+    this.#out.note(
+      `\nThe report is in ${path.relative(projectRoot, file)}.txt, and as JSON beside it. It has no secrets.`,
+    );
+  }
+
+  /** Returns false if the person has asked for the deletion, and it has failed. */
+  async #offerCleanUp(): Promise<boolean> {
+    const signal = this.#host.nextEndSignal();
+    const isWanted = await this.#asksForDeletion(signal);
+    if (isWanted && (await this.#worker.delete(signal).catch(() => false))) {
+      this.#out.note(`The Worker ${this.#name} is deleted.`);
+      return true;
+    }
+    this.#out.note(`The Worker ${this.#name} may still exist. This command deletes it with its objects:`);
+    this.#out.note(`\n  ${this.#worker.deleteCommand}\n`);
+    if (!this.#options.account) {
+      this.#out.note("Unless you claim the temporary account, Cloudflare deletes it 60 minutes after its creation.");
+    }
+    return !isWanted;
+  }
+
+  async #asksForDeletion(signal: AbortSignal): Promise<boolean> {
+    // After Ctrl-C the person is still there. After another signal, a question could keep the process from ending.
+    const isUnattended = this.#signal.aborted && !String(this.#signal.reason).includes("SIGINT");
+    if (!this.#hasTerminal || isUnattended) return false;
+    const question = `Delete the Worker ${this.#name} and its objects now? [Y/n] `;
+    const answer = await ask({ ...this.#host, signal }, question).catch(() => "no");
+    return /^(y|yes)?$/i.test(answer);
+  }
+}

@@ -1,0 +1,127 @@
+// What the trial asks of Wrangler. For a deployment and a deletion, Wrangler has the terminal to itself. So the person
+// answers its questions, and the trial never sees the claim URL of a temporary account, which is a secret.
+
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { readFile, rm, writeFile } from "node:fs/promises";
+import path from "node:path";
+import type { Environment } from "../../cli/connection.ts";
+import { CliError, EXIT } from "../../cli/exit.ts";
+import { projectRoot } from "../local/project.ts";
+
+export interface WranglerCall {
+  readonly args: readonly string[];
+  readonly environment: Environment;
+  readonly signal: AbortSignal;
+  /** Whether the caller gets the standard output, and Wrangler no input. Default: Wrangler has the terminal. */
+  readonly isCaptured?: boolean;
+}
+
+/** Resolves when Wrangler has ended. Its status is 0 even if a signal has ended it. */
+export type RunWrangler = (call: WranglerCall) => Promise<{ readonly status: number | null; readonly stdout: string }>;
+
+export const runWrangler: RunWrangler = async ({ args, environment, signal, isCaptured }) => {
+  signal.throwIfAborted();
+  const child = spawn(process.execPath, [path.join(projectRoot, "node_modules/wrangler/bin/wrangler.js"), ...args], {
+    cwd: projectRoot,
+    env: environment,
+    stdio: isCaptured ? ["ignore", "pipe", "inherit"] : "inherit",
+  });
+  let stdout = "";
+  child.stdout?.setEncoding("utf8").on("data", (text: string) => {
+    stdout += text;
+  });
+  const end = () => child.kill();
+  signal.addEventListener("abort", end);
+  const [status] = await once(child, "close").finally(() => signal.removeEventListener("abort", end));
+  return { status, stdout };
+};
+
+/**
+ * If Wrangler believes that it runs in CI, it accepts Cloudflare's terms without asking, even at a terminal. These
+ * values override each variable from which it concludes that.
+ */
+const NOT_IN_CI = { CI: "false", CF_PAGES: undefined, WORKERS_CI: undefined };
+
+/** Wrangler has ended before it created an account, so there is nothing to clean up. */
+export class TermsDeclined extends CliError {
+  constructor() {
+    super(EXIT.failed, "Cloudflare's terms were not accepted, so nothing was deployed");
+  }
+}
+
+export async function isLoggedIn(run: RunWrangler, environment: Environment, signal: AbortSignal): Promise<boolean> {
+  const { stdout } = await run({ args: ["whoami", "--json"], environment, signal, isCaptured: true });
+  signal.throwIfAborted();
+  const answer = /"loggedIn":\s*(true|false)/.exec(stdout)?.[1];
+  if (answer !== undefined) return answer === "true";
+  throw new CliError(EXIT.failed, "Wrangler did not say whether it is logged in: check `npx wrangler whoami`");
+}
+
+interface WorkerOptions {
+  readonly name: string;
+  readonly isTemporary: boolean;
+  readonly run: RunWrangler;
+  readonly environment: Environment;
+}
+
+export class TrialWorker {
+  readonly #options: WorkerOptions;
+  /** The arguments that choose the account. `--env=` overrides CLOUDFLARE_ENV, which would change the Worker's name. */
+  readonly #target: readonly string[];
+  readonly #environment: Environment;
+
+  constructor(options: WorkerOptions) {
+    const { name, isTemporary, environment } = options;
+    this.#options = options;
+    this.#target = isTemporary ? ["--env=", "--temporary"] : ["--env="];
+    // WRANGLER_CI_OVERRIDE_NAME goes before the configuration, so an inherited value could name an existing Worker.
+    this.#environment = { ...environment, ...(isTemporary && NOT_IN_CI), WRANGLER_CI_OVERRIDE_NAME: name };
+  }
+
+  /** The command with which the person can delete the Worker. */
+  get deleteCommand(): string {
+    return `npx wrangler delete ${this.#options.name}${this.#options.isTemporary ? " --temporary" : ""} --force`;
+  }
+
+  /** Returns the Worker's URL. `directory` is an empty folder for Wrangler's files, which this method removes. */
+  async deploy(config: object, token: string, directory: string, signal: AbortSignal): Promise<string> {
+    const file = (name: string) => path.join(directory, name);
+    try {
+      await writeFile(file("wrangler.json"), JSON.stringify(config));
+      await writeFile(file("secrets.json"), JSON.stringify({ HALO_TOKEN: token }), { mode: 0o600 });
+      const args = ["deploy", "--config", file("wrangler.json"), "--secrets-file", file("secrets.json")];
+      const environment = { ...this.#environment, WRANGLER_OUTPUT_FILE_PATH: file("output.ndjson") };
+      await this.#options.run({ args: [...args, ...this.#target], environment, signal });
+      signal.throwIfAborted();
+      return urlIn(await readFile(file("output.ndjson"), "utf8").catch(() => ""));
+    } finally {
+      await rm(directory, { recursive: true, force: true });
+    }
+  }
+
+  /** Returns whether the Worker was deleted. `--force` also deletes its Durable Objects. */
+  async delete(signal: AbortSignal): Promise<boolean> {
+    const args = ["delete", this.#options.name, "--force", ...this.#target];
+    const { status } = await this.#options.run({ args, environment: this.#environment, signal });
+    return status === 0 && !signal.aborted;
+  }
+}
+
+interface OutputEntry {
+  readonly type: string;
+  readonly targets?: readonly string[];
+  readonly message?: string;
+}
+
+/** `output`: the file that Wrangler writes for other programs, with one JSON object on each line. */
+function urlIn(output: string): string {
+  const entries: OutputEntry[] = (output.match(/.+/g) ?? []).map((line) => JSON.parse(line));
+  const deployed = entries.find(({ type }) => type === "deploy");
+  const url = deployed?.targets?.find((target) => URL.canParse(target));
+  if (url !== undefined) return url;
+  if (deployed !== undefined) throw new CliError(EXIT.failed, "Wrangler has given the Worker no workers.dev address");
+  if (entries.some(({ message }) => message?.startsWith("You must accept Cloudflare's Terms")))
+    throw new TermsDeclined();
+  throw new CliError(EXIT.failed, "the deployment failed: Wrangler's output above says why");
+}
