@@ -2,8 +2,10 @@
 
 import { readFileSync } from "node:fs";
 import { type DefaultTheme, defineConfig, type MarkdownRenderer } from "vitepress";
+import { searchOf } from "./search.ts";
 import { anchorOf } from "./site/page.ts";
 import { BASE, DESCRIPTION, REPOSITORY, SIDEBAR_FILE, STAGED } from "./site/places.ts";
+import { markTables } from "./site/tables.ts";
 
 const sidebar: DefaultTheme.SidebarItem[] = JSON.parse(readFileSync(SIDEBAR_FILE, "utf8"));
 
@@ -39,19 +41,6 @@ function likeGitHub(markdown: MarkdownRenderer): void {
   }
 }
 
-/** A table cell with more characters than this gets a minimum width. */
-const PROSE_LENGTH = 50;
-
-function markProseCells(markdown: MarkdownRenderer): void {
-  markdown.core.ruler.push("prose-cells", ({ tokens }) => {
-    for (const [index, token] of tokens.entries()) {
-      if (token.type !== "td_open") continue;
-      const text = (tokens[index + 1]?.children ?? []).map(({ content }) => content).join("");
-      if (text.length > PROSE_LENGTH) token.attrJoin("class", "prose");
-    }
-  });
-}
-
 export default defineConfig({
   title: "Halo",
   description: DESCRIPTION,
@@ -67,7 +56,7 @@ export default defineConfig({
     anchor: { slugify: anchorOf },
     // This extension would remove `{key}` from the end of a line.
     attrs: { disable: true },
-    config: (markdown) => void markdown.use(likeGitHub).use(markProseCells),
+    config: (markdown) => void markdown.use(likeGitHub).use(markTables),
   },
   // The largest chunk is the search index, which is loaded when the search opens.
   vite: { build: { chunkSizeWarningLimit: 3000, reportCompressedSize: false } },
@@ -77,19 +66,7 @@ export default defineConfig({
     sidebar,
     outline: [2, 3],
     socialLinks: REPOSITORY === undefined ? undefined : [{ icon: "github", link: REPOSITORY }],
-    search: {
-      provider: "local",
-      options: {
-        detailedView: true,
-        miniSearch: {
-          searchOptions: {
-            combineWith: "AND",
-            // A guide comes before the many generated sections that have the same word.
-            boostDocument: (id: string) => (/\/(?:reference|project)\//.test(id) ? 0.5 : 1),
-          },
-        },
-      },
-    },
+    search: { provider: "local", options: { detailedView: true, miniSearch: searchOf(BASE) } },
     footer: { message: `Released under the MIT licence. For language models: <a href="${BASE}llms.txt">llms.txt</a>` },
   },
 });

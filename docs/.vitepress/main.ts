@@ -7,6 +7,7 @@ import { httpReference } from "./site/http-reference.ts";
 import { packageReference } from "./site/package-reference.ts";
 import { BASE, DIST, DOCS, STAGED } from "./site/places.ts";
 import { stage } from "./site/stage.ts";
+import { wrongResults } from "./site/wrong-results.ts";
 
 const http = httpReference();
 const { pages, sections } = await packageReference();
@@ -24,6 +25,9 @@ if (process.argv[2] === "dev") {
   await build(DOCS);
   const dead = deadLinks(DIST, BASE);
   if (dead.length > 0) throw new Error(`The site has dead links:\n${dead.join("\n")}`);
+  const wrong = await wrongResults(DIST, BASE);
+  if (wrong.length > 0)
+    throw new Error(`The search fails its checks in docs/.vitepress/search.ts:\n${wrong.join("\n")}`);
   console.log("The site is in docs/.vitepress/dist.");
 }
 

@@ -10,6 +10,13 @@ interface Mermaid {
 
 /** A wide diagram shrinks to this share of its size. Beyond that it scrolls, so that its text stays legible. */
 const MIN_SCALE = 0.7;
+/** The same width as in style.css. */
+const PHONE = "(max-width: 640px)";
+/** The spacing that lets a diagram fit a phone. */
+const COMPACT = {
+  flowchart: { nodeSpacing: 16, rankSpacing: 36, padding: 8, diagramPadding: 2, wrappingWidth: 130 },
+  sequence: { width: 90, actorMargin: 10, diagramMarginX: 2, mirrorActors: false, wrap: true },
+};
 
 let loading: Promise<Mermaid> | undefined;
 let drawings = 0;
@@ -63,8 +70,12 @@ export const MermaidDiagram = defineComponent({
 
     async function draw(): Promise<void> {
       const mermaid = await loadMermaid();
-      mermaid.initialize(optionsOf(isDark.value));
-      svg.value = (await mermaid.render(`diagram-${drawings++}`, decodeURIComponent(props.source))).svg;
+      const isPhone = matchMedia(PHONE).matches;
+      const source = decodeURIComponent(props.source);
+      mermaid.initialize({ ...optionsOf(isDark.value), ...(isPhone && COMPACT) });
+      // A phone has room downwards, but not sideways.
+      const fitted = isPhone ? source.replace(/^(flowchart|graph) LR/, "$1 TB") : source;
+      svg.value = (await mermaid.render(`diagram-${drawings++}`, fitted)).svg;
     }
 
     onMounted(() => watch([isDark, () => props.source], draw, { immediate: true, flush: "post" }));
