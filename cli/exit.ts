@@ -1,4 +1,5 @@
-// How a command ends: signals, the exit codes, which docs/operate/cli.md lists, and the line that a failed command prints.
+// How a command ends: signals, the exit codes, which docs/reference/cli.md lists, and the line that a failed command
+// prints.
 
 import {
   HaloConflictError,

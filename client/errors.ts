@@ -1,4 +1,4 @@
-// One error class for each family of problems (docs/operate/errors.md). `slug` is the last part of the problem's
+// One error class for each family of problems (docs/reference/error-codes.md). `slug` is the last part of the problem's
 // `type`. Errors that the client itself finds have status 0 and a slug of the same form.
 
 import type { HaloResponse } from "./transport.ts";

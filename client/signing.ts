@@ -1,6 +1,6 @@
 // Creates signed URLs. Use it in a backend, because a browser must not have the signing key. It is a separate entry
 // point, so that other users of the client do not load it. For signed tokens, use any JWT library
-// (docs/operate/security.md).
+// (docs/operate/signed-tokens.md).
 
 import { encodeKey } from "../common/keys/key-path.ts";
 import { namedHome } from "./home.ts";

@@ -1,4 +1,4 @@
-// The entrypoint through which the CLI reaches a deployment that serves no HTTP (docs/operate/cli.md). It is separate
+// The entrypoint through which the CLI reaches a deployment that serves no HTTP (docs/reference/cli.md). It is separate
 // from HaloEntrypoint, so that a binding for data has no access to administration.
 
 import { WorkerEntrypoint } from "cloudflare:workers";

@@ -1,4 +1,4 @@
-// `halo-cache repair`: revives a shard that has no intact replica (docs/operate/damage.md).
+// `halo-cache repair`: revives a shard that has no intact replica (docs/operate/runbooks/repair.md).
 
 import type { Command } from "commander";
 import { formatSlots } from "../../routing/slots.ts";

@@ -32,10 +32,7 @@ async function verify(session: Session, { shard }: { shard?: number }): Promise<
   const differing = view.shards.flatMap(({ replicas }) => replicas).filter(({ agrees }) => agrees === false);
   if (differing.length > 0) {
     const names = differing.map(({ name }) => name).join(", ");
-    throw new CliError(
-      EXIT.failed,
-      `replicas have diverged: ${names}: see docs/operate/cluster.md, "Compare replicas"`,
-    );
+    throw new CliError(EXIT.failed, `replicas have diverged: ${names}: see docs/operate/runbooks/replicas-differ.md`);
   }
 }
 

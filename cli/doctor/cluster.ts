@@ -101,7 +101,7 @@ function storageAdvice(shards: readonly ShardView[]): string | undefined {
   const isDamaged = ({ fault }: ShardView["replicas"][number]) => fault === "damaged" || fault === "lost_entries";
   const damaged = shards.find(({ replicas }) => replicas.filter(isDamaged).length > replicas.length / 2);
   if (damaged !== undefined)
-    return `if this persists, run \`npx halo-cache repair ${damaged.shard}\`: see docs/operate/damage.md`;
+    return `if this persists, run \`npx halo-cache repair ${damaged.shard}\`: see docs/operate/runbooks/repair.md`;
   if (shards.some(({ replicas }) => replicas.some(({ fault }) => fault === "quota")))
     return "wait until the daily quota resets at 00:00 UTC, or upgrade to the paid plan";
   const isFull = ({ replicas }: ShardView) =>
@@ -122,7 +122,7 @@ function checkCommits({ shards }: ClusterView): Check {
   if (blocked.length === 0) return pass("commits", "every shard can commit");
   const text = blocked.map(({ shard, cannotCommit }) => `shard ${shard} cannot commit: ${cannotCommit}`).join("; ");
   const advice =
-    "check cloudflarestatus.com, and redeploy to restart the replicas; a replacement needs a majority, so if none returns, see docs/operate/lost-region.md";
+    "check cloudflarestatus.com, and redeploy to restart the replicas; a replacement needs a majority, so if none returns, see docs/operate/runbooks/lost-region.md";
   return fail("commits", text, storageAdvice(blocked) ?? advice);
 }
 
@@ -208,7 +208,11 @@ function checkMoves({ moves }: ClusterView): Check {
   if (pending + cancelled === 0) return pass("moves", "no slot moves in progress");
   const waiting = waitingText(moves);
   if (waiting !== undefined) {
-    return warn("moves", `a move waits: ${waiting}`, "run `npx halo-cache repair <shard>`: see docs/operate/damage.md");
+    return warn(
+      "moves",
+      `a move waits: ${waiting}`,
+      "run `npx halo-cache repair <shard>`: see docs/operate/runbooks/repair.md",
+    );
   }
   const text = `${plural(pending, "slot")} to move, ${cancelled} being cancelled`;
   return warn("moves", text, "`npx halo-cache status --verbose` shows the progress");

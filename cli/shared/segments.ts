@@ -1,5 +1,5 @@
-// Checks the file of an export (docs/operate/backup.md) and finds its segments. A cluster exports and imports each
-// segment separately. This module holds one segment in memory, and checks digests and order. The importing cluster
+// Checks the file of an export (docs/reference/export-format.md) and finds its segments. A cluster exports and imports
+// each segment separately. This module holds one segment in memory, and checks digests and order. The importing cluster
 // checks what the lines say.
 
 import { ReadableStream as NodeStream } from "node:stream/web";

@@ -1,4 +1,5 @@
-// Logs unexpected errors, at a limited rate, under an id that responses can carry (docs/operate/logs.md).
+// Logs unexpected errors, at a limited rate, under an id that responses can carry
+// (docs/operate/runbooks/report-a-bug.md).
 //
 // The id is a hash of the logged fields. So a repetition that is not logged has the id of the event that was, and all
 // isolates agree on it.

@@ -1,5 +1,5 @@
 // Pure. Every event that Halo logs. `log` (log.ts) accepts only these names, each at its level, and `npm run generate`
-// writes docs/operate/logs.md from them. Links are relative to that page.
+// writes docs/reference/log-events.md from them. Links are relative to that page.
 
 export type LogLevel = "info" | "warn" | "error";
 
@@ -18,36 +18,38 @@ const NOTHING = "Nothing.";
 const REPLICAS = {
   replica_restart: {
     level: "error",
-    meaning: "A replica has hit an [unexpected error](#locate-an-error), and restarts from its storage.",
+    meaning:
+      "A replica has hit an [unexpected error](../operate/runbooks/report-a-bug.md#locate-an-error), and restarts from its storage.",
     effect: "Acknowledged writes are kept. Writes in progress may or may not take effect.",
-    action: "Nothing, if it happens once. If it recurs, [locate the error](#locate-an-error) and report a bug.",
+    action:
+      "Nothing, if it happens once. If it recurs, [locate the error](../operate/runbooks/report-a-bug.md#locate-an-error) and report a bug.",
   },
   replica_damaged: {
     level: "error",
     meaning: "A replica has found a corrupt row in its storage, or has no space to catch up. `message` says which.",
     effect:
-      "The replica restarts, and then [gets a new copy](damage.md). If the damage is in its own votes or log position, it cannot start. Other replicas serve the shard meanwhile.",
+      "The replica restarts, and then [gets a new copy](../operate/runbooks/damaged-data.md). If the damage is in its own votes or log position, it cannot start. Other replicas serve the shard meanwhile.",
     action:
-      "If the same replica logs it again, [replace the replica](cluster.md#replace-a-replica). If it is the shard's only one, see [Damaged data](damage.md#with-one-replica).",
+      "If the same replica logs it again, [replace the replica](../operate/replace-replica.md). If it is the shard's only one, see [Damaged data](../operate/runbooks/damaged-data.md#with-one-replica).",
   },
   replica_erased: {
     level: "error",
     meaning: "A voter has started with empty storage, although it has run before.",
     effect: "It refuses all requests and never votes again. Other replicas serve the shard meanwhile.",
     action:
-      "The health check replaces it. If it is the shard's only replica, see [Damaged data](damage.md#if-a-replica-has-lost-its-storage).",
+      "The health check replaces it. If it is the shard's only replica, see [Damaged data](../operate/runbooks/lost-storage.md).",
   },
   replica_recovers: {
     level: "error",
     meaning: "A replica has found damage in its storage, has quarantined its data, and waits for a leader.",
     effect: "The shard has one copy less until the replica has caught up.",
-    action: "Nothing, if another replica is intact. Otherwise [repair the shard](damage.md#repair-a-shard).",
+    action: "Nothing, if another replica is intact. Otherwise [repair the shard](../operate/runbooks/repair.md).",
   },
   block_damaged: {
     level: "error",
     meaning: "A shard's only replica cannot read a block. `slots` lists the affected slots.",
     effect: "Requests that need the block fail with 503. All others succeed.",
-    action: "[Repair the shard](damage.md#repair-a-shard).",
+    action: "[Repair the shard](../operate/runbooks/repair.md).",
   },
   shard_repaired: {
     level: "warn",
@@ -59,12 +61,13 @@ const REPLICAS = {
     level: "warn",
     meaning: "An empty cluster has started: the first one, or after an edit of `HALO_CLUSTER` or `HALO_JURISDICTION`.",
     effect: "No key of an earlier cluster is found.",
-    action: "If you expected data, [restore the settings](damage.md#if-all-keys-are-missing).",
+    action:
+      "If you expected data, [restore the settings](../operate/runbooks/wrong-cluster.md#if-all-keys-are-missing).",
   },
   autopilot_decision: {
     level: "info",
     meaning:
-      "The cluster has decided by itself to [resize](sizing.md), or to replace or place a replica, or not to. `action` says what it did, and `reason` why.",
+      "The cluster has decided by itself to [resize](../understand/autopilot.md), or to replace or place a replica, or not to. `action` says what it did, and `reason` why.",
     effect: "Requests go on. `status --verbose` and the console show the recent decisions.",
     action: "Nothing, unless `reason` names a limit or a hot key that keeps the cluster from growing.",
   },
@@ -73,17 +76,19 @@ const REPLICAS = {
     meaning: "The leader has found that a replica's state differs from the others'.",
     effect:
       "Reads from that replica may have been wrong. If a majority agrees (`isRebuilt`), the replica rebuilds its state. Otherwise no replica is rebuilt.",
-    action: "Report a bug. If `isRebuilt` is false, [choose the correct replica](cluster.md#compare-replicas).",
+    action:
+      "Report a bug. If `isRebuilt` is false, [choose the correct replica](../operate/runbooks/replicas-differ.md).",
   },
   unsupported_format: {
     level: "error",
     meaning: "An object has stopped, because its release cannot read its data or its group's log.",
     effect: "Its data is unchanged. Requests fail with 503 if a majority of the shard's replicas is affected.",
-    action: "[Deploy a release that can](upgrade.md#if-a-release-cannot-read-the-data).",
+    action: "[Deploy a release that can](../operate/runbooks/unsupported-format.md).",
   },
   unsupported_message: {
     level: "warn",
-    meaning: "A replica has refused a request or message of [another release](compatibility.md#mixed-releases).",
+    meaning:
+      "A replica has refused a request or message of [another release](../operate/compatibility.md#mixed-releases).",
     effect: "The sender tries other replicas. A request that none supports fails with 503.",
     action: "Finish the deployment, or roll it back.",
   },
@@ -93,7 +98,7 @@ const REPLICAS = {
       "A replica cannot write, because its database is full or the account's daily quota is used up. `limit` is `full` or `quota`.",
     effect: "Writes fail if a majority of the shard's replicas is affected.",
     action:
-      "Follow [Storage is full](runbooks.md#storage-is-full), or [The daily quota is used up](runbooks.md#the-daily-quota-is-used-up).",
+      "Follow [Storage is full](../operate/runbooks/storage-full.md), or [The daily quota is used up](../operate/runbooks/daily-quota.md).",
   },
   eviction_started: {
     level: "warn",
@@ -101,7 +106,7 @@ const REPLICAS = {
       "The namespace in `namespace` has reached its quota. If that field is `*`, the whole shard has reached its storage budget.",
     effect: "Halo deletes the least-used values to make room, even those without a lifetime.",
     action:
-      "Nothing, for a cache. If values must stay, give their namespace `evict: false`, and [add room](runbooks.md#storage-is-full).",
+      "Nothing, for a cache. If values must stay, give their namespace `evict: false`, and [add room](../operate/runbooks/storage-full.md).",
   },
   snapshot_abandoned: {
     level: "warn",
@@ -122,9 +127,10 @@ const HEALTH_CHECK = {
   health_check: {
     level: "info",
     meaning:
-      "A [health check](cluster.md#health-checks) has ended, as it does every ten minutes. `unreachable` and `faulty` count replicas, and `underReplicated` and `cannotCommit` count shards.",
+      "A [health check](../understand/health-check.md) has ended, as it does every ten minutes. `unreachable` and `faulty` count replicas, and `underReplicated` and `cannotCommit` count shards.",
     effect: "`replaced` names the replicas that it has replaced, if any.",
-    action: "If a count stays above zero, run `npx halo-cache doctor`, and follow its [runbook](runbooks.md).",
+    action:
+      "If a count stays above zero, run `npx halo-cache doctor`, and follow its [runbook](../operate/troubleshooting.md#checks-and-alerts).",
   },
   health_check_failed: {
     level: "error",
@@ -140,31 +146,31 @@ const HEALTH_CHECK = {
   },
   replica_faulty: {
     level: "error",
-    meaning: "A replica answers, but cannot do its work. `fault` [says why](cluster.md#faults).",
+    meaning: "A replica answers, but cannot do its work. `fault` [says why](../operate/runbooks/replica-faulty.md).",
     effect:
       "The shard has one working copy less. Most faults get the replica replaced after 15 minutes, but `quota` and `damaged` do not.",
-    action: "Follow [A replica is faulty](runbooks.md#a-replica-is-faulty).",
+    action: "Follow [A replica is faulty](../operate/runbooks/replica-faulty.md).",
   },
   replicas_diverged: {
     level: "error",
     meaning: "The health check has found that the replicas of an idle shard hold different data.",
     effect: "No replica is replaced yet, because that needs a leader. Reads may depend on the replica that answers.",
     action:
-      "[Compare the replicas](cluster.md#compare-replicas) before you write: writes start a repair, which erases what only one replica has. Then report a bug.",
+      "[Compare the replicas](../operate/runbooks/replicas-differ.md) before you write: writes start a repair, which erases what only one replica has. Then report a bug.",
   },
   shard_cannot_commit: {
     level: "error",
     meaning:
       "A shard lacks a majority of replicas that store writes and reach each other. `reason` says what is missing.",
     effect: "Writes to the shard's keys fail, and strong reads may fail too. Other shards are not affected.",
-    action: "Follow [A shard is down](runbooks.md#a-shard-is-down).",
+    action: "Follow [A shard is down](../operate/runbooks/shard-down.md).",
   },
   replacement_refused: {
     level: "error",
     meaning:
       "The health check wanted to replace a replica, but the Directory has not accepted the change. `status --verbose` says why.",
     effect: "The topology is unchanged. The next health check tries again.",
-    action: "If it recurs, [replace the replica by hand](cluster.md#replace-a-replica), which shows the full error.",
+    action: "If it recurs, [replace the replica by hand](../operate/replace-replica.md), which shows the full error.",
   },
 } as const satisfies Record<string, LogEvent>;
 
@@ -172,43 +178,44 @@ const DISASTER_RECOVERY = {
   standby_taken_over: {
     level: "info",
     meaning:
-      "During a [recovery](lost-region.md), a replica in the new home region has restored its shard from the standby.",
+      "During a [recovery](../operate/runbooks/lost-region.md), a replica in the new home region has restored its shard from the standby.",
     effect: "The shard can serve requests again. Writes that had not reached the standby are lost.",
     action: NOTHING,
   },
   standby_abandoned: {
     level: "info",
     meaning:
-      "During a [recovery](lost-region.md), a shard has started empty, because the operator gave it up with `--abandon`.",
+      "During a [recovery](../operate/runbooks/lost-region.md), a shard has started empty, because the operator gave it up with `--abandon`.",
     effect: "Its keys are lost.",
-    action: "[Import a backup](backup.md), or write its keys again.",
+    action: "[Import a backup](../operate/restore.md), or write its keys again.",
   },
   recovery_blocked: {
     level: "error",
     meaning: "The standbys of the listed `shards` do not answer.",
     effect: "The recovery waits, and requests fail.",
-    action: "[Wait, or abandon the shards](lost-region.md#if-a-standby-does-not-answer).",
+    action: "[Wait, or abandon the shards](../operate/runbooks/silent-standby.md).",
   },
 } as const satisfies Record<string, LogEvent>;
 
 const EDGE = {
   invalid_configuration: {
     level: "error",
-    meaning: "A [setting](settings.md) is invalid, or a Durable Object class is missing.",
+    meaning: "A [setting](../operate/settings.md) is invalid, or a Durable Object class is missing.",
     effect:
-      "Every request is refused, or only some if `problem` names [the main home](homes.md#the-main-home). The data is unchanged.",
+      "Every request is refused, or only some if `problem` names [the main home](../operate/homes.md#the-main-home). The data is unchanged.",
     action:
-      "Correct what `problem` names, and deploy again. See [A setting is invalid](runbooks.md#a-setting-is-invalid).",
+      "Correct what `problem` names, and deploy again. See [A setting is invalid](../operate/runbooks/invalid-setting.md).",
   },
   unexpected_error: {
     level: "error",
     meaning: "Halo's code has thrown an error that it does not expect, which is a bug.",
     effect: "The operation has failed. A write may or may not have taken effect.",
-    action: "[Locate the error](#locate-an-error), and report it with this event.",
+    action: "[Locate the error](../operate/runbooks/report-a-bug.md#locate-an-error), and report it with this event.",
   },
   audit: {
     level: "info",
-    meaning: "A caller has purged, or has used an administrative route. See [Audit events](security.md#audit-events).",
+    meaning:
+      "A caller has purged, or has used an administrative route. See [Audit events](../operate/security.md#audit-events).",
     effect: "`action` says what was asked, and `outcome` whether it succeeded.",
     action: "Nothing, if you expected the action. Otherwise replace the token that the event names.",
   },
@@ -217,7 +224,7 @@ const EDGE = {
     meaning: "A request took longer than `HALO_SLOW_MS`.",
     effect: "None. The request has ended with `status` after `ms` milliseconds.",
     action:
-      "Nothing, after a deployment or idle time. Otherwise see [Calls are slow](troubleshooting.md#calls-are-slow).",
+      "Nothing, after a deployment or idle time. Otherwise see [Calls are slow](../operate/runbooks/slow-requests.md).",
   },
 } as const satisfies Record<string, LogEvent>;
 
@@ -225,7 +232,7 @@ const CLIENT = {
   cache_fallback: {
     level: "warn",
     meaning:
-      "A cache's call to Halo has failed or was too slow, and the client has no `onError`. `message` begins with the [error's slug](errors.md).",
+      "A cache's call to Halo has failed or was too slow, and the client has no `onError`. `message` begins with the [error's slug](error-codes.md).",
     effect: "The application [continues without the cache](../use/outages.md), so its origin gets more load.",
     action: "If it recurs, look up the slug, and run `npx halo-cache doctor`.",
   },
@@ -257,7 +264,7 @@ const CONTAINER = {
     level: "warn",
     meaning: "The environment has a `variable` that begins with `HALO_`, but is no setting.",
     effect: "It has no effect.",
-    action: "Correct its name. [Settings](settings.md) lists the names.",
+    action: "Correct its name. [Settings](../operate/settings.md) lists the names.",
   },
   stopping: {
     level: "info",

@@ -84,12 +84,11 @@ const DETAILS = inFolder("reference", [
   "cost",
 ]);
 
-export function navigation({ recipes, entryPoints, http }: Found): readonly Section[] {
-  return [
-    ...USER_SECTIONS,
-    { title: "Recipes", items: recipes },
+const OPERATE: Section = {
+  title: "Operate",
+  items: [
     {
-      title: "Operate",
+      title: "Deploy",
       items: inFolder("operate", [
         "first-deployment",
         "deploy",
@@ -98,24 +97,70 @@ export function navigation({ recipes, entryPoints, http }: Found): readonly Sect
         "jurisdictions",
         "selftest",
         "local-clusters",
-        "security",
-        "console",
-        "metrics",
-        "sizing",
-        "cluster",
-        "backup",
-        "upgrade",
-        "compatibility",
         "container",
       ]),
     },
+    { title: "Secure", items: inFolder("operate", ["security", "tokens", "signed-tokens"]) },
+    { title: "Watch", items: inFolder("operate", ["status", "console", "monitoring", "logs", "traces"]) },
+    { title: "Protect the data", items: inFolder("operate", ["backup", "restore", "standby"]) },
     {
-      title: "Troubleshoot",
-      items: [
-        ...inFolder("operate", ["troubleshooting", "errors", "runbooks", "logs", "damage", "lost-region"]),
-        "docs/faq.md",
-      ],
+      title: "Change",
+      items: inFolder("operate", ["upgrade", "roll-back", "resize", "move-region", "replace-replica", "pause"]),
     },
+  ],
+};
+
+const runbooks = (names: readonly string[]) => inFolder("operate/runbooks", names);
+
+const TROUBLESHOOT: Section = {
+  title: "Troubleshoot",
+  items: [
+    "docs/operate/troubleshooting.md",
+    {
+      title: "Requests",
+      items: runbooks(["no-answer", "requests-fail", "slow-requests", "missing-keys", "low-hit-ratio"]),
+    },
+    {
+      title: "Configuration",
+      items: runbooks([
+        "setup",
+        "invalid-setting",
+        "wrong-cluster",
+        "unsupported-format",
+        "no-health-check",
+        "placement",
+      ]),
+    },
+    { title: "Limits", items: runbooks(["storage-full", "overloaded", "daily-quota"]) },
+    {
+      title: "Shards and replicas",
+      items: runbooks([
+        "shard-down",
+        "no-leader",
+        "replica-down",
+        "replica-faulty",
+        "replica-lags",
+        "standby-behind",
+        "stuck-moves",
+        "slot-ownership",
+      ]),
+    },
+    {
+      title: "Damage and loss",
+      items: runbooks(["damaged-data", "repair", "lost-storage", "replicas-differ", "lost-region", "silent-standby"]),
+    },
+    "docs/operate/practise.md",
+    "docs/operate/runbooks/report-a-bug.md",
+    "docs/faq.md",
+  ],
+};
+
+export function navigation({ recipes, entryPoints, http }: Found): readonly Section[] {
+  return [
+    ...USER_SECTIONS,
+    { title: "Recipes", items: recipes },
+    OPERATE,
+    TROUBLESHOOT,
     {
       title: "Reference",
       items: [
@@ -123,7 +168,9 @@ export function navigation({ recipes, entryPoints, http }: Found): readonly Sect
         ...entryPoints,
         { title: "HTTP API", items: http },
         { title: "Limits and details", items: DETAILS },
-        ...inFolder("operate", ["cli", "settings"]),
+        "docs/operate/settings.md",
+        ...inFolder("reference", ["cli", "error-codes", "log-events", "metrics", "export-format", "threats"]),
+        "docs/operate/compatibility.md",
         "docs/glossary.md",
       ],
     },
@@ -132,6 +179,9 @@ export function navigation({ recipes, entryPoints, http }: Found): readonly Sect
       items: inFolder("understand", [
         "failover",
         "architecture",
+        "autopilot",
+        "health-check",
+        "placement",
         "near-cache",
         "transactions",
         "correctness",

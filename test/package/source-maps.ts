@@ -1,4 +1,5 @@
-// Follows docs/operate/logs.md from a response to the line that has thrown, in a Worker that Wrangler has minified.
+// Follows docs/operate/runbooks/report-a-bug.md from a response to the line that has thrown, in a Worker that Wrangler
+// has minified.
 
 import { readFile } from "node:fs/promises";
 import path from "node:path";
@@ -30,7 +31,7 @@ interface Answer {
 export async function locatesError(project: UserProject): Promise<void> {
   await project.write("src/index.ts", ENTRY);
   await project.run("npx", "halo-cache", "init", "--yes");
-  const page = await readFile(path.join(projectRoot, "docs/operate/logs.md"), "utf8");
+  const page = await readFile(path.join(projectRoot, "docs/operate/runbooks/report-a-bug.md"), "utf8");
   const [build = "", translate = ""] = /```sh\n(npx wrangler deploy .*?)```/s.exec(page)?.[1]?.split("\n") ?? [];
   await project.run("sh", "-ec", build);
   // Runs the built file itself. `wrangler dev` would bundle again, without minifying.

@@ -7,7 +7,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Prometheus gets no metrics from Halo.
-          runbook: docs/operate/runbooks.md#halo-does-not-answer
+          runbook: docs/operate/runbooks/no-answer.md
 
       - alert: HaloShardDown
         expr: avg by (job, home, shard) (halo_replica_up) <= 0.5
@@ -15,7 +15,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: A majority of the replicas of shard {{ $labels.shard }} does not answer.
-          runbook: docs/operate/runbooks.md#a-shard-is-down
+          runbook: docs/operate/runbooks/shard-down.md
 
       # A quiescent shard needs no leader.
       - alert: HaloNoLeader
@@ -24,7 +24,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Shard {{ $labels.shard }} is awake, but has no leader.
-          runbook: docs/operate/runbooks.md#a-shard-has-no-stable-leader
+          runbook: docs/operate/runbooks/no-leader.md
 
       # A shard that wakes often starts a new term each time, which is normal.
       - alert: HaloFrequentElections
@@ -33,7 +33,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Shard {{ $labels.shard }} keeps changing its leader.
-          runbook: docs/operate/runbooks.md#a-shard-has-no-stable-leader
+          runbook: docs/operate/runbooks/no-leader.md
 
       - alert: HaloReplicaDown
         expr: halo_replica_up == 0
@@ -41,7 +41,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Replica {{ $labels.replica }} of shard {{ $labels.shard }} does not answer.
-          runbook: docs/operate/runbooks.md#a-replica-is-down
+          runbook: docs/operate/runbooks/replica-down.md
 
       - alert: HaloReplicaFaulty
         expr: halo_replica_faulty == 1
@@ -49,7 +49,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Replica {{ $labels.replica }} of shard {{ $labels.shard }} refuses writes, or has damaged data.
-          runbook: docs/operate/runbooks.md#a-replica-is-faulty
+          runbook: docs/operate/runbooks/replica-faulty.md
 
       # A replica that has hibernated catches up when its shard wakes.
       - alert: HaloReplicaLag
@@ -58,7 +58,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Replica {{ $labels.replica }} of shard {{ $labels.shard }} is {{ $value }} entries behind.
-          runbook: docs/operate/runbooks.md#a-replica-lags
+          runbook: docs/operate/runbooks/replica-lags.md
 
       - alert: HaloOverloaded
         expr: sum by (job, home, shard) (rate(halo_replica_shed_total[5m])) > 0
@@ -66,7 +66,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Shard {{ $labels.shard }} sheds requests.
-          runbook: docs/operate/runbooks.md#a-shard-is-overloaded
+          runbook: docs/operate/runbooks/overloaded.md
 
       # 1073741824 is the default of HALO_STORAGE_BYTES_MAX. On the free plan, write 469762048.
       - alert: HaloStorageNearlyFull
@@ -75,7 +75,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Shard {{ $labels.shard }} has used 90% of its storage budget.
-          runbook: docs/operate/runbooks.md#storage-is-full
+          runbook: docs/operate/runbooks/storage-full.md
 
       - alert: HaloSlotMovesStuck
         expr: max by (job, home, shard) (halo_replica_moves_pending) > 0
@@ -83,7 +83,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Shard {{ $labels.shard }} has been moving slots for an hour.
-          runbook: docs/operate/runbooks.md#slot-moves-do-not-end
+          runbook: docs/operate/runbooks/stuck-moves.md
 
       # The last two rules use edge metrics, which are a sample of one isolate in each scrape.
       - alert: HaloErrors
@@ -92,7 +92,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: More than 1% of the requests fail with a server error.
-          runbook: docs/operate/runbooks.md#requests-fail
+          runbook: docs/operate/runbooks/requests-fail.md
 
       # Set the seconds to your own objective.
       - alert: HaloSlowRequests
@@ -101,4 +101,4 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: More than 1% of the reads and writes take over a second.
-          runbook: docs/operate/runbooks.md#requests-are-slow
+          runbook: docs/operate/runbooks/slow-requests.md

@@ -1,5 +1,5 @@
-// Pure. What docs/operate/errors.md says about the slugs that only the client raises. test/system/docs/errors.test.ts
-// compares them with the client's code. Links are relative to that page.
+// Pure. What docs/reference/error-codes.md says about the slugs that only the client raises.
+// test/system/docs/errors.test.ts compares them with the client's code. Links are relative to that page.
 
 import type * as errors from "../../client/errors.ts";
 import type { Explanation } from "./problem-guide.ts";
@@ -16,7 +16,7 @@ export const CLIENT_EXPLANATIONS: Readonly<Record<string, ClientExplanation>> = 
     errorClass: "HaloInvalidRequestError",
     meaning: "The client has neither a binding nor a URL and a token, or its binding does not lead to Halo.",
     action:
-      "Check that `env.HALO` is defined in this environment, and that its service binding has the entrypoint `HaloEntrypoint`. See [Set-up fails](troubleshooting.md#set-up-fails).",
+      "Check that `env.HALO` is defined in this environment, and that its service binding has the entrypoint `HaloEntrypoint`. See [Set-up fails](../operate/runbooks/setup.md).",
   },
   unreachable: {
     errorClass: "HaloNetworkError",
@@ -34,7 +34,7 @@ export const CLIENT_EXPLANATIONS: Readonly<Record<string, ClientExplanation>> = 
     meaning:
       "No reply arrived within the time of an attempt, within `deadlineMs`, or within a cache's `fallbackAfterMs`.",
     change: `${NOT_FOR_WRITES} The exception is a write that a cache stopped waiting for, which may still arrive.`,
-    action: "If it recurs, see [Calls are slow](troubleshooting.md#calls-are-slow).",
+    action: "If it recurs, see [Calls are slow](../operate/runbooks/slow-requests.md).",
   },
   deadline: {
     errorClass: "HaloUnavailableError",

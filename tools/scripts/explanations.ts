@@ -1,5 +1,5 @@
-// Pure. Writes the entries of docs/operate/errors.md and docs/operate/logs.md. Each has its own heading, so that a link
-// can point to it.
+// Pure. Writes the entries of docs/reference/error-codes.md and docs/reference/log-events.md. Each has its own heading,
+// so that a link can point to it.
 
 import { errorOf } from "../../client/errors.ts";
 import { PROBLEMS, type ProblemSlug } from "../../common/http/problem.ts";

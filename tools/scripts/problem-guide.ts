@@ -1,5 +1,5 @@
-// Pure. What docs/operate/errors.md says about each problem type. The texts are here, and not beside the statuses in
-// common/http/problem.ts, to keep them out of the Worker's bundle. Links are relative to that page.
+// Pure. What docs/reference/error-codes.md says about each problem type. The texts are here, and not beside the
+// statuses in common/http/problem.ts, to keep them out of the Worker's bundle. Links are relative to that page.
 
 import type { ProblemSlug } from "../../common/http/problem.ts";
 
@@ -20,9 +20,9 @@ const RESUME =
 const AVAILABILITY = {
   unavailable: {
     meaning:
-      "Halo could not serve the request before its deadline (`HALO_DEADLINE_MS`). Usually the key's shard has no leader, or cannot reach a majority of its replicas. Other causes are [damaged data](damage.md), and a Directory that does not answer an administrative request. `detail` names the cause.",
+      "Halo could not serve the request before its deadline (`HALO_DEADLINE_MS`). Usually the key's shard has no leader, or cannot reach a majority of its replicas. Other causes are [damaged data](../operate/runbooks/damaged-data.md), and a Directory that does not answer an administrative request. `detail` names the cause.",
     action:
-      "Retry after `Retry-After`, as the client does by itself. If the error lasts for more than a few seconds, follow [Requests fail with 503](troubleshooting.md#requests-fail-with-503).",
+      "Retry after `Retry-After`, as the client does by itself. If the error lasts for more than a few seconds, follow [Requests fail with 503](../operate/runbooks/requests-fail.md#requests-fail-with-503).",
   },
   "unknown-outcome": {
     meaning:
@@ -35,7 +35,7 @@ const AVAILABILITY = {
     meaning:
       "Halo has shed the request to protect itself. Either a replica gets more calls than it can serve, or the Worker's isolate has no memory left for another large body.",
     action:
-      "Retry after `Retry-After`, as the client does by itself. The cluster [adds shards](sizing.md) unless one key causes the load. If the error lasts, follow [A shard is overloaded](runbooks.md#a-shard-is-overloaded).",
+      "Retry after `Retry-After`, as the client does by itself. The cluster [adds shards](../understand/autopilot.md) unless one key causes the load. If the error lasts, follow [A shard is overloaded](../operate/runbooks/overloaded.md).",
   },
   "purge-incomplete": {
     meaning:
@@ -47,7 +47,8 @@ const AVAILABILITY = {
   internal: {
     meaning: "Halo's own code has thrown an unexpected error. `detail` has the id of the error.",
     change: "Possibly. The client reports a write that ends this way as [`unknown-outcome`](#unknown-outcome).",
-    action: "[Find the id in the log](logs.md#locate-an-error), and report a bug with that event.",
+    action:
+      "[Find the id in the log](../operate/runbooks/report-a-bug.md#locate-an-error), and report a bug with that event.",
   },
 } as const satisfies Explanations;
 
@@ -57,13 +58,13 @@ const CAPACITY = {
       "The write does not fit, and Halo may not evict anything to make room. A namespace with `evict: false` has reached its quota, or data that cannot be evicted fills the shard, or the object's database is full. `detail` says which. Reads and deletes still work.",
     change: "No, for a single write. A purge or an import keeps the part that it has finished.",
     action:
-      "Delete data, or raise the limit that `detail` names. See [Writes fail with 507](troubleshooting.md#writes-fail-with-507).",
+      "Delete data, or raise the limit that `detail` names. See [Writes fail with 507](../operate/runbooks/requests-fail.md#writes-fail-with-507).",
   },
   "plan-quota-exceeded": {
     meaning: "The Cloudflare account has used up a daily quota of the free plan, such as that for rows written.",
     change: "No, for a single write. A purge or an import keeps the part that it has finished.",
     action:
-      "Wait until 00:00 UTC, or upgrade the plan. `Retry-After` has the remaining time. See [The daily quota is used up](runbooks.md#the-daily-quota-is-used-up).",
+      "Wait until 00:00 UTC, or upgrade the plan. `Retry-After` has the remaining time. See [The daily quota is used up](../operate/runbooks/daily-quota.md).",
   },
   "platform-limit": {
     meaning:
@@ -83,7 +84,7 @@ const CAPACITY = {
   "rate-limited": {
     meaning:
       "The caller's token has exceeded its own rate. This is unrelated to your application's `rateLimit` calls, which return a result and do not throw.",
-    action: "Wait for `Retry-After`, or give the [token](security.md#tokens) a higher limit.",
+    action: "Wait for `Retry-After`, or give the [token](../operate/tokens.md) a higher limit.",
   },
   "too-many-streams": {
     meaning:
@@ -97,23 +98,23 @@ const ACCESS = {
     meaning:
       "The request has no token, or its token is unknown or has expired. A signed URL gets this error if it has expired, or if it was signed for another method, key, namespace or home.",
     action:
-      "Send `Authorization: Bearer <token>` with a [token](security.md#tokens) of this deployment. The development token in `.dev.vars` is not the deployed one.",
+      "Send `Authorization: Bearer <token>` with a [token](../operate/tokens.md) of this deployment. The development token in `.dev.vars` is not the deployed one.",
   },
   forbidden: {
     meaning:
       "The token is valid, but does not allow this request. It lacks the route's scope, or it is limited to other namespaces, keys or homes. `detail` says which.",
-    action: "Use a [token](security.md#tokens) with the missing permission. `GET /v1/whoami` shows a token's scopes.",
+    action: "Use a [token](../operate/tokens.md) with the missing permission. `GET /v1/whoami` shows a token's scopes.",
   },
   "no-token-configured": {
     meaning: "The deployment has no token, so it refuses HTTP requests. Calls through a binding need none, and work.",
     action:
-      "Run `npx halo-cache init --http`, and deploy its [secrets](standalone.md#secrets). Restart `wrangler dev` if `.dev.vars` is new.",
+      "Run `npx halo-cache init --http`, and deploy its [secrets](../operate/standalone.md#secrets). Restart `wrangler dev` if `.dev.vars` is new.",
   },
   misconfigured: {
     meaning:
-      "A [setting](settings.md) is invalid, or the Worker lacks one of Halo's Durable Object classes. Every request fails. Only a caller with full access sees the cause in `detail`. A handler without the proxy also answers this, with the cause, while `HALO_ORIGIN` is set. If `HALO_HOME` does not begin with [the main home](homes.md#the-main-home), only the requests that depend on the list fail.",
+      "A [setting](../operate/settings.md) is invalid, or the Worker lacks one of Halo's Durable Object classes. Every request fails. Only a caller with full access sees the cause in `detail`. A handler without the proxy also answers this, with the cause, while `HALO_ORIGIN` is set. If `HALO_HOME` does not begin with [the main home](../operate/homes.md#the-main-home), only the requests that depend on the list fail.",
     action:
-      "Correct what `detail` or the event `invalid_configuration` names, and deploy. See [A setting is invalid](runbooks.md#a-setting-is-invalid).",
+      "Correct what `detail` or the event `invalid_configuration` names, and deploy. See [A setting is invalid](../operate/runbooks/invalid-setting.md).",
   },
 } as const satisfies Explanations;
 
@@ -121,7 +122,7 @@ const STATE = {
   "not-found": {
     meaning:
       "The key does not exist, has expired, or was purged or evicted. For a lock, it means that the lock is free. The client's reads return `undefined` and do not throw.",
-    action: "Treat it as a miss. If you expected a value, see [Keys are missing](troubleshooting.md#keys-are-missing).",
+    action: "Treat it as a miss. If you expected a value, see [Keys are missing](../operate/runbooks/missing-keys.md).",
   },
   "precondition-failed": {
     meaning:
@@ -192,7 +193,7 @@ const REQUEST = {
   },
   "unknown-home": {
     meaning: "The request selects a home that the deployed `HALO_HOME` does not list.",
-    action: "Select one of the homes in `detail`, or [add the home](homes.md) and deploy.",
+    action: "Select one of the homes in `detail`, or [add the home](../operate/homes.md) and deploy.",
   },
   "malformed-ttl": {
     meaning:
@@ -310,7 +311,7 @@ const ADMINISTRATION = {
   },
   "moves-pending": {
     meaning: "The slots of an earlier resize are still moving, and only one resize runs at a time.",
-    action: "Wait for it to end. If it does not, see [Slot moves do not end](runbooks.md#slot-moves-do-not-end).",
+    action: "Wait for it to end. If it does not, see [Slot moves do not end](../operate/runbooks/stuck-moves.md).",
   },
   "nothing-to-change": {
     meaning:
@@ -335,12 +336,13 @@ const ADMINISTRATION = {
   },
   "repair-refused": {
     meaning: "`repair` could not rebuild the shard, usually because it would lose data that you have not given up.",
-    action: "Read in `detail` what would be lost. Then [decide whether to accept the loss](damage.md#repair-a-shard).",
+    action:
+      "Read in `detail` what would be lost. Then [decide whether to accept the loss](../operate/runbooks/repair.md).",
   },
   "malformed-import": {
     meaning: "The file is not an export of Halo, or it was cut off or edited. `detail` names the line or the entry.",
     change: RESUME,
-    action: "Import an intact copy of the file. Repeating an [import](backup.md) is safe.",
+    action: "Import an intact copy of the file. Repeating an [import](../operate/restore.md) is safe.",
   },
   "unsupported-import": {
     meaning: "The file has a version of the export format that this release cannot read.",
@@ -351,7 +353,7 @@ const ADMINISTRATION = {
     meaning: "A shard was unavailable or overloaded during an import. `detail` begins with that problem.",
     change: RESUME,
     action:
-      "Run the [import](backup.md) again, which is safe. Over HTTP, `resume` in the reply says where to continue.",
+      "Run the [import](../operate/restore.md) again, which is safe. Over HTTP, `resume` in the reply says where to continue.",
   },
 } as const satisfies Explanations;
 

@@ -1,7 +1,6 @@
 // The tables in docs/ that are generated from code: routes, headers and problems of the API, commands of the CLI,
 // metrics and log events. Each table is between two markers in its page. `npm run generate` (generate.ts) writes them.
 
-import { readFileSync } from "node:fs";
 import type { Command } from "commander";
 import { createProgram } from "../../cli/program.ts";
 import { ROUTES } from "../../worker/admin/routes/all-routes.ts";
@@ -18,13 +17,12 @@ const OPERATIONS = ROUTES.flatMap(operationsOf);
 export const TABLES: Readonly<Record<string, Readonly<Record<string, () => string>>>> = {
   "docs/reference/routes.md": { routes },
   "docs/reference/headers.md": { headers },
-  "docs/operate/errors.md": { problems: problemEntries, "client errors": clientErrorEntries },
-  "docs/operate/cli.md": { commands },
-  "docs/operate/logs.md": { events: eventEntries },
-  "docs/operate/metrics.md": {
+  "docs/reference/error-codes.md": { problems: problemEntries, "client errors": clientErrorEntries },
+  "docs/reference/cli.md": { commands },
+  "docs/reference/log-events.md": { events: eventEntries },
+  "docs/reference/metrics.md": {
     "edge metrics": () => metrics("halo_edge_"),
     "replica metrics": () => metrics("halo_replica_", ["shard", "replica"]),
-    "alert rules": alertRules,
   },
 };
 
@@ -105,8 +103,4 @@ function metrics(prefix: string, commonLabels: readonly string[] = []): string {
       help,
     ]);
   return markdownTable(["Metric", "Type", "Labels", "Description"], rows);
-}
-
-function alertRules(): string {
-  return `\`\`\`yaml\n${readFileSync(new URL("../grafana/alerts.yml", import.meta.url), "utf8")}\`\`\``;
 }

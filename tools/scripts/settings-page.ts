@@ -21,9 +21,9 @@ Some settings need care:
 
 |Setting|Effect of a change|
 |---|---|
-|\`HALO_SHARDS\`, \`HALO_REPLICAS\`|The cluster [follows it](sizing.md#edit-the-settings). This is safe at any time, also in a gradual deployment.|
+|\`HALO_SHARDS\`, \`HALO_REPLICAS\`|The cluster [follows it](resize.md#edit-the-settings). This is safe at any time, also in a gradual deployment.|
 |\`HALO_CLUSTER\`, \`HALO_JURISDICTION\`|Halo starts an empty cluster.|
-|The region settings|No replica moves. [Move the running cluster](cluster.md#move-to-another-region) instead.|
+|The region settings|No replica moves. [Move the running cluster](move-region.md) instead.|
 
 A [local cluster](local-clusters.md) reads its settings from the environment, except for the root tokens.
 
@@ -48,12 +48,12 @@ const SECTIONS: readonly Section[] = [
   },
   {
     title: "Name and location",
-    text: "Choose these before the first write. Editing a region later moves no replica: [move the cluster](cluster.md#move-to-another-region) instead. See also [the home region](../use/homes.md#choose-the-home-region), [several homes](homes.md) and [placement](cluster.md#placement).",
+    text: "Choose these before the first write. Editing a region later moves no replica: [move the cluster](move-region.md) instead. See also [the home region](../use/homes.md#choose-the-home-region), [several homes](homes.md) and [placement](../understand/placement.md).",
     names: ["HALO_CLUSTER", "HALO_JURISDICTION", "HALO_HOME", "HALO_PLACEMENT", "HALO_COLO_URL"],
   },
   {
     title: "Standby",
-    text: "Each shard keeps a standby in another region, from which you can [recover](lost-region.md).",
+    text: "Each shard keeps a standby in another region, from which you can [recover](runbooks/lost-region.md).",
     names: ["HALO_STANDBY", "HALO_STANDBY_SECONDS", "HALO_INCARNATION"],
   },
   {
@@ -63,7 +63,7 @@ const SECTIONS: readonly Section[] = [
   },
   {
     title: "Requests",
-    text: "These settings apply to the requests of clients. See the [HTTP API](../use/api.md) and [slow calls](troubleshooting.md#calls-are-slow).",
+    text: "These settings apply to the requests of clients. See the [HTTP API](../use/api.md) and [slow calls](runbooks/slow-requests.md).",
     names: [
       "HALO_DEADLINE_MS",
       "HALO_REPLICA_REQUESTS_PER_SECOND",
@@ -97,7 +97,7 @@ const SECTIONS: readonly Section[] = [
   },
   {
     title: "Secrets",
-    text: "Set each of these with `npx wrangler secret put <name>`. Only HTTP access needs them. [Security](security.md#tokens) explains each kind of token.",
+    text: "Set each of these with `npx wrangler secret put <name>`. Only HTTP access needs them. [Security](tokens.md) explains each kind of token.",
     names: ["HALO_TOKEN", "HALO_TOKEN_PREVIOUS", "HALO_TOKENS", "HALO_SIGNING_KEY", "HALO_SIGNING_KEY_PREVIOUS"],
   },
 ];

@@ -1,4 +1,4 @@
-// Pure. Every metric of Halo, with its meaning and labels. Only these are exported, and docs/operate/metrics.md lists
+// Pure. Every metric of Halo, with its meaning and labels. Only these are exported, and docs/reference/metrics.md lists
 // them. Labels must have few values, such as an operation, a level, a role or a shard, and never a key, a namespace or
 // a token.
 

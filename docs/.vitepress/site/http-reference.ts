@@ -144,7 +144,7 @@ function problemsOf({ responses }: Operation): readonly ProblemSlug[] {
 }
 
 function problemLink(slug: ProblemSlug): string {
-  return `[${code(slug)}](../../operate/errors.md#${slug})`;
+  return `[${code(slug)}](../error-codes.md#${slug})`;
 }
 
 function errorsOf(operation: Operation): readonly string[] {

@@ -1,4 +1,4 @@
-// Follows a page of the documentation in a project folder, with the real CLI and a simulated deployment. The output that
+// Follows pages of the documentation in a project folder, with the real CLI and a simulated deployment. The output that
 // the page shows is a snapshot: after a change of the CLI, `npm run test:integration -- procedures -u` rewrites it.
 
 import { execFileSync } from "node:child_process";
@@ -24,13 +24,14 @@ const ENTRY = `export { HaloReplica, HaloDirectory, HaloEntrypoint, HaloAdmin, d
 
 export class Reader {
   readonly #platform: Platform;
-  readonly #blocks: readonly Block[];
+  /** The blocks of each page. */
+  readonly #blocks: ReadonlyMap<string, readonly Block[]>;
   /** What each block that was used has printed. */
   readonly #printed = new Map<Block, string>();
   #cluster: Cluster | undefined;
 
-  constructor(page: string, platform: Platform) {
-    this.#blocks = blocksOf(page);
+  constructor(pages: readonly string[], platform: Platform) {
+    this.#blocks = new Map(pages.map((page) => [page, blocksOf(page)]));
     this.#platform = platform;
   }
 
@@ -69,20 +70,21 @@ export class Reader {
   }
 
   /** The page with the output of this run. Throws if a command was left out. */
-  rewrite(text: string): string {
-    expect(this.#blocks.filter((block) => block.language === "sh" && !this.#printed.has(block))).toEqual([]);
-    const outputs = this.#blocks
+  rewrite(page: string): string {
+    const blocks = this.#blocks.get(page) ?? [];
+    expect(blocks.filter((block) => block.language === "sh" && !this.#printed.has(block))).toEqual([]);
+    const outputs = blocks
       .filter(({ language, output }) => output !== undefined || language === "text")
       .map((block) => this.#printed.get(block) ?? "no command has printed this\n");
-    return text.replaceAll(HEADING_OR_BLOCK, (whole, _, language) =>
+    return readPage(page).replaceAll(HEADING_OR_BLOCK, (whole, _, language) =>
       language === "text" ? `\`\`\`text\n${outputs.shift()}\`\`\`` : whole,
     );
   }
 
   #next(heading: string, language: string): Block {
-    const block = this.#blocks.find(
-      (each) => each.heading === heading && each.language === language && !this.#printed.has(each),
-    );
+    const block = [...this.#blocks.values()]
+      .flat()
+      .find((each) => each.heading === heading && each.language === language && !this.#printed.has(each));
     if (block === undefined) throw new Error(`the page has no further ${language} block under "${heading}"`);
     return block;
   }
@@ -131,10 +133,10 @@ function installWrangler(): void {
 }
 
 /** Runs `steps` with a new project as the working directory. */
-export async function inProject(page: string, steps: (reader: Reader) => Promise<void>): Promise<Reader> {
+export async function inProject(pages: readonly string[], steps: (reader: Reader) => Promise<void>): Promise<Reader> {
   const [before, directory] = [process.cwd(), realpathSync(mkdtempSync(path.join(tmpdir(), "halo-test-")))];
   const platform = new Platform(SEED);
-  const reader = new Reader(page, platform);
+  const reader = new Reader(pages, platform);
   try {
     process.chdir(directory);
     installWrangler();
@@ -148,8 +150,8 @@ export async function inProject(page: string, steps: (reader: Reader) => Promise
   }
 }
 
-/** Lets `steps` follow a whole page, and compares the output that the page shows. */
-export async function follow(page: string, steps: (reader: Reader) => Promise<void>): Promise<void> {
-  const reader = await inProject(page, steps);
-  await expect(reader.rewrite(readPage(page))).toMatchFileSnapshot(path.join(projectRoot, page));
+/** Lets `steps` follow whole pages, and compares the output that they show. */
+export async function follow(pages: readonly string[], steps: (reader: Reader) => Promise<void>): Promise<void> {
+  const reader = await inProject(pages, steps);
+  for (const page of pages) await expect(reader.rewrite(page)).toMatchFileSnapshot(path.join(projectRoot, page));
 }

@@ -1,4 +1,4 @@
-// docs/operate/cli.md names every exit code, and Wrangler accepts the configuration in docs/operate/standalone.md.
+// docs/reference/cli.md names every exit code, and Wrangler accepts the configuration in docs/operate/standalone.md.
 
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -8,11 +8,11 @@ import { EXIT } from "../../../cli/exit.ts";
 import { readWithWrangler } from "../../../cli/project/wrangler.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 
-describe("docs/operate/cli.md", () => {
+describe("docs/reference/cli.md", () => {
   let text: string;
 
   beforeAll(async () => {
-    text = await readFile(path.join(projectRoot, "docs/operate/cli.md"), "utf8");
+    text = await readFile(path.join(projectRoot, "docs/reference/cli.md"), "utf8");
   });
 
   test("has every exit code", () => {

@@ -1,5 +1,6 @@
-// docs/operate/errors.md explains each slug that the client raises, with the right class, and no slug that does not occur.
-// docs/operate/runbooks.md has a runbook for each check of `doctor`.
+// docs/reference/error-codes.md explains each slug that the client raises, with the right class, and no slug that does
+// not occur.
+// docs/operate/troubleshooting.md names a runbook for each check of `doctor`.
 
 import { globSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
@@ -35,7 +36,7 @@ test("the page has every slug that the CLI raises itself", () => {
     cli.join().matchAll(/(?<=["`])(?!halo-cache: )[a-z]+(?:-[a-z]+)+(?=: )|(?<=slug: ")[\w-]+/g),
     ([slug]) => slug,
   );
-  const page = readFileSync("docs/operate/errors.md", "utf8");
+  const page = readFileSync("docs/reference/error-codes.md", "utf8");
   expect(slugs).toEqual(expect.arrayContaining(["not-reachable", "silent-stream"]));
   expect(slugs.filter((slug) => !page.includes(`### \`${slug}\``))).toEqual([]);
 });
@@ -45,8 +46,8 @@ test("the runbooks name every check of `doctor` that can warn or fail", () => {
     .map((file) => readFileSync(file, "utf8"))
     .filter((text) => /\b(?:fail|warn)\(/.test(text));
   const names = checks.join().matchAll(/(?:\b(?:fail|warn|verdict)\(\s*|const name = )"([^"]+)"/g);
-  const page = readFileSync("docs/operate/runbooks.md", "utf8");
-  const index = page.slice(0, page.indexOf("## Halo does not answer"));
+  const page = readFileSync("docs/operate/troubleshooting.md", "utf8");
+  const index = page.slice(page.indexOf("|Check of `doctor`|"));
   const missing = Array.from(names, ([, name]) => `\`${name}\``).filter((name) => !index.includes(name));
   expect(missing).toEqual([]);
 });

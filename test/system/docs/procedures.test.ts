@@ -14,12 +14,18 @@ const STANDBY_MS = 60_000;
 /** `doctor` has an extra line for a cluster in its first week. */
 const EIGHT_DAYS_MS = 8 * 86_400_000;
 
+const RECOVERY = [
+  "docs/operate/standby.md",
+  "docs/operate/runbooks/lost-region.md",
+  "docs/operate/runbooks/silent-standby.md",
+];
+
 async function writeUsers({ halo }: Cluster): Promise<void> {
   await halo.setMany(Array.from({ length: KEYS }, (_, id) => [`user:${id}`, { id, plan: "free" }] as const));
 }
 
-test("docs/operate/backup.md", () =>
-  follow("docs/operate/backup.md", async (reader) => {
+test("a backup and its restore", () =>
+  follow(["docs/operate/backup.md", "docs/operate/restore.md"], async (reader) => {
     const settings = { HALO_NAMESPACES: '{"sessions":{"ttlMs":1800000}}' };
     await writeUsers(await reader.deploy(settings));
     await reader.run("1. Export the data");
@@ -56,8 +62,8 @@ function loseRegion({ deployment }: Cluster, alsoLost?: RegExp): void {
   for (const object of deployment.objects.values()) if (object.region === "weur") object.stop();
 }
 
-test("docs/operate/lost-region.md", () =>
-  follow("docs/operate/lost-region.md", async (reader) => {
+test("the recovery from a lost region", () =>
+  follow(RECOVERY, async (reader) => {
     const cluster = await deployWithStandby(reader);
     await reader.run("Before you need it");
     loseRegion(cluster);
@@ -75,14 +81,14 @@ test("docs/operate/lost-region.md", () =>
 
     const other = await deployWithStandby(reader);
     loseRegion(other, /:s1:r\d\d+:/);
-    await reader.run("If a standby does not answer", EXIT.failed);
+    await reader.run("Try again, or abandon the shard", EXIT.failed);
     expect(reader.variables.HALO_INCARNATION).toBeUndefined();
-    await reader.run("If a standby does not answer");
+    await reader.run("Try again, or abandon the shard");
     expect(await other.halo.count()).toSatisfy((keys: number) => keys > 0 && keys < KEYS);
   }));
 
 test("a recovery changes the Worker that contains Halo, and never an application that binds to it", () =>
-  inProject("docs/operate/lost-region.md", async (reader) => {
+  inProject(RECOVERY, async (reader) => {
     const cluster = await deployWithStandby(reader);
     const recover = () => runCli(cluster, ["recover", "--from", "enam", "--yes"]);
     const { name } = JSON.parse(readFileSync("wrangler.jsonc", "utf8"));
@@ -100,8 +106,8 @@ test("a recovery changes the Worker that contains Halo, and never an application
   }));
 
 // upgrade.test.ts runs different releases side by side. Here, each deployment restarts the same release.
-test("docs/operate/upgrade.md", () =>
-  follow("docs/operate/upgrade.md", async (reader) => {
+test("an upgrade and its rollback", () =>
+  follow(["docs/operate/upgrade.md", "docs/operate/roll-back.md"], async (reader) => {
     const cluster = await deployWithStandby(reader);
     await cluster.time.pass(EIGHT_DAYS_MS);
     await cluster.deployment.cron();
@@ -119,8 +125,8 @@ test("docs/operate/upgrade.md", () =>
   }));
 
 test("docs/operate/homes.md", () =>
-  follow("docs/operate/homes.md", async (reader) => {
-    const cluster = await reader.deploy({ ...reader.variablesUnder("Set up the homes"), HALO_SHARDS: "1" });
+  follow(["docs/operate/homes.md"], async (reader) => {
+    const cluster = await reader.deploy({ ...reader.variablesUnder("The list of homes"), HALO_SHARDS: "1" });
     for (const home of ["weur", "enam", "oc"]) await clientOf(cluster, home).set("name", home, { tags: ["pages"] });
     await reader.run("See the homes");
     await reader.run("The CLI");
@@ -132,8 +138,8 @@ test("docs/operate/homes.md", () =>
     expect(await valuesIn(cluster, ["enam"])).toEqual([undefined]);
   }));
 
-test("docs/operate/security.md", () =>
-  follow("docs/operate/security.md", async (reader) => {
+test("docs/operate/tokens.md", () =>
+  follow(["docs/operate/tokens.md"], async (reader) => {
     const { deployment } = await reader.deploy({});
     const [token] = (await reader.run("Create a scoped token")).split("\n");
     await reader.run("Create a scoped token");

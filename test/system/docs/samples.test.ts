@@ -1,4 +1,4 @@
-// The output that docs/operate/ shows is what the CLI prints in that state. A page marks a sample with
+// The output that the docs show is what the CLI prints in that state. A page marks a sample with
 // `<!-- sample: scenario/name -->`. After you change the output or the version, `npm run generate:samples` rewrites them.
 
 import { globSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
@@ -13,7 +13,7 @@ import { ROUTINE } from "./samples/routine.ts";
 const SCENARIOS = { ...ROUTINE, ...REPLICA_FAILURES, ...LIMITS, ...CONFIGURATION_FAILURES };
 /** Fixed, so that PLATFORM_SEED does not change the output. */
 const SEED = 1;
-const PAGES = globSync("docs/operate/*.md");
+const PAGES = globSync("docs/{operate,reference,understand}/**/*.md");
 const SAMPLE = /^( *)<!-- sample: ([\w-]+)\/([\w-]+) -->.*?<!-- sample: end -->/gms;
 
 const marked = PAGES.flatMap((page) => [...readFileSync(page, "utf8").matchAll(SAMPLE)]);

@@ -1,4 +1,5 @@
-// The format of an export file: lines of JSON (NDJSON) in UTF-8. docs/operate/backup.md describes it for other programs.
+// The format of an export file: lines of JSON (NDJSON) in UTF-8. docs/reference/export-format.md describes it for other
+// programs.
 //
 //   {"halo":"export","version":1,…}        header: the cluster, the time and the cursor; the first also has the settings
 //   {"type":"part",…}                      a part of a value that is too large for one line; its entry follows the last

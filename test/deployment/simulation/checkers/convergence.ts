@@ -81,7 +81,7 @@ export async function settle(world: World): Promise<boolean> {
   return false;
 }
 
-/** A replica of an idle shard may catch up only with the next write (docs/operate/damage.md). */
+/** A replica of an idle shard may catch up only with the next write (docs/operate/runbooks/damaged-data.md). */
 function writeToAllShards(world: World): Promise<void> {
   const space = { namespace: "unused", home: world.homes[0] };
   return world.visit((visit) =>

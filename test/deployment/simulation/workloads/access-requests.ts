@@ -1,4 +1,4 @@
-// A request to each route, with the permissions that docs/operate/security.md requires for it.
+// A request to each route, with the permissions that docs/operate/tokens.md requires for it.
 
 import type { Scope } from "../../../../settings/principal.ts";
 import type { OPERATIONS } from "../../../../worker/v1/schemas/operations.ts";

@@ -105,7 +105,7 @@ class Monitoring implements Workload {
   #checkCount(call: Call, shown: number, count: number): void {
     const world = this.#world;
     const hasOthers = world.calls.some(({ space }) => ![this.#space.namespace, "unused"].includes(space.namespace));
-    // The old copies of moved keys count until their space is reclaimed (docs/operate/cluster.md).
+    // The old copies of moved keys count until their space is reclaimed (docs/operate/resize.md).
     const hasMoved = world.topologies.all.some(({ home, topology }) => home === this.#space.home && topology.moves);
     if (shown > count && hasMoved) return;
     world.count("key count is compared");
