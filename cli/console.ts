@@ -3,7 +3,7 @@
 import { once } from "node:events";
 import { readFile } from "node:fs/promises";
 import { createConsole } from "../worker/admin/console/serve-console.ts";
-import { openGateway } from "./gateway.ts";
+import { openGateway, type Upstream } from "./gateway.ts";
 import type { Session } from "./session.ts";
 
 export interface ConsoleOptions {
@@ -16,20 +16,26 @@ export async function serveConsole(session: Session, { port }: ConsoleOptions): 
   const { url, token } = await session.target();
   // Makes the command fail now if the cluster does not answer or refuses the token.
   await (await session.admin()).topology({ signal });
-  const app = createConsole(await consoleFiles()).get("/", (c) => c.redirect("/console"));
-  const gateway = await openGateway(
-    // The page selects the home. A default here would limit its purges to one home.
-    { url, token, fetch: session.fetch },
-    { port, page: (request) => app.fetch(request) },
-  );
-  session.defer(gateway.close);
-  // A browser sends no fragment to any server. The command starts no browser, because other users can read the arguments
-  // of a process.
-  const link = `${gateway.url}/console#token=${gateway.token}${session.home === undefined ? "" : `&home=${session.home}`}`;
+  // The page selects the home. A default here would limit its purges to one home.
+  const opened = await openConsole({ url, token, fetch: session.fetch }, port);
+  session.defer(opened.close);
+  const link = `${opened.link}${session.home === undefined ? "" : `&home=${session.home}`}`;
   if (out.isJson) out.json({ url: link });
   else out.line(link);
   out.note("Open this link, and keep it secret: it gives access to the cluster until you press Ctrl-C.");
   if (!signal.aborted) await once(signal, "abort");
+}
+
+/** Serves the console until `close`, and returns a link that opens it signed in. Default `port`: a free one. */
+export async function openConsole(
+  upstream: Upstream,
+  port?: number,
+): Promise<{ link: string; close(): Promise<void> }> {
+  const app = createConsole(await consoleFiles()).get("/", (c) => c.redirect("/console"));
+  const { url, token, close } = await openGateway(upstream, { port, page: (request) => app.fetch(request) });
+  // A browser sends no fragment to any server. No command starts a browser, because other users can read the arguments
+  // of a process.
+  return { link: `${url}/console#token=${token}`, close };
 }
 
 /** A bundle contains the files. In a clone, Node runs this module as it is, and they are built first. */

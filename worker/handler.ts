@@ -61,6 +61,7 @@ export function createHandler(options: HandlerOptions = {}) {
   if (options.proxy !== undefined && options.proxy?.option !== "proxy")
     throw new TypeError('proxy: expected haloProxy, which "halo-cache/proxy" exports');
   const app = createHttpApp({ console: options.console?.createRoutes(), proxy: options.proxy?.middleware });
+  if (base === "" && options.console !== undefined) app.get("/", (c) => c.redirect("/console"));
   const atRoot = (request: Request, env: object, context: ExecutionContext) => serve(app, request, env, context);
   const respond = base === "" ? atRoot : mountedAt(base, atRoot).fetch;
   return {

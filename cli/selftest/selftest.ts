@@ -56,7 +56,7 @@ const PROBE_COST =
   `--probe adds at most ${LIMIT_PROBE_CALLS_MAX} calls to scratch objects and ` +
   `${BINDING_CALLS_TOTAL_MAX.toLocaleString("en-US")} to a binding, which cost less than $0.01`;
 const NEEDS_HTTP = "a binding needs no token; pass --url to check the HTTP API";
-const NEEDS_FAILURE = "a live replica cannot be made to fail; `npm run demo:failover` shows this in a clone of Halo";
+const NEEDS_FAILURE = "a live replica cannot be made to fail; `npm start` shows this in a clone of Halo";
 
 export interface SelftestOptions {
   readonly quick?: boolean | undefined;

@@ -95,16 +95,18 @@ export function signIn(accepted: string): void {
 }
 
 /**
- * Signs in with the token in the link that `npx halo-cache console` prints. That token ends with the command, and no
- * application shares its origin, so the tab keeps it over a reload.
+ * Signs in with the token in the link that `npx halo-cache console` or `npm start` prints. That token ends with the
+ * command, and no application shares its origin, so the tab keeps it over a reload.
  */
 export function signInByLink(): void {
   if (!IS_LOOPBACK) return;
   const takeToken = () => {
-    const [, given, home] = /^#token=([\w-]+)(?:&(home=[a-z]+))?$/.exec(location.hash) ?? [];
+    const [, given, view = "", home] =
+      /^#token=([\w-]+)(?:&view=([a-z]+))?(?:&(home=[a-z]+))?$/.exec(location.hash) ?? [];
     if (given !== undefined) {
       sessionStorage.setItem(LINK_TOKEN, given);
-      history.replaceState(null, "", home === undefined ? location.pathname : `#/?${home}`);
+      const route = `${view}${home === undefined ? "" : `?${home}`}`;
+      history.replaceState(null, "", route === "" ? location.pathname : `#/${route}`);
     }
     return given;
   };

@@ -6,6 +6,7 @@ import { createParser, type EventSourceMessage } from "eventsource-parser";
 import type { ClusterChange, ClusterView, SlotsView } from "../../worker/admin/admin-schemas.ts";
 import { ApiError, adminChanges, call, callJson, linkedHome, messageOf, token } from "./api.ts";
 import { type Sample, sampleBetween } from "./rates.ts";
+import { SAMPLE_EVENT, type SampleReport } from "./sample-report.ts";
 
 const INTERVAL_MS = 1_000;
 /**
@@ -30,6 +31,8 @@ export const slots = signal<SlotsView | undefined>(undefined);
 export const samples = signal<readonly Sample[]>([]);
 /** The latest changes, newest first. */
 export const changes = signal<readonly ClusterChange[]>([]);
+/** Undefined: the console was not opened through `npm start` in a terminal. */
+export const sampleReport = signal<SampleReport | undefined>(undefined);
 export const link = signal<Link>("connecting");
 export const linkProblem = signal<string | undefined>(undefined);
 /** When the latest view arrived, on this machine's clock. */
@@ -105,6 +108,7 @@ function forget(): void {
   slots.value = undefined;
   samples.value = [];
   changes.value = [];
+  sampleReport.value = undefined;
   movesAtStart.value = 0;
   linkProblem.value = undefined;
 }
@@ -173,6 +177,8 @@ function take({ event, data }: EventSourceMessage): void {
     changes.value = [JSON.parse(data) as ClusterChange, ...changes.value].slice(0, CHANGES_MAX);
   } else if (event === "cluster") {
     takeView(JSON.parse(data) as ClusterView);
+  } else if (event === SAMPLE_EVENT) {
+    sampleReport.value = JSON.parse(data) as SampleReport;
   }
 }
 

@@ -1,10 +1,10 @@
 // `npm start` as a new user meets it: the printed lines pasted into a shell, Ctrl-C, a second start with the data of the
 // first, and one clear line where the options make no cluster.
 
-import { mkdtemp, rm } from "node:fs/promises";
+import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { buildWorker } from "../../tools/local/build.ts";
 import { freePort, LOOPBACK } from "../../tools/local/ports.ts";
 import { Runtime } from "../../tools/local/runtime/runtime.ts";
@@ -12,26 +12,24 @@ import { until } from "../../tools/local/until.ts";
 import { LONG_TIMEOUTS, TIMEOUT_MS } from "../support/real-time.ts";
 import { Command, pasteIntoShell } from "./support/command.ts";
 
+const START = "tools/start/main.ts";
 const TEST_TIMEOUT_MS = 120_000;
 
 describe("npm start", () => {
   let directory: string;
   let started: Command | undefined;
 
-  beforeAll(async () => {
+  beforeEach(async () => {
     directory = await mkdtemp(path.join(tmpdir(), "halo-test-"));
   });
 
   afterEach(async () => {
     await started?.dispose();
-  });
-
-  afterAll(async () => {
     await rm(directory, { recursive: true, force: true });
   });
 
-  async function start(environment: Record<string, string> = {}): Promise<readonly string[]> {
-    const options = ["--data", directory, "--port", String(await freePort())];
+  async function start(environment: Record<string, string> = {}, ...more: string[]): Promise<readonly string[]> {
+    const options = ["--data", directory, "--port", String(await freePort()), ...more];
     // Not the registry of the user who runs the tests.
     const registry = { CLOUDFLARE_DEV_REGISTRY_PATH: path.join(directory, "registry") };
     started = new Command("npm", ["start", "--", ...options], {
@@ -51,19 +49,68 @@ describe("npm start", () => {
   test(
     "prints three curl lines that work as pasted, ends by Ctrl-C, and keeps data and token",
     async () => {
-      const [put = "", get = "", status = ""] = await start();
+      const [put = "", get = "", count = ""] = await start();
+      expect(started?.output).toContain("4 shards × 3 replicas in 3 processes");
+      // Without a terminal, the command only serves.
+      expect(started?.output).not.toContain("kill the leader");
       expect(await curl(put)).toMatch(/^HTTP\/1\.1 20[14] /);
       expect(await curl(get)).toMatch(/^HTTP\/1\.1 200 [\s\S]*Hello, Halo/m);
-      const { shards } = JSON.parse((await pasteIntoShell(status)).output);
-      expect(shards).toHaveLength(4);
-      expect(shards[0].replicas).toHaveLength(3);
+      expect(await curl(count)).toMatch(/\r\n\r\n\{"count":1\}\n$/);
       const url = /http:\S+?:\d+/.exec(get)?.[0] ?? "";
+      const page = await fetch(url);
+      expect([page.status, page.url]).toEqual([200, `${url}/console`]);
+
+      const second = new Command(process.execPath, [START, "--data", directory]);
+      expect(await second.untilEnd()).toBe(1);
+      expect(second.output).toMatch(/^halo: .* is in use by another Halo: stop that one first.*\n$/);
       await end();
       expect(started?.output).toContain("Stopped");
       await expect(fetch(url)).rejects.toThrow();
 
       const [, getAgain = ""] = await start();
       expect(tokenIn(getAgain)).toBe(tokenIn(get));
+      expect(await curl(getAgain)).toContain("Hello, Halo");
+      await end();
+    },
+    TEST_TIMEOUT_MS,
+  );
+
+  test(
+    "falls back to one process where several fail, says so, and finds that data again",
+    async () => {
+      // A process cannot create its folder where a file has that name.
+      const obstacle = path.join(directory, "data", "halo-region-weur-1");
+      await mkdir(path.dirname(obstacle));
+      await writeFile(obstacle, "");
+      const [put = ""] = await start({}, "--shards", "1");
+      expect(started?.output).toMatch(/Halo runs in one process, because several processes failed \(.*EEXIST/);
+      expect(await curl(put)).toMatch(/^HTTP\/1\.1 20[14] /);
+      await end();
+
+      await rm(obstacle);
+      const [, get = ""] = await start({}, "--shards", "1");
+      expect(started?.output).toContain("Halo runs in one process, because its data was written by one.");
+      expect(await curl(get)).toContain("Hello, Halo");
+      await end();
+    },
+    TEST_TIMEOUT_MS,
+  );
+
+  test(
+    "recovers from the standby, whose region has no process of its own",
+    async () => {
+      const standby = { HALO_STANDBY: "enam", HALO_STANDBY_SECONDS: "1" };
+      const [put = "", get = ""] = await start(standby, "--shards", "1");
+      await curl(put);
+      const standbys = get.replace("/v1/kv/greeting", "/admin/v1/standbys?region=enam");
+      await expect.poll(() => curl(standbys)).toMatch(/"keys": ?1\b/);
+      await end();
+
+      const [, getAgain = ""] = await start(
+        { ...standby, HALO_INCARNATION: "2:enam", HALO_HOME: "enam" },
+        "--shards",
+        "1",
+      );
       expect(await curl(getAgain)).toContain("Hello, Halo");
       await end();
     },
@@ -149,7 +196,7 @@ describe("npm start", () => {
     test(
       `stops with one clear line at ${[...options, ...Object.keys(variables)].join(" ")}`,
       async () => {
-        started = new Command(process.execPath, ["tools/local/start.ts", "--data", directory, ...options], variables);
+        started = new Command(process.execPath, [START, "--data", directory, ...options], variables);
         expect(await started.untilEnd()).toBe(1);
         expect(started.output.trim().split("\n")).toEqual([expect.stringMatching(problem)]);
       },

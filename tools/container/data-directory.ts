@@ -1,5 +1,5 @@
-// The directory with everything that a container keeps. It has the layout of `npm start --data DIR`, so either can use
-// the other's data.
+// The directory with everything that a container keeps. `npm start -- --data DIR` can use it too, and then
+// runs in one process.
 //
 //   data/       the databases of all replicas        format   which versions of Halo can read them
 //   token       the root token, if none was given    lock     held while a Halo uses the directory
@@ -7,9 +7,9 @@
 
 import { access, constants, mkdir, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import path from "node:path";
-import { DatabaseSync } from "node:sqlite";
 import type { Settings } from "../../settings/read.ts";
 import { ConfigError } from "../local/config-error.ts";
+import { tryLock } from "../local/lock.ts";
 
 /** The layout of the directory. Each database in it has its own format (common/format.ts). */
 export const DATA_FORMAT = 1;
@@ -87,24 +87,10 @@ function problemOf(directory: string, { code, message }: NodeJS.ErrnoException):
   }
 }
 
-/** SQLite's code for "another connection holds the lock". */
-const SQLITE_BUSY = 5;
-
-/**
- * Holds a transaction on an empty database. The kernel ends its lock together with the process, even after kill -9. A
- * file with a process id would not do: each container has its own ids.
- */
 function lock(directory: string): () => void {
-  const database = new DatabaseSync(path.join(directory, "lock"));
-  try {
-    // Without a journal on the disk, this also works on a full one.
-    database.exec("PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE");
-  } catch (error) {
-    database.close();
-    if ((error as { readonly errcode?: number }).errcode !== SQLITE_BUSY) throw error;
-    throw new ConfigError(`${directory} is in use by another Halo instance: stop it first, or use a separate volume`);
-  }
-  return () => database.close();
+  const release = tryLock(directory);
+  if (release !== undefined) return release;
+  throw new ConfigError(`${directory} is in use by another Halo instance: stop it first, or use a separate volume`);
 }
 
 async function checkFormat(directory: string): Promise<void> {

@@ -31,11 +31,13 @@ export function regionOf(machine: Machine): Region {
   return machine.replace(/-\d+$/, "") as Region;
 }
 
-/** Returns the machine of a replica. Undefined if its region has no machine. */
+/** Returns the machine of a replica. Undefined: it is a read replica in a region without a machine, and runs at an edge. */
 export function machineOf(
   machines: readonly Machine[],
   { region, replica }: { readonly region: string; readonly replica: number },
 ): Machine | undefined {
   const here = machines.filter((machine) => regionOf(machine) === region);
-  return here[replica < VOTER_NUMBERS_END ? replica % here.length : 0];
+  if (replica >= VOTER_NUMBERS_END) return here[0];
+  const hosts = here.length > 0 ? here : machines;
+  return hosts[replica % hosts.length];
 }

@@ -38,7 +38,7 @@ async function main(): Promise<number> {
 
 ${processes.join("\n")}
 
-  curl ${cluster.url}/v1/status -H 'Authorization: Bearer ${cluster.token}'
+  curl ${cluster.url}/v1/count -H 'Authorization: Bearer ${cluster.token}'
 
 \`kill -9 <node>\` stops a machine permanently; killing only its workerd makes it respawn.
 Press Ctrl-C to stop all processes.`);

@@ -9,11 +9,12 @@
 //   less than 90 s old. So `#forget` removes the file, but only just before the restart: until then, callers must see a
 //   dead machine, not the error "Worker not found".
 
+import { existsSync } from "node:fs";
 import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import type { Placement } from "../../routing/regions/home.ts";
-import type { Region } from "../../routing/regions/region.ts";
+import { REGIONS, type Region } from "../../routing/regions/region.ts";
 import { STANDBY_REGIONS, type StandbyRegion } from "../../routing/topology/standby.ts";
 import { buildWorker } from "./build.ts";
 import { clusterConfig } from "./cluster-options.ts";
@@ -27,6 +28,9 @@ import { type Endpoint, untilAllAnswer } from "./status.ts";
 
 /** The time in which all processes must find each other. This is enough for four processes on two busy cores. */
 const START_TIMEOUT_MS = 60_000;
+
+/** The file in the data directory that says for which regions it was created. */
+export const REGIONS_FILE = "regions";
 
 export interface RegionClusterOptions {
   /** HALO_REPLICAS. Each replica number gets a machine. Default: as the variables say. */
@@ -42,6 +46,8 @@ export interface RegionClusterOptions {
    * removed at the end.
    */
   readonly dataDir?: string | undefined;
+  /** The file for the logs of all processes. Default: a file for each, in the folder `logs` of `runDir`. */
+  readonly logFile?: string | undefined;
   readonly token: string;
   /** The port of the first edge on loopback. Absent or 0: the system chooses a port. */
   readonly port?: number | undefined;
@@ -74,6 +80,8 @@ export interface RegionCluster {
   /** Returns the ids of all running processes, for printing. */
   pids(): readonly { readonly name: string; readonly node: number; readonly workerd: number }[];
   processName(place: Place): string;
+  /** Returns the path of the process's entry in its dev registry. */
+  registryFileOf(place: Place): string;
   isUp(machine: Machine): boolean;
   /** Returns the number of the machine's objects that are in memory. It calls none, so it keeps none from hibernating. */
   objectsInMemory(machine: Machine): number;
@@ -97,9 +105,9 @@ export interface RegionCluster {
 export async function startRegionCluster(options: RegionClusterOptions): Promise<RegionCluster> {
   const { shards, replicas, placement, token, edges = [] } = options;
   const vars = { ...options.vars, ...(placement && { HALO_PLACEMENT: placement }) };
-  const { regions } = clusterConfig({ shards, replicas, vars }).cluster;
+  const wanted = clusterConfig({ shards, replicas, vars }).cluster.regions;
+  const regions = options.dataDir === undefined ? wanted : await keptRegions(options.dataDir, wanted);
   const config = clusterConfig({ shards, replicas, token, vars: { HALO_STANDBY: standbyIn(regions, edges), ...vars } });
-  if (options.dataDir !== undefined) await checkRegions(options.dataDir, regions);
   const sites = sitesOf(config.name, regions, options.edges ?? regions.slice(0, 1));
   const workerPath = await buildWorker();
   const runDir = await mkdtemp(path.join(tmpdir(), "halo-cluster-"));
@@ -114,7 +122,7 @@ export async function startRegionCluster(options: RegionClusterOptions): Promise
     registryDirOf: (name) => network.registryDirOf(name),
     edgePort: options.port ?? 0,
   });
-  const supervisor = new Supervisor({ token, regions, sites, plans, runDir, network });
+  const supervisor = new Supervisor({ token, regions, sites, plans, runDir, network, logFile: options.logFile });
   try {
     await supervisor.start();
     await (options.untilReady ?? untilAllAnswer)(supervisor, START_TIMEOUT_MS);
@@ -129,20 +137,22 @@ export async function startRegionCluster(options: RegionClusterOptions): Promise
   }
 }
 
-/** Each machine has databases of its own. With other machines, replicas would start without their data and their votes. */
-async function checkRegions(dataDir: string, regions: readonly Region[]): Promise<void> {
-  const [file, wanted] = [path.join(dataDir, "regions"), regions.join(",")];
-  const kept = await readFile(file, "utf8").catch(() => wanted);
-  if (kept !== wanted) {
-    throw new ConfigError(
-      `${dataDir} was created with the regions ${kept}: start with these, or use another directory`,
-    );
+/**
+ * Returns the regions of the machines: those with which the directory was created, or `wanted` if it is new. Each machine
+ * has databases of its own, so on other machines the replicas would start without their data and their votes.
+ */
+async function keptRegions(dataDir: string, wanted: readonly Region[]): Promise<readonly Region[]> {
+  const file = path.join(dataDir, REGIONS_FILE);
+  if (!existsSync(file)) {
+    await mkdir(dataDir, { recursive: true });
+    await writeFile(file, wanted.join(","));
   }
-  await mkdir(dataDir, { recursive: true });
-  await writeFile(file, wanted);
+  const kept = (await readFile(file, "utf8")).trim().split(",");
+  if (kept.every((name): name is Region => REGIONS.some((region) => region === name))) return kept;
+  throw new ConfigError(`${file} is damaged: expected the region of each replica, such as ${wanted.join(",")}`);
 }
 
-/** Only regions with a process have objects: the standby is beside the first edge away from the home, if there is one. */
+/** By default, the standby is beside the first edge away from the home, and off if there is none. */
 function standbyIn(regions: readonly Region[], edges: readonly Region[]): StandbyRegion {
   const away = edges.filter((region) => !regions.includes(region));
   return STANDBY_REGIONS.find((region) => away.includes(region)) ?? "off";
@@ -155,6 +165,7 @@ interface SupervisorParts {
   readonly plans: ReadonlyMap<Place, RuntimePlan>;
   readonly runDir: string;
   readonly network: ClusterNetwork;
+  readonly logFile: string | undefined;
 }
 
 class Supervisor implements RegionCluster {
@@ -196,6 +207,11 @@ class Supervisor implements RegionCluster {
 
   processName(place: Place): string {
     return this.#plan(place).name;
+  }
+
+  registryFileOf(place: Place): string {
+    const { name } = this.#plan(place);
+    return path.join(this.#parts.network.registryDirOf(name), name);
   }
 
   isUp(machine: Machine): boolean {
@@ -244,15 +260,14 @@ class Supervisor implements RegionCluster {
 
   async #launch(place: Place): Promise<void> {
     const plan = this.#plan(place);
-    const logFile = path.join(this.runDir, "logs", `${plan.name}.log`);
+    const logFile = this.#parts.logFile ?? path.join(this.runDir, "logs", `${plan.name}.log`);
     const host = this.#parts.network.hostOf?.(plan.name);
     this.#runtimes.set(place, await Runtime.start(plan, { runDir: this.runDir, logFile, host }));
   }
 
   /** Removes the dead process's entry from the dev registry. */
   async #forget(machine: Machine): Promise<void> {
-    const { name } = this.#plan(machine);
-    await rm(path.join(this.#parts.network.registryDirOf(name), name), { force: true });
+    await rm(this.registryFileOf(machine), { force: true });
   }
 
   #plan(place: Place): RuntimePlan {

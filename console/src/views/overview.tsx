@@ -11,6 +11,7 @@ import { Changes } from "../parts/changes.tsx";
 import { Decisions } from "../parts/decisions.tsx";
 import { Moves } from "../parts/moves.tsx";
 import { Figure, Panel, Table } from "../parts/panel.tsx";
+import { SampleTraffic } from "../parts/sample-traffic.tsx";
 import { lagOf } from "../rates.ts";
 
 export function Overview() {
@@ -19,6 +20,7 @@ export function Overview() {
   return (
     <>
       <Figures cluster={cluster} />
+      <SampleTraffic />
       <div class="columns">
         <Panel title="Traffic" note="operations per second" className="wide">
           <TrafficChart />

@@ -25,13 +25,14 @@ export class Command {
     args: readonly string[],
     environment: Readonly<Record<string, string>> = {},
     cwd: string = projectRoot,
+    input: "ignore" | "pipe" = "ignore",
   ) {
     this.#line = [command, ...args].join(" ");
     this.#child = spawn(command, args, {
       cwd,
       detached: true,
       env: { ...process.env, ...environment },
-      stdio: ["ignore", "pipe", "pipe"],
+      stdio: [input, "pipe", "pipe"],
     });
     this.#child.stdout?.setEncoding("utf8").on("data", (text: string) => {
       this.#output += text;
@@ -43,6 +44,22 @@ export class Command {
     this.#child.on("close", () => {
       this.#isClosed = true;
     });
+  }
+
+  /** Runs a shell's line in a pseudo-terminal, which `script` of util-linux provides. */
+  static inTerminal(line: string, environment: Readonly<Record<string, string>> = {}): Command {
+    return new Command(
+      "script",
+      ["-qfec", line, "/dev/null"],
+      { SHELL: "/bin/sh", ...environment },
+      projectRoot,
+      "pipe",
+    );
+  }
+
+  /** Types into the terminal of `inTerminal`. */
+  type(keys: string): void {
+    this.#child.stdin?.write(keys);
   }
 
   get pid(): number {

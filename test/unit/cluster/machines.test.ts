@@ -8,7 +8,7 @@ import { bindingsOf, sitesOf } from "../../../tools/local/runtime/region-plans.t
 const HOME: readonly Region[] = ["weur", "weur", "weur"];
 const SPREAD: readonly Region[] = ["weur", "apac-ne", "enam"];
 
-function workers(regions: readonly Region[], edges: readonly Region[], names = /^HALO_(DIRECTORY|REPLICA)/) {
+function workers(regions: readonly Region[], edges: readonly Region[], names: RegExp) {
   const bindings = bindingsOf(sitesOf("halo", regions, edges)).filter(({ binding }) => names.test(binding));
   return Object.fromEntries(bindings.map(({ binding, worker }) => [binding, worker]));
 }
@@ -29,7 +29,7 @@ describe("the machines", () => {
 
 describe("the bindings", () => {
   test("lead to the machine of a replica's number, and to the first one for numbers of read replicas", () => {
-    expect(workers(HOME, ["weur"])).toEqual({
+    expect(workers(HOME, ["weur"], /DIRECTORY|_WEUR/)).toEqual({
       HALO_DIRECTORY: "halo-edge",
       HALO_REPLICA_WEUR: "halo-region-weur-0",
       HALO_REPLICA_WEUR_0: "halo-region-weur-0",
@@ -41,13 +41,26 @@ describe("the bindings", () => {
   });
 
   test("are one for each region of one machine, and lead to the edge of a region without any", () => {
-    expect(workers(SPREAD, ["weur", "oc"])).toEqual({
+    expect(workers(SPREAD, ["weur", "oc"], /DIRECTORY|_WEUR|_APAC_NE|_ENAM|_OC/)).toEqual({
       HALO_DIRECTORY: "halo-edge",
       HALO_REPLICA_WEUR: "halo-region-weur",
       HALO_REPLICA_APAC_NE: "halo-region-apac-ne",
       HALO_REPLICA_ENAM: "halo-region-enam",
       HALO_REPLICA_OC: "halo-edge-oc",
     });
+  });
+
+  test("lead to the machines for voters of a region without a process, and to the first edge for its standbys", () => {
+    expect(workers(HOME, ["weur"], /_ENAM/)).toEqual({
+      HALO_REPLICA_ENAM: "halo-edge",
+      HALO_REPLICA_ENAM_0: "halo-region-weur-0",
+      HALO_REPLICA_ENAM_1: "halo-region-weur-1",
+      HALO_REPLICA_ENAM_2: "halo-region-weur-2",
+      HALO_REPLICA_ENAM_3: "halo-region-weur-0",
+      HALO_REPLICA_ENAM_4: "halo-region-weur-1",
+    });
+    const machines = [2, 100].map((replica) => machineOf(machinesIn(HOME), { region: "enam", replica }));
+    expect(machines).toEqual(["weur-2", undefined]);
   });
 
   test("put the replicas of another home on different machines, even if its region has one machine or an edge", () => {

@@ -15,6 +15,7 @@ import {
   DIRECTORY_BINDING,
   EDGE_REGION_VARIABLE,
   otherHomesBindingName,
+  REGIONS,
   type Region,
   replicaBindingName,
 } from "../../../routing/regions/region.ts";
@@ -71,8 +72,7 @@ export function bindingsOf(sites: readonly Site[]): readonly ObjectBinding[] {
   const directory = sites
     .filter(({ place }) => place === "edge")
     .map(({ processName }) => ({ binding: DIRECTORY_BINDING, className: "HaloDirectory", worker: processName }));
-  const regions = [...new Set(sites.map(({ region }) => region))];
-  return [...directory, ...regions.flatMap((region) => replicaBindings(region, sites)), ...otherHomesBindings(sites)];
+  return [...directory, ...REGIONS.flatMap((region) => replicaBindings(region, sites)), ...otherHomesBindings(sites)];
 }
 
 /** Other homes have only voters. Each is on the machine of its number. */
@@ -86,17 +86,25 @@ function otherHomesBindings(sites: readonly Site[]): readonly ObjectBinding[] {
   );
 }
 
-/** Returns the bindings to a region's replicas. They lead to the same machines as `machineOf`. */
+/**
+ * Returns the bindings to a region's replicas. They lead to the same machines as `machineOf`. Every region needs them:
+ * without a binding, each process would create an object of its own for a standby there.
+ */
 function replicaBindings(region: Region, sites: readonly Site[]): readonly ObjectBinding[] {
   const here = sites.filter((site) => site.region === region);
-  const machines = here.filter(({ place }) => !isEdge(place));
+  const machines = (here.length > 0 ? here : sites).filter(({ place }) => !isEdge(place));
   // Replicas may be placed in a region that has only an edge. Their objects then run in its process.
   const hosts = machines.length === 0 ? here : machines;
-  const numbered = Array.from({ length: hosts.length === 1 ? 0 : VOTER_NUMBERS_END }, (_, replica) => ({
-    binding: replicaBindingName(region, replica),
-    host: hosts[replica % hosts.length],
-  }));
-  return [{ binding: replicaBindingName(region), host: hosts[0] }, ...numbered].flatMap(({ binding, host }) =>
+  // A region without a process has its voters on the machines of their numbers, and its standbys at the first edge.
+  const others = here.length > 0 ? hosts[0] : sites.find(({ place }) => place === "edge");
+  const numbered = Array.from(
+    { length: hosts.length === 1 && hosts[0] === others ? 0 : VOTER_NUMBERS_END },
+    (_, replica) => ({
+      binding: replicaBindingName(region, replica),
+      host: hosts[replica % hosts.length],
+    }),
+  );
+  return [{ binding: replicaBindingName(region), host: others }, ...numbered].flatMap(({ binding, host }) =>
     host === undefined ? [] : [{ binding, className: "HaloReplica", worker: host.processName }],
   );
 }

@@ -26,7 +26,7 @@ function send(message: FromRuntime): void {
 subscribe("child_process", (message) => {
   const child = (message as { readonly process: ChildProcess }).process;
   child.once("spawn", () => {
-    if (child.pid === undefined || !child.spawnfile.endsWith("workerd")) return;
+    if (child.pid === undefined || !/workerd(?:\.exe)?$/.test(child.spawnfile)) return;
     workerd = child;
     send({ kind: "workerd", pid: child.pid });
   });

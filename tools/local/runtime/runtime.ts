@@ -70,7 +70,8 @@ export class Runtime {
       detached: true,
       execPath,
       execArgv,
-      env: { ...environment, TMPDIR: temporary },
+      // Windows reads TEMP.
+      env: { ...environment, TMPDIR: temporary, TEMP: temporary },
       stdio: ["ignore", log, log, "ipc"],
     });
     closeSync(log);

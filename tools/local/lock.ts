@@ -1,0 +1,26 @@
+// Keeps two instances of Halo from using the same data. Each would vote and lead with the same replicas.
+
+import path from "node:path";
+import { DatabaseSync } from "node:sqlite";
+
+/** SQLite's code for "another connection holds the lock". */
+const SQLITE_BUSY = 5;
+
+/**
+ * Locks the directory, and returns a function that releases it. Undefined: another process holds the lock.
+ *
+ * The lock is a transaction on an empty database. The kernel ends it together with the process, even after kill -9. A
+ * file with a process id would not do: each container has its own ids.
+ */
+export function tryLock(directory: string): (() => void) | undefined {
+  const database = new DatabaseSync(path.join(directory, "lock"));
+  try {
+    // Without a journal on the disk, this also works on a full one.
+    database.exec("PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE");
+  } catch (error) {
+    database.close();
+    if ((error as { readonly errcode?: number }).errcode !== SQLITE_BUSY) throw error;
+    return undefined;
+  }
+  return () => database.close();
+}

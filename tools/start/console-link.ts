@@ -1,0 +1,31 @@
+// Serves the console for `npm start` as `halo-cache console` does, and adds the report on the sample traffic to its stream
+// of events.
+
+import { openConsole } from "../../cli/console.ts";
+import type { Fetch } from "../../client/transport.ts";
+import { SAMPLE_EVENT, type SampleReport } from "../../console/src/sample-report.ts";
+import type { Endpoint } from "../local/status.ts";
+
+/** `report` returns undefined if there is no terminal, and so no sample traffic. */
+export async function openConsoleLink({ url, token }: Endpoint, report: () => SampleReport | undefined) {
+  const forward: Fetch = async (target, init) => {
+    const response = await fetch(target, init);
+    if (response.body === null || new URL(String(target)).pathname !== "/admin/v1/events" || !response.ok)
+      return response;
+    const events = response.body.pipeThrough(new TextDecoderStream()).pipeThrough(withReports(report));
+    return new Response(events.pipeThrough(new TextEncoderStream()), response);
+  };
+  const { link, close } = await openConsole({ url, token, fetch: forward });
+  return { link: `${link}&view=overview`, close };
+}
+
+/** Adds the current report after each chunk that ends an event. A report inside an event would break both. */
+export function withReports(report: () => SampleReport | undefined): TransformStream<string, string> {
+  return new TransformStream({
+    transform(chunk, controller) {
+      controller.enqueue(chunk);
+      const current = chunk.endsWith("\n\n") ? report() : undefined;
+      if (current !== undefined) controller.enqueue(`event: ${SAMPLE_EVENT}\ndata: ${JSON.stringify(current)}\n\n`);
+    },
+  });
+}

@@ -1,0 +1,78 @@
+// What the keys of `npm start` do, and the report that the terminal and the console show.
+
+import type { SampleReport, SampleStep } from "../../console/src/sample-report.ts";
+import type { RegionCluster } from "../local/supervisor.ts";
+import { showFailover } from "./failover.ts";
+import { SAMPLE_NAMESPACE, type SampleTraffic } from "./sample-traffic.ts";
+
+/** The report keeps this many steps, which is enough for one failover. */
+const STEPS_MAX = 8;
+
+export interface ControlsParts {
+  /** Undefined: the cluster runs in one process. */
+  readonly processes: RegionCluster | undefined;
+  readonly traffic: SampleTraffic;
+  readonly onStep: (step: SampleStep) => void;
+}
+
+export class Controls {
+  readonly #parts: ControlsParts;
+  readonly #closed = new AbortController();
+  #steps: readonly SampleStep[] = [];
+  /** The failover in progress. It never rejects. */
+  #failover: Promise<void> | undefined;
+
+  constructor(parts: ControlsParts) {
+    this.#parts = parts;
+  }
+
+  get report(): SampleReport {
+    return { ...this.#parts.traffic.figures, steps: this.#steps };
+  }
+
+  /** Does nothing during a failover, which needs the traffic. */
+  toggleTraffic(): void {
+    const { traffic } = this.#parts;
+    if (this.#failover !== undefined) return;
+    if (traffic.isRunning) {
+      void traffic.stop();
+      this.#note("traffic", "Stopped the sample traffic.");
+    } else {
+      traffic.start();
+      this.#note("traffic", `Started sample traffic in the namespace "${SAMPLE_NAMESPACE}".`);
+    }
+  }
+
+  /** Starts the traffic first if necessary. Does nothing during a failover, so that a majority always survives. */
+  killLeader(): void {
+    const { processes: cluster, traffic } = this.#parts;
+    const { signal } = this.#closed;
+    if (this.#failover !== undefined) return;
+    if (cluster === undefined) {
+      this.#note("error", "All replicas run in one process, so the leader cannot be killed alone.");
+      return;
+    }
+    if (!traffic.isRunning) this.toggleTraffic();
+    this.#failover = showFailover({ cluster, traffic, signal, report: (kind, text) => this.#note(kind, text) })
+      .catch((error: unknown) => {
+        // Later lines of the message repeat the log.
+        const [reason] = (error instanceof Error ? error.message : String(error)).split("\n");
+        if (!signal.aborted) this.#note("error", `The failover did not finish: ${reason}`);
+      })
+      .finally(() => {
+        this.#failover = undefined;
+      });
+  }
+
+  /** Race: a process that is being restarted would outlive the cluster's `stop`. So this waits for the failover. */
+  async close(): Promise<void> {
+    this.#closed.abort();
+    await Promise.all([this.#failover, this.#parts.traffic.stop()]);
+  }
+
+  #note(kind: SampleStep["kind"], text: string): void {
+    const step = { recordedAt: Date.now(), kind, text };
+    this.#steps = [...this.#steps, step].slice(-STEPS_MAX);
+    this.#parts.onStep(step);
+  }
+}

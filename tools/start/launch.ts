@@ -1,0 +1,108 @@
+// Starts the cluster of `npm start`: with a process for each replica if possible, and in one process otherwise.
+//
+// Processes cannot share databases, so the two kinds of cluster have different data:
+//
+//   data/regions, data/<process>/   several processes
+//   data/do/                        one process, and the container
+//
+// Invariant: with the same options, a start finds the data of the start before it.
+
+import { existsSync } from "node:fs";
+import { readdir, rm } from "node:fs/promises";
+import path from "node:path";
+import { getDefaultDevRegistryPath } from "miniflare";
+import { type ClusterOptions, clusterConfig } from "../local/cluster-options.ts";
+import { startLocal } from "../local/local.ts";
+import { untilStarted } from "../local/startup.ts";
+import { type ClusterStatus, type Endpoint, readStatus } from "../local/status.ts";
+import { REGIONS_FILE, type RegionCluster, startRegionCluster } from "../local/supervisor.ts";
+import type { Profile } from "../platform/profiles.ts";
+import { mirrorEntry } from "./registration.ts";
+
+const START_TIMEOUT_MS = 30_000;
+
+export interface LaunchOptions extends ClusterOptions {
+  readonly port: number;
+  readonly token: string;
+  readonly platform: Profile | undefined;
+  /** The value of `--data`. The caller holds its lock. */
+  readonly directory: string;
+}
+
+export interface Launched extends Endpoint {
+  readonly status: ClusterStatus;
+  /** Undefined: the cluster runs in one process. */
+  readonly processes?: RegionCluster | undefined;
+  /** Sentences that say why the cluster runs in one process. */
+  readonly note?: string | undefined;
+  stop(): Promise<void>;
+}
+
+export async function launch(options: LaunchOptions): Promise<Launched> {
+  const dataDir = path.join(options.directory, "data");
+  const hasSeveral = existsSync(path.join(dataDir, REGIONS_FILE));
+  const apart = hasSeveral ? " It does not see the data of starts without that option." : "";
+  if (options.platform !== undefined) return await inOneProcess(options, `--platform needs that.${apart}`);
+  // This also refuses invalid settings, which one process would not accept either.
+  const { regions } = clusterConfig(options).cluster;
+  if (hasSeveral) return await inProcesses(options);
+  if (regions.length === 1) return await inOneProcess(options, "there is only one replica.");
+  if (existsSync(path.join(dataDir, "do")))
+    return await inOneProcess(options, "its data was written by one. To see a failover, choose a new --data folder.");
+
+  const before = await namesIn(dataDir);
+  try {
+    return await inProcesses(options);
+  } catch (error) {
+    // No client has written anything yet. Without these files, the next start finds the data of the one process.
+    for (const name of await namesIn(dataDir))
+      if (!before.includes(name)) await rm(path.join(dataDir, name), { recursive: true, force: true });
+    const [reason] = (error instanceof Error ? error.message : String(error)).split("\n");
+    return await inOneProcess(options, `several processes failed (${reason}).`);
+  }
+}
+
+async function inProcesses(options: LaunchOptions): Promise<Launched> {
+  const { shards, replicas, port, token, directory } = options;
+  const { name, settings } = clusterConfig(options);
+  const cluster = await startRegionCluster({
+    shards,
+    replicas: replicas === undefined ? undefined : Number(replicas),
+    port,
+    token,
+    // The supervisor would turn the standby off.
+    vars: { ...options.vars, HALO_STANDBY: settings.HALO_STANDBY },
+    dataDir: path.join(directory, "data"),
+    logFile: path.join(directory, "local.log"),
+    untilReady: untilStarted,
+  });
+  const withdraw = mirrorEntry(cluster.registryFileOf("edge"), path.join(getDefaultDevRegistryPath(), name));
+  const stop = async () => {
+    withdraw();
+    await cluster.stop();
+  };
+  const status = await readStatus(cluster).catch(stopAndThrow(stop));
+  return { url: cluster.url, token, status, processes: cluster, stop };
+}
+
+async function inOneProcess(options: LaunchOptions, because: string): Promise<Launched> {
+  const { url, token, stop } = await startLocal({
+    ...options,
+    persistTo: path.join(options.directory, "data"),
+    logFile: path.join(options.directory, "local.log"),
+    registryDir: getDefaultDevRegistryPath(),
+  });
+  const status = await untilStarted({ url, token }, START_TIMEOUT_MS).catch(stopAndThrow(stop));
+  return { url, token, status, note: `Halo runs in one process, because ${because}`, stop };
+}
+
+function stopAndThrow(stop: () => Promise<void>): (error: unknown) => Promise<never> {
+  return async (error) => {
+    await stop();
+    throw error;
+  };
+}
+
+function namesIn(directory: string): Promise<string[]> {
+  return readdir(directory).catch((): string[] => []);
+}

@@ -1,0 +1,53 @@
+// Lets a Worker in `wrangler dev` reach a cluster of several processes through a service binding.
+//
+// The processes find each other in a dev registry of their own, so that two clusters on one machine stay apart. This
+// copies the edge's entry into the user's registry, and follows Miniflare's rules there: an entry is a file with the
+// Worker's name, its owner touches it regularly, and others leave it alone until it is stale.
+
+import { mkdirSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from "node:fs";
+import path from "node:path";
+
+/** The entry changes when Miniflare respawns the edge's workerd. */
+const REFRESH_MS = 1_000;
+/** Miniflare's WORKER_STALE_MS. */
+export const STALE_MS = 90_000;
+
+/** Keeps `target` a copy of the entry `source`, unless another process owns it. Returns a function that withdraws it. */
+export function mirrorEntry(source: string, target: string): () => void {
+  let written: string | undefined;
+  const isOwn = () => written !== undefined && textOf(target) === written;
+  const refresh = () => {
+    const entry = textOf(source);
+    const touchedAt = statSync(target, { throwIfNoEntry: false })?.mtimeMs ?? 0;
+    if (entry === undefined || (!isOwn() && Date.now() - touchedAt < STALE_MS)) return;
+    if (textOf(target) === entry) {
+      utimesSync(target, new Date(), new Date());
+    } else {
+      mkdirSync(path.dirname(target), { recursive: true });
+      writeFileSync(target, entry);
+    }
+    written = entry;
+  };
+  const attempt = () => {
+    try {
+      refresh();
+    } catch {
+      // Race: another process has removed the file meanwhile. The next turn writes it again.
+    }
+  };
+  attempt();
+  const timer = setInterval(attempt, REFRESH_MS);
+  return () => {
+    clearInterval(timer);
+    if (isOwn()) rmSync(target, { force: true });
+  };
+}
+
+function textOf(file: string): string | undefined {
+  try {
+    // Race: the file is empty while its owner rewrites it.
+    return readFileSync(file, "utf8") || undefined;
+  } catch {
+    return undefined;
+  }
+}
