@@ -1,0 +1,27 @@
+// Other tests compare the code with these files. This one keeps the files from being regenerated to fit a change.
+// CONTRIBUTING.md says how to change the format or the public API.
+
+import { createHash } from "node:crypto";
+import { readFileSync } from "node:fs";
+import path from "node:path";
+import { expect, test } from "vitest";
+import { FORMATS } from "../../common/format.ts";
+import { projectRoot } from "../../tools/local/project.ts";
+
+/** The SHA-256 hash of each file. */
+const FROZEN = {
+  "test/deployment/golden/export-1.ndjson": "a76b77602e9b0fe14cf89567a0d78c075103ab635d77c177b04098a485865b7d",
+  "test/deployment/golden/format-3.json.br": "7da9bff41f0645942a099e75121964df8a6aa4d903451f54fa6cc3483cf564f1",
+  "test/deployment/golden/format-3.measured.json": "82432f4d5474b01fc4925472e1fa226128477d22ee873849b9068347b9c72088",
+  // Remove this line after the release of 0.1.0. From then on, the compatibility policy allows additions.
+  "api-report.txt": "5af1368e099214978ff278efccec9a3b33d27d675bfb2ae078b8ce808d1b5ff4",
+};
+
+test.each(Object.entries(FROZEN))("%s is frozen", (file, hash) => {
+  const bytes = readFileSync(path.join(projectRoot, file));
+  expect(createHash("sha256").update(bytes).digest("hex")).toBe(hash);
+});
+
+test("the format of 0.1.0 stays supported, so that the golden test keeps reading its files", () => {
+  expect(FORMATS.min).toBe(3);
+});
