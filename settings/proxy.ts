@@ -1,4 +1,4 @@
-// Pure. Settings of the caching proxy (docs/use/responses.md, "Reverse proxy").
+// Pure. Settings of the caching proxy (docs/use/responses/proxy.md).
 
 import * as z from "zod/mini";
 import type { ResponsePolicy } from "../common/http/response-policy.ts";

@@ -138,8 +138,9 @@ async function measureStartUp(): Promise<Section> {
   const found =
     ms === null
       ? "Only Linux can measure how long Halo's code takes to load."
-      : `On this machine, loading Halo's code takes ${ms.embedded} ms of CPU in your Worker, and ${ms.standalone} ms in a Worker of its own.`;
-  const text = `${found} The realistic world assumes ${REALISTIC.startUpMs} ms.`;
+      : `On this machine, loading Halo's code takes ${ms.embedded} ms of CPU in your Worker, and ${ms.standalone} ms in a Worker of its own. ` +
+        `A request with a hit takes ${ms.request.first.toFixed(1)} ms in a new isolate, and ${ms.request.later.toFixed(1)} ms later.`;
+  const text = `${found} The realistic world assumes ${REALISTIC.startUpMs} ms for loading.`;
   return { text, json: { startup_cpu_ms: ms }, verdicts: [] };
 }
 

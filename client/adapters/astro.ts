@@ -1,4 +1,4 @@
-// A driver for Astro's sessions (docs/use/frameworks.md).
+// A driver for Astro's sessions (docs/use/frameworks/astro.md).
 
 import { type Halo, type HaloPreconditionFailedError, text } from "../index.ts";
 import { known } from "../known.ts";

@@ -1,4 +1,4 @@
-// OpenNext's incremental cache and tag cache (docs/use/frameworks.md).
+// OpenNext's incremental cache and tag cache (docs/use/frameworks/nextjs.md).
 //
 // A revalidation is stored as a timestamp, which reads compare with that of their entry. A purge is not enough: it
 // cannot reach prerendered pages, and Next.js names some tags of an entry only when it reads that entry.

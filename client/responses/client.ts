@@ -94,7 +94,8 @@ export async function put(core: Core, input: RequestLike, response: Response): P
   const policy = checkedTimes({ ttlMs: core.options.ttlMs ?? PUT_TTL_MS });
   const [nowMs, hasCredentials] = [Date.now(), selector.fields.has("authorization")];
   const verdict = judge(head, { policy, tags: [], hasCredentials, requestMs: nowMs, responseMs: nowMs });
-  const refusal = (reason: string) => new TypeError(`cache.put: not stored (${reason}); see docs/use/responses.md`);
+  const refusal = (reason: string) =>
+    new TypeError(`cache.put: not stored (${reason}); see docs/use/responses/fetch.md`);
   if (verdict === "tags" || verdict === "too-large") throw refusal(verdict);
   if (typeof verdict === "string") return discard(response);
   const recording = new Recording(response);

@@ -1,4 +1,4 @@
-// Removes the copies of responses that other homes have (docs/use/homes.md). A purge does that, because it reaches every
+// Removes the copies of responses that other homes have (docs/use/homes/responses.md). A purge does that, because it reaches every
 // listed home.
 
 import type { CacheOptions, Core } from "../core.ts";

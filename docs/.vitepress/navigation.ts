@@ -19,11 +19,21 @@ export const LABELS: Readonly<Record<string, string>> = {
 };
 
 const inFolder = (folder: string, names: readonly string[]) => names.map((name) => `docs/${folder}/${name}.md`);
+/** A guide, and the pages in the folder with its name. */
+const guide = (name: string, pages: readonly string[]) => [`docs/use/${name}.md`, ...inFolder(`use/${name}`, pages)];
 
 const USER_SECTIONS: readonly Section[] = [
   {
     title: "Start",
-    items: ["README.md", "docs/use/install.md", "docs/tutorial.md", "docs/pricing.md", "docs/comparison.md"],
+    items: [
+      "README.md",
+      "docs/use/install.md",
+      "docs/use/concepts.md",
+      "docs/tutorial.md",
+      "docs/pricing.md",
+      "docs/use/footprint.md",
+      "docs/comparison.md",
+    ],
   },
   {
     title: "Use the client",
@@ -41,6 +51,8 @@ const USER_SECTIONS: readonly Section[] = [
       "codecs",
       "namespaces",
       "consistency",
+      "near-cache",
+      "read-replicas",
       "errors",
       "outages",
       "testing",
@@ -49,13 +61,35 @@ const USER_SECTIONS: readonly Section[] = [
   {
     title: "Guides",
     items: [
-      ...inFolder("use", ["beside", "responses", "kv", "migrate-from-kv", "adapters", "frameworks"]),
+      "docs/use/beside.md",
+      { title: "HTTP caching", items: guide("responses", ["fetch", "proxy", "cache-key", "cache-status"]) },
+      {
+        title: "Workers KV",
+        items: inFolder("use", [
+          "kv",
+          "migrate-from-kv",
+          "kv/service-binding",
+          "kv/repair",
+          "kv/go-back",
+          "kv/commands",
+        ]),
+      },
+      {
+        title: "Adapters",
+        items: guide("adapters", [
+          "keyv",
+          "bentocache",
+          "cachified",
+          "unstorage",
+          "better-auth",
+          "hono-rate-limiter",
+          "drizzle",
+        ]),
+      },
+      { title: "Frameworks", items: guide("frameworks", ["nextjs", "astro", "react-router", "sessions"]) },
       {
         title: "Homes",
-        items: [
-          ...inFolder("use", ["homes", "homes/sessions", "homes/rate-limits", "homes/responses"]),
-          "docs/operate/homes.md",
-        ],
+        items: [...guide("homes", ["several", "sessions", "rate-limits", "responses"]), "docs/operate/homes.md"],
       },
       {
         title: "Use Halo over HTTP",
@@ -78,6 +112,11 @@ const DETAILS = inFolder("reference", [
   "times",
   "get-or-set",
   "edge-cases",
+  "guarantees",
+  "outages",
+  "http-cache",
+  "kv-differences",
+  "kv-migration",
   "homes",
   "routes",
   "headers",

@@ -2,6 +2,7 @@
 
 import { build } from "esbuild";
 import { expect } from "vitest";
+import { readPage } from "../support/procedure.ts";
 import type { UserProject } from "./project.ts";
 
 /** For each part of the package, a text that occurs once in each copy of it. */
@@ -51,4 +52,20 @@ export async function bundlesOnlyUsedParts({ directory }: UserProject): Promise<
     const copies = Object.entries(MARKERS).flatMap(([part, text]) => Array(code.split(text).length - 1).fill(part));
     expect.soft({ copies, warnings }, contents).toEqual({ copies: parts, warnings: [] });
   }
+}
+
+/** How far a size may be from the documented one, as a share of it. */
+const SIZE_TOLERANCE = 0.05;
+
+/** Compares the sizes that Wrangler reports with the row of docs/use/footprint.md that links to `page`. */
+export async function hasDocumentedSize(project: UserProject, page: string): Promise<void> {
+  const sizesIn = (text = "") =>
+    Array.from(text.matchAll(/([\d,.]+) KiB/g), ([, kib = ""]) => Number(kib.replace(",", "")));
+  const printed = /Total Upload: .*/.exec(await project.run("npx", "wrangler", "deploy", "--dry-run"))?.[0];
+  const row = readPage("docs/use/footprint.md")
+    .split("\n")
+    .find((line) => line.includes(`(${page})|`));
+  const [measured, documented] = [sizesIn(printed), sizesIn(row)];
+  const areClose = documented.map((kib, at) => Math.abs((measured[at] ?? 0) - kib) <= kib * SIZE_TOLERANCE);
+  expect.soft(areClose, `${printed}, but the page has ${row}`).toEqual([true, true]);
 }

@@ -1,4 +1,4 @@
-// Follows docs/use/migrate-from-kv.md with the packed package, and compares the output that it shows. A restart of
+// Follows docs/use/migrate-from-kv.md and its further pages with the packed package, and compares their output. A restart of
 // `wrangler dev` stands for a deployment. Miniflare's KV is never stale and never refuses a write, so
 // test/unit/kv/migration.test.ts has those cases.
 
@@ -9,11 +9,12 @@ import { SeededRandom } from "../../tools/load/seeded-random.ts";
 import { type Block, blocksOf } from "../support/procedure.ts";
 import type { Served, UserProject } from "./project.ts";
 
-const GUIDE = blocksOf("docs/use/migrate-from-kv.md");
+const PAGES = ["migrate-from-kv", "kv/go-back", "kv/repair", "kv/service-binding"];
+const GUIDE = PAGES.flatMap((page) => blocksOf(`docs/use/${page}.md`));
 const LIBRARY = blocksOf("docs/use/kv.md")[0]?.code ?? "";
 const INIT = "1. Add Halo to the configuration";
 const BACKFILL = "4. Run the backfill";
-const SERVICE_BINDING = "With a service binding";
+const SERVICE_BINDING = "Migrate with a service binding";
 /** What the guide tells a rehearsal to add to each `kv` command. `--yes` stands for the answer to a question. */
 const REHEARSAL: Readonly<Record<string, string>> = { status: "--local", finish: "--local --yes" };
 

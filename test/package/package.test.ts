@@ -11,7 +11,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { projectRoot } from "../../tools/local/project.ts";
 import { newToken } from "../../tools/local/token.ts";
 import { REPORT_FILE, readPublicApi, reportOf } from "../../tools/scripts/public-api.ts";
-import { bundlesOnlyUsedParts } from "./bundles.ts";
+import { bundlesOnlyUsedParts, hasDocumentedSize } from "./bundles.ts";
 import { documentedOf, gapsOf } from "./docstrings.ts";
 import { blocksOf, LANGUAGES, TESTED } from "./install-pages.ts";
 import { migrateBeside, migrateInside } from "./kv-guide.ts";
@@ -176,6 +176,7 @@ describe("docs/use/install.md, beside.md and http-access.md", () => {
     // The project has the package from its tarball.
     await paste(project, install.replace("npm install halo-cache\n", ""));
     await compile(project, entry);
+    await hasDocumentedSize(project, "install.md");
     const first = await project.serve();
     const printed = await paste(project, twice.replaceAll("localhost:8787", first.url));
     const page = await textAt(first.url);
@@ -214,6 +215,7 @@ describe("docs/use/install.md, beside.md and http-access.md", () => {
     const project = await create("beside", [...WORKER, "vitest", "@cloudflare/vitest-plugin", "@types/node"]);
     const printed = await paste(project, init);
     await compile(project, entry, ...both);
+    await hasDocumentedSize(project, "beside.md");
     const { url, stop } = await project.serve(...both);
     const page = await textAt(url);
     expect([page, await textAt(url)]).toEqual([expect.stringContaining("rendered at"), page]);

@@ -6,12 +6,29 @@ import { SETTING_NAMES, type SettingName } from "../../settings/read.ts";
 import { SETTINGS, type Setting } from "../../settings/table.ts";
 import { markdownTable } from "./markdown-table.ts";
 
-const HEAD = `# Settings
+/** The settings that users choose, each with the page that helps them to. */
+const CHOSEN: Readonly<Partial<Record<SettingName, string>>> = {
+  HALO_PLAN: "[Name your plan](plan.md#name-your-plan)",
+  HALO_HOME: "[Choose the home region](../use/homes.md#choose-the-home-region)",
+  HALO_NAMESPACES: "[Configure a namespace](../use/namespaces.md#configure-a-namespace)",
+  HALO_REPLICAS: "[Choose the size](plan.md#choose-the-size)",
+  HALO_SHARDS: "[Choose the size](plan.md#choose-the-size)",
+};
 
-This page lists every setting with its default. Most deployments need only those that \`npx halo-cache init\` writes.
+const head = () => `# Settings
 
-To change a setting, edit the \`vars\` of the Worker that contains Halo, and deploy. An invalid value makes every
-request fail, so check your configuration first:
+Most applications choose only the settings in the first table, and \`npx halo-cache init\` writes those that are needed to start.
+
+## Settings that you choose
+
+${table(Object.keys(CHOSEN) as SettingName[])}
+
+A region is one of ${REGIONS.join(", ")}.
+
+## Change a setting
+
+Edit the \`vars\` of the Worker that contains Halo, and deploy. An invalid value makes every request fail, so check your
+configuration first:
 
 \`\`\`sh
 npx halo-cache doctor --offline
@@ -27,8 +44,9 @@ Some settings need care:
 
 A [local cluster](local-clusters.md) reads its settings from the environment, except for the root tokens.
 
-A region is one of ${REGIONS.join(", ")}. A setting whose name ends
-in \`_MS\` is in milliseconds.
+## All other settings
+
+You can leave these at their defaults, unless a guide tells you to set one. A setting whose name ends in \`_MS\` is in milliseconds.
 
 <!-- Written by npm run generate from settings/table.ts -->
 `;
@@ -39,17 +57,17 @@ interface Section {
   readonly names: readonly SettingName[];
 }
 
-/** The sections of the page. A test fails if a setting is in none of them. */
+/** The sections of the other settings. A test fails if a setting is missing from the page. */
 const SECTIONS: readonly Section[] = [
   {
-    title: "Size and storage",
-    text: "These settings decide how large a cluster may become. See [how to choose them](plan.md#choose-the-size), and the fields of a [namespace](../use/namespaces.md#configure-a-namespace).",
-    names: ["HALO_PLAN", "HALO_SHARDS", "HALO_REPLICAS", "HALO_STORAGE_BYTES_MAX", "HALO_NAMESPACES"],
+    title: "Storage",
+    text: "See [how to choose the size](plan.md#choose-the-size).",
+    names: ["HALO_STORAGE_BYTES_MAX"],
   },
   {
     title: "Name and location",
-    text: "Choose these before the first write. Editing a region later moves no replica: [move the cluster](move-region.md) instead. See also [the home region](../use/homes.md#choose-the-home-region), [several homes](homes.md) and [placement](../understand/placement.md).",
-    names: ["HALO_CLUSTER", "HALO_JURISDICTION", "HALO_HOME", "HALO_PLACEMENT", "HALO_COLO_URL"],
+    text: "Choose these before the first write. See [jurisdictions](jurisdictions.md) and [placement](../understand/placement.md).",
+    names: ["HALO_CLUSTER", "HALO_JURISDICTION", "HALO_PLACEMENT", "HALO_COLO_URL"],
   },
   {
     title: "Standby",
@@ -58,7 +76,7 @@ const SECTIONS: readonly Section[] = [
   },
   {
     title: "Reads",
-    text: "These settings decide which copy answers a read. [Consistency](../use/consistency.md) explains the levels, read replicas and the near cache.",
+    text: "These settings decide which copy answers a read. [Consistency](../use/consistency.md) explains the levels.",
     names: ["HALO_DEFAULT_CONSISTENCY", "HALO_READ_REPLICAS", "HALO_BALANCE", "HALO_REGION_WEIGHTS"],
   },
   {
@@ -79,7 +97,7 @@ const SECTIONS: readonly Section[] = [
   },
   {
     title: "Reverse proxy",
-    text: "These settings turn a standalone Halo into a [caching proxy](../use/responses.md#reverse-proxy).",
+    text: "These settings turn a standalone Halo into a [caching proxy](../use/responses/proxy.md).",
     names: [
       "HALO_ORIGIN",
       "HALO_ORIGIN_HOSTS",
@@ -105,8 +123,8 @@ const SECTIONS: readonly Section[] = [
 const TITLES = ["Setting", "Default", "Values", "Description"] as const;
 
 export function settingsPage(): string {
-  const sections = SECTIONS.map(({ title, text, names }) => `## ${title}\n\n${text}\n\n${table(names)}\n`);
-  return [HEAD, ...sections].join("\n");
+  const sections = SECTIONS.map(({ title, text, names }) => `### ${title}\n\n${text}\n\n${table(names)}\n`);
+  return [head(), ...sections].join("\n");
 }
 
 /** Returns the descriptions for package.json. `names`: the settings for which the user is asked. */
@@ -127,7 +145,8 @@ function settingOf(name: SettingName): Setting {
 function table(names: readonly SettingName[]): string {
   const rows = names.map((name) => {
     const { default: fallback, kind, help } = settingOf(name);
-    return [`\`${name}\``, fallback === "" ? "" : `\`${fallback}\``, kind.summary ?? kind.expected, help];
+    const description = name in CHOSEN ? `${help} See ${CHOSEN[name]}.` : help;
+    return [`\`${name}\``, fallback === "" ? "" : `\`${fallback}\``, kind.summary ?? kind.expected, description];
   });
   return markdownTable(TITLES, rows);
 }

@@ -1,4 +1,4 @@
-// The worst clocks that docs/use/consistency.md allows. Only workloads whose rules allow for drift use them.
+// The worst clocks that docs/reference/guarantees.md allows. Only workloads whose rules allow for drift use them.
 
 import { CLOCK_DRIFT_MAX } from "../../../common/time/replica-timing.ts";
 import type { World } from "./world.ts";

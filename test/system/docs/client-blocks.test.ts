@@ -14,6 +14,7 @@ import { blocksOfDocstrings, blocksOfPage, find, read } from "./code-blocks.ts";
 import { runBlock } from "./run-block.ts";
 
 const GUIDES = [
+  "concepts",
   "client",
   "values",
   "caching",
@@ -27,6 +28,7 @@ const GUIDES = [
   "codecs",
   "namespaces",
   "consistency",
+  "near-cache",
   "errors",
   "outages",
 ];

@@ -47,7 +47,7 @@ const RETURN_OUTSIDE_FUNCTION = "TS1108";
 
 /**
  * Compiles each block as a module of its own, beside surroundings.d.ts. A block can import the named blocks before it in
- * its file. Returns the errors, each beginning with `file:line`.
+ * its file, and those of the page that has its folder's name. Returns the errors, each beginning with `file:line`.
  */
 export function compile(blocks: readonly Block[]): readonly string[] {
   const directory = mkdtempSync(path.join(tmpdir(), "halo-test-"));
@@ -59,8 +59,9 @@ export function compile(blocks: readonly Block[]): readonly string[] {
     symlinkSync(path.join(projectRoot, "node_modules"), path.join(directory, "node_modules"));
     const files = blocks.map((block, index) => `${index}/${nameOf(block) ?? "block.ts"}`);
     for (const [index, block] of blocks.entries()) {
-      const before = blocks.slice(0, index).filter((other) => other.file === block.file && nameOf(other) !== undefined);
-      for (const other of before) write(`${index}/${nameOf(other)}`, other.code);
+      const ofParent = blocks.filter((other) => other.file === `${path.dirname(block.file)}.md`);
+      const before = blocks.slice(0, index).filter((other) => other.file === block.file);
+      for (const other of [...ofParent, ...before].filter(nameOf)) write(`${index}/${nameOf(other)}`, other.code);
       write(`${files[index]}`, block.code);
     }
     write("tsconfig.json", JSON.stringify(projectOf(files)));

@@ -96,6 +96,12 @@ describe.each(PAGES)("%s", (page) => {
   test("has no command that does not exist", () => expect(wrongCommands(text)).toEqual([]));
 });
 
+test("the text of the tutorial needs none of the terms of Halo's internals", () => {
+  const prose = read("docs/tutorial.md").replaceAll(/^```.*?^```/gms, "");
+  const internal = /\b(?:shard|replica|leader|follower|voter|quorum|term|epoch|slot|standby|lease|isolate)s?\b/gi;
+  expect(prose.match(internal)).toBeNull();
+});
+
 test("the code names no page or section that does not exist", () => {
   const missing = SOURCES.flatMap((file) => missingPages(read(file)).map((found) => `${file}: ${found}`));
   expect(missing).toEqual([]);

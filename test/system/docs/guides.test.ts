@@ -7,13 +7,15 @@ import { afterAll, beforeEach, describe, expect, test } from "vitest";
 import type { TestHalo } from "../../../testing/index.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { ENTRY_POINTS } from "../../../tools/scripts/entry-points.ts";
-import { blocksOfPage, read } from "./code-blocks.ts";
+import { blocksOfPage, find, read } from "./code-blocks.ts";
 
 const directory = mkdtempSync(path.join(tmpdir(), "halo-test-"));
 symlinkSync(path.join(projectRoot, "node_modules"), path.join(directory, "node_modules"));
 afterAll(() => rmSync(directory, { recursive: true }));
 
-const blocksOf = (page: string) => blocksOfPage(page, read(`docs/use/${page}.md`));
+/** Returns the blocks of a guide, and of the pages in its folder. */
+const blocksOf = (guide: string) =>
+  [`docs/use/${guide}.md`, ...find(`docs/use/${guide}/*.md`)].flatMap((page) => blocksOfPage(page, read(page)));
 
 function write(file: string, code: string): void {
   const source = (name: string) => JSON.stringify(path.join(projectRoot, ENTRY_POINTS[name] ?? name));
@@ -22,7 +24,7 @@ function write(file: string, code: string): void {
   writeFileSync(path.join(directory, file), linked);
 }
 
-for (const page of ["responses", "homes", "homes/sessions", "adapters"])
+for (const page of ["responses", "homes", "adapters"])
   for (const { code } of blocksOf(page)) {
     const [, name] = /^\/\/ src\/(\S+)\n/.exec(code) ?? [];
     if (name !== undefined) write(`${page}/${name}`, code);
@@ -50,9 +52,9 @@ test("responses.md: the commands for the middleware print what the page shows", 
   expect(withoutTtl(printed)).toBe(withoutTtl(shown?.code));
 });
 
-describe("homes/sessions.md", async () => void (await load("homes/sessions/sessions.test.ts")));
+describe("homes/sessions.md", async () => void (await load("homes/sessions.test.ts")));
 
-describe("adapters.md", () => {
+describe("adapters/", () => {
   test.each(["keyv", "bentocache", "cachified"])("%s stores the user in Halo", async (name) => {
     const { getUser } = await load(`adapters/${name}.ts`);
     expect(await getUser("7")).toEqual({ id: "7", name: "Ada" });

@@ -188,6 +188,8 @@ test.each(["next/open-next.config.ts", "astro/src/sessions.ts", "react-router/ap
   "the documentation shows the example's %s",
   (file) => {
     const read = (name: string) => readFileSync(new URL(`../../../${name}`, import.meta.url), "utf8");
-    expect(read("docs/use/frameworks.md")).toContain(read(`examples/frameworks/${file}`));
+    expect(["nextjs", "astro", "react-router"].map((page) => read(`docs/use/frameworks/${page}.md`)).join()).toContain(
+      read(`examples/frameworks/${file}`),
+    );
   },
 );

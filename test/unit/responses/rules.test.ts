@@ -1,4 +1,4 @@
-// The rules of the response cache, each as two requests. docs/use/responses.md refers readers to this table.
+// The rules of the response cache, each as two requests. docs/reference/http-cache.md refers readers to this table.
 
 import { expect, test } from "vitest";
 import { Site, stopDate } from "./site.ts";

@@ -20,7 +20,7 @@ export function checkContainment(world: World): void {
 
 /**
  * Whether `transaction` may keep a key of `call` locked. That takes a coordinator whose shard went down before it told the
- * participants, and is down during the call (docs/use/consistency.md).
+ * participants, and is down during the call (docs/reference/guarantees.md).
  */
 function mayBlock({ health }: World, transaction: Call, call: Call): boolean {
   const { coordinator, space, needs: locked, startMs, endMs } = transaction;
