@@ -1,15 +1,19 @@
 // Pure. How the site's search ranks its results, and what some queries must find first. The build checks those queries
 // against the finished index.
 //
-// A result is one section of a page. A match in the page's topic counts most, then one in the section's heading, then one
-// in its text. VitePress sends the functions in its options to the browser as source text, so they can use no name from outside.
+// A result is one section of a page. A match counts most in the page's keywords, then in the page's title, then in the
+// section's heading, and least in its text.
+// VitePress sends the functions in its options to the browser as source text, so they can use no name from outside.
 
 import type { Options, SearchOptions } from "minisearch";
 
-/** Words for a page's subject that its title lacks. Its topic is its title and these words. */
+/** Words for a page's subject that its title lacks. */
 const KEYWORDS: Readonly<Record<string, string>> = {
   "use/install": "installation setup init start",
   "use/values": "expire expiry expiration",
+  "use/namespaces": "evict eviction",
+  "use/outages": "outage fallback",
+  "operate/container": "docker",
   pricing: "price cost bill",
   "understand/failover": "high availability election",
   "operate/backup": "backup export",
@@ -55,7 +59,10 @@ export const FIRST_RESULTS: Readonly<Record<string, string>> = {
   troubleshoot: "operate/troubleshooting",
   metrics: "reference/metrics",
   "unknown-outcome": "reference/error-codes",
-  replica_erased: "reference/log-events",
+  snapshot_abandoned: "reference/log-events",
+  HALO_SHARDS: "operate/settings",
+  setting: "operate/settings",
+  eviction: "use/namespaces",
 };
 
 interface Section {
@@ -71,24 +78,32 @@ interface Section {
 export function searchOf(base: string): { readonly options: Options; readonly searchOptions: SearchOptions } {
   return {
     options: {
-      fields: ["topic", "title", "titles", "text"],
+      fields: ["keywords", "page", "title", "titles", "text"],
       storeFields: ["title", "titles"],
       // The browser never calls this function, because it only reads the index.
       extractField: (section: Section, field: string) => {
-        if (field !== "topic") return section[field as keyof Section] as string;
-        return section.titles.length > 0 ? "" : `${section.title} ${KEYWORDS[pageOf(section.id, base)] ?? ""}`;
+        if (field !== "keywords" && field !== "page") return section[field as keyof Section] as string;
+        if (section.titles.length > 0) return "";
+        return field === "page" ? section.title : (KEYWORDS[pageOf(section.id, base)] ?? "");
       },
+      // A name such as HALO_SHARDS is one word.
+      tokenize: (text: string) => text.split(/[^\p{L}\p{N}_]+/u),
       // "locks" and "locking" are the same word as "lock".
-      processTerm: (term: string) => term.toLowerCase().replace(/(?<=\w{4})ing$|(?<=\w{2}[^siu])s$/, ""),
+      processTerm: (term: string) => term.toLowerCase().replace(/(?<=\w{4})ings?$|(?<=\w{2}[^siu])s$/, ""),
     },
     searchOptions: {
       combineWith: "AND",
       prefix: true,
-      // Only a long word may have a typo. Otherwise "lock" would also find "clock" and "block".
-      fuzzy: (term: string) => (term.length > 5 ? 0.2 : false),
-      boost: { topic: 16, title: 4, text: 1, titles: 1 },
-      // A guide comes before a recipe, and both before the many sections of the reference that have the same word.
-      boostDocument: (id: string) => (/\/(?:reference|project)\//.test(id) ? 0.5 : /\/recipes\//.test(id) ? 0.7 : 1),
+      // Only a long word may have a typo, and only one. Otherwise "lock" would also find "clock" and "block".
+      fuzzy: (term: string) => (term.length > 5 ? 1 : false),
+      boost: { keywords: 40, page: 16, title: 4, text: 1, titles: 1 },
+      boostDocument: (id: string, term: string) => {
+        // The name of a setting leads to its definition.
+        if (term.startsWith("halo_") && id.includes("/operate/settings.")) return 10;
+        // A main page comes before a recipe or a page in a subfolder, and both before the many sections of the reference.
+        if (/\/(?:reference|project)\//.test(id)) return 0.5;
+        return /\/(?:recipes|(?:use|operate)\/[\w-]+)\//.test(id) ? 0.7 : 1;
+      },
     },
   };
 }

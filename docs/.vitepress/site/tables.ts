@@ -14,7 +14,7 @@ const PROSE_LENGTH = 50;
 /** A column is readable if it has room for its longest word, and for this many characters of a longer text. */
 const LINE_LENGTH = 16;
 /** The padding of a column, and the width of a phone, in characters. */
-const [PADDING, PHONE_WIDTH] = [3, 42];
+const [PADDING, PHONE_WIDTH] = [3, 40];
 
 /** Gives the class `wide` to each table that does not fit a phone, and gives each cell the heading of its column. */
 export function markTables(markdown: MarkdownRenderer): void {

@@ -14,8 +14,8 @@ const MIN_SCALE = 0.7;
 const PHONE = "(max-width: 640px)";
 /** The spacing that lets a diagram fit a phone. */
 const COMPACT = {
-  flowchart: { nodeSpacing: 16, rankSpacing: 36, padding: 8, diagramPadding: 2, wrappingWidth: 130 },
-  sequence: { width: 90, actorMargin: 10, diagramMarginX: 2, mirrorActors: false, wrap: true },
+  flowchart: { nodeSpacing: 16, rankSpacing: 60, minNodeWidth: 0, padding: 8, diagramPadding: 2, wrappingWidth: 110 },
+  sequence: { width: 96, actorMargin: 10, wrapPadding: 2, diagramMarginX: 2, mirrorActors: false, wrap: true },
 };
 
 let loading: Promise<Mermaid> | undefined;
