@@ -40,6 +40,7 @@ const COMMANDS = new Map<string, readonly [summary: string, load: () => Promise<
       async () => (await import("./platform/main.ts")).platform,
     ],
   ],
+  ["cluster", ["a killed process in workerd's cluster mode", async () => (await import("./cluster/main.ts")).cluster]],
   ["backup", ["memory of a large export and import", async () => (await import("./backup/main.ts")).backup]],
   ["guard", ["work per request, against recorded counts", async () => (await import("./guard/main.ts")).guard]],
 ]);

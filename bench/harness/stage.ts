@@ -23,7 +23,7 @@ import {
 } from "./system.ts";
 
 /** The exit status after a signal, as in shells: 128 plus the signal's number. */
-const EXIT_OF_SIGNAL = { SIGINT: 130, SIGTERM: 143 } as const;
+const EXIT_OF_SIGNAL = { SIGHUP: 129, SIGINT: 130, SIGTERM: 143 } as const;
 const LOG_TAIL_LINES = 10;
 const LOAD_SPREAD_MS_MAX = 60_000;
 
@@ -132,6 +132,7 @@ export async function onStage(parent: string | undefined, work: (stage: Stage) =
     interruptedBy = signal;
     void stage.close().finally(() => process.exit(EXIT_OF_SIGNAL[signal]));
   };
+  process.on("SIGHUP", interrupt);
   process.on("SIGINT", interrupt);
   process.on("SIGTERM", interrupt);
   try {

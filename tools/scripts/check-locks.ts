@@ -5,7 +5,12 @@ import { readFileSync } from "node:fs";
 import path from "node:path";
 import { projectRoot } from "../local/project.ts";
 
-const LOCK_FILES = ["package-lock.json", "docs/package-lock.json", "examples/frameworks/package-lock.json"];
+const LOCK_FILES = [
+  "package-lock.json",
+  "docs/package-lock.json",
+  "examples/frameworks/package-lock.json",
+  "bench/cluster/workerd/package-lock.json",
+];
 
 interface LockEntry {
   readonly integrity?: string;
