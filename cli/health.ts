@@ -80,8 +80,11 @@ function replicaProblemsOf({ shards, underReplicated }: ClusterView): Problem[] 
   return problems;
 }
 
-function delaysOf({ moves, shards }: ClusterView): Problem[] {
+function delaysOf({ decisions, moves, shards }: ClusterView): Problem[] {
   const problems: Problem[] = [];
+  // The Directory stores both the decisions and the faults that the last health check has found.
+  if (decisions === undefined)
+    problems.push({ text: "the results of the last health check cannot be read", advice: RETRY });
   if ((moves.waiting ?? []).length > 0)
     problems.push({ text: "some keys cannot move until damaged data is repaired", advice: DOCTOR });
   const late = lateStandbys(shards);

@@ -6,7 +6,7 @@ export const SAMPLE_EVENT = "sample";
 
 export interface SampleFigures {
   readonly acknowledgedWrites: number;
-  /** Reads and writes that failed after the client's own retries. */
+  /** Reads and writes that failed after the client's own retries, and reads that returned a wrong value. */
   readonly failedRequests: number;
   /** The longest time that one write took, with its retries, since the traffic started or a leader was last killed. */
   readonly longestPauseMs: number;

@@ -49,6 +49,9 @@ describe("npm start", () => {
   test(
     "prints three curl lines that work as pasted, ends by Ctrl-C, and keeps data and token",
     async () => {
+      // A start that has failed leaves this file, which must not count as the data of one process.
+      await mkdir(path.join(directory, "data/do/halo-HaloReplica"), { recursive: true });
+      await writeFile(path.join(directory, "data/do/halo-HaloReplica/metadata.sqlite"), "");
       const [put = "", get = "", count = ""] = await start();
       expect(started?.output).toContain("4 shards × 3 replicas in 3 processes");
       // Without a terminal, the command only serves.

@@ -1,15 +1,17 @@
 // The directory with everything that a container keeps. `npm start -- --data DIR` can use it too, and then
-// runs in one process.
+// runs in one process. The container cannot use the data of a start with several processes.
 //
 //   data/       the databases of all replicas        format   which versions of Halo can read them
 //   token       the root token, if none was given    lock     held while a Halo uses the directory
 //   .halo-tmp/  removed at each start                shape    the settings that created the cluster
 
+import { existsSync } from "node:fs";
 import { access, constants, mkdir, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import path from "node:path";
 import type { Settings } from "../../settings/read.ts";
 import { ConfigError } from "../local/config-error.ts";
 import { tryLock } from "../local/lock.ts";
+import { REGIONS_FILE } from "../local/machines.ts";
 
 /** The layout of the directory. Each database in it has its own format (common/format.ts). */
 export const DATA_FORMAT = 1;
@@ -44,6 +46,7 @@ export async function openDataDirectory(directory: string, shape: Shape): Promis
     await checkAccess(directory, ["", "lock"]);
     release = lock(directory);
     await checkFormat(directory);
+    checkProcesses(directory);
     const shapeText = await checkShape(directory, shape);
     const [databases, temporary] = [path.join(directory, "data/do"), path.join(directory, TEMPORARY)];
     await rm(temporary, { recursive: true, force: true });
@@ -91,6 +94,14 @@ function lock(directory: string): () => void {
   const release = tryLock(directory);
   if (release !== undefined) return release;
   throw new ConfigError(`${directory} is in use by another Halo instance: stop it first, or use a separate volume`);
+}
+
+/** Several processes have a folder each, in which one process finds nothing. */
+function checkProcesses(directory: string): void {
+  if (!existsSync(path.join(directory, "data", REGIONS_FILE))) return;
+  throw new ConfigError(
+    `${directory} has the data of several local processes: export it there, and import it into a separate volume`,
+  );
 }
 
 async function checkFormat(directory: string): Promise<void> {

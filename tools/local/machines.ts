@@ -12,6 +12,9 @@ import { REPLICA_COUNTS } from "../../routing/topology/cluster-config.ts";
 /** Replica numbers from this one on are those of read replicas. A region has them on its first machine. */
 export const VOTER_NUMBERS_END = Math.max(...REPLICA_COUNTS);
 
+/** The file in the data directory that says for which regions it was created. The first successful start writes it. */
+export const REGIONS_FILE = "regions";
+
 export type Machine = Region | `${Region}-${number}`;
 /** The first edge is `edge`. The others have their region in their name. */
 export type Edge = "edge" | `edge-${Region}`;

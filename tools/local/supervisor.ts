@@ -10,7 +10,7 @@
 //   dead machine, not the error "Worker not found".
 
 import { existsSync } from "node:fs";
-import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import type { Placement } from "../../routing/regions/home.ts";
@@ -19,7 +19,7 @@ import { STANDBY_REGIONS, type StandbyRegion } from "../../routing/topology/stan
 import { buildWorker } from "./build.ts";
 import { clusterConfig } from "./cluster-options.ts";
 import { ConfigError } from "./config-error.ts";
-import { type Edge, isEdge, type Machine, type Place } from "./machines.ts";
+import { type Edge, isEdge, type Machine, type Place, REGIONS_FILE } from "./machines.ts";
 import { type ClusterNetwork, type OpenNetwork, openSharedRegistry, type Site } from "./network.ts";
 import { planSites, sitesOf } from "./runtime/region-plans.ts";
 import { Runtime } from "./runtime/runtime.ts";
@@ -28,9 +28,6 @@ import { type Endpoint, untilAllAnswer } from "./status.ts";
 
 /** The time in which all processes must find each other. This is enough for four processes on two busy cores. */
 const START_TIMEOUT_MS = 60_000;
-
-/** The file in the data directory that says for which regions it was created. */
-export const REGIONS_FILE = "regions";
 
 export interface RegionClusterOptions {
   /** HALO_REPLICAS. Each replica number gets a machine. Default: as the variables say. */
@@ -106,7 +103,8 @@ export async function startRegionCluster(options: RegionClusterOptions): Promise
   const { shards, replicas, placement, token, edges = [] } = options;
   const vars = { ...options.vars, ...(placement && { HALO_PLACEMENT: placement }) };
   const wanted = clusterConfig({ shards, replicas, vars }).cluster.regions;
-  const regions = options.dataDir === undefined ? wanted : await keptRegions(options.dataDir, wanted);
+  const regionsFile = options.dataDir === undefined ? undefined : path.join(options.dataDir, REGIONS_FILE);
+  const regions = (await keptRegions(regionsFile)) ?? wanted;
   const config = clusterConfig({ shards, replicas, token, vars: { HALO_STANDBY: standbyIn(regions, edges), ...vars } });
   const sites = sitesOf(config.name, regions, options.edges ?? regions.slice(0, 1));
   const workerPath = await buildWorker();
@@ -126,6 +124,7 @@ export async function startRegionCluster(options: RegionClusterOptions): Promise
   try {
     await supervisor.start();
     await (options.untilReady ?? untilAllAnswer)(supervisor, START_TIMEOUT_MS);
+    if (regionsFile !== undefined && !existsSync(regionsFile)) await writeFile(regionsFile, regions.join(","));
     return supervisor;
   } catch (error) {
     const logs = supervisor.logTails();
@@ -138,18 +137,14 @@ export async function startRegionCluster(options: RegionClusterOptions): Promise
 }
 
 /**
- * Returns the regions of the machines: those with which the directory was created, or `wanted` if it is new. Each machine
- * has databases of its own, so on other machines the replicas would start without their data and their votes.
+ * Returns the regions with which the data was created, or undefined if it is new. They go before the settings: each
+ * machine has databases of its own, so on other machines the replicas would start without their data and their votes.
  */
-async function keptRegions(dataDir: string, wanted: readonly Region[]): Promise<readonly Region[]> {
-  const file = path.join(dataDir, REGIONS_FILE);
-  if (!existsSync(file)) {
-    await mkdir(dataDir, { recursive: true });
-    await writeFile(file, wanted.join(","));
-  }
+async function keptRegions(file: string | undefined): Promise<readonly Region[] | undefined> {
+  if (file === undefined || !existsSync(file)) return undefined;
   const kept = (await readFile(file, "utf8")).trim().split(",");
   if (kept.every((name): name is Region => REGIONS.some((region) => region === name))) return kept;
-  throw new ConfigError(`${file} is damaged: expected the region of each replica, such as ${wanted.join(",")}`);
+  throw new ConfigError(`${file} is damaged: expected the region of each replica, such as weur,weur,weur`);
 }
 
 /** By default, the standby is beside the first edge away from the home, and off if there is none. */

@@ -1,21 +1,23 @@
 // Starts the cluster of `npm start`: with a process for each replica if possible, and in one process otherwise.
 //
-// Processes cannot share databases, so the two kinds of cluster have different data:
+// Processes cannot share databases, so each kind of cluster has its own data:
 //
 //   data/regions, data/<process>/   several processes
 //   data/do/                        one process, and the container
+//   platform-data/                  one process with --platform
 //
 // Invariant: with the same options, a start finds the data of the start before it.
 
 import { existsSync } from "node:fs";
-import { readdir, rm } from "node:fs/promises";
+import { readdir } from "node:fs/promises";
 import path from "node:path";
 import { getDefaultDevRegistryPath } from "miniflare";
 import { type ClusterOptions, clusterConfig } from "../local/cluster-options.ts";
 import { startLocal } from "../local/local.ts";
+import { REGIONS_FILE } from "../local/machines.ts";
 import { untilStarted } from "../local/startup.ts";
 import { type ClusterStatus, type Endpoint, readStatus } from "../local/status.ts";
-import { REGIONS_FILE, type RegionCluster, startRegionCluster } from "../local/supervisor.ts";
+import { type RegionCluster, startRegionCluster } from "../local/supervisor.ts";
 import type { Profile } from "../platform/profiles.ts";
 import { mirrorEntry } from "./registration.ts";
 
@@ -39,24 +41,19 @@ export interface Launched extends Endpoint {
 }
 
 export async function launch(options: LaunchOptions): Promise<Launched> {
-  const dataDir = path.join(options.directory, "data");
-  const hasSeveral = existsSync(path.join(dataDir, REGIONS_FILE));
-  const apart = hasSeveral ? " It does not see the data of starts without that option." : "";
-  if (options.platform !== undefined) return await inOneProcess(options, `--platform needs that.${apart}`);
+  if (options.platform !== undefined)
+    return await inOneProcess(options, "--platform needs that. It has data of its own.", "platform-data");
   // This also refuses invalid settings, which one process would not accept either.
   const { regions } = clusterConfig(options).cluster;
-  if (hasSeveral) return await inProcesses(options);
+  const dataDir = path.join(options.directory, "data");
+  // There is no fallback here, because one process would hide this data.
+  if (existsSync(path.join(dataDir, REGIONS_FILE))) return await inProcesses(options);
   if (regions.length === 1) return await inOneProcess(options, "there is only one replica.");
-  if (existsSync(path.join(dataDir, "do")))
+  if (await hasObjects(path.join(dataDir, "do")))
     return await inOneProcess(options, "its data was written by one. To see a failover, choose a new --data folder.");
-
-  const before = await namesIn(dataDir);
   try {
     return await inProcesses(options);
   } catch (error) {
-    // No client has written anything yet. Without these files, the next start finds the data of the one process.
-    for (const name of await namesIn(dataDir))
-      if (!before.includes(name)) await rm(path.join(dataDir, name), { recursive: true, force: true });
     const [reason] = (error instanceof Error ? error.message : String(error)).split("\n");
     return await inOneProcess(options, `several processes failed (${reason}).`);
   }
@@ -85,10 +82,10 @@ async function inProcesses(options: LaunchOptions): Promise<Launched> {
   return { url: cluster.url, token, status, processes: cluster, stop };
 }
 
-async function inOneProcess(options: LaunchOptions, because: string): Promise<Launched> {
+async function inOneProcess(options: LaunchOptions, because: string, folder = "data"): Promise<Launched> {
   const { url, token, stop } = await startLocal({
     ...options,
-    persistTo: path.join(options.directory, "data"),
+    persistTo: path.join(options.directory, folder),
     logFile: path.join(options.directory, "local.log"),
     registryDir: getDefaultDevRegistryPath(),
   });
@@ -103,6 +100,8 @@ function stopAndThrow(stop: () => Promise<void>): (error: unknown) => Promise<ne
   };
 }
 
-function namesIn(directory: string): Promise<string[]> {
-  return readdir(directory).catch((): string[] => []);
+/** Whether an object has a database there. A start that has failed leaves only workerd's own files. */
+async function hasObjects(directory: string): Promise<boolean> {
+  const files = await readdir(directory, { recursive: true }).catch((): string[] => []);
+  return files.some((file) => /[0-9a-f]{64}\.sqlite$/.test(file));
 }

@@ -3,6 +3,7 @@
 
 import path from "node:path";
 import { parseArgs } from "node:util";
+import { EXIT } from "../../cli/exit.ts";
 import { Halo } from "../../client/halo.ts";
 import { plural } from "../../common/plural.ts";
 import { variablesFrom } from "../local/cluster-options.ts";
@@ -45,7 +46,10 @@ async function main(): Promise<number> {
   const unlock = tryLock(values.data);
   if (unlock === undefined)
     throw new UsageError(`${folder} is in use by another Halo: stop that one first, or choose another --data folder`);
-  const cluster = await launch(options);
+  if (process.stdout.isTTY) console.log("Starting Halo.");
+  const cluster = await Promise.race([launch(options), asked.then(() => undefined)]);
+  // A start may hang for a minute. Its processes end by themselves when this one does (runtime-child.ts).
+  if (cluster === undefined) process.exit(EXIT.interrupted);
   const withdraw = await announce(cluster, process.env);
   try {
     const simulated = values.platform === undefined ? "" : `, simulated platform: ${values.platform}`;

@@ -6,6 +6,7 @@
 
 import { mkdirSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from "node:fs";
 import path from "node:path";
+import { isAlive } from "../local/runtime/processes.ts";
 
 /** The entry changes when Miniflare respawns the edge's workerd. */
 const REFRESH_MS = 1_000;
@@ -17,9 +18,9 @@ export function mirrorEntry(source: string, target: string): () => void {
   let written: string | undefined;
   const isOwn = () => written !== undefined && textOf(target) === written;
   const refresh = () => {
-    const entry = textOf(source);
-    const touchedAt = statSync(target, { throwIfNoEntry: false })?.mtimeMs ?? 0;
-    if (entry === undefined || (!isOwn() && Date.now() - touchedAt < STALE_MS)) return;
+    const original = textOf(source);
+    if (original === undefined || (!isOwn() && hasLivingOwner(target))) return;
+    const entry = JSON.stringify({ ...JSON.parse(original), haloPid: process.pid });
     if (textOf(target) === entry) {
       utimesSync(target, new Date(), new Date());
     } else {
@@ -32,7 +33,7 @@ export function mirrorEntry(source: string, target: string): () => void {
     try {
       refresh();
     } catch {
-      // Race: another process has removed the file meanwhile. The next turn writes it again.
+      // Race: another process is removing or rewriting one of the files. The next turn tries again.
     }
   };
   attempt();
@@ -41,6 +42,13 @@ export function mirrorEntry(source: string, target: string): () => void {
     clearInterval(timer);
     if (isOwn()) rmSync(target, { force: true });
   };
+}
+
+/** An entry that `npm start` has left after kill -9 is replaced at once, so that a restart does not wait until it is stale. */
+function hasLivingOwner(file: string): boolean {
+  const touchedAt = statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0;
+  const pid = /"haloPid":(\d+)/.exec(textOf(file) ?? "")?.[1];
+  return Date.now() - touchedAt < STALE_MS && (pid === undefined || isAlive(Number(pid)));
 }
 
 function textOf(file: string): string | undefined {

@@ -85,7 +85,9 @@ export class SampleTraffic {
     while (!signal.aborted) {
       const turn = pause(TURN_MS);
       try {
-        await this.#halo.get(await this.#write(signal), { signal });
+        const { key, value } = await this.#write(signal);
+        const read = await this.#halo.get(key, { consistency: "strong", signal });
+        if (read !== value) throw new Error("a strong read has missed an acknowledged write");
       } catch {
         if (!signal.aborted) this.#figures = { ...this.#figures, failedRequests: this.#figures.failedRequests + 1 };
       }
@@ -93,8 +95,8 @@ export class SampleTraffic {
     }
   }
 
-  /** Resolves with the key once the write is acknowledged. */
-  async #write(signal: AbortSignal): Promise<string> {
+  /** Resolves once the write is acknowledged. */
+  async #write(signal: AbortSignal): Promise<Write> {
     this.#sent += 1;
     const write = { key: `${this.#prefix}:${this.#sent}`, value: this.#sent, sentAt: Date.now() };
     const startedMs = performance.now();
@@ -108,7 +110,7 @@ export class SampleTraffic {
     this.#recent.push(write);
     this.#recent.splice(0, this.#recent.findIndex(isRecent));
     this.#figures = { ...this.#figures, acknowledgedWrites: this.#figures.acknowledgedWrites + 1 };
-    return write.key;
+    return write;
   }
 }
 

@@ -106,10 +106,11 @@ function compareTimes(writer: Visit, readers: readonly Visit[]): Comparison[] {
 }
 
 function compareCalls(calls: number): Comparison {
-  const measured = calls === CALLS_TRIED_MAX ? `at least ${calls}` : `${calls}`;
   const consequence = "Halo's calls leave the application fewer subrequests than documented.";
-  const row = { title: "calls in a request", assumed: `${SUBREQUESTS_MAX} on the free plan`, measured, consequence };
-  return judged(row, calls >= SUBREQUESTS_MAX);
+  const row = { title: "calls in a request", assumed: `${SUBREQUESTS_MAX} on the free plan` };
+  if (calls < CALLS_TRIED_MAX) return judged({ ...row, measured: `${calls}`, consequence }, calls >= SUBREQUESTS_MAX);
+  const unlimited = "No call was refused. The account may have a paid plan, or this address may not count the calls.";
+  return { ...notMeasured(row.title, row.assumed, unlimited), measured: `at least ${calls}` };
 }
 
 function compareAllowances(visits: readonly Visit[]): Comparison {

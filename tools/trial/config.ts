@@ -1,5 +1,6 @@
 // The Wrangler configuration of a trial Worker. It takes only the build settings and the classes from `wrangler.toml`,
-// so no route, account, binding or cron trigger of that file reaches the trial.
+// so no route, binding or cron trigger of that file reaches the trial. It also takes the account, if the user has set
+// one there, because `wrangler delete` reads that file.
 
 import { readFileSync } from "node:fs";
 import path from "node:path";
@@ -7,7 +8,7 @@ import { getStaticTOMLValue, parseTOML } from "toml-eslint-parser";
 import { projectRoot } from "../local/project.ts";
 import { CONFIG_FILE } from "../local/worker-config.ts";
 
-const COPIED_FIELDS = ["compatibility_date", "compatibility_flags", "minify", "keep_names", "migrations"];
+const COPIED_FIELDS = ["account_id", "compatibility_date", "compatibility_flags", "minify", "keep_names", "migrations"];
 
 /** The smallest cluster with replication and with transactions across shards. It fits the free plan. */
 export function trialVariables(home: string): Record<string, string> {

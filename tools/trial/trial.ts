@@ -163,6 +163,7 @@ class Trial {
     this.#out.note(`The Worker ${this.#name} may still exist. This command deletes it with its objects:`);
     this.#out.note(`\n  ${this.#worker.deleteCommand}\n`);
     if (!this.#options.account) {
+      this.#out.note("Run it in a terminal and outside CI, or Wrangler may accept Cloudflare's terms without asking.");
       this.#out.note("Unless you claim the temporary account, Cloudflare deletes it 60 minutes after its creation.");
     }
     return !isWanted;

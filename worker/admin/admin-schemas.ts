@@ -173,7 +173,9 @@ export const clusterViewSchema = named("ClusterView", () =>
     decisions: z.optional(
       z
         .readonly(z.array(z.object({ decidedAt: z.int(), action: z.string(), reason: z.string() })))
-        .check(z.describe("The recent decisions of the autopilot, newest first. Omitted if none is known.")),
+        .check(
+          z.describe("The recent decisions of the autopilot, newest first. Omitted if the Directory does not answer."),
+        ),
     ),
     hits: z
       .array(

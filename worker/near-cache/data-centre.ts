@@ -19,7 +19,7 @@ export const STORE_MS_MAX = 1_000;
 export const FAILURES_MAX = 3;
 export const FAILED_PAUSE_MS = 5_000;
 /**
- * After this many stores without a hit, the isolate reads one back. If that misses too, as it does on workers.dev, it skips
+ * After this many stores without a hit, the isolate reads one back. If that misses too, as it may on workers.dev, it skips
  * the Cache API for ABSENT_PAUSE_MS. Misses alone prove nothing, because each key may be new.
  */
 export const UNCONFIRMED_STORES_MAX = 4;

@@ -1,6 +1,6 @@
 // Keeps the newest topology in the Cache API of the data centre, so that a new isolate starts with it instead of a
 // guess. The entry is only a shortcut: replicas correct an outdated one, and the Directory any other (topology-holder.ts).
-// On workers.dev, the Cache API stores nothing.
+// On workers.dev, the Cache API may store nothing.
 
 import { inTime, pause } from "../../common/time/in-time.ts";
 import { edgeTopologyOf } from "../../routing/topology/edge-topology.ts";

@@ -43,6 +43,7 @@ test.each<[string, string, ClusterView]>([
   [DEGRADED, "1 replica has not caught up yet", clusterView({ underReplicated })],
   [DEGRADED, "2 replicas have not caught up yet", viewWith([{}, { lag: 1_001 }, { lag: 1_001 }])],
   [DEGRADED, "the standby copy in eeur is 10m behind", viewWith([{}], { standby })],
+  [DEGRADED, "the results of the last health check cannot be read", clusterView({ decisions: undefined })],
   [DEGRADED, "some keys cannot move", clusterView({ moves })],
   [DEGRADED, "3 replicas do not answer", viewWith([SILENT, SILENT, SILENT], { slots: 0 })],
   ["failing", "writes and strong reads of some keys fail", viewWith([{}, SILENT, SILENT])],

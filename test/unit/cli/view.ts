@@ -59,6 +59,7 @@ export function clusterView(changed: Partial<ClusterView> = {}): ClusterView {
     moves: { pending: [], cancelled: [] },
     underReplicated: [],
     hits: [],
+    decisions: [],
     background: { paused: false, resumesAt: null },
     shards: [shardView(), shardView({ shard: 1 })],
     ...changed,

@@ -59,6 +59,12 @@ test("a path that is no directory is refused with its reason", async () => {
   await expect(openDataDirectory(file, SHAPE)).rejects.toThrow(/file cannot be used: /);
 });
 
+test("the data of `npm start` in several processes is refused, because the container would seem empty", async () => {
+  await mkdir(path.join(directory, "data"));
+  await writeFile(path.join(directory, "data", "regions"), "weur,weur,weur");
+  await expect(openDataDirectory(directory, SHAPE)).rejects.toThrow("has the data of several local processes");
+});
+
 test("an upgrade marks the directory, so that the older Halo refuses it afterwards", async () => {
   await writeFile(path.join(directory, "format"), `${DATA_FORMAT - 1}\n`);
   (await openDataDirectory(directory, SHAPE)).release();

@@ -1,5 +1,6 @@
 // The entry by which `wrangler dev` finds the cluster of `npm start`.
 
+import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -13,7 +14,7 @@ describe("the entry in the user's dev registry", () => {
     vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
     directory = mkdtempSync(path.join(tmpdir(), "halo-test-"));
     [source, target] = [path.join(directory, "edge"), path.join(directory, "halo")];
-    writeFileSync(source, "port 1");
+    writeFileSync(source, '{"port": 1}');
   });
 
   afterEach(() => {
@@ -23,10 +24,10 @@ describe("the entry in the user's dev registry", () => {
 
   test("follows a respawn of the edge, and is removed at the end", () => {
     const withdraw = mirrorEntry(source, target);
-    expect(readFileSync(target, "utf8")).toBe("port 1");
-    writeFileSync(source, "port 2");
+    expect(JSON.parse(readFileSync(target, "utf8"))).toMatchObject({ port: 1 });
+    writeFileSync(source, '{"port": 2}');
     vi.runOnlyPendingTimers();
-    expect(readFileSync(target, "utf8")).toBe("port 2");
+    expect(JSON.parse(readFileSync(target, "utf8"))).toMatchObject({ port: 2 });
     withdraw();
     expect(existsSync(target)).toBe(false);
   });
@@ -37,13 +38,24 @@ describe("the entry in the user's dev registry", () => {
     expect(readFileSync(target, "utf8")).toBe("another");
   });
 
+  test("replaces that of a killed `npm start` at once, but not that of a running one", () => {
+    const portAfter = (haloPid: number) => {
+      writeFileSync(target, JSON.stringify({ port: 9, haloPid }));
+      const withdraw = mirrorEntry(source, target);
+      const { port } = JSON.parse(readFileSync(target, "utf8"));
+      withdraw();
+      return port;
+    };
+    expect([process.ppid, spawnSync(process.execPath, ["--version"]).pid].map(portAfter)).toEqual([9, 1]);
+  });
+
   test("replaces that of a process which has stopped touching it", () => {
     writeFileSync(target, "another");
     const withdraw = mirrorEntry(source, target);
     const stale = new Date(Date.now() - STALE_MS - 1_000);
     utimesSync(target, stale, stale);
     vi.runOnlyPendingTimers();
-    expect(readFileSync(target, "utf8")).toBe("port 1");
+    expect(JSON.parse(readFileSync(target, "utf8"))).toMatchObject({ port: 1 });
     withdraw();
   });
 });

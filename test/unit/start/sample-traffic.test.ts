@@ -54,6 +54,13 @@ describe("sample traffic", () => {
     expect(traffic.figures).toEqual({ acknowledgedWrites: store.values.size, failedRequests: 0, longestPauseMs: 0 });
   });
 
+  test("counts a read that misses its own write as a failed request", async () => {
+    const { store, traffic } = createStore();
+    vi.spyOn(store.values, "get").mockReturnValueOnce(undefined);
+    await run(traffic, 990);
+    expect(traffic.figures.failedRequests).toBe(1);
+  });
+
   test("does not count writes whose lifetime may have ended, even if the traffic has stopped", async () => {
     const { store, traffic } = createStore();
     await run(traffic, 990);

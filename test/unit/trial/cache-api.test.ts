@@ -103,7 +103,7 @@ test.each<[Partial<typeof USUAL>, Record<string, unknown>]>([
   [{ lookupMs: 26 }, { "lookup, p90": "differs: 26 ms" }],
   [{ storeMs: 1_001 }, { "store, p90": "differs: 1001 ms" }],
   [{ subrequestsMax: 49 }, { "calls in a request": "differs: 49" }],
-  [{ subrequestsMax: 10_000 }, { "calls in a request": "holds: at least 64" }],
+  [{ subrequestsMax: 10_000 }, { "calls in a request": "inconclusive: at least 64" }],
   [{ span: "shared" }, { "requests with their own span": "differs: 1 of 13" }],
   [{ span: "none" }, { "requests with their own span": "differs: 0 of 13" }],
   [{ skewMs: 400 }, { "clock skew in a data centre": "differs: 356 to 444 ms, 3 isolates" }],

@@ -49,7 +49,7 @@ export async function readClusterView(deps: EdgeDeps, examined?: Examined): Prom
     jurisdiction: deps.settings.HALO_JURISDICTION,
     mainHome: topology.topology.mainHome,
     started: health?.started && { recordedAt: health.started.atMs, formerCluster: health.started.formerCluster },
-    decisions: health?.decisions,
+    decisions: health ? (health.decisions ?? []) : undefined,
     shardRange: deps.settings.HALO_SHARDS,
     defaults: {
       consistency: describeConsistency(deps.settings.HALO_DEFAULT_CONSISTENCY),
