@@ -27,6 +27,24 @@ jobs:
           node-version: 24
       - run: bash .ci/run
 
+  # The gate needs Linux. This job shows that contributors can work on the other systems.
+  other-systems:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-latest, windows-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 24
+      - run: npm ci
+      - run: npm test
+
   # The package tests install without a network, on the Node that `npm ci` installs. This job installs as a user does:
   # with the newest dependencies that the ranges allow, on the oldest Node that `engines` allows.
   oldest-node:

@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { EXIT } from "../../cli/exit.ts";
+import { HAS_FILE_MODES } from "../support/file-modes.ts";
 import { runCli } from "../support/platform/cli.ts";
 import { type Cluster, Platform } from "../support/platform/fixture.ts";
 
@@ -178,7 +179,7 @@ test("race: an export keeps a file that another program has created meanwhile", 
   expect([(await exportTo()).status, await textOf(file)]).toEqual([EXIT.conflict, "notes"]);
 });
 
-test("only its owner can read an export", async () => {
+test.runIf(HAS_FILE_MODES)("only its owner can read an export", async () => {
   expect((await stat(file)).mode & 0o777).toBe(0o600);
 });
 

@@ -1,12 +1,13 @@
 // How a command chooses its cluster, and that it sends a token only to its own cluster.
 
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { homedir, tmpdir } from "node:os";
 import path from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { checkedToken, checkedUrl, chooseTarget } from "../../../cli/connection.ts";
 import { writePrivately } from "../../../cli/files/partial-file.ts";
 import { userDirectory } from "../../../tools/local/project.ts";
+import { HAS_FILE_MODES } from "../../support/file-modes.ts";
 
 describe("the cluster of a command", () => {
   const running = { url: "http://127.0.0.1:8787", token: "token-of-the-running", clone: "/halo" };
@@ -52,8 +53,8 @@ describe("an invalid value", () => {
 });
 
 test("the user's directory follows the XDG specification", () => {
-  expect(userDirectory({ XDG_CONFIG_HOME: "/config" })).toBe("/config/halo");
-  expect(userDirectory({ XDG_CONFIG_HOME: "relative" })).toMatch(/\/\.config\/halo$/);
+  expect(userDirectory({ XDG_CONFIG_HOME: "/config" })).toBe(path.join("/config", "halo"));
+  expect(userDirectory({ XDG_CONFIG_HOME: "relative" })).toBe(path.join(homedir(), ".config", "halo"));
 });
 
 test("a file with a token becomes readable only by its owner, and leaves no temporary file", async () => {
@@ -63,6 +64,6 @@ test("a file with a token becomes readable only by its owner, and leaves no temp
   await writeFile(file, "old", { mode: 0o644 });
   await writePrivately(file, "new");
   expect(await readFile(file, "utf8")).toBe("new");
-  expect((await stat(file)).mode & 0o777).toBe(0o600);
+  if (HAS_FILE_MODES) expect((await stat(file)).mode & 0o777).toBe(0o600);
   expect(await readdir(directory)).toEqual(["token"]);
 });

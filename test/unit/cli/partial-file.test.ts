@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { PartialFile, replaceFile, writeText } from "../../../cli/files/partial-file.ts";
+import { HAS_FILE_MODES } from "../../support/file-modes.ts";
 
 let file: string;
 
@@ -33,7 +34,7 @@ test("content that cannot be flushed is not renamed", async () => {
   expect(await readFile(file, "utf8")).toBe("old");
 });
 
-test("a link is followed, and the permissions stay", async () => {
+test.runIf(HAS_FILE_MODES)("a link is followed, and the permissions stay", async () => {
   await chmod(file, 0o640);
   await symlink(file, `${file}.link`);
   await writeText(`${file}.link`, "new");

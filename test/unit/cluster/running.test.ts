@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { announce, findRunning } from "../../../tools/local/running.ts";
+import { HAS_FILE_MODES } from "../../support/file-modes.ts";
 
 const RUNNING = { url: "http://127.0.0.1:8787", token: "token-of-the-running" };
 let home: string;
@@ -23,21 +24,22 @@ test("findRunning finds a cluster from its start to its end; only its owner can 
   const withdraw = await announce(RUNNING, environment);
   expect(await findRunning(environment)).toMatchObject(RUNNING);
   const { mode } = await stat(path.join(home, "halo", "running", `${process.pid}.json`));
-  expect(mode & 0o077).toBe(0);
+  if (HAS_FILE_MODES) expect(mode & 0o077).toBe(0);
   await withdraw();
   expect(await findRunning(environment)).toBeUndefined();
 });
 
 test("findRunning prefers the cluster of the clone in which it is called, and otherwise the newest", async () => {
+  const [halo, other] = [path.resolve("/halo"), path.resolve("/other")];
   const directory = path.join(home, "halo", "running");
   await mkdir(directory, { recursive: true });
   for (const [startedMs, pid, clone] of [
-    [1, process.pid, "/halo"],
-    [2, process.ppid, "/other"],
+    [1, process.pid, halo],
+    [2, process.ppid, other],
   ])
     await writeFile(path.join(directory, `${pid}.json`), JSON.stringify({ ...RUNNING, clone, startedMs }));
-  const found = ["/halo", "/halo/docs", "/halo-2"].map((cwd) => findRunning({ XDG_CONFIG_HOME: home }, cwd));
-  expect((await Promise.all(found)).map((one) => one?.clone)).toEqual(["/halo", "/halo", "/other"]);
+  const found = [halo, path.join(halo, "docs"), `${halo}-2`].map((cwd) => findRunning({ XDG_CONFIG_HOME: home }, cwd));
+  expect((await Promise.all(found)).map((one) => one?.clone)).toEqual([halo, halo, other]);
 });
 
 test("findRunning ignores the file of a killed process, and files that describe no cluster", async () => {
