@@ -10,6 +10,7 @@ import { readSetting, readSettings, SETTING_NAMES, type Settings } from "../../s
 import { unknownVariables } from "../../settings/unknown.ts";
 import { CliError } from "../exit.ts";
 import { EXPORT_LINE, kvLines, SEPARATE_CRON } from "../init/entry-lines.ts";
+import { oldWrangler } from "../init/old-tools.ts";
 import { bindingsIn, KV_ENTRYPOINT, lastStepOf } from "../init/replace-kv.ts";
 import {
   CLASSES,
@@ -58,6 +59,7 @@ export async function checkConfiguration(found: Configuration, environment?: str
     const read = readSettings(variablesOf(config, undefined));
     const checks = [
       ...(read.ok ? [configured(read.settings)] : [misconfigured(read.problems.join("; "))]),
+      ...wranglerVersion(found.file),
       ...unknown([...Object.keys(variablesOf(config, undefined)), ...(await secretNamesIn(directory, suffix))]),
       ...finishedMigrations(config),
       ...problemsOf(config, undefined).map(({ text, remedy }) =>
@@ -95,6 +97,11 @@ function configured(settings: Settings): Check {
   const homes = others.length === 0 ? "" : `, and in each of the homes ${others.join(", ")}`;
   const shape = `${shards} × ${plural(replicas, "replica")} in ${places}${homes}`;
   return pass("configuration", replicas === 1 ? `${shape}: a shard is unavailable while its object is down` : shape);
+}
+
+function wranglerVersion(file: string): Check[] {
+  const old = oldWrangler(file);
+  return old === undefined ? [] : [(old.canRunHalo ? warn : fail)("wrangler", old.text, old.advice)];
 }
 
 function unknown(names: readonly string[]): Check[] {

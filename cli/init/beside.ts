@@ -18,6 +18,7 @@ import {
 } from "../project/environments.ts";
 import { named } from "../project/files.ts";
 import { parseJsonc } from "../project/jsonc.ts";
+import { addCommand } from "../project/package-manager.ts";
 import { runnableDate } from "../project/wrangler.ts";
 import type { Session } from "../session.ts";
 import { asksForHttp, chooseSize, type InitOptions, nameProblem, type Questions } from "./answers.ts";
@@ -141,6 +142,7 @@ async function workerConfiguration(app: Configuration | undefined, options: Init
     ["$schema", path.posix.join(upTo(directory, "node_modules/wrangler"), "config-schema.json")],
     ["name", name],
     ["main", upTo(directory, WORKER)],
+    // `checkTools` has refused a Wrangler that cannot run DATE_MIN.
     ["compatibility_date", runnableDate(file, DATE_TESTED)],
     // Keeping function names slows each cold start. This Worker has only Halo's code, which does not read them.
     ["keep_names", false],
@@ -199,7 +201,7 @@ function nextCommands(
   return [
     ...(existsSync(path.join(path.dirname(worker.file), String(fieldAt(worker.config, ["main"]))))
       ? []
-      : ["npm install halo-cache"]),
+      : [`${addCommand(path.dirname(worker.file))} halo-cache`]),
     // Wrangler refuses `dev` for a Pages project, and `--env` for `pages dev`.
     isPages(app?.config)
       ? `npx wrangler pages dev${both} -c ${named(worker.file)}`

@@ -13,6 +13,7 @@ import { asksForHttp, chooseSize, type InitOptions, nameProblem, Questions } fro
 import { planBeside } from "./beside.ts";
 import { chooseForDate } from "./early-date.ts";
 import { BASE_PATH, cronFor, entryLines } from "./entry-lines.ts";
+import { checkTools } from "./old-tools.ts";
 import { environmentNotes, shieldEnvironments } from "./other-environments.ts";
 import { applyPlan, consoleCommand, evictionNotes, jurisdictionNotes, type Plan, planConfiguration } from "./plan.ts";
 import { planReplacement } from "./replace-kv.ts";
@@ -30,7 +31,6 @@ import {
 } from "./requirements.ts";
 import { assertRpc, rpcRefusal } from "./rpc.ts";
 import { planSecrets } from "./secrets.ts";
-import { testPoolNotes } from "./test-pool.ts";
 
 const BESIDE = "`npx halo-cache init --beside`";
 
@@ -39,9 +39,10 @@ export async function init(session: Session, given: InitOptions): Promise<void> 
   const options = { ...given, env: given.env || undefined };
   const found = await findConfiguration(options.config);
   checkEnvironment(found?.config, options.env);
+  const toolNotes = checkTools(found?.file ?? path.resolve("wrangler.jsonc"));
   const questions = new Questions(session);
   const plan = await (options.beside === true ? planBeside : planInside)(session, questions, found, options);
-  const notes = [...plan.notes, ...(found === undefined ? [] : testPoolNotes(found.file))];
+  const notes = [...plan.notes, ...toolNotes];
   await applyPlan(session, questions, { ...plan, notes }, options.dryRun === true);
 }
 

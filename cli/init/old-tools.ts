@@ -1,11 +1,42 @@
-// Cloudflare's Vitest integration brings its own Wrangler, which may be older than the project's.
+// Finds tools in the user's project that are older than Halo supports. A package manager may install Halo beside an old
+// Wrangler with only a warning. Cloudflare's Vitest integration also brings its own Wrangler, which may be older.
 
-import { isSupportedWrangler, manifestOf, WRANGLER_MIN } from "../project/wrangler.ts";
+import { usageError } from "../exit.ts";
+import { installWrangler, isSupportedWrangler, manifestOf, runnableDate, WRANGLER_MIN } from "../project/wrangler.ts";
+import { DATE_MIN } from "./compatibility.ts";
 
 const POOLS = ["@cloudflare/vitest-plugin", "@cloudflare/vitest-pool-workers"];
 
-/** Returns a warning for each installed test pool whose Wrangler Halo does not support. `file`: the configuration. */
-export function testPoolNotes(file: string): readonly string[] {
+export interface OldWrangler {
+  /** What is wrong: a sentence without its full stop. */
+  readonly text: string;
+  readonly advice: string;
+  /** False: its local runtime is from before DATE_MIN, and lacks what Halo needs. */
+  readonly canRunHalo: boolean;
+}
+
+/** `file`: the configuration. Undefined: the project has a supported Wrangler, or none. */
+export function oldWrangler(file: string): OldWrangler | undefined {
+  const version = manifestOf(file, "wrangler")?.version;
+  if (version === undefined || isSupportedWrangler(version)) return undefined;
+  return {
+    text: `Wrangler ${version} is installed, and Halo supports ${WRANGLER_MIN} or later`,
+    advice: `run \`${installWrangler(file)}\``,
+    canRunHalo: runnableDate(file, DATE_MIN) === DATE_MIN,
+  };
+}
+
+/**
+ * Returns a warning for each tool that Halo does not support. Throws a usage error if the project's Wrangler could not
+ * start the Worker after `init`. `file`: the configuration, which need not exist.
+ */
+export function checkTools(file: string): readonly string[] {
+  const old = oldWrangler(file);
+  if (old?.canRunHalo === false) throw usageError(`${old.text}: ${old.advice}`);
+  return [...(old === undefined ? [] : [`${old.text}: ${old.advice}.`]), ...testPoolNotes(file)];
+}
+
+function testPoolNotes(file: string): readonly string[] {
   return POOLS.flatMap((pool) => {
     const version = manifestOf(file, pool)?.dependencies?.wrangler;
     if (version === undefined || isSupportedWrangler(version)) return [];

@@ -15,6 +15,7 @@ import type { Config } from "./change.ts";
 import type { Configuration } from "./configuration.ts";
 import { environmentsOf } from "./environments.ts";
 import { named } from "./files.ts";
+import { addCommand } from "./package-manager.ts";
 
 /** The oldest version that Halo supports. package.json has it in `peerDependencies`. */
 export const WRANGLER_MIN = "4.107.0";
@@ -35,15 +36,18 @@ export async function readWithWrangler(file: string, environment: string | undef
 /** Loads the Wrangler of the project with this configuration. Throws a `CliError` if it is not installed. */
 export async function loadWrangler(file: string): Promise<Wrangler> {
   const found = resolved(file, "wrangler");
-  if (found === undefined) {
-    const directory = path.dirname(file);
+  if (found === undefined)
     throw new CliError(
       EXIT.failed,
-      `Wrangler is not installed in ${directory}: run \`npm install --save-dev wrangler\``,
+      `Wrangler is not installed in ${path.dirname(file)}: run \`${installWrangler(file)}\``,
     );
-  }
   const module = await import(pathToFileURL(found).href);
   return module.default ?? module;
+}
+
+/** Returns the command that installs or updates Wrangler in the project of the configuration. */
+export function installWrangler(file: string): string {
+  return `${addCommand(path.dirname(file))} -D wrangler@4`;
 }
 
 /** Whether Wrangler has refused the configuration. It does not export its error classes, so this compares names. */
@@ -112,6 +116,7 @@ export function isSupportedWrangler(version: string): boolean {
 }
 
 interface Manifest {
+  readonly version?: string;
   readonly dependencies?: Readonly<Record<string, string>>;
 }
 

@@ -5,7 +5,7 @@ import { EXIT } from "../../../cli/exit.ts";
 import { SEPARATE_CRON } from "../../../cli/init/entry-lines.ts";
 import { readWithWrangler } from "../../../cli/project/wrangler.ts";
 import { halo } from "../../support/cli.ts";
-import { createProject, type Project, refusalOf } from "./init-project.ts";
+import { createProject, HEAD, type Project, refusalOf } from "./init-project.ts";
 
 const configOf = ({ file }: Project, environment = "") => readWithWrangler(file, environment);
 const doctor = async ({ file }: Project) => (await halo(["doctor", "--offline", "--config", file])).stdout;
@@ -117,6 +117,42 @@ test.each([
   const manifest = JSON.stringify({ dependencies: { wrangler } });
   const project = await createProject({}, { "node_modules/@cloudflare/vitest-pool-workers/package.json": manifest });
   expect((await project.init()).stdout.includes(`Your tests run on Wrangler ${wrangler}`)).toBe(isWarned);
+});
+
+describe("an old Wrangler", () => {
+  const withWrangler = (version: string, workerd: string, files = {}) => {
+    const manifest = JSON.stringify({ version, dependencies: { workerd } });
+    return createProject({}, { "node_modules/wrangler/package.json": manifest, ...files });
+  };
+
+  test.each([[[]], [["--beside"]]])("whose runtime cannot run Halo is refused by init %j", async (args) => {
+    const project = await withWrangler("3.114.9", "1.20250408.0");
+    expect(await refusalOf(project, ...args)).toMatch(/Wrangler 3\.114\.9 .* run `npm install -D wrangler@4`/);
+    expect(await doctor(project)).toContain("✗ wrangler");
+  });
+
+  test.each([
+    ["4.90.1", true],
+    ["4.107.0", false],
+  ])("%s gets a warning: %s", async (version, isWarned) => {
+    const project = await withWrangler(version, "1.20260508.1");
+    expect((await project.init()).stdout.includes(`Wrangler ${version} is installed`)).toBe(isWarned);
+    expect((await doctor(project)).includes("! wrangler")).toBe(isWarned);
+  });
+
+  test.each([
+    ["pnpm-lock.yaml", "pnpm add"],
+    ["yarn.lock", "yarn add"],
+    ["bun.lock", "bun add"],
+  ])("in a workspace with %s is updated with %s, which also installs Halo", async (lock, command) => {
+    const project = await withWrangler("4.90.1", "1.20260508.1", {
+      [lock]: "",
+      "app/wrangler.json": JSON.stringify(HEAD),
+    });
+    const { stdout } = await halo(["init", "--beside", "--config", project.at("app/wrangler.json")]);
+    expect(stdout).toContain(`\`${command} -D wrangler@4\``);
+    expect(stdout).toContain(`  ${command} halo-cache\n`);
+  });
 });
 
 describe("doctor", () => {
