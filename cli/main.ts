@@ -4,7 +4,7 @@ import { EXIT, endSignalOf } from "./exit.ts";
 import { createProgram } from "./program.ts";
 import { run } from "./run.ts";
 
-/** How long the process may stay after an interrupted command has cleaned up. */
+/** How long the process may stay after an interrupted or failed command has cleaned up. */
 const EXIT_WAIT_MS = 1_000;
 
 // Node 20 lacks this function, which `recover` and the checkers of `selftest` use.
@@ -28,3 +28,9 @@ process.exitCode = await run(createProgram(surroundings), surroundings, process.
 // A thread that waits for the other end of a pipe blocks even `process.exit`. The default action of a signal ends it.
 if (process.exitCode === EXIT.interrupted)
   setTimeout(() => process.removeAllListeners("SIGINT").kill(process.pid, "SIGINT"), EXIT_WAIT_MS).unref();
+// If Wrangler fails to open a binding, it leaves its runtime running, and that would keep this process for ever.
+else if (process.exitCode !== EXIT.ok) setTimeout(exitAfterOutput, EXIT_WAIT_MS).unref();
+
+function exitAfterOutput(): void {
+  process.stdout.write("", () => process.stderr.write("", () => process.exit()));
+}

@@ -73,9 +73,11 @@ export function linesFor(file: string, changes: readonly Change[]): string {
   return changes.reduce(changeJsonc, "{\n}\n").trim().split("\n").slice(1, -1).join("\n");
 }
 
-/** Returns the changes as one line, for a message. */
+/** Returns the changes as one line, for a message. TOML allows no key on the line of a table, so that comes last. */
 export function lineFor(file: string, changes: readonly Change[]): string {
-  return linesFor(file, changes).replaceAll(/\s+/g, " ").trim();
+  const lines = linesFor(file, changes);
+  const text = isToml(file) ? lines.replace(/^(\[[^[\n].*\])\n(.+)$/, "$2 in the table $1") : lines;
+  return text.replaceAll(/\s+/g, " ").trim();
 }
 
 export async function writeConfiguration({ file }: Configuration, text: string): Promise<void> {

@@ -1,5 +1,6 @@
 // `init` and `doctor` in projects that were not written for Halo: early dates, older tools, and jobs of their own.
 
+import { spawnSync } from "node:child_process";
 import { describe, expect, test } from "vitest";
 import { EXIT } from "../../../cli/exit.ts";
 import { SEPARATE_CRON } from "../../../cli/init/entry-lines.ts";
@@ -53,6 +54,13 @@ describe("an early compatibility date", () => {
     expect(await refusalOf(project)).toMatch(/change it to "compatibility_date": "2025-11-17"\n$/);
     expect((await answered(project, "")).stderr).not.toContain("beside");
     expect(await configOf(project)).toMatchObject({ compatibility_date: "2025-11-17" });
+  });
+
+  test("of an environment in TOML is refused with a line that can be pasted", async () => {
+    const project = await createProject('main = "src/index.ts"\ncompatibility_date = "2024-01-01"\n[env.live]\n');
+    expect(await refusalOf(project, "--env", "live")).toContain(
+      'change it to compatibility_date = "2025-11-17" in the table [env.live]',
+    );
   });
 
   test.each(["flags", "date"])("corrected by %s changes no environment with another entry file", async (way) => {
@@ -190,6 +198,17 @@ describe("doctor", () => {
     const printed = await doctor(await createProject({ vars: { HALO_KV } }));
     expect(printed).toMatch(/! KV migration +A still binds.*\n.*namespace kv\.a and the home enam/);
     expect(printed).not.toContain("B still binds");
+  });
+
+  test("ends although Wrangler has left its runtime running after a failure", async () => {
+    const wrangler = `
+      exports.unstable_readConfig = ({ config }) => JSON.parse(require("node:fs").readFileSync(config, "utf8"));
+      exports.getPlatformProxy = async () => { setInterval(() => {}, 1000); throw new Error("fetch failed"); };`;
+    const services = [{ binding: "HALO", service: "app-halo", entrypoint: "HaloEntrypoint" }];
+    const { file } = await createProject({ services }, { "node_modules/wrangler/index.js": wrangler });
+    const args = ["cli/halo.js", "doctor", "--local", "--config", file];
+    const ended = spawnSync(process.execPath, args, { encoding: "utf8", timeout: 60_000, killSignal: "SIGKILL" });
+    expect(ended).toMatchObject({ status: EXIT.failed, stderr: expect.stringContaining("fetch failed") });
   });
 
   test("warns of a misspelt secret", async () => {
