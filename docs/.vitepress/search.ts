@@ -3,6 +3,7 @@
 //
 // A result is one section of a page. A match counts most in the page's keywords, then in the page's title, then in the
 // section's heading, and least in its text.
+//
 // VitePress sends the functions in its options to the browser as source text, so they can use no name from outside.
 
 import type { Options, SearchOptions } from "minisearch";
@@ -86,8 +87,11 @@ export function searchOf(base: string): { readonly options: Options; readonly se
         if (section.titles.length > 0) return "";
         return field === "page" ? section.title : (KEYWORDS[pageOf(section.id, base)] ?? "");
       },
-      // A name such as HALO_SHARDS is one word.
-      tokenize: (text: string) => text.split(/[^\p{L}\p{N}_]+/u),
+      // A name such as HALO_CORS_ORIGINS is one word. The index also has its parts, but a query, which has no field, does not.
+      tokenize: (text: string, field?: string) =>
+        text
+          .split(/[^\p{L}\p{N}_]+/u)
+          .flatMap((word) => (field && word.includes("_") ? [word, ...word.split("_")] : word)),
       // "locks" and "locking" are the same word as "lock".
       processTerm: (term: string) => term.toLowerCase().replace(/(?<=\w{4})ings?$|(?<=\w{2}[^siu])s$/, ""),
     },
