@@ -11,9 +11,13 @@ export const DATE_TESTED = "2026-11-01";
 /** Before this compatibility date, a service binding has no RPC, and `get`, `put` and `delete` send HTTP requests. */
 export const RPC_DATE_MIN = "2024-04-03";
 
+/** Cloudflare's Vitest integration always sets the opposite flag, and workerd refuses to start with both. */
+export const PROMISE_FLAG = "handle_cross_request_promise_resolution";
+export const PROMISE_FLAG_DEFAULT_SINCE = "2024-10-14";
+
 /** The flags that Halo needs from RPC_DATE_MIN on, each with the date from which it is the default. */
 const NEEDED_FLAGS: readonly (readonly [flag: string, defaultSince: string])[] = [
-  ["handle_cross_request_promise_resolution", "2024-10-14"],
+  [PROMISE_FLAG, PROMISE_FLAG_DEFAULT_SINCE],
   // Without it, a zone's Cache Rules could serve a response that Halo has purged.
   ["request_cf_overrides_cache_rules", "2025-04-02"],
   ["enable_ctx_exports", DATE_MIN],

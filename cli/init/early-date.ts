@@ -1,8 +1,9 @@
 // The question of `halo-cache init` for a Worker whose compatibility date is too early for Halo.
 
+import { usageError } from "../exit.ts";
 import type { Change, Config } from "../project/change.ts";
 import type { Questions } from "./answers.ts";
-import { DATE_MIN, dateRemedies, flagsText } from "./compatibility.ts";
+import { DATE_MIN, dateRemedies, flagsText, PROMISE_FLAG, PROMISE_FLAG_DEFAULT_SINCE } from "./compatibility.ts";
 
 export interface DateChoice {
   readonly changes: readonly Change[];
@@ -11,6 +12,8 @@ export interface DateChoice {
 
 const NO_CHANGE: DateChoice = { changes: [], notes: [] };
 const FLAGS_PAGE = "https://developers.cloudflare.com/workers/configuration/compatibility-flags/";
+const TESTS_PROBLEM = `at this compatibility date, Halo needs the flag ${PROMISE_FLAG}, with which Cloudflare's Vitest integration does not start`;
+const TESTS_ADVICE = `raise the date to ${PROMISE_FLAG_DEFAULT_SINCE} or later and run this command again, or pass --beside`;
 
 /**
  * Offers the ways forward. Without a terminal, it chooses the flags if they suffice. It never raises the date unasked,
@@ -20,25 +23,34 @@ export async function chooseForDate(
   questions: Questions,
   config: Config,
   environment: string | undefined,
+  hasTestPool: boolean,
 ): Promise<DateChoice | "beside"> {
   const remedies = dateRemedies(config, environment);
   if (remedies === undefined || (remedies.flags === undefined && !questions.canAsk)) return NO_CHANGE;
-  const { text, flags, date } = remedies;
+  const { text, date } = remedies;
+  const breaksTests = hasTestPool && remedies.flags?.names.includes(PROMISE_FLAG) === true;
+  if (breaksTests && !questions.canAsk) throw usageError(`${TESTS_PROBLEM}: ${TESTS_ADVICE}`);
+  const flags = breaksTests ? undefined : remedies.flags;
   const raise = `raise the date to ${DATE_MIN}. That turns on every change of the runtime up to then, so test your Worker.`;
+  const beside = "give Halo a Worker of its own, which yours reaches through a service binding.";
+  const keep = flags && `add ${flagsText(flags.names)}, and keep the date. Recommended, because it changes the least.`;
   // A date that is too early for flags has no RPC either, so it also rules out a binding to a separate Worker.
-  const ways: Readonly<Record<string, string>> = flags
-    ? {
-        flags: `add ${flagsText(flags.names)}, and keep the date. Recommended, because it changes the least.`,
-        date: raise,
-        beside: "give Halo a Worker of its own, which yours reaches through a service binding.",
-      }
-    : { date: raise };
+  const ways = {
+    ...(keep && { flags: keep }),
+    date: raise,
+    ...(remedies.flags && { beside: breaksTests ? `${beside} Recommended, because it changes the least.` : beside }),
+  };
   const names = Object.keys(ways);
   const lines = Object.entries(ways).map(([name, meaning]) => `  ${name.padEnd(6)}  ${meaning}\n`);
-  questions.explain(`\nIn your Worker, ${text}.\n${lines.join("")}`);
+  questions.explain(`\nIn your Worker, ${breaksTests ? TESTS_PROBLEM : text}.\n${lines.join("")}`);
   const problemWith = (answer: string) =>
     names.includes(answer) ? undefined : `"${answer}" is not a choice: expected ${names.join(" or ")}`;
-  const way = await questions.answer(undefined, "Choice", flags ? "flags" : "date", problemWith);
+  const way = await questions.answer(
+    undefined,
+    "Choice",
+    flags ? "flags" : breaksTests ? "beside" : "date",
+    problemWith,
+  );
   if (way === "beside") return way;
   if (way === "date" || flags === undefined)
     return { changes: date, notes: [`The new compatibility date also applies to your own code: see ${FLAGS_PAGE}`] };

@@ -13,7 +13,7 @@ import { asksForHttp, chooseSize, type InitOptions, nameProblem, Questions } fro
 import { planBeside } from "./beside.ts";
 import { chooseForDate } from "./early-date.ts";
 import { BASE_PATH, cronFor, entryLines } from "./entry-lines.ts";
-import { checkTools } from "./old-tools.ts";
+import { checkTools, hasTestPool } from "./old-tools.ts";
 import { environmentNotes, shieldEnvironments } from "./other-environments.ts";
 import { applyPlan, consoleCommand, evictionNotes, jurisdictionNotes, type Plan, planConfiguration } from "./plan.ts";
 import { planReplacement } from "./replace-kv.ts";
@@ -62,7 +62,7 @@ async function planInside(
   const [config, environment] = [found.config ?? {}, options.env];
   const entry = await readEntry(found, [...CLASSES, ENTRYPOINT], environment);
   assertCanExportHalo(found, entry, options);
-  const date = await chooseForDate(questions, config, environment);
+  const date = await chooseForDate(questions, config, environment, hasTestPool(found.file));
   if (date === "beside") return await planBeside(session, questions, found, options);
   assertNoProblem({ ...found, config: found.config && changed(config, date.changes) }, options);
   const name = await chosenName(questions, config, entry, options);

@@ -36,6 +36,11 @@ export function checkTools(file: string): readonly string[] {
   return [...(old === undefined ? [] : [`${old.text}: ${old.advice}.`]), ...testPoolNotes(file)];
 }
 
+/** Whether Cloudflare's Vitest integration is installed. `file`: the configuration. */
+export function hasTestPool(file: string): boolean {
+  return POOLS.some((pool) => manifestOf(file, pool) !== undefined);
+}
+
 function testPoolNotes(file: string): readonly string[] {
   return POOLS.flatMap((pool) => {
     const version = manifestOf(file, pool)?.dependencies?.wrangler;

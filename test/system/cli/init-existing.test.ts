@@ -56,6 +56,16 @@ describe("an early compatibility date", () => {
     expect(await configOf(project)).toMatchObject({ compatibility_date: "2025-11-17" });
   });
 
+  test("gets no flag with which Cloudflare's Vitest integration cannot start", async () => {
+    const pool = { "node_modules/@cloudflare/vitest-plugin/package.json": "{}" };
+    const project = await createProject({ compatibility_date: "2024-10-13" }, pool);
+    expect(await refusalOf(project)).toMatch(/Vitest .* raise the date to 2024-10-14 .* --beside/);
+    expect((await answered(project, "flags", "")).stderr).toContain("expected date or beside");
+    expect(await configOf(project)).toMatchObject({ compatibility_flags: [], services: [{ binding: "HALO" }] });
+    const raised = await createProject({ compatibility_date: "2024-10-14" }, pool);
+    expect(await raised.init()).toMatchObject({ status: EXIT.ok });
+  });
+
   test("of an environment in TOML is refused with a line that can be pasted", async () => {
     const project = await createProject('main = "src/index.ts"\ncompatibility_date = "2024-01-01"\n[env.live]\n');
     expect(await refusalOf(project, "--env", "live")).toContain(
