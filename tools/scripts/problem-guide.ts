@@ -72,7 +72,7 @@ const CAPACITY = {
     change:
       "No, for a single write. A purge, an import or an administrative change keeps the part that it has finished.",
     action:
-      "Make fewer calls in one invocation, for example with `getMany` and `setMany`, or raise the [spending limit](../pricing.md).",
+      "Make fewer calls in one invocation, for example with `getMany` and `setMany`, or raise the [spending limit](../pricing.md#limit-your-bill).",
   },
   "table-full": {
     meaning:

@@ -18,6 +18,7 @@ const CHOSEN: Readonly<Partial<Record<SettingName, string>>> = {
 const head = () => `# Settings
 
 Most applications choose only the settings in the first table, and \`npx halo-cache init\` writes those that are needed to start.
+The defaults apply if a setting is absent. For the free plan, \`init\` writes that plan and one replica.
 
 ## Settings that you choose
 
@@ -40,7 +41,8 @@ Some settings need care:
 |---|---|
 |\`HALO_SHARDS\`, \`HALO_REPLICAS\`|The cluster [follows it](resize.md#edit-the-settings). This is safe at any time, also in a gradual deployment.|
 |\`HALO_CLUSTER\`, \`HALO_JURISDICTION\`|Halo starts an empty cluster.|
-|The region settings|No replica moves. [Move the running cluster](move-region.md) instead.|
+|\`HALO_HOME\`|No replica moves, and with another [main home](homes.md), purges and exports fail. [Move the running cluster](move-region.md) instead.|
+|\`HALO_PLACEMENT\`|No replica moves. [Move the running cluster](move-region.md) instead.|
 
 A [local cluster](local-clusters.md) reads its settings from the environment, except for the root tokens.
 
@@ -115,7 +117,7 @@ const SECTIONS: readonly Section[] = [
   },
   {
     title: "Secrets",
-    text: "Set each of these with `npx wrangler secret put <name>`. Only HTTP access needs them. [Security](tokens.md) explains each kind of token.",
+    text: "Set each of these with `npx wrangler secret put <name>`. Only HTTP access needs them. [Tokens](tokens.md) explains each kind of token.",
     names: ["HALO_TOKEN", "HALO_TOKEN_PREVIOUS", "HALO_TOKENS", "HALO_SIGNING_KEY", "HALO_SIGNING_KEY_PREVIOUS"],
   },
 ];
