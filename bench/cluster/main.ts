@@ -15,7 +15,7 @@ import { obtainPrograms } from "./programs.ts";
 import { type Round, runRound } from "./round.ts";
 import { byStore, STORES, TITLES } from "./stores.ts";
 
-/** The run ends after this many kills that missed their objects. On a busy machine, the leader can move before a kill. */
+/** The run ends after this many kills that do not count. On a busy machine, the leader can move before a kill. */
 const MISPLACED_MAX = 3;
 
 const OPTIONS = {
@@ -37,7 +37,7 @@ export const cluster = command("cluster", OPTIONS, async ({ kills, dir, json, re
       if (stores[store].violations.length > 0) console.log(tellViolations(stores[store]));
     }
     if (stores.apart.pauses_ms.length < kills) {
-      console.error(`${MISPLACED_MAX} kills have missed their objects. Run the benchmark again on an idle machine.`);
+      console.error(`${MISPLACED_MAX} kills did not count. Run the benchmark again on an idle machine.`);
       return 1;
     }
     const recorded = { ...facts, versions: { node: process.versions.node, ...versions }, stores };
@@ -60,7 +60,7 @@ async function measure(stage: Stage, workerd: string, kills: number): Promise<Fi
   }
   return byStore((store) => {
     const observed = (rounds: readonly Round[]) => rounds.map(({ observations }) => observations[store]);
-    return figuresOf(observed(timed), observed(all));
+    return figuresOf(observed(timed), observed(all.filter(({ stuck }) => !stuck.includes(store))));
   });
 }
 

@@ -35,8 +35,9 @@ export function rowsOf(figures: Figures): string[][] {
   return STORES.map((store) => {
     const { pauses_ms, acknowledged_writes, lost_writes, problems } = figures[store];
     const { median, max } = spread(pauses_ms);
+    const isGood = acknowledged_writes > 0 && problems.length === 0;
     const counts = [acknowledged_writes, lost_writes].map((count) => count.toLocaleString("en-US"));
-    return [TITLES[store], seconds(median), seconds(max), ...counts, problems.length === 0 ? "yes" : "not shown"];
+    return [TITLES[store], seconds(median), seconds(max), ...counts, isGood ? "yes" : "not shown"];
   });
 }
 

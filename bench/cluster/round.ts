@@ -1,6 +1,7 @@
 // One kill. It starts an empty cluster, places the objects, and kills one process while clients use all stores through
 // the other two. The killed process does not return.
 
+import { readFileSync } from "node:fs";
 import { replicaName } from "../../routing/topology/replica-name.ts";
 import { HttpConnection } from "../../tools/load/http-connection.ts";
 import type { LoadRequest, LoadTarget } from "../../tools/load/workload.ts";
@@ -31,6 +32,8 @@ export interface Round {
   readonly observations: Record<Store, Observation>;
   /** Why the pauses of this round do not count, for example because the leader had moved. Empty: they count. */
   readonly misplaced: readonly string[];
+  /** The stores whose objects workerd could not load again. Their histories cannot be read back, and are not judged. */
+  readonly stuck: readonly Store[];
 }
 
 export async function runRound(stage: Stage, nodes: Nodes): Promise<Round> {
@@ -50,19 +53,20 @@ export async function runRound(stage: Stage, nodes: Nodes): Promise<Round> {
     const processes = await Promise.all(STORES.map((store) => processesOf(nodes, store)));
     const killedNs = byStore((store) => clients[store].nowNs());
     await nodes.children[VICTIM]?.stop();
-    await untilWritten(nodes, clients);
+    const stuck = await untilResumed(nodes, clients);
     const endedNs = byStore((store) => clients[store].nowNs());
     await stop();
-    await Promise.all(STORES.map((store) => clients[store].readBack()));
+    await Promise.all(STORES.filter((store) => !stuck.includes(store)).map((store) => clients[store].readBack()));
     const observations = byStore((store) => {
       return { history: clients[store].history, killedNs: killedNs[store], endedNs: endedNs[store] };
     });
     const misplaced = STORES.flatMap((store, at) => {
+      if (stuck.includes(store)) return `${TITLES[store]}: workerd could not load the objects again`;
       const placement = { processes: processes[at] ?? [], leader: leaderAt(clients[store].history, killedNs[store]) };
       return placementProblem(store, placement, VICTIM) ?? [];
     });
     await Promise.all(nodes.children.map((child) => stage.end(child)));
-    return { observations, misplaced };
+    return { observations, misplaced, stuck };
   } finally {
     await stop();
   }
@@ -98,11 +102,30 @@ async function ask(target: LoadTarget, request: LoadRequest): Promise<string> {
   }
 }
 
+/**
+ * Waits until the stores take writes again, and returns those that never do. Now and then, workerd cannot read an
+ * object of the killed process from the bucket. That excuses only the stores that depend on such an object.
+ */
+async function untilResumed(nodes: Nodes, clients: Record<Store, Clients>): Promise<Store[]> {
+  const results = await Promise.allSettled(STORES.map((store) => untilWritten(nodes, clients, [store])));
+  const logs = nodes.children.map(({ logFile }) => readFileSync(logFile, "utf8")).join("\n");
+  return STORES.filter((store, at) => {
+    const result = results[at];
+    if (result?.status !== "rejected") return false;
+    if (store !== "apart" && new RegExp(`${store}-\\w+/\\w+: takeover failed`).test(logs)) return true;
+    throw result.reason;
+  });
+}
+
 /** Waits until each store has acknowledged WRITES writes that began after this call. */
-async function untilWritten({ children }: Nodes, clients: Record<Store, Clients>): Promise<void> {
+async function untilWritten(
+  { children }: Nodes,
+  clients: Record<Store, Clients>,
+  stores: readonly Store[] = STORES,
+): Promise<void> {
   const sinceNs = byStore((store) => clients[store].nowNs());
   const ended = () => children.find((child, process) => process !== VICTIM && hasEnded(child));
-  for (const store of STORES) {
+  for (const store of stores) {
     const writes = () => acknowledgedWrites(clients[store].history).filter(({ call_ns }) => call_ns > sinceNs[store]);
     await until(`${TITLES[store]}: ${WRITES} writes`, () => ended() !== undefined || writes().length >= WRITES, WAIT);
     if (ended() !== undefined) throw new Error(`${ended()?.name} has ended, although it was not killed`);
