@@ -33,11 +33,12 @@ export const HEAD = ["Store", "Median pause", "Longest pause", "Acknowledged wri
 
 export function rowsOf(figures: Figures): string[][] {
   return STORES.map((store) => {
-    const { pauses_ms, acknowledged_writes, lost_writes, problems } = figures[store];
+    const { pauses_ms, acknowledged_writes, lost_writes, problems, violations } = figures[store];
     const { median, max } = spread(pauses_ms);
     const isGood = acknowledged_writes > 0 && problems.length === 0;
+    const otherwise = violations.length > 0 ? "no" : "not shown";
     const counts = [acknowledged_writes, lost_writes].map((count) => count.toLocaleString("en-US"));
-    return [TITLES[store], seconds(median), seconds(max), ...counts, isGood ? "yes" : "not shown"];
+    return [TITLES[store], seconds(median), seconds(max), ...counts, isGood ? "yes" : otherwise];
   });
 }
 

@@ -127,7 +127,7 @@ export async function onStage(parent: string | undefined, work: (stage: Stage) =
   const stage = new Stage(path.resolve(parent ?? stateDir, `bench-${process.pid}`));
   let interruptedBy: keyof typeof EXIT_OF_SIGNAL | undefined;
   const interrupt = (signal: keyof typeof EXIT_OF_SIGNAL) => {
-    // The second Ctrl-C ends the command at once. The systems' processes notice that, and end themselves.
+    // The second Ctrl-C ends the command at once. The systems' processes notice that, or an exit handler ends them.
     if (interruptedBy !== undefined) process.exit(EXIT_OF_SIGNAL[signal]);
     interruptedBy = signal;
     void stage.close().finally(() => process.exit(EXIT_OF_SIGNAL[signal]));

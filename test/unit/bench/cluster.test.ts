@@ -91,4 +91,6 @@ it("names every missing program, and says how to get it", () => {
 it("has the recorded figures in the documentation", () => {
   const text = readFileSync(PAGE, "utf8");
   expect(text).toBe(withRecordedCluster(text));
+  // A run that has lost a write, or whose history is wrong, is a bug to fix, and no figure to publish.
+  expect(text.match(/\| 0 \| yes \|$/gm)).toHaveLength(3);
 });
