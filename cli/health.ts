@@ -91,7 +91,10 @@ function delaysOf({ decisions, moves, shards }: ClusterView): Problem[] {
   if (late.length > 0) {
     const behind = formatDuration(Math.max(...late.map(({ behindMs }) => behindMs)));
     const text = `the standby copy in ${standbyRegions(shards).join(", ")} is ${behind} behind`;
-    problems.push({ text, advice: "it should catch up by itself; if not, run `npx halo-cache doctor`" });
+    problems.push({
+      text,
+      advice: "it should catch up by itself within a few minutes; if not, run `npx halo-cache doctor`",
+    });
   }
   return problems;
 }

@@ -35,7 +35,7 @@ test("the terminal and the console show the election, the pause, the lost writes
   const [, elected] = await terminal.untilOutput(/(weur-\d) was elected leader of shard/);
   expect(elected).not.toBe(killed);
   const back = `${killed} is back, and has caught up`;
-  const [result = ""] = await terminal.untilOutput(/Longest write pause: [\d,]+ ms\. Lost writes: 0 of [\d,]{3,}\./);
+  const [result = ""] = await terminal.untilOutput(/Longest pause: [\d,]+ ms\. Lost writes: 0 of [\d,]{3,}\./);
   expect(terminal.output).toContain(back);
   expect(terminal.output.match(/Killed the process|Stopped the sample/g)).toHaveLength(1);
   for (const text of [`Killed the process ${killed}`, `${elected} was elected`, back, result])
@@ -49,6 +49,7 @@ test("the terminal and the console show the election, the pause, the lost writes
 
 test("Ctrl-C in the middle of a failover stops every process, and ends the link", async () => {
   const { terminal, url, link } = started;
+  await terminal.untilOutput(/Lost writes[\s\S]*\[k\] kill the leader/);
   terminal.type("k");
   await terminal.untilOutput(/Killed the process[\s\S]*Killed the process/);
   terminal.type("\x03");

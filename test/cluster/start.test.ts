@@ -70,7 +70,9 @@ describe("npm start", () => {
       expect(started?.output).toContain("Stopped");
       await expect(fetch(url)).rejects.toThrow();
 
-      const [, getAgain = ""] = await start();
+      expect(started?.output).not.toContain("warning: the existing data");
+      const [, getAgain = ""] = await start({}, "--replicas", "5");
+      expect(started?.output).toContain("warning: the existing data keeps its number of replicas");
       expect(tokenIn(getAgain)).toBe(tokenIn(get));
       expect(await curl(getAgain)).toContain("Hello, Halo");
       await end();

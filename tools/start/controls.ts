@@ -30,6 +30,14 @@ export class Controls {
     return { ...this.#parts.traffic.figures, steps: this.#steps };
   }
 
+  /** What the keys can do now. */
+  get keys(): string {
+    const { processes, traffic } = this.#parts;
+    if (this.#failover !== undefined) return "A failover is in progress.   [x] exit";
+    const kill = processes === undefined ? "" : "[k] kill the leader   ";
+    return `[t] ${traffic.isRunning ? "stop" : "start"} sample traffic   ${kill}[x] exit`;
+  }
+
   /** Does nothing during a failover, which needs the traffic. */
   toggleTraffic(): void {
     const { traffic } = this.#parts;

@@ -51,7 +51,7 @@ export async function showFailover(failover: Failover): Promise<void> {
   const [pause, writes] = [longestPauseMs, checked].map((figure) => figure.toLocaleString("en"));
   report(
     "result",
-    `Longest write pause: ${pause} ms. Lost writes: ${lost} of ${writes}. Failed requests: ${failedRequests}.`,
+    `Longest pause: ${pause} ms. Lost writes: ${lost} of ${writes}. Failed requests: ${failedRequests}.`,
   );
 }
 

@@ -93,6 +93,17 @@ async function inOneProcess(options: LaunchOptions, because: string, folder = "d
   return { url, token, status, note: `Halo runs in one process, because ${because}`, stop };
 }
 
+/** Says so if the options ask for other shards or replicas than the data has. Only a cron trigger would change them. */
+export function shapeWarning(options: ClusterOptions, { shards }: ClusterStatus): string | undefined {
+  const { HALO_SHARDS: range, HALO_REPLICAS: replicas } = clusterConfig(options).settings;
+  const isGiven = (option: unknown, name: string) => option !== undefined || options.vars?.[name] !== undefined;
+  const otherShards =
+    isGiven(options.shards, "HALO_SHARDS") && (shards.length < range.min || shards.length > range.max);
+  const otherReplicas = isGiven(options.replicas, "HALO_REPLICAS") && shards[0]?.replicas.length !== replicas;
+  if (!otherShards && !otherReplicas) return undefined;
+  return `warning: the existing data keeps its number of ${otherShards ? "shards" : "replicas"}: to change it, choose a new --data folder`;
+}
+
 function stopAndThrow(stop: () => Promise<void>): (error: unknown) => Promise<never> {
   return async (error) => {
     await stop();

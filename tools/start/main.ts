@@ -16,9 +16,9 @@ import { announce } from "../local/running.ts";
 import { keptToken } from "../local/token.ts";
 import { openConsoleLink } from "./console-link.ts";
 import { Controls } from "./controls.ts";
-import { type Launched, launch } from "./launch.ts";
+import { type Launched, launch, shapeWarning } from "./launch.ts";
 import { SAMPLE_NAMESPACE, SampleTraffic } from "./sample-traffic.ts";
-import { footerOf, isInteractive, Terminal } from "./terminal.ts";
+import { figuresText, isInteractive, Terminal } from "./terminal.ts";
 
 const PORT_DEFAULT = 8787;
 
@@ -52,6 +52,8 @@ async function main(): Promise<number> {
   if (cluster === undefined) process.exit(EXIT.interrupted);
   const withdraw = await announce(cluster, process.env);
   try {
+    const warning = shapeWarning(options, cluster.status);
+    if (warning !== undefined) console.error(warning);
     const simulated = values.platform === undefined ? "" : `, simulated platform: ${values.platform}`;
     await serve(cluster, `${shapeOf(cluster)}, data in ${folder}${simulated}`, asked);
   } finally {
@@ -59,7 +61,7 @@ async function main(): Promise<number> {
     await cluster.stop();
     unlock();
   }
-  console.log("\nStopped. The data is kept for the next `npm start`.");
+  console.log("Stopped. The data is kept for the next `npm start`.");
   return 0;
 }
 
@@ -78,12 +80,13 @@ async function serve(cluster: Launched, shape: string, asked: Promise<unknown>):
       else if (name === "k") controls.killLeader();
       else if (name === "x") exit.resolve();
     };
-    const footer = () => footerOf(traffic.figures, traffic.isRunning);
+    const footer = () => ["", ...(traffic.isRunning ? [figuresText(traffic.figures)] : []), controls.keys];
     if (isInteractive()) terminal = new Terminal({ onKey, onInterrupt: exit.resolve, footer });
     await Promise.race([asked, exit.promise]);
   } finally {
     terminal?.close();
     terminal = undefined;
+    console.log("\nStopping.");
     await Promise.all([controls.close(), close()]);
   }
 }
@@ -124,6 +127,7 @@ const USAGE = `npm start -- [options]      a replicated cluster on this machine,
   --port N                  default: 8787, or the next free port
   --data DIR                where data, token and log are kept; default: .halo
 
+Existing data keeps its shards and replicas. To change them, choose a new --data folder.
 In a terminal, t starts and stops sample traffic, k kills the leader, and x exits.
 Settings (docs/operate/settings.md) are taken from the environment: HALO_LEASE_MS=500 npm start`;
 

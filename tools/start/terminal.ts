@@ -84,10 +84,8 @@ export class Terminal {
   }
 }
 
-/** Pure. Returns the lines of the footer. */
-export function footerOf({ acknowledgedWrites, longestPauseMs, failedRequests }: SampleFigures, isRunning: boolean) {
+/** Pure. Returns the line of the footer that shows the running traffic. */
+export function figuresText({ acknowledgedWrites, longestPauseMs, failedRequests }: SampleFigures): string {
   const [writes, pause] = [acknowledgedWrites, longestPauseMs].map((figure) => figure.toLocaleString("en"));
-  const figures = `Acknowledged writes: ${writes}   Longest pause: ${pause} ms   Failed requests: ${failedRequests}`;
-  const keys = `[t] ${isRunning ? "stop" : "start"} sample traffic   [k] kill the leader   [x] exit`;
-  return ["", ...(isRunning ? [figures] : []), keys];
+  return `Acknowledged writes: ${writes}   Longest pause: ${pause} ms   Failed requests: ${failedRequests}`;
 }
