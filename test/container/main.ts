@@ -103,7 +103,8 @@ try {
       await untilReady(place, one);
       const status = () => JSON.parse(one.run("halo-cache", "status", "--json"));
       await until("it has the shards", () => status().shards.length === shards, { timeoutMs: 30_000 });
-      assert.equal((await fetch(place.url, { headers: { "Halo-Cron": "a guess" } })).status, 404);
+      const guessed = await fetch(place.url, { headers: { "Halo-Cron": "a guess" }, redirect: "manual" });
+      assert.equal(guessed.headers.get("Location"), "/console");
       one.signal("TERM");
       assert.equal(await one.untilEnded(), 0);
     }
