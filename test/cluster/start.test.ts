@@ -4,7 +4,7 @@
 import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { afterEach, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { buildWorker } from "../../tools/local/build.ts";
 import { freePort, LOOPBACK } from "../../tools/local/ports.ts";
 import { Runtime } from "../../tools/local/runtime/runtime.ts";
@@ -13,6 +13,7 @@ import { LONG_TIMEOUTS, TIMEOUT_MS } from "../support/real-time.ts";
 import { Command, pasteIntoShell } from "./support/command.ts";
 
 const START = "tools/start/main.ts";
+const CLUSTER = "tools/local/main.ts";
 const TEST_TIMEOUT_MS = 120_000;
 
 describe("npm start", () => {
@@ -63,9 +64,12 @@ describe("npm start", () => {
       const page = await fetch(url);
       expect([page.status, page.url]).toEqual([200, `${url}/console`]);
 
-      const second = new Command(process.execPath, [START, "--data", directory]);
-      expect(await second.untilEnd()).toBe(1);
-      expect(second.output).toMatch(/^halo: .* is in use by another Halo: stop that one first.*\n$/);
+      for (const command of [START, CLUSTER]) {
+        const second = new Command(process.execPath, [command, "--data", directory]);
+        onTestFinished(() => second.dispose());
+        expect(await second.untilEnd()).toBe(1);
+        expect(second.output).toMatch(/^halo: .* is in use by another Halo: stop that one first.*\n$/);
+      }
       await end();
       expect(started?.output).toContain("Stopped");
       await expect(fetch(url)).rejects.toThrow();

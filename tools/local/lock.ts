@@ -2,6 +2,7 @@
 
 import path from "node:path";
 import { DatabaseSync } from "node:sqlite";
+import { UsageError } from "./command.ts";
 
 /** SQLite's code for "another connection holds the lock". */
 const SQLITE_BUSY = 5;
@@ -23,4 +24,12 @@ export function tryLock(directory: string): (() => void) | undefined {
     return undefined;
   }
   return () => database.close();
+}
+
+/** Locks the folder of a command's `--data`, and returns a function that releases it. Throws if it is in use. */
+export function lockDataFolder(directory: string): () => void {
+  const unlock = tryLock(directory);
+  if (unlock !== undefined) return unlock;
+  const folder = path.relative(process.cwd(), directory) || ".";
+  throw new UsageError(`${folder} is in use by another Halo: stop that one first, or choose another --data folder`);
 }

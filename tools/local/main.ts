@@ -4,6 +4,7 @@
 import { parseArgs } from "node:util";
 import { variablesFrom } from "./cluster-options.ts";
 import { parsePort, runCommand, untilAskedToEnd } from "./command.ts";
+import { lockDataFolder } from "./lock.ts";
 import { announce } from "./running.ts";
 import { untilStarted } from "./startup.ts";
 import { startRegionCluster } from "./supervisor.ts";
@@ -18,12 +19,14 @@ async function main(): Promise<number> {
     },
   });
   const asked = untilAskedToEnd();
+  const token = values.data === undefined ? newToken() : await keptToken(values.data);
+  const unlock = values.data === undefined ? undefined : lockDataFolder(values.data);
   const cluster = await startRegionCluster({
     shards: values.shards,
     port: parsePort(values.port),
     dataDir: values.data,
     vars: variablesFrom(process.env),
-    token: values.data === undefined ? newToken() : await keptToken(values.data),
+    token,
     untilReady: untilStarted,
   });
   const withdraw = await announce(cluster, process.env);
@@ -46,6 +49,7 @@ Press Ctrl-C to stop all processes.`);
   } finally {
     await withdraw();
     await cluster.stop();
+    unlock?.();
   }
   return 0;
 }

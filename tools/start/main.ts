@@ -8,7 +8,7 @@ import { Halo } from "../../client/halo.ts";
 import { plural } from "../../common/plural.ts";
 import { variablesFrom } from "../local/cluster-options.ts";
 import { parsePort, runCommand, UsageError, untilAskedToEnd } from "../local/command.ts";
-import { tryLock } from "../local/lock.ts";
+import { lockDataFolder } from "../local/lock.ts";
 import { parsePlatform } from "../local/platform.ts";
 import { freePortFrom, isFree } from "../local/ports.ts";
 import { stateDir } from "../local/project.ts";
@@ -43,9 +43,7 @@ async function main(): Promise<number> {
     directory: values.data,
   };
   const folder = path.relative(process.cwd(), values.data) || ".";
-  const unlock = tryLock(values.data);
-  if (unlock === undefined)
-    throw new UsageError(`${folder} is in use by another Halo: stop that one first, or choose another --data folder`);
+  const unlock = lockDataFolder(values.data);
   if (process.stdout.isTTY) console.log("Starting Halo.");
   const cluster = await Promise.race([launch(options), asked.then(() => undefined)]);
   // A start may hang for a minute. Its processes end by themselves when this one does (runtime-child.ts).
