@@ -10,7 +10,7 @@ import { readSetting, readSettings, SETTING_NAMES, type Settings } from "../../s
 import { unknownVariables } from "../../settings/unknown.ts";
 import { CliError } from "../exit.ts";
 import { EXPORT_LINE, kvLines, SEPARATE_CRON } from "../init/entry-lines.ts";
-import { oldWrangler } from "../init/old-tools.ts";
+import { hasTestPool, oldWrangler } from "../init/old-tools.ts";
 import { bindingsIn, KV_ENTRYPOINT, lastStepOf } from "../init/replace-kv.ts";
 import {
   CLASSES,
@@ -62,7 +62,7 @@ export async function checkConfiguration(found: Configuration, environment?: str
       ...wranglerVersion(found.file),
       ...unknown([...Object.keys(variablesOf(config, undefined)), ...(await secretNamesIn(directory, suffix))]),
       ...finishedMigrations(config),
-      ...problemsOf(config, undefined).map(({ text, remedy }) =>
+      ...problemsOf(config, undefined, hasTestPool(found.file)).map(({ text, remedy }) =>
         fail("platform", text, `change it to ${lineFor(found.file, [remedy])}`),
       ),
       declared(config, found.file),

@@ -24,7 +24,7 @@ import type { Session } from "../session.ts";
 import { asksForHttp, chooseSize, type InitOptions, nameProblem, type Questions } from "./answers.ts";
 import { DATE_TESTED } from "./compatibility.ts";
 import { pendingNotes } from "./other-environments.ts";
-import { consoleCommand, evictionNotes, jurisdictionNotes, type Plan, planConfiguration } from "./plan.ts";
+import { consoleCommand, evictionNotes, type Plan, planConfiguration, relocationNotes } from "./plan.ts";
 import { bindingsIn, KV_ENTRYPOINT, planReplacement, type Replacement } from "./replace-kv.ts";
 import { ENTRYPOINT, listAt, missingParts, requiredSecret, settingsOf } from "./requirements.ts";
 import { assertRpc } from "./rpc.ts";
@@ -73,7 +73,7 @@ export async function planBeside(
       lines: app === undefined ? [] : vitestLines(environment),
     },
     notes: [
-      ...(isNew ? evictionNotes(options) : jurisdictionNotes(current, variables)),
+      ...(isNew ? evictionNotes(options) : relocationNotes(current, variables)),
       ...(app?.config === undefined ? [] : bindingNotes(app.config, environment)),
       ...(secrets?.notes ?? []),
       ...kv.notes,

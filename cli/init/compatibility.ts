@@ -12,8 +12,9 @@ export const DATE_TESTED = "2026-11-01";
 export const RPC_DATE_MIN = "2024-04-03";
 
 /** Cloudflare's Vitest integration always sets the opposite flag, and workerd refuses to start with both. */
-export const PROMISE_FLAG = "handle_cross_request_promise_resolution";
+const PROMISE_FLAG = "handle_cross_request_promise_resolution";
 export const PROMISE_FLAG_DEFAULT_SINCE = "2024-10-14";
+export const TESTS_PROBLEM = `at this compatibility date, Halo needs the flag ${PROMISE_FLAG}, with which Cloudflare's Vitest integration does not start`;
 
 /** The flags that Halo needs from RPC_DATE_MIN on, each with the date from which it is the default. */
 const NEEDED_FLAGS: readonly (readonly [flag: string, defaultSince: string])[] = [
@@ -53,6 +54,11 @@ export function dateRemedies(config: Config, environment: string | undefined): D
     flags: names && { names, changes: [{ path, value: [...flags, ...names] }] },
     date: [{ path: ownPlaceOf(environment, "compatibility_date"), value: DATE_MIN }],
   };
+}
+
+/** Whether the flags would keep Cloudflare's Vitest integration from starting. */
+export function flagsBreakTests({ flags }: DateRemedies): boolean {
+  return flags?.names.includes(PROMISE_FLAG) === true;
 }
 
 export function flagsText(names: readonly string[]): string {

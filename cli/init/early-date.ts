@@ -3,7 +3,14 @@
 import { usageError } from "../exit.ts";
 import type { Change, Config } from "../project/change.ts";
 import type { Questions } from "./answers.ts";
-import { DATE_MIN, dateRemedies, flagsText, PROMISE_FLAG, PROMISE_FLAG_DEFAULT_SINCE } from "./compatibility.ts";
+import {
+  DATE_MIN,
+  dateRemedies,
+  flagsBreakTests,
+  flagsText,
+  PROMISE_FLAG_DEFAULT_SINCE,
+  TESTS_PROBLEM,
+} from "./compatibility.ts";
 
 export interface DateChoice {
   readonly changes: readonly Change[];
@@ -12,7 +19,6 @@ export interface DateChoice {
 
 const NO_CHANGE: DateChoice = { changes: [], notes: [] };
 const FLAGS_PAGE = "https://developers.cloudflare.com/workers/configuration/compatibility-flags/";
-const TESTS_PROBLEM = `at this compatibility date, Halo needs the flag ${PROMISE_FLAG}, with which Cloudflare's Vitest integration does not start`;
 const TESTS_ADVICE = `raise the date to ${PROMISE_FLAG_DEFAULT_SINCE} or later and run this command again, or pass --beside`;
 
 /**
@@ -28,7 +34,7 @@ export async function chooseForDate(
   const remedies = dateRemedies(config, environment);
   if (remedies === undefined || (remedies.flags === undefined && !questions.canAsk)) return NO_CHANGE;
   const { text, date } = remedies;
-  const breaksTests = hasTestPool && remedies.flags?.names.includes(PROMISE_FLAG) === true;
+  const breaksTests = hasTestPool && flagsBreakTests(remedies);
   if (breaksTests && !questions.canAsk) throw usageError(`${TESTS_PROBLEM}: ${TESTS_ADVICE}`);
   const flags = breaksTests ? undefined : remedies.flags;
   const raise = `raise the date to ${DATE_MIN}. That turns on every change of the runtime up to then, so test your Worker.`;

@@ -15,7 +15,7 @@ import { chooseForDate } from "./early-date.ts";
 import { BASE_PATH, cronFor, entryLines } from "./entry-lines.ts";
 import { checkTools, hasTestPool } from "./old-tools.ts";
 import { environmentNotes, shieldEnvironments } from "./other-environments.ts";
-import { applyPlan, consoleCommand, evictionNotes, jurisdictionNotes, type Plan, planConfiguration } from "./plan.ts";
+import { applyPlan, consoleCommand, evictionNotes, type Plan, planConfiguration, relocationNotes } from "./plan.ts";
 import { planReplacement } from "./replace-kv.ts";
 import {
   CLASSES,
@@ -89,7 +89,7 @@ async function planInside(
       ...date.notes,
       ...(isNew && !entry.isHalo ? [OBJECTS_NOTE] : []),
       ...(undeclaredClasses(config, environment).length > 0 && !entry.isHalo ? [ROLLBACK_NOTE] : []),
-      ...(isNew ? evictionNotes(options) : jurisdictionNotes(current, variables)),
+      ...(isNew ? evictionNotes(options) : relocationNotes(current, variables)),
       ...(losesLogs ? [LOGS_NOTE] : []),
       ...environmentNotes(config, after, environment),
       ...(hasOtherTriggers ? [TRIGGERS_NOTE] : []),

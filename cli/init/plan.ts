@@ -3,6 +3,8 @@
 
 import { mkdir } from "node:fs/promises";
 import path from "node:path";
+import type { Home } from "../../routing/regions/homes.ts";
+import { readSettings, type Variables } from "../../settings/read.ts";
 import { CliError, EXIT } from "../exit.ts";
 import { writePrivately, writeText } from "../files/partial-file.ts";
 import type { Change } from "../project/change.ts";
@@ -62,12 +64,24 @@ const EVICTION_NOTE =
   "The namespaces kv and kv.* always keep theirs.";
 
 /** `before` and `after`: the variables of a cluster that may be deployed. */
-export function jurisdictionNotes(before: Readonly<Record<string, string>>, after: typeof before): readonly string[] {
-  if (before.HALO_JURISDICTION === after.HALO_JURISDICTION) return [];
+export function relocationNotes(before: Variables, after: Variables): readonly string[] {
+  if (before.HALO_JURISDICTION !== after.HALO_JURISDICTION) return [JURISDICTION_NOTE];
+  const [home, next] = [before, after].map(mainHomeOf);
+  if (home === undefined || home === next) return [];
   return [
-    "With another HALO_JURISDICTION, the next deployment starts an empty cluster, and the old data stays where it is. " +
-      "Export and purge it first, and import it afterwards.",
+    `If this cluster is deployed, revert the change of HALO_HOME: its main home must remain ${home}, or purges and ` +
+      "exports fail. To change its region, run `npx halo-cache home move`.",
   ];
+}
+
+const JURISDICTION_NOTE =
+  "With another HALO_JURISDICTION, the next deployment starts an empty cluster, and the old data stays where it is. " +
+  "Export and purge it first, and import it afterwards.";
+
+/** Undefined: HALO_HOME is invalid, so no cluster has started with it. */
+function mainHomeOf({ HALO_HOME }: Variables): Home | undefined {
+  const read = readSettings({ HALO_HOME });
+  return read.ok ? read.settings.HALO_HOME[0].home : undefined;
 }
 
 /** Shows the edits, writes them if the user agrees, and says what to do next. */

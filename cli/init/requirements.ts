@@ -4,7 +4,7 @@
 import { textOf } from "../../settings/read.ts";
 import { type Change, type Config, fieldAt, isObject } from "../project/change.ts";
 import { copyOfInherited, ownPlaceOf, placeOf, valueIn } from "../project/environments.ts";
-import { dateRemedies } from "./compatibility.ts";
+import { dateRemedies, flagsBreakTests, TESTS_PROBLEM } from "./compatibility.ts";
 
 /** Classes of Halo's Durable Objects. The entry file exports them. */
 export const CLASSES: readonly string[] = ["HaloReplica", "HaloDirectory"];
@@ -170,18 +170,19 @@ export interface Problem {
  * Returns the problems that only the user may correct, because the present value may have a reason that this program
  * does not know.
  */
-export function problemsOf(config: Config, environment: string | undefined): readonly Problem[] {
+export function problemsOf(config: Config, environment: string | undefined, hasTestPool = false): readonly Problem[] {
   const place = (field: string) => placeOf(config, environment, field);
   return [
-    ...dateProblem(config, environment),
+    ...dateProblem(config, environment, hasTestPool),
     ...flagProblems(config, place),
     ...CLASSES.flatMap((name) => storageProblem(config, place, name)),
   ];
 }
 
-function dateProblem(config: Config, environment: string | undefined): readonly Problem[] {
+function dateProblem(config: Config, environment: string | undefined, hasTestPool: boolean): readonly Problem[] {
   const remedies = dateRemedies(config, environment);
   if (remedies === undefined) return [];
+  if (hasTestPool && flagsBreakTests(remedies)) return remedies.date.map((remedy) => ({ text: TESTS_PROBLEM, remedy }));
   return (remedies.flags?.changes ?? remedies.date).map((remedy) => ({ text: remedies.text, remedy }));
 }
 

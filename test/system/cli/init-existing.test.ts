@@ -60,6 +60,7 @@ describe("an early compatibility date", () => {
     const pool = { "node_modules/@cloudflare/vitest-plugin/package.json": "{}" };
     const project = await createProject({ compatibility_date: "2024-10-13" }, pool);
     expect(await refusalOf(project)).toMatch(/Vitest .* raise the date to 2024-10-14 .* --beside/);
+    expect(await doctor(project)).toMatch(/Vitest integration does not start\s+→ change it to "compatibility_date"/);
     expect((await answered(project, "flags", "")).stderr).toContain("expected date or beside");
     expect(await configOf(project)).toMatchObject({ compatibility_flags: [], services: [{ binding: "HALO" }] });
     const raised = await createProject({ compatibility_date: "2024-10-14" }, pool);

@@ -21,3 +21,13 @@ test.each([
 ])("init refuses %j", async (args, message) => {
   expect(await refusalOf(await createProject({}), ...args)).toContain(message);
 });
+
+test.each([
+  [{ ...LISTED, HALO_HOME: undefined }, "oc", true],
+  [LISTED, "oc,weur", true],
+  [LISTED, "weur:eeur,oc,enam", false],
+  [{}, "oc", false],
+])("init of %j with --home %s warns that the main home changes: %s", async (vars, homes, isWarned) => {
+  const { status, stdout } = await (await createProject({ vars })).init("--home", homes);
+  expect([status, stdout.includes("its main home must remain weur")]).toEqual([0, isWarned]);
+});
