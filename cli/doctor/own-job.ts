@@ -9,6 +9,8 @@ import { textOf } from "../project/files.ts";
 
 /** Code that chooses by the trigger: a comparison, a `switch`, or a lookup in a table. */
 const DISPATCH = /\bcron\s*[!=]==?|[!=]==?\s*[\w.]*\bcron\b|\bswitch\s*\([^)]*\bcron\b|\[[\w.]*\bcron\]|\.cron\.\w+\(/;
+/** The line that `init` prints for a shared trigger. It calls Halo, and goes on to the user's job. */
+const SHARING = /\bcron\s*===\s*["'][^"']*["']\s*\)\s*\{?\s*\w+\.waitUntil\(\s*\w+\.scheduled\(/g;
 const ENDINGS = ["", ".ts", ".tsx", ".js", ".mjs", "/index.ts", "/index.js"];
 
 /**
@@ -23,10 +25,14 @@ export async function triggerOfOwnJob(
   const trigger = [SEPARATE_CRON, HEALTH_CHECK_CRON].find((cron) => crons.includes(cron));
   if (trigger === undefined || handler === "halo" || handler === "none") return undefined;
   // With Halo's trigger alone, the job may have had one in the dashboard.
-  const hasJob = crons.length > 1 || (trigger === SEPARATE_CRON && handler === "own" && /\bscheduled\b/.test(code));
+  const hasJob = crons.length > 1 || (trigger === SEPARATE_CRON && /\bscheduled\b/.test(code));
   if (!hasJob) return undefined;
   const sources = [code, ...(await importedBy(code, path.dirname(path.resolve(directory, main))))];
-  return sources.some((source) => DISPATCH.test(source)) ? undefined : trigger;
+  const text = sources.join("\n").replaceAll(SHARING, "");
+  const isNamed = (cron: unknown) => text.includes(String(cron));
+  // The job of a trigger that the code does not name is in an `else` branch, which Halo's trigger reaches too.
+  const isKeptApart = isNamed(trigger) || crons.every((cron) => cron === trigger || isNamed(cron));
+  return DISPATCH.test(text) && isKeptApart ? undefined : trigger;
 }
 
 async function importedBy(code: string, directory: string): Promise<readonly string[]> {

@@ -96,6 +96,9 @@ function scheduledLines(entry: Entry, crons: readonly unknown[]): readonly strin
   return [
     ...head,
     "// At the top of the default export's `scheduled(controller, env, ctx)` handler; add one if there is none:",
+    ...(cron === HEALTH_CHECK_CRON && crons.length > 1
+      ? ["// Your own job goes on to run on this trigger. If it must not, `return` the call instead."]
+      : []),
     // A trigger that the user shares with Halo must go on to the user's job.
     `if (controller.cron === "${cron}") ${cron === SEPARATE_CRON ? `return ${call}` : `ctx.waitUntil(${call})`};`,
   ];

@@ -4,6 +4,7 @@ import { spawnSync } from "node:child_process";
 import { describe, expect, test } from "vitest";
 import { EXIT } from "../../../cli/exit.ts";
 import { SEPARATE_CRON } from "../../../cli/init/entry-lines.ts";
+import { HEALTH_CHECK_CRON } from "../../../cli/init/requirements.ts";
 import { readWithWrangler } from "../../../cli/project/wrangler.ts";
 import { halo } from "../../support/cli.ts";
 import { createProject, HEAD, type Project, refusalOf } from "./init-project.ts";
@@ -192,6 +193,22 @@ describe("doctor", () => {
       { triggers: { crons: ["0 3 * * *", SEPARATE_CRON] } },
       { "src/index.ts": entry },
     );
+    expect(await doctor(project)).toContain(`${symbol} health check`);
+  });
+
+  const [DAILY, WEEKLY] = ["0 3 * * *", "0 4 * * 0"];
+  const SHARED = `if (controller.cron === "${HEALTH_CHECK_CRON}") ctx.waitUntil(${CALL});`;
+
+  test.each([
+    ["✗", [DAILY, HEALTH_CHECK_CRON], `${SHARED} daily();`],
+    ["✓", [HEALTH_CHECK_CRON], `${SHARED} often();`],
+    ["✓", [DAILY, HEALTH_CHECK_CRON], `${SHARED} if (controller.cron === "${DAILY}") daily(); else often();`],
+    ["✗", [DAILY, WEEKLY, SEPARATE_CRON], `${CALL}; if (controller.cron === "${WEEKLY}") weekly(); else daily();`],
+    ["✓", [DAILY, SEPARATE_CRON], `${CALL}; if (controller.cron === "${DAILY}") daily();`],
+    ["✗", [SEPARATE_CRON], `ctx.waitUntil(${CALL}); daily();`],
+  ])("says %s about the triggers %j and the handler %j", async (symbol, crons, body) => {
+    const entry = `${IMPORT}export default { scheduled(controller, env, ctx) { ${body} } };`;
+    const project = await createProject({ triggers: { crons } }, { "src/index.ts": entry });
     expect(await doctor(project)).toContain(`${symbol} health check`);
   });
 
