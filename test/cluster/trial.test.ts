@@ -212,7 +212,7 @@ test.each<{ when: string; person: Person; deleteStatus?: number; deletes: boolea
     exitCode: expected.exitCode,
     deletes: expected.deletes,
   });
-  expect(output.includes(`npx wrangler delete ${name} --force`)).toBe(!expected.deletes || deleteStatus !== 0);
+  expect(output.includes(`npx wrangler delete --name ${name} --force`)).toBe(!expected.deletes || deleteStatus !== 0);
   expect(files).toEqual([]);
 });
 

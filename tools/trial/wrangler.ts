@@ -79,9 +79,12 @@ export class TrialWorker {
     this.#environment = { ...environment, ...(isTemporary && NOT_IN_CI), WRANGLER_CI_OVERRIDE_NAME: name };
   }
 
-  /** The command with which the person can delete the Worker. */
+  /**
+   * The command with which the person can delete the Worker. It needs `--name`, because old versions of Wrangler ignore
+   * a positional name, and delete the Worker of the current folder (cloudflare/workers-sdk#11964).
+   */
   get deleteCommand(): string {
-    return `npx wrangler delete ${this.#options.name}${this.#options.isTemporary ? " --temporary" : ""} --force`;
+    return `npx wrangler delete --name ${this.#options.name}${this.#options.isTemporary ? " --temporary" : ""} --force`;
   }
 
   /** Returns the Worker's URL. `directory` is an empty folder for Wrangler's files, which this method removes. */
