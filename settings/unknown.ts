@@ -5,16 +5,20 @@ import { SETTINGS, type Setting } from "./table.ts";
 
 /** The variables of the commands, the container and the tests, and those that Kubernetes sets for a service named `halo…`. */
 const OF_ENVIRONMENT =
-  /^HALO_(?:URL|DATA|CHROMIUM)$|_SERVICE_HOST$|_(?:SERVICE_PORT(?:_\w+)?|PORT(?:_\d+_(?:TCP|UDP)\w*)?)$/;
+  /^HALO_(?:URL|DATA|CHROMIUM)$|_SERVICE_HOST$|_(?:SERVICE_PORT(?:_\w+)?|PORT_\d+_(?:TCP|UDP)\w*)$/;
+/** Kubernetes also sets `HALO_PORT` to such an address. With another value, it is a mistake for `PORT` or `--port`. */
+const SERVICE_ADDRESS = /^(?:tcp|udp):\/\//;
 
 /** `names`: those of a Worker's variables or secrets. */
 export function unknownVariables(names: readonly string[]): readonly string[] {
   return names.filter((name) => name.startsWith("HALO_") && !SETTING_NAMES.some((known) => known === name));
 }
 
-/** `names`: those in the environment of a process, where a secret may also be given as a file. */
-export function unknownInEnvironment(names: readonly string[]): readonly string[] {
+/** In the environment of a process, a secret may also be given as a file. */
+export function unknownInEnvironment(environment: Readonly<Record<string, string | undefined>>): readonly string[] {
   const secrets = SETTING_NAMES.filter((name) => (SETTINGS[name] as Setting).isSecret === true);
   const isFileOfSecret = (name: string) => secrets.some((secret) => name === `${secret}_FILE`);
-  return unknownVariables(names).filter((name) => !OF_ENVIRONMENT.test(name) && !isFileOfSecret(name));
+  const isAddress = (name: string) => name.endsWith("_PORT") && SERVICE_ADDRESS.test(environment[name] ?? "");
+  const isKnown = (name: string) => OF_ENVIRONMENT.test(name) || isFileOfSecret(name) || isAddress(name);
+  return unknownVariables(Object.keys(environment)).filter((name) => !isKnown(name));
 }

@@ -31,7 +31,7 @@ async function main(environment: NodeJS.ProcessEnv): Promise<void> {
   const asked = untilAskedToEnd();
   const defaults = JSON.parse(await readFile(new URL("defaults.json", import.meta.url), "utf8"));
   const given: Record<string, string> = { ...defaults, ...(await variablesOf(environment)) };
-  for (const variable of unknownInEnvironment(Object.keys(environment))) log("unknown_variable", { variable });
+  for (const variable of unknownInEnvironment(environment)) log("unknown_variable", { variable });
   const read = readSettings(given);
   if (!read.ok) throw new ConfigError(read.problems.join("; "));
   const port = await freePort(environment.PORT ?? PORT_DEFAULT);

@@ -54,7 +54,7 @@ const NOT_FROM_ENVIRONMENT: ReadonlySet<string> = new Set(["HALO_TOKEN", "HALO_T
  * warning for each misspelt one.
  */
 export function variablesFrom(environment: Readonly<Record<string, string | undefined>>): Record<string, string> {
-  for (const name of unknownInEnvironment(Object.keys(environment)))
+  for (const name of unknownInEnvironment(environment))
     console.error(`warning: Halo has no setting ${name}: docs/operate/settings.md lists the names`);
   const variables: Record<string, string> = {};
   for (const name of SETTING_NAMES) {

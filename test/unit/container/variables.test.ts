@@ -33,9 +33,16 @@ test("settings come from the environment, and secrets also from files", async ()
 
 test("a misspelt setting is found among the variables that the container and Kubernetes use", () => {
   const known = ["PATH", "HALO_SHARDS", "HALO_TOKEN_FILE", "HALO_DATA", "HALO_URL"];
-  const kubernetes = ["HALO_PORT", "HALO_SERVICE_HOST", "HALO_SERVICE_PORT_HTTP", "HALO_CACHE_PORT_8787_TCP_ADDR"];
-  const misspelt = ["HALO_SHARD", "HALO_SHARDS_FILE"];
-  expect(unknownInEnvironment([...known, ...kubernetes, ...misspelt])).toEqual(misspelt);
+  const kubernetes = [
+    "HALO_SERVICE_PORT",
+    "HALO_SERVICE_HOST",
+    "HALO_SERVICE_PORT_HTTP",
+    "HALO_CACHE_PORT_8787_TCP_ADDR",
+  ];
+  const misspelt = ["HALO_SHARD", "HALO_SHARDS_FILE", "HALO_PORT"];
+  const environment = Object.fromEntries([...known, ...kubernetes, ...misspelt].map((name) => [name, "9000"]));
+  expect(unknownInEnvironment(environment)).toEqual(misspelt);
+  expect(unknownInEnvironment({ HALO_PORT: "tcp://10.0.0.1:8787" })).toEqual([]);
 });
 
 test("a secret that is missing, empty or given twice is refused, and never quoted", async () => {
