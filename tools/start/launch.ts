@@ -46,14 +46,17 @@ export async function launch(options: LaunchOptions): Promise<Launched> {
   // This also refuses invalid settings, which one process would not accept either.
   const { regions } = clusterConfig(options).cluster;
   const dataDir = path.join(options.directory, "data");
+  const hasDataOfProcesses = () => existsSync(path.join(dataDir, REGIONS_FILE));
   // There is no fallback here, because one process would hide this data.
-  if (existsSync(path.join(dataDir, REGIONS_FILE))) return await inProcesses(options);
+  if (hasDataOfProcesses()) return await inProcesses(options);
   if (regions.length === 1) return await inOneProcess(options, "there is only one replica.");
   if (await hasObjects(path.join(dataDir, "do")))
     return await inOneProcess(options, "its data was written by one. To see a failover, choose a new --data folder.");
   try {
     return await inProcesses(options);
   } catch (error) {
+    // Race: the processes have started, and failed afterwards. The next start would hide the data of a fallback.
+    if (hasDataOfProcesses()) throw error;
     const [reason] = (error instanceof Error ? error.message : String(error)).split("\n");
     return await inOneProcess(options, `several processes failed (${reason}).`);
   }
