@@ -19,6 +19,9 @@ export interface DateChoice {
 
 const NO_CHANGE: DateChoice = { changes: [], notes: [] };
 const FLAGS_PAGE = "https://developers.cloudflare.com/workers/configuration/compatibility-flags/";
+const RAISED_NOTE =
+  "The new compatibility date also applies to your own code. Remove the flags that it has made the default, because " +
+  `some versions of Wrangler refuse them: see ${FLAGS_PAGE}`;
 const TESTS_ADVICE = `raise the date to ${PROMISE_FLAG_DEFAULT_SINCE} or later and run this command again, or pass --beside`;
 
 /**
@@ -58,8 +61,7 @@ export async function chooseForDate(
     problemWith,
   );
   if (way === "beside") return way;
-  if (way === "date" || flags === undefined)
-    return { changes: date, notes: [`The new compatibility date also applies to your own code: see ${FLAGS_PAGE}`] };
+  if (way === "date" || flags === undefined) return { changes: date, notes: [RAISED_NOTE] };
   const note =
     `Your compatibility date stays, and the Worker gets ${flagsText(flags.names)}. ` +
     `Instead, you can raise the date to ${DATE_MIN}, or run Halo in a Worker of its own with --beside.`;
