@@ -1,6 +1,6 @@
 // How calls travel to a replica, with an object that a test scripts.
 
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { type Packed, pack, unpack } from "../../../durable/wire/codec.ts";
 import type { ReadOk, ReadRequest } from "../../../durable/wire/protocol.ts";
 import { createReplicaPort } from "../../../worker/shards/rpc/replica-port.ts";
@@ -50,4 +50,14 @@ test("a call that breaks fails as a whole", async () => {
   });
   await expect(port.read(ADDRESS, REQUEST)).rejects.toThrow("Network connection lost.");
   expect(calls).toHaveLength(1);
+});
+
+test("a reply is disposed, so that the runtime does not warn of a relayed one", async () => {
+  const dispose = vi.fn();
+  const reply = async () => ({ ...pack(FOUND), [Symbol.dispose]: dispose });
+  const namespace = { idFromName: (name: string) => name, get: () => ({ ask: reply, status: reply }) };
+  const port = createReplicaPort({ HALO_REPLICA_WEUR: namespace }, undefined);
+  expect(await port.read(ADDRESS, REQUEST)).toEqual(FOUND);
+  await port.status(ADDRESS, { v: 1, to: ADDRESS.name });
+  expect(dispose).toHaveBeenCalledTimes(2);
 });

@@ -3,6 +3,7 @@
 import { LruCache } from "../../../common/lru-cache.ts";
 import type { SlowEntry } from "../../../common/telemetry/slow-log.ts";
 import { pack, unpack } from "../../../durable/wire/codec.ts";
+import { disposed } from "../../../durable/wire/disposed.ts";
 import {
   type Correction,
   type EdgeCall,
@@ -68,14 +69,14 @@ export function createReplicaPort(
     const sent = via
       ? stubOf(via).forward(via.name, memberId(address), call, packed)
       : stubOf(address).ask(call, packed);
-    const reply = unpack<Reply & Correction>(await sent);
+    const reply = unpack<Reply & Correction>(disposed(await sent));
     if (reply.topology !== undefined) topology?.maybeInstall(reply.topology);
     else isGuessConfirmed ||= guess !== undefined && reply.status === "ok";
     return reply;
   };
 
   const readBatch = async (address: ReplicaAddress, requests: readonly ReadRequest[]) => {
-    const replies = unpack<readonly (ReadReply | null)[]>(await stubOf(address).reads(pack(requests)));
+    const replies = unpack<readonly (ReadReply | null)[]>(disposed(await stubOf(address).reads(pack(requests))));
     return replies.map((reply) => reply ?? undefined);
   };
 
@@ -95,13 +96,14 @@ export function createReplicaPort(
     purge: (address, request) => ask(address, "purge", request),
     part: (address, request) => ask(address, "part", request),
     // These are async, because the runtime throws at once if the invocation has no subrequests left.
-    status: async (address, request) => stubOf(address).status(request),
-    pauseBackground: async (address, forMs) => stubOf(address).pauseBackground(address.name, forMs),
+    status: async (address, request) => disposed(await stubOf(address).status(request)),
+    pauseBackground: async (address, forMs) => disposed(await stubOf(address).pauseBackground(address.name, forMs)),
     // Needs a cast: the reply is plain data, but the platform's type wraps every part of it in promises.
-    slowLog: async (address) => stubOf(address).slowLog({ v: PROTOCOL_VERSION, to: address.name }) as never,
-    readReplica: async (address) => stubOf(address).readReplica(address.name) as never,
-    transferLeadership: async (address, to) => stubOf(address).transferLeadership(address.name, to),
-    repair: async (address, request) => stubOf(address).repair(request) as never,
-    ping: async (address) => stubOf(address).ping(address.name),
+    slowLog: async (address) =>
+      disposed(await stubOf(address).slowLog({ v: PROTOCOL_VERSION, to: address.name })) as never,
+    readReplica: async (address) => disposed(await stubOf(address).readReplica(address.name)) as never,
+    transferLeadership: async (address, to) => disposed(await stubOf(address).transferLeadership(address.name, to)),
+    repair: async (address, request) => disposed(await stubOf(address).repair(request)) as never,
+    ping: async (address) => disposed(await stubOf(address).ping(address.name)),
   };
 }
