@@ -9,8 +9,12 @@ import { textOf } from "../project/files.ts";
 
 /** Code that chooses by the trigger: a comparison, a `switch`, or a lookup in a table. */
 const DISPATCH = /\bcron\s*[!=]==?|[!=]==?\s*[\w.]*\bcron\b|\bswitch\s*\([^)]*\bcron\b|\[[\w.]*\bcron\]|\.cron\.\w+\(/;
-/** The line that `init` prints for a shared trigger. It calls Halo, and goes on to the user's job. */
-const SHARING = /\bcron\s*===\s*["'][^"']*["']\s*\)\s*\{?\s*\w+\.waitUntil\(\s*\w+\.scheduled\(/g;
+const CALL = String.raw`\w+\.waitUntil\(\s*\w+\.scheduled\([^()]*\)\s*\)`;
+/** The line that `init` prints for a shared trigger. Without `else` or `return`, it goes on to the user's job. */
+const SHARING = new RegExp(
+  String.raw`\bcron\s*===\s*["'][^"']*["']\s*\)\s*(?:${CALL}|\{\s*${CALL}[\s;]*\})(?![\s;]*else\b)`,
+  "g",
+);
 const ENDINGS = ["", ".ts", ".tsx", ".js", ".mjs", "/index.ts", "/index.js"];
 
 /**

@@ -197,10 +197,15 @@ describe("doctor", () => {
   });
 
   const [DAILY, WEEKLY] = ["0 3 * * *", "0 4 * * 0"];
+  const IF_SEPARATE = `if (controller.cron === "${SEPARATE_CRON}")`;
   const SHARED = `if (controller.cron === "${HEALTH_CHECK_CRON}") ctx.waitUntil(${CALL});`;
 
   test.each([
     ["✗", [DAILY, HEALTH_CHECK_CRON], `${SHARED} daily();`],
+    ["✗", [DAILY, SEPARATE_CRON], `${IF_SEPARATE} { ctx.waitUntil(${CALL}); } return daily();`],
+    ["✓", [DAILY, SEPARATE_CRON], `${IF_SEPARATE} { ctx.waitUntil(${CALL}); return; } daily();`],
+    ["✓", [DAILY, SEPARATE_CRON], `${IF_SEPARATE} { ctx.waitUntil(${CALL}); } else daily();`],
+    ["✓", [DAILY, HEALTH_CHECK_CRON], `${SHARED} else daily();`],
     ["✓", [HEALTH_CHECK_CRON], `${SHARED} often();`],
     ["✓", [DAILY, HEALTH_CHECK_CRON], `${SHARED} if (controller.cron === "${DAILY}") daily(); else often();`],
     ["✗", [DAILY, WEEKLY, SEPARATE_CRON], `${CALL}; if (controller.cron === "${WEEKLY}") weekly(); else daily();`],
