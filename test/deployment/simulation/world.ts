@@ -175,6 +175,11 @@ export class World {
     this.counts[name] = (this.counts[name] ?? 0) + 1;
   }
 
+  /** Counts a call that `rule` could have refused. A call that the rule exempts does not count. */
+  judged(rule: string): void {
+    this.count(`judged ${rule}`);
+  }
+
   /** Adds a line to the timeline. */
   note(who: string, text: string): void {
     this.timeline.note(this.nowMs, who, text);
