@@ -10,6 +10,7 @@ import type { FaultKind } from "./faults/kinds.ts";
 import { FAULT_KINDS } from "./faults/storm.ts";
 import { productFiles } from "./reach.ts";
 import { failureText } from "./report.ts";
+import { judgedCalls, judgedTable } from "./rules.ts";
 import { search } from "./search.ts";
 import { type RunReport, simulateDeployment } from "./simulation.ts";
 import { WORKLOADS } from "./workloads/list.ts";
@@ -67,6 +68,7 @@ function printResults(results: ReturnType<typeof resultsOf>): void {
   list("Product files never reached", results.unreached_files);
   list("Log events never reached", results.unreached_events);
   list("Faults never injected", results.unreached_faults);
+  console.log(`\n${judgedTable(results.judged_calls)}`);
   const { runs, failures, failed_seeds, wall_seconds } = results;
   console.log(
     `\n${runs} runs in ${wall_seconds} s, ${failures} failed${failures > 0 ? `: ${failed_seeds.join(", ")}` : ""}`,
@@ -86,6 +88,7 @@ function resultsOf(reports: readonly RunReport[], reached: ReadonlySet<string>) 
     unreached_files: productFiles().filter((file) => !reached.has(file)),
     unreached_events: EVENT_NAMES.filter((event) => counts[`event ${event}`] === undefined),
     unreached_faults: FAULT_KINDS.filter((kind) => counts[`fault ${kind}`] === undefined),
+    judged_calls: judgedCalls(reports),
     counts,
     wall_seconds: Math.round(process.uptime()),
     trace_hash: combinedHash(reports.map(({ traceHash }) => traceHash)),

@@ -3,15 +3,32 @@
 import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
-import { sweepBelow } from "../../support/effort.ts";
+import { IS_FULL_EFFORT, sweepBelow } from "../../support/effort.ts";
 import { failureText } from "./report.ts";
-import { simulateDeployment } from "./simulation.ts";
+import { judgedCalls, judgedTable, RULES } from "./rules.ts";
+import { type RunReport, simulateDeployment } from "./simulation.ts";
 
 const SEEDS = 100;
 
+const reports = new Map<number, RunReport>();
+
+async function reportOf(seed: number): Promise<RunReport> {
+  const report = reports.get(seed) ?? (await simulateDeployment(seed));
+  reports.set(seed, report);
+  return report;
+}
+
 test.for(sweepBelow(SEEDS))("seed %i keeps every promise", async (seed) => {
-  const report = await simulateDeployment(seed);
+  const report = await reportOf(seed);
   expect(report.failures.length, failureText(report)).toBe(0);
+});
+
+test.runIf(IS_FULL_EFFORT)("each main rule judges some calls of the batch", async () => {
+  for (const seed of sweepBelow(SEEDS)) await reportOf(seed);
+  const judged = judgedCalls([...reports.values()]);
+  // Vitest hides what a passing test writes to the console.
+  process.stdout.write(`${judgedTable(judged)}\n`);
+  expect(RULES.filter((rule) => judged[rule] === 0)).toEqual([]);
 });
 
 test("a seed has the same trace in a new process as after other runs", async () => {

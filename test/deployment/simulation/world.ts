@@ -21,6 +21,7 @@ import type { Call, Space } from "./call.ts";
 import { drawVariant } from "./draw.ts";
 import { type Disturbance, HealthRecord } from "./health.ts";
 import { releaseOf } from "./releases.ts";
+import type { Rule } from "./rules.ts";
 import { drawVariables } from "./settings.ts";
 import { Timeline } from "./timeline.ts";
 import { Topologies } from "./topologies.ts";
@@ -176,7 +177,7 @@ export class World {
   }
 
   /** Counts a call that `rule` could have refused. A call that the rule exempts does not count. */
-  judged(rule: string): void {
+  judged(rule: Rule): void {
     this.count(`judged ${rule}`);
   }
 

@@ -17,6 +17,13 @@ export function mustInclude(read: Call, boundMs: number, write: Call): boolean {
   return write.outcome === "ok" && (write.endMs < read.startMs - boundMs || isOwnEarlier(write, read));
 }
 
+/** Counts a read that had to include the writes older than `limitMs`. `boundMs` is that of its level. */
+export function countAgeLimit(world: World, boundMs: number, limitMs: number): void {
+  if (boundMs === 0) world.judged("a strong read is current");
+  else if (Number.isFinite(boundMs)) world.judged("a bounded read keeps its bound");
+  else if (Number.isFinite(limitMs)) world.judged("an eventual read has an age limit");
+}
+
 /** How far the clock of a follower that answers this read may be behind its leader's, which ends lifetimes. */
 export function clockLagMs({ health }: World, { startMs, endMs }: Call, boundMs: number): number {
   const isCalm = health.during(startMs - boundMs, endMs).length === 0;

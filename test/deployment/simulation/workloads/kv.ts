@@ -102,7 +102,7 @@ class KV implements Workload {
         ?.map((one) => (mustInclude(call, boundMs, one.call) ? { ...one, visibleMs: 0 } : one));
       const possible = valuesDuring(timed ?? [], call.startMs - boundMs, call.endMs);
       const fromMs = call.startMs - clockLagMs(world, call, boundMs);
-      world.count(`kv read with ${possible.length === 1 ? "one possible result" : "several possible results"}`);
+      if (possible.length === 1) world.judged("a KV read has one allowed result");
       if (possible.some((put) => explains(put, seen, fromMs, call.endMs))) continue;
       world.violation("safety", "wrong KV entry", describeMismatch(key, seen, possible), { call });
     }

@@ -135,6 +135,7 @@ class Limits implements Workload {
       const fromMs = Math.min(one.call.startMs, call.startMs);
       const returned = returns.filter((other) => mayApply(other.call, fromMs, call.endMs));
       if (returned.some(({ action }) => action === "reset")) return;
+      if (all === 0) this.#world.judged("a limit is not exceeded");
       all += one.cost;
       if (one === use || one.call.endMs <= call.startMs) earlier += one.cost;
       const capacity = CAPACITY[limit.algorithm](limit, fromMs - 1, call.endMs + this.#world.skewMs + 1);
@@ -175,7 +176,7 @@ class Limits implements Workload {
         .map(since),
     );
     const used = limit - (result.allowed ? result.remaining : use.cost - 1);
-    world.count("limit is owed its quota");
+    world.judged("a limit does not count too much");
     if (used > Math.ceil(most)) this.#report(call, "limit counts too much", `${used} instead of ${most}`);
   }
 

@@ -210,13 +210,13 @@ export class KeyHistory {
     const overMs = waitEndMs + this.#world.skewMs + 1 - expiryMs(last, last.endMs);
     const { staleWhileRevalidateMs = 0, staleIfErrorMs = 0 } = last.options;
     const expect = (what: string, isServed: boolean) => {
-      this.#world.count(`getOrSet is owed a ${what}`);
+      this.#world.judged("getOrSet must hit");
       if (!isServed) this.#report(read, `${what} is not served`, `${last.id}`);
     };
     // A caller that adopts an abandoned lease loads, whatever is stored.
-    if (overMs < -30_000 * (options.earlyRefresh ?? 0))
-      expect("fresh value", (own === undefined && call.value?.source === "cache") || this.#mayAdopt(read, last));
-    else if (overMs < staleWhileRevalidateMs && hasWaitUntil(read)) expect("stale value", isHit(call.value));
+    if (overMs < -30_000 * (options.earlyRefresh ?? 0)) {
+      if (!this.#mayAdopt(read, last)) expect("fresh value", own === undefined && call.value?.source === "cache");
+    } else if (overMs < staleWhileRevalidateMs && hasWaitUntil(read)) expect("stale value", isHit(call.value));
     else if (overMs < Math.max(staleWhileRevalidateMs, staleIfErrorMs) && own?.result === "error")
       expect("value for errors", isHit(call.value));
   }
@@ -229,6 +229,11 @@ export class KeyHistory {
   #checkSharing(read: Read, own: Load): void {
     const isLeading = (load: Load) => (load.isFallback ? this.#leadsInOutage(load) : this.#isLeading(load));
     if (!isLeading(own)) return;
+    const isExclusive =
+      own.startMs < read.call.startMs + msOf(read, "leaseMs") &&
+      this.#isOrderly(read, own.startMs) &&
+      !this.#mayChange(read.call.startMs, own.startMs);
+    if (isExclusive) this.#world.judged("only one loader runs");
     for (const other of this.#loads) {
       const { read: rival, call } = other;
       if (rival === undefined || other.id >= own.id || stoppedMs(other) <= own.startMs || !isLeading(other)) continue;
@@ -243,10 +248,8 @@ export class KeyHistory {
         const isRevoked = this.#allChanges.some((change) => mayApply(change.call, fromMs, own.startMs));
         if (isShared && !isRevoked && other.startMs < call.endMs && own.startMs < read.call.endMs)
           this.#report(read, "second load in an outage", `${own.id} beside ${other.id}`);
-      } else if (own.startMs < call.startMs + msOf(rival, "leaseMs") && this.#isOrderly(read, own.startMs)) {
-        const hasLease = own.startMs < read.call.startMs + msOf(read, "leaseMs");
-        if (hasLease && !this.#mayChange(fromMs, own.startMs))
-          this.#report(read, "second load", `${own.id} beside ${other.id}`);
+      } else if (isExclusive && own.startMs < call.startMs + msOf(rival, "leaseMs")) {
+        if (!this.#mayChange(fromMs, own.startMs)) this.#report(read, "second load", `${own.id} beside ${other.id}`);
       }
     }
   }

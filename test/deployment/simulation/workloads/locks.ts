@@ -69,6 +69,8 @@ class Locks implements Workload {
     for (const attempt of this.#attempts) {
       const call = attempt.calls[0] as Call;
       const others = this.#attempts.filter((other) => other !== attempt && other.name === attempt.name);
+      if (attempt.held && !this.#mayBePurged(attempt.calls, attempt.held.untilMs))
+        this.#world.judged("a lock has one holder");
       for (const other of others) this.#checkPair(other, attempt);
       if (call.error?.name === "HaloLockHeldError") this.#checkRefusal(attempt, call, others);
       const isRenewable = (attempt.options.ttlMs ?? TTL_MS_DEFAULT) >= 2 * SLACK_MS && !isExhausted(attempt.visit);
@@ -166,7 +168,7 @@ class Locks implements Workload {
     if (call.endMs < call.startMs + waitMs - 10) report("lock is refused before waitMs");
     const fromMs = call.startMs + (isCalm(this.#world, call) ? Math.max(0, waitMs - SLACK_MS / 2) : 0);
     const holders = others.filter((other) => this.#mayHold(other, fromMs, call.endMs));
-    this.#world.count("lock refused");
+    this.#world.judged("a free lock is not refused");
     if (holders.length === 0) report("free lock is refused");
   }
 

@@ -189,7 +189,7 @@ export class PageHistory {
     const { freshMs, revalidateMs, errorMs } = this.#times;
     const overMs = call.endMs + this.#world.skewMs + 1_000 - answer.startMs - freshMs;
     const expect = (what: string, isServed: boolean) => {
-      this.#world.count(`request is owed a ${what}`);
+      this.#world.judged("a response must be a hit");
       if (!isServed) this.#report(fetch, `${what} is not served`, `${answer.id}`);
     };
     if (overMs < 0) expect("fresh response", isHit(fetch));

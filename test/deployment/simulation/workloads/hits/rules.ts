@@ -5,7 +5,7 @@ import { LEADER_PATIENCE_MS } from "../../../../../worker/near-cache/leader-wait
 import { type Call, settledMs } from "../../call.ts";
 import type { Visit } from "../../visit.ts";
 import type { World } from "../../world.ts";
-import { clockLagMs, isOwnEarlier, mustInclude } from "../freshness.ts";
+import { clockLagMs, countAgeLimit, isOwnEarlier, mustInclude } from "../freshness.ts";
 import { valuesDuring } from "../visible-writes.ts";
 import type { Seen } from "./reads.ts";
 
@@ -82,6 +82,7 @@ function brokenRule(world: World, writes: readonly Dated[], read: Read): string 
   };
   const isCalm = world.health.during(call.startMs - EVENTUAL_MS, call.endMs).length === 0;
   const limitMs = isStrong ? 0 : stalenessLimitMs(read.boundMs === NEVER && isCalm ? EVENTUAL_MS : read.boundMs);
+  countAgeLimit(world, read.boundMs, limitMs);
   if (!includes((write) => isOwn(world, write, call))) return "own write is not read";
   if (!includes((write) => mustInclude(call, limitMs, write.call) || (isStrong && write.shownMs < call.startMs)))
     return isStrong ? "strong read is stale" : "read exceeds its bound";

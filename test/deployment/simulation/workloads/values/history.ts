@@ -3,7 +3,7 @@
 import type { Lifetime, PurgeScope } from "../../../../../client/index.ts";
 import type { Call, Space } from "../../call.ts";
 import type { World } from "../../world.ts";
-import { clockLagMs, isOwnEarlier } from "../freshness.ts";
+import { clockLagMs, countAgeLimit, isOwnEarlier } from "../freshness.ts";
 import {
   type Answer,
   afterPurge,
@@ -180,6 +180,7 @@ export class History {
     const { startMs, endMs } = call;
     const isCalm = this.#isCalm(startMs - EVENTUAL_MS, endMs);
     const fromMs = startMs - Math.min(boundMs, isCalm ? EVENTUAL_MS : NEVER);
+    if (read.listing === undefined) countAgeLimit(this.#world, boundMs, startMs - fromMs);
     // A follower's clock is behind by the delay of the leader's last message.
     const behindMs = this.#isCalm(startMs, endMs) ? 300 : 5_000;
     const context = this.#contextOf(key, call, [startMs - clockLagMs(this.#world, call, boundMs) - behindMs, endMs]);

@@ -1,0 +1,33 @@
+// The main rules of the checkers, and how many calls each has judged. A rule that exempts every call passes silently, so
+// the gate's batch fails if one of these has judged none.
+
+/** The arguments of `World.judged`, in the order of the table. */
+export const RULES = [
+  "a call succeeds without a disturbance",
+  "a call succeeds with a disturbance",
+  "a strong read is current",
+  "a bounded read keeps its bound",
+  "an eventual read has an age limit",
+  "getOrSet must hit",
+  "only one loader runs",
+  "a response must be a hit",
+  "a limit is not exceeded",
+  "a limit does not count too much",
+  "a lock has one holder",
+  "a free lock is not refused",
+  "a KV read has one allowed result",
+] as const;
+
+export type Rule = (typeof RULES)[number];
+export type JudgedCalls = Readonly<Record<Rule, number>>;
+
+/** Adds up the counts of several runs. A rule that has never applied has 0. */
+export function judgedCalls(reports: readonly { readonly counts: Readonly<Record<string, number>> }[]): JudgedCalls {
+  const totalOf = (rule: Rule) => reports.reduce((sum, { counts }) => sum + (counts[`judged ${rule}`] ?? 0), 0);
+  return Object.fromEntries(RULES.map((rule) => [rule, totalOf(rule)])) as JudgedCalls;
+}
+
+export function judgedTable(judged: JudgedCalls): string {
+  const rows = RULES.map((rule) => `${String(judged[rule]).padStart(8)}  ${rule}`);
+  return ["Calls that each rule has judged:", ...rows].join("\n");
+}
