@@ -128,6 +128,35 @@ describe("an empty KV needs no backfill", () => {
   });
 });
 
+describe("a failed listing on the way back to an empty KV", () => {
+  const FAILURE = new Error("KV GET failed: 500 Internal Server Error");
+
+  async function goingBack() {
+    const world = await worldOf();
+    await world.onlyHalo.put("cart", "tea");
+    await world.recordBackfill();
+    const options = world.optionsOf("halo");
+    return { ...world, list: vi.spyOn(options.kv, "list"), isolate: haloKV(world.halo, options) };
+  }
+
+  test("fails each call if there is no earlier result, and hides no key afterwards", async () => {
+    const { list, isolate, newIsolate, logged } = await goingBack();
+    list.mockRejectedValue(FAILURE);
+    const calls = [isolate.get("cart"), isolate.list(), isolate.put("cart", ""), isolate.delete("cart")];
+    await Promise.all(calls.map((call) => expect(call).rejects.toBe(FAILURE)));
+    expect([await newIsolate().get("cart"), await isolate.get("cart"), logged.mock.calls]).toEqual(["tea", "tea", []]);
+  });
+
+  test("leaves an isolate its earlier result, even if a full shard could not store that", async () => {
+    const { list, isolate, shard } = await goingBack();
+    shard.isFull = true;
+    await isolate.get("cart");
+    pass(GATE_CHECK_MS / 1_000);
+    list.mockRejectedValue(FAILURE);
+    expect([await isolate.get("cart"), list.mock.calls.length]).toEqual(["tea", 2]);
+  });
+});
+
 test("the record outlives the markers, so that an outdated KV never answers again", async () => {
   const { halo, onlyHalo, run, newIsolate } = await worldOf({ a: "signed in" });
   await run(BACKFILL);
