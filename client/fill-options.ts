@@ -70,7 +70,7 @@ export interface GetOrSetOptions extends ReadOptions, StoreOptions, FallbackOpti
   readonly earlyRefresh?: number | undefined;
   /**
    * Called with errors that the call does not throw, because it returned a stale value instead, or had already returned
-   * when the refresh or the store failed.
+   * when the refresh or the store failed. Default: logs `refresh_failed`, without the error's message.
    */
   readonly onRefreshError?: ((error: unknown) => void) | undefined;
 }

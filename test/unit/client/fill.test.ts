@@ -12,7 +12,9 @@ import {
   type StoreOptions,
   text,
 } from "../../../client/index.ts";
+import { REFRESH_LOG_MS } from "../../../client/refresh-log.ts";
 import { later } from "../../support/fake-time.ts";
+import { failedRefresh, watchRefreshLog } from "../../support/refresh-log.ts";
 import { clientOf, connect } from "./connect.ts";
 import { TestEdge } from "./test-edge.ts";
 
@@ -473,6 +475,60 @@ describe("a stale value", () => {
     const filled = await halo.getOrSetEntry("k", () => Promise.reject(error), text, options);
     expect(filled).toMatchObject({ value: "old", source: "stale" });
     expect(errors).toEqual([error]);
+  });
+
+  describe.for([
+    ["in the background", 0, (): void => undefined],
+    ["before the reply", 0, undefined],
+    ["within staleIfErrorMs", 20_000, (): void => undefined],
+  ] as const)("that is refreshed %s", ([, laterMs, waitUntil]) => {
+    test.for<[string, () => unknown]>([
+      ["loader-error", () => fail("token=secret")],
+      ["loader-error", () => Promise.reject()],
+      ["loader-timeout", () => later(3_000, "new")],
+      ["unencodable", () => new Map()],
+    ])("logs %s, unless onRefreshError gets the error", async ([reason, load]) => {
+      const logged = watchRefreshLog();
+      for (const onRefreshError of [() => undefined, undefined]) {
+        const { halo } = connect();
+        await halo.set("k", "old", FRESH);
+        await vi.advanceTimersByTimeAsync(FRESH.ttlMs + laterMs);
+        const value = halo.getOrSet("k", load, { ...FRESH, leaseMs: 2_000, waitUntil, onRefreshError });
+        await vi.advanceTimersByTimeAsync(4_000);
+        expect([await value, logged()]).toEqual(["old", onRefreshError ? [] : [failedRefresh(reason)]]);
+      }
+    });
+  });
+
+  test("logs each reason once a minute, for all keys and clients of its namespace", async () => {
+    const [edge, logged] = [new TestEdge(), watchRefreshLog()];
+    const client = () => clientOf(edge, { namespace: "pages" });
+    for (const key of "abc") await client().set(key, "old", { ttlMs: 1, staleIfErrorMs: 600_000 });
+    for (const minute of [1, 2]) {
+      await vi.advanceTimersByTimeAsync(REFRESH_LOG_MS);
+      for (const key of "abc") await client().getOrSet(key, () => (key === "c" ? new Map() : fail(key)));
+      expect(logged().slice(2 * minute - 2)).toEqual(
+        ["loader-error", "unencodable"].map((one) => failedRefresh(one, "pages")),
+      );
+    }
+  });
+
+  test("race: logs a lease that ends while the value is on its way, but not one that a purge revokes", async () => {
+    const [{ halo, edge }, logged] = [await stale(), watchRefreshLog()];
+    const purged = await halo.getOrSetEntry("k", () => halo.purge({ keys: ["k"], soft: true }).then(() => "new"), text);
+    expect([purged.storeError?.slug, logged()]).toEqual(["fill-refused", []]);
+    const far = clientOf(edge, { fetch: (url, init) => later(200, url).then(() => edge.fetch(url, init)) });
+    void far.getOrSet("k", () => later(900, "new"), text, { leaseMs: 1_000, waitUntil() {} });
+    await vi.advanceTimersByTimeAsync(2_000);
+    expect(logged()).toEqual([failedRefresh("fill-refused")]);
+  });
+
+  test('logs a failed store in the background, which onUnavailable: "throw" cannot throw', async () => {
+    const [{ halo, edge }, logged] = [await stale(), watchRefreshLog()];
+    await halo.getOrSet("k", () => later(100, "new"), text, { onUnavailable: "throw", waitUntil() {} });
+    edge.failNext({ status: 507, slug: "storage-full" });
+    await vi.advanceTimersByTimeAsync(1_000);
+    expect(logged()).toEqual([failedRefresh("storage-full")]);
   });
 
   test("is returned if a background refresh fails, and the failure is reported", async () => {

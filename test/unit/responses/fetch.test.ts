@@ -5,11 +5,14 @@ import { describe, expect, test, vi } from "vitest";
 import { httpCache } from "../../../client/adapters/http.ts";
 import { text as textCodec } from "../../../client/index.ts";
 import { PASS_SECONDS } from "../../../client/responses/entry.ts";
+import { LOAD_MS } from "../../../client/responses/load.ts";
 import { INLINE_BYTES_MAX } from "../../../client/responses/record.ts";
 import { RESERVATION_MS, Recording } from "../../../client/responses/recording.ts";
 import { BODY_BYTES_MAX, STALE_SECONDS } from "../../../client/responses/rules/storing.ts";
 import { SHARE_BYTES_MAX } from "../../../common/memory-budget.ts";
 import { scaled } from "../../support/effort.ts";
+import { later } from "../../support/fake-time.ts";
+import { failedRefresh, watchRefreshLog } from "../../support/refresh-log.ts";
 import { FRESH, PAGE, Site, stopDate } from "./site.ts";
 
 stopDate();
@@ -361,4 +364,43 @@ test("if Halo fails or has something else under the key, the origin answers", as
   expect(await site.visit()).toMatchObject({ body: "2", note: "Halo; fwd=bypass; detail=halo-network" });
   expect((await site.visit({ method: "POST" })).note).toContain("not-invalidated");
   await expect(site.fetch({ ttlMs: -500 })).rejects.toMatchObject({ slug: "malformed-ttl" });
+});
+
+describe.for(["stale-while-revalidate", "stale-if-error"])("a refresh behind %s", (directive) => {
+  const slowly = (origin: () => Response | Promise<Response>) => () => later(2_000, undefined).then(origin);
+  const streamed = (source: { pull?: () => Promise<void> }) =>
+    new Response(new ReadableStream(source), { headers: FRESH });
+
+  test.for<[string, (site: Site, caller: AbortController) => Response | Promise<Response>]>([
+    ["nothing", () => new Response("new", { headers: FRESH })],
+    ["origin-error", down],
+    ["origin-503", () => new Response(null, { status: 503 })],
+    ["origin-slow", () => new Promise(() => undefined)],
+    ["slow-body", () => streamed({})],
+    ["broken-body", () => streamed({ pull: down })],
+    ["aborted", (_, caller) => Promise.reject(caller.abort())],
+    [
+      "store-refused",
+      ({ halo }) => {
+        halo.faults.unavailable();
+        return new Response("new", { headers: FRESH });
+      },
+    ],
+  ])("logs %s", async ([reason, origin]) => {
+    const site = new Site({ "Cache-Control": `max-age=60, ${directive}=600` });
+    const [logged, caller] = [watchRefreshLog(), new AbortController()];
+    await site.visit();
+    site.skip(61);
+    site.origin = slowly(() => origin(site, caller));
+    expect(await (await site.fetch({ signal: caller.signal })).text()).toBe("1");
+    await later(2 * LOAD_MS, undefined);
+    expect(logged()).toEqual(reason === "nothing" ? [] : [failedRefresh(reason)]);
+  });
+});
+
+test("a failed miss logs no refresh, because its caller gets the error", async () => {
+  const [site, logged] = [new Site(), watchRefreshLog()];
+  site.origin = down;
+  await expect(site.visit()).rejects.toThrow("fetch failed");
+  expect(logged()).toEqual([]);
 });

@@ -6,6 +6,7 @@ import { judge } from "../../../client/responses/rules/storing.ts";
 import { PROXY_BOUND_MS, PROXY_PURGE_WAIT_MS } from "../../../common/http/response-keys.ts";
 import { askOrigin, UPLOAD_BYTES_PER_MS_MIN } from "../../../worker/proxy/origin.ts";
 import { passUntil } from "../../support/fake-time.ts";
+import { failedRefresh, watchRefreshLog } from "../../support/refresh-log.ts";
 import { setUp } from "../worker/fake-edge.ts";
 import { from, readOk, stored } from "../worker/fake-world.ts";
 
@@ -57,6 +58,15 @@ test("race: after a change through this edge, a follower's old response is not s
   expect([await text(), await text(), reads()]).toEqual(["1", "1", { leader: 0, near: 1 }]);
   await text("POST");
   expect([await text(), await text()]).toEqual(["2", "2"]);
+});
+
+test("an origin that fails behind a stale response is logged once for all visitors", async () => {
+  const [{ port, text }, logged] = [proxyEdge(), watchRefreshLog()];
+  const stale = await page(1, { ageSeconds: 100 });
+  port.onRead = () => stale;
+  port.onFill = () => ({ ...stale, fill: GRANTED.fill });
+  vi.stubGlobal("fetch", () => Promise.reject(new Error("Network connection lost.")));
+  expect([await text(), await text(), logged()]).toEqual(["1", "1", [failedRefresh("origin-error", "proxy")]]);
 });
 
 const SCOPES = [{ tags: ["a"] }, { prefixes: ["a"] }, { all: true }];
