@@ -7,11 +7,21 @@ import type { Region } from "../../routing/regions/region.ts";
 import { homeSettingAfterMove } from "../../routing/topology/main-home.ts";
 import type { Settings } from "../../settings/read.ts";
 import type { ClusterView, ShardView } from "../../worker/admin/admin-schemas.ts";
+import type { HomeRow } from "../homes.ts";
 import { PLACEMENT_ADVICE, shardNames, sharedMajorityText, UNKNOWN_DATA_CENTRES } from "../view.ts";
 import { type Check, fail, pass, skip, warn } from "./check.ts";
 
 export type PlacementSettings = Pick<Settings, "HALO_HOME" | "HALO_PLACEMENT"> &
   Partial<Pick<Settings, "HALO_JURISDICTION">>;
+
+const EDIT_MOVES_NOTHING = "only `npx halo-cache home move` changes the region";
+
+/** Makes the check `home` warn of a deployed entry with the wrong name, which the local settings need not show. */
+export function withDeployedHome(check: Check, main: HomeRow | undefined): Check {
+  if (main?.listedAs === undefined || check.name !== "home" || ["warn", "fail"].includes(check.verdict)) return check;
+  const text = `the main home is ${main.home}, but the deployed HALO_HOME names ${main.listedAs}`;
+  return warn(check.name, text, `${EDIT_MOVES_NOTHING}; deploy HALO_HOME with the name ${main.home}`);
+}
 
 /** `settings`: those on this machine. Undefined: there are none, or they are invalid. */
 export function checkHome({ cluster, shards, mainHome }: ClusterView, settings: PlacementSettings | undefined): Check {
@@ -30,6 +40,7 @@ export function checkHome({ cluster, shards, mainHome }: ClusterView, settings: 
   const actual = homeSettingAfterMove({ cluster, mainHome }, homes, homeOf(replicas) as Region);
   if (other === undefined && mainHome !== undefined && mainHome !== entry.home) {
     const text = `the main home is ${mainHome} and runs in ${places}, but HALO_HOME begins with ${entry.home}`;
+    if (homes.length === 1) return warn(name, text, `${EDIT_MOVES_NOTHING}; set HALO_HOME to ${actual}`);
     return fail(name, text, `Halo refuses this list; set HALO_HOME to ${actual}`);
   }
   const home = entry.region;

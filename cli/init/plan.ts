@@ -69,8 +69,8 @@ export function relocationNotes(before: Variables, after: Variables): readonly s
   const [home, next] = [before, after].map(mainHomeOf);
   if (home === undefined || home === next) return [];
   return [
-    `If this cluster is deployed, revert the change of HALO_HOME: its main home must remain ${home}, or purges and ` +
-      "exports fail. To change its region, run `npx halo-cache home move`.",
+    `If this cluster is deployed, revert the change of HALO_HOME: its main home must remain ${home}, and the edit ` +
+      "moves nothing. To change its region, run `npx halo-cache home move`.",
   ];
 }
 

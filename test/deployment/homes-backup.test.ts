@@ -48,8 +48,28 @@ test("an export succeeds once a lost home is removed from the list", async () =>
 });
 
 test("an export refuses a list without the main home, whose data it would take for another's", async () => {
-  source.deployment.deploy({ HALO_HOME: "oc" });
+  source.deployment.deploy({ HALO_HOME: "oc,enam" });
   expect((await exportTo()).stderr).toContain("the main home is weur");
+});
+
+test("with a single entry of another name, the main home is exported, and restored here or in a new deployment", async () => {
+  source.deployment.deploy({ HALO_HOME: "oc" });
+  expect((await exportTo()).stdout).toContain("1 entry in");
+  await source.halo.delete("name");
+  for (const target of [source, deploy("oc")]) {
+    expect((await importInto(target)).stdout).toContain("1 stored");
+    expect(await target.halo.get("name")).toBe("weur");
+  }
+});
+
+test("a single entry of another name imports the file of the main home, and not that of its namesake", async () => {
+  await exportTo("--home", "oc");
+  source.deployment.deploy({ HALO_HOME: "oc" });
+  expect(await importInto(source)).toMatchObject(refused(EXIT.usage, "has data of oc,"));
+  await exportTo("--home", "weur", "--force");
+  await source.halo.delete("name");
+  await importInto(source);
+  expect(await source.halo.get("name")).toBe("weur");
 });
 
 test("a deployment that lacks a home gets nothing, unless --home chooses one home of the file", async () => {

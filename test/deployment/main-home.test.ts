@@ -1,9 +1,11 @@
-// The name of the main home is stored. A HALO_HOME that begins with another name is refused, and changes no data.
+// The name of the main home is stored. A list of several homes that begins with another name is refused, and changes no
+// data. A single entry always means the main home.
 
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { homeOfObject } from "../../routing/regions/homes.ts";
 import { sweep } from "../support/effort.ts";
 import { runCli } from "../support/platform/cli.ts";
+import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { callsDuring, clientOf, lose, objectsOf, send, valuesIn, writeNames } from "../support/platform/homes.ts";
 
@@ -43,20 +45,74 @@ test.for(sweep([false, true]))("a list that demotes or drops the main home is re
   withBoth(async (cluster) => {
     cluster.deployment.hasCacheApi = hasCacheApi;
     await expectIntact(cluster);
-    for (const list of ["oc,weur", "apac,oc", "oc"]) await expectRefused(cluster, list);
+    for (const list of ["oc,weur", "apac,oc"]) await expectRefused(cluster, list);
     await expectIntact(cluster);
   }),
 );
 
-test("a single wrong name is refused even if its region leads a new isolate to the right replicas", () =>
-  withBoth(async ({ deployment, halo }) => {
-    deployment.hasCacheApi = false;
-    deployment.deploy({ HALO_HOME: "oc:weur" });
-    for (const scope of [{ tags: ["other"] }, { keys: ["other"] }]) {
+// With "oc:weur", a new isolate guesses the right replicas.
+describe.for([
+  ["oc:weur", false],
+  ["oc", true],
+] as const)("after the only entry was changed to %s (Cache API: %s)", ([entry, hasCacheApi]) => {
+  const SYDNEY = { cf: { latitude: "-33.87", longitude: "151.21" } };
+  const withEdit = (work: (cluster: Cluster) => Promise<void>) =>
+    withCluster({ HALO_HOME: "weur", HALO_SHARDS: "1" }, async (cluster) => {
+      cluster.deployment.hasCacheApi = hasCacheApi;
+      await writeNames(cluster, ["weur"]);
+      cluster.deployment.deploy({ HALO_HOME: entry });
+      await work(cluster);
+    });
+
+  test("each purge reaches the main home, and its reply has the stored name", () =>
+    withEdit(async (cluster) => {
+      for (const body of [{ tags: ["names"] }, { keys: ["name"] }, { prefixes: ["n"] }, { all: true }]) {
+        for (const home of [undefined, "main", "nearest", "weur"]) {
+          await cluster.halo.set("name", "weur", { tags: ["names"] });
+          cluster.deployment.endEdges();
+          const { json } = await send(cluster, "/v1/purge", { body, headers: home ? { "Halo-Home": home } : {} });
+          expect(json).toEqual({ shards: [{ home: "weur", shard: 0, status: "done" }] });
+          expect(await cluster.halo.get("name")).toBeUndefined();
+        }
+      }
+    }));
+
+  test("an export has the stored name, and the metrics answer", () =>
+    withEdit(async ({ deployment }) => {
+      const get = (path: string) => deployment.fetch(ORIGIN + path, { headers: { Authorization: `Bearer ${TOKEN}` } });
       deployment.endEdges();
-      await expect(halo.purge(scope)).rejects.toMatchObject(REFUSED);
-    }
-  }));
+      expect(await (await get("/admin/v1/export")).text()).toContain('"mainHome":"weur"');
+      expect((await get("/metrics")).status).toBe(200);
+    }));
+
+  test("the nearest home is the main home under its stored name, and the new name is refused", () =>
+    withEdit(async ({ deployment, halo }) => {
+      for (const client of [halo, halo.near(SYDNEY), halo.near({ cf: undefined }), halo.at("weur")]) {
+        deployment.endEdges();
+        expect(await client.home()).toBe("weur");
+        deployment.endEdges();
+        expect(await client.get("name")).toBe("weur");
+      }
+      await expect(halo.at("oc").set("name", "wrong")).rejects.toMatchObject(REFUSED);
+      await expect(halo.at("oc").purge({ all: true })).rejects.toMatchObject(REFUSED);
+      await expect(halo.at("enam").get("name")).rejects.toMatchObject({ slug: "unknown-home" });
+    }));
+
+  test("a request for the stored name gets an outage while the home is down", () =>
+    withEdit(async (cluster) => {
+      lose(cluster, undefined);
+      await expect(clientOf(cluster, "weur").get("name")).rejects.toMatchObject({ slug: "unavailable" });
+    }));
+
+  test("commands work, and doctor and the log warn", () =>
+    withEdit(async (cluster) => {
+      await cluster.deployment.cron();
+      expect(cluster.deployment.log).toContainEqual(expect.stringMatching(/home_misnamed.*the main home is weur/));
+      for (const command of [["status"], ["purge", "--tag", "names"]])
+        expect(await runCli(cluster, command)).toMatchObject({ status: 0 });
+      expect((await runCli(cluster, ["doctor"])).stdout).toMatch(/! home +the main home is weur, but the deployed/);
+    }));
+});
 
 test("operators learn of the refusal, and the cron still checks the main home", () =>
   withBoth(async (cluster) => {

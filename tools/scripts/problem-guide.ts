@@ -112,7 +112,7 @@ const ACCESS = {
   },
   misconfigured: {
     meaning:
-      "A [setting](../operate/settings.md) is invalid, or the Worker lacks one of Halo's Durable Object classes. Every request fails. Only a caller with full access sees the cause in `detail`. A handler without the proxy also answers this, with the cause, while `HALO_ORIGIN` is set. If `HALO_HOME` does not begin with [the main home](../operate/homes.md#the-main-home), only the requests that depend on the list fail.",
+      "A [setting](../operate/settings.md) is invalid, or the Worker lacks one of Halo's Durable Object classes. Every request fails. Only a caller with full access sees the cause in `detail`. A handler without the proxy also answers this, with the cause, while `HALO_ORIGIN` is set. If `HALO_HOME` does not begin with [the main home](../operate/homes.md#the-main-home), only the requests that depend on the list fail. With a single entry, those are the requests that name it.",
     action:
       "Correct what `detail` or the event `invalid_configuration` names, and deploy. See [A setting is invalid](../operate/runbooks/invalid-setting.md).",
   },

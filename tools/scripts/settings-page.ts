@@ -41,7 +41,7 @@ Some settings need care:
 |---|---|
 |\`HALO_SHARDS\`, \`HALO_REPLICAS\`|The cluster [follows it](resize.md#edit-the-settings). This is safe at any time, also in a gradual deployment.|
 |\`HALO_CLUSTER\`, \`HALO_JURISDICTION\`|Halo starts an empty cluster.|
-|\`HALO_HOME\`|No replica moves, and with another [main home](homes.md), purges and exports fail. [Move the running cluster](move-region.md) instead.|
+|\`HALO_HOME\`|No replica moves, and the [main home](homes.md#the-main-home) keeps its name. [Move the running cluster](move-region.md) instead.|
 |\`HALO_PLACEMENT\`|No replica moves. [Move the running cluster](move-region.md) instead.|
 
 A [local cluster](local-clusters.md) reads its settings from the environment, except for the root tokens.

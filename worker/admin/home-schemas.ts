@@ -9,6 +9,9 @@ export const homesSchema = named("Homes", () =>
     homes: z.array(
       z.strictObject({
         home: z.enum(REGIONS),
+        listedAs: z
+          .optional(z.enum(REGIONS))
+          .check(z.describe("The only entry of `HALO_HOME`, if it has another name.")),
         region: z.enum(REGIONS).check(z.describe("Where the home runs, according to `HALO_HOME`.")),
         isMain: z.boolean(),
       }),

@@ -52,7 +52,8 @@ async function checkHomes(env: Variables, withinMs: number, onBegun: () => void)
   const main = readTopology(env, settings);
   const mainHome = (await main.catch(() => undefined))?.mainHome;
   const problem = mainHomeProblem(settings.HALO_HOME, mainHome);
-  if (problem !== undefined) log.error("invalid_configuration", { problem });
+  if (problem !== undefined && settings.HALO_HOME.length === 1) log.warn("home_misnamed", { problem });
+  else if (problem !== undefined) log.error("invalid_configuration", { problem });
   // The main home still serves the requests that name no home, so it needs its health check even if the list is refused.
   const others = problem === undefined ? settings.HALO_HOME.slice(1).map(({ home }) => home) : [];
   const homes = [undefined, ...others];

@@ -3,6 +3,8 @@
 
 import { createMiddleware } from "hono/factory";
 import { problem } from "../../common/http/problem.ts";
+import type { Home, HomeList } from "../../routing/regions/homes.ts";
+import { REGIONS } from "../../routing/regions/region.ts";
 import type { Geolocation } from "../../routing/regions/region-distance.ts";
 import { fallbackMsOf } from "../http/fallback.ts";
 import { HOME_HEADER, MAIN_HOME, parseHome } from "../http/home.ts";
@@ -18,12 +20,24 @@ export const selectHome = (route: Route) =>
     const allowed = c.var.access.principal.homes;
     if (text === null || text === MAIN_HOME)
       return allowed === undefined || route.needsNoHome === true ? next() : forbidden(allowed);
-    const named = orThrow(parseHome(text, homes.list, (raw as { cf?: Geolocation }).cf));
-    const home = named ?? homes.first;
+    const resolve = (home: Home, fallbackMs = fallbackMsOf(raw.headers)) =>
+      homes.resolveFor(home, fallbackMs, c.var.waitUntil);
+    // A single entry may have been edited. `nearest` then selects the main home by its stored name, which the client
+    // sends from then on. A route that needs no home does not wait for a silent one.
+    const needsStoredName = homes.names.length === 1 && text !== homes.first;
+    const only = needsStoredName ? await resolve(homes.first, route.needsNoHome ? 0 : undefined) : undefined;
+    const stored = only && homes.unlistedMain;
+    const list: HomeList = stored === undefined ? homes.list : [{ ...homes.list[0], home: stored }];
+    const selected = parseHome(text, list, (raw as { cf?: Geolocation }).cf);
+    // An unlisted name may be the stored one, so an outage must not look like a mistake of the caller.
+    const mayBeStored = !selected.ok && stored === undefined && REGIONS.some((region) => region === text);
+    if (mayBeStored && only?.ok === false) return problemReply(only.problem);
+    const named = orThrow(selected);
+    const home = named ?? list[0].home;
     if (allowed !== undefined && route.needsNoHome !== true && !allowed.includes(home)) return forbidden(allowed);
     // The reply names the home, so a name that follows from the order of the list is always checked.
-    if (named === undefined || route.needsNoHome !== true) {
-      const found = await homes.resolveFor(home, fallbackMsOf(raw.headers), c.var.waitUntil);
+    if (stored === undefined && (named === undefined || route.needsNoHome !== true)) {
+      const found = only ?? (await resolve(home));
       if (!found.ok) return problemReply(found.problem, { [HOME_HEADER]: home });
       c.env = found.value;
     }

@@ -27,8 +27,9 @@ export const homeRoutes = [
     async handler(c) {
       const { homes } = c.env;
       const failure = c.var.home === undefined ? await homes.check([homes.first]) : undefined;
-      if (failure !== undefined) return problemReply(failure);
-      const view = { home: c.var.home ?? homes.first, main: homes.first, homes: [...homes.names] };
+      if (failure !== undefined && homes.unlistedMain === undefined) return problemReply(failure);
+      const main = homes.unlistedMain ?? homes.first;
+      const view = { home: c.var.home ?? main, main, homes: [main, ...homes.names.slice(1)] };
       return jsonReply(view satisfies z.infer<typeof homeSchema>);
     },
   }),

@@ -177,6 +177,13 @@ describe("where the voters live", () => {
     expect(home(placed(...regions), variables).verdict).toBe("pass");
   });
 
+  test("another name of the main home is a warning for a single entry, and a failure for a longer list", () => {
+    const view = { ...placed("weur"), mainHome: "weur" } as const;
+    const single = home(view, { HALO_HOME: homeIn("enam") });
+    expect(single).toMatchObject({ verdict: "warn", advice: expect.stringContaining("set HALO_HOME to weur") });
+    expect(home(view, { HALO_HOME: [...homeIn("enam"), ...homeIn("weur")] }).verdict).toBe("fail");
+  });
+
   test.each<[readonly string[], Partial<PlacementSettings>, RegExp, RegExp]>([
     [
       ["weur", "weur", "weur"],

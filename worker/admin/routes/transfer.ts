@@ -51,7 +51,7 @@ export const backupRoutes = [
       const { cluster } = deps;
       const settings = portableSettings(deps.variables ?? {});
       const segment = await exportSegment(
-        { client: deps.unguarded, now: deps.now },
+        { client: deps.unguarded, now: deps.now, unlistedMain: () => c.env.homes.unlistedMain },
         { scope, cluster, deployment: deps.deploymentTag?.(), home: c.var.home, start, settings },
       );
       deps.memory.settle("reply", segment instanceof Uint8Array ? segment.byteLength : 0);
