@@ -87,7 +87,7 @@ export interface PurgeScope {
   readonly keys?: readonly string[] | undefined;
   /** Purges the values that have one of these tags. At most 100 tags and prefixes together. */
   readonly tags?: readonly string[] | undefined;
-  /** Purges the keys that start with one of these texts. At most 100 tags and prefixes together. */
+  /** Purges the keys that start with one of these texts; `*` is no wildcard. At most 100 tags and prefixes together. */
   readonly prefixes?: readonly string[] | undefined;
   /** Purges the whole namespace. */
   readonly all?: true | undefined;
