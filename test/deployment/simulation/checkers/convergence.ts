@@ -30,8 +30,10 @@ const BUSY_MINUTES_MAX = 3;
 const LATER_SYNCS_MAX = 2;
 /** The calls and rows that an idle shard may use in a minute while a fault lasts: a fifth of the free plan's. */
 const RETRIES_PER_MINUTE_MAX = 14;
-/** A new standby that cannot reach the Directory asks up to 16 objects for the topology, at each attempt to sync it. */
+/** A replica that cannot reach the Directory asks other objects for the topology, after each failed sync. */
 const SEARCH_FACTOR = 3;
+/** A failed sync takes three calls of the voter. A new standby that is cut off also asks up to 16 objects for the topology. */
+const FAILED_SYNC = { calls: 3 + 16, rows: 2 };
 
 /** Lets time pass without clients, and returns the number of calls to objects and of written rows. */
 async function activityIn(world: World, ms: number): Promise<{ readonly calls: number; readonly rows: number }> {
@@ -51,10 +53,7 @@ export async function idle(world: World, ms: number): Promise<boolean> {
     const isBusy = Math.max(calls, rows) > allowed;
     busyMinutes = isBusy ? busyMinutes + 1 : 0;
     if (busyMinutes > BUSY_MINUTES_MAX + (LATER_SYNCS_MAX * world.settings.HALO_STANDBY_SECONDS) / 60) {
-      // A failed sync of the standby is repeated as often as HALO_STANDBY_SECONDS asks for.
-      const hasOutage = world.health.hasOutage(world.nowMs, world.nowMs);
-      const syncs = Math.max(1, 60 / world.settings.HALO_STANDBY_SECONDS);
-      if (hasOutage && rows <= allowed * syncs && calls <= allowed * Math.max(syncs, SEARCH_FACTOR)) return false;
+      if (areFailedSyncs(world, calls, rows, allowed)) return false;
       const isMoving = topologiesOf(world).some(([, { moves, cancelled }]) => moves ?? cancelled);
       const message = `${calls} calls and ${rows} rows in a minute without clients`;
       world.violation("convergence", isMoving ? "moves never rest" : "never idle", message);
@@ -63,6 +62,22 @@ export async function idle(world: World, ms: number): Promise<boolean> {
     stepMs = isBusy ? MINUTE_MS : Math.max(MINUTE_MS, Math.min(2 * stepMs, endMs - world.nowMs));
   }
   return true;
+}
+
+/**
+ * Whether an outage explains the calls and rows of a minute. Each voter repeats a failed sync within HALO_STANDBY_SECONDS
+ * (docs/operate/runbooks/standby-behind.md). So with the default, a minute can include two attempts of each.
+ */
+function areFailedSyncs({ health, nowMs, settings }: World, calls: number, rows: number, allowed: number): boolean {
+  const failed = health.during(nowMs, nowMs).flatMap(({ effect, machines }) => (effect === "outage" ? machines : []));
+  const standbys = new Set(failed.filter((name) => isReadReplica(parseReplicaName(name)?.replica ?? 0)));
+  const attempts = 2 * standbys.size * settings.HALO_REPLICAS;
+  const syncs = Math.max(1, 60 / settings.HALO_STANDBY_SECONDS);
+  return (
+    health.hasOutage(nowMs, nowMs) &&
+    rows <= allowed * syncs + attempts * FAILED_SYNC.rows &&
+    calls <= allowed * Math.max(syncs, SEARCH_FACTOR) + attempts * FAILED_SYNC.calls
+  );
 }
 
 /** Runs the cron trigger until the cluster follows its settings, and all replicas vote. Returns whether it does. */

@@ -14,6 +14,8 @@ const DEFAULTS = { leaseMs: 10_000, waitMs: 4_000, fallbackAfterMs: 1_750 };
 /** The longest default wait: two of the workload's longest leases, and the request that then finds a third. */
 const WAIT_MS_MAX = 70_000;
 const STALE_WAIT_MS = 1_000;
+/** The deadline of the write that stores a loaded value. */
+const STORE_MS = 15_000;
 /** How long callers do not wait after a load that stores nothing, and the longest backoff. */
 const PASS_MS = 2_000;
 const BACKOFF_MS = 10_000;
@@ -54,6 +56,7 @@ export interface Change extends Invalidation {
   readonly visit: Visit;
 }
 
+/** The reads and loads are those of one key in all homes. */
 interface Records {
   readonly reads: readonly Read[];
   readonly loads: readonly Load[];
@@ -83,13 +86,15 @@ export class KeyHistory {
   readonly #reads: readonly Read[];
   readonly #loads: readonly Load[];
   readonly #changes: readonly Change[];
+  readonly #allLoads: readonly Load[];
   readonly #allChanges: readonly Change[];
   readonly #storedTimes = new Map<Load, number>();
 
   constructor(world: World, key: string, home: Region, { reads, loads, changes }: Records) {
     this.#world = world;
-    this.#reads = reads;
-    this.#loads = loads;
+    this.#reads = reads.filter(({ call }) => call.space.home === home);
+    this.#loads = loads.filter(({ call }) => call.space.home === home);
+    this.#allLoads = loads;
     this.#changes = changes.filter(({ keys, homes }) => keys.includes(key) && homes.includes(home));
     this.#allChanges = changes;
   }
@@ -245,13 +250,28 @@ export class KeyHistory {
       if (own.isFallback && other.isFallback) {
         const isShared =
           isSameIsolate(read.visit, rival.visit) && read.route === rival.route && [read, rival].every(knowsHome);
-        const isRevoked = this.#allChanges.some((change) => mayApply(change.call, fromMs, own.startMs));
+        const isRevoked = this.#mayAcknowledge(call.isolate, fromMs, own.startMs);
         if (isShared && !isRevoked && other.startMs < call.endMs && own.startMs < read.call.endMs)
           this.#report(read, "second load in an outage", `${own.id} beside ${other.id}`);
       } else if (isExclusive && own.startMs < call.startMs + msOf(rival, "leaseMs")) {
         if (!this.#mayChange(fromMs, own.startMs)) this.#report(read, "second load", `${own.id} beside ${other.id}`);
       }
     }
+  }
+
+  /**
+   * Whether Halo may have acknowledged a write to the isolate, which ends its shared loads (docs/reference/outages.md).
+   * The store of a loaded value is such a write, even in another home.
+   */
+  #mayAcknowledge(isolate: object, fromMs: number, untilMs: number): boolean {
+    const mayStore = ({ call, result, isFallback, endMs }: Load) =>
+      call.isolate === isolate &&
+      /value|nothing/.test(result) &&
+      !(isFallback && endMs === call.endMs) &&
+      endMs <= untilMs &&
+      endMs + STORE_MS >= fromMs;
+    const mayChange = ({ call }: Change) => call.isolate === isolate && mayApply(call, fromMs, untilMs);
+    return this.#allChanges.some(mayChange) || this.#allLoads.some(mayStore);
   }
 
   /** Whether its caller still had time to wait, and has not waited for two other loads. */

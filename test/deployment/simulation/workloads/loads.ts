@@ -72,7 +72,7 @@ class Loads implements Workload {
   judge(): void {
     for (const home of this.#world.homes) {
       for (const key of this.#keys) {
-        const isOwn = (one: Read | Load) => one.key === key && one.call.space.home === home;
+        const isOwn = (one: Read | Load) => one.key === key;
         const records = { reads: this.#reads.filter(isOwn), loads: this.#loads.filter(isOwn), changes: this.#changes };
         new KeyHistory(this.#world, key, home, records).check();
       }
