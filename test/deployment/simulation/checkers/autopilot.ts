@@ -3,27 +3,45 @@
 
 import type { LoggedDecision } from "../../../../durable/wire/decision-log.ts";
 import type { Memory } from "../../../../routing/autopilot/memory.ts";
+import { THRESHOLDS } from "../../../../routing/autopilot/thresholds.ts";
+import { SLOT_COUNT } from "../../../../routing/slots.ts";
 import { parseReplicaName } from "../../../../routing/topology/replica-name.ts";
 import { REPLACE_AFTER_MS } from "../../../../worker/health-check/failed-replicas.ts";
 import { REPLACING_MS_MAX } from "../../../../worker/health-check/replacement.ts";
 import type { ObjectHost } from "../../../support/platform/object-host.ts";
 import { readKey } from "../../../support/platform/object-storage.ts";
 import type { Disturbance } from "../health.ts";
+import { LOAD_SCALE } from "../releases.ts";
 import { listedOf } from "../topologies.ts";
 import type { World } from "../world.ts";
 
 /** Checks each decision and each wipe as it is stored. */
 export function watchAutopilot(world: World): void {
   const written = new Set<string>();
-  world.onCall.add(({ method, args }) => {
-    if (method === "reportDemand" && Object(args[0]).lastingShards > world.settings.HALO_SHARDS.min)
-      world.count("lasting load");
-  });
+  watchLoad(world);
   world.onCommit.add(({ object, changes }) => {
     written.add(object.name);
     if (changes.includes("decisions")) checkDecision(world, object);
     if (changes.includes("deleteAll")) checkWipe(world, object.name, written);
     return undefined;
+  });
+}
+
+/** A lasting load lets a cluster keep its shards. A replica's report of one counts only if that replica has had the calls. */
+function watchLoad(world: World): void {
+  const { windowMs, historyMs, lastingMs, refusingCallsPerSecondMin } = THRESHOLDS;
+  // This is half of the lowest rate that causes growth (docs/understand/autopilot.md).
+  const perWindowMin = ((refusingCallsPerSecondMin / 2) * windowMs) / 1_000 / (world.isScaledDown ? LOAD_SCALE : 1);
+  const arrivals: { readonly to: string; readonly atMs: number }[] = [];
+  world.onCall.add(({ from, to, method, args }) => {
+    if (method !== "receive") arrivals.push({ to, atMs: world.nowMs });
+    const { lastingShards = 1, slots } = Object(args[0]);
+    if (method !== "reportDemand" || lastingShards <= world.settings.HALO_SHARDS.min) return;
+    const recent = arrivals.filter((one) => one.to === from && one.atMs > world.nowMs - historyMs - windowMs);
+    const windows = [...Map.groupBy(recent, ({ atMs }) => Math.floor(atMs / windowMs)).values()];
+    const busy = windows.filter(({ length }) => length >= (perWindowMin * slots) / SLOT_COUNT);
+    // The replica's windows follow its own clock, so they may cut the same calls into one more.
+    world.count((busy.length + 1) * windowMs >= lastingMs ? "lasting load" : "unfounded report of a lasting load");
   });
 }
 

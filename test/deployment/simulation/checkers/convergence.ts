@@ -11,6 +11,7 @@ import { shardsOnPlan } from "../../../../settings/cluster.ts";
 import type { ClusterView } from "../../../../worker/admin/admin-schemas.ts";
 import { runCron } from "../faults/operations.ts";
 import { objectsOf } from "../faults/strike.ts";
+import { REFUSED_WRITES } from "../health.ts";
 import { LOAD_SCALE } from "../releases.ts";
 import { isChanging } from "../topologies.ts";
 import type { World } from "../world.ts";
@@ -187,10 +188,15 @@ export function checkGrowth(world: World): void {
   }
 }
 
-function needsShardsForData({ log, filledWith, hasLimitedData }: World): boolean {
+/** A reason of the autopilot counts only if a workload or a fault can have caused it. */
+function needsShardsForData({ log, health, filledWith, hasLimitedData }: World): boolean {
   if (filledWith === "unevictable data") return true;
   const reasons = log.filter(({ event }) => event === "autopilot_decision").map(({ reason }) => `${reason}`);
-  return reasons.some((text) => /no room/.test(text) || (hasLimitedData && /cannot be evicted|its quota/.test(text)));
+  if (hasLimitedData) return reasons.some((text) => /cannot be evicted|its quota/.test(text));
+  return (
+    health.disturbances.some(({ kind }) => REFUSED_WRITES.includes(kind)) &&
+    reasons.some((text) => /no room/.test(text))
+  );
 }
 
 function topologiesOf({ homes, topologies }: World): readonly (readonly [Region, Topology])[] {

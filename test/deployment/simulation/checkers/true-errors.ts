@@ -2,16 +2,16 @@
 // that a refused call has changed nothing.
 
 import { LOG_EVENTS, type LogEventName } from "../../../../common/telemetry/log-events.ts";
+import { parseReplicaName } from "../../../../routing/topology/replica-name.ts";
 import { type Call, FAILURES, failureOf } from "../call.ts";
-import { type Disturbance, LOST_DATA } from "../health.ts";
+import { type Disturbance, LOST_DATA, REFUSED_WRITES } from "../health.ts";
 import type { World } from "../world.ts";
 
 type Kinds = readonly Disturbance["kind"][];
 
-const REFUSED_WRITES: Kinds = ["database_full", "quota", "daily_limit"];
 const DAMAGE: Kinds = ["damage", "lost_copy", "repair"];
 
-/** The disturbances after which each error may be logged. `outage`: during any outage. */
+/** The disturbances after which each error may be logged. `outage`: during an outage that is not confined to other shards. */
 const CAUSES: Readonly<
   Record<LogEventName<"error"> | "unsupported_message" | "uncaught", Kinds | "outage" | undefined>
 > = {
@@ -50,10 +50,12 @@ export function checkErrors(world: World): void {
     if (causes === undefined) continue;
     const fromMs = causes.includes("broken_storage") ? atMs : 0;
     const hasHad = (kinds: Kinds) => world.health.during(fromMs, atMs).some(({ kind }) => kinds.includes(kind));
+    const shard =
+      entry.event === "shard_cannot_commit" ? Number(entry.shard) : parseReplicaName(`${entry.replica}`)?.shard;
     // A health check logs at its end what it has found at its start.
     const isExplained =
       causes === "outage"
-        ? world.health.hasOutage(atMs - 60_000, atMs) || (entry.event === "replica_faulty" && hasHad(LOST_DATA))
+        ? world.health.hasOutage(atMs - 60_000, atMs, shard) || (entry.event === "replica_faulty" && hasHad(LOST_DATA))
         : hasHad(causes);
     if (!isExplained) world.violation("true errors", `logs ${entry.event}`, JSON.stringify(entry), { atMs });
   }
@@ -69,7 +71,7 @@ function checkCall(world: World, call: Call): void {
   const failure = failureOf(call);
   if (failure === undefined) return;
   const active = world.health.during(startMs, endMs);
-  const isFull = world.health.during(0, endMs).some(({ kind }) => REFUSED_WRITES.includes(kind));
+  const isFull = active.some(({ kind }) => REFUSED_WRITES.includes(kind));
   const isLimited =
     (call.exhausted !== undefined && /subrequest/.test(failure.message)) ||
     (active.some(({ kind }) => kind === "spending_limit") && /spending/.test(failure.message));

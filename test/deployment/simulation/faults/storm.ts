@@ -74,6 +74,8 @@ export class Storm {
     limitCapacity(world, hasLoad && world.isScaledDown ? LOAD_SCALE : 1);
     world.onCall.add(({ from, method, args }) => {
       if (method === "receive" && Object(args[1]).kind === "append") this.#ledAtMs.set(from, world.nowMs);
+      if (method === "receive" && Object(args[1]).kind === "vote")
+        world.health.campaigns.push({ name: from, atMs: world.nowMs });
     });
   }
 

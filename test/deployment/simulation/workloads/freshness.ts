@@ -7,6 +7,8 @@ import type { World } from "../world.ts";
 
 /** The delay of a leader's message to its farthest replica, without faults. */
 const MESSAGE_MS = 400;
+/** The age of an `eventual` answer, unless its replica is partitioned: a minute, and its time in the near cache. */
+const EVENTUAL_MS = 62_000;
 
 /** Whether `write` had returned in the isolate of `read` when that began. */
 export function isOwnEarlier(write: Call, read: Call): boolean {
@@ -17,11 +19,16 @@ export function mustInclude(read: Call, boundMs: number, write: Call): boolean {
   return write.outcome === "ok" && (write.endMs < read.startMs - boundMs || isOwnEarlier(write, read));
 }
 
-/** Counts a read that had to include the writes older than `limitMs`. `boundMs` is that of its level. */
-export function countAgeLimit(world: World, boundMs: number, limitMs: number): void {
+/** How old the result of a read may be. `boundMs` is that of its level, and infinite for `eventual`. */
+export function ageLimitMs({ health }: World, read: Call, boundMs: number): number {
+  return Number.isFinite(boundMs) || health.mayBePartitioned(read, read.startMs - EVENTUAL_MS) ? boundMs : EVENTUAL_MS;
+}
+
+/** Counts a read whose result is compared with its age limit. */
+export function countAgeLimit(world: World, read: Call, boundMs: number): void {
   if (boundMs === 0) world.judged("a strong read is current");
   else if (Number.isFinite(boundMs)) world.judged("a bounded read keeps its bound");
-  else if (Number.isFinite(limitMs)) world.judged("an eventual read has an age limit");
+  else if (Number.isFinite(ageLimitMs(world, read, boundMs))) world.judged("an eventual read has an age limit");
 }
 
 /** How far the clock of a follower that answers this read may be behind its leader's, which ends lifetimes. */

@@ -7,7 +7,7 @@ import { boundMsOf } from "../draw.ts";
 import type { Visit } from "../visit.ts";
 import type { World } from "../world.ts";
 import { type Invalidation, isCalm, isCancelled, isExhausted, mayApply, SLACK_MS } from "./caches.ts";
-import { clockLagMs, mustInclude } from "./freshness.ts";
+import { ageLimitMs, clockLagMs, countAgeLimit, mustInclude } from "./freshness.ts";
 
 /** The documented defaults. The wait follows the leases, so `waitMs` is its minimum: that for three revoked leases. */
 const DEFAULTS = { leaseMs: 10_000, waitMs: 4_000, fallbackAfterMs: 1_750 };
@@ -134,9 +134,11 @@ export class KeyHistory {
   #checkAge(read: Read, load: Load, own: Load | undefined): void {
     const { value: result, startMs } = read.call;
     const boundMs = boundOf(read);
+    const limitMs = ageLimitMs(this.#world, read.call, boundMs);
+    countAgeLimit(this.#world, read.call, boundMs);
     const bornMs = load.read === undefined ? settledMs(load.call) : load.startMs;
     for (const { call, tag, isSoft, visit } of this.#changes) {
-      if (call.startMs <= bornMs || !mustInclude(read.call, boundMs, call)) continue;
+      if (call.startMs <= bornMs || !mustInclude(read.call, limitMs, call)) continue;
       if ((tag && !load.options.tags?.includes(tag)) || (isSoft && result?.source === "stale")) continue;
       // A load that is shared during an outage knows only the changes of its own isolate.
       if (!isHit(result) && !isSameIsolate(visit, read.visit)) continue;
@@ -158,7 +160,8 @@ export class KeyHistory {
     const { source, version = Number.POSITIVE_INFINITY, tier } = read.call.value ?? {};
     if (tier !== undefined) this.#world.count(`getOrSet hit in the ${tier}`);
     const isNewer = ({ call: { value } }: Read) => value?.source === "loaded" && (value.version ?? 0) > version;
-    const newer = this.#reads.find((other) => isNewer(other) && mustInclude(read.call, boundOf(read), other.call));
+    const limitMs = ageLimitMs(this.#world, read.call, boundOf(read));
+    const newer = this.#reads.find((other) => isNewer(other) && mustInclude(read.call, limitMs, other.call));
     if (source === "cache" && newer) this.#report(read, "replaced value", `before ${newer.call.value?.value}`);
   }
 

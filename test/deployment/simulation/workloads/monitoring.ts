@@ -139,8 +139,10 @@ class Monitoring implements Workload {
       body: line.endsWith("verify") ? "{}" : undefined,
     });
     const { status, text = "" } = call.value ?? {};
-    const isAtLimit = world.health.during(call.startMs, call.endMs).some(({ kind }) => kind.endsWith("_limit"));
-    const isExcused = (status === 503 || (status === 507 && isAtLimit)) && world.homes.length > 1;
+    const active = world.health.during(call.startMs, call.endMs);
+    const isAtLimit = active.some(({ kind }) => kind.endsWith("_limit"));
+    const isExcused =
+      ((status === 503 && active.length > 0) || (status === 507 && isAtLimit)) && world.homes.length > 1;
     if ((status !== 200 && !isExcused) || call.endMs - call.startMs > VIEW_MS_MAX)
       world.violation("containment", "view does not answer", `${line}: ${status} ${text.slice(0, 200)}`, { call });
     if (status !== 200) return call;

@@ -5,7 +5,7 @@ import { type Call, failureOf } from "../call.ts";
 import type { Visit } from "../visit.ts";
 import type { World } from "../world.ts";
 import { type Invalidation, isCalm, isCancelled, isExhausted, mayApply, SLACK_MS } from "./caches.ts";
-import { clockLagMs, mustInclude } from "./freshness.ts";
+import { ageLimitMs, clockLagMs, countAgeLimit, mustInclude } from "./freshness.ts";
 import type { Answer, Page } from "./response-origin.ts";
 
 /** The fill lease of a response, and the time in which its caller may get it. */
@@ -114,6 +114,7 @@ export class PageHistory {
         this.#checkAge(fetch, answer);
       }
       if (isPlain(fetch) && !this.#isPrivate) this.#checkHit(fetch);
+      this.#checkDetail(fetch);
       this.#checkWait(fetch, answer);
     }
   }
@@ -143,8 +144,10 @@ export class PageHistory {
   #checkAge(fetch: Fetch, answer: Answer): void {
     const { startMs, endMs } = fetch.call;
     const failures = this.#answers.filter((one) => one.id > answer.id && one.startMs <= endMs && this.#hasFailed(one));
+    const limitMs = ageLimitMs(this.#world, fetch.call, fetch.boundMs);
+    countAgeLimit(this.#world, fetch.call, fetch.boundMs);
     for (const { call, isSoft } of this.#changes) {
-      const boundMs = this.#front === "proxy" && call.role !== "cache" ? 0 : fetch.boundMs;
+      const boundMs = this.#front === "proxy" && call.role !== "cache" ? 0 : limitMs;
       if (call.startMs <= answer.startMs || !mustInclude(fetch.call, boundMs, call)) continue;
       if (!isSoft || /ttl=[1-9]/.test(noteOf(fetch)))
         this.#report(fetch, "invalidated response", `after ${call.label}`);
@@ -162,6 +165,38 @@ export class PageHistory {
     const clockMs = startMs - clockLagMs(this.#world, fetch.call, fetch.boundMs);
     if (clockMs > answer.endMs + freshMs + Math.max(revalidateMs, ...windows) + writeMs * (1 + failures.length))
       this.#report(fetch, "expired response");
+  }
+
+  /** A response with a `detail` need not be stored. So the detail must be true, or the cache could excuse any miss. */
+  #checkDetail(fetch: Fetch): void {
+    const [, detail] = /detail=([\w-]+)/.exec(noteOf(fetch)) ?? [];
+    const isStorable = isPlain(fetch) && !this.#isPrivate && this.#times.freshMs > 0;
+    if (detail === undefined || !(isStorable || detail.startsWith("halo-"))) return;
+    this.#world.judged("a detail of Cache-Status has its cause");
+    if (!this.#hasCause(fetch, detail)) this.#report(fetch, "detail without a cause");
+  }
+
+  /** A hit-for-pass marker repeats the detail of an earlier request. */
+  #hasCause(fetch: Fetch, detail: string): boolean {
+    const { call } = fetch;
+    if (detail.startsWith("halo-")) return !isCalm(this.#world, call);
+    const answers = this.#answers.filter(({ startMs }) => startMs <= call.endMs);
+    const hasFailure = answers.some((one) => this.#hasFailed(one));
+    const earlier = this.#rivals(fetch, 0).filter((one) => one !== fetch);
+    const isDisturbed = earlier.some(hasLeft) || !this.#isOrderly(fetch, 0);
+    if (["status", "origin-error", "origin-timeout"].includes(detail)) return hasFailure;
+    if (detail === "store-refused") return isDisturbed;
+    // The time that the origin has taken counts towards the age.
+    if (detail === "no-lifetime") return answers.some(({ startMs, endMs }) => endMs - startMs >= this.#times.freshMs);
+    if (detail === "authorization") return earlier.some(({ headers }) => headers.authorization);
+    if (detail !== "origin-slow" && detail !== "not-loader") return false;
+    // Another request had the lease, or a stored response had become stale.
+    const isStale = ({ startMs }: Answer) => startMs + this.#times.freshMs - SLACK_MS <= call.endMs;
+    return (
+      this.#rivals(fetch, call.startMs - LEASE_MS).length > 1 ||
+      answers.some(isStale) ||
+      this.#changes.some(({ isSoft }) => isSoft)
+    );
   }
 
   /** The response that an identical request has got, or is loading, serves this one too. */

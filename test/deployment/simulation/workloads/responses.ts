@@ -9,7 +9,7 @@ import type { Call, CallSpec } from "../call.ts";
 import { boundMsOf, drawConsistency, drawOptions, drawVariant, type OptionTable } from "../draw.ts";
 import type { Visit } from "../visit.ts";
 import type { World } from "../world.ts";
-import { type Invalidation, stampede } from "./caches.ts";
+import { type Invalidation, isCalm, isExhausted, stampede } from "./caches.ts";
 import { Origin, type Page, SITE } from "./response-origin.ts";
 import { type Fetch, type Front, PageHistory, PROXY_BOUND_MS, type Reply } from "./response-rules.ts";
 import type { Workload } from "./workload.ts";
@@ -136,7 +136,10 @@ class Responses implements Workload {
       () => this.#send(visit, home, path, { method }, random.chance(0.6)),
       (begun) => this.#changes.push({ call: begun, homes: this.#world.homes, keys: [page.path] }),
     );
-    if (call.value?.note.includes("not-invalidated")) call.outcome = "unknown";
+    if (!call.value?.note.includes("not-invalidated")) return;
+    call.outcome = "unknown";
+    if (isCalm(this.#world, call) && !isExhausted(visit))
+      this.#world.violation("containment", "healthy write does not invalidate", call.label, { call });
   }
 
   #purge(visit: Visit, page: Page, home: Region): Promise<unknown> {

@@ -5,7 +5,7 @@ import { LEADER_PATIENCE_MS } from "../../../../../worker/near-cache/leader-wait
 import { type Call, settledMs } from "../../call.ts";
 import type { Visit } from "../../visit.ts";
 import type { World } from "../../world.ts";
-import { clockLagMs, countAgeLimit, isOwnEarlier, mustInclude } from "../freshness.ts";
+import { ageLimitMs, clockLagMs, countAgeLimit, isOwnEarlier, mustInclude } from "../freshness.ts";
 import { valuesDuring } from "../visible-writes.ts";
 import type { Seen } from "./reads.ts";
 
@@ -16,8 +16,6 @@ const UNKNOWN_WRITE_MS = 3_500;
 export const IN_FLIGHT_MS = 2_500;
 /** A purge that meets a moving slot may be applied again for this long. */
 const LATE_PURGE_MS = 30_000;
-/** docs/use/consistency.md: the age of an `eventual` answer without faults. */
-const EVENTUAL_MS = 62_000;
 /** How far a clock may be from the true time without any skew, because it advances only with events. */
 const CLOCK_ERROR_MS = 50;
 
@@ -80,9 +78,8 @@ function brokenRule(world: World, writes: readonly Dated[], read: Read): string 
     });
     return valuesDuring(timed, call.startMs, call.endMs).some(explains);
   };
-  const isCalm = world.health.during(call.startMs - EVENTUAL_MS, call.endMs).length === 0;
-  const limitMs = isStrong ? 0 : stalenessLimitMs(read.boundMs === NEVER && isCalm ? EVENTUAL_MS : read.boundMs);
-  countAgeLimit(world, read.boundMs, limitMs);
+  const limitMs = isStrong ? 0 : stalenessLimitMs(ageLimitMs(world, call, read.boundMs));
+  countAgeLimit(world, call, read.boundMs);
   if (!includes((write) => isOwn(world, write, call))) return "own write is not read";
   if (!includes((write) => mustInclude(call, limitMs, write.call) || (isStrong && write.shownMs < call.startMs)))
     return isStrong ? "strong read is stale" : "read exceeds its bound";

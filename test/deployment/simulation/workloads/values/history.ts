@@ -3,7 +3,7 @@
 import type { Lifetime, PurgeScope } from "../../../../../client/index.ts";
 import type { Call, Space } from "../../call.ts";
 import type { World } from "../../world.ts";
-import { clockLagMs, countAgeLimit, isOwnEarlier } from "../freshness.ts";
+import { ageLimitMs, clockLagMs, countAgeLimit, isOwnEarlier } from "../freshness.ts";
 import {
   type Answer,
   afterPurge,
@@ -55,8 +55,6 @@ type CallStep = Step<State> & { readonly call: Call; readonly answer?: Answer | 
 const CLOCK_ERROR_MS = 50;
 /** The time in which a message or a write in the background arrives, without faults and with them. */
 const LAG_MS = { healthy: 1_500, disturbed: 30_000 };
-/** docs/use/consistency.md: a minute, and the age of an entry in the near cache. */
-const EVENTUAL_MS = 62_000;
 /** docs/use/http/purge.md: with more soft purges than this, a stale window may end early. */
 const EXACT_SOFT_PURGES = 4;
 
@@ -95,6 +93,7 @@ export class History {
       .filter(({ kind }) => kind === "database_full" && hasLargeValue && this.#settings.evict !== false)
       .map(({ fromMs, untilMs }) => [fromMs, untilMs + LAG_MS.disturbed]);
     for (const read of this.reads) {
+      if (isAnswered(read.call)) countAgeLimit(world, read.call, read.boundMs);
       if (read.listing === "count" && read.call.outcome === "ok")
         this.#counted.set(read, { present: new Set(), absent: new Set() });
     }
@@ -143,8 +142,8 @@ export class History {
   /** Returns whether the whole history of the key is explained. */
   #judgeKey(key: string): boolean {
     const verdict = this.#search(key);
-    if (typeof verdict === "string") this.#world.count(`key ${verdict}`);
-    else {
+    if (verdict === "undecided") this.#world.violation("simulation", "undecided history", key);
+    else if (verdict !== "linearizable") {
       const { call, answer } = verdict.step;
       const kind = `impossible result of a ${call.kind}`;
       const title = `${call.label} (Unix time ${Math.round(call.startMs)} ms) has returned ${textOf(answer)} for the key "${key}", which follows from none of its possible states:`;
@@ -178,9 +177,7 @@ export class History {
   #readStep(read: ReadRecord, key: string): CallStep {
     const { call, boundMs, maxStaleMs, slice } = read;
     const { startMs, endMs } = call;
-    const isCalm = this.#isCalm(startMs - EVENTUAL_MS, endMs);
-    const fromMs = startMs - Math.min(boundMs, isCalm ? EVENTUAL_MS : NEVER);
-    if (read.listing === undefined) countAgeLimit(this.#world, boundMs, startMs - fromMs);
+    const fromMs = startMs - ageLimitMs(this.#world, call, boundMs);
     // A follower's clock is behind by the delay of the leader's last message.
     const behindMs = this.#isCalm(startMs, endMs) ? 300 : 5_000;
     const context = this.#contextOf(key, call, [startMs - clockLagMs(this.#world, call, boundMs) - behindMs, endMs]);

@@ -26,7 +26,7 @@ interface Configuration<State> {
 /** `states`: those that the key may have had when `step` ended. */
 export type Verdict<State, S> = "linearizable" | "undecided" | { readonly step: S; readonly states: readonly State[] };
 
-const CONFIGURATIONS_MAX = 1_500;
+const CONFIGURATIONS_MAX = 50_000;
 
 export function searchStates<State, S extends Step<State>>(
   initial: State,
