@@ -65,6 +65,18 @@ describe.each(sweep(Object.entries(FAULTS)))("writes succeed while the last lead
   );
 });
 
+test.for([0, 8_000, 120_000])("a lock is renewed and released while its leader hangs, after %i idle ms", (idleMs) =>
+  withCluster(THREE, async ({ halo, deployment, operator, time }) => {
+    const lease = await halo.lock("job").acquire({ ttlMs: 300_000 });
+    const [shard] = await operator.shards();
+    const { name } = operator.object(shard?.leader);
+    await time.pass(idleMs);
+    deployment.onCall = ({ from, to }) => (from === name || to === name ? time.pass(60_000) : undefined);
+    await lease.renew();
+    expect(await lease.release()).toBe(true);
+  }),
+);
+
 test("writes succeed in a new shard whose first replica cannot store anything", () =>
   withCluster(THREE, async (cluster) => {
     const { deployment } = cluster;
