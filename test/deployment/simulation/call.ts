@@ -22,10 +22,12 @@ export interface CallSpec {
   readonly kind: "read" | "write";
   /**
    * Decides the documented time (docs/use/outages.md). A `client` call has 15 s, and outlasts any faulty minority. A
-   * `store` has 4 s, and a `cache` less. `impatient`: the caller has chosen options with which the call may fail at any
+   * `store` does so in 4 s. A `cache` has less. `impatient`: the caller has chosen options with which the call may fail at any
    * time. Default: `client`.
    */
   readonly role?: "client" | "store" | "cache" | "impatient" | undefined;
+  /** It has no idempotency key, so it may wait for a silent replica until its deadline (docs/reference/edge-cases.md). */
+  readonly isSentOnce?: boolean | undefined;
   /** The names of errors that are a regular answer to this call, such as `HaloPreconditionFailedError`. */
   readonly expects?: readonly string[] | undefined;
 }

@@ -3,7 +3,7 @@
 import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
-import { IS_FULL_EFFORT, sweepBelow } from "../../support/effort.ts";
+import { IS_FULL_EFFORT, sweep, sweepBelow } from "../../support/effort.ts";
 import { failureText } from "./report.ts";
 import { judgedCalls, judgedTable, RULES } from "./rules.ts";
 import { type RunReport, simulateDeployment } from "./simulation.ts";
@@ -29,6 +29,21 @@ test.runIf(IS_FULL_EFFORT)("each main rule judges some calls of the batch", asyn
   // Vitest hides what a passing test writes to the console.
   process.stdout.write(`${judgedTable(judged)}\n`);
   expect(RULES.filter((rule) => judged[rule] === 0)).toEqual([]);
+});
+
+// Few drawn seeds combine these workloads with the loss of a leader.
+test.for(
+  sweep([
+    { seed: 5, fault: "crash" },
+    { seed: 19, fault: "estrange" },
+    { seed: 4, fault: "freeze" },
+  ] as const),
+)("locks and KV calls survive a failover after the fault $fault", async ({ seed, fault }) => {
+  const options = { workloads: ["locks", "kv"], faults: [fault] };
+  const report = await simulateDeployment(seed, options);
+  expect(report.failures.length, failureText(report, options)).toBe(0);
+  const judged = judgedCalls([report]);
+  expect(judged["a lock call survives a failover"] + judged["a KV call survives a failover"]).toBeGreaterThan(0);
 });
 
 test("a seed has the same trace in a new process as after other runs", async () => {

@@ -1,8 +1,15 @@
 // The free plan's budget fits its limit, whatever the data consists of.
 
 import { expect, test } from "vitest";
-import { databaseBytesMaxOf, FREE_STORAGE_BYTES_MAX, LOG_SHARE } from "../../../common/keys/budget.ts";
+import {
+  databaseBytesMaxOf,
+  EVICTION_START_SHARE,
+  FREE_STORAGE_BYTES_MAX,
+  LOG_SHARE,
+  STORAGE_BYTES_MIN,
+} from "../../../common/keys/budget.ts";
 import { storedKey } from "../../../common/keys/keyspace.ts";
+import { TRANSACTION_BYTES_MAX } from "../../../common/keys/limits.ts";
 import { DEFAULT_STORAGE_LIMITS } from "../../../durable/persistence/sql-storage.ts";
 import type { PutMutation } from "../../../durable/store/command.ts";
 import { slotOf } from "../../../routing/slots.ts";
@@ -28,6 +35,10 @@ const SHAPES: Readonly<Record<string, () => Partial<PutMutation>>> = {
   "tiny entries with lifetimes": () => ({ ttlMs: 86_400_000 }),
   values: () => ({ value: new Uint8Array(1_000) }),
 };
+
+test("the largest write fits into the smallest budget until eviction starts, so admission need not measure it", () => {
+  expect(EVICTION_START_SHARE * STORAGE_BYTES_MIN + TRANSACTION_BYTES_MAX).toBeLessThan(STORAGE_BYTES_MIN);
+});
 
 test.each(Object.entries(SHAPES))("a full budget of %s fits, with the log and a merge", (_, shape) => {
   const replica = new SqlReplica(new SqliteDisk(), DEFAULT_STORAGE_LIMITS);

@@ -112,7 +112,8 @@ class Limits implements Workload {
     const options = { onUnavailable, ...(random.chance(0.15) && { idempotencyKey: `${rule.windowMs}-${at}` }) };
     const role = action === "take" && onUnavailable !== "throw" ? "cache" : "store";
     const label = `${action} ${cost} of ${name} (${Object.values(rule).join(" ")})`;
-    const spec: CallSpec = { label, space: this.#space, needs: [name], of: "limit", kind: "write", role };
+    const isSentOnce = action === "take" && options.idempotencyKey === undefined;
+    const spec: CallSpec = { label, space: this.#space, needs: [name], of: "limit", kind: "write", role, isSentOnce };
     const call = await visit.call(
       spec,
       () => visit.client(this.#space).rateLimit(name, { ...rule, cost, action }, options),
