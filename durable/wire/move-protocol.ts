@@ -29,8 +29,15 @@ export interface ArrivalSize {
   readonly bytes: number;
   /** The part of `bytes` that can never be evicted. */
   readonly keptBytes: number;
-  /** `sourceQuotaShare`: the share of its quota that the namespace uses in the whole source. Absent: none. */
-  readonly namespaces?: readonly (NamespaceSize & { readonly sourceQuotaShare: number })[] | undefined;
+  /** Absent: none. */
+  readonly namespaces?: readonly ArrivingNamespace[] | undefined;
+}
+
+interface ArrivingNamespace extends NamespaceSize {
+  /** The share of its quota that the namespace uses in the whole source. */
+  readonly sourceQuotaShare: number;
+  /** Whether the source evicts values of the namespace to keep its quota. Absent: false. */
+  readonly isFullCache?: boolean | undefined;
 }
 
 export interface NamespaceSize {

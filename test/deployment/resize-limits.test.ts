@@ -1,7 +1,8 @@
-// What fitted before a resize fits during and after it. Only a cache gives way, and only to the storage budget.
+// What fitted before a resize fits during and after it. Only a cache gives way, to the storage budget or to a quota that it has filled.
 
 import { expect, test } from "vitest";
 import { THRESHOLDS } from "../../routing/autopilot/thresholds.ts";
+import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { releaseWith } from "../support/platform/isolate.ts";
 
@@ -97,3 +98,36 @@ test("a filled cache shrinks, accepts writes meanwhile, and displaces no other d
     expect(left).toBeGreaterThan(40);
     expect(left).toBeLessThan(BUDGET_BYTES / 20_000);
   }));
+
+test.for(
+  sweep([
+    { namespace: "pages", from: 1, to: 2, before: 20, bytes: 1 },
+    { namespace: "pages", from: 1, to: 2, before: 0, bytes: 1 },
+    { namespace: "pages", from: 2, to: 3, before: 10, bytes: 1_000 },
+    { namespace: "anon.carts", from: 2, to: 4, before: 40, bytes: 1 },
+    { namespace: "no-quota", from: 1, to: 2, before: 10, bytes: 7_000 },
+  ]),
+)("race: a busy cache $namespace fills new shards, which still take all slots ($from to $to, $before)", (given) =>
+  withShards(given.from, async (cluster) => {
+    const { deployment, operator, time } = cluster;
+    await fill(cluster, "orders", 20);
+    const cache = deployment.client({ namespace: given.namespace, idempotency: false });
+    let written = 0;
+    const write = async () => {
+      await cache.setMany(Array.from({ length: 20 }, () => [`${written++}`, "v".repeat(given.bytes)]));
+      await time.pass(50);
+    };
+    for (let at = 0; at < given.before; at++) await write();
+    // The delay stands for the time that the rows of a large shard need.
+    deployment.onCall = ({ method, args }) =>
+      method === "move" && !Object(args[0]).isUrgent && new Promise<void>((resolve) => time.after(1_200, resolve));
+    await operator.publish({ kind: "resize", shards: given.to });
+    const { moves = [] } = await operator.published();
+    while ((await operator.published()).moves !== undefined) await write();
+    await operator.untilSettled();
+    const owners = await operator.slots();
+    expect(moves.length).toBeGreaterThan(300);
+    expect(moves.filter(({ slot, to }) => owners[slot] !== to).length).toBe(0);
+    await expectKeptAndWritable(cluster, "orders", 20);
+  }),
+);

@@ -444,6 +444,38 @@ describe("eviction", () => {
     expect(keeping.admission.arrivalProblem({ bytes: 5_000, keptBytes: 5_000 }, []) === undefined).toBe(isEvicted);
   });
 
+  test("a new shard that is nearly full of values that must stay refuses no slot over cached values", () => {
+    const keeping = new CollectedShard({ storageBytesMax: 20_000, namespaces: NO_NAMESPACES });
+    keeping.apply(put(storedKey("kv", "large"), { value: new Uint8Array(19_300) }));
+    keeping.apply(put("cached", { value: new Uint8Array(1_000) }));
+    const takes = (keptBytes: number, isNewShard: boolean) =>
+      keeping.admission.arrivalProblem({ bytes: 5_000, keptBytes }, [], isNewShard) === undefined;
+    expect([takes(100, true), takes(1_000, true), takes(100, false)]).toEqual([true, false, false]);
+  });
+
+  test.each([
+    { bytes: 9_000, evict: true, isFull: false },
+    { bytes: 9_500, evict: true, isFull: true },
+    { bytes: 9_500, evict: false, isFull: false },
+  ])("$bytes bytes in a quota of 10,000 with evict $evict are a full cache: $isFull", ({ bytes, evict, isFull }) => {
+    const namespaces = new Map([["app", { quotaBytesPerShard: 10_000, evict }]]);
+    const keeping = new CollectedShard({ storageBytesMax: 100_000, namespaces });
+    keeping.apply(put(storedKey("app", "k"), { value: new Uint8Array(bytes) }));
+    expect(keeping.admission.isFullCache("app")).toBe(isFull);
+  });
+
+  test("race: a cache that eviction has just halved counts as full until the resize ends", () => {
+    const namespaces = new Map([["app", { quotaBytesPerShard: 10_000 }]]);
+    const keeping = new CollectedShard({ storageBytesMax: 100_000, namespaces });
+    keeping.topology.moves = [{}];
+    keeping.apply(...["a", "b"].map((key) => put(storedKey("app", key), { value: new Uint8Array(5_000) })));
+    keeping.settle();
+    expect([keeping.store.usage.keys, keeping.admission.isFullCache("app")]).toEqual([1, true]);
+    keeping.topology.moves = [];
+    keeping.settle();
+    expect(keeping.admission.isFullCache("app")).toBe(false);
+  });
+
   describe("a shard that is full of values that must stay", () => {
     const session = (number: number) => storedKey("kv.sessions", String(number).padStart(5, "0"));
     /** Holds many slices of rows, of which the collector has seen none. */

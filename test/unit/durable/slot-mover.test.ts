@@ -495,7 +495,7 @@ describe("a leader that is to give a slot away", () => {
     elsewhere.plan(key);
     await clock.when(() => elsewhere.reports.length > 0);
     const { bytes } = leader.replica.status();
-    const namespaces = [{ namespace: "", bytes, pinnedBytes: 0, sourceQuotaShare: 0 }];
+    const namespaces = [{ namespace: "", bytes, pinnedBytes: 0, sourceQuotaShare: 0, isFullCache: false }];
     expect(elsewhere.sizes).toEqual([{ bytes, keptBytes: bytes, namespaces }]);
   });
 

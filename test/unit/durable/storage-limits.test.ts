@@ -9,7 +9,7 @@ const locks = (namespace: string, bytes: number) => ({ namespace, bytes, pinnedB
 
 function fits(held: readonly NamespaceSize[], slot: NamespaceSize, sourceQuotaShare = 0, isNewShard = false): boolean {
   const size = { bytes: slot.bytes, keptBytes: 0, namespaces: [{ ...slot, sourceQuotaShare }] };
-  return namespacesProblem(OPTIONS, held, size, isNewShard) === undefined;
+  return namespacesProblem(OPTIONS, held, size, isNewShard, () => false) === undefined;
 }
 
 test.for([true, false])("two large hash tags never meet in one shard (a new one: %s)", (isNewShard) => {
@@ -30,4 +30,17 @@ test("locks keep to their share of the budget, and of an anonymous quota", () =>
 test("a full table of namespaces takes only those that it has", () => {
   const held = Array.from({ length: NAMESPACES_MAX }, (_, at) => values(`n${at}`, 1));
   expect(["n0", "other"].map((namespace) => fits(held, values(namespace, 1)))).toEqual([true, false]);
+});
+
+test.for(["source", "target"])("a new shard counts only the locks of a cache that is full in the %s", (where) => {
+  const takes = (held: NamespaceSize, slot: NamespaceSize, isNewShard = true) => {
+    const namespaces = [{ ...slot, sourceQuotaShare: 0.5, isFullCache: where === "source" }];
+    const size = { bytes: slot.bytes, keptBytes: 0, namespaces };
+    return namespacesProblem(OPTIONS, [held], size, isNewShard, () => where === "target") === undefined;
+  };
+  expect(takes(values("app", 97), values("app", 10))).toBe(true);
+  expect(takes(values("app", 97), values("app", 10), false)).toBe(false);
+  expect(takes({ ...values("app", 97), pinnedBytes: 10 }, locks("app", 10))).toBe(true);
+  expect(takes(locks("app", 90), values("app", 10))).toBe(true);
+  expect(takes(locks("app", 90), locks("app", 10))).toBe(false);
 });
