@@ -55,7 +55,7 @@ function outagesOf(view: ClusterView): Problem[] {
 }
 
 function isBlocked({ cannotCommit, replicas }: ShardView): boolean {
-  const working = replicas.filter((replica) => problemOf(replica) === undefined);
+  const working = replicas.filter((replica) => problemOf(replica) === undefined || replica.fault === "diverged");
   return cannotCommit !== undefined || working.length <= replicas.length / 2;
 }
 

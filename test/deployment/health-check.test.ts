@@ -3,13 +3,16 @@
 
 import { describe, expect, test } from "vitest";
 import { checkCluster } from "../../cli/doctor/cluster.ts";
+import { troubleOf } from "../../console/src/trouble.ts";
 import type { ReplicaFault } from "../../durable/wire/health-protocol.ts";
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import { clusterViewSchema } from "../../worker/admin/admin-schemas.ts";
 import { REPLACE_AFTER_MS } from "../../worker/health-check/failed-replicas.ts";
 import { sweep } from "../support/effort.ts";
+import { runCli } from "../support/platform/cli.ts";
 import { isRunner } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
+import { releaseWith, THIS_RELEASE } from "../support/platform/isolate.ts";
 import type { ObjectHost } from "../support/platform/object-host.ts";
 
 const THREE = { HALO_SHARDS: "1", HALO_REPLICAS: "3", HALO_STANDBY: "off" };
@@ -117,6 +120,24 @@ test("`doctor` passes a healthy cluster, commits an entry in each shard, and lea
     expect(await doctorFailures(cluster)).toEqual({});
     expect((await ends()).map((end, at) => end > (before[at] ?? end))).toEqual([true, true]);
     expect((await cluster.operator.admin.cluster()).shards.map(({ keys }) => keys).toSorted()).toEqual([0, 1]);
+  }));
+
+test("`status`, `doctor` and the console report a diverged replica until an operator replaces it", () =>
+  withCluster(THREE, async (cluster) => {
+    const { deployment, halo, operator } = cluster;
+    const name = "halo:halo:s0:r2:g1";
+    const buggy = releaseWith(["this.#add(entry.slot, checksum);", "this.#add(entry.slot, checksum + 1);"]);
+    deployment.releaseOf = (object) => (object === name ? buggy : THIS_RELEASE);
+    for (let count = 0; count < 40; count++) await halo.set("key", count);
+    await cluster.time.pass(8_000);
+    const status = async () => (await runCli(cluster, ["status"])).stdout;
+    expect(await status()).toMatch(/health +degraded.*\n.*1 replica is faulty \(its data differs/);
+    await deployment.cron();
+    expect(takeEvents(cluster, "replicas_diverged")).toMatchObject([{ differing: [name] }]);
+    expect(await doctorFailures(cluster)).toEqual({ replicas: expect.stringMatching(`${name}.*replicas-differ.md`) });
+    expect(troubleOf(await operator.admin.cluster())).toContain("faulty");
+    await operator.change({ kind: "replace_replica", shard: 0, replica: 2, region: "weur" });
+    expect(await status()).toMatch(/health +healthy/);
   }));
 
 const FAULTS = {

@@ -15,6 +15,7 @@ import {
   type ReplicaView as Placed,
   TopologyView,
 } from "../../../routing/topology/topology-view.ts";
+import { agreementOf } from "../../health-check/agreement.ts";
 import { reportedFault } from "../../health-check/diagnosis.ts";
 import { underReplicated } from "../../health-check/health-check.ts";
 import type { EdgeDeps } from "../../router/context.ts";
@@ -41,7 +42,7 @@ export interface Examined {
 
 export async function readClusterView(deps: EdgeDeps, examined?: Examined): Promise<ClusterView> {
   const [topology, health] = await Promise.all([readTopology(deps), healthReport(deps)]);
-  const options = { wantsColo: true, isolate: isolateId() } as const;
+  const options = { wantsColo: true, wantsStates: true, isolate: isolateId() } as const;
   const reports = await Promise.all(addressesIn(topology).map((address) => replicaReport(deps, address, options)));
   const byName = new Map(reports.map((report) => [report.name, report]));
   return {
@@ -81,8 +82,10 @@ export function clusterViewOf({ view, reports, health, examined = health?.health
   const { topology, epoch } = view;
   const unreachable = new Set(health?.healthCheck?.unreachable.map(({ name }) => name));
   const faults = faultsAmong(reports, examined);
+  // A diverged replica still votes, so its shard is not under-replicated.
+  const diverged = new Set(view.shards.flatMap((listed) => divergedAmong(listed, reports, health)));
   const shards = view.shards.map((listed) => ({
-    ...shardViewOf(listed, topology, reports, { unreachable, faults }),
+    ...shardViewOf(listed, topology, reports, { unreachable, faults, diverged }),
     cannotCommit: examined?.cannotCommit.find(({ shard }) => shard === listed.shard)?.reason,
   }));
   return {
@@ -102,6 +105,20 @@ export function clusterViewOf({ view, reports, health, examined = health?.health
 interface Failures {
   readonly unreachable: ReadonlySet<string>;
   readonly faults: ReadonlyMap<string, ReplicaFault>;
+  readonly diverged: ReadonlySet<string>;
+}
+
+/**
+ * Returns the names of the replicas whose data differs. If most do not agree, any of them may be wrong. Race: the replicas of
+ * a busy shard answer at different log indexes. So a finding of the health check stands until a comparison at its index
+ * or a later one clears the replica.
+ */
+function divergedAmong(listed: ListedShard, reports: Findings["reports"], health: HealthView | null): string[] {
+  const replicas = Array.from(answersOf(listed, reports), ([name, { states = [] }]) => ({ name, states }));
+  const { index = 0, agreeing = [], differing = [] } = agreementOf(replicas) ?? {};
+  const recorded = health?.healthCheck?.diverged.find(({ shard }) => shard === listed.shard);
+  const standing = recorded?.differing.filter((name) => index < recorded.index || !agreeing.includes(name)) ?? [];
+  return [...standing, ...differing, ...(agreeing.length > differing.length ? [] : agreeing)];
 }
 
 /** A replica knows best whether it is damaged. Other faults it may not know of, or have forgotten. */
@@ -202,7 +219,7 @@ function replicaViewOf(
   { name, replica, generation, region }: Placed,
   report: ReplicaReport | undefined,
   leader: ReplicaStatus | undefined,
-  { unreachable, faults }: Failures,
+  { unreachable, faults, diverged }: Failures,
 ): ReplicaView {
   const placed = { name, shard, replica, generation, region };
   if (report === undefined || "error" in report) {
@@ -210,12 +227,13 @@ function replicaViewOf(
     return { ...placed, ...NOTHING_KNOWN, health, error: report?.error ?? "was not asked" };
   }
   const { role, term, firstIndex, lastIndex, commitIndex, appliedIndex, checkpointIndex } = report;
+  const fault = faults.get(name) ?? (diverged.has(name) ? "diverged" : undefined);
   return {
     ...placed,
     colo: report.colo ?? null,
     isolate: report.isolate ?? null,
-    health: faults.has(name) ? "faulty" : "alive",
-    fault: faults.get(name),
+    health: fault === undefined ? "alive" : "faulty",
+    fault,
     damagedSlots: report.damagedSlots && [...report.damagedSlots],
     error: null,
     role,

@@ -1,6 +1,7 @@
 // What an operator sees of the cluster: the views, and the stream of them.
 
 import { describe, expect, test } from "vitest";
+import { healthOf } from "../../../../cli/health.ts";
 import { VERSION } from "../../../../common/version.ts";
 import packageFile from "../../../../package.json" with { type: "json" };
 import { slotsToHex } from "../../../../routing/slots.ts";
@@ -141,6 +142,26 @@ describe("GET /admin/v1/cluster", () => {
     const { port, view } = edge({ readHealth: async () => ({ healthCheck }) });
     port.onStatus = (address) => (address.replica === 0 ? statusOf(address) : new Error("gone"));
     expect((await view()).shards[0]?.replicas.map(({ health }) => health)).toEqual(["alive", "dead", "suspect"]);
+  });
+
+  test.each([
+    { now: "cannot be compared", indexes: [8, 8, 9], hashes: [1, 1, 1], faulty: [2] },
+    { now: "agrees only at an earlier index", indexes: [6, 6, 6], hashes: [1, 1, 1], faulty: [2] },
+    { now: "agrees again", indexes: [7, 7, 7], hashes: [1, 1, 1], faulty: [] },
+    { now: "has peers that differ too", indexes: [7, 7, 7], hashes: [1, 2, 3], faulty: [0, 1, 2] },
+  ])("shows $faulty as diverged if the replica that the health check has named $now", async (given) => {
+    const diverged = [{ shard: 0, index: 7, differing: ["halo:test:s0:r2:g1"] }];
+    const lists = { unreachable: [], underReplicated: [], faulty: [], cannotCommit: [], activity: [] };
+    const healthCheck = { atMs: 1, epoch: 0, nextShard: 0, diverged, ...lists };
+    const { port, view } = edge({ readHealth: async () => ({ healthCheck }) });
+    port.onStatus = (address) => {
+      const [index = 0, hash = 0] = [given.indexes[address.replica], given.hashes[address.replica]];
+      return statusOf(address, { states: [{ index, hash, hashVersion: 1, ranges: [] }] });
+    };
+    const found = await view();
+    const faulty = found.shards[0]?.replicas.filter(({ fault }) => fault === "diverged");
+    expect(faulty?.map(({ replica }) => replica)).toEqual(given.faulty);
+    expect(healthOf(found)[0]?.[1]).toMatch(given.faulty.length > 0 ? "degraded" : "healthy");
   });
 
   test("shows a replica that is listed and does not vote", async () => {
