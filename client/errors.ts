@@ -45,6 +45,8 @@ export class HaloError extends Error {
   declare readonly detail: string;
   /** Milliseconds after which Halo expects another attempt to succeed. Undefined: the reply does not say. */
   declare readonly retryAfterMs: number | undefined;
+  /** @internal Present if the reply says that no retry will help. */
+  declare readonly retryable?: false;
 
   /**
    * Creates an error. Applications need this only to imitate a failure in a test.
@@ -193,6 +195,11 @@ export function notHalo(cause?: unknown): HaloServerError {
   return new HaloServerError({ slug: "malformed-reply", detail: "this is not Halo's reply: check the URL", cause });
 }
 
+/** Creates the error of a timeout. `cause`: an earlier failure of the same call, which usually says more. */
+export function timeoutAfter(detail: string, cause: HaloError | undefined): HaloTimeoutError {
+  return new HaloTimeoutError({ slug: "timeout", detail: cause ? `${detail}, after ${cause.message}` : detail, cause });
+}
+
 /** Returns a `HaloError` as a value. Other errors, such as the caller's abort, are thrown. */
 export async function settled<T>(promise: Promise<T>): Promise<T | HaloError> {
   try {
@@ -207,6 +214,7 @@ export async function settled<T>(promise: Promise<T>): Promise<T | HaloError> {
 export interface Problem {
   readonly type?: unknown;
   readonly detail?: unknown;
+  readonly retryable?: unknown;
   readonly at?: unknown;
   readonly failedHomes?: unknown;
   readonly result?: { readonly problem?: unknown };
@@ -219,9 +227,10 @@ export function errorOfReply({ status, headers }: HaloResponse, problem: Problem
   // A reply without a problem type comes from the platform or from a proxy.
   const slug = /\/problems\/([a-z0-9-]+)$/.exec(`${problem.type}`)?.[1] ?? `http-${status}`;
   // For a failed transaction, `at` is the position of the failed operation, and `result` says what was wrong with it.
-  const { detail, at, result, failedHomes } = problem;
+  const { detail, retryable, at, result, failedHomes } = problem;
   return errorOf(slug, status, {
     detail,
+    retryable,
     retryAfterMs: retryAfterMsOf(headers),
     version: numberOf(headers.etag),
     sourceVersion: numberOf(headers["halo-source-version"]),
@@ -234,10 +243,16 @@ export function errorOfReply({ status, headers }: HaloResponse, problem: Problem
 export function errorOf(
   slug: string,
   status: number,
-  { detail, ...more }: Readonly<Record<string, unknown>>,
+  { detail, retryable, ...more }: Readonly<Record<string, unknown>>,
 ): HaloError {
   const family = FAMILIES[slug] ?? FAMILIES[status] ?? (status < 500 ? HaloInvalidRequestError : HaloServerError);
-  return new family({ slug, status, detail: `${detail ?? `status ${status}`}`, ...more });
+  return new family({
+    slug,
+    status,
+    detail: `${detail ?? `status ${status}`}`,
+    ...(retryable === false && { retryable }),
+    ...more,
+  });
 }
 
 /** The error classes by slug. The class for a status applies if the slug has none. */

@@ -31,6 +31,8 @@ export interface Operation<R> {
 /** One result of `POST /v1/batch`. */
 export interface WireResult {
   readonly status: number;
+  /** @internal */
+  readonly retryable?: boolean | undefined;
   readonly version?: number | undefined;
   readonly value?: WireValue | string | undefined;
   readonly contentType?: string | undefined;
@@ -262,9 +264,12 @@ export function countedOf({ value, version = 0, created = false, expiresAt }: Om
  * operation may have been applied.
  */
 export function itemOf<R>(operation: Operation<R>, result: WireResult = { status: 500 }): ItemResult<R> {
-  const { status, problem, detail, version, sourceVersion } = result;
+  const { status, problem, detail, retryable, version, sourceVersion } = result;
   if (status >= 300 && !(status === 404 && (problem ?? "not-found") === "not-found")) {
-    return { ok: false, error: errorOf(problem ?? `http-${status}`, status, { detail, version, sourceVersion }) };
+    return {
+      ok: false,
+      error: errorOf(problem ?? `http-${status}`, status, { detail, retryable, version, sourceVersion }),
+    };
   }
   return { ok: true, value: operation.read(result) };
 }

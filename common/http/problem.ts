@@ -79,6 +79,8 @@ export type ProblemSlug = keyof typeof PROBLEMS;
 export interface Problem {
   readonly slug: ProblemSlug;
   readonly detail: string;
+  /** Present if a problem that usually passes will last until an operator acts. */
+  readonly retryable?: false;
 }
 
 export const PROBLEM_CONTENT_TYPE = "application/problem+json";
@@ -92,7 +94,7 @@ export function problem(slug: ProblemSlug, detail: string): Problem {
 export function problemBody(found: Problem, members: object = {}): string {
   const { status, title } = PROBLEMS[found.slug];
   const type = `${PROBLEM_TYPE_PREFIX}${found.slug}`;
-  return `${JSON.stringify({ type, title, status, detail: found.detail, ...members })}\n`;
+  return `${JSON.stringify({ type, title, status, detail: found.detail, retryable: found.retryable, ...members })}\n`;
 }
 
 /** The result of parsing part of a request: its value, or the problem to answer with. */

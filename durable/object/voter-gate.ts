@@ -11,6 +11,7 @@ import type { DirectoryClient } from "../wire/stubs/directory-client.ts";
 import { type HaloEnv, stubOf } from "../wire/stubs/namespaces.ts";
 import {
   isInitialVoter,
+  LostStorageError,
   type RegistrationAnswer,
   type RegistrationOutcome,
   registrationOutcome,
@@ -64,7 +65,7 @@ export class VoterGate {
       });
       await this.#registering;
     }
-    if (this.#outcome === "erased") throw new UnregisteredError(`${voter.name} has lost its storage`);
+    if (this.#outcome === "erased") throw new LostStorageError(voter.name);
     if (!this.isOpen)
       throw new UnregisteredError("a new replica cannot start until the Directory and its peers have registered it");
   }

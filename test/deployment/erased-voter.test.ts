@@ -1,6 +1,8 @@
 // A voter that has lost its storage never takes part again, and a new one still starts while another object is down.
 
 import { expect, test } from "vitest";
+import type { Halo, HaloError } from "../../client/index.ts";
+import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
 const ONE_SHARD = { HALO_SHARDS: "1", HALO_STANDBY: "off" };
@@ -156,4 +158,124 @@ test("erased voters do not keep a removed shard from being wiped", () =>
     await runHealthChecks(cluster);
     const { shards, retired } = await operator.published();
     expect([shards.length, retired, await halo.count()]).toEqual([1, undefined, 8]);
+  }));
+
+const CALLS: Readonly<Record<string, (halo: Halo) => Promise<unknown>>> = {
+  set: (halo) => halo.set("other", 1),
+  strong: (halo) => halo.get("k"),
+  bounded: (halo) => halo.get("k", { consistency: { boundedMs: 100 } }),
+  eventual: (halo) => halo.get("k", { consistency: "eventual" }),
+  head: (halo) => halo.head("k"),
+  getMany: (halo) => halo.getMany(["k", "other"]),
+  setMany: (halo) =>
+    halo.setMany([
+      ["a", 1],
+      ["b", 2],
+    ]),
+  count: (halo) => halo.count(),
+  fill: (halo) => halo.getOrSet("missing", () => 1, { ttlMs: 1_000, onUnavailable: "throw" }),
+};
+const CAUSE_AND_ADVICE = /has lost its storage.*restore a backup/;
+
+function withLost(replicas: number, lost: readonly number[], run: (cluster: Cluster) => Promise<void>) {
+  return withCluster({ ...ONE_SHARD, HALO_REPLICAS: `${replicas}` }, async (cluster) => {
+    await cluster.halo.set("k", "v");
+    await cluster.operator.untilHibernated();
+    for (const replica of lost) erase(cluster, `halo:halo:s0:r${replica}:g1`);
+    await run(cluster);
+  });
+}
+
+async function expectRefusal(call: () => Promise<unknown>, withinMs: number, name?: string): Promise<void> {
+  const startedMs = performance.now();
+  await expect(call(), name).rejects.toMatchObject({
+    slug: "unavailable",
+    message: expect.stringMatching(CAUSE_AND_ADVICE),
+  });
+  expect(performance.now() - startedMs, name).toBeLessThan(withinMs);
+}
+
+test.for(sweep([1, 3, 5]))("if all %s replicas are erased, every call is refused at once, with the cause", (replicas) =>
+  withLost(replicas, [...Array(replicas).keys()], async ({ deployment, halo }) => {
+    for (const [name, call] of Object.entries(CALLS)) {
+      deployment.endEdges();
+      await expectRefusal(() => call(halo), 1_000, name);
+    }
+    await expect(halo.purge({ tags: ["pages"] })).rejects.toThrow(CAUSE_AND_ADVICE);
+  }),
+);
+
+test.for(
+  sweep([
+    { replicas: 3, lost: [0, 1] },
+    { replicas: 3, lost: [1, 2] },
+    { replicas: 5, lost: [0, 1, 2] },
+    { replicas: 5, lost: [2, 3, 4] },
+  ]),
+)(
+  "if $lost of $replicas are erased, only eventual reads are served, and the rest get the cause",
+  ({ replicas, lost }) =>
+    withLost(replicas, lost, async ({ halo }) => {
+      await expectRefusal(() => halo.get("k"), 3_500);
+      await Promise.all(Array.from({ length: 50 }, () => expectRefusal(() => halo.set("k", 1), 100)));
+      for (const [name, call] of Object.entries(CALLS)) {
+        if (name === "eventual") expect(await call(halo)).toBe("v");
+        else await expectRefusal(() => call(halo), name === "bounded" ? 2_500 : 500, name);
+      }
+    }),
+);
+
+test.for(
+  sweep([
+    { replicas: 5, lost: [0, 1] },
+    { replicas: 3, lost: [0] },
+    { replicas: 3, lost: [2] },
+  ]),
+)("if $lost of $replicas are erased, every call succeeds", ({ replicas, lost }) =>
+  withLost(replicas, lost, async ({ deployment }) => {
+    for (const call of Object.values(CALLS)) {
+      deployment.endEdges();
+      await call(deployment.client({ retry: { attemptsMax: 1 } }));
+    }
+  }),
+);
+
+test("race: a write outlasts the short absence of a replica while another one is erased", () =>
+  withLost(3, [0], async (cluster) => {
+    cutOff(cluster, R1);
+    cluster.time.after(6_000, () => cutOff(cluster));
+    await cluster.halo.set("k", "w");
+    expect(await cluster.halo.get("k")).toBe("w");
+  }));
+
+test("race: a write that the leader has logged before it learns of its erased followers has an unknown outcome", () =>
+  withCluster(ONE_SHARD, async (cluster) => {
+    await cluster.halo.set("k", "v");
+    for (const name of [R1, R2]) erase(cluster, name);
+    const message = expect.stringMatching(CAUSE_AND_ADVICE);
+    await expect(cluster.halo.set("k", "w")).rejects.toMatchObject({ slug: "unknown-outcome", message });
+  }));
+
+test("a cache falls back to its loader without a majority, and reports the cause while its circuit is open", () =>
+  withLost(3, [1, 2], async ({ halo, time }) => {
+    const errors: HaloError[] = [];
+    for (const key of ["a", "b", "c"]) {
+      expect(await halo.getOrSet(key, () => 1, { ttlMs: 1_000, onError: (error) => errors.push(error) })).toBe(1);
+      await time.pass(1_000);
+    }
+    expect(errors.at(-1)?.message).toMatch(CAUSE_AND_ADVICE);
+  }));
+
+test("an isolate that has refused calls serves them again when the replica's own files are back", () =>
+  withLost(1, [], async (cluster) => {
+    const { deployment, halo, operator, time } = cluster;
+    const original = operator.object(R0);
+    deployment.objects.delete(R0);
+    deployment.addObject(original.className, R0, original.region);
+    await expectRefusal(() => halo.set("a", 1), 1_000);
+    operator.object(R0).close();
+    deployment.objects.set(R0, original);
+    await time.pass(5_000);
+    for (const key of ["a", "b"]) await halo.set(key, 1);
+    expect(await halo.count()).toBe(3);
   }));

@@ -20,9 +20,9 @@ const RESUME =
 const AVAILABILITY = {
   unavailable: {
     meaning:
-      "Halo could not serve the request before its deadline (`HALO_DEADLINE_MS`). Usually the key's shard has no leader, or cannot reach a majority of its replicas. Other causes are [damaged data](../operate/runbooks/damaged-data.md), and a Directory that does not answer an administrative request. `detail` names the cause.",
+      "Halo could not serve the request before its deadline (`HALO_DEADLINE_MS`). Usually the key's shard has no leader, or cannot reach a majority of its replicas. Other causes are [damaged data](../operate/runbooks/damaged-data.md), [lost storage](../operate/runbooks/lost-storage.md#if-a-majority-is-affected), and a Directory that does not answer an administrative request. `detail` names the cause.",
     action:
-      "Retry after `Retry-After`, as the client does by itself. If the error lasts for more than a few seconds, follow [Requests fail with 503](../operate/runbooks/requests-fail.md#requests-fail-with-503).",
+      "Retry after `Retry-After`, as the client does by itself, unless the problem has `retryable: false`. If the error lasts for more than a few seconds, follow [Requests fail with 503](../operate/runbooks/requests-fail.md#requests-fail-with-503).",
   },
   "unknown-outcome": {
     meaning:

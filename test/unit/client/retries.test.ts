@@ -2,6 +2,7 @@
 
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import {
+  type Halo,
   type HaloError,
   HaloInvalidRequestError,
   HaloNetworkError,
@@ -210,4 +211,16 @@ describe("an abort", () => {
     await halo.get("k", text);
     expect(vi.getTimerCount()).toBe(0);
   });
+});
+
+test.each<[string, string, (halo: Halo) => Promise<unknown>]>([
+  ["a read", "timeout", (halo) => halo.get("k")],
+  ["a batch", "timeout", (halo) => halo.getMany(["a", "b"])],
+  ["a write", "unknown-outcome", (halo) => halo.set("k", 1)],
+  ["a cache", "timeout", (halo) => new Promise((onError) => halo.getOrSet("k", () => 1, { ttlMs: 1_000, onError }))],
+])("%s that ends with %s keeps the cause of an earlier attempt in its message", async (_, slug, call) => {
+  const { halo, edge } = connect();
+  edge.failNext({ status: 503, slug: "overloaded" }, "hang", "hang", "hang", "hang");
+  const message = expect.stringMatching(/within \d+ ms, after overloaded/);
+  expect(await outcomeOf(call(halo))).toMatchObject({ slug, message });
 });

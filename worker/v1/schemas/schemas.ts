@@ -5,9 +5,12 @@ import { PRINCIPAL_KINDS, SCOPES } from "../../../settings/principal.ts";
 import { named, time, version } from "./schema-parts.ts";
 import { readValueSchema } from "./values.ts";
 
+const retryable = () =>
+  z.optional(z.boolean()).check(z.describe("False if the problem `unavailable` lasts until an operator acts."));
+
 export const problemSchema = named("Problem", () =>
   z
-    .looseObject({ type: z.string(), title: z.string(), status: z.int(), detail: z.string() })
+    .looseObject({ type: z.string(), title: z.string(), status: z.int(), detail: z.string(), retryable: retryable() })
     .check(z.describe("An error in the format of RFC 9457. `type` is /problems/<slug>.")),
 );
 
@@ -40,6 +43,7 @@ export const resultSchema = named("Result", () =>
     previous: z.optional(previous),
     problem: z.optional(z.string()),
     detail: z.optional(z.string()),
+    retryable: retryable(),
   }),
 );
 export type ApiResult = z.infer<typeof resultSchema>;
