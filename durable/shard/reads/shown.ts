@@ -9,19 +9,23 @@ export function isOmitted(entry: Entry, request: Pick<ReadRequest, "omitValue" |
   return request.omitValue === true || request.omitValueOfVersions?.includes(entry.version) === true;
 }
 
-/** The entry as the reader gets it. Undefined: the entry has been stale for longer than the reader accepts. */
+/**
+ * The entry as the reader gets it. Undefined: the entry has been stale for longer than the reader accepts. `ownMs`: the
+ * replica's own clock. A follower's `clockMs` lags, and an access that it left unrecorded would end a lifetime early.
+ */
 export function shown(
   entry: Entry,
   isOmitted: boolean,
   maxStaleMs: number | undefined,
   clockMs: number,
+  ownMs = clockMs,
 ): ReadEntry | undefined {
   const read = readEntryOf(entry, isOmitted);
   const { extras } = entry;
   if (extras === undefined) return read;
   // Tells the edge that an access should be recorded, which extends the expiry. An entry that was purged softly stays
   // stale.
-  const plain = isAccessDue(entry, clockMs) ? { ...read, isAccessDue: true } : read;
+  const plain = isAccessDue(entry, Math.max(clockMs, ownMs)) ? { ...read, isAccessDue: true } : read;
   if (extras.staleMs === undefined || clockMs < extras.staleMs) return plain;
   if (visibleAt(entry, clockMs) !== undefined) return { ...plain, stale: "revalidate" };
   return clockMs - extras.staleMs <= (maxStaleMs ?? -1) ? { ...plain, stale: "accepted" } : undefined;

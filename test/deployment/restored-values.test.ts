@@ -1,0 +1,44 @@
+// Whatever can be exported can be imported, unchanged by the defaults of the importing cluster.
+
+import { expect, test } from "vitest";
+import type { SetOptions } from "../../client/index.ts";
+import * as limits from "../../common/keys/limits.ts";
+import { withCluster } from "../support/platform/fixture.ts";
+
+const { TIME_MS_MAX, TTL_MS_MAX } = limits;
+const SMALL = { HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_STANDBY: "off" };
+const WINDOWS = { staleWhileRevalidateMs: TTL_MS_MAX, staleIfErrorMs: TTL_MS_MAX };
+
+const EXTREMES: Readonly<Record<string, SetOptions>> = {
+  permanent: {},
+  latest: { expiresAt: TIME_MS_MAX, ...WINDOWS },
+  longest: { ttlMs: TTL_MS_MAX, ...WINDOWS },
+  stale: { ttlMs: 1, staleIfErrorMs: TTL_MS_MAX },
+  sliding: { slidingMs: TTL_MS_MAX },
+  tags: { tags: Array.from({ length: limits.TAGS_MAX }, (_, at) => `İ,"${at}`) },
+  metadata: { metadata: "m".repeat(limits.METADATA_BYTES_MAX), sourceVersion: Number.MAX_SAFE_INTEGER },
+  ["\0\n\u2028".padEnd(limits.KEY_BYTES_MAX - 2, '"')]: {},
+};
+
+/** Leaves out what a restore does not keep. */
+function entriesOf(file: string): readonly object[] {
+  const lines = file.split("\n").filter((line) => line.startsWith('{"type":"entry"'));
+  return lines
+    .map((line) => JSON.parse(line))
+    .map((entry) => ({ ...entry, version: 0, modifiedMs: 0, expiresMs: entry.slidingMs ?? entry.expiresMs }));
+}
+
+test("values at every limit are restored as they were, although their namespace has a default lifetime", async () => {
+  const file = await withCluster(SMALL, async ({ halo, operator }) => {
+    for (const [key, options] of Object.entries(EXTREMES)) await halo.set(key, 1, options);
+    await halo.setStream("in parts", new Blob([new Uint8Array(limits.PART_BYTES_MAX + 1)]));
+    await halo.setStream("empty", new Blob([]));
+    return operator.export();
+  });
+  await withCluster({ ...SMALL, HALO_NAMESPACES: '{"": {"ttlMs": 60000}}' }, async ({ halo, operator, time }) => {
+    expect((await operator.import(file)).stored).toBe(Object.keys(EXTREMES).length + 2);
+    await halo.setMany([["gets the default", 1]]);
+    await time.pass(120_000);
+    expect(entriesOf(await operator.export())).toEqual(entriesOf(file));
+  });
+});
