@@ -58,6 +58,8 @@ export interface Pong {
   readonly leader?: string | undefined;
   /** Index of the last entry in the log of the answering replica. It may be uncommitted. */
   readonly lastIndex: number;
+  /** The answering replica's own clock. */
+  readonly sentAtMs: number;
 }
 
 /** A part of a standby's data. All parts have the same `index` and `term`, because the standby no longer changes. */

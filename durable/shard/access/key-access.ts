@@ -78,6 +78,7 @@ export class KeyAccess {
     const pass: Answer<T | Refusal> = (level, atMs) => look(level, atMs, true);
     return barrier.serve(
       read.freshness,
+      keys,
       read.mayPassIntentOf === undefined ? whenFree : this.#orPast(read.mayPassIntentOf, whenFree, pass),
     );
   }

@@ -9,8 +9,15 @@ interface ShardClockDeps {
   readonly store: Store;
 }
 
+/** Another replica's clock in a message, and this replica's clock when that message arrived. */
+export interface ClockReading {
+  readonly sentAtMs: number;
+  readonly receivedMs: number;
+}
+
 export class ShardClock {
   readonly #deps: ShardClockDeps;
+  #confirmed: ClockReading | undefined;
 
   constructor(deps: ShardClockDeps) {
     this.#deps = deps;
@@ -18,14 +25,22 @@ export class ShardClock {
 
   /**
    * The shard's time. This is the leader's clock, because the leader stamps batches. A follower counts on from the
-   * leader's last message, at the slowest rate that the leader's clock may have. So a follower is never ahead, and no
-   * entry expires early.
+   * leader's last message or from `confirm`, at the slowest rate that the leader's clock may have. So a follower is
+   * never ahead, and no entry expires early.
    */
   at(nowMs: number): number {
     const { leaderClock, role } = this.#deps.core.status;
     if (role === "leader") return Math.max(nowMs, this.#deps.store.clockMs);
-    if (leaderClock === undefined) return this.#deps.store.clockMs;
-    const sinceMs = Math.floor((nowMs - leaderClock.receivedMs) * (1 - CLOCK_DRIFT_MAX));
-    return Math.max(leaderClock.sentAtMs + sinceMs, this.#deps.store.clockMs);
+    return Math.max(countedOn(leaderClock, nowMs), countedOn(this.#confirmed, nowMs), this.#deps.store.clockMs);
   }
+
+  /** Adopts the earliest of these clocks. One of them must be that of the last leader. */
+  confirm(readings: readonly ClockReading[]): void {
+    this.#confirmed = readings.toSorted((left, right) => countedOn(left, 0) - countedOn(right, 0))[0];
+  }
+}
+
+function countedOn(reading: ClockReading | undefined, nowMs: number): number {
+  if (reading === undefined) return Number.NEGATIVE_INFINITY;
+  return reading.sentAtMs + Math.floor((nowMs - reading.receivedMs) * (1 - CLOCK_DRIFT_MAX));
 }

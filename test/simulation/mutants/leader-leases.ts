@@ -67,8 +67,7 @@ export const LEADER_LEASES: readonly Mutant[] = [
     name: "expiry-by-own-clock",
     mistake: "a follower expires entries by its own clock",
     file: "durable/shard/mechanisms/shard-clock.ts",
-    find: "if (leaderClock === undefined) return this.#deps.store.clockMs;",
-    replace:
-      "if (nowMs > 0) return Math.max(nowMs, this.#deps.store.clockMs);\n    if (leaderClock === undefined) return 0;",
+    find: "countedOn(leaderClock, nowMs)",
+    replace: "nowMs",
   },
 ];

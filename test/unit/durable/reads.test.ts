@@ -1,7 +1,7 @@
 // Reads at each level through a whole group: which replica answers, from what, and what is refused.
 
 import { describe, expect, test } from "vitest";
-import { EVENTUAL_AGE_MS_MAX } from "../../../durable/shard/access/contact.ts";
+import { EVENTUAL_AGE_MS_MAX, MAJORITY_WAIT_MS, SHORT_WAIT_MS } from "../../../durable/shard/access/contact.ts";
 import { WAITING_READS_MAX } from "../../../durable/shard/access/read-queue.ts";
 import { type Host, restarted, ShardGroup, T, textIn } from "./shard-group.ts";
 
@@ -189,12 +189,34 @@ describe("bounded and eventual", () => {
     expect(textIn(await follower.read("k", "eventual"))).toBe("old");
     await group.clock.pass(10_000);
     expect(await group.clock.until(follower.read("k", "eventual"))).toMatchObject({ status: "not_leader", leader: 0 });
-    // Without a leader, it answers with what it has.
-    group.network.fault("0.1", "silent");
-    expect(textIn(await group.clock.until(follower.read("k", "eventual")))).toBe("old");
+    // Without a majority, it answers with what it has. Only the first read waits as long as cold starts may take.
+    group.network.fault(follower.member, "silent");
+    for (const waitMs of [MAJORITY_WAIT_MS, SHORT_WAIT_MS]) {
+      const startMs = group.clock.nowMs;
+      expect(textIn(await group.clock.until(follower.read("k", "eventual")))).toBe("old");
+      expect(group.clock.nowMs - startMs).toBe(waitMs);
+    }
   });
 
-  test("a replica that lacks nothing asks once a minute", async () => {
+  test("while a group wakes, no replica answers an eventual read without an old write", async () => {
+    const group = new ShardGroup();
+    await group.lead(0);
+    await written(group, "k", "old");
+    await group.clock.pass(2 * T.heartbeatMs);
+    group.network.fault("1.1", "refused");
+    await written(group, "k", "new");
+    await group.clock.pass(10 * EVENTUAL_AGE_MS_MAX);
+    group.network.fault("1.1", undefined);
+    for (const host of group.hosts) restarted(host);
+    const write = group.host(0).put("other", "v");
+    const reads = [];
+    for (let ms = 0; ms < 500; ms++, await group.clock.pass(1))
+      reads.push(...group.hosts.map((host) => host.read("k", "eventual")));
+    const [replies] = await group.clock.until(Promise.all([Promise.all(reads), write]));
+    expect(new Set(replies.filter(({ status }) => status === "ok").map(textIn))).toEqual(new Set(["new"]));
+  });
+
+  test("a replica that lacks nothing asks each voter once a minute", async () => {
     const group = new ShardGroup();
     await group.lead(0);
     await written(group, "k", "v");
@@ -205,7 +227,7 @@ describe("bounded and eventual", () => {
       expect(textIn(await group.clock.until(follower.read("k", "eventual")))).toBe("v");
       await group.clock.pass(1_000);
     }
-    expect(group.network.calls.map(({ kind }) => kind)).toEqual(["ping", "ping"]);
+    expect(group.network.calls.map(({ kind }) => kind)).toEqual(["ping", "ping", "ping", "ping"]);
   });
 
   test("only the leader meets a bound of zero", async () => {
@@ -256,6 +278,35 @@ describe("time", () => {
       expect(textIn(await group.clock.until(host.read("k", "eventual")))).toBe("v");
       expect(host.replica.status()).toMatchObject({ quiesced: true });
     }
+  });
+
+  test("woken followers whose clocks are ahead keep to the clock of the last leader", async () => {
+    const group = new ShardGroup();
+    for (const at of [1, 2]) group.host(at).clockOffsetMs = 3_600_000;
+    await group.lead(0);
+    await written(group, "k", "v", { ttlMs: 600_000 });
+    await group.clock.pass(599_000);
+    for (const host of group.hosts) restarted(host);
+    expect(textIn(await group.clock.until(group.host(1).read("k", "eventual")))).toBe("v");
+    await group.clock.pass(1_200);
+    expect(textIn(await group.clock.until(group.host(1).read("k", "eventual")))).toBeUndefined();
+  });
+
+  test.each(["eventual", "bounded"] as const)("the time of an idle follower keeps up for %s reads", async (level) => {
+    const group = new ShardGroup();
+    await group.lead(0);
+    await written(group, "k", "v", { ttlMs: 600_000 });
+    await group.clock.pass(601_000);
+    const reply = await group.clock.until(group.host(1).read("k", level, { boundMs: 3_600_000 }));
+    expect(reply).toMatchObject({ status: "ok", level, entry: undefined });
+  });
+
+  test("a follower whose time lags reports an access as soon as it is due", async () => {
+    const group = new ShardGroup();
+    await group.lead(0);
+    await written(group, "k", "v", { slidingMs: 500_000 });
+    await group.clock.pass(50_100);
+    expect(await group.host(1).read("k", "eventual")).toMatchObject({ entry: { isAccessDue: true } });
   });
 
   test("entries do not expire early on a follower whose clock runs fast while the group sleeps", async () => {

@@ -1,0 +1,102 @@
+// Lifetimes and stale windows on a quiet site, whose objects hibernate between visits and get no writes.
+
+import { describe, expect, test } from "vitest";
+import { httpCache } from "../../client/adapters/http.ts";
+import { ORIGIN } from "../support/platform/deployment.ts";
+import { withCluster } from "../support/platform/fixture.ts";
+
+const MINUTE = 60_000;
+const DAY = 1_440 * MINUTE;
+const ONE_SHARD = { HALO_SHARDS: "1", HALO_STANDBY: "off" };
+
+test.each(["1", "3", "5"])("eventual reads of %s woken replicas know the time, and write no rows", (HALO_REPLICAS) =>
+  withCluster({ ...ONE_SHARD, HALO_REPLICAS }, async ({ deployment, time }) => {
+    // The isolate that has written the value would ask the leader for its own write.
+    const halo = deployment.client({ consistency: "eventual" }, undefined, 1);
+    const rows = () => [...deployment.objects.values()].reduce((sum, { rowsWritten }) => sum + rowsWritten, 0);
+    await deployment.client().set("forecast", "rain", { ttlMs: 10 * MINUTE });
+    await time.pass(9 * MINUTE);
+    const before = rows();
+    expect(Math.round(Number((await halo.getEntry("forecast"))?.ageMs) / MINUTE)).toBe(9);
+    await time.pass(MINUTE);
+    expect([await halo.get("forecast"), await halo.getMany(["forecast"]), await halo.count()]).toEqual([
+      undefined,
+      [undefined],
+      0,
+    ]);
+    expect(rows()).toBe(before);
+    await time.pass(MINUTE);
+    expect(await halo.getOrSet("forecast", () => "sun")).toBe("sun");
+  }),
+);
+
+test.each([
+  { down: [0], expected: undefined },
+  { down: [2], expected: undefined },
+  { down: [0, 1], expected: "rain" },
+])("with the replicas $down down, an eventual read of an expired value returns $expected", ({ down, expected }) =>
+  withCluster(ONE_SHARD, async ({ deployment, halo, time }) => {
+    await halo.set("forecast", "rain", { ttlMs: MINUTE });
+    await time.pass(10 * MINUTE);
+    for (const [name, object] of deployment.objects) if (down.some((at) => name.includes(`:r${at}:`))) object.stop();
+    expect(await deployment.replicaReader("eeur").get("forecast")).toBe(expected);
+  }),
+);
+
+test.each([
+  { slidingMs: 30 * MINUTE, everyMs: 5 * MINUTE },
+  // Race: these followers stay in memory, and never know that the last extension is committed.
+  { slidingMs: 10_000, everyMs: 7_000 },
+])("eventual reads every $everyMs ms keep a sliding lifetime of $slidingMs ms alive", ({ slidingMs, everyMs }) =>
+  withCluster({ ...ONE_SHARD, HALO_BALANCE: "round-robin" }, async ({ deployment, halo, time }) => {
+    await halo.set("basket", "two pears", { slidingMs });
+    for (let visit = 0; visit < 12; visit++) {
+      await time.pass(everyMs);
+      expect(await deployment.client({ consistency: "eventual" }, undefined, 1).get("basket")).toBe("two pears");
+    }
+    expect(await halo.get("basket")).toBe("two pears");
+    await time.pass(1.2 * slidingMs);
+    expect(await halo.get("basket", { consistency: "eventual" })).toBeUndefined();
+  }),
+);
+
+describe("the stale windows count from a soft purge", () => {
+  test.each([{ staleIfErrorMs: MINUTE }, { staleWhileRevalidateMs: MINUTE }, {}])("in getOrSet, with %j", (window) =>
+    withCluster(ONE_SHARD, async ({ halo, time }) => {
+      const fail = () => Promise.reject(new Error("origin"));
+      const read = () => halo.getOrSet("price", fail, { onRefreshError() {} }).catch(String);
+      await halo.set("price", "old", { ttlMs: DAY, ...window });
+      await time.pass(10 * MINUTE);
+      await halo.purge({ keys: ["price"], soft: true });
+      await time.pass(MINUTE - 5_000);
+      expect(await read()).toBe(Object.keys(window).length > 0 ? "old" : "Error: origin");
+      await time.pass(5_000);
+      expect(await read()).toBe("Error: origin");
+    }),
+  );
+
+  test.each(["httpCache", "proxy"])("in the %s", (front) =>
+    withCluster({ ...ONE_SHARD, HALO_ORIGIN: "https://origin.test" }, async ({ deployment, halo, time }) => {
+      let status = 200;
+      const headers = { "Cache-Control": "max-age=86400, stale-if-error=60" };
+      const fetch = async () => new Response("page", status === 200 ? { headers } : { status });
+      deployment.servers.set("origin.test", fetch);
+      const pages = halo.namespace(front === "proxy" ? "proxy" : "pages");
+      const visit = async (path: string) => {
+        const url = ORIGIN + path;
+        const response = await (front === "proxy" ? deployment.fetch(url, {}) : httpCache(pages).fetch(url, { fetch }));
+        await response.text();
+        return response.status;
+      };
+      await pages.set("awake", 1);
+      await Promise.all(["/early", "/late"].map(visit));
+      await time.pass(10 * MINUTE);
+      await pages.purge({ all: true, soft: true });
+      status = 503;
+      await time.pass(MINUTE - 5_000);
+      expect(await visit("/early")).toBe(200);
+      await time.pass(10_000);
+      expect([await visit("/early"), await visit("/late")]).toEqual([503, 503]);
+    }),
+  );
+});
