@@ -16,9 +16,10 @@ type Kind = keyof typeof KINDS;
 export const CONFIDENTIAL = "private-";
 
 /** Gives each data centre its cache, and returns the kind that was drawn. */
-export function installCacheApi(world: World): Kind {
+export function installCacheApi(world: World, isCalm: boolean): Kind {
   const random = world.random.fork("Cache API");
-  const [kind, share] = [drawVariant(random, KINDS), random.pick([0.1, 0.5, 1])];
+  const kind = isCalm ? random.pick<Kind>(["reliable", "absent"]) : drawVariant(random, KINDS);
+  const share = random.pick([0.1, 0.5, 1]);
   const { deployment } = world;
   deployment.hasCacheApi = kind !== "absent";
   for (const region of REGIONS) {

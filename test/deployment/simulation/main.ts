@@ -12,7 +12,7 @@ import { productFiles } from "./reach.ts";
 import { failureText } from "./report.ts";
 import { judgedCalls, judgedTable } from "./rules.ts";
 import { search } from "./search.ts";
-import { type RunReport, simulateDeployment } from "./simulation.ts";
+import { CALM, type RunReport, simulateDeployment } from "./simulation.ts";
 import { WORKLOADS } from "./workloads/list.ts";
 
 const LISTED_MAX = 100;
@@ -28,7 +28,9 @@ const flags = new Command("npm run sim:deployment --")
   .option("--seed <number>", "the first seed (default: a random one)", wholeNumber(0))
   .option("--jobs <count>", "the number of threads", wholeNumber(1), availableParallelism())
   .option("--json <file>", "write the results of the search to this file")
-  .addOption(new Option("--workload <names...>", "replace the drawn workloads").choices(Object.keys(WORKLOADS)))
+  .addOption(
+    new Option("--workload <names...>", "replace the drawn workloads").choices([...Object.keys(WORKLOADS), CALM]),
+  )
   .addOption(new Option("--fault <kinds...>", "replace the drawn faults").choices([...FAULT_KINDS, "none"]))
   .addHelpText("after", "\nThe folders workloads/ and faults/ in test/deployment/simulation/ define these names.")
   .parse()

@@ -3,6 +3,19 @@
 
 /** The arguments of `World.judged`, in the order of the table. */
 export const RULES = [
+  "calm: a call succeeds",
+  "calm: a live value is found",
+  "calm: an ended value is absent",
+  "calm: a replica's hit is right",
+  "calm: a local hit is right",
+  "calm: a write finds what a read would",
+  "calm: a fresh value runs no loader",
+  "calm: a fresh response is a hit",
+  "calm: an ended value is loaded again",
+  "calm: one loader runs",
+  "calm: a stale window is used",
+  "calm: a stale value is within its window",
+  "calm: a restored value is equal",
   "a call succeeds without a disturbance",
   "a call succeeds with a disturbance",
   "a lock call survives a failover",

@@ -1,9 +1,12 @@
 // One run of the whole product: applications with the real client, the Worker's bundle, and its objects on SQLite.
 //
 //   set-up ─▶ (traffic and faults ─▶ interlude ─▶ faults end ─▶ audit) × 1 to 3 ─▶ convergence ─▶ audit ─▶ checkers
+//
+// Every third seed is calm instead: see calm/week.ts.
 
 import { VirtualTime } from "../../support/platform/virtual-time.ts";
 import { installCacheApi } from "./cache-api.ts";
+import { Week } from "./calm/week.ts";
 import { checkReplacements, watchAutopilot } from "./checkers/autopilot.ts";
 import { checkContainment } from "./checkers/containment.ts";
 import { checkGrowth, checkRest, settle } from "./checkers/convergence.ts";
@@ -18,6 +21,9 @@ import { WORKLOADS } from "./workloads/list.ts";
 import type { Workload } from "./workloads/workload.ts";
 import { World } from "./world.ts";
 
+/** The workload of the calm seeds. It runs alone, and without faults. */
+export const CALM = "calm";
+const CALM_EVERY = 3;
 /** The mean number of requests in a run. */
 const VISITS = 170;
 /** The same for the isolated requests at the end of a round. */
@@ -49,24 +55,37 @@ export async function simulateDeployment(seed: number, options: RunOptions = {})
   const uninstall = time.install(seed);
   const world = new World(seed, time, options.onLine);
   try {
-    const random = world.random.fork("workloads");
-    const drawn = random.shuffled(Object.keys(WORKLOADS)).slice(0, 1 + random.below(3));
-    // A small storage budget would evict the data of other workloads, and drifting clocks would break their rules.
-    const names = options.workloads ?? (drawn[0] === "capacity" || drawn[0] === "hits" ? [drawn[0]] : drawn);
-    const cacheApi = installCacheApi(world);
-    const workloads = names.flatMap((name) => WORKLOADS[name]?.(world, random.fork(name), names.length === 1) ?? []);
-    const storm = new Storm(world, options.faults);
+    const isCalm = options.workloads?.includes(CALM) ?? (options.faults === undefined && seed % CALM_EVERY === 0);
+    const cacheApi = installCacheApi(world, isCalm);
+    const { names, faults, start } = isCalm ? planCalmRun(world) : planRun(world, options);
     watchAutopilot(world);
-    const description = `${describe(world, names, storm)}; Cache API: ${cacheApi}`;
-    await runAndJudge(world, storm, workloads).catch((error) =>
-      world.violation("simulation", "run threw", String(error?.stack ?? error)),
-    );
+    const description = `${describe(world, names, faults)}; Cache API: ${cacheApi}`;
+    await start().catch((error) => world.violation("simulation", "run threw", String(error?.stack ?? error)));
     return { seed, description, ...reportOf(world) };
   } finally {
     for (const close of world.onClose) close();
     world.deployment.close();
     uninstall();
   }
+}
+
+function planCalmRun(world: World) {
+  const week = new Week(world);
+  const start = async () => {
+    await world.time.until(week.run());
+    for (const check of [checkErrors, checkGrowth, checkReplacements]) check(world);
+  };
+  return { names: [CALM], faults: [], start };
+}
+
+function planRun(world: World, options: RunOptions) {
+  const random = world.random.fork("workloads");
+  const drawn = random.shuffled(Object.keys(WORKLOADS)).slice(0, 1 + random.below(3));
+  // A small storage budget would evict the data of other workloads, and drifting clocks would break their rules.
+  const names = options.workloads ?? (drawn[0] === "capacity" || drawn[0] === "hits" ? [drawn[0]] : drawn);
+  const workloads = names.flatMap((name) => WORKLOADS[name]?.(world, random.fork(name), names.length === 1) ?? []);
+  const storm = new Storm(world, options.faults);
+  return { names, faults: storm.kinds, start: () => runAndJudge(world, storm, workloads) };
 }
 
 async function runAndJudge(world: World, storm: Storm, workloads: readonly Workload[]): Promise<void> {
@@ -132,7 +151,7 @@ async function runTraffic(world: World, workloads: readonly Workload[], ms: numb
   await Promise.all(visits);
 }
 
-function describe(world: World, workloads: readonly string[], { kinds }: Storm): string {
+function describe(world: World, workloads: readonly string[], kinds: readonly FaultKind[]): string {
   const { HALO_TOKEN: _, ...variables } = world.deployment.variables;
   const settings = Object.entries(variables).map(([name, value]) => `${name.slice(5)}=${value.slice(0, 120)}`);
   return [

@@ -1,0 +1,27 @@
+// Every tolerance of the calm seeds, with the page that states it. None is imported from the product, so a changed
+// constant there does not change what is checked.
+
+/** docs/use/consistency.md and near-cache.md: a minute at a replica, and a second in the near cache. */
+export const EVENTUAL_AGE_MS = 61_000;
+/** docs/reference/guarantees.md: how late a weaker read may see the end of a lifetime, unless its bound is shorter. */
+export const LATE_EXPIRY_MS = 5_000;
+/** docs/reference/guarantees.md: the difference between two clocks. */
+export const SKEW_MS = 250;
+/** docs/reference/times.md: a sliding lifetime may last a tenth longer. */
+export const SLIDING_FACTOR = 1.1;
+/** docs/reference/times.md: a read extends a sliding lifetime in the background, within this time. */
+export const EXTENSION_MS = 5_000;
+/** docs/reference/times.md: cached responses count whole seconds. */
+export const HTTP_ROUNDING_MS = 1_000;
+/** docs/use/outages.md: after this wait, a cache loads without a fill lease. */
+export const FALLBACK_MS = 1_750;
+/** docs/use/caching.md: after this wait for a loader, a call returns the value within `staleIfErrorMs`. */
+export const STALE_WAIT_MS = 1_000;
+/** docs/reference/get-or-set.md: the longest pause after failed loads. */
+export const BACKOFF_MS = 10_000;
+/** docs/reference/http-cache.md: how long requests are not collapsed after a failure of the origin. */
+export const PASS_MS = 120_000;
+/** docs/reference/http-cache.md: for this much longer, the first cacheable response is not stored. */
+export const MARKER_MS = 3_600_000;
+/** docs/use/http/purge.md: after more soft purges of one scope, a stale window may end early. */
+export const SOFT_PURGES_MAX = 4;

@@ -1,0 +1,115 @@
+// A calm seed: an ordinary week without faults or overload, in which model.ts judges every call. The week has phases, and
+// each phase has scenes with pauses between them. The calls of a scene are concurrent, and mostly concern one key.
+
+import { CRON_MS, HOUR_MS } from "../checkers/convergence.ts";
+import { drawVariant } from "../draw.ts";
+import { runCron } from "../faults/operations.ts";
+import type { World } from "../world.ts";
+import { LoadRules } from "./load-rules.ts";
+import { fill } from "./loads.ts";
+import { read } from "./reads.ts";
+import { exportAndRestore } from "./restore.ts";
+import { type Key, LEVELS, Site } from "./site.ts";
+import { purge, remove, set, touch } from "./writes.ts";
+
+const PHASES = 9;
+const SCENES = 12;
+/** Groups stay awake, become quiescent, hibernate, or start cold. */
+const PAUSES_MS = [300, 1_000, 6_000, 6_000, 40_000, 240_000, HOUR_MS, 12 * HOUR_MS];
+const WRITES = { set, remove, touch, purge };
+
+export class Week {
+  readonly #site: Site;
+  readonly #rules: ReadonlyMap<Key, LoadRules>;
+  #cronMs: number;
+
+  /** Call this before the deployment has started. */
+  constructor(world: World) {
+    const site = new Site(world, world.random.fork("week"));
+    world.isolatesIn(site.random.pick(world.edges).region, 2);
+    this.#site = site;
+    this.#rules = new Map([...site.keys, site.page].map((key) => [key, new LoadRules(site, key)]));
+    this.#cronMs = world.nowMs;
+  }
+
+  async run(): Promise<void> {
+    const { random } = this.#site;
+    const restoredAt = 1 + random.below(PHASES - 2);
+    for (let phase = 0; phase < PHASES; phase++) {
+      if (phase !== restoredAt) await this.#phase();
+      else {
+        for (const key of this.#site.keys) await this.#write(key, random.pick([set, touch]));
+        await exportAndRestore(this.#site, () => (random.chance(0.5) ? this.#phase() : this.#pause()));
+      }
+    }
+  }
+
+  async #phase(): Promise<void> {
+    const site = this.#site;
+    const { random, world } = site;
+    const some = <T>(all: readonly T[]) => (random.chance(0.5) ? all : [random.pick(all)]);
+    site.phase = { pauseMs: random.pick(PAUSES_MS), levels: some(LEVELS), edges: some(world.edges) };
+    const key = random.pick([...site.keys, site.page]);
+    const fillShare = key === site.page ? 1 : random.pick([0, 0.5, 1]);
+    const [writeShare, failureShare] = [random.pick([0, 0, 0.3]), random.pick([0, 0, 0.2, 0.9])];
+    const drawWrite = () => WRITES[drawVariant(random, { set: 4, remove: 1, touch: 2, purge: 3 })];
+    world.note("phase", `${key.name} every ${site.phase.pauseMs} ms`);
+    if (random.chance(0.8)) await (key === site.page ? this.#fill(key, false) : this.#write(key, set));
+    if (random.chance(0.4)) await this.#write(key, purge);
+    for (let scene = 0; scene < SCENES; scene++) {
+      await this.#pause();
+      const event = this.#event();
+      if (random.chance(writeShare)) await this.#write(key, key === site.page ? purge : drawWrite());
+      else if (random.chance(fillShare)) await this.#fill(key, random.chance(failureShare));
+      else await this.#read(key, 1 + random.below(4));
+      await event;
+    }
+  }
+
+  #pause(): Promise<void> {
+    const { phase, random, world } = this.#site;
+    return world.sleep(random.chance(0.25) ? 100 : phase.pauseMs * random.between(0.5, 1.5));
+  }
+
+  /** Runs reads beside `writes`, which must update the model. */
+  async #read(key: Key, count: number, writes?: Promise<unknown>): Promise<void> {
+    const reads = Array.from({ length: key === this.#site.page ? 0 : count }, () => read(this.#site, key));
+    const [judges] = await Promise.all([Promise.all(reads), writes]);
+    for (const judge of judges) judge();
+  }
+
+  #write(key: Key, write: (site: Site, key: Key) => Promise<void>): Promise<void> {
+    return this.#read(key, this.#site.random.pick([0, 0, 2]), write(this.#site, key));
+  }
+
+  #fill(key: Key, isFailing: boolean): Promise<void> {
+    const { random } = this.#site;
+    const fills = Array.from({ length: 1 + random.below(4) }, () => fill(this.#site, key, isFailing));
+    const judged = Promise.all(fills).then((all) => this.#rules.get(key)?.judge(all, isFailing));
+    return this.#read(key, random.pick([0, 0, 1]), judged);
+  }
+
+  /** What the platform and the operator do during a scene. Most runs of the cron trigger are left out, to save time. */
+  async #event(): Promise<void> {
+    const { deployedMs, random, space, world } = this.#site;
+    const cron = world.nowMs - this.#cronMs >= CRON_MS ? 20 : 0;
+    const event = drawVariant(random, { none: 90, isolate: 6, deployment: 2, resize: 2, cron });
+    if (event === "none") return;
+    await world.sleep(random.pick([0, 30, 300]));
+    world.note("event", event);
+    world.count(`calm ${event}`);
+    if (event === "isolate") world.deployment.endEdges([random.pick(world.edges).machine]);
+    else if (event === "deployment") {
+      deployedMs.push(world.nowMs);
+      world.deployment.deploy({}, { keepsIsolates: random.chance(0.3) });
+    } else if (event === "cron") {
+      this.#cronMs = world.nowMs;
+      await runCron(world);
+    } else {
+      const { min, max } = world.settings.HALO_SHARDS;
+      const { epoch, shards = [] } = world.topologies.current(space.home) ?? {};
+      if (min < max)
+        await world.admin(space.home, "topology", { kind: "resize", shards: shards.length < max ? max : min, epoch });
+    }
+  }
+}
