@@ -17,7 +17,7 @@ const props = { namespace: "kv.sessions", kv: "SESSIONS_KV", read: "kv" };
 const SERVICE = { service: "app", entrypoint: "HaloKV", props };
 const TEST_TIMEOUT_MS = 120_000;
 
-async function backfill(files: Readonly<Record<string, string>>) {
+async function backfill(files: Readonly<Record<string, string>>, ...options: readonly string[]) {
   const uploads: object[] = [];
   const api = createServer(async (request, response) => {
     const { method, url, headers } = request;
@@ -29,13 +29,14 @@ async function backfill(files: Readonly<Record<string, string>>) {
   });
   await once(api.listen(0, LOOPBACK), "listening");
   onTestFinished(() => void api.close());
-  const { directory } = await createProject({ services: [{ binding: "SESSIONS", ...SERVICE }] }, files);
+  const services = [{ binding: "SESSIONS", ...SERVICE }];
+  const { directory } = await createProject({ services, env: { staging: { services } } }, files);
   const env = {
     HOME: directory,
     WRANGLER_SEND_METRICS: "false",
     CLOUDFLARE_API_BASE_URL: `http://${LOOPBACK}:${(api.address() as AddressInfo).port}`,
   };
-  const args = [path.join(projectRoot, "cli/main.ts"), "kv", "backfill", "SESSIONS", "--json"];
+  const args = [path.join(projectRoot, "cli/main.ts"), "kv", "backfill", "SESSIONS", "--json", ...options];
   const child = spawn(process.execPath, args, { cwd: directory, env, stdio: ["ignore", "pipe", "pipe"] });
   onTestFinished(() => void child.kill());
   const [stdout, stderr, [status]] = await Promise.all([text(child.stdout), text(child.stderr), once(child, "close")]);
@@ -68,4 +69,16 @@ test("the binding goes to the account of .env, with its props", { timeout: TEST_
       },
     ],
   });
+});
+
+test("with --env, the files of that environment go before the general ones", { timeout: TEST_TIMEOUT_MS }, async () => {
+  const production = "CLOUDFLARE_API_TOKEN=production\nCLOUDFLARE_ACCOUNT_ID=production\n";
+  const files = {
+    ".env": production,
+    ".env.local": production,
+    ".env.staging": "CLOUDFLARE_API_TOKEN=staging\nCLOUDFLARE_ACCOUNT_ID=overridden\n",
+    ".env.staging.local": "CLOUDFLARE_ACCOUNT_ID=staging\n",
+  };
+  const { uploads } = await backfill(files, "--env", "staging");
+  expect(uploads).toMatchObject([{ url: expect.stringMatching(/^\/accounts\/staging\//), token: "Bearer staging" }]);
 });

@@ -19,6 +19,7 @@ beforeAll(async () => {
 
 /** Starts the application, and returns a function that requests a path. */
 async function start(HALO_KV: Record<string, Record<string, string>>, ...flags: readonly string[]) {
+  const home = HALO_KV.SESSIONS?.home;
   const config = {
     name: "app",
     compatibilityDate: readWorkerConfig().compatibilityDate,
@@ -28,10 +29,11 @@ async function start(HALO_KV: Record<string, Record<string, string>>, ...flags: 
     env: {
       SESSIONS: { type: "kv", id: "sessions" },
       PLAIN: { type: "kv", id: "sessions" },
-      HALO: { type: "worker", worker: "app", exportName: "HaloKV", props: { namespace } },
+      HALO: { type: "worker", worker: "app", exportName: "HaloKV", props: { namespace, ...(home && { home }) } },
       BUCKET: { type: "r2", name: "bucket" },
       FLOW: { type: "workflow", name: "flow", worker: "app", exportName: "Flow" },
       HALO_KV: { type: "json", value: HALO_KV },
+      ...(home && { HALO_HOME: { type: "text", value: `weur,${home}` } as const }),
       HALO_SHARDS: { type: "text", value: "1" },
       HALO_REPLICAS: { type: "text", value: "1" },
     } as const,
@@ -57,6 +59,12 @@ test.each([
   expect(await get("/write")).toBe("written");
   await expect.poll(() => get("/keys"), { timeout: 30_000 }).toEqual({ halo: PLACES, kv: inKV });
   expect(await get("/source")).toEqual(source);
+});
+
+test("a binding with a home writes where a service binding with that home reads", TIMEOUT, async () => {
+  const get = await start({ SESSIONS: { namespace, home: "oc" } });
+  expect(await get("/write")).toBe("written");
+  await expect.poll(() => get("/keys"), { timeout: 30_000 }).toEqual({ halo: PLACES, kv: [] });
 });
 
 test("race: a stored binding throws after the last step of a migration, instead of reading KV", TIMEOUT, async () => {

@@ -75,11 +75,13 @@ describe("npm start", () => {
       await expect(fetch(url)).rejects.toThrow();
 
       expect(started?.output).not.toContain("warning: the existing data");
-      const [, getAgain = ""] = await start({}, "--replicas", "5");
-      expect(started?.output).toContain("warning: the existing data keeps its number of replicas");
-      expect(tokenIn(getAgain)).toBe(tokenIn(get));
-      expect(await curl(getAgain)).toContain("Hello, Halo");
-      await end();
+      for (const replicas of ["1", "5"]) {
+        const [, getAgain = ""] = await start({}, "--replicas", replicas);
+        expect(started?.output).toContain("warning: the existing data keeps its number of replicas");
+        expect(tokenIn(getAgain)).toBe(tokenIn(get));
+        expect(await curl(getAgain)).toContain("Hello, Halo");
+        await end();
+      }
     },
     TEST_TIMEOUT_MS,
   );

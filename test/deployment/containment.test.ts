@@ -113,6 +113,28 @@ test.for(sweep(KINDS))("a follower forwards calls while those from edges to the 
   }),
 );
 
+test.for(["an edge", "a forwarding follower"])(
+  "race: a write without an idempotency key is applied once if the leader's reply to %s is lost",
+  (caller) =>
+    withCluster(ONE_SHARD, async ({ deployment, halo, operator, time }) => {
+      await halo.set("first", 1);
+      const leader = operator.object((await operator.shards())[0]?.leader);
+      let lostReplies = 0;
+      deployment.onCall = ({ from, to, method, args }) => {
+        if (to !== leader.name) return undefined;
+        if (from === "edge" && caller !== "an edge") return FAULTS.fail();
+        if (lostReplies > 0 || !JSON.stringify(args).includes("visits")) return undefined;
+        lostReplies++;
+        return leader.call(method, args).then(FAULTS.fail);
+      };
+      // These writes find the route.
+      for (let count = 0; count < 3; count++) await halo.set("first", count).then(() => time.pass(300));
+      const increment = deployment.client({ idempotency: false }).increment("visits");
+      await expect(increment).rejects.toMatchObject({ slug: "unknown-outcome" });
+      expect([lostReplies, await halo.get("visits")]).toEqual([1, 1]);
+    }),
+);
+
 test.for<[string, (halo: Halo) => Promise<unknown>]>([
   ["transaction", (halo) => halo.transaction({ onSuccess: [op.set("a", 1), op.set("b", 2)] })],
   ["purge", (halo) => halo.purge({ tags: ["t"] })],

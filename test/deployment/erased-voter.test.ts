@@ -116,6 +116,21 @@ test.for(["kept", "lost"])("a replacement starts once, with the Directory's reco
   }),
 );
 
+test.for(["kept", "lost"])(
+  "an erased voter is refused after another has registered, with the Directory's records %s",
+  (records) =>
+    withCluster(ONE_SHARD, async (cluster) => {
+      const { halo, operator } = cluster;
+      await halo.set("k", "v");
+      await operator.change(REPLACE_R2);
+      if (records === "lost") await loseDirectory(cluster);
+      await operator.change({ ...REPLACE_R2, replica: 1 });
+      erase(cluster, SUCCESSOR);
+      await expect(operator.status(SUCCESSOR)).rejects.toThrow("has lost its storage");
+      expect(await halo.get("k")).toBe("v");
+    }),
+);
+
 test("race: a voter that restarts during its registration is still new", () =>
   withCluster(ONE_SHARD, async ({ deployment, halo, operator }) => {
     let crashes = 0;

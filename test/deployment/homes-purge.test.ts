@@ -102,6 +102,18 @@ test.for(sweep([500, 0].flatMap((delayMs) => (["oc", undefined] as const).map((l
     }),
 );
 
+test.for(["oc", "weur"] as const)("no kind of purge is acknowledged while the home %s is lost", (lost) =>
+  withCluster({ ...FOUR_HOMES, HALO_HOME: "weur,oc", HALO_REPLICAS: "1" }, async (cluster) => {
+    await writeNames(cluster, ["weur", "oc"]);
+    lose(cluster, lost === "weur" ? undefined : lost);
+    for (const body of [...SCOPES, { keys: ["name"], soft: true }, { prefixes: ["n"] }, { all: true }]) {
+      const { status, json } = await send(cluster, "/v1/purge", { body });
+      const keys = "keys" in body ? body.keys : undefined;
+      expect([status, json.failedHomes, json.keys], JSON.stringify(body)).toEqual([503, [lost], keys]);
+    }
+  }),
+);
+
 test.for(sweep([0, 100, 200, 300, 400, 600, 900, 1_500]))(
   "a slow fill that creates its home %i ms before a purge cannot undo it",
   (headStartMs) =>

@@ -1,7 +1,8 @@
 // An isolate reads its own writes, and its weaker reads still survive the loss of the leader and of the majority.
 
 import { expect, test } from "vitest";
-import type { Halo } from "../../client/index.ts";
+import { type Halo, op } from "../../client/index.ts";
+import { slotOf } from "../../routing/slots.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
 const ONE_SHARD = { HALO_SHARDS: "1", HALO_STANDBY: "off" };
@@ -62,4 +63,25 @@ test("an acknowledged purge that the last replica lacks fails only the reads of 
     await loseMajority(cluster, (halo) => halo.purge({ tags: ["key"] }));
     expect(await cluster.halo.get("other", EVENTUAL)).toBe(OLD);
     await expect(cluster.halo.get("key", EVENTUAL)).rejects.toThrow();
+  }));
+
+test("race: weaker reads include an acknowledged transaction that its other shard has not applied yet", () =>
+  withCluster({ ...ONE_SHARD, HALO_SHARDS: "2" }, async ({ deployment, halo, operator, time }) => {
+    const owners = await operator.slots();
+    const keys = [0, 1].map((shard) => [..."abcdefghijklmnop"].find((key) => owners[slotOf(key)] === shard) as string);
+    const shardOf = (name: string) => /:s\d+:/.exec(name)?.[0];
+    deployment.onCall = ({ from, to }) =>
+      shardOf(from) && shardOf(to) && shardOf(from) !== shardOf(to) && time.pass(400);
+    const reads = [() => Promise.all(keys.map((key) => halo.get(key, EVENTUAL))), () => halo.getMany(keys, EVENTUAL)];
+    let value = 0;
+    await halo.setMany(keys.map((key) => [key, value]));
+    for (const read of reads) {
+      for (const pauseMs of [0, 150, 300]) {
+        value++;
+        await halo.transaction({ onSuccess: keys.map((key) => op.set(key, value)) });
+        await time.pass(pauseMs);
+        expect(await read(), `after ${pauseMs} ms`).toEqual([value, value]);
+        await time.pass(1_000);
+      }
+    }
   }));

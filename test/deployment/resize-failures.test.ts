@@ -51,6 +51,24 @@ test("a target that hangs holds up neither a healthy one nor, after a minute, pu
     expect((await operator.published()).shards.map(({ shard }) => shard)).toEqual([0, 2, 3]);
   }));
 
+test("a resize ends without a restart or the cron, although each kind of call between two objects fails once", () =>
+  withKeys({ HALO_REPLICAS: "3" }, async ({ deployment, halo, operator, time }) => {
+    const failed = new Set<string>();
+    deployment.onCall = ({ from, to, method }) => {
+      const kind = `${method} ${from} ${to}`;
+      if (from === "edge" || failed.has(kind)) return;
+      failed.add(kind);
+      throw new Error("Network connection lost.");
+    };
+    await operator.publish({ kind: "resize", shards: 2 });
+    // The writes keep the source's leader in memory, with all that it remembers of the failures.
+    for (let round = 0; round < 40 && isResizing(await operator.published()); round++)
+      await halo.setMany(KEYS.slice(0, 8).map((key) => [key, key])).then(() => time.pass(2_000));
+    const topology = await operator.published();
+    expect([topology.shards.length, isResizing(topology), isUneven(topology)]).toEqual([2, false, false]);
+    expect([...failed].map((kind) => kind.split(" ")[0])).toEqual(expect.arrayContaining(["hasPlan", "move"]));
+  }));
+
 test("while no new shard can start, the autopilot tries about once an hour, and grows afterwards", () =>
   withKeys({}, async (cluster) => {
     const heal = cutOff(cluster, /:s[1-9]/);

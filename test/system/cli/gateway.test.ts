@@ -66,6 +66,17 @@ test("the metrics, which the console's latency charts read, come from the cluste
   expect((await send("/metrics-of-another-app", { authorization })).text).toBe("page");
 });
 
+test.for(["Content-Encoding", "MF-Content-Encoding"])(
+  "a reply with %s arrives whole and decompressed",
+  async (name) => {
+    const body = "data".repeat(1_000);
+    // `fetch` decompresses the body, and keeps the headers of the compressed one.
+    const headers = { [name]: "gzip", "Content-Length": "50" };
+    const { url, authorization } = await open(async () => new Response(body, { headers }));
+    expect(await (await fetch(`${url}/metrics`, { headers: { authorization } })).text()).toBe(body);
+  },
+);
+
 test("bodies are streamed, and a closed tab ends its request", async () => {
   const { upstream, authorization, url } = await open(async (_, { body }) => {
     const bytes = new Uint8Array(await new Response(body).arrayBuffer());

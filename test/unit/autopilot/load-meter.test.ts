@@ -1,6 +1,8 @@
 import { expect, test } from "vitest";
 import { LastingNeed } from "../../../durable/shard/admission/lasting-need.ts";
 import { LoadMeter } from "../../../durable/shard/admission/load-meter.ts";
+import { DemandReporter } from "../../../durable/shard/maintenance/demand-reporter.ts";
+import { type Demand, needOf } from "../../../routing/autopilot/demand.ts";
 import { THRESHOLDS } from "../../../routing/autopilot/thresholds.ts";
 import { REFUSALS_KEPT_MS, RefusalCount } from "../../../routing/health/refusal-count.ts";
 
@@ -51,6 +53,42 @@ test.each([
   ["bursts that are far apart", "20x1000 120x1 20x1000", 1],
 ])("the lasting need of %s", (_, phases, shards) => {
   expect(lastingAfter(phases)).toBe(shards);
+});
+
+/** The needs that a shard reports while its cluster gets `rate` calls a second, and has `shardsAt(now)` shards. */
+async function reportedNeeds(rate: number, shardsAt: (now: number) => number): Promise<ReadonlySet<number>> {
+  const needs = new Set<number>();
+  let now = 0;
+  const slotsOf = () => 1_024 / shardsAt(now);
+  const report = async (demand: Demand) => {
+    needs.add(needOf(demand, THRESHOLDS).shards);
+    return { epoch: 0, isRecorded: false, retryAfterMs: 0 };
+  };
+  const deps = {
+    options: { shard: 0 },
+    ports: { timers: { now: () => now }, ownership: { lists: () => true, slotsOf } },
+  };
+  const autopilot = { range: { min: 1, max: 64 }, thresholds: THRESHOLDS, report };
+  const reporter = new DemandReporter(deps as never, autopilot, undefined as never);
+  for (let call = 0; now < 6 * THRESHOLDS.windowMs; now += (1_000 * shardsAt(now)) / rate) {
+    reporter.noteCall({}, call++ % slotsOf());
+    // Lets the Directory's reply arrive.
+    await Promise.resolve();
+  }
+  return needs;
+}
+
+test.each([
+  [1, 2],
+  [1, 4],
+  [4, 1],
+])("race: a steady load needs the same size whenever a resize from %i to %i shards ends", async (from, to) => {
+  for (const windows of [0.5, 1.5, 1.9, 2.5]) {
+    const shardsAt = (now: number) => (now < windows * THRESHOLDS.windowMs ? from : to);
+    expect(await reportedNeeds(3 * THRESHOLDS.targetCallsPerSecond, shardsAt), `after ${windows} windows`).toEqual(
+      new Set([3]),
+    );
+  }
 });
 
 test("an edge reports each refusal once, and no old ones", () => {

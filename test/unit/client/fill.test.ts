@@ -322,6 +322,19 @@ describe("a loader", () => {
     }
   });
 
+  test("can set its options in several calls, and the last value of each option counts", async () => {
+    const { halo } = connect();
+    const changes = [{ ttlMs: 7_000 }, { tags: ["fresh"] }, { metadata: "last" }];
+    for (const at of changes.keys()) {
+      const load = ({ setOptions }: LoadContext) => {
+        for (const change of [{ metadata: "first" }, ...changes.slice(at), ...changes.slice(0, at)]) setOptions(change);
+        return 1;
+      };
+      await halo.getOrSet(`${at}`, load, { ttlMs: 60_000, tags: ["of-the-call"] });
+      expect(await halo.getEntry(`${at}`)).toMatchObject({ lifetimeMs: 7_000, tags: ["fresh"], metadata: "last" });
+    }
+  });
+
   test("can keep its value out of the cache, and the next caller loads at once", async () => {
     const edge = new TestEdge();
     const load = async ({ skip }: LoadContext) => {

@@ -344,3 +344,16 @@ test("a rate limit throws, allows or refuses, and hides no error of the caller",
   for (const call of [() => limit(), () => limit("allow", "reset")])
     expect(await call()).toMatchObject({ result: { slug: "unknown-outcome" }, ms: 4_000 });
 });
+
+test.each([...FAILURES, ...REFUSALS, { status: 504, slug: "unknown-outcome" }])(
+  "a rate limit with a fallback reports the outage, with or without retries: %j",
+  async (failure) => {
+    for (const options of [{}, { retry: { attemptsMax: 1 } }, { idempotency: false }]) {
+      const world = isolate();
+      world.failWith(failure);
+      const limit = world.halo(options).rateLimit("a", { limit: 1, windowMs: 1_000 }, { onUnavailable: "allow" });
+      expect((await timed(limit)).result).toMatchObject({ allowed: true, error: world.errors[0] });
+      expect(world.errors).toHaveLength(1);
+    }
+  },
+);

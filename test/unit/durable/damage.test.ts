@@ -115,32 +115,40 @@ test("the only voter reads the newest value or fails, and a repair keeps every r
   expect(Math.min(failedReads, frozen)).toBeGreaterThan(0);
 });
 
-test("the quarantine survives restarts, merges and a second damage, and gives way only to a leader's data", () => {
-  const disk = new SqliteDisk();
-  const voters = [member, "1.1", "2.1"];
-  const entryAt = (index: number) => withChecksum({ index, term: 1, kind: "noop", data: new Uint8Array() });
-  let storage = open(disk, voters);
-  const store = new Store(storage, storage.checkpointState);
-  store.apply({ stampMs: 1, mutations: KEYS.map((key) => changeOf(key, 2)) });
-  storage.appendLog([entryAt(1), entryAt(2)], 2);
-  saveCheckpoint(storage, store.checkpointDelta(), 2);
-  const segments = segmentsOf(disk);
-  const refuseOnce = () => {
-    disk.onStatement = (query) => {
-      if (!query.startsWith("INSERT")) return;
-      disk.onStatement = () => {};
-      throw new Error(PLATFORM_ERRORS.databaseFull);
+test.for(["a block", "the log"])(
+  "a quarantine that begins with %s survives restarts, merges and more damage, until a leader's data arrives",
+  (first) => {
+    const disk = new SqliteDisk();
+    const voters = [member, "1.1", "2.1"];
+    const entryAt = (index: number) => withChecksum({ index, term: 1, kind: "noop", data: new Uint8Array() });
+    let storage = open(disk, voters);
+    const store = new Store(storage, storage.checkpointState);
+    store.apply({ stampMs: 1, mutations: KEYS.map((key) => changeOf(key, 2)) });
+    storage.appendLog([entryAt(1), entryAt(2)], 2);
+    saveCheckpoint(storage, store.checkpointDelta(), 2);
+    const segments = segmentsOf(disk);
+    if (first === "the log") {
+      storage.appendLog([{ ...entryAt(3), term: 2 }], 2);
+      storage = open(disk, voters);
+      expect([storage.quarantined, storage.lastIndex]).toEqual([{ keys: undefined }, 2]);
+    }
+    const refuseOnce = () => {
+      disk.onStatement = (query) => {
+        if (!query.startsWith("INSERT")) return;
+        disk.onStatement = () => {};
+        throw new Error(PLATFORM_ERRORS.databaseFull);
+      };
     };
-  };
-  for (let damage = 0; damage < 2; damage++) {
-    storage.markDamaged();
-    storage = open(disk, voters);
-    tryWrite(() => compactAll(storage));
+    for (let damage = 0; damage < 2; damage++) {
+      storage.markDamaged();
+      storage = open(disk, voters);
+      tryWrite(() => compactAll(storage));
+      refuseOnce();
+      tryWrite(() => storage.saveHardState({ ...storage.hardState, term: 2 + damage }));
+      expect([storage.quarantined, segmentsOf(disk)]).toEqual([{ keys: KEYS.length }, segments]);
+    }
     refuseOnce();
-    tryWrite(() => storage.saveHardState({ ...storage.hardState, term: 2 + damage }));
-    expect([storage.quarantined, segmentsOf(disk)]).toEqual([{ keys: KEYS.length }, segments]);
-  }
-  refuseOnce();
-  storage.appendLog([entryAt(1)], 0);
-  expect([storage.quarantined, segmentsOf(disk), storage.lastIndex]).toEqual([undefined, [], 1]);
-});
+    storage.appendLog([entryAt(1)], 0);
+    expect([storage.quarantined, segmentsOf(disk), storage.lastIndex]).toEqual([undefined, [], 1]);
+  },
+);

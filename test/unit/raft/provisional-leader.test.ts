@@ -112,6 +112,18 @@ describe("a replica that restarts again and again", () => {
     expect(node.view).toMatchObject({ role: "leader", term: 4 });
   });
 
+  test.each(["grants", "refuses"])("still pauses after it %s a vote in a later term and is reset again", (answer) => {
+    const group = afterReset();
+    const node = group.node("a");
+    const log = answer === "grants" ? { lastIndex: 100, lastTerm: 3 } : { lastIndex: 0, lastTerm: 0 };
+    node.step({ v: 1, kind: "vote", from: "b", to: "a", term: 4, ...log, transfer: false });
+    node.restart();
+    wake(node);
+    group.pass(node.view.config.restartPauseMs - 1);
+    expect(node.view.term).toBeGreaterThanOrEqual(4);
+    expect(node.view.vote).not.toBe("a");
+  });
+
   test("does not pause if it is the only voter", () => {
     const node = afterReset(["a"]).node("a");
     wake(node);

@@ -27,6 +27,8 @@ const CHANGES = {
   purge: (near: ShardClient) => near.purge([{ kind: "tag", namespace: "", tag: "t" }], false),
 };
 
+const LEVELS = [EVENTUAL, MINUTE, SECOND, { ...SECOND, boundMs: 200 }, { ...SECOND, boundMs: 20 }];
+
 const call = {
   isolate: fc.constantFrom(0, 1),
   key: fc.constantFrom("a", "a", "b"),
@@ -34,7 +36,7 @@ const call = {
   thenMs: fc.constantFrom(0, 0, 1, 120, 400),
   catchesUp: fc.constantFrom(false, false, true),
 };
-const reads = fc.record({ ...call, freshness: fc.constantFrom(EVENTUAL, MINUTE, SECOND), isBatch: fc.boolean() });
+const reads = fc.record({ ...call, freshness: fc.constantFrom(...LEVELS), isBatch: fc.boolean() });
 const changes = fc.record({
   ...call,
   change: fc.constantFrom(...(Object.keys(CHANGES) as (keyof typeof CHANGES)[])),
@@ -51,7 +53,12 @@ class Model extends NearWorld {
   /** By isolate: the rows of the changes that have ended. */
   readonly #ended: [NearWorld["log"], NearWorld["log"]] = [[], []];
 
-  async check({ key, isolate, freshness, isBatch }: Read): Promise<void> {
+  async check({
+    key,
+    isolate,
+    freshness,
+    isBatch,
+  }: Pick<Read, "key" | "isolate" | "freshness" | "isBatch">): Promise<void> {
     const dueMs = this.clock.nowMs - (freshness.boundMs ?? Number.POSITIVE_INFINITY);
     const needed = [...this.#ended[isolate], ...this.log.filter(({ atMs }) => atMs < dueMs)];
     const near = this.#isolates[isolate];
@@ -95,3 +102,37 @@ test("no read exceeds its bound, or lacks a change that has ended in its isolate
   await fc.assert(property, { numRuns: scaled(400) });
   expect(hits).toBeGreaterThan(coverageBound(400));
 });
+
+/** Each pair of levels, with a lag of the follower that only the looser one allows. */
+const PAIRS = LEVELS.flatMap((loose, at) =>
+  LEVELS.slice(at + 1).map((tight) => ({ loose, tight, lagMs: (tight.boundMs ?? 0) + 1 })),
+);
+
+test.for([
+  { what: "its key", key: "a", isCached: false },
+  { what: "its cached key", key: "a", isCached: true },
+  { what: "another key", key: "b", isCached: true },
+] as const)(
+  "race: a read keeps its bound while a lagging follower answers looser reads of $what",
+  async ({ key, isCached }) => {
+    for (const { loose, tight, lagMs } of PAIRS) {
+      // The read begins with the first looser ones, while their calls are in flight, or after them.
+      for (const afterMs of [0, 60, 120, 180]) {
+        const model = new Model();
+        const read = (name: Read["key"], freshness = loose) =>
+          model.check({ key: name, freshness, isolate: 0, isBatch: false });
+        const crowd = () => [read(key), read(key)];
+        model.put("a", "old");
+        if (isCached) await model.read("a");
+        model.freezeFollower();
+        model.put("a", "new");
+        await model.clock.pass(lagMs);
+        model.replyMs = 150;
+        const first = crowd();
+        await model.clock.pass(afterMs);
+        await model.clock.until(Promise.all([...first, ...crowd(), read("a", tight)]));
+        expect(model.problems, JSON.stringify({ loose, tight, afterMs })).toEqual([]);
+      }
+    }
+  },
+);
