@@ -6,7 +6,7 @@ import { HaloStore } from "../../client/adapters/hono-rate-limiter.ts";
 import { bytes, type Halo, HaloFullError, text } from "../../client/index.ts";
 import { ANONYMOUS_SHARE, STORAGE_BYTES_MIN } from "../../common/keys/budget.ts";
 import { authOn } from "../support/better-auth.ts";
-import { sweep } from "../support/effort.ts";
+import { IS_FULL_EFFORT, sweep } from "../support/effort.ts";
 import { withCluster } from "../support/platform/fixture.ts";
 
 const SMALLEST = {
@@ -118,7 +118,7 @@ test("the share is kept after the replica has hibernated", () =>
     expect(await bytesIn(halo, "anon.visits")).toBeLessThanOrEqual(SHARE_BYTES);
   }));
 
-test("a full cache neither evicts nor refuses anonymous values", () =>
+test.runIf(IS_FULL_EFFORT)("a full cache neither evicts nor refuses anonymous values", () =>
   withCluster(SMALLEST, async ({ halo }) => {
     const anonymous = halo.namespace("anon");
     // Never read and larger than the pages, they would be the first victims.
@@ -128,4 +128,5 @@ test("a full cache neither evicts nor refuses anonymous values", () =>
     expect(await halo.count()).toBeLessThan(135);
     await anonymous.set("c", "new", text);
     expect(await anonymous.count()).toBe(3);
-  }));
+  }),
+);

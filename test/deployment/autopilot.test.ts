@@ -5,6 +5,7 @@ import { haloKV } from "../../client/kv/index.ts";
 import { unpack } from "../../durable/wire/codec.ts";
 import { THRESHOLDS } from "../../routing/autopilot/thresholds.ts";
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
+import { IS_FULL_EFFORT, sweep } from "../support/effort.ts";
 import { limitCapacity } from "../support/platform/capacity.ts";
 import type { Variables } from "../support/platform/deployment.ts";
 import { type Cluster, Platform } from "../support/platform/fixture.ts";
@@ -108,10 +109,12 @@ describe("load", () => {
     expect(reported).toBe(1);
   });
 
-  test.for([
-    ["a burst is undone within hours, in one step", 7, 1],
-    ["a load that has lasted keeps its shards", 40, 0],
-  ] as const)("%s", async ([, seconds, shrinks]) => {
+  test.for(
+    sweep([
+      ["a burst is undone within hours, in one step", 7, 1],
+      ["a load that has lasted keeps its shards", 40, 0],
+    ] as const),
+  )("%s", async ([, seconds, shrinks]) => {
     const cluster = await start();
     await cluster.run(seconds, 36);
     expect((await shapeOf(cluster)).length).toBeGreaterThan(1);
@@ -277,21 +280,24 @@ describe("the cron trigger", () => {
     expect(await cluster.halo.getMany(keys)).toEqual([4, 4, 4, 4]);
   });
 
-  test("race: on the free plan, shards go before replicas are added, and the reverse", async () => {
-    const cluster = deploy({ HALO_PLAN: "free", HALO_SHARDS: "1-64", HALO_STANDBY: "auto" });
-    await cluster.operator.change({ kind: "resize", shards: 3 });
-    cluster.deployment.deploy({ HALO_REPLICAS: "3" });
-    await runCron(cluster, 6);
-    cluster.deployment.deploy({ HALO_REPLICAS: "1", HALO_SHARDS: "3-64" });
-    await runCron(cluster, 6);
-    expect((await decisionsOf(cluster)).map((decision) => decision.split(":")[0])).toEqual([
-      "did not give each shard 3 replicas",
-      "shrank from 3 to 2 shards",
-      "gave each shard 3 replicas",
-      "gave each shard 1 replica",
-      "grew from 2 to 3 shards",
-    ]);
-  });
+  test.runIf(IS_FULL_EFFORT)(
+    "race: on the free plan, shards go before replicas are added, and the reverse",
+    async () => {
+      const cluster = deploy({ HALO_PLAN: "free", HALO_SHARDS: "1-64", HALO_STANDBY: "auto" });
+      await cluster.operator.change({ kind: "resize", shards: 3 });
+      cluster.deployment.deploy({ HALO_REPLICAS: "3" });
+      await runCron(cluster, 6);
+      cluster.deployment.deploy({ HALO_REPLICAS: "1", HALO_SHARDS: "3-64" });
+      await runCron(cluster, 6);
+      expect((await decisionsOf(cluster)).map((decision) => decision.split(":")[0])).toEqual([
+        "did not give each shard 3 replicas",
+        "shrank from 3 to 2 shards",
+        "gave each shard 3 replicas",
+        "gave each shard 1 replica",
+        "grew from 2 to 3 shards",
+      ]);
+    },
+  );
 
   test("remembers an operator's resize, and then shrinks the cluster unless a shard is silent", async () => {
     const cluster = deploy({});

@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { EXIT } from "../../cli/exit.ts";
+import { IS_FULL_EFFORT } from "../support/effort.ts";
 import { HAS_FILE_MODES } from "../support/file-modes.ts";
 import { runCli } from "../support/platform/cli.ts";
 import { type Cluster, Platform } from "../support/platform/fixture.ts";
@@ -142,17 +143,20 @@ test("an import that reaches a quota says that it is incomplete", async () => {
   expect(result.stderr).not.toContain("nothing was changed");
 });
 
-test("an import warns if the cluster has evicted its values, and not after the cluster has grown", async () => {
-  for (let at = 0; at < 40; at++) await cluster.halo.namespace("a").set(`key ${at}`, "x".repeat(50_000));
-  await exportTo("--force");
-  const HALO_NAMESPACES = JSON.stringify({ a: { quotaBytesPerShard: 1_500_000 } });
-  cluster = platform.deploy({ ...SMALL, HALO_SHARDS: "1-3", HALO_NAMESPACES });
-  expect((await importFrom()).stderr).toContain("of 190 imported keys no longer exist");
-  expect((await importFrom("-n", "a")).stderr).toContain("of 40 imported keys no longer exist");
-  await cluster.operator.publish({ kind: "resize", shards: 3 });
-  await cluster.operator.untilSettled();
-  expect(await importFrom()).toMatchObject({ status: EXIT.ok, stderr: expect.not.stringContaining("keys") });
-});
+test.runIf(IS_FULL_EFFORT)(
+  "an import warns if the cluster has evicted its values, and not after the cluster has grown",
+  async () => {
+    for (let at = 0; at < 40; at++) await cluster.halo.namespace("a").set(`key ${at}`, "x".repeat(50_000));
+    await exportTo("--force");
+    const HALO_NAMESPACES = JSON.stringify({ a: { quotaBytesPerShard: 1_500_000 } });
+    cluster = platform.deploy({ ...SMALL, HALO_SHARDS: "1-3", HALO_NAMESPACES });
+    expect((await importFrom()).stderr).toContain("of 190 imported keys no longer exist");
+    expect((await importFrom("-n", "a")).stderr).toContain("of 40 imported keys no longer exist");
+    await cluster.operator.publish({ kind: "resize", shards: 3 });
+    await cluster.operator.untilSettled();
+    expect(await importFrom()).toMatchObject({ status: EXIT.ok, stderr: expect.not.stringContaining("keys") });
+  },
+);
 
 test("an import that stops within a large value continues at its first part", async () => {
   await cluster.halo.namespace("a").set("large", "x".repeat(2_200_000));

@@ -2,14 +2,14 @@
 
 import { expect, test } from "vitest";
 import type { Halo } from "../../client/index.ts";
-import { sweep } from "../support/effort.ts";
+import { scaled, sweep } from "../support/effort.ts";
 import { limitCapacity, OBJECT_CALLS_PER_SECOND } from "../support/platform/capacity.ts";
 import { withCluster } from "../support/platform/fixture.ts";
 import { failedShare, runTraffic } from "../support/platform/traffic.ts";
 
 const SCALE = 40;
 const CAPACITY = OBJECT_CALLS_PER_SECOND / SCALE;
-const SECONDS = 12;
+const SECONDS = scaled(12, 8);
 /** By then, every isolate has had a reply that calls the key hot. */
 const LEARNING_SECONDS = 5;
 

@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import type { TopologyChange } from "../../routing/topology/topology-change.ts";
-import { sweep } from "../support/effort.ts";
+import { IS_FULL_EFFORT, sweep } from "../support/effort.ts";
 import { withCluster } from "../support/platform/fixture.ts";
 import { callsDuring } from "../support/platform/homes.ts";
 
@@ -58,17 +58,20 @@ test("race: a replaced voter campaigns, and its peers name an epoch that it cann
     expect(await callsDuring({ deployment, halo, operator, time }, () => time.pass(10_000))).toHaveLength(0);
   }));
 
-test("race: the followers of a removed shard have not heard of that, and its standby refuses their syncs", () =>
-  withCluster({ HALO_SHARDS: "1-2", HALO_REPLICAS: "5", HALO_STANDBY_SECONDS: "10" }, async (cluster) => {
-    const { deployment, operator, time } = cluster;
-    await operator.change({ kind: "resize", shards: 2 });
-    deployment.onCall = ({ from, to }) => {
-      const isHidden = /:s1:r1\d\d:/.test(to) || (/:s1:r[1-4]:/.test(from) && to.includes("directory"));
-      if (isHidden) throw new Error("Network connection lost.");
-    };
-    await operator.change({ kind: "resize", shards: 1 });
-    await time.pass(8_000);
-    deployment.onCall = () => undefined;
-    await time.pass(120_000);
-    expect(await callsDuring(cluster, () => time.pass(60_000))).toHaveLength(0);
-  }));
+test.runIf(IS_FULL_EFFORT)(
+  "race: the followers of a removed shard have not heard of that, and its standby refuses their syncs",
+  () =>
+    withCluster({ HALO_SHARDS: "1-2", HALO_REPLICAS: "5", HALO_STANDBY_SECONDS: "10" }, async (cluster) => {
+      const { deployment, operator, time } = cluster;
+      await operator.change({ kind: "resize", shards: 2 });
+      deployment.onCall = ({ from, to }) => {
+        const isHidden = /:s1:r1\d\d:/.test(to) || (/:s1:r[1-4]:/.test(from) && to.includes("directory"));
+        if (isHidden) throw new Error("Network connection lost.");
+      };
+      await operator.change({ kind: "resize", shards: 1 });
+      await time.pass(8_000);
+      deployment.onCall = () => undefined;
+      await time.pass(120_000);
+      expect(await callsDuring(cluster, () => time.pass(60_000))).toHaveLength(0);
+    }),
+);

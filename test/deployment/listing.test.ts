@@ -71,8 +71,8 @@ const store = (halo: Halo, keys: readonly string[]) =>
 // Race: further slots move within each round trip of a distant edge, so it never knows all owners.
 test.for(
   sweep([
-    ["weur", 3],
     ["oc", 1],
+    ["weur", 3],
   ] as const),
 )("operations on all shards take few calls from %s while a shard of %i replicas is added", ([region, replicas]) =>
   withCluster({ HALO_SHARDS: "2-3", HALO_REPLICAS: `${replicas}`, HALO_STANDBY: "off" }, async (cluster) => {

@@ -2,7 +2,7 @@
 // are divided by SCALE, and no client retries.
 
 import { expect, test } from "vitest";
-import { sweep } from "../support/effort.ts";
+import { IS_FULL_EFFORT, sweep } from "../support/effort.ts";
 import { limitCapacity, OBJECT_CALLS_PER_SECOND } from "../support/platform/capacity.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { failedShare, runTraffic } from "../support/platform/traffic.ts";
@@ -37,7 +37,8 @@ test.for(
   }),
 );
 
-test("a shard that 200 isolates overload splits", () =>
+test.runIf(IS_FULL_EFFORT)("a shard that 200 isolates overload splits", () =>
   withCluster({ HALO_SHARDS: "1-8", HALO_STANDBY: "off" }, async (cluster) => {
     expect(await failedShareAfter(15, 200, cluster)).toBe(0);
-  }));
+  }),
+);

@@ -3,6 +3,7 @@
 import { expect, test } from "vitest";
 import type { Halo } from "../../client/index.ts";
 import { haloKV } from "../../client/kv/index.ts";
+import { sweep } from "../support/effort.ts";
 import { limitCapacity } from "../support/platform/capacity.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { failedShare, runTraffic } from "../support/platform/traffic.ts";
@@ -21,10 +22,12 @@ async function failedShares({ deployment, halo, time }: Cluster, read: (halo: Ha
   return (await Promise.all(all)).map(failedShare);
 }
 
-test.each<[string, (halo: Halo) => Promise<unknown>]>([
-  ["KV", (halo) => haloKV(halo).get("popular")],
-  ["bulk reads of KV", (halo) => haloKV(halo).get(["popular", "absent"])],
-])("no request fails if the key is read through %s", (_, read) =>
+test.each(
+  sweep<[string, (halo: Halo) => Promise<unknown>]>([
+    ["KV", (halo) => haloKV(halo).get("popular")],
+    ["bulk reads of KV", (halo) => haloKV(halo).get(["popular", "absent"])],
+  ]),
+)("no request fails if the key is read through %s", (_, read) =>
   withCluster({ HALO_SHARDS: "1" }, async (cluster) => expect(await failedShares(cluster, read)).toEqual([0, 0])),
 );
 

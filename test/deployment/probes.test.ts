@@ -14,6 +14,7 @@ import { findSaturation, SATURATION_LIMITS } from "../../cli/selftest/saturation
 import type { Fetch } from "../../client/transport.ts";
 import { OpenCalls } from "../../tools/platform/call-limits.ts";
 import { PROBE_LOAD_CALLS_MAX } from "../../worker/admin/probe-schemas.ts";
+import { IS_FULL_EFFORT } from "../support/effort.ts";
 import { CallQueue } from "../support/platform/capacity.ts";
 import { runCli } from "../support/platform/cli.ts";
 import { DataCentres } from "../support/platform/data-centres.ts";
@@ -229,7 +230,7 @@ describe("saturation", () => {
   );
 });
 
-test("--saturate states its costs, and prints the rate beside its assumption", () =>
+test.runIf(IS_FULL_EFFORT)("--saturate states its costs, and prints the rate beside its assumption", () =>
   withCluster({ ...PAID, HALO_SHARDS: "1" }, async (cluster) => {
     cluster.deployment.createQueue = () => new CallQueue(1, 625);
     const { status, stdout, stderr } = await runCli(cluster, ["selftest", "--quick", "--saturate", "--yes"]);
@@ -237,4 +238,5 @@ test("--saturate states its costs, and prints the rate beside its assumption", (
     expect(stderr.match(/--(probe|saturate) .*\$0\.0\d/g)).toHaveLength(2);
     expect(stdout).toMatch(/^calls a second to one object +800 or more +about 625 +differs$/m);
     expect(stdout).toContain("- calls a second to one object: The autopilot grows at 400");
-  }));
+  }),
+);

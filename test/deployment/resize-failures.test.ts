@@ -3,6 +3,7 @@
 import { expect, test } from "vitest";
 import type { MoveRequest } from "../../durable/wire/move-protocol.ts";
 import { isResizing, isUneven } from "../../routing/topology/resize.ts";
+import { IS_FULL_EFFORT } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
 const VARIABLES = { HALO_SHARDS: "1-8", HALO_REPLICAS: "1", HALO_STANDBY: "off" };
@@ -69,19 +70,22 @@ test("a resize ends without a restart or the cron, although each kind of call be
     expect([...failed].map((kind) => kind.split(" ")[0])).toEqual(expect.arrayContaining(["hasPlan", "move"]));
   }));
 
-test("while no new shard can start, the autopilot tries about once an hour, and grows afterwards", () =>
-  withKeys({}, async (cluster) => {
-    const heal = cutOff(cluster, /:s[1-9]/);
-    cluster.deployment.deploy({ HALO_SHARDS: "2-8" });
-    await runCron(cluster, 5);
-    const { nextShard = 0 } = await cluster.operator.published();
-    expect(await runCron(cluster, 7)).toBeLessThan(200);
-    expect((await cluster.operator.published()).nextShard).toBe(nextShard + 1);
-    heal();
-    await runCron(cluster, 7);
-    const { shards, retired, moves } = await cluster.operator.published();
-    expect([shards.length, retired, moves]).toEqual([2, undefined, undefined]);
-  }));
+test.runIf(IS_FULL_EFFORT)(
+  "while no new shard can start, the autopilot tries about once an hour, and grows afterwards",
+  () =>
+    withKeys({}, async (cluster) => {
+      const heal = cutOff(cluster, /:s[1-9]/);
+      cluster.deployment.deploy({ HALO_SHARDS: "2-8" });
+      await runCron(cluster, 5);
+      const { nextShard = 0 } = await cluster.operator.published();
+      expect(await runCron(cluster, 7)).toBeLessThan(200);
+      expect((await cluster.operator.published()).nextShard).toBe(nextShard + 1);
+      heal();
+      await runCron(cluster, 7);
+      const { shards, retired, moves } = await cluster.operator.published();
+      expect([shards.length, retired, moves]).toEqual([2, undefined, undefined]);
+    }),
+);
 
 test("a target that fails after a decision gets those slots when it returns, and then the cancelled ones", () =>
   withKeys({}, async (cluster) => {

@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { THRESHOLDS } from "../../routing/autopilot/thresholds.ts";
-import { sweep } from "../support/effort.ts";
+import { IS_FULL_EFFORT, sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { releaseWith } from "../support/platform/isolate.ts";
 
@@ -50,16 +50,19 @@ async function cronAfter({ deployment, operator, time }: Cluster, ms: number): P
   await operator.untilSettled();
 }
 
-test("growth keeps every namespace, and the rows that it leaves behind do not prevent the way back", () =>
-  withShards(1, async (cluster) => {
-    for (const namespace of LIMITED) await fill(cluster, namespace, 35, namespace === "orders" ? "{tag}" : "");
-    await resize(cluster, 4);
-    await cronAfter(cluster, 2 * THRESHOLDS.memoryMs);
-    expect(await shardsOf(cluster)).toBe(1);
-    for (const namespace of LIMITED) await expectKeptAndWritable(cluster, namespace, 35);
-  }));
+test.runIf(IS_FULL_EFFORT)(
+  "growth keeps every namespace, and the rows that it leaves behind do not prevent the way back",
+  () =>
+    withShards(1, async (cluster) => {
+      for (const namespace of LIMITED) await fill(cluster, namespace, 35, namespace === "orders" ? "{tag}" : "");
+      await resize(cluster, 4);
+      await cronAfter(cluster, 2 * THRESHOLDS.memoryMs);
+      expect(await shardsOf(cluster)).toBe(1);
+      for (const namespace of LIMITED) await expectKeptAndWritable(cluster, namespace, 35);
+    }),
+);
 
-test.for(LIMITED)("a resize by hand does not overfill %s", (namespace) =>
+test.for(sweep(LIMITED))("a resize by hand does not overfill %s", (namespace) =>
   withShards(2, async (cluster) => {
     await fill(cluster, namespace, 60);
     await resize(cluster, 1);
@@ -82,7 +85,7 @@ test.for(["1-8", "1"])("with HALO_SHARDS %s, the cluster keeps the shards that a
   }),
 );
 
-test("a filled cache shrinks, accepts writes meanwhile, and displaces no other data", () =>
+test.runIf(IS_FULL_EFFORT)("a filled cache shrinks, accepts writes meanwhile, and displaces no other data", () =>
   withShards(4, async (cluster) => {
     const { deployment, halo, operator, time } = cluster;
     await fill(cluster, "anon.carts", 20);
@@ -97,7 +100,8 @@ test("a filled cache shrinks, accepts writes meanwhile, and displaces no other d
     const left = await halo.namespace("cache").count();
     expect(left).toBeGreaterThan(40);
     expect(left).toBeLessThan(BUDGET_BYTES / 20_000);
-  }));
+  }),
+);
 
 test.for(
   sweep([

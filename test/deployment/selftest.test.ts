@@ -5,6 +5,7 @@ import { failuresOf, type Report } from "../../cli/selftest/report.ts";
 import { type SelftestOptions, selftest } from "../../cli/selftest/selftest.ts";
 import type { Fetch } from "../../client/transport.ts";
 import { parseProfile } from "../../tools/platform/profiles.ts";
+import { IS_FULL_EFFORT } from "../support/effort.ts";
 import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { withStaleRead } from "../support/stale-read.ts";
@@ -64,11 +65,12 @@ test("a healthy cluster passes within the stated limits, and the figures are tho
     expect(await cluster.halo.get("of-the-owner")).toBe(1);
   }));
 
-test("no standby's sync wakes a shard during the idle time before a measured request", () =>
+test.runIf(IS_FULL_EFFORT)("no standby's sync wakes a shard during the idle time before a measured request", () =>
   withCluster({ HALO_SHARDS: "1" }, async (cluster) => {
     const { latency } = await run(cluster, {});
     expect(Object.values(latency.idle).map(({ workerMs = 0 }) => workerMs > 240)).toEqual(Array(4).fill(true));
-  }));
+  }),
+);
 
 test("one stale read fails the guarantee of consistency, and only that", () =>
   withCluster({ HALO_REPLICAS: "1" }, async (cluster) => {

@@ -9,6 +9,7 @@ import { type Profile, profileNamed } from "../../tools/platform/profiles.ts";
 import { compareSelftest, unmeasuredFigures } from "../../tools/trial/comparison.ts";
 import { trialVariables } from "../../tools/trial/config.ts";
 import { textOf, withoutSecrets } from "../../tools/trial/report.ts";
+import { IS_FULL_EFFORT } from "../support/effort.ts";
 import { DataCentres } from "../support/platform/data-centres.ts";
 import { Deployment, ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { Infrastructure, STEADY_PROFILE } from "../support/platform/infrastructure.ts";
@@ -50,24 +51,27 @@ test("a trial passes on a tenth of the free plan's daily requests and rows, and 
   expect(condensed(textOf(report))).toEqual(expect.arrayContaining(condensed(sample)));
 });
 
-test("a slower platform differs, what was skipped is inconclusive, and secrets in a message are removed", async () => {
-  const always = (ms: number) => ({ p50Ms: ms, p99Ms: ms });
-  const { report } = await trial({ roundTrip: always(60), write: always(20) }, { quick: true });
-  const byTitle = Object.fromEntries(report.comparisons.map((row) => [row.title, row]));
-  expect(byTitle).toMatchObject({
-    "round trip, nearest objects": { verdict: "differs", consequence: expect.stringContaining("too fast as well") },
-    "confirmed write": { verdict: "differs", consequence: expect.stringContaining("covers this") },
-    "start of a new object": { verdict: "holds" },
-    "cold start": { verdict: "inconclusive", measured: "not measured" },
-    "objects in the largest data centre": { verdict: "differs", assumed: "42%", measured: "100%" },
-    "longest round trip between replicas": { verdict: "differs", assumed: "40 ms", measured: "60 ms" },
-    "call from the Worker to a replica": { verdict: "differs", measured: "60 ms" },
-  });
-  expect(unmeasuredFigures(report)).toEqual(expect.arrayContaining(["coldStart", "storageStallMs"]));
-  expect(unmeasuredFigures(report)).not.toContain("write");
+test.runIf(IS_FULL_EFFORT)(
+  "a slower platform differs, what was skipped is inconclusive, and secrets in a message are removed",
+  async () => {
+    const always = (ms: number) => ({ p50Ms: ms, p99Ms: ms });
+    const { report } = await trial({ roundTrip: always(60), write: always(20) }, { quick: true });
+    const byTitle = Object.fromEntries(report.comparisons.map((row) => [row.title, row]));
+    expect(byTitle).toMatchObject({
+      "round trip, nearest objects": { verdict: "differs", consequence: expect.stringContaining("too fast as well") },
+      "confirmed write": { verdict: "differs", consequence: expect.stringContaining("covers this") },
+      "start of a new object": { verdict: "holds" },
+      "cold start": { verdict: "inconclusive", measured: "not measured" },
+      "objects in the largest data centre": { verdict: "differs", assumed: "42%", measured: "100%" },
+      "longest round trip between replicas": { verdict: "differs", assumed: "40 ms", measured: "60 ms" },
+      "call from the Worker to a replica": { verdict: "differs", measured: "60 ms" },
+    });
+    expect(unmeasuredFigures(report)).toEqual(expect.arrayContaining(["coldStart", "storageStallMs"]));
+    expect(unmeasuredFigures(report)).not.toContain("write");
 
-  const url = "https://halo-trial.my-name.workers.dev";
-  const checks = report.checks.map((check) => ({ ...check, detail: `${url}/v1 refused ${TOKEN}` }));
-  const redacted = withoutSecrets({ ...report, checks }, { url, token: TOKEN });
-  expect(redacted.checks[0]?.detail).toBe("https://[host]/v1 refused [token]");
-});
+    const url = "https://halo-trial.my-name.workers.dev";
+    const checks = report.checks.map((check) => ({ ...check, detail: `${url}/v1 refused ${TOKEN}` }));
+    const redacted = withoutSecrets({ ...report, checks }, { url, token: TOKEN });
+    expect(redacted.checks[0]?.detail).toBe("https://[host]/v1 refused [token]");
+  },
+);

@@ -10,11 +10,11 @@ import { search, seedsFrom } from "./search.ts";
 
 /**
  * A sample of mutants that at least one run in seven catches. Any change of the protocol gives each seed another run, so a
- * rarer mutant would fail this test by chance.
+ * rarer mutant would fail this test by chance. The first one also runs at low effort, so it is one that is caught early.
  */
 const QUICK = [
-  "votes-twice",
   "half-is-a-majority",
+  "votes-twice",
   "acknowledges-before-persisting",
   "zombie-acknowledges",
   "lease-kept-after-stepping-down",

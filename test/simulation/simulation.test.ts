@@ -16,8 +16,8 @@ import { drawSwarm, THEMES, WORKLOADS, type WorkloadName, workloadOf } from "./s
 
 /** A thread takes seconds to load and optimize the code, which only a long search repays. */
 const JOBS = IS_FULL_EFFORT ? availableParallelism() : 1;
-/** The same ones in every test run. */
-const BATCH = seedsFrom(1, scaled(250));
+/** The same ones in every test run. A short batch is smaller than its share, because a process's first runs are slow. */
+const BATCH = seedsFrom(1, scaled(IS_FULL_EFFORT ? 250 : 100));
 /** Runs without a storm, for each kind of faulty replica. Each takes about a tenth of a second. */
 const FAULT_RUNS = scaled(20);
 /** What is so rare that the batch may lack it is looked for in further seeds, a few at a time. */
@@ -78,16 +78,18 @@ async function reportsOfKept(workload?: WorkloadName): Promise<readonly SeedRepo
 
 describe("simulation", () => {
   it("gives a byte-identical trace for the same seed: twice, after other seeds, and in other threads", async () => {
-    const first = await simulate(7);
-    await simulate(21);
-    const second = await simulate(7);
+    const [seed, other] = IS_FULL_EFFORT ? [7, 21] : [22, 23];
+    const first = await simulate(seed);
+    await simulate(other);
+    const second = await simulate(seed);
     expect(first.events).toBeGreaterThan(1_000);
     expect(second.traceHash).toBe(first.traceHash);
     expect(second.events).toBe(first.events);
-    const [one] = await reportsOf([7], 1);
+    if (!IS_FULL_EFFORT) return;
+    const [one] = await reportsOf([seed], 1);
     // Each thread has the seed as its second one or later.
-    const two = await reportsOf([21, 22, 7, 7], Math.min(2, JOBS));
-    const hashes = [one, ...two.filter(({ seed }) => seed === 7)].map((report) => report?.traceHash);
+    const two = await reportsOf([other, 22, seed, seed], Math.min(2, JOBS));
+    const hashes = [one, ...two.filter((report) => report.seed === seed)].map((report) => report?.traceHash);
     expect(hashes).toEqual([first.traceHash, first.traceHash, first.traceHash]);
   });
 

@@ -20,6 +20,7 @@ import { latencyOf } from "../../../bench/world/scenarios.ts";
 import { type Figures, findingsOf, TARGETS } from "../../../bench/world/targets.ts";
 import { ALL_KINDS } from "../../../bench/world/user.ts";
 import type { Region } from "../../../routing/regions/region.ts";
+import { sweep } from "../../support/effort.ts";
 
 describe("the map", () => {
   it("finds the nearest place with objects: from São Paulo it is the east of North America", () => {
@@ -134,12 +135,14 @@ describe("the comparison", () => {
   });
 
   // A fifth of the requests are PUTs. The requests of the last seconds outlast the fault.
-  it.each([
-    ["stall", 0.92],
-    ["read_only", 0.19],
-    ["hang", 1],
-    ["rejecting", 0.95],
-  ] as const)("fails the requests of a single object under the fault %s", async (fault, share) => {
+  it.each(
+    sweep([
+      ["hang", 1],
+      ["stall", 0.92],
+      ["read_only", 0.19],
+      ["rejecting", 0.95],
+    ] as const),
+  )("fails the requests of a single object under the fault %s", async (fault, share) => {
     expect((await underFault("plain_object", fault, 1)).failed_share).toBeCloseTo(share, 1);
     expect((await underFault("one_voter", fault, 1)).failed_share).toBeGreaterThan(0.15);
   });

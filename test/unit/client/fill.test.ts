@@ -13,6 +13,7 @@ import {
   text,
 } from "../../../client/index.ts";
 import { REFRESH_LOG_MS } from "../../../client/refresh-log.ts";
+import { scaled } from "../../support/effort.ts";
 import { later } from "../../support/fake-time.ts";
 import { failedRefresh, watchRefreshLog } from "../../support/refresh-log.ts";
 import { clientOf, connect } from "./connect.ts";
@@ -32,19 +33,20 @@ function fail(message: string): never {
 const FRESH = { ttlMs: 10_000, staleWhileRevalidateMs: 20_000, staleIfErrorMs: 40_000 };
 
 describe("a miss", () => {
-  test("of 1,000 callers in four Workers runs one loader, and all get its value", async () => {
+  test("of many callers in four Workers runs one loader, and all get its value", async () => {
+    const callers = scaled(1_000, 8);
     const edge = new TestEdge();
     const workers = Array.from({ length: 4 }, () => clientOf(edge));
     let loads = 0;
     const load = () => later(100, `loaded ${++loads}`);
-    const calls = Array.from({ length: 1_000 }, (_, at) =>
+    const calls = Array.from({ length: callers }, (_, at) =>
       (workers[at % 4] ?? clientOf(edge)).getOrSetEntry("page", load, text, { ttlMs: 60_000 }),
     );
     await vi.advanceTimersByTimeAsync(1_000);
     const values = (await Promise.all(calls)).map(({ value }) => value);
     expect(loads).toBe(1);
     expect(new Set(values)).toEqual(new Set(["loaded 1"]));
-    expect(values).toHaveLength(1_000);
+    expect(values).toHaveLength(callers);
   });
 
   test("is loaded and stored, with lifetime, tags and metadata, and is a hit from then on", async () => {

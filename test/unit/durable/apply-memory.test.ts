@@ -9,6 +9,7 @@ import { encodeBatch } from "../../../durable/store/batch-codec.ts";
 import { Store } from "../../../durable/store/store.ts";
 import { type BatchItem, type BatchMutation, PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
+import { IS_FULL_EFFORT } from "../../support/effort.ts";
 import { type Host, restarted, ShardGroup } from "./shard-group.ts";
 
 const value = new Uint8Array(VALUE_BYTES_MAX - 1_000);
@@ -53,7 +54,7 @@ function watchDirtyBytes(): { most: number } {
 }
 
 test("a batch of touches is divided into log entries, and all of them are done", async () => {
-  const leader = await filled(3);
+  const leader = await filled(IS_FULL_EFFORT ? 3 : 1);
   const dirty = watchDirtyBytes();
   expect(await batch(leader, TOUCHES)).toEqual(TOUCHES.map(() => "outcome"));
   expect(dirty.most).toBeLessThanOrEqual(DIRTY_BYTES_MAX);

@@ -8,6 +8,7 @@ import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { TopologyView } from "../../../routing/topology/topology-view.ts";
 import { verifyShard } from "../../../worker/admin/routes/verify.ts";
 import type { StatusDeps } from "../../../worker/v1/status.ts";
+import { IS_FULL_EFFORT } from "../../support/effort.ts";
 import { range } from "./collected-shard.ts";
 import { type Host, restarted, ShardGroup, T, textIn } from "./shard-group.ts";
 
@@ -134,7 +135,7 @@ describe("a group that sleeps", () => {
     }
   });
 
-  test("forgets purges for a caller that it has refused", async () => {
+  test.runIf(IS_FULL_EFFORT)("forgets purges for a caller that it has refused", async () => {
     const { clock, leader, put, sleep } = await home();
     await put("key");
     let count = 0;

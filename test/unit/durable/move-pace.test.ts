@@ -15,6 +15,7 @@ import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { withLists } from "../../../routing/topology/slot-moves.ts";
 import { slotsOfShard } from "../../../routing/topology/topology.ts";
+import { scaled } from "../../support/effort.ts";
 import { ManualClock } from "../../support/manual-clock.ts";
 import { type Host, restarted, ShardGroup, T } from "./shard-group.ts";
 
@@ -69,16 +70,17 @@ function importedAfter({ disk }: Host, after: number): number {
 }
 
 test("a target of many sources has at most one call's rows uncommitted, and stores each row once", async () => {
-  const { clock, leader, give, start, count } = await cluster(9);
-  for (let from = 1; from <= 8; from++) await give(from, 6, () => 0);
+  const sources = scaled(8, 3);
+  const { clock, leader, give, start, count } = await cluster(1 + sources);
+  for (let from = 1; from <= sources; from++) await give(from, 6, () => 0);
   let most = 0;
   start();
   await clock.when(() => {
     most = Math.max(most, importedAfter(leader(0), leader(0).replica.status().commitIndex));
-    return leader(0).replica.status().counters.slots_taken === 48;
+    return leader(0).replica.status().counters.slots_taken === 6 * sources;
   });
   expect(most).toBe(CALL_ITEMS_MAX - (CALL_ITEMS_MAX % SLOT_ROWS));
-  expect([importedAfter(leader(0), 0), count("migrations_aborted")]).toEqual([48 * SLOT_ROWS, 0]);
+  expect([importedAfter(leader(0), 0), count("migrations_aborted")]).toEqual([6 * sources * SLOT_ROWS, 0]);
 });
 
 test("a source of many targets limits the rows that it reads without a pause, and those that it holds", async () => {

@@ -3,6 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { EVENTUAL_AGE_MS_MAX, MAJORITY_WAIT_MS, SHORT_WAIT_MS } from "../../../durable/shard/access/contact.ts";
 import { WAITING_READS_MAX } from "../../../durable/shard/access/read-queue.ts";
+import { IS_FULL_EFFORT } from "../../support/effort.ts";
 import { type Host, restarted, ShardGroup, T, textIn } from "./shard-group.ts";
 
 async function written(group: ShardGroup, key: string, text: string, options = {}) {
@@ -139,7 +140,7 @@ describe("strong", () => {
     expect(group.clock.nowMs - startMs).toBeLessThanOrEqual(1_200);
   });
 
-  test("reads are shed when too many wait", async () => {
+  test.runIf(IS_FULL_EFFORT)("reads are shed when too many wait", async () => {
     const group = new ShardGroup();
     const leader = await group.lead(0);
     group.network.fault("0.1", "silent");

@@ -10,7 +10,7 @@ import { SnapshotReceiver } from "../../../durable/shard/maintenance/snapshot-st
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
 import { hashBytes } from "../../../routing/hash.ts";
 import { StorageGoneError } from "../../simulation/sim-storage.ts";
-import { coverageBound, scaled, sweepBelow } from "../../support/effort.ts";
+import { coverageBound, scaled, sweep, sweepBelow } from "../../support/effort.ts";
 import { SqliteDisk } from "../../support/sqlite-disk.ts";
 import { aimed, anyMutations, logOf } from "../store/arbitraries.ts";
 import { CheckpointTable } from "../store/checkpoint-table.ts";
@@ -81,7 +81,7 @@ function life(): readonly { readonly does: string; readonly run: (replica: SqlRe
 }
 
 describe("an instance that ends at any statement", () => {
-  test.each(KEPT)("leaves the state before or after its step, if the platform keeps %s", (kept) => {
+  test.each(sweep(KEPT))("leaves the state before or after its step, if the platform keeps %s", (kept) => {
     const steps = life();
     const whole = new SqlReplica();
     whole.disk.flushed(whole.disk.endTurn());

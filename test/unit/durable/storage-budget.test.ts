@@ -10,6 +10,7 @@ import type { KeyMutation, PurgeScope } from "../../../durable/store/command.ts"
 import { type BatchMutation, PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import type { NamespaceSettings } from "../../../settings/namespace-settings.ts";
+import { IS_FULL_EFFORT } from "../../support/effort.ts";
 import { range } from "./collected-shard.ts";
 import { type Host, restarted, ShardGroup } from "./shard-group.ts";
 
@@ -232,15 +233,18 @@ test.each([
   },
 );
 
-test("the log stays within its share of the budget, and followers need no snapshot for that", async () => {
-  const leader = await start({}, {}, 3);
-  for (const _ of range(40)) {
-    await write(leader, put("one", MIB - 1_000));
-    for (const { replica } of leader.group.hosts)
-      expect(replica.status().logBytes).toBeLessThanOrEqual(64 * MIB * LOG_SHARE);
-  }
-  expect(leader.replica.status().counters.snapshots_sent).toBe(0);
-});
+test.runIf(IS_FULL_EFFORT)(
+  "the log stays within its share of the budget, and followers need no snapshot for that",
+  async () => {
+    const leader = await start({}, {}, 3);
+    for (const _ of range(40)) {
+      await write(leader, put("one", MIB - 1_000));
+      for (const { replica } of leader.group.hosts)
+        expect(replica.status().logBytes).toBeLessThanOrEqual(64 * MIB * LOG_SHARE);
+    }
+    expect(leader.replica.status().counters.snapshots_sent).toBe(0);
+  },
+);
 
 test("deleting a few large values causes a checkpoint, which can free their space", async () => {
   const host = await start({});

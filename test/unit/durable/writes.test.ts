@@ -6,6 +6,7 @@ import { PART_BYTES_MAX } from "../../../common/keys/limits.ts";
 import { NEAR_IN_FLIGHT_MAX } from "../../../durable/shard/commit/commit-pace.ts";
 import { BATCH_BYTES_MAX, QUEUE_BYTES_MAX, QUEUE_MUTATIONS_MAX } from "../../../durable/shard/host/queue-limits.ts";
 import type { WriteReply } from "../../../durable/wire/protocol.ts";
+import { IS_FULL_EFFORT } from "../../support/effort.ts";
 import { settle } from "../../support/manual-clock.ts";
 import { batches, type Host, ShardGroup, T, textIn } from "./shard-group.ts";
 
@@ -309,20 +310,23 @@ describe("what an answer means", () => {
 });
 
 describe("limits and refusals", () => {
-  test("writes are shed before they fill the memory, and served again when the queue is empty", async () => {
-    const group = new ShardGroup();
-    const leader = await group.lead(0);
-    group.network.fault("0.1", "silent");
-    const put = (_: unknown, at: number) => leader.put(`k${at}`, "v", { urgency: 0 });
-    const writes = Array.from({ length: QUEUE_MUTATIONS_MAX + 2 }, put);
-    const replies: WriteReply[] = [];
-    for (const write of writes) void write.then((reply) => replies.push(reply));
-    await settle();
-    expect(replies).toMatchObject([{ status: "overloaded" }]);
-    group.network.fault("0.1", undefined);
-    await group.clock.until(Promise.all(writes));
-    expect(await group.clock.until(leader.put("k", "v"))).toMatchObject({ status: "ok" });
-  });
+  test.runIf(IS_FULL_EFFORT)(
+    "writes are shed before they fill the memory, and served again when the queue is empty",
+    async () => {
+      const group = new ShardGroup();
+      const leader = await group.lead(0);
+      group.network.fault("0.1", "silent");
+      const put = (_: unknown, at: number) => leader.put(`k${at}`, "v", { urgency: 0 });
+      const writes = Array.from({ length: QUEUE_MUTATIONS_MAX + 2 }, put);
+      const replies: WriteReply[] = [];
+      for (const write of writes) void write.then((reply) => replies.push(reply));
+      await settle();
+      expect(replies).toMatchObject([{ status: "overloaded" }]);
+      group.network.fault("0.1", undefined);
+      await group.clock.until(Promise.all(writes));
+      expect(await group.clock.until(leader.put("k", "v"))).toMatchObject({ status: "ok" });
+    },
+  );
 
   test("the less urgent writes are shed while there is still capacity for the rest", async () => {
     const group = new ShardGroup();

@@ -10,7 +10,7 @@ import { GATE_CHECK_MS, KV_CHECK_MS } from "../../../client/kv/read-gate.ts";
 import type { KVMethods } from "../../../client/kv/types.ts";
 import type { HaloRequest } from "../../../client/transport.ts";
 import { SeededRandom } from "../../../tools/load/seeded-random.ts";
-import { scaled, sweepBelow } from "../../support/effort.ts";
+import { IS_FULL_EFFORT, scaled, sweep, sweepBelow } from "../../support/effort.ts";
 import { createWorld, pass } from "./world.ts";
 
 const SEEDS = 45;
@@ -140,10 +140,12 @@ async function expectGuarantee(world: World, allowed: ReadonlySet<Value>, label:
 
 const inKV = ({ kv }: World) => new Set([kv.text("a") ?? null]);
 
-test.each([
-  ["a put", "new"],
-  ["a delete", null],
-])("%s survives the isolate's death at every await, after an outage of Halo from every await", async (_, value) => {
+test.each(
+  sweep([
+    ["a put", "new"],
+    ["a delete", null],
+  ] as const),
+)("%s survives the isolate's death at every await, after an outage of Halo from every await", async (_, value) => {
   // An outage lasts for three seconds, so the work in the background sees Halo return.
   const run = async (outageStep: number, deathStep: number) => {
     const world = await backfilledWorld();
@@ -170,7 +172,7 @@ test.each([
 });
 
 test("a write that a delete overtakes at any await never stays in Halo unnoticed", async () => {
-  for (let overtakenAt = 0, isOvertaken = true; isOvertaken; overtakenAt++) {
+  for (let overtakenAt = 0, isOvertaken = true; isOvertaken; overtakenAt += IS_FULL_EFFORT ? 1 : 5) {
     const world = await backfilledWorld();
     const schedule = new Schedule(world);
     schedule.write("kv", "new");

@@ -8,6 +8,7 @@ import { BATCH_BYTES_MAX } from "../../../../durable/shard/host/queue-limits.ts"
 import { LOCK_WAITERS_MAX } from "../../../../durable/shard/mechanisms/lock-queue.ts";
 import { bytesReturned } from "../../../../durable/store/model/sizes.ts";
 import { getOf, transactionOf } from "../../../simulation/transactions/requests.ts";
+import { IS_FULL_EFFORT } from "../../../support/effort.ts";
 import { add, headerFor, put, Shards } from "./shards.ts";
 
 /** Shard 0 has the key `a`, without a value. Each further shard has a value of one of these sizes. */
@@ -55,7 +56,7 @@ test("large votes use the share of their token until their attempt ends", async 
   }
 });
 
-test("readers that wait for a lock leave capacity for writers", async () => {
+test.runIf(IS_FULL_EFFORT)("readers that wait for a lock leave capacity for writers", async () => {
   const { shards, a } = await scene(1);
   const b = shards.keyIn(1, "counter");
   const { resume } = await shards.undecided(a, b);
@@ -92,13 +93,16 @@ test("a prepare beyond its token's share of intents is not logged, and has capac
   expect((await prepare("fifth", "greedy")).kind).toBe("vote");
 });
 
-test("a transaction over many shards repeats its attempt before its first intents count as abandoned", async () => {
-  const { shards, a, gets } = await scene(100_000, ...Array(31).fill(1));
-  const deliver = shards.deliver.bind(shards);
-  shards.deliver = (request) => pause(40, shards.clock).then(() => deliver(request));
-  for (const first of [add(a), getOf(a)]) {
-    const reply = await shards.run({ onSuccess: [first, ...gets] });
-    expect(reply).toMatchObject({ outcome: { succeeded: true } });
-  }
-  expect(shards.sent.filter(({ step }) => step.kind === "abort")).toEqual([]);
-});
+test.runIf(IS_FULL_EFFORT)(
+  "a transaction over many shards repeats its attempt before its first intents count as abandoned",
+  async () => {
+    const { shards, a, gets } = await scene(100_000, ...Array(31).fill(1));
+    const deliver = shards.deliver.bind(shards);
+    shards.deliver = (request) => pause(40, shards.clock).then(() => deliver(request));
+    for (const first of [add(a), getOf(a)]) {
+      const reply = await shards.run({ onSuccess: [first, ...gets] });
+      expect(reply).toMatchObject({ outcome: { succeeded: true } });
+    }
+    expect(shards.sent.filter(({ step }) => step.kind === "abort")).toEqual([]);
+  },
+);
