@@ -9,6 +9,10 @@ import type { World } from "../world.ts";
 const MESSAGE_MS = 400;
 /** The age of an `eventual` answer, unless its replica is partitioned: a minute, and its time in the near cache. */
 const EVENTUAL_MS = 62_000;
+/** docs/reference/guarantees.md: how long a weaker read may return an expired value, if its follower reaches a majority. */
+const EXPIRED_MS = 5_000;
+/** The time in which the follower must reach it. */
+const MAJORITY_MS = 1_250;
 
 /** Whether `write` had returned in the isolate of `read` when that began. */
 export function isOwnEarlier(write: Call, read: Call): boolean {
@@ -32,7 +36,17 @@ export function countAgeLimit(world: World, read: Call, boundMs: number): void {
 }
 
 /** How far the clock of a follower that answers this read may be behind its leader's, which ends lifetimes. */
-export function clockLagMs({ health }: World, { startMs, endMs }: Call, boundMs: number): number {
+export function clockLagMs({ health }: World, read: Call, boundMs: number): number {
+  const { startMs, endMs } = read;
+  // The near cache may still have the answer of a follower that has reached no majority.
+  const mayLackMajority = health
+    .concerning(read, startMs - EVENTUAL_MS, endMs)
+    .some(({ kind, effect, machines, fromMs, untilMs }) =>
+      kind === "slow_start"
+        ? untilMs - fromMs > MAJORITY_MS - MESSAGE_MS && untilMs >= startMs - EXPIRED_MS
+        : effect === "outage" && machines.length > 0,
+    );
+  const lagMs = mayLackMajority ? boundMs : Math.min(boundMs, EXPIRED_MS);
   const isCalm = health.during(startMs - boundMs, endMs).length === 0;
-  return isCalm ? Math.min(boundMs, MESSAGE_MS + 2 * CLOCK_DRIFT_MAX * boundMs) : boundMs;
+  return isCalm ? Math.min(lagMs, MESSAGE_MS + 2 * CLOCK_DRIFT_MAX * boundMs) : lagMs;
 }
