@@ -216,9 +216,57 @@ test.for(sweep([1, 3, 5]))("if all %s replicas are erased, every call is refused
       deployment.endEdges();
       await expectRefusal(() => call(halo), 1_000, name);
     }
-    await expect(halo.purge({ tags: ["pages"] })).rejects.toThrow(CAUSE_AND_ADVICE);
+    const startedMs = performance.now();
+    await expect(halo.purge({ tags: ["pages"], keys: ["k"] })).rejects.toThrow(CAUSE_AND_ADVICE);
+    expect(performance.now() - startedMs).toBeLessThan(1_000);
   }),
 );
+
+/** The key "c" is in shard 0, and "a" is in shard 1, whose replicas `lost` are erased. */
+function withLostInSecondShard(replicas: number, lost: readonly number[], run: (cluster: Cluster) => Promise<void>) {
+  return withCluster({ ...ONE_SHARD, HALO_SHARDS: "2", HALO_REPLICAS: `${replicas}` }, async (cluster) => {
+    for (const key of ["c", "a"]) await cluster.halo.set(key, 1);
+    await cluster.operator.untilHibernated();
+    for (const replica of lost) erase(cluster, `halo:halo:s1:r${replica}:g1`);
+    await run(cluster);
+  });
+}
+
+const writeBoth = (halo: Halo) =>
+  halo.transaction(async (tx) => {
+    for (const key of ["c", "a"]) tx.set(key, 2);
+  });
+
+test.for(
+  sweep([
+    { replicas: 1, lost: [0], withinMs: 1_000 },
+    { replicas: 3, lost: [0, 1, 2], withinMs: 1_500 },
+    { replicas: 3, lost: [0, 1], withinMs: 4_500 },
+  ]),
+)("a transaction gets the cause if a participant has lost $lost of $replicas, and its coordinator serves on", (given) =>
+  withLostInSecondShard(given.replicas, given.lost, async ({ halo }) => {
+    const readBoth = () => halo.transaction((tx) => Promise.all([tx.get("c"), tx.get("a")]));
+    await expectRefusal(() => writeBoth(halo), given.withinMs);
+    await expectRefusal(readBoth, given.withinMs);
+    expect(await halo.get("c")).toBe(1);
+    await halo.set("c", 3);
+  }),
+);
+
+test("a transaction commits if a participant has lost a minority", () =>
+  withLostInSecondShard(3, [0], async ({ halo }) => {
+    await writeBoth(halo);
+    expect(await halo.get("a")).toBe(2);
+  }));
+
+test("race: a purge is repeated for a shard that is briefly away, although another has lost its storage", () =>
+  withLostInSecondShard(1, [0], async (cluster) => {
+    cutOff(cluster, R0);
+    cluster.time.after(6_000, () => cutOff(cluster));
+    await expect(cluster.halo.purge({ keys: ["c", "a"] })).rejects.toThrow(CAUSE_AND_ADVICE);
+    cutOff(cluster);
+    expect(await cluster.halo.get("c")).toBeUndefined();
+  }));
 
 test.for(
   sweep([
@@ -281,16 +329,26 @@ test("a cache falls back to its loader without a majority, and reports the cause
     expect(errors.at(-1)?.message).toMatch(CAUSE_AND_ADVICE);
   }));
 
-test("an isolate that has refused calls serves them again when the replica's own files are back", () =>
-  withLost(1, [], async (cluster) => {
-    const { deployment, halo, operator, time } = cluster;
-    const original = operator.object(R0);
-    deployment.objects.delete(R0);
-    deployment.addObject(original.className, R0, original.region);
-    await expectRefusal(() => halo.set("a", 1), 1_000);
-    operator.object(R0).close();
-    deployment.objects.set(R0, original);
-    await time.pass(5_000);
-    for (const key of ["a", "b"]) await halo.set(key, 1);
-    expect(await halo.count()).toBe(3);
-  }));
+test.for([
+  { pauseMs: 5_000, first: ["set"] },
+  { pauseMs: 10_000, first: ["set", "strong", "count"] },
+])(
+  "an isolate that has refused calls serves $first at once, $pauseMs ms after the files are back",
+  ({ pauseMs, first }) =>
+    withLost(1, [], async (cluster) => {
+      const { deployment, halo, operator, time } = cluster;
+      const original = operator.object(R0);
+      deployment.objects.delete(R0);
+      deployment.addObject(original.className, R0, original.region);
+      await expectRefusal(() => halo.set("a", 1), 1_000);
+      // The first refusal makes the isolate read the topology, and so forget what it has found.
+      await time.pass(1_000);
+      await expectRefusal(() => halo.set("a", 1), 1_000);
+      operator.object(R0).close();
+      deployment.objects.set(R0, original);
+      await time.pass(pauseMs);
+      await Promise.all(first.map((name) => CALLS[name]?.(halo)));
+      await halo.set("b", 1);
+      expect(await halo.count()).toBe(3);
+    }),
+);

@@ -42,7 +42,7 @@ const AVAILABILITY = {
       "A purge goes to every shard of every home, and at least one has not confirmed it. `shards` has the result of each shard, and `failedHomes` names the homes that are affected.",
     change: "Partly. The shards that are marked as done have purged. The others may still serve the old values.",
     action:
-      "Send the purge again until it succeeds, which is safe. If one shard keeps failing, run `npx halo-cache doctor`.",
+      "Send the purge again until it succeeds, which is safe. If one shard keeps failing, or the problem has `retryable: false`, run `npx halo-cache doctor`.",
   },
   internal: {
     meaning: "Halo's own code has thrown an unexpected error. `detail` has the id of the error.",

@@ -86,7 +86,14 @@ export class Coordinator {
     if (isLocal && !needsNoEntry(whole)) return this.#deps.writes.write(request);
     if (isLocal) return this.#deps.guard.headerRefusal(request, whole.key) ?? this.#readLocally(whole);
     const reply = this.#deps.guard.headerRefusal(request, whole.key) ?? (await this.#admit(request, whole));
-    return reply.status === "ok" ? reply : (this.#deps.writes.firstAnswer(request) ?? reply);
+    return reply.status === "ok" ? reply : (this.#deps.writes.firstAnswer(request) ?? this.#asOwn(reply));
+  }
+
+  /** A participant's `isLost` would make the edge give up this shard, which is intact. */
+  #asOwn(reply: WriteReply): WriteReply {
+    if (reply.status !== "unavailable" || !reply.isLost) return reply;
+    const refusal = this.#deps.leadership.notApplied(reply.reason);
+    return refusal.status === "unavailable" ? { ...refusal, isParticipantLost: true } : refusal;
   }
 
   async #readLocally(transaction: TransactionMutation): Promise<WriteReply> {

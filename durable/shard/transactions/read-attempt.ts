@@ -71,7 +71,7 @@ export class ReadAttempt {
       : this.#calls.ask(part.shard, { step, voteBytesMax, urgency }, untilMs));
     // `shedFrom` would make the edge avoid this shard, which may not be overloaded.
     if (answer?.status === "overloaded") this.#refusal = { ...answer, shedFrom: undefined };
-    if (answer?.status === "invalid") this.#refusal = answer;
+    if (answer?.status === "invalid" || (answer?.status === "unavailable" && answer.isLost)) this.#refusal = answer;
     if (answer?.status !== "ok") return undefined;
     const { outcome, versions } = answer;
     if (part !== own && !omitsResults) this.voteBytes += this.#plan.voteSizes.note(part, outcome);

@@ -16,8 +16,8 @@ export const RESEND_MS = 20;
 /** Maximum number of calls for one step. */
 const CALLS_MAX = 12;
 
-/** A reply that another replica of the shard would give, too. */
-export type StepAnswer = Extract<WriteReply, { status: "ok" | "overloaded" | "full" | "invalid" }>;
+/** A reply that another replica of the shard would give, too. `unavailable`: most replicas have lost their storage. */
+export type StepAnswer = Extract<WriteReply, { status: "ok" | "overloaded" | "full" | "invalid" | "unavailable" }>;
 
 type Asked = Pick<StepRequest, "step" | "mayWait" | "voteBytesMax" | "urgency">;
 
@@ -78,11 +78,13 @@ export class ShardCalls {
     // A replica is in `idle` or in `open`. The first idle one is asked next.
     const idle = [...ownership.placed(shard)];
     const open = new Map<ReplicaView, Promise<Heard>>();
+    const replicas = idle.length;
+    const lost = new Map<ReplicaView, StepAnswer>();
     const known = this.#leaders.get(shard);
     moveToFront(idle, ({ name }) => name === known?.name);
     // The leader of this term is asked first. So if a call reaches a follower, that leader was tried in vain.
     let suspectedTerm = known?.term;
-    for (let calls = 0; calls < CALLS_MAX && timers.now() < untilMs; calls++) {
+    for (let calls = 0; calls < CALLS_MAX && timers.now() < untilMs && lost.size < replicas; calls++) {
       const to = idle.shift();
       if (to !== undefined) open.set(to, this.#call(to, { ...asked, suspectedTerm }, untilMs));
       const listen = () => inTime(Promise.race(open.values()), Math.min(timeoutMs, untilMs - timers.now()), timers);
@@ -98,6 +100,7 @@ export class ShardCalls {
       const { from, reply } = heard;
       open.delete(from);
       suspectedTerm = laterTerm(suspectedTerm, reply);
+      if (reply?.status === "unavailable" && reply.isLost) lost.set(from, reply);
       if (reply?.status === "wrong_owner") {
         if (this.#maybeLearn(reply)) return undefined;
       } else if (reply !== undefined && "term" in reply) moveToFront(idle, ({ replica }) => replica === reply.leader);
@@ -110,7 +113,8 @@ export class ShardCalls {
     }
     this.#leaders.delete(shard);
     ports.topologySuspected?.();
-    return undefined;
+    // Race: while the voters change, a minority may serve or know a newer topology, so it was given the whole time.
+    return lost.size > replicas / 2 ? [...lost.values()][0] : undefined;
   }
 
   async #call(to: ReplicaView, asked: Asked & Pick<StepRequest, "suspectedTerm">, untilMs: number): Promise<Heard> {

@@ -16,10 +16,12 @@ const RECHECK_MS = 5_000;
  */
 export class LostMajority {
   readonly refusal: Unavailable;
+  readonly #foundMs: number;
   #checkedMs: number;
 
   constructor(refusal: Unavailable, nowMs: number) {
     this.refusal = refusal;
+    this.#foundMs = nowMs;
     this.#checkedMs = nowMs;
   }
 
@@ -27,7 +29,8 @@ export class LostMajority {
   claimRecheck(nowMs: number): boolean {
     const isDue = nowMs >= this.#checkedMs + RECHECK_MS;
     if (isDue) this.#checkedMs = nowMs;
-    return isDue;
+    // Race: several calls arrive together after a pause, during which the shard may have come back.
+    return isDue || nowMs >= this.#foundMs + 2 * RECHECK_MS;
   }
 }
 

@@ -6,7 +6,9 @@ import { named, time, version } from "./schema-parts.ts";
 import { readValueSchema } from "./values.ts";
 
 const retryable = () =>
-  z.optional(z.boolean()).check(z.describe("False if the problem `unavailable` lasts until an operator acts."));
+  z
+    .optional(z.boolean())
+    .check(z.describe("False if `unavailable` or `purge-incomplete` lasts until an operator acts."));
 
 export const problemSchema = named("Problem", () =>
   z
