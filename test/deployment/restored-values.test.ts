@@ -1,6 +1,7 @@
 // Whatever can be exported can be imported, unchanged by the defaults of the importing cluster.
 
 import { expect, test } from "vitest";
+import { httpCache } from "../../client/adapters/http.ts";
 import type { SetOptions } from "../../client/index.ts";
 import * as limits from "../../common/keys/limits.ts";
 import { withCluster } from "../support/platform/fixture.ts";
@@ -42,3 +43,22 @@ test("values at every limit are restored as they were, although their namespace 
     expect(entriesOf(await operator.export())).toEqual(entriesOf(file));
   });
 });
+
+test("a restored response keeps its age, and its stale window does not begin again", () =>
+  withCluster(SMALL, async ({ halo, operator, time }) => {
+    const visit = async (maxAge: number, status = 200) => {
+      const headers = { "Cache-Control": `max-age=${maxAge}, stale-if-error=60` };
+      const fetch = () => new Response("page", { status, headers });
+      const response = await httpCache(halo).fetch(`https://site.test/${maxAge}`, { fetch });
+      await response.text();
+      return [response.status, Math.round(Number(response.headers.get("Age")) / 60)];
+    };
+    await halo.set("awake", 1);
+    await Promise.all([visit(600), visit(3_600)]);
+    const file = await operator.export();
+    await halo.purge({ all: true });
+    await time.pass(1_800_000);
+    await operator.import(file);
+    expect(await visit(3_600, 503)).toEqual([200, 30]);
+    expect(await visit(600, 503)).toEqual([503, 0]);
+  }));

@@ -13,7 +13,7 @@ import type { RaftNode } from "../../raft/raft-node.ts";
 import type { Batch } from "../../store/command.ts";
 import { aliveAt } from "../../store/commands/target.ts";
 import { keysOf } from "../../store/commands/transaction.ts";
-import type { Entry, RowPosition } from "../../store/model/entry.ts";
+import type { Entry } from "../../store/model/entry.ts";
 import type { Store } from "../../store/store.ts";
 
 interface Proposed {
@@ -69,16 +69,6 @@ export class ExpiryGuard {
   isRowUndecided(row: Omit<Entry, "value">, time: ReadTime): boolean {
     const finalMs = this.#finalUntilMs(row.key, time);
     return finalMs < time.clockMs && changesAfter(finalMs, aliveAt(this.#deps.store, row, finalMs), time);
-  }
-
-  /**
-   * Whether a sliding lifetime has ended on a follower, but perhaps not in the log. Race: the follower of a quiescent
-   * group lacks the last extension. Its misses would extend nothing, so the value would end while it is being read.
-   */
-  mayBeExtended({ slot, key }: RowPosition, clockMs: number): boolean {
-    const { core, store } = this.#deps;
-    const row = store.usage.expiring === 0 || core.status.role === "leader" ? undefined : store.peek(slot, key);
-    return row?.extras?.slidingMs !== undefined && changesAfter(store.clockMs, row, { clockMs });
   }
 
   /** The earliest time at which an entry that is not applied here may change the key. Infinite: the read need not care. */

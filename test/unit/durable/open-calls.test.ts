@@ -7,7 +7,7 @@ import { KeptStubs } from "../../../durable/wire/kept-stubs.ts";
 import type { Pong } from "../../../durable/wire/peer-message.ts";
 import { settle } from "../../support/manual-clock.ts";
 
-const PONG: Pong = { term: 1, lastIndex: 0, sentAtMs: 0 };
+const PONG: Pong = { term: 1, lastIndex: 0 };
 const LATE_MS = 100;
 
 function peers() {
