@@ -18,7 +18,8 @@ async function reportOf(seed: number): Promise<RunReport> {
   return report;
 }
 
-test.for(sweepBelow(SEEDS))("seed %i keeps every promise", async (seed) => {
+// The short run has one calm seed, and one with faults.
+test.for(IS_FULL_EFFORT ? sweepBelow(SEEDS) : [0, 40])("seed %i keeps every promise", async (seed) => {
   const report = await reportOf(seed);
   expect(report.failures.length, failureText(report)).toBe(0);
 });
@@ -46,7 +47,7 @@ test.for(
   expect(judged["a lock call survives a failover"] + judged["a KV call survives a failover"]).toBeGreaterThan(0);
 });
 
-test("a seed has the same trace in a new process as after other runs", async () => {
+test.runIf(IS_FULL_EFFORT)("a seed has the same trace in a new process as after other runs", async () => {
   const { traceHash } = await simulateDeployment(1);
   const main = fileURLToPath(new URL("main.ts", import.meta.url));
   const printed = execFileSync(process.execPath, [main, "--seed", "1"], { encoding: "utf8", maxBuffer: 2 ** 28 });

@@ -3,13 +3,20 @@
 import type { Fill, Load } from "./loads.ts";
 import { keptMs, mayHide, mayShow, revalidateMs, type Span, type Value } from "./model.ts";
 import { type Key, readOf, type Site } from "./site.ts";
-import { BACKOFF_MS, FALLBACK_MS, HTTP_ROUNDING_MS, MARKER_MS, PASS_MS, STALE_WAIT_MS } from "./tolerances.ts";
+import {
+  BACKOFF_MS,
+  FALLBACK_MS,
+  HTTP_ROUNDING_MS,
+  LOAD_PASS_MS,
+  MARKER_MS,
+  PASS_MS,
+  STALE_WAIT_MS,
+} from "./tolerances.ts";
 
 export class LoadRules {
   readonly #site: Site;
   readonly #key: Key;
-  /** Until this time, failed loads may cause a pause, or loads without a lease. */
-  #backoffUntilMs = 0;
+  #failedMs = 0;
   #hasLastLoadFailed = false;
 
   constructor(site: Site, key: Key) {
@@ -25,8 +32,10 @@ export class LoadRules {
       startMs: Math.min(...fills.map(({ startMs }) => startMs)),
       endMs: Math.max(...fills.map(({ settledMs }) => settledMs)),
     };
-    const hadFailed = span.startMs < this.#backoffUntilMs + (this.#isPage && this.#hasLastLoadFailed ? MARKER_MS : 0);
-    const keepsLease = !hadFailed && !this.#mayLoseLease(span);
+    const sinceFailureMs = span.startMs - this.#failedMs;
+    const hadFailed = sinceFailureMs < BACKOFF_MS;
+    const passMs = this.#isPage ? PASS_MS + (this.#hasLastLoadFailed ? MARKER_MS : 0) : LOAD_PASS_MS;
+    const keepsLease = sinceFailureMs >= passMs && !this.#mayLoseLease(span);
     this.#judgeNeed(fills, span, hadFailed);
     /** Until this time, a load has the lease, or its value is fresh. */
     let coveredMs = 0;
@@ -39,8 +48,9 @@ export class LoadRules {
       coveredMs = isFailing ? coveredMs || load.endMs : value.expiry.startMs;
     }
     if (loads.length > 0) this.#hasLastLoadFailed = isFailing;
-    if (isFailing && loads.length > 0) this.#backoffUntilMs = span.endMs + (this.#isPage ? PASS_MS : BACKOFF_MS);
-    for (const fill of fills) this.#judgeResult(fill, hadFailed || isFailing);
+    if (isFailing && loads.length > 0) this.#failedMs = span.endMs;
+    const hasFailed = isFailing || hadFailed || (this.#isPage && sinceFailureMs < PASS_MS);
+    for (const fill of fills) this.#judgeResult(fill, hasFailed);
   }
 
   get #isPage(): boolean {
@@ -80,7 +90,7 @@ export class LoadRules {
       this.#site.check("calm: a stale window is used", isNeeded, call, values);
       return;
     }
-    const windowMs = hasFailed || fill.endMs - fill.startMs >= STALE_WAIT_MS ? keptMs : revalidateMs;
+    const windowMs = hasFailed || Math.ceil(fill.endMs - fill.startMs) >= STALE_WAIT_MS ? keptMs : revalidateMs;
     const isInStage = (value: Value | undefined) =>
       isStale ? mayHide(value, 0, clock) && mayShow(value, windowMs(value), clock) : mayShow(value, 0, clock);
     const isRight = values.some((value) => value?.text === text && isInStage(value));
@@ -103,16 +113,14 @@ export class LoadRules {
     const hasColdStart = this.#site.world.health.disturbances.some(
       ({ kind, fromMs, untilMs }) => kind === "slow_start" && fromMs <= span.endMs && untilMs >= startMs,
     );
-    return span.endMs - startMs >= FALLBACK_MS && (hasColdStart || this.#mayLoseLease(span));
+    return Math.ceil(span.endMs - startMs) >= FALLBACK_MS && (hasColdStart || this.#mayLoseLease(span));
   }
 
   /** A deployment ends a lease, and so does a move of its key to other objects (docs/use/http/fills.md). */
   #mayLoseLease({ startMs, endMs }: Span): boolean {
     const { deployedMs, world } = this.#site;
     const topologies = world.topologies.during(this.#key.space.home, startMs, endMs);
-    const isMoving = topologies.some(
-      ({ moves, shards }) => moves ?? shards.some(({ former = [] }) => former.length > 0),
-    );
+    const isMoving = topologies.some(({ moves, shards }) => moves ?? shards.some(({ former }) => former?.length));
     return isMoving || deployedMs.some((atMs) => startMs <= atMs && atMs <= endMs);
   }
 }

@@ -15,7 +15,7 @@ import { purge, remove, set, touch } from "./writes.ts";
 const PHASES = 9;
 const SCENES = 12;
 /** Groups stay awake, become quiescent, hibernate, or start cold. */
-const PAUSES_MS = [300, 1_000, 6_000, 6_000, 40_000, 240_000, HOUR_MS, 12 * HOUR_MS];
+const PAUSES_MS = [300, 1_000, 6_000, 6_000, 40_000, 240_000, HOUR_MS, 36 * HOUR_MS];
 const WRITES = { set, remove, touch, purge };
 
 export class Week {
