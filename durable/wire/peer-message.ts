@@ -58,8 +58,10 @@ export interface Pong {
   readonly leader?: string | undefined;
   /** Index of the last entry in the log of the answering replica. It may be uncommitted. */
   readonly lastIndex: number;
-  /** The answering replica's own clock. */
-  readonly sentAtMs: number;
+  /** Its vote in `term`. */
+  readonly vote?: string | undefined;
+  /** Its own clock. */
+  readonly sentAtMs?: number | undefined;
 }
 
 /** A part of a standby's data. All parts have the same `index` and `term`, because the standby no longer changes. */

@@ -2,21 +2,22 @@
 
 import { describe, expect, test } from "vitest";
 import { httpCache } from "../../client/adapters/http.ts";
-import { ORIGIN } from "../support/platform/deployment.ts";
+import { type Deployment, ORIGIN } from "../support/platform/deployment.ts";
 import { withCluster } from "../support/platform/fixture.ts";
 
 const MINUTE = 60_000;
 const DAY = 1_440 * MINUTE;
 const ONE_SHARD = { HALO_SHARDS: "1", HALO_STANDBY: "off" };
 
+const rowsOf = ({ objects }: Deployment) => [...objects.values()].reduce((sum, one) => sum + one.rowsWritten, 0);
+
 test.each(["1", "3", "5"])("eventual reads of %s woken replicas know the time, and write no rows", (HALO_REPLICAS) =>
   withCluster({ ...ONE_SHARD, HALO_REPLICAS }, async ({ deployment, time }) => {
     // The isolate that has written the value would ask the leader for its own write.
     const halo = deployment.client({ consistency: "eventual" }, undefined, 1);
-    const rows = () => [...deployment.objects.values()].reduce((sum, { rowsWritten }) => sum + rowsWritten, 0);
     await deployment.client().set("forecast", "rain", { ttlMs: 10 * MINUTE });
     await time.pass(9 * MINUTE);
-    const before = rows();
+    const before = rowsOf(deployment);
     expect(Math.round(Number((await halo.getEntry("forecast"))?.ageMs) / MINUTE)).toBe(9);
     await time.pass(MINUTE);
     expect([await halo.get("forecast"), await halo.getMany(["forecast"]), await halo.count()]).toEqual([
@@ -24,7 +25,7 @@ test.each(["1", "3", "5"])("eventual reads of %s woken replicas know the time, a
       [undefined],
       0,
     ]);
-    expect(rows()).toBe(before);
+    expect(rowsOf(deployment)).toBe(before);
     await time.pass(MINUTE);
     expect(await halo.getOrSet("forecast", () => "sun")).toBe("sun");
   }),
@@ -43,6 +44,22 @@ test.each([
   }),
 );
 
+test.each([0, 1, 2])("with replica %i down, only the first eventual read may need a leader", (down) =>
+  withCluster(ONE_SHARD, async ({ deployment, halo, time }) => {
+    await halo.set("forecast", "rain", { ttlMs: DAY });
+    await time.pass(10 * MINUTE);
+    for (const [name, object] of deployment.objects) if (name.includes(`:r${down}:`)) object.stop();
+    const [before, reader] = [rowsOf(deployment), deployment.replicaReader("eeur")];
+    expect(await reader.get("forecast")).toBe("rain");
+    expect(rowsOf(deployment) > before, "an election").toBe(down === 0);
+    for (let visit = 0; visit < 3; visit++) {
+      await time.pass(MINUTE);
+      const rows = rowsOf(deployment);
+      expect([await reader.get("forecast"), rowsOf(deployment)]).toEqual(["rain", rows]);
+    }
+  }),
+);
+
 test.each([
   { slidingMs: 30 * MINUTE, everyMs: 5 * MINUTE },
   // Race: these followers stay in memory, and never know that the last extension is committed.
@@ -52,6 +69,7 @@ test.each([
     await halo.set("basket", "two pears", { slidingMs });
     for (let visit = 0; visit < 12; visit++) {
       await time.pass(everyMs);
+      if (visit > 5) expect(await deployment.client({ consistency: "eventual" }, undefined, 2).count()).toBe(1);
       expect(await deployment.client({ consistency: "eventual" }, undefined, 1).get("basket")).toBe("two pears");
     }
     expect(await halo.get("basket")).toBe("two pears");

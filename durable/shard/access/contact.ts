@@ -6,8 +6,11 @@
 
 import { inTime } from "../../../common/time/in-time.ts";
 import { quorumSize } from "../../../routing/topology/quorum.ts";
+import type { RowPosition } from "../../store/model/entry.ts";
 import type { Pong } from "../../wire/peer-message.ts";
 import type { Ports } from "../host/replica-options.ts";
+import { changesAfter } from "../mechanisms/expiry-guard.ts";
+import { logTail } from "../mechanisms/log-tail.ts";
 import type { Services } from "../mechanisms/services.ts";
 import type { ClockReading } from "../mechanisms/shard-clock.ts";
 
@@ -18,6 +21,8 @@ export const EVENTUAL_AGE_MS_MAX = 60_000;
 export const MAJORITY_WAIT_MS = 1_250;
 /** How long it waits for the voters beyond a majority, and for a majority that the previous check has not reached. */
 export const SHORT_WAIT_MS = 250;
+/** A scan cannot name its rows in advance. So beside values with a lifetime, its state may only be this old. */
+const SCAN_AGE_MS_MAX = 1_000;
 const NEVER = Number.NEGATIVE_INFINITY;
 
 /**
@@ -26,13 +31,15 @@ const NEVER = Number.NEGATIVE_INFINITY;
  */
 type Verdict = "current" | "behind" | "no_time" | "partitioned";
 
-type Received = Pong & ClockReading;
+type Received = Pong & ClockReading & { readonly from: string };
 
 type ContactDeps = Ports<"timers" | "transport"> & Services<"clock" | "core" | "store">;
 
 export class Contact {
   readonly #deps: ContactDeps;
   #checkedMs = NEVER;
+  /** The same instant by the shard's clock. */
+  #checkedClockMs = NEVER;
   #wasPartitioned = false;
   #check: Promise<Verdict> | undefined;
 
@@ -41,10 +48,26 @@ export class Contact {
   }
 
   /**
-   * Whether this replica may lack a write that is older than a weaker read allows. Race: a group wakes after hours. Neither
-   * its election nor its first append shows that a replica has applied the last write.
+   * Whether a weaker read of these keys needs a check first. A scan has none. Race: the follower of a quiescent group lacks
+   * the last extension of a sliding lifetime. Its misses would extend nothing, so the value would end while it is read.
    */
-  isLost(nowMs: number): boolean {
+  isNeeded(keys: readonly RowPosition[], nowMs: number): boolean {
+    const { clock, core, store } = this.#deps;
+    const ageMs = this.#ageAt(nowMs);
+    if (ageMs >= EVENTUAL_AGE_MS_MAX) return true;
+    if (store.usage.expiring === 0 || core.status.role === "leader") return false;
+    if (keys.length === 0) return ageMs >= SCAN_AGE_MS_MAX;
+    const sinceMs = Math.max(store.clockMs, this.#checkedClockMs);
+    return keys
+      .map(({ slot, key }) => store.peek(slot, key))
+      .some((row) => row?.extras?.slidingMs !== undefined && changesAfter(sinceMs, row, { clockMs: clock.at(nowMs) }));
+  }
+
+  /**
+   * The age of the oldest write that this replica may lack. Race: a group wakes after hours. Neither its election nor its
+   * first append shows that a replica has applied the last write.
+   */
+  #ageAt(nowMs: number): number {
     const { core, store } = this.#deps;
     const { freshAsOfMs, leaderClock } = core.status;
     const leader = core.leaderStatus(nowMs);
@@ -52,7 +75,7 @@ export class Contact {
     // Every write that this replica lacks is later than the last one that it has applied.
     const appliedMs = clock === undefined ? NEVER : clock.receivedMs - Math.max(0, clock.sentAtMs - store.clockMs);
     const ledMs = leader?.isReadable === true ? leader.quorumAckMs : NEVER;
-    return nowMs - Math.max(freshAsOfMs, appliedMs, ledMs, this.#checkedMs) >= EVENTUAL_AGE_MS_MAX;
+    return nowMs - Math.max(freshAsOfMs, appliedMs, ledMs, this.#checkedMs);
   }
 
   /** Compares this replica's log with those of the voters, and sets its time. Reads that arrive meanwhile share the calls. */
@@ -66,38 +89,52 @@ export class Contact {
   async #ask(): Promise<Verdict> {
     const { clock, core, ports, store } = this.#deps;
     const startedMs = ports.timers.now();
-    const { voters } = core.status.membership;
-    const { pongs, leader } = await this.#ping(voters);
-    this.#wasPartitioned = leader === undefined && pongs.length < quorumSize(voters.length);
+    const pongs = await this.#ping();
+    const clocks = this.#withLastLeader(pongs);
+    const { appliedIndex, lastIndex, lastTerm, membership, term } = core.status;
+    this.#wasPartitioned = clocks === undefined && pongs.length < quorumSize(membership.voters.length);
     if (this.#wasPartitioned) return "partitioned";
-    const { appliedIndex, term } = core.status;
-    if (pongs.some((pong) => pong.term > term || pong.lastIndex > appliedIndex)) return "behind";
-    // The last leader is one of the voters, so the earliest of all their clocks is not ahead of its clock.
-    const clocks = leader === undefined ? (pongs.length === voters.length ? pongs : []) : [leader];
-    if (clocks.length > 0) clock.confirm(clocks);
+    // The empty entry of an election changes no value. If it counted, each wake would cause the next election.
+    const isTailEmpty = lastTerm === term && logTail(core)?.every(({ kind }) => kind === "noop");
+    const knownIndex = isTailEmpty ? lastIndex : appliedIndex;
+    if (pongs.some((pong) => pong.term > term || pong.lastIndex > knownIndex)) return "behind";
+    if (clocks?.every(({ sentAtMs }) => sentAtMs > NEVER)) clock.confirm(clocks);
     else if (store.usage.expiring > 0) return "no_time";
     this.#checkedMs = startedMs;
+    this.#checkedClockMs = clock.at(startedMs);
     return "current";
   }
 
-  /** Returns the voters' answers, with this replica's own. The answer of a leader ends the wait. */
-  async #ping(voters: readonly string[]): Promise<{ readonly pongs: readonly Received[]; readonly leader?: Received }> {
+  /** Returns answers that include the last leader's. Undefined: a silent voter may be that leader. */
+  #withLastLeader(pongs: readonly Received[]): readonly Received[] | undefined {
+    const { lastTerm, membership, quiescent, term } = this.#deps.core.status;
+    const leader = pongs.find(({ from, leader }) => from === leader);
+    if (leader !== undefined) return [leader];
+    if (pongs.length < quorumSize(membership.voters.length)) return undefined;
+    // The winner of a finished election has a vote in every majority.
+    const isFinished = quiescent || lastTerm === term;
+    const votes = isFinished ? pongs.flatMap((pong) => (pong.term === term ? (pong.vote ?? []) : [])) : [];
+    const hasWinner = votes.length > 0 && votes.every((vote) => pongs.some(({ from }) => from === vote));
+    return hasWinner || pongs.length === membership.voters.length ? pongs : undefined;
+  }
+
+  /** Returns the voters' answers, with this replica's own, as soon as they include the last leader's. */
+  async #ping(): Promise<readonly Received[]> {
     const { core, ports } = this.#deps;
-    const { id, lastIndex, term } = core.status;
-    const answers: { pongs: Received[]; leader?: Received } = { pongs: [] };
+    const { id, lastIndex, membership, term, vote } = core.status;
+    const own: Pong = { term, lastIndex, vote, sentAtMs: ports.timers.now() };
+    const pongs: Received[] = [];
     const [majority, complete] = [Promise.withResolvers<true>(), Promise.withResolvers<true>()];
-    const calls = voters.map(async (voter) => {
-      const sent = voter === id ? { term, lastIndex, sentAtMs: ports.timers.now() } : await ports.transport.ping(voter);
-      const pong: Received = { ...sent, receivedMs: ports.timers.now() };
-      if (answers.pongs.push(pong) >= quorumSize(voters.length)) majority.resolve(true);
-      if (pong.leader !== voter) return;
-      answers.leader = pong;
-      complete.resolve(true);
+    const calls = membership.voters.map(async (from) => {
+      const { sentAtMs = NEVER, ...pong } = from === id ? own : await ports.transport.ping(from);
+      pongs.push({ ...pong, from, sentAtMs, receivedMs: ports.timers.now() });
+      if (pongs.length >= quorumSize(membership.voters.length)) majority.resolve(true);
+      if (this.#withLastLeader(pongs) !== undefined) complete.resolve(true);
     });
     void Promise.allSettled(calls).then(() => complete.resolve(true));
     const waitMs = this.#wasPartitioned ? SHORT_WAIT_MS : MAJORITY_WAIT_MS;
     if (await inTime(Promise.race([majority.promise, complete.promise]), waitMs, ports.timers))
       await inTime(complete.promise, SHORT_WAIT_MS, ports.timers);
-    return answers;
+    return pongs;
   }
 }

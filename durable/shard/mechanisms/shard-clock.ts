@@ -17,7 +17,8 @@ export interface ClockReading {
 
 export class ShardClock {
   readonly #deps: ShardClockDeps;
-  #confirmed: ClockReading | undefined;
+  /** It holds until the next message of a leader, which also corrects a jump of this replica's clock. */
+  #confirmed: { readonly reading: ClockReading | undefined; readonly replaces: ClockReading | undefined } | undefined;
 
   constructor(deps: ShardClockDeps) {
     this.#deps = deps;
@@ -31,12 +32,14 @@ export class ShardClock {
   at(nowMs: number): number {
     const { leaderClock, role } = this.#deps.core.status;
     if (role === "leader") return Math.max(nowMs, this.#deps.store.clockMs);
-    return Math.max(countedOn(leaderClock, nowMs), countedOn(this.#confirmed, nowMs), this.#deps.store.clockMs);
+    const reading = this.#confirmed?.replaces === leaderClock ? this.#confirmed?.reading : leaderClock;
+    return Math.max(countedOn(reading, nowMs), this.#deps.store.clockMs);
   }
 
   /** Adopts the earliest of these clocks. One of them must be that of the last leader. */
   confirm(readings: readonly ClockReading[]): void {
-    this.#confirmed = readings.toSorted((left, right) => countedOn(left, 0) - countedOn(right, 0))[0];
+    const [reading] = readings.toSorted((left, right) => countedOn(left, 0) - countedOn(right, 0));
+    this.#confirmed = { reading, replaces: this.#deps.core.status.leaderClock };
   }
 }
 

@@ -67,7 +67,7 @@ export const LEADER_LEASES: readonly Mutant[] = [
     name: "expiry-by-own-clock",
     mistake: "a follower expires entries by its own clock",
     file: "durable/shard/mechanisms/shard-clock.ts",
-    find: "countedOn(leaderClock, nowMs)",
+    find: "countedOn(reading, nowMs)",
     replace: "nowMs",
   },
 ];

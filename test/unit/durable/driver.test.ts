@@ -39,7 +39,7 @@ function rig(
         return answer(message);
       },
       sendSnapshotPart: () => Promise.resolve({ status: "ok" }),
-      ping: () => Promise.resolve({ term: 0, lastIndex: 0, sentAtMs: 0 }),
+      ping: () => Promise.resolve({ term: 0, lastIndex: 0 }),
     },
     clock,
     {

@@ -302,7 +302,7 @@ describe("snapshot streams", () => {
       transport: {
         send: () => Promise.resolve([]),
         sendSnapshotPart,
-        ping: () => Promise.resolve({ term: 0, lastIndex: 0, sentAtMs: 0 }),
+        ping: () => Promise.resolve({ term: 0, lastIndex: 0 }),
       },
       timers: clock,
       mayContinue: () => true,

@@ -302,6 +302,28 @@ describe("time", () => {
     expect(reply).toMatchObject({ status: "ok", level, entry: undefined });
   });
 
+  test("the leader's next message corrects a follower whose clock has jumped since it asked for the time", async () => {
+    const group = new ShardGroup();
+    await group.lead(0);
+    await group.clock.pass(2 * EVENTUAL_AGE_MS_MAX);
+    const follower = group.host(1);
+    await group.clock.until(follower.read("k", "eventual"));
+    follower.clockOffsetMs += 3_600_000;
+    for (let write = 0; write < 4; write++) await written(group, "k", "v", { ttlMs: 600_000 });
+    expect(textIn(await group.clock.until(follower.read("k", "eventual")))).toBe("v");
+  });
+
+  test("a follower asks only once whether a sliding lifetime has really ended", async () => {
+    const group = new ShardGroup();
+    await group.lead(0);
+    await written(group, "k", "v", { slidingMs: 20_000 });
+    await group.clock.pass(30_000);
+    group.network.calls.length = 0;
+    for (let read = 0; read < 3; read++)
+      expect(await group.clock.until(group.host(1).read("k", "eventual"))).toMatchObject({ entry: undefined });
+    expect(group.network.calls.map(({ kind }) => kind)).toEqual(["ping", "ping"]);
+  });
+
   test("a follower whose time lags reports an access as soon as it is due", async () => {
     const group = new ShardGroup();
     await group.lead(0);
