@@ -13,9 +13,8 @@ import { parseCount, runCommand, untilAskedToEnd } from "../../tools/local/comma
 import { projectRoot } from "../../tools/local/project.ts";
 import { type Coverage, type Importers, importersOf, relatedTests } from "./related.ts";
 import { Runner } from "./runner.ts";
-import { type Mutant, type Sources, sampleMutants } from "./sample.ts";
+import { type Mutant, productSources, type Sources, sampleMutants } from "./sample.ts";
 
-const PRODUCT = /^(client|common|durable|routing|settings|worker)\/.*(?<!\.d)\.ts$/;
 /** A mutant faces the first of these projects that executes it. */
 const PROJECTS = ["unit", "workerd"];
 const COVERAGE_MS_MAX = 30 * 60_000;
@@ -23,8 +22,9 @@ const COVERAGE_MS_MAX = 30 * 60_000;
 const TIMEOUT = { factor: 3, extraMs: 15_000 };
 const EXCERPT_LENGTH = 100;
 
-const USAGE = `npm run test:mutation -- [options]    runs generated mutants against their related tests, and lists the survivors
+const USAGE = `npm run test:mutation -- [options] [PATH...]    runs generated mutants against their related tests, and lists the survivors
 
+  PATH            draws only from files whose path starts with this, such as client/; default: the whole product
   --seed S        chooses the mutants; default: 1
   --mutants N     default: 100
   --seconds N     for more distant tests, after a mutant has survived the closest ones; default: 8
@@ -135,14 +135,15 @@ async function challengeAll(
 
 await runCommand(USAGE, async () => {
   const text = { type: "string" } as const;
-  const { values } = parseArgs({ options: { seed: text, mutants: text, seconds: text, json: text } });
+  const options = { seed: text, mutants: text, seconds: text, json: text };
+  const { values, positionals } = parseArgs({ options, allowPositionals: true });
   const seed = parseCount("--seed", values.seed ?? "1", { min: 0, max: 999_999_999 });
   const count = parseCount("--mutants", values.mutants ?? "100", { min: 1, max: 100_000 });
   const budgetMs = 1_000 * parseCount("--seconds", values.seconds ?? "8", { min: 0, max: 3_600 });
   const files = projectFiles();
   const read = (file: string) => [file, fs.readFileSync(path.join(projectRoot, file), "utf8")] as const;
   const sources = files.filter((file) => file.endsWith(".ts")).map(read);
-  const product = new Map(sources.filter(([file]) => PRODUCT.test(file)));
+  const product = productSources(new Map(sources), positionals);
   const { total, mutants, instrumented } = await sampleMutants(product, count, seed);
   console.log(`seed ${seed}: ${mutants.length} of ${total} mutants in ${product.size} files`);
 

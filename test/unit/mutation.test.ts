@@ -3,9 +3,18 @@
 import { runInNewContext } from "node:vm";
 import { expect, test } from "vitest";
 import { importersOf, relatedTests } from "../mutation/related.ts";
-import { type Mutant, sampleMutants } from "../mutation/sample.ts";
+import { type Mutant, productSources, sampleMutants } from "../mutation/sample.ts";
 
 const SOURCES = new Map([["a.ts", "const limit = 3;\nresult = input > limit;\n"]]);
+
+test("paths restrict the sample to a part of the product, and a path that matches nothing is refused", () => {
+  const product = ["client/a.ts", "worker/b.ts", "worker/client/c.ts"];
+  const sources = new Map([...product, "test/d.ts"].map((file) => [file, ""]));
+  const filesOf = (...paths: string[]) => [...productSources(sources, paths).keys()];
+  expect(filesOf()).toEqual(product);
+  expect(filesOf("client/", "worker/b.ts")).toEqual(["client/a.ts", "worker/b.ts"]);
+  expect(() => filesOf("client/", "test/")).toThrow('starts with "test/"');
+});
 
 test("a seed determines the sample, which has each mutant once", async () => {
   const changes = async (count: number, seed: number) =>
