@@ -14,6 +14,7 @@ import unstorageDriver from "../../../client/adapters/unstorage.ts";
 import { createTestHalo } from "../../../testing/index.ts";
 import { checkKey } from "../../../worker/http/key.ts";
 import { scaled } from "../../support/effort.ts";
+import { connect } from "../client/connect.ts";
 
 const halo = createTestHalo();
 beforeEach(() => halo.clear());
@@ -186,4 +187,22 @@ test("two unstorage mounts on one client have their own keys", async () => {
   expect((await storage.getKeys()).sort()).toEqual(["page:1", "pages:1"]);
   await storage.clear("page");
   expect([await storage.getItem("page:1"), await storage.getItem("pages:1")]).toEqual([null, "many"]);
+});
+
+describe("a read of many keys", () => {
+  test.each(["short", LONG])("returns a value that is too large for a batch (%#)", async (key) => {
+    const driver = unstorageDriver({ halo });
+    const large = "x".repeat(2 ** 20 + 1);
+    await driver.setItem(key, large);
+    await driver.setItem("escaped", "\ufeff\0\0\0\0");
+    await driver.setItemRaw("binary", Uint8Array.of(255));
+    const items = await driver.getItems([key, "escaped", "binary", "absent"].map((key) => ({ key })));
+    expect(items.map(({ value }) => value)).toEqual([large, "\ufeff\0\0\0\0", null, null]);
+  });
+
+  test("from a store rejects if one key fails, instead of reporting a miss", async () => {
+    const { halo, edge } = connect({ retry: { attemptsMax: 1 } });
+    edge.itemFailures.set("b", [{ status: 403, problem: "forbidden" }]);
+    await expect(unstorageDriver({ halo }).getItems([{ key: "a" }, { key: "b" }])).rejects.toThrow("forbidden");
+  });
 });

@@ -84,3 +84,17 @@ test.each<[string, () => unknown]>([
 ])("the error says %s", async (message, call) => {
   await expect(async () => await call()).rejects.toThrow(message);
 });
+
+test.each([{ kv: undefined }, { kv: {} }, { read: "both" }, { waitUntil: undefined }])(
+  "a KV migration with %o says what it expects",
+  (wrong) => {
+    expect(() => haloKV(halo, { ...migration, ...wrong } as never)).toThrow("A KV migration expects");
+  },
+);
+
+test("unstorage's driver exposes its client and its options", () => {
+  const options = { halo };
+  const driver = unstorageDriver(options);
+  expect(driver.getInstance()).toBe(halo);
+  expect(driver.options).toBe(options);
+});

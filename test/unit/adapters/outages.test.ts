@@ -190,3 +190,15 @@ test("a test Halo is used again as soon as its faults are cleared", async () => 
   halo.faults.clear();
   expect((await timed(halo.getOrSetEntry("k", () => 1))).result).toMatchObject({ source: "loaded" });
 });
+
+test.each<[string, string, Use]>([
+  ["Keyv get", "HaloUnavailableError", (halo) => new KeyvHalo(halo).get("k")],
+  ["cache.match", "HaloUnavailableError", (halo) => httpCache(halo).match(PAGE)],
+  ["Keyv set", "HaloTimeoutError", (halo) => new KeyvHalo(halo).set("k", "v")],
+  ["cache.put", "HaloTimeoutError", (halo) => httpCache(halo).put(PAGE, page())],
+])("while caches skip Halo, %s reports a %s, because only a write is still sent", async (_, name, use) => {
+  const { halo, onError } = hanging();
+  await timed(halo().getOrSet("k", () => 1));
+  await timed(use(halo()));
+  expect(onError.mock.lastCall?.[0]).toMatchObject({ name, slug: "circuit-open" });
+});

@@ -266,6 +266,17 @@ describe("while Halo answers the reads", () => {
     expect(kv.text("a")).toBe("1");
   });
 
+  test("a reconciliation does not report a recent write that KV does not show yet", async () => {
+    const { kv, readsHalo, idle, step, run } = await createWorld({ a: "old" });
+    await run(BACKFILL);
+    while ((await step(RECONCILE, "halo")).wait === undefined);
+    pass(30);
+    kv.freezeReads();
+    await readsHalo.put("a", "new");
+    await idle();
+    expect(await run(RECONCILE, "halo")).toEqual({ skipped: 1 });
+  });
+
   test("a repair is refused", async () => {
     const { step } = await createWorld();
     await expect(step(REPAIR, "halo")).rejects.toThrow("only for a backfill while KV answers");

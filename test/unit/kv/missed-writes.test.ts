@@ -7,6 +7,8 @@ import { haloKV, kvMigrationStatus } from "../../../client/kv/index.ts";
 import { HALO_WAIT_MS } from "../../../client/kv/migration.ts";
 import { newPendingId, PENDING_PREFIX } from "../../../client/kv/pending-writes.ts";
 import { GATE_CHECK_MS, KV_CHECK_MS } from "../../../client/kv/read-gate.ts";
+import { INLINE_BYTES_MAX } from "../../../client/kv/store.ts";
+import { later } from "../../support/fake-time.ts";
 import { createWorld, now, pass } from "./world.ts";
 
 const REPAIR = { name: "repair" } as const;
@@ -41,6 +43,13 @@ describe("a write", () => {
     await idle();
     pass(3_600);
     expect([kv.writes, await answersFromHalo()]).toEqual([2, true]);
+  });
+
+  test.each(["new", null])("of %j is in Halo when its caller continues", async (value) => {
+    const { readsKV, onlyHalo, hooks } = await backfilled();
+    hooks.once(`before Halo ${value === null ? "DELETE" : "PUT"} /v1/kv/a`, () => later(100, undefined));
+    await (value === null ? readsKV.delete("a") : readsKV.put("a", value));
+    expect(await onlyHalo.get("a")).toBe(value);
   });
 
   test("waits once for a Halo that hangs", async () => {
@@ -87,6 +96,21 @@ describe("a write", () => {
     await idle();
     pass(3_600);
     expect(await answersFromHalo()).toBe(true);
+  });
+
+  test.each([
+    ["KV put() limit exceeded for the day.", false],
+    ["KV PUT failed: 408 Request Timeout", true],
+    ["KV PUT failed: 500 after KV PUT failed: 429", true],
+    ["KV PUT failed: 500 after KV put() limit exceeded", true],
+    ["Network connection lost.", true],
+  ])("that fails with %j keeps its record only if KV may have applied it", async (message, mayBeApplied) => {
+    const { readsKV, hooks, idle, answersFromHalo } = await backfilled();
+    hooks.once("before KV put a", () => Promise.reject(new Error(message)));
+    await expect(readsKV.put("a", "new")).rejects.toThrow(message);
+    await idle();
+    pass(3_600);
+    expect(await answersFromHalo()).toBe(!mayBeApplied);
   });
 
   test("does not change the key if neither store takes its record", async () => {
@@ -144,6 +168,17 @@ describe("a missed write", () => {
     await runUntil("repair", REPAIR);
     await missed(() => readsKV.delete("a"));
     expect([await run(REPAIR), await answersFromHalo()]).toEqual([{ skipped: 1 }, false]);
+  });
+
+  test("race: is not repaired while KV may still hide a write that followed it closely", async () => {
+    const { kv, readsKV, onlyHalo, missed, idle, run, step } = await backfilled();
+    await missed(() => readsKV.put("a", "missed"));
+    await step(REPAIR);
+    pass(30);
+    kv.freezeReads();
+    await readsKV.put("a", "newest");
+    await idle();
+    expect([await run(REPAIR), await onlyHalo.get("a")]).toEqual([{ skipped: 1 }, "newest"]);
   });
 
   test("is repaired in one run although many records name its key", async () => {
@@ -246,6 +281,16 @@ describe("while a missed write waits for its repair", () => {
     const { readsKV, readsHalo, missed } = await afterRefusedMirror("signed in");
     await missed(() => (value === null ? readsKV.delete("a") : readsKV.put("a", value)));
     expect(await readsHalo.get("a")).toBe(value);
+  });
+
+  test.each([
+    ["small", 1],
+    ["large", INLINE_BYTES_MAX + 1],
+  ])("KV answers for a marked key if Halo has missed only new metadata of its %s value", async (_, length) => {
+    const value = "x".repeat(length);
+    const { readsKV, readsHalo, missed } = await afterRefusedMirror(value);
+    await missed(() => readsKV.put("a", value, { metadata: "new" }));
+    expect((await readsHalo.getWithMetadata("a")).metadata).toBe("new");
   });
 
   test("the record of a write that never reached KV does not bring a deleted key back", async () => {

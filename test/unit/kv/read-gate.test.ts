@@ -42,6 +42,12 @@ describe('"read": "halo" before the backfill', () => {
     expect(await readsHalo.increment("a")).toBe(2);
   });
 
+  test.each(["kv", "halo"] as const)("does not take a repair with read: %s for a backfill", async (read) => {
+    const { run, newIsolate } = await worldOf({ a: "1" });
+    expect(await run({ name: "repair" }, read)).toEqual({});
+    expect(await newIsolate().get("a")).toBe("1");
+  });
+
   test("waits for a repair if the backfill has found differences", async () => {
     const { kv, readsHalo, run, answersFromHalo } = await worldOf({ a: "old" });
     await readsHalo.put("a", "new code");

@@ -3,6 +3,7 @@
 import { expect, test } from "vitest";
 import { httpCache } from "../../../client/adapters/http.ts";
 import { createTestHalo } from "../../../testing/index.ts";
+import { connect } from "../client/connect.ts";
 import { PAGE, stopDate } from "./site.ts";
 
 stopDate();
@@ -34,6 +35,18 @@ test("variants are stored and deleted one by one", async () => {
   expect(await all()).toEqual([undefined, undefined, "fr"]);
   await cache.delete(PAGE, { ignoreVary: true });
   expect(await all()).toEqual([undefined, undefined, undefined]);
+});
+
+test("match, put and delete take no fill lease, for which a later fetch would wait", async () => {
+  const { halo, edge } = connect();
+  const cache = httpCache(halo);
+  await cache.match(PAGE);
+  await cache.delete(PAGE);
+  await cache.put(PAGE, new Response("page"));
+  const leases = () => edge.seen.filter(({ headers }) => headers.has("halo-fill")).length;
+  expect(leases()).toBe(0);
+  await cache.fetch(PAGE, { fetch: () => new Response() });
+  expect(leases()).toBe(1);
 });
 
 test("what is private or invalid is not stored", async () => {

@@ -1,18 +1,20 @@
 // `HttpCache.fetch` with the real edge and replica: callers that meet, races with purges, attacks, and bad bodies.
 
 import fc from "fast-check";
-import { describe, expect, test, vi } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { httpCache } from "../../../client/adapters/http.ts";
 import { text as textCodec } from "../../../client/index.ts";
 import { PASS_SECONDS } from "../../../client/responses/entry.ts";
+import { fetchUncached } from "../../../client/responses/exchange.ts";
 import { LOAD_MS } from "../../../client/responses/load.ts";
 import { INLINE_BYTES_MAX } from "../../../client/responses/record.ts";
 import { RESERVATION_MS, Recording } from "../../../client/responses/recording.ts";
 import { BODY_BYTES_MAX, STALE_SECONDS } from "../../../client/responses/rules/storing.ts";
-import { SHARE_BYTES_MAX } from "../../../common/memory-budget.ts";
+import { isolateBudget, RESPONSES_CALLER, SHARE_BYTES_MAX } from "../../../common/memory-budget.ts";
 import { scaled } from "../../support/effort.ts";
 import { later } from "../../support/fake-time.ts";
 import { failedRefresh, watchRefreshLog } from "../../support/refresh-log.ts";
+import { connect } from "../client/connect.ts";
 import { FRESH, PAGE, Site, stopDate } from "./site.ts";
 
 stopDate();
@@ -117,6 +119,25 @@ describe("invalidation", () => {
     expect((await site.visit()).body).toBe("1");
   });
 
+  test.for(["OPTIONS", "POST"])("the reply to %s says only that it was forwarded", async (method) => {
+    const site = new Site();
+    await site.visit();
+    expect((await site.visit({ method })).note).toBe("Halo; fwd=method");
+    expect((await site.visit()).body).toBe(method === "POST" ? "3" : "1");
+  });
+
+  test("race: a caller that finds a response outdated does not remove its replacement", async () => {
+    const site = new Site(TAGGED);
+    await site.visit();
+    site.skip(60);
+    const fetch = async () => {
+      await httpCache(site.halo).put(PAGE, new Response("new", { headers: FRESH }));
+      return new Response(null, { headers: { ...FRESH, ETag: '"b"' } });
+    };
+    await site.visit({ method: "HEAD", fetch });
+    expect(await (await httpCache(site.halo).match(PAGE))?.text()).toBe("new");
+  });
+
   test("a HEAD freshens the response, or removes it if it has changed", async () => {
     const site = new Site(TAGGED);
     await site.visit();
@@ -196,6 +217,12 @@ describe("attacks", () => {
       expect((await site.visit({}, PAGE + end)).body).toBe(`${ends.indexOf(end) + 1}`);
   });
 
+  test("the origin gets only Halo's own members of Via, by which a proxy detects a loop", async () => {
+    const site = new Site();
+    await site.visit({ headers: { Via: "1.1 halo-a, 1.1 other, 1.1 halo-b" } });
+    expect(site.asked[0]?.headers.get("via")).toBe("1.1 halo-a, 1.1 halo-b");
+  });
+
   test("a fragment is in no key, so it does not reach the origin", async () => {
     const site = new Site();
     site.origin = ({ url }) => new Response(url, { headers: FRESH });
@@ -256,7 +283,7 @@ describe("attacks", () => {
     await site.visit();
     site.skip(60);
     site.origin = ({ headers }) => (headers.has("if-none-match") ? notModified({ ETag: '"b"' }) : new Response("new"));
-    expect((await site.visit()).body).toBe("new");
+    expect(await site.visit()).toMatchObject({ body: "new", note: "Halo; fwd=bypass; detail=unusable-304" });
   });
 });
 
@@ -287,6 +314,92 @@ describe("bodies", () => {
     });
     site.origin = () => new Response(body, { headers: FRESH });
     expect([(await site.visit()).body, (await site.visit()).body]).toEqual(["page", "page"]);
+  });
+
+  test.for([
+    ["gzip", PAGE, [null, null, 'W/"a"']],
+    ["br", PAGE, [null, null, 'W/"a"']],
+    ["compress", PAGE, ["compress", "4", '"a"']],
+    ["gzip, compress", PAGE, ["gzip, compress", "4", '"a"']],
+    ["gzip", "", ["gzip", "4", '"a"']],
+  ] as const)(
+    "a body in %s from %j keeps its headers unless the runtime has decoded it",
+    async ([coding, url, kept]) => {
+      const site = new Site();
+      const headers = { ...TAGGED, "Content-Encoding": coding, "Content-Length": "4" };
+      // Only a response of the runtime's `fetch` has a URL.
+      site.origin = () => Object.defineProperty(new Response("page", { headers }), "url", { value: url });
+      const reply = await site.visit();
+      expect(["content-encoding", "content-length", "etag"].map((name) => reply.headers.get(name))).toEqual(kept);
+    },
+  );
+
+  test.for([
+    [24_000, "hit"],
+    [26_000, "slow-body"],
+  ] as const)("a load has 25 seconds for head and body: after %i ms, the next visit says %s", async ([ms, note]) => {
+    const site = new Site();
+    const fetch = () => {
+      site.skip(10);
+      const body = new ReadableStream({ pull: (controller) => later(ms - 10_000, 0).then(() => controller.close()) });
+      return new Response(body, { headers: FRESH });
+    };
+    await site.visit({ fetch });
+    expect((await site.visit()).note).toContain(note);
+  });
+
+  test.for([
+    [206, { Range: "bytes=-1" }],
+    [304, { "If-None-Match": '"a"' }],
+  ] as const)("a load whose caller gets a %i frees the memory of its body", async ([status, headers]) => {
+    const resized = vi.spyOn(isolateBudget, "resize");
+    onTestFinished(() => resized.mockRestore());
+    expect(await new Site(TAGGED).visit({ headers })).toMatchObject({
+      status,
+      note: expect.stringContaining("stored"),
+    });
+    expect(resized.mock.calls.findLast(([{ caller }]) => caller === RESPONSES_CALLER)?.[1]).toBe(0);
+  });
+
+  test.for([1, 2])(
+    "a body's memory counts until it is stored and read, if %i of 2 chunks are read first",
+    async (early) => {
+      const memory = { tryResize: () => true, release: vi.fn() };
+      const recording = new Recording(new Response(ReadableStream.from([Uint8Array.of(1), Uint8Array.of(2)])), memory);
+      const reader = recording.stream().getReader();
+      await recording.record(1_000, async () => {
+        for (let at = 0; at < early; at++) await reader.read();
+      });
+      expect(memory.release).not.toHaveBeenCalled();
+      await reader.read();
+      expect(memory.release).toHaveBeenCalled();
+    },
+  );
+
+  test.for([true, false])(
+    "a body that breaks is fetched again only if its range was withheld: %s",
+    async (isWithheld) => {
+      const site = new Site();
+      // Only the first request for a URL has the caller's range.
+      if (isWithheld) await site.visit({ ...CSV, fetch: () => new Response("csv", { headers: FRESH }) });
+      site.origin = () => new Response("cut", { headers: { ...FRESH, "Content-Length": "9" } });
+      const { note } = await site.visit({ headers: { Range: "bytes=0-0" } });
+      expect(site.asked.map(({ headers }) => headers.has("range"))).toEqual(isWithheld ? [false, true] : [true]);
+      expect(note).toContain(isWithheld ? "fwd=bypass; detail=large-body" : "fwd=uri-miss");
+    },
+  );
+
+  test("race: a caller at a weak level stops waiting for a body that turns out to be slow", async () => {
+    vi.useRealTimers();
+    const { halo, edge } = connect({ consistency: "eventual" });
+    const body = new ReadableStream({ pull: (controller) => later(20_000, 0).then(() => controller.close()) });
+    const slow = await httpCache(halo).fetch(PAGE, { fetch: () => new Response(body, { headers: FRESH }) });
+    const other = await httpCache(halo).fetch(PAGE, { fetch: () => new Response() });
+    await slow.text();
+    expect(other.headers.get("cache-status")).toContain("slow-body");
+    // A near cache would repeat that the flag of a slow body is absent.
+    const reads = edge.seen.filter(({ method, headers }) => method === "GET" && !headers.has("halo-fill"));
+    expect(new Set(reads.map(({ headers }) => headers.get("halo-consistency")))).toEqual(new Set(["strong"]));
   });
 
   test("an endless body is passed on, and ends with its caller", async () => {
@@ -336,6 +449,46 @@ describe("bodies", () => {
       expect(await site.visit()).toMatchObject({ body: text, note: expect.stringContaining("stored") });
     },
   );
+});
+
+describe("a slow origin", () => {
+  async function staleSite(delayMs: number, window = ", stale-if-error=30") {
+    // The shard ends a caller's wait only if the date moves.
+    vi.useRealTimers();
+    const site = new Site({ "Cache-Control": `max-age=60${window}` });
+    await site.visit();
+    site.halo.clock.advance(60_000);
+    site.origin = () => later(delayMs, new Response("new", { headers: FRESH }));
+    return site;
+  }
+
+  test("leaves all callers with the stale response after a second, and its answer is stored later", async () => {
+    const site = await staleSite(5_000);
+    for (const { body, note } of await together(site))
+      expect([body, note]).toEqual(["1", expect.stringMatching(/hit; .*detail=origin-slow/)]);
+    expect([(await site.visit()).body, site.asked.length]).toEqual(["new", 2]);
+  });
+
+  test.for([
+    ["within a second", 900, undefined, {}],
+    ["without stale-if-error", 5_000, "", {}],
+    ["without waitUntil", 5_000, undefined, { waitUntil: undefined }],
+  ] as const)("is awaited %s", async ([, delayMs, window, init]) => {
+    const site = await staleSite(delayMs, window);
+    expect((await site.visit(init)).body).toBe("new");
+  });
+});
+
+test("a request to the origin bypasses the runtime's own cache, which a purge would not reach", async () => {
+  const fetch = vi.spyOn(globalThis, "fetch").mockResolvedValue(new Response());
+  onTestFinished(() => fetch.mockRestore());
+  for (const isShared of [true, false]) await fetchUncached(new Request(PAGE), isShared);
+  await fetchUncached(Object.assign(new Request(PAGE), { cf: { polish: "off", cacheTtl: 60 } }), false, { own: 1 });
+  expect(fetch.mock.calls.map(([, init]) => init)).toEqual([
+    { cache: "no-store" },
+    {},
+    { own: 1, cf: { polish: "off", cacheTtl: -1, cacheLevel: "bypass" } },
+  ]);
 });
 
 test("a stale response ages while its origin is silent", async () => {

@@ -1,6 +1,7 @@
 // What the near cache serves, and which calls that takes. invalidation.test.ts checks the bounds under races.
 
 import { beforeEach, describe, expect, test } from "vitest";
+import { SHARED_VALUE_BYTES_MAX } from "../../../../worker/near-cache/near-store.ts";
 import { OwnWrites, SILENT_WRITE_MS } from "../../../../worker/near-cache/own-writes.ts";
 import { SHARED_SKEW_MS } from "../../../../worker/near-cache/serving.ts";
 import { EXACT_WRITES_MAX } from "../../../../worker/near-cache/write-table.ts";
@@ -91,6 +92,36 @@ describe("a read", () => {
     expect(await world.read("a")).toBe("old from isolate");
   });
 
+  test.each([
+    ["key", (long: string) => [long, {}] as const],
+    ["value", (long: string) => ["", { value: new Uint8Array(2 * long.length) }] as const],
+    ["content type", (long: string) => ["", { contentType: long }] as const],
+    ["metadata", (long: string) => ["", { extras: { metadata: long } }] as const],
+  ])("counts an entry's %s towards the isolate's memory", async (_, entryOf) => {
+    const [prefix, rest] = entryOf("x".repeat(POOL_BYTES / 64));
+    const keys = Array.from({ length: 40 }, (_, at) => prefix + at);
+    const near = world.isolate({ shared: undefined });
+    for (const key of keys) {
+      world.put(key, "v", rest);
+      await world.read(key, {}, near);
+    }
+    const results = await Promise.all(keys.map((key) => near.read({ ...target(key), ...MINUTE, isLocalOnly: true })));
+    const kept = results.filter(({ status }) => status === "ok").length;
+    expect(kept).toBeGreaterThan(0);
+    expect(kept).toBeLessThan(32);
+  });
+
+  test.each([
+    ["a balance policy", { balance: "p2c" }, {}],
+    ["a bound within the skew of clocks", { boundMs: SHARED_SKEW_MS }, {}],
+    ["an omitted value", { omitValue: true }, {}],
+    ["a large value", {}, { value: new Uint8Array(SHARED_VALUE_BYTES_MAX + 1) }],
+  ] as const)("with %s stores no entry in the data centre", async (_, options, entry) => {
+    world.put("a", "v", entry);
+    await world.read("a", options);
+    expect(await world.read("a", { omitValue: true }, world.isolate())).toBe("undefined from leader");
+  });
+
   test("does not trust an entry after the clock was set back", async () => {
     let backMs = 0;
     const near = world.isolate({ now: () => world.clock.nowMs - backMs });
@@ -148,6 +179,22 @@ describe("an own write", () => {
   test("is read and kept, although the clock stands still", async () => {
     await world.near.write(removal("a"));
     expect([await world.read("a"), await world.read("a")]).toEqual(["own from leader", "own from isolate"]);
+  });
+
+  test("whose reply has the row is read with one call at the reader's level", async () => {
+    world.returnsRows = true;
+    await world.near.write(removal("a"));
+    takeCalls();
+    expect(await world.read("a")).toMatch(/^own/);
+    expect(world.calls).toMatchObject([MINUTE]);
+  });
+
+  test("race: that a quorum read has returned is not undone by a follower with the index of that read", async () => {
+    world.quorumIndex = 1;
+    await world.near.write(removal("a"));
+    expect(await world.read("a")).toBe("own from follower");
+    await world.clock.pass(2_000);
+    expect(await world.read("a", EVENTUAL)).toMatch(/^own/);
   });
 
   test("race: is applied after the edge has given up", async () => {

@@ -19,6 +19,7 @@ import { checkKey } from "../../../../worker/http/key.ts";
 import { targetIn } from "../../../../worker/http/key-target.ts";
 import { encodeCursor } from "../../../../worker/v1/schemas/cursor.ts";
 import { scaled } from "../../../support/effort.ts";
+import { ManualClock } from "../../../support/manual-clock.ts";
 import { NOW_MS, StoreClient } from "../store-client.ts";
 
 const SCOPE = { cluster: "tag", namespace: ALL_NAMESPACES, prefix: "" };
@@ -336,6 +337,24 @@ describe("a file that is not whole", () => {
     }
   });
 
+  test.each([
+    ["an unknown kind of line", '"type":"entry"', '"type":"other"', "neither an entry nor a part"],
+    ["a field of the wrong type", '"size":7', '"size":"7"', "neither an entry nor a part"],
+    ["a wrong number of entries", '"entries":2', '"entries":3', "counts 3 entries"],
+    ["a wrong size", '"size":7', '"size":8', "expected 8"],
+    ["an invalid namespace", '"namespace":"shop"', '"namespace":"a shop"', "namespace"],
+    ["invalid base64", btoa("value 1"), "!!!!", "base64"],
+    ["no value", `"value":"${btoa("value 1")}"`, '"size":7', "neither a value nor parts"],
+    ["a value and parts", '"size":7', '"size":7,"parts":2', "has no value"],
+  ])("is refused if it has %s, although its digest is right", async (_, original, replacement, detail) => {
+    const [covered = ""] = (await segment(filled(2))).replace(original, replacement).split(',"sha256":');
+    const text = `${covered},"sha256":"${createHash("sha256").update(covered).digest("hex")}"}\n`;
+    const target = new StoreClient();
+    const { problem } = await imported(target, text);
+    expect(problem).toMatchObject({ slug: "malformed-import", detail: expect.stringContaining(detail) });
+    expect(target.entries.size).toBe(0);
+  });
+
   test("is refused with the reason if it has a newer version", async () => {
     const text = (await segment(filled(2))).replace('"version":1', '"version":2');
     expect(await imported(new StoreClient(), text)).toMatchObject({
@@ -452,6 +471,27 @@ describe("an import that stops half way", () => {
     expect(problem?.slug).toBe("overloaded");
     expect(target.batches.length * shards).toBeLessThan(50);
   });
+
+  test.each([
+    [0, 13_100],
+    [1, 26_200],
+  ])(
+    "has paused ever longer, so that a shard can elect a leader (jitter %i, %i ms in all)",
+    async (jitter, totalMs) => {
+      const client = new StoreClient();
+      client.refuse = () => ({ status: "unavailable", reason: "no leader", term: 1 });
+      const clock = new ManualClock();
+      const startMs = clock.nowMs;
+      const importer = new Importer(
+        { client, timers: clock, now, random: () => jitter, shards: 1 },
+        { mode: "if-absent", resume: undefined, id: "import" },
+      );
+      expect(await clock.until(importer.run(streamOf(await segment(filled(1)))))).toMatchObject({
+        slug: "unavailable",
+      });
+      expect(clock.nowMs - startMs).toBe(totalMs);
+    },
+  );
 
   test("does not retry if the shard is full", async () => {
     const target = new StoreClient();
