@@ -75,3 +75,16 @@ test.runIf(IS_FULL_EFFORT)(
       expect(await callsDuring(cluster, () => time.pass(60_000))).toHaveLength(0);
     }),
 );
+
+test("race: the only voter hibernates before its successor answers, and the health check finishes the replacement", () =>
+  withCluster({ HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_STANDBY: "off" }, async (cluster) => {
+    const { deployment, halo, operator, time } = cluster;
+    await halo.set("a", 1);
+    deployment.onCall = ({ method }) => method === "receive" && Promise.reject(new Error("Network connection lost."));
+    await operator.publish({ kind: "replace_replica", shard: 0, replica: 0, region: "weur" });
+    await operator.untilHibernated();
+    deployment.onCall = () => undefined;
+    for (let run = 0; run < 3; run++) await deployment.cron().then(() => time.pass(600_000));
+    expect((await operator.published()).shards[0]?.former).toBeUndefined();
+    expect(await halo.get("a")).toBe(1);
+  }));

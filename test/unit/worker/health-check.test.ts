@@ -123,6 +123,8 @@ class Cluster implements HealthCheckPorts {
   /** For each wake-up call: the moving slots in its topology. */
   readonly wokenSources: number[][] = [];
 
+  tell = async () => true;
+
   wakeUp: HealthCheckPorts["wakeUp"] = async ({ moves = [], cancelled = [] }) => {
     this.wokenSources.push([...moves, ...cancelled].map(({ slot }) => slot));
   };
