@@ -95,7 +95,8 @@ export class VoterGate {
       });
     for (let round = 0; round < ROUNDS_MAX && decide() === undefined; round++) {
       const decided = new Promise<void>((resolve) => {
-        this.#onAnswer = () => decide() && resolve();
+        // Race: all voters have lost their storage, and accept each other. Only the Directory can refuse them.
+        this.#onAnswer = () => this.#answers.has(DIRECTORY) && decide() && resolve();
       });
       const asked = isInitial || this.#answers.get(DIRECTORY) === "unknown" ? peers : [];
       const calls = [

@@ -352,3 +352,14 @@ test.for([
       expect(await halo.count()).toBe(3);
     }),
 );
+
+test("race: all voters are erased, and accept each other before the Directory refuses them", () =>
+  withCluster(ONE_SHARD, async (cluster) => {
+    const { deployment, halo, time } = cluster;
+    await halo.set("k", "v");
+    await time.pass(60_000);
+    for (const name of [R0, R1, R2]) erase(cluster, name);
+    deployment.onCall = ({ to, method }) =>
+      to === DIRECTORY && method === "registerVoter" && new Promise<void>((resolve) => time.after(500, resolve));
+    await expect(halo.get("k")).rejects.toThrow("has lost its storage");
+  }));
