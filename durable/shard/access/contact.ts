@@ -19,7 +19,7 @@ export const EVENTUAL_AGE_MS_MAX = 60_000;
 
 /** How long a check waits for a majority, whose objects may have to start cold. */
 export const MAJORITY_WAIT_MS = 1_250;
-/** How long it waits for the voters beyond a majority, and for a majority that the previous check has not reached. */
+/** How long it waits before it asks the voters beyond a majority. After a check without a majority, it waits no longer. */
 export const SHORT_WAIT_MS = 250;
 /** A scan cannot name its rows in advance. So beside values with a lifetime, its state may only be this old. */
 const SCAN_AGE_MS_MAX = 1_000;
@@ -118,23 +118,35 @@ export class Contact {
     return hasWinner || pongs.length === membership.voters.length ? pongs : undefined;
   }
 
-  /** Returns the voters' answers, with this replica's own, as soon as they include the last leader's. */
+  /**
+   * Returns the voters' answers, with this replica's own, as soon as they include the last leader's. Calls are billed, so
+   * it first asks only a majority with the probable leader.
+   */
   async #ping(): Promise<readonly Received[]> {
     const { core, ports } = this.#deps;
-    const { id, lastIndex, membership, term, vote } = core.status;
+    const { id, lastIndex, leader, membership, term, vote } = core.status;
     const own: Pong = { term, lastIndex, vote, sentAtMs: ports.timers.now() };
     const pongs: Received[] = [];
-    const [majority, complete] = [Promise.withResolvers<true>(), Promise.withResolvers<true>()];
-    const calls = membership.voters.map(async (from) => {
+    const [majority, wasPartitioned] = [quorumSize(membership.voters.length), this.#wasPartitioned];
+    const complete = Promise.withResolvers<void>();
+    const ask = async (from: string) => {
       const { sentAtMs = NEVER, ...pong } = from === id ? own : await ports.transport.ping(from);
       pongs.push({ ...pong, from, sentAtMs, receivedMs: ports.timers.now() });
-      if (pongs.length >= quorumSize(membership.voters.length)) majority.resolve(true);
-      if (this.#withLastLeader(pongs) !== undefined) complete.resolve(true);
-    });
-    void Promise.allSettled(calls).then(() => complete.resolve(true));
-    const waitMs = this.#wasPartitioned ? SHORT_WAIT_MS : MAJORITY_WAIT_MS;
-    if (await inTime(Promise.race([majority.promise, complete.promise]), waitMs, ports.timers))
-      await inTime(complete.promise, SHORT_WAIT_MS, ports.timers);
+      // Race: distant voters always answer after the short wait, so the partition would never seem to end.
+      if (pongs.length >= majority) this.#wasPartitioned = false;
+      if (this.#withLastLeader(pongs) !== undefined) complete.resolve();
+    };
+    const wait = (calls: Promise<unknown>, ms: number) =>
+      inTime(Promise.race([calls, complete.promise]), ms, ports.timers);
+    const rank = (voter: string) => [vote, leader, id].lastIndexOf(voter);
+    const voters = membership.voters.toSorted((left, right) => rank(right) - rank(left));
+    const first = Promise.allSettled((wasPartitioned ? voters : voters.slice(0, majority)).map(ask));
+    await wait(first, SHORT_WAIT_MS);
+    if (wasPartitioned || this.#withLastLeader(pongs) !== undefined) return pongs;
+    const rest = Promise.allSettled(voters.slice(majority).map(ask)).then(
+      async () => pongs.length < majority && (await first),
+    );
+    await wait(rest, MAJORITY_WAIT_MS - SHORT_WAIT_MS);
     return pongs;
   }
 }

@@ -217,7 +217,7 @@ describe("bounded and eventual", () => {
     expect(new Set(replies.filter(({ status }) => status === "ok").map(textIn))).toEqual(new Set(["new"]));
   });
 
-  test("a replica that lacks nothing asks each voter once a minute", async () => {
+  test("a replica that lacks nothing asks once a minute", async () => {
     const group = new ShardGroup();
     await group.lead(0);
     await written(group, "k", "v");
@@ -228,7 +228,7 @@ describe("bounded and eventual", () => {
       expect(textIn(await group.clock.until(follower.read("k", "eventual")))).toBe("v");
       await group.clock.pass(1_000);
     }
-    expect(group.network.calls.map(({ kind }) => kind)).toEqual(["ping", "ping", "ping", "ping"]);
+    expect(group.network.calls.map(({ kind }) => kind)).toEqual(["ping", "ping"]);
   });
 
   test("only the leader meets a bound of zero", async () => {
@@ -321,7 +321,7 @@ describe("time", () => {
     group.network.calls.length = 0;
     for (let read = 0; read < 3; read++)
       expect(await group.clock.until(group.host(1).read("k", "eventual"))).toMatchObject({ entry: undefined });
-    expect(group.network.calls.map(({ kind }) => kind)).toEqual(["ping", "ping"]);
+    expect(group.network.calls.map(({ kind }) => kind)).toEqual(["ping"]);
   });
 
   test("a follower whose time lags reports an access as soon as it is due", async () => {
