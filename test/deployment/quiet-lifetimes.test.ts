@@ -45,12 +45,12 @@ test.each([
 );
 
 test("race: a partition ends, and the voters answer only after a replica's short wait", () =>
-  withCluster(ONE_SHARD, async ({ deployment, halo, time }) => {
+  withCluster({ ...ONE_SHARD, HALO_BALANCE: "round-robin" }, async ({ deployment, halo, time }) => {
     await halo.set("forecast", "rain", { ttlMs: MINUTE });
     await time.pass(10 * MINUTE);
     const read = () => time.pass(1_000).then(() => deployment.replicaReader("eeur").get("forecast"));
     deployment.onCall = ({ from }) => from !== "edge" && Promise.reject(new Error("Network connection lost."));
-    expect(await read()).toBe("rain");
+    for (let replica = 0; replica < 3; replica++) expect(await read()).toBe("rain");
     deployment.onCall = ({ from }) => from !== "edge" && new Promise<void>((resolve) => time.after(300, resolve));
     for (let replica = 0; replica < 3; replica++) await read();
     expect(await read()).toBeUndefined();
