@@ -206,3 +206,24 @@ describe("a read of many keys", () => {
     await expect(unstorageDriver({ halo }).getItems([{ key: "a" }, { key: "b" }])).rejects.toThrow("forbidden");
   });
 });
+
+test.each<[string, (name: string) => HaloDriver]>([
+  ["prefix", (prefix) => new HaloDriver({ halo, prefix })],
+  ["namespace", (name) => new HaloDriver({ halo, prefix: "app" }).namespace(name)],
+])("a %s of BentoCache neither reads nor clears one whose name begins with its own", async (_, driverOf) => {
+  const [user, users] = [driverOf("user"), driverOf("users")];
+  await users.set("1", "kept");
+  expect(await user.get("s1")).toBeUndefined();
+  await user.clear();
+  expect(await users.get("1")).toBe("kept");
+});
+
+test.each([
+  [{}, {}],
+  [{ ttl: 60 }, { ttl: 50 }],
+])("unstorage's metadata has the time of a write with %j, and the rest of its lifetime", async (options, rest) => {
+  const driver = unstorageDriver({ halo });
+  await driver.setItem("k", "v", options);
+  halo.clock.advance(10_000);
+  expect(await driver.getMeta("k")).toEqual({ mtime: new Date(Date.now() - 10_000), ...rest });
+});

@@ -98,3 +98,7 @@ test("unstorage's driver exposes its client and its options", () => {
   expect(driver.getInstance()).toBe(halo);
   expect(driver.options).toBe(options);
 });
+
+test("Drizzle caches all queries only with `global`", () => {
+  expect([haloCache(halo).strategy(), haloCache(halo, { global: true }).strategy()]).toEqual(["explicit", "all"]);
+});

@@ -17,8 +17,9 @@ import unstorage from "../../../client/adapters/unstorage.ts";
 import { FALLBACK_AFTER_MS } from "../../../client/fallback.ts";
 import { type ClientOptions, Halo, type LimitFallbackOptions } from "../../../client/index.ts";
 import { haloKV } from "../../../client/kv/index.ts";
+import { INLINE_BYTES_MAX } from "../../../client/responses/record.ts";
 import { createTestHalo } from "../../../testing/index.ts";
-import { pass, timed } from "../../support/fake-time.ts";
+import { later, pass, timed } from "../../support/fake-time.ts";
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers().restoreAllMocks());
@@ -159,6 +160,15 @@ describe("a cold start that outlasts the wait", () => {
     return { halo, settle };
   }
 
+  test("race: asks the origin again only once for several callers", async () => {
+    const { halo, settle } = cold();
+    const fetch = vi.fn(page);
+    await timed(Promise.all([1, 2, 3].map(() => httpCache(halo).fetch(PAGE, { fetch }))));
+    fetch.mockClear();
+    await settle();
+    expect(fetch).toHaveBeenCalledOnce();
+  });
+
   test("ends with the values of Keyv and Drizzle stored", async () => {
     const { halo, settle } = cold();
     const [keyv, queries, tables] = [new KeyvHalo(halo), drizzle(halo), ["t"]];
@@ -194,11 +204,40 @@ test("a test Halo is used again as soon as its faults are cleared", async () => 
 test.each<[string, string, Use]>([
   ["Keyv get", "HaloUnavailableError", (halo) => new KeyvHalo(halo).get("k")],
   ["cache.match", "HaloUnavailableError", (halo) => httpCache(halo).match(PAGE)],
+  ["a limiter", "HaloUnavailableError", (halo) => limiter(halo, 5, { onUnavailable: "allow" }).increment("k")],
+  [
+    "rateLimit",
+    "HaloUnavailableError",
+    (halo) => halo.rateLimit("k", { limit: 5, windowMs: 1_000 }, { onUnavailable: "allow" }),
+  ],
   ["Keyv set", "HaloTimeoutError", (halo) => new KeyvHalo(halo).set("k", "v")],
   ["cache.put", "HaloTimeoutError", (halo) => httpCache(halo).put(PAGE, page())],
 ])("while caches skip Halo, %s reports a %s, because only a write is still sent", async (_, name, use) => {
   const { halo, onError } = hanging();
-  await timed(halo().getOrSet("k", () => 1));
+  await timed(use(halo()));
   await timed(use(halo()));
   expect(onError.mock.lastCall?.[0]).toMatchObject({ name, slug: "circuit-open" });
+});
+
+test("an outage does not bring back a prerendered page of OpenNext, which may have been replaced", async () => {
+  const halo = createTestHalo({ onError() {} });
+  const built = { value: "built", lastModified: 1 };
+  const pages = haloIncrementalCache({ halo: () => halo, prerendered: { name: "assets", get: async () => built } });
+  expect((await timed(pages.get("k"))).result).toEqual(built);
+  halo.faults.unavailable();
+  expect((await timed(pages.get("k"))).result).toBeNull();
+});
+
+test("a large body that Halo opens after the caller has fallen back is cancelled", async () => {
+  const memory = createTestHalo();
+  await timed(httpCache(memory).put(PAGE, new Response(new Uint8Array(INLINE_BYTES_MAX + 1), page())));
+  const cancel = vi.fn();
+  const request: typeof memory.binding.request = async (sent) => {
+    const reply = await memory.binding.request(sent);
+    return reply.status === 206 ? later(3_000, { ...reply, body: new ReadableStream({ cancel }) }) : reply;
+  };
+  const halo = new Halo({ binding: { request }, onError() {} });
+  expect((await timed(httpCache(halo).fetch(PAGE, { fetch: page }))).ms).toBe(FALLBACK_AFTER_MS);
+  await pass(3_000);
+  expect(cancel).toHaveBeenCalledOnce();
 });

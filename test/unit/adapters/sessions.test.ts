@@ -66,6 +66,13 @@ describe("Better Auth", () => {
     expect([await auth.userOf(cook), (await auth.userOf(chef))?.name]).toEqual([undefined, "chef"]);
   });
 
+  test("race: a sign-out whose tombstone fails is not acknowledged, because a refresh could undo a plain delete", async () => {
+    const storage = haloStorage(halo);
+    await storage.set("t", JSON.stringify({ session: { token: "t", userId: "ada" }, user: {} }), 60);
+    refusal = { status: 503, type: "/problems/unavailable" };
+    await expect(storage.delete("t")).rejects.toThrow("unavailable");
+  });
+
   test("a full database leaves sessions usable although they cannot be extended, and they can be revoked", async () => {
     const auth = authOn(haloStorage(halo), { refreshes: true });
     const [laptop, phone] = [await auth.signUp("ada"), await auth.signIn("ada")];

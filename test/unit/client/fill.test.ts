@@ -477,6 +477,19 @@ describe("a stale value", () => {
     expect(await edge.text("k")).toBe("new");
   });
 
+  test("that replaces a slow load within stale-if-error is refreshed although the request has ended", async () => {
+    const { halo, edge } = await stale();
+    await vi.advanceTimersByTimeAsync(FRESH.staleWhileRevalidateMs);
+    const request = new AbortController();
+    const load = ({ signal }: LoadContext) => later(3_000, "new").finally(() => signal.throwIfAborted());
+    const value = halo.getOrSet("k", load, text, { ...FRESH, signal: request.signal, waitUntil() {} });
+    await vi.advanceTimersByTimeAsync(2_000);
+    expect(await value).toBe("old");
+    request.abort();
+    await vi.advanceTimersByTimeAsync(2_000);
+    expect(await edge.text("k")).toBe("new");
+  });
+
   test("without waitUntil is refreshed before the reply, which nothing could cancel", async () => {
     const { halo } = await stale();
     expect(await halo.getOrSetEntry("k", () => "new", text, FRESH)).toMatchObject({ value: "new", source: "loaded" });

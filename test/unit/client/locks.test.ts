@@ -1,7 +1,7 @@
 // Locks and rate limits: one holder, a token that grows, renewal while the work runs, and the end when it fails.
 
 import fc from "fast-check";
-import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import {
   HaloLockHeldError,
   HaloLockLostError,
@@ -352,4 +352,28 @@ test("a rate limit has an idempotency key only if the caller gives one, because 
   await halo.rateLimit("ip", limit);
   await halo.rateLimit("ip", limit, { idempotencyKey: "once" });
   expect(edge.seen.map(({ headers }) => headers.get("Idempotency-Key"))).toEqual([null, "once"]);
+});
+
+test("race: work that returns after a pause of the process has lost its lock, although no timer has fired yet", async () => {
+  const { halo } = connect();
+  const pause = () => {
+    const clock = vi.spyOn(performance, "now").mockReturnValue(performance.now() + 2_000);
+    onTestFinished(() => clock.mockRestore());
+    vi.setSystemTime(Date.now() + 2_000);
+  };
+  await expect(halo.lock("job").run(pause, { ttlMs: 1_000 })).rejects.toThrow(HaloLockLostError);
+});
+
+test("work that ignores its signal does not succeed after a renewal has found the lock lost", async () => {
+  const { halo, edge } = connect();
+  const work = () => {
+    edge.direct.clock.advance(2_000);
+    return later(900, "done");
+  };
+  const outcome = halo
+    .lock("job")
+    .run(work, { ttlMs: 1_000 })
+    .catch((error) => error);
+  await vi.advanceTimersByTimeAsync(1_000);
+  expect(await outcome).toBeInstanceOf(HaloLockLostError);
 });

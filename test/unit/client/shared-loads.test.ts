@@ -3,7 +3,10 @@
 import fc from "fast-check";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { type Halo, op, text } from "../../../client/index.ts";
+import { HomeState } from "../../../client/isolate-state.ts";
+import { SharedLoad } from "../../../client/shared-loads.ts";
 import type { Fetch } from "../../../client/transport.ts";
+import { LOADS_BYTES_MAX } from "../../../common/memory-limits.ts";
 import { coverageBound, scaled } from "../../support/effort.ts";
 import { later, pass, timed } from "../../support/fake-time.ts";
 import { clientOf } from "./connect.ts";
@@ -95,3 +98,19 @@ test("a caller gets a load of its key that overlaps its call and began after the
   await fc.assert(property, { numRuns: scaled(100) });
   expect(shared).toBeGreaterThan(coverageBound(30));
 });
+
+test.each([
+  [1, false],
+  [LOADS_BYTES_MAX, true],
+])(
+  "a result of %i bytes counts towards the isolate's memory, so a late caller loads again: %s",
+  async (size, loads) => {
+    const state = new HomeState("");
+    const home = { sharedState: async () => state };
+    const [first, late] = [new SharedLoad(home, "k"), new SharedLoad(home, "k")];
+    const load = vi.fn(async () => new Uint8Array(size));
+    for (const caller of [first, late])
+      await caller.run(undefined, undefined, load, (bytes) => ({ bytes, contentType: "" }));
+    expect(load).toHaveBeenCalledTimes(loads ? 2 : 1);
+  },
+);

@@ -3,6 +3,7 @@
 import { expect, expectTypeOf, test, vi } from "vitest";
 import {
   Halo,
+  HaloError,
   HaloNetworkError,
   HaloUnknownOutcomeError,
   json,
@@ -10,6 +11,7 @@ import {
   text,
 } from "../../../client/index.ts";
 import { createTestHalo } from "../../../testing/index.ts";
+import { later } from "../../support/fake-time.ts";
 
 const counting = () => vi.fn(async (tx: TransactionContext) => tx.set("a", ((await tx.get("a")) ?? 0) + 1));
 
@@ -87,4 +89,14 @@ test("a function runs again if the keys that it has missed get values too large 
     return value?.length;
   });
   expect(length).toBe(600_000);
+});
+
+test.each<[string, (tx: TransactionContext) => unknown]>([
+  ["a read", (tx) => tx.get("a")],
+  ["the commit", (tx) => tx.set("a", 1)],
+])("%s gets only the rest of the transaction's deadline", async (_, use) => {
+  const halo = new Halo({ binding: { request: () => new Promise(() => undefined) } });
+  const startMs = Date.now();
+  await expect(halo.transaction((tx) => later(600, tx).then(use), { deadlineMs: 1_000 })).rejects.toThrow(HaloError);
+  expect(Date.now() - startMs).toBe(1_000);
 });

@@ -388,6 +388,48 @@ describe("a client", () => {
   });
 });
 
+test("only reads bypass a browser's cache, because that would add a Cache-Control header to a change", async () => {
+  const { edge } = connect();
+  const modes: Record<string, unknown> = {};
+  const halo = clientOf(edge, {
+    fetch(url, init) {
+      modes[`${init.method}`] = init.cache;
+      return edge.fetch(url, init);
+    },
+  });
+  await Promise.all([halo.get("a"), halo.head("a"), halo.set("b", 1), halo.increment("c"), halo.delete("d")]);
+  expect(modes).toStrictEqual({
+    GET: "no-store",
+    HEAD: "no-store",
+    PUT: undefined,
+    POST: undefined,
+    DELETE: undefined,
+  });
+});
+
+test.each([
+  ["image/png", "text/csv", "image/png"],
+  [undefined, "text/csv", "text/csv"],
+  [undefined, "", bytes.contentType],
+])("setStream with the content type %s stores a Blob of the type %j as %s", async (contentType, type, stored) => {
+  const { halo } = connect();
+  await halo.setStream("k", new Blob(["v"], { type }), { contentType });
+  expect((await halo.head("k"))?.contentType).toBe(stored);
+});
+
+test("each kind of read says that a value is stale", async () => {
+  const { halo, edge } = connect();
+  await halo.set("k", 1, { ttlMs: 1_000, staleWhileRevalidateMs: 60_000 });
+  edge.direct.clock.advance(1_000);
+  const entries = [
+    await halo.getEntry("k"),
+    await halo.head("k"),
+    await halo.getStreamEntry("k"),
+    ...(await halo.getEntries(["k"])),
+  ];
+  expect(entries.map((entry) => entry?.isStale)).toEqual([true, true, true, true]);
+});
+
 test("types follow the codec", () => {
   const { halo } = connect();
   expectTypeOf(halo.getEntry("k", user)).resolves.toEqualTypeOf<Entry<User> | undefined>();

@@ -34,6 +34,13 @@ test("a put is still refused before it changes either store", async () => {
   expect(kv.text("a")).toBe("signed in");
 });
 
+test("a put is refused if only the shard of its marker is full, because nothing would show that KV lacks it", async () => {
+  const { shard, hooks, readsHalo, onlyHalo } = await fullWorld();
+  hooks.once("after Halo PUT /v1/kv/kv/halo/a", () => (shard.isFull = false));
+  await expect(readsHalo.put("a", "new")).rejects.toThrow("KV PUT failed: 507");
+  expect(await onlyHalo.get("a")).toBe("signed in");
+});
+
 test("a delete stores its marker in the space that it has freed, so KV may refuse it", async () => {
   const { halo, kv, shard, hooks, readsHalo, optionsOf, idle } = await fullWorld();
   kv.isDown = true;

@@ -23,6 +23,12 @@ test("a response is stored, replaced and deleted, in its client's namespace", as
   ]);
 });
 
+test.for([200, 204, 301])("a %i without a body is stored", async (status) => {
+  const cache = httpCache(createTestHalo());
+  await cache.put(PAGE, new Response(null, { status, headers: { "Cache-Control": "max-age=60" } }));
+  expect((await cache.match(PAGE))?.status).toBe(status);
+});
+
 test("variants are stored and deleted one by one", async () => {
   const cache = httpCache(createTestHalo());
   const languages = ["en", "de", "fr"];

@@ -9,13 +9,13 @@ import { fetchUncached } from "../../../client/responses/exchange.ts";
 import { LOAD_MS } from "../../../client/responses/load.ts";
 import { INLINE_BYTES_MAX } from "../../../client/responses/record.ts";
 import { RESERVATION_MS, Recording } from "../../../client/responses/recording.ts";
-import { BODY_BYTES_MAX, STALE_SECONDS } from "../../../client/responses/rules/storing.ts";
+import { BODY_BYTES_MAX, HEAD_CHARS_MAX, STALE_SECONDS } from "../../../client/responses/rules/storing.ts";
 import { isolateBudget, RESPONSES_CALLER, SHARE_BYTES_MAX } from "../../../common/memory-budget.ts";
 import { scaled } from "../../support/effort.ts";
 import { later } from "../../support/fake-time.ts";
 import { failedRefresh, watchRefreshLog } from "../../support/refresh-log.ts";
 import { connect } from "../client/connect.ts";
-import { FRESH, PAGE, Site, stopDate } from "./site.ts";
+import { FRESH, NOW, PAGE, Site, stopDate } from "./site.ts";
 
 stopDate();
 
@@ -138,6 +138,20 @@ describe("invalidation", () => {
     expect(await (await httpCache(site.halo).match(PAGE))?.text()).toBe("new");
   });
 
+  test.for<[string, ResponseInit, ResponseInit]>([
+    ["finds a page that was missing", { status: 404 }, {}],
+    ["no longer finds the page", {}, { status: 404 }],
+    ["has no validator", {}, { headers: FRESH }],
+    ["has another length", {}, { headers: { ...TAGGED, "Content-Length": "9" } }],
+    ["has another date of modification", {}, { headers: { ...TAGGED, "Last-Modified": NOW } }],
+  ])("a HEAD that %s does not freshen the response", async ([, stored, head]) => {
+    const site = new Site();
+    await site.visit({ fetch: () => new Response("old", { headers: TAGGED, ...stored }) });
+    site.skip(60);
+    await site.visit({ method: "HEAD", fetch: () => new Response(null, { headers: TAGGED, ...head }) });
+    expect((await site.visit()).body).toBe("1");
+  });
+
   test("a HEAD freshens the response, or removes it if it has changed", async () => {
     const site = new Site(TAGGED);
     await site.visit();
@@ -222,6 +236,31 @@ describe("attacks", () => {
     await site.visit({ headers: { Via: "1.1 halo-a, 1.1 other, 1.1 halo-b" } });
     expect(site.asked[0]?.headers.get("via")).toBe("1.1 halo-a, 1.1 halo-b");
   });
+
+  test.for(["Cookie", "Authorization"])(
+    "an ignored %s does not reach the origin, even in the first request",
+    async (name) => {
+      const site = new Site({ "Cache-Control": "public, max-age=60" });
+      await site.visit({ ignoreHeaders: [name], headers: { [name]: "secret" } });
+      expect(site.asked.map(({ headers }) => headers.has(name))).toEqual([false]);
+    },
+  );
+
+  test.for([
+    ["Set-Cookie2", "set-cookie", "a=b"],
+    ["Content-Type", "stream", "multipart/x-mixed-replace"],
+    ["Content-Length", "too-large", `${BODY_BYTES_MAX + 1}`],
+    ["Link", "too-large", "x".repeat(HEAD_CHARS_MAX)],
+    ["Content-Encoding", "encoded", "zstd"],
+  ] as const)(
+    "a response whose %s causes %s is not stored, and later callers bypass the cache",
+    async ([name, reason, value]) => {
+      const site = new Site({ ...FRESH, [name]: value });
+      expect((await site.visit()).note).toContain(`detail=${reason}`);
+      for (const body of ["2", "3"])
+        expect(await site.visit()).toMatchObject({ body, note: `Halo; fwd=bypass; detail=${reason}` });
+    },
+  );
 
   test("a fragment is in no key, so it does not reach the origin", async () => {
     const site = new Site();

@@ -51,6 +51,7 @@ const RULES: readonly Rule[] = [
   ["9111 §4.3.2", "max-age=60", 0, `If-Modified-Since: ${LATER}`, "304 hit; ttl=60"],
   ["9111 §4.3.2", TAGGED, 0, 'If-Match: "a"', passed("condition")],
   ["9111 §4.3.4", `${TAGGED} + Age: 70`, 0, "", `${VALIDATED}; detail=not-loader`, "304 + Age: 0"],
+  ["9111 §4.3.4", `${TAGGED} + Age: 60`, 0, "", `${VALIDATED}; detail=not-loader`, "304 + Age: 0"],
   ["9111 §4.3.5", TAGGED, 60, "HEAD", "200 fwd=stale; fwd-status=200"],
   ["9111 §5.2", 'max-age=60, a="b, private', 0, "", passed("malformed")],
   ["9111 §5.2.1.1", TAGGED, 10, "max-age=5", "200 fwd=request; fwd-status=304", "304"],

@@ -3,6 +3,7 @@
 import { describe, expect, test, vi } from "vitest";
 import type { FetchOptions } from "../../../client/adapters/http.ts";
 import { PASS_SECONDS } from "../../../client/responses/entry.ts";
+import { checksumsOf, differsParameter } from "../../../client/responses/rules/miss-cause.ts";
 import { cacheUrl } from "../../../client/responses/rules/query.ts";
 import { MISSES_MIN, MissCounter, REPORT_INTERVAL_MS } from "../../../worker/proxy/miss-report.ts";
 import { FRESH, PAGE, Site, stopDate } from "./site.ts";
@@ -187,6 +188,12 @@ describe("query parameters", () => {
     expect((await visit("?gclid=x&id=1", "POST")).body).toBe("?gclid=x&id=1");
     expect((await visit("?id=1")).note).toContain("uri-miss");
   });
+});
+
+test("a header's checksum tells long values apart, and has only 16 bits, so that it reveals no credential", () => {
+  const checksums = (end: string) => checksumsOf(new Map([["x-key", "secret".repeat(20) + end]]));
+  expect(checksums("a")[0]?.[1]).toBeLessThan(2 ** 16);
+  expect(["a", "b"].map((end) => differsParameter(checksums("a"), checksums(end)))).toEqual(["", '; differs="x-key"']);
 });
 
 test("a header is reported if its misses outnumber the hits, and then not for a while", () => {

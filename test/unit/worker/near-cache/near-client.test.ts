@@ -1,6 +1,7 @@
 // What the near cache serves, and which calls that takes. invalidation.test.ts checks the bounds under races.
 
 import { beforeEach, describe, expect, test } from "vitest";
+import { LEADER_PATIENCE_MS } from "../../../../worker/near-cache/leader-wait.ts";
 import { SHARED_VALUE_BYTES_MAX } from "../../../../worker/near-cache/near-store.ts";
 import { OwnWrites, SILENT_WRITE_MS } from "../../../../worker/near-cache/own-writes.ts";
 import { SHARED_SKEW_MS } from "../../../../worker/near-cache/serving.ts";
@@ -120,6 +121,17 @@ describe("a read", () => {
     world.put("a", "v", entry);
     await world.read("a", options);
     expect(await world.read("a", { omitValue: true }, world.isolate())).toBe("undefined from leader");
+  });
+
+  test("renews its entries with the list of changes that another isolate has fetched", async () => {
+    for (const key of ["a", "b"]) await world.read(key, SECOND);
+    world.put("b", "new");
+    await world.clock.pass(2_000);
+    await world.read("other", SECOND, world.isolate());
+    expect([await world.read("a", SECOND), await world.read("b", SECOND)]).toEqual([
+      "old from data-centre",
+      "new from leader",
+    ]);
   });
 
   test("does not trust an entry after the clock was set back", async () => {
@@ -258,6 +270,19 @@ describe("an own write", () => {
     expect(await world.read("b", EVENTUAL)).toBe("undefined from follower");
     world.freezeFollower(0);
     expect(await world.read("a", EVENTUAL)).toBe("own from follower");
+  });
+
+  test.each<[string, () => Promise<unknown>, unknown]>([
+    ["read", () => world.read("a", EVENTUAL), "own from leader"],
+    ["count", () => world.clock.until(world.near.count({ ...EVENTUAL, namespace: "", prefix: "" })), 0],
+  ])("race: a %s keeps waiting for a slow leader if the follower refuses", async (_, call, result) => {
+    await world.near.write(removal("a"));
+    await world.clock.pass(10);
+    takeCalls();
+    world.replyMs = 2 * LEADER_PATIENCE_MS;
+    world.refusedLevel = "eventual";
+    expect(await call()).toBe(result);
+    expect(world.calls.at(-1)).toMatchObject(EVENTUAL);
   });
 
   test("tightens the listings of its namespace", async () => {

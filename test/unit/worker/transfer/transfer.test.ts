@@ -226,6 +226,15 @@ describe("a large value", () => {
     expect([...target.entries.keys()]).toEqual(["z"]);
   });
 
+  test("offers no point to resume between its parts, and refuses one", async () => {
+    const all = await segments(withParts("one"));
+    const [before, within] = all.map((text) => /"sha256":"(\w+)"/.exec(text)?.[1]);
+    expect((await imported(new StoreClient(), all.slice(0, 2).join(""))).confirmed).toBe(before);
+    const resumed = (resume?: string) => imported(new StoreClient(), all.join(""), "if-absent", { resume });
+    expect((await resumed(within)).problem?.detail).toContain("ends within a value");
+    expect(await resumed(before)).toMatchObject({ problem: undefined, stored: 1 });
+  });
+
   test("is refused if its segments come with different idempotency keys", async () => {
     const all = await segments(withParts("one"));
     const target = new StoreClient();
