@@ -2,7 +2,7 @@
 // has a new client.
 
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import { OPEN_MS } from "../../../client/edge-circuit.ts";
+import { EdgeCircuit, OPEN_MS } from "../../../client/edge-circuit.ts";
 import { FALLBACK_AFTER_MS } from "../../../client/fallback.ts";
 import {
   bytes,
@@ -16,6 +16,7 @@ import {
   type LoadContext,
   type Loader,
 } from "../../../client/index.ts";
+import { sleep } from "../../../client/retry.ts";
 import { ABANDONED_MS } from "../../../client/shared-loads.ts";
 import type { Fetch } from "../../../client/transport.ts";
 import { later, pass, timed } from "../../support/fake-time.ts";
@@ -357,3 +358,19 @@ test.each([...FAILURES, ...REFUSALS, { status: 504, slug: "unknown-outcome" }])(
     }
   },
 );
+
+test("race: a ping that is answered after its timeout closes the circuit again", async () => {
+  const circuit = new EdgeCircuit();
+  const reply = Promise.withResolvers<undefined>();
+  const checked = circuit.check(() => reply.promise, circuit.answers, 500);
+  await vi.advanceTimersByTimeAsync(1_000);
+  expect(circuit.isOpen).toBe(true);
+  reply.resolve(undefined);
+  await checked;
+  expect(circuit.isOpen).toBe(false);
+});
+
+test("race: a pause between attempts ends at once if its signal has already aborted", async () => {
+  const reason = new Error("gone");
+  expect(await timed(sleep(1_000, AbortSignal.abort(reason)))).toEqual({ result: reason, ms: 0 });
+});

@@ -7,6 +7,7 @@ import { HomeState } from "../../../client/isolate-state.ts";
 import { SharedLoad } from "../../../client/shared-loads.ts";
 import type { Fetch } from "../../../client/transport.ts";
 import { LOADS_BYTES_MAX } from "../../../common/memory-limits.ts";
+import { createTestHalo } from "../../../testing/index.ts";
 import { coverageBound, scaled } from "../../support/effort.ts";
 import { later, pass, timed } from "../../support/fake-time.ts";
 import { clientOf } from "./connect.ts";
@@ -114,3 +115,14 @@ test.each([
     expect(load).toHaveBeenCalledTimes(loads ? 2 : 1);
   },
 );
+
+test("each caller gets its own result if the loader keeps it out of the cache", async () => {
+  const halo = createTestHalo({ onError() {} });
+  halo.faults.unavailable();
+  const call = (value: string) =>
+    halo.getOrSet("k", ({ skip }) => {
+      skip();
+      return later(100, value);
+    });
+  expect((await timed(Promise.all([call("a"), call("b")]))).result).toEqual(["a", "b"]);
+});

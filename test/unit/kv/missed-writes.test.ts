@@ -89,6 +89,33 @@ describe("a write", () => {
     expect(await world.onlyHalo.get("a")).toBe(value);
   });
 
+  test("is left to a repair if Halo returns so late that its background work could be cut short", async () => {
+    const { readsKV, onlyHalo, faults, hooks, idle, run } = await backfilled();
+    faults.unavailable();
+    hooks.once("after pause", () => {
+      pass(20);
+      faults.clear();
+    });
+    await readsKV.put("a", "new");
+    await idle();
+    expect([await onlyHalo.get("a"), await run(REPAIR), await onlyHalo.get("a")]).toEqual([
+      "old",
+      { repaired: 1 },
+      "new",
+    ]);
+  });
+
+  test("race: that reaches Halo after a later one keeps its record, so a repair restores the later one", async () => {
+    const { readsKV, onlyHalo, hooks, idle, run } = await backfilled();
+    hooks.once("before Halo PUT /v1/kv/a", () => {
+      pass(1);
+      return readsKV.put("a", "later");
+    });
+    await readsKV.put("a", "earlier");
+    await idle();
+    expect([await run(REPAIR), await onlyHalo.get("a")]).toEqual([{ repaired: 1 }, "later"]);
+  });
+
   test("that KV refuses leaves no record", async () => {
     const { kv, readsKV, idle, answersFromHalo } = await backfilled();
     await kv.put("a", "old");

@@ -441,6 +441,20 @@ describe("bodies", () => {
     expect(new Set(reads.map(({ headers }) => headers.get("halo-consistency")))).toEqual(new Set(["strong"]));
   });
 
+  test("a stale response is no longer served once its replacement has turned out too large", async () => {
+    const site = new Site({ "Cache-Control": "max-age=60, stale-if-error=600" });
+    await site.visit();
+    site.skip(60);
+    await site.visit({ fetch: () => new Response(new Uint8Array(BODY_BYTES_MAX + 1), { headers: FRESH }) });
+    expect(await site.visit()).toMatchObject({ body: "2", note: "Halo; fwd=bypass; detail=large-body" });
+  });
+
+  test("a request's body may be a stream", async () => {
+    const site = new Site();
+    await site.visit({ method: "POST", body: new Response("sent").body, duplex: "half" });
+    expect(await site.asked[0]?.text()).toBe("sent");
+  });
+
   test("an endless body is passed on, and ends with its caller", async () => {
     const site = new Site();
     const cancel = vi.fn();

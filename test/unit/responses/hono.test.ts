@@ -184,3 +184,14 @@ test("race: a large stale body that is lost while the handler runs fails no requ
   const response = await app.request("/api/large/page");
   expect([response.status, (await response.text()).length]).toEqual([200, body.length]);
 });
+
+test("a function chooses the client for each request", async () => {
+  const halo = createTestHalo();
+  let [tenant, loads] = ["", 0];
+  const app = new Hono()
+    .use(cache({ halo: () => halo.namespace(tenant), ttlMs: 60_000 }))
+    .get("/", (c) => c.text(`${++loads}`));
+  const bodies = [];
+  for (tenant of ["a", "b", "a"]) bodies.push(await (await app.request("/")).text());
+  expect(bodies).toEqual(["1", "2", "1"]);
+});

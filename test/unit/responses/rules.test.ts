@@ -120,3 +120,12 @@ test.for(RULES)("%s: %s, after %i s, %s: %s", async ([, response, seconds, reque
   if (got?.status === 200) expect(got.body).toBe(method === "HEAD" ? "" : "body");
   if (outcome.includes("hit")) expect(got?.headers.has("set-cookie")).toBe(false);
 });
+
+test.for(["max-age", "s-maxage", "stale-while-revalidate", "stale-if-error"])(
+  "9213 §2.1: a CDN-Cache-Control with an invalid %s is ignored",
+  async (name) => {
+    const site = new Site({ "Cache-Control": "max-age=60", "CDN-Cache-Control": `${name}=soon` });
+    await site.visit();
+    expect((await site.visit()).note).toBe("Halo; hit; ttl=60");
+  },
+);

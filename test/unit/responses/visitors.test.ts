@@ -3,6 +3,7 @@
 import { describe, expect, test, vi } from "vitest";
 import type { FetchOptions } from "../../../client/adapters/http.ts";
 import { PASS_SECONDS } from "../../../client/responses/entry.ts";
+import { acceptedCodings } from "../../../client/responses/rules/forwarding.ts";
 import { checksumsOf, differsParameter } from "../../../client/responses/rules/miss-cause.ts";
 import { cacheUrl } from "../../../client/responses/rules/query.ts";
 import { MISSES_MIN, MissCounter, REPORT_INTERVAL_MS } from "../../../worker/proxy/miss-report.ts";
@@ -213,3 +214,11 @@ test.for([302, 400, 404])("the %i with which an origin answers a range reaches n
   for (const _visit of ["miss", "hit"]) expect((await site.visit({ redirect: "manual" })).status).toBe(200);
   expect(site.asked).toHaveLength(2);
 });
+
+test.for(["br", "deflate", "gzip", "zstd"])(
+  "the coding %s selects a variant, unless the visitor refuses it",
+  (coding) => {
+    const accepted = (field: string) => acceptedCodings(new Map([["accept-encoding", field]]));
+    expect([accepted(`other, ${coding}`), accepted(`${coding};q=0`)]).toEqual([coding, ""]);
+  },
+);

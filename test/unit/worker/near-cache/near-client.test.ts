@@ -144,6 +144,10 @@ describe("a read", () => {
     expect(await world.read("a", SECOND, near)).toBe("new from leader");
   });
 
+  test("in a batch names the replica that has answered", async () => {
+    expect((await world.near.batch(gets("a"), MINUTE)).from).toMatchObject([{ shard: 0, role: "leader" }]);
+  });
+
   test("in a batch fetches only the missing keys, and hits count towards the reply's limit", async () => {
     await world.read("a");
     const { items } = await world.near.batch(gets("b", "a", "c"), MINUTE);
@@ -207,6 +211,12 @@ describe("an own write", () => {
     expect(await world.read("a")).toBe("own from follower");
     await world.clock.pass(2_000);
     expect(await world.read("a", EVENTUAL)).toMatch(/^own/);
+  });
+
+  test("that changes no value leaves the key's reads local", async () => {
+    await world.near.batch(gets("a"), { level: "strong" });
+    await world.near.write({ kind: "stage", ...target("a"), upload: "u", part: 0, value: new Uint8Array(1) });
+    expect(await world.read("a")).toBe("old from isolate");
   });
 
   test("race: is applied after the edge has given up", async () => {
