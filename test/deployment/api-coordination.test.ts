@@ -103,7 +103,8 @@ describe("a fill", () => {
   });
 
   test("behind the window makes the others wait for the new value, which they get", async () => {
-    await ignore(await call("PUT", "/v1/kv/page", { body: "old", headers: { "Cache-Tag": "t" } }));
+    const headers = { "Cache-Tag": "t", "Cache-Control": "max-age=600, stale-if-error=600" };
+    await ignore(await call("PUT", "/v1/kv/page", { body: "old", headers }));
     await jsonOf(await call("POST", "/v1/purge", { json: { tags: ["t"], soft: true } }));
     const token = await granted("page");
     const waiting = call("GET", "/v1/kv/page", { headers: LEASE }).then((reply) => reply.text());

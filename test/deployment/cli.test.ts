@@ -126,6 +126,9 @@ describe("the shape of the cluster", () => {
   test("leadership is handed over, and a key is shown as each replica has it", async () => {
     const key = "inspect/\u001b[2J";
     await halo(["set", key, "x", "-t", "seen"]);
+    await deployed().operator.until("every replica has the key", async () =>
+      (await haloJson<KeyView>(["inspect", key])).replicas.every(({ version }) => version !== null),
+    );
     const before = await haloJson<KeyView>(["inspect", key]);
     expect(before.entry).toMatchObject({ size: 1, tags: ["seen"] });
     const heir = before.replicas.findIndex(({ role }) => role === "follower");
