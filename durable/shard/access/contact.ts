@@ -27,7 +27,7 @@ const NEVER = Number.NEGATIVE_INFINITY;
 
 /**
  * `behind`: this replica lacks an entry, or does not know that it is committed. `no_time`: it has values with a lifetime,
- * and only a leader can tell it the time. `partitioned`: neither a leader nor a majority has answered.
+ * and only a leader can tell it the time. `partitioned`: no majority has answered.
  */
 type Verdict = "current" | "behind" | "no_time" | "partitioned";
 
@@ -92,7 +92,7 @@ export class Contact {
     const pongs = await this.#ping();
     const clocks = this.#withLastLeader(pongs);
     const { appliedIndex, lastIndex, lastTerm, membership, term } = core.status;
-    this.#wasPartitioned = clocks === undefined && pongs.length < quorumSize(membership.voters.length);
+    this.#wasPartitioned = pongs.length < quorumSize(membership.voters.length);
     if (this.#wasPartitioned) return "partitioned";
     // The empty entry of an election changes no value. If it counted, each wake would cause the next election.
     const isTailEmpty = lastTerm === term && logTail(core)?.every(({ kind }) => kind === "noop");
@@ -105,12 +105,13 @@ export class Contact {
     return "current";
   }
 
-  /** Returns answers that include the last leader's. Undefined: a silent voter may be that leader. */
+  /** Returns answers that include the last leader's. Undefined: there is no majority, or a silent voter may have led. */
   #withLastLeader(pongs: readonly Received[]): readonly Received[] | undefined {
     const { lastTerm, membership, quiescent, term } = this.#deps.core.status;
+    // Race: a quiescent leader may not know that it was deposed, so its answer alone proves nothing.
+    if (pongs.length < quorumSize(membership.voters.length)) return undefined;
     const leader = pongs.find(({ from, leader }) => from === leader);
     if (leader !== undefined) return [leader];
-    if (pongs.length < quorumSize(membership.voters.length)) return undefined;
     // The winner of a finished election has a vote in every majority.
     const isFinished = quiescent || lastTerm === term;
     const votes = isFinished ? pongs.flatMap((pong) => (pong.term === term ? (pong.vote ?? []) : [])) : [];

@@ -217,6 +217,18 @@ describe("bounded and eventual", () => {
     expect(new Set(replies.filter(({ status }) => status === "ok").map(textIn))).toEqual(new Set(["new"]));
   });
 
+  test("race: a follower of five hears first from a quiescent leader that does not know it was deposed", async () => {
+    const group = new ShardGroup({ replicas: 5 });
+    await group.lead(0);
+    await written(group, "k", "old");
+    await group.clock.pass(EVENTUAL_AGE_MS_MAX);
+    for (const member of ["0.1", "1.1"]) group.network.fault(member, "refused");
+    await group.clock.until((await group.newLeader(group.hosts.slice(2))).put("k", "new"));
+    await group.clock.pass(2 * EVENTUAL_AGE_MS_MAX);
+    for (const member of ["0.1", "1.1"]) group.network.fault(member, undefined);
+    expect(await group.clock.until(group.host(1).read("k", "eventual"))).toMatchObject({ status: "not_leader" });
+  });
+
   test("a replica that lacks nothing asks once a minute", async () => {
     const group = new ShardGroup();
     await group.lead(0);
