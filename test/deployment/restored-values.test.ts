@@ -61,4 +61,6 @@ test("a restored response keeps its age, and its stale window does not begin aga
     await operator.import(file);
     expect(await visit(3_600, 503)).toEqual([200, 30]);
     expect(await visit(600, 503)).toEqual([503, 0]);
+    await time.pass(1_810_000);
+    expect(await visit(3_600, 503)).toEqual([200, 60]);
   }));
