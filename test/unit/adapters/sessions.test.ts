@@ -73,6 +73,15 @@ describe("Better Auth", () => {
     await expect(storage.delete("t")).rejects.toThrow("unavailable");
   });
 
+  test("a write of the session list that loses every attempt rejects with transaction-conflict", async () => {
+    refusal = { status: 412, type: "/problems/precondition-failed" };
+    const list = JSON.stringify([{ token: "t", expiresAt: Date.now() + 60_000 }]);
+    await expect(haloStorage(halo).set("active-sessions-ada", list, 60)).rejects.toMatchObject({
+      name: "HaloConflictError",
+      slug: "transaction-conflict",
+    });
+  });
+
   test("a full database leaves sessions usable although they cannot be extended, and they can be revoked", async () => {
     const auth = authOn(haloStorage(halo), { refreshes: true });
     const [laptop, phone] = [await auth.signUp("ada"), await auth.signIn("ada")];

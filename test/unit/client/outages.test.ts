@@ -3,7 +3,7 @@
 
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { EdgeCircuit, OPEN_MS } from "../../../client/edge-circuit.ts";
-import { FALLBACK_AFTER_MS } from "../../../client/fallback.ts";
+import { callCache, FALLBACK_AFTER_MS } from "../../../client/fallback.ts";
 import {
   bytes,
   type GetOrSetOptions,
@@ -368,6 +368,13 @@ test("race: a ping that is answered after its timeout closes the circuit again",
   reply.resolve(undefined);
   await checked;
   expect(circuit.isOpen).toBe(false);
+});
+
+test("an unlimited wait sends no ping, whose timer would overflow and open the circuit at once", async () => {
+  const edge = { circuit: new EdgeCircuit(), ping: vi.fn(() => NEVER) };
+  const call = callCache({ edge, fallbackAfterMs: Number.POSITIVE_INFINITY }, { ifOpen: "skip" }, () => later(80, 1));
+  await pass(80);
+  expect([await call, edge.ping.mock.calls]).toEqual([{ ok: true, value: 1 }, []]);
 });
 
 test("race: a pause between attempts ends at once if its signal has already aborted", async () => {

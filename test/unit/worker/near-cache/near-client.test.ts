@@ -205,6 +205,21 @@ describe("an own write", () => {
     expect(world.calls).toMatchObject([MINUTE]);
   });
 
+  test("race: is read without a leader, although a read has overtaken it and was answered late", async () => {
+    world.returnsRows = true;
+    world.writeMs = 20;
+    const written = world.near.write(removal("a"));
+    await world.clock.pass(10);
+    world.replyMs = 50;
+    const late = world.near.read({ ...target("a"), level: "bounded", boundMs: 0 });
+    await world.clock.pass(5);
+    world.replyMs = 0;
+    await world.clock.until(written);
+    expect(textOf(await world.clock.until(late))).toBe("old");
+    world.hasLeader = false;
+    expect(await world.read("a", EVENTUAL)).toMatch(/^own/);
+  });
+
   test("race: that a quorum read has returned is not undone by a follower with the index of that read", async () => {
     world.quorumIndex = 1;
     await world.near.write(removal("a"));
