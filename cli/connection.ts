@@ -1,8 +1,8 @@
 // Chooses the cluster and the token for a command. It sends a token only to the cluster that the token belongs to.
 
 import type { Fetch } from "../client/transport.ts";
-import type { Running } from "../tools/local/running.ts";
 import { CliError, EXIT, usageError } from "./exit.ts";
+import type { Running } from "./local/running.ts";
 
 /** Matches tokens that fit into an Authorization header. */
 const TOKEN_PATTERN = /^[\x21-\x7e]{1,4096}$/;

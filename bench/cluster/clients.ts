@@ -4,10 +4,10 @@
 
 import { Recorder } from "../../test/chaos/recorder.ts";
 import { readAnswer } from "../../test/chaos/reply.ts";
-import type { ClientOperation } from "../../tools/checkers/client-operation.ts";
 import { HttpConnection } from "../../tools/load/http-connection.ts";
 import type { LoadTarget } from "../../tools/load/workload.ts";
 import { pause, until } from "../../tools/local/until.ts";
+import type { ClientOperation } from "../../verification/checkers/client-operation.ts";
 
 /** Longer than the deadline of Halo's edge, so that the client gets the edge's own answer. */
 const PATIENT_MS = 8_000;

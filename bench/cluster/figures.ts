@@ -1,11 +1,11 @@
 // Pure. Turns the histories of the kills into pauses, counts and verdicts.
 
 import { judgementProblems } from "../../test/chaos/report.ts";
-import { checkAcknowledgedWrites } from "../../tools/checkers/acknowledged-writes.ts";
-import type { ClientOperation } from "../../tools/checkers/client-operation.ts";
-import { judge as judgeHistory } from "../../tools/checkers/judge.ts";
-import { KeyTimeline } from "../../tools/checkers/key-timeline.ts";
-import type { Violation } from "../../tools/checkers/violation.ts";
+import { checkAcknowledgedWrites } from "../../verification/checkers/acknowledged-writes.ts";
+import type { ClientOperation } from "../../verification/checkers/client-operation.ts";
+import { judge as judgeHistory } from "../../verification/checkers/judge.ts";
+import { KeyTimeline } from "../../verification/checkers/key-timeline.ts";
+import type { Violation } from "../../verification/checkers/violation.ts";
 import { median, ratioSpread, spread, sum } from "../harness/statistics.ts";
 import { figure, found, judge, target, type Verdict } from "../harness/targets.ts";
 import { STORES, type Store, TITLES } from "./stores.ts";

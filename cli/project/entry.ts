@@ -3,7 +3,7 @@
 
 import { readFile } from "node:fs/promises";
 import path from "node:path";
-import { projectRoot } from "../../tools/local/project.ts";
+import { projectRoot } from "../local/directories.ts";
 import type { Configuration } from "./configuration.ts";
 import { valueIn } from "./environments.ts";
 

@@ -3,7 +3,7 @@
 
 import { THRESHOLDS } from "../../routing/autopilot/thresholds.ts";
 import { regionOfColo } from "../../routing/regions/colo-regions.ts";
-import { PLATFORM, type Profile } from "../../tools/platform/profiles.ts";
+import { PLATFORM, type Profile } from "../../verification/platform-figures.ts";
 import { PROBE_CHAIN_MAX, PROBE_OPEN_CALLS, type WorkerPlace } from "../../worker/admin/probe-schemas.ts";
 
 /** A limit of the platform, or a lower bound of it. */

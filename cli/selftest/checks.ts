@@ -2,7 +2,7 @@
 
 import { HaloUnauthorizedError, HaloUnknownOutcomeError, op, text } from "../../client/index.ts";
 import type { Fetch } from "../../client/transport.ts";
-import type { Suite } from "../../tools/contract/suite.ts";
+import type { Suite } from "../../verification/contract/suite.ts";
 import type { ClusterView } from "../../worker/admin/admin-schemas.ts";
 import { type Connection, mapLimited } from "./connection.ts";
 import { expect } from "./expect.ts";

@@ -1,7 +1,7 @@
-// Pure. Turns timed calls into the figures of a platform profile (tools/platform/profiles.ts). Load only adds delay, so
+// Pure. Turns timed calls into the figures of a platform profile (verification/platform-figures.ts). Load only adds delay, so
 // the estimates use medians and differences.
 
-import type { Latency } from "../../tools/platform/profiles.ts";
+import type { Latency } from "../../verification/platform-figures.ts";
 import { PROBE_OPEN_CALLS, PROBE_TIMER_MS, type TimedCall } from "../../worker/admin/probe-schemas.ts";
 
 /** The median round trip between two objects. A data centre is absent if it is not known. */

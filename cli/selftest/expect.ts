@@ -1,7 +1,7 @@
 // The matchers of the client's contract, without vitest. test/unit/cli/selftest.test.ts compares them with vitest's.
 
 import { inspect, isDeepStrictEqual } from "node:util";
-import type { Matchers } from "../../tools/contract/suite.ts";
+import type { Matchers } from "../../verification/contract/suite.ts";
 
 export function expect(actual: unknown): Matchers {
   const check = (holds: boolean, expected: string) => {

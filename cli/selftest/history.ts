@@ -2,8 +2,8 @@
 
 import type { Consistency } from "../../client/call-options.ts";
 import { type Halo, HaloPreconditionFailedError, HaloUnknownOutcomeError, text } from "../../client/index.ts";
-import type { ClientOperation, ConsistencyName } from "../../tools/checkers/client-operation.ts";
-import { judge } from "../../tools/checkers/judge.ts";
+import type { ClientOperation, ConsistencyName } from "../../verification/checkers/client-operation.ts";
+import { judge } from "../../verification/checkers/judge.ts";
 import type { Connection } from "./connection.ts";
 import { messageOf, type Outcome, outcomeOf } from "./outcome.ts";
 

@@ -2,7 +2,7 @@
 // does not depend on the distance to this machine.
 
 import { type Halo, text } from "../../client/index.ts";
-import type { ConsistencyName } from "../../tools/checkers/client-operation.ts";
+import type { ConsistencyName } from "../../verification/checkers/client-operation.ts";
 import type { ClusterView } from "../../worker/admin/admin-schemas.ts";
 import type { Connection } from "./connection.ts";
 import { quantile } from "./estimates.ts";

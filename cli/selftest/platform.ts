@@ -1,6 +1,6 @@
 // Measures the platform through POST /admin/v1/probe. All times are taken in the Worker or its objects.
 
-import type { Latency, Profile } from "../../tools/platform/profiles.ts";
+import type { Latency, Profile } from "../../verification/platform-figures.ts";
 import type { ClusterView } from "../../worker/admin/admin-schemas.ts";
 import {
   type Experiment,

@@ -1,6 +1,6 @@
 // The result of the self-test, as `--json` prints it, and its form for people.
 
-import type { Latency, Profile } from "../../tools/platform/profiles.ts";
+import type { Latency, Profile } from "../../verification/platform-figures.ts";
 import { printable } from "../terminal/escape.ts";
 import type { Output } from "../terminal/output.ts";
 import { PLACEMENT_ADVICE, UNKNOWN_DATA_CENTRES } from "../view.ts";

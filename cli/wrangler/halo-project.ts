@@ -2,10 +2,10 @@
 
 import { existsSync } from "node:fs";
 import path from "node:path";
-import { projectRoot } from "../../tools/local/project.ts";
 import { usageError } from "../exit.ts";
 import { bindingsIn, KV_ENTRYPOINT } from "../init/replace-kv.ts";
 import { CLASSES, ENTRYPOINT, undeclaredClasses } from "../init/requirements.ts";
+import { projectRoot } from "../local/directories.ts";
 import type { Config } from "../project/change.ts";
 import { type Configuration, findConfiguration } from "../project/configuration.ts";
 import { checkEnvironment, workerNameOf } from "../project/environments.ts";

@@ -87,7 +87,7 @@ export const LEADER_ANSWER_MS_MIN = 250;
 /** The shortest time for which a leader waits for a follower, however fast it usually answers. */
 export const ANSWER_DUE_MS_MIN = 30;
 
-/** Assumed time of a durable write, and of the start of a hibernated object (tools/platform/profiles.ts). */
+/** Assumed time of a durable write, and of the start of a hibernated object (verification/platform-figures.ts). */
 const ASSUMED_WRITE_MS = 12;
 
 /**

@@ -44,7 +44,7 @@ const EARTH_RADIUS_KM = 6_371;
  * about 1.4 times as long as the great circle.
  */
 const ROUND_TRIP_MS_PER_KM = (2 * 1.4) / 200;
-/** Round trip between two objects in one region (tools/platform/profiles.ts has the source). */
+/** Round trip between two objects in one region (verification/platform-figures.ts has the source). */
 const ROUND_TRIP_MS_MIN = 12;
 /**
  * The factor by which an answer may exceed the estimated round trip before it is late. Estimates are up to a quarter

@@ -1,9 +1,9 @@
 // `npm run chaos -- --check FILE`: checks a history that any program has written.
 
 import { readFile } from "node:fs/promises";
-import { HistoryError, parseHistory } from "../../tools/checkers/client-operation.ts";
-import { judge } from "../../tools/checkers/judge.ts";
 import { UsageError } from "../../tools/local/command.ts";
+import { HistoryError, parseHistory } from "../../verification/checkers/client-operation.ts";
+import { judge } from "../../verification/checkers/judge.ts";
 import { judgementProblems, outcomesOf, outcomeTable, tellViolations } from "./report.ts";
 import type { Result } from "./schedules.ts";
 

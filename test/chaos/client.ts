@@ -3,11 +3,11 @@
 // key, and treats a broken connection as an unknown outcome. Sometimes it closes the connection early, as real clients
 // do.
 
-import type { ClientOperation, ConsistencyName } from "../../tools/checkers/client-operation.ts";
+import type { Endpoint } from "../../cli/local/running.ts";
 import { HttpConnection } from "../../tools/load/http-connection.ts";
 import type { LoadRequest } from "../../tools/load/workload.ts";
-import type { Endpoint } from "../../tools/local/status.ts";
 import { pause } from "../../tools/local/until.ts";
+import type { ClientOperation, ConsistencyName } from "../../verification/checkers/client-operation.ts";
 import type { Dice } from "./dice.ts";
 import { pathOf, target } from "./failover/load.ts";
 import type { Recorder } from "./recorder.ts";

@@ -24,7 +24,7 @@ const USAGE = `npm run chaos -- [options]    runs clients against a cluster with
   --schedule NAME             random: kills, freezes, delays, partitions and idle periods, chosen by a seed (default)
                               failover: kills the leading machine repeatedly, then stalls a leader's storage
                               reshard: grows from four shards to six, then shrinks to five
-  --check FILE                only checks a history file (format: tools/checkers/client-operation.ts)
+  --check FILE                only checks a history file (format: verification/checkers/client-operation.ts)
   --json FILE                 writes the figures
 
 random and failover:

@@ -3,7 +3,7 @@
 
 import { once } from "node:events";
 import { createWriteStream, type WriteStream } from "node:fs";
-import type { ClientOperation } from "../../tools/checkers/client-operation.ts";
+import type { ClientOperation } from "../../verification/checkers/client-operation.ts";
 
 export class Recorder {
   readonly operations: ClientOperation[] = [];

@@ -1,9 +1,9 @@
 // Pure. Turns a reply of the HTTP API, or its absence, into the outcome of an operation: it succeeded, it certainly
 // changed nothing, or its outcome is unknown. docs/use/api.md is the contract.
 
-import type { ClientOperation } from "../../tools/checkers/client-operation.ts";
 import type { HttpReply } from "../../tools/load/http-reply.ts";
 import type { HttpFailure } from "../../tools/load/workload.ts";
+import type { ClientOperation } from "../../verification/checkers/client-operation.ts";
 import { parseServedBy } from "../support/served-by.ts";
 
 export type Answer = Pick<

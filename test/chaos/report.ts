@@ -1,8 +1,8 @@
 // Pure. Reports the verdict on a chaos run or a history file, as text and as the object that `--json` writes.
 
 import { isReadReplica } from "../../routing/topology/read-replicas.ts";
-import type { ClientOperation } from "../../tools/checkers/client-operation.ts";
-import type { Judgement } from "../../tools/checkers/judge.ts";
+import type { ClientOperation } from "../../verification/checkers/client-operation.ts";
+import type { Judgement } from "../../verification/checkers/judge.ts";
 import { FAULT_KINDS, type Fault } from "./episodes.ts";
 import { type ChaosRun, RESUME_LIMIT_MS } from "./run.ts";
 

@@ -3,10 +3,11 @@
 // share this code.
 
 import { setTimeout as pauseUnless } from "node:timers/promises";
-import { type Judgement, judge } from "../../tools/checkers/judge.ts";
-import { type Endpoint, readStatus, untilAllAnswer } from "../../tools/local/status.ts";
+import type { Endpoint } from "../../cli/local/running.ts";
+import { readStatus, untilAllAnswer } from "../../tools/local/status.ts";
 import type { RegionCluster } from "../../tools/local/supervisor.ts";
 import { until } from "../../tools/local/until.ts";
+import { type Judgement, judge } from "../../verification/checkers/judge.ts";
 import { ChaosClient, ROLES } from "./client.ts";
 import { Dice } from "./dice.ts";
 import { type Episode, type Fault, planEpisodes } from "./episodes.ts";

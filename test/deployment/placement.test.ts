@@ -1,7 +1,7 @@
 // The whole Worker places its voters in different data centres and repairs them, with only the cron trigger.
 
 import { describe, expect, test } from "vitest";
-import type { Profile } from "../../tools/platform/profiles.ts";
+import type { Profile } from "../../verification/platform-figures.ts";
 import { PLACEMENT_ATTEMPTS_MAX, PLACEMENT_RETRY_MS } from "../../worker/health-check/placement.ts";
 import { limitCapacity } from "../support/platform/capacity.ts";
 import { DataCentres } from "../support/platform/data-centres.ts";

@@ -2,7 +2,8 @@
 // seed on the ideal platform is the same world without them.
 
 import { readFileSync } from "node:fs";
-import { PROFILE_NAMES, type Profile, parseProfile, profileNamed } from "../../tools/platform/profiles.ts";
+import { PROFILE_NAMES, parseProfile, profileNamed } from "../../tools/platform/profiles.ts";
+import type { Profile } from "../../verification/platform-figures.ts";
 import type { CallLimits } from "./platform.ts";
 import type { SeededRandom } from "./random.ts";
 import type { SwarmConfig } from "./swarm.ts";

@@ -1,7 +1,8 @@
 // The platform of one simulation: where machines are, how long messages, writes and starts take, and which limits hold. The
 // figures come from a profile (tools/platform/profiles.ts). Without one, the platform is ideal: it adds no time and has no limits.
 
-import { drawDataCentre, drawMs, extraRoundTripMs, type Profile } from "../../tools/platform/profiles.ts";
+import { drawDataCentre, drawMs, extraRoundTripMs } from "../../tools/platform/profiles.ts";
+import type { Profile } from "../../verification/platform-figures.ts";
 import type { SeededRandom } from "./random.ts";
 
 export type StartKind = "create" | "wake" | "coldStart";

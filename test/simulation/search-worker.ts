@@ -1,7 +1,7 @@
 // A thread that simulates the seeds it is given, one after the other, with a known mistake in the code if asked to.
 
 import { parentPort, workerData } from "node:worker_threads";
-import type { Profile } from "../../tools/platform/profiles.ts";
+import type { Profile } from "../../verification/platform-figures.ts";
 import type { Counts } from "./coverage.ts";
 import type { PhaseFaultKind } from "./faulty-replica.ts";
 import { loadMutated, type Mutant } from "./mutants/mutate.ts";

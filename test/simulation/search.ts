@@ -2,7 +2,7 @@
 
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
-import type { Profile } from "../../tools/platform/profiles.ts";
+import type { Profile } from "../../verification/platform-figures.ts";
 import type { PhaseFaultKind } from "./faulty-replica.ts";
 import type { Mutant } from "./mutants/mutate.ts";
 import type { SeedReport, SeedTask } from "./search-worker.ts";

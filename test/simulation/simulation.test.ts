@@ -3,7 +3,7 @@
 
 import { availableParallelism } from "node:os";
 import { describe, expect, it } from "vitest";
-import type { Profile } from "../../tools/platform/profiles.ts";
+import type { Profile } from "../../verification/platform-figures.ts";
 import { IS_FULL_EFFORT, scaled, sweep } from "../support/effort.ts";
 import { COUNTED, type Counted, coverageGaps, coverageTable, FULL_SEARCH_RUNS } from "./coverage.ts";
 import { PHASE_FAULT_KINDS, type PhaseFaultKind } from "./faulty-replica.ts";

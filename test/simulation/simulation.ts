@@ -5,7 +5,7 @@ import { setImmediate } from "node:timers/promises";
 import { isMembershipOf } from "../../durable/raft/membership-plan.ts";
 import { slotOf } from "../../routing/slots.ts";
 import { quorumSize } from "../../routing/topology/quorum.ts";
-import type { Profile } from "../../tools/platform/profiles.ts";
+import type { Profile } from "../../verification/platform-figures.ts";
 import { checkQuiescent } from "./checkers/quiescence.ts";
 import type { Violation } from "./checkers/report.ts";
 import { Client } from "./clients.ts";

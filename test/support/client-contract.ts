@@ -1,8 +1,8 @@
-// Runs the client's contract (tools/contract/) under vitest.
+// Runs the client's contract (verification/contract/) under vitest.
 
 import { describe, expect, test } from "vitest";
-import { describeContract } from "../../tools/contract/client-contract.ts";
-import type { ContractWorld } from "../../tools/contract/suite.ts";
+import { describeContract } from "../../verification/contract/client-contract.ts";
+import type { ContractWorld } from "../../verification/contract/suite.ts";
 
 /**
  * `open`: called by each test. By default the tests run concurrently, so that they wait for real time to pass together.

@@ -3,8 +3,9 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
+import type { Endpoint } from "../../cli/local/running.ts";
 import { type LocalCluster, type LocalOptions, startLocal } from "../../tools/local/local.ts";
-import { type Endpoint, untilAllAnswer } from "../../tools/local/status.ts";
+import { untilAllAnswer } from "../../tools/local/status.ts";
 import { newToken } from "../../tools/local/token.ts";
 import { TIMEOUT_MS } from "./real-time.ts";
 

@@ -4,7 +4,7 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import type { Profile } from "../platform/profiles.ts";
+import type { Profile } from "../../verification/platform-figures.ts";
 import { buildWorker } from "./build.ts";
 import { type ClusterOptions, clusterConfig } from "./cluster-options.ts";
 import { PLATFORM_MAIN, platformConfig } from "./platform.ts";

@@ -2,10 +2,10 @@
 // so that you can kill them by hand.
 
 import { parseArgs } from "node:util";
+import { announce } from "../../cli/local/running.ts";
 import { variablesFrom } from "./cluster-options.ts";
 import { parsePort, runCommand, untilAskedToEnd } from "./command.ts";
 import { lockDataFolder } from "./lock.ts";
-import { announce } from "./running.ts";
 import { untilStarted } from "./startup.ts";
 import { startRegionCluster } from "./supervisor.ts";
 import { keptToken, newToken } from "./token.ts";

@@ -1,7 +1,9 @@
 // Runs a local cluster under a profile of Cloudflare's platform. tools/platform/workerd/ imposes it.
 
 import { readFileSync } from "node:fs";
+import type { Endpoint } from "../../cli/local/running.ts";
 import { EDGE_REGION_VARIABLE } from "../../routing/regions/region.ts";
+import type { Profile } from "../../verification/platform-figures.ts";
 import {
   FAULT_PATH,
   type Fault,
@@ -10,10 +12,9 @@ import {
   type ModelledObject,
   OBJECTS_PATH,
 } from "../platform/imposed.ts";
-import { PROFILE_NAMES, type Profile, parseProfile, profileNamed } from "../platform/profiles.ts";
+import { PROFILE_NAMES, parseProfile, profileNamed } from "../platform/profiles.ts";
 import { type CheckedConfig, type ClusterOptions, clusterConfig } from "./cluster-options.ts";
 import { UsageError } from "./command.ts";
-import type { Endpoint } from "./status.ts";
 
 /** The file from which the build starts, in place of Halo's own Worker. */
 export const PLATFORM_MAIN = "tools/platform/workerd/entry.ts";

@@ -1,20 +1,8 @@
 // Directories of the project and of its local state. By default, local clusters write only to `.halo/`, which git
 // ignores.
 
-import { homedir } from "node:os";
 import path from "node:path";
-import { fileURLToPath } from "node:url";
+import { projectRoot } from "../../cli/local/directories.ts";
 
-export const projectRoot = fileURLToPath(new URL("../..", import.meta.url));
+export { projectRoot };
 export const stateDir = path.join(projectRoot, ".halo");
-
-/**
- * Returns the user's directory for all clones. It has the running clusters (XDG Base Directory
- * Specification).
- */
-export function userDirectory(environment: Readonly<Record<string, string | undefined>>): string {
-  // A relative path is ignored, as the specification says.
-  const given = environment.XDG_CONFIG_HOME;
-  const base = given !== undefined && path.isAbsolute(given) ? given : path.join(homedir(), ".config");
-  return path.join(base, "halo");
-}

@@ -1,9 +1,10 @@
 // Decides when `npm start` and `npm run cluster` have started. A shard serves requests with a majority of its replicas,
 // so one broken replica must not stop the start: its operator needs the running cluster to replace it.
 
+import type { Endpoint } from "../../cli/local/running.ts";
 import { quorumSize } from "../../routing/topology/quorum.ts";
 import { ConfigError } from "./config-error.ts";
-import { answeringReplicas, type ClusterStatus, type Endpoint, readStatus } from "./status.ts";
+import { answeringReplicas, type ClusterStatus, readStatus } from "./status.ts";
 import { until } from "./until.ts";
 
 /** How long a start waits for the other replicas, once every shard has a majority. They may only be slow. */

@@ -1,5 +1,6 @@
 // Reads a cluster's status, GET /v1/status, from Node.
 
+import type { Endpoint } from "../../cli/local/running.ts";
 import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
 import { until } from "./until.ts";
 
@@ -15,11 +16,6 @@ export interface ClusterStatus {
 
 /** The timeout of a request. The cluster answers much sooner, so a longer wait means that the machine is overloaded. */
 const STATUS_TIMEOUT_MS = 5_000;
-
-export interface Endpoint {
-  readonly url: string;
-  readonly token: string;
-}
 
 export async function readStatus({ url, token }: Endpoint): Promise<ClusterStatus> {
   const response = await fetch(`${url}/v1/status`, {

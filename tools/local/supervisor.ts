@@ -13,6 +13,7 @@ import { existsSync } from "node:fs";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
+import type { Endpoint } from "../../cli/local/running.ts";
 import type { Placement } from "../../routing/regions/home.ts";
 import { REGIONS, type Region } from "../../routing/regions/region.ts";
 import { STANDBY_REGIONS, type StandbyRegion } from "../../routing/topology/standby.ts";
@@ -24,7 +25,7 @@ import { type ClusterNetwork, type OpenNetwork, openSharedRegistry, type Site } 
 import { planSites, sitesOf } from "./runtime/region-plans.ts";
 import { Runtime } from "./runtime/runtime.ts";
 import type { RuntimePlan } from "./runtime/runtime-plan.ts";
-import { type Endpoint, untilAllAnswer } from "./status.ts";
+import { untilAllAnswer } from "./status.ts";
 
 /** The time in which all processes must find each other. This is enough for four processes on two busy cores. */
 const START_TIMEOUT_MS = 60_000;

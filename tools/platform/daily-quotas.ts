@@ -1,6 +1,6 @@
 // Pure. Counts an account's use of its daily quotas, which reset at 00:00 UTC.
 
-import type { Profile } from "./profiles.ts";
+import type { Profile } from "../../verification/platform-figures.ts";
 
 export type Quota = Extract<keyof Profile, `${string}PerDay`>;
 

@@ -1,7 +1,7 @@
 // Pure. What a local cluster and the model in its workerd (workerd/entry.ts) agree on.
 
 import type { Region } from "../../routing/regions/region.ts";
-import type { Profile } from "./profiles.ts";
+import type { Profile } from "../../verification/platform-figures.ts";
 
 /** The variable that holds an `Imposed` as JSON. */
 export const IMPOSED_VARIABLE = "IMPOSED_PLATFORM";

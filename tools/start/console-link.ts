@@ -2,9 +2,9 @@
 // of events.
 
 import { openConsole } from "../../cli/console.ts";
+import type { Endpoint } from "../../cli/local/running.ts";
 import type { Fetch } from "../../client/transport.ts";
 import { SAMPLE_EVENT, type SampleReport } from "../../console/src/sample-report.ts";
-import type { Endpoint } from "../local/status.ts";
 
 /** `report` returns undefined if there is no terminal, and so no sample traffic. */
 export async function openConsoleLink({ url, token }: Endpoint, report: () => SampleReport | undefined) {

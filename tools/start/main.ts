@@ -4,6 +4,7 @@
 import path from "node:path";
 import { parseArgs } from "node:util";
 import { EXIT } from "../../cli/exit.ts";
+import { announce } from "../../cli/local/running.ts";
 import { Halo } from "../../client/halo.ts";
 import { plural } from "../../common/plural.ts";
 import { variablesFrom } from "../local/cluster-options.ts";
@@ -12,7 +13,6 @@ import { lockDataFolder } from "../local/lock.ts";
 import { parsePlatform } from "../local/platform.ts";
 import { freePortFrom, isFree } from "../local/ports.ts";
 import { stateDir } from "../local/project.ts";
-import { announce } from "../local/running.ts";
 import { keptToken } from "../local/token.ts";
 import { openConsoleLink } from "./console-link.ts";
 import { Controls } from "./controls.ts";

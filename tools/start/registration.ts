@@ -6,7 +6,7 @@
 
 import { mkdirSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from "node:fs";
 import path from "node:path";
-import { isAlive } from "../local/runtime/processes.ts";
+import { isAlive } from "../../cli/local/is-alive.ts";
 
 /** The entry changes when Miniflare respawns the edge's workerd. */
 const REFRESH_MS = 1_000;

@@ -1,8 +1,9 @@
-// Pure. Sets the figures of the self-test beside the simulator's, which tools/platform/profiles.ts has.
+// Pure. Sets the figures of the self-test beside the simulator's, which verification/platform-figures.ts has.
 
 import { type Finding, PROBE_TITLES } from "../../cli/selftest/assumptions.ts";
 import type { Report } from "../../cli/selftest/report.ts";
-import { type Latency, PLATFORM, type Profile, profileNamed } from "../platform/profiles.ts";
+import { type Latency, PLATFORM, type Profile } from "../../verification/platform-figures.ts";
+import { profileNamed } from "../platform/profiles.ts";
 
 export interface Comparison extends Pick<Finding, "verdict" | "assumed" | "measured" | "consequence"> {
   readonly title: string;

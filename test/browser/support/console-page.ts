@@ -2,7 +2,7 @@
 // another host, a violation of the page's own policy.
 
 import type { Browser, BrowserContextOptions, Locator, Page } from "playwright-core";
-import type { Endpoint } from "../../../tools/local/status.ts";
+import type { Endpoint } from "../../../cli/local/running.ts";
 
 /** On a busy machine; what a test waits for is a condition, never this time. */
 const WAIT_MS = 60_000;

@@ -3,10 +3,10 @@
 
 import { sum } from "../../../bench/harness/statistics.ts";
 import { Halo } from "../../../client/index.ts";
-import { checkBank } from "../../../tools/checkers/transactions/bank.ts";
 import { answeringReplicas, untilAllAnswer } from "../../../tools/local/status.ts";
 import type { RegionCluster } from "../../../tools/local/supervisor.ts";
 import { until } from "../../../tools/local/until.ts";
+import { checkBank } from "../../../verification/checkers/transactions/bank.ts";
 import { Dice } from "../dice.ts";
 import { planEpisodes } from "../episodes.ts";
 import type { FaultNetwork } from "../fault-network.ts";

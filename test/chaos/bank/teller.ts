@@ -1,11 +1,11 @@
 // One client of the bank. It uses the unmodified `Halo` client, and records what it was told.
 
 import { setTimeout as pause } from "node:timers/promises";
+import type { Endpoint } from "../../../cli/local/running.ts";
 import { settled } from "../../../client/errors.ts";
 import { Halo, HaloError, HaloUnknownOutcomeError, json, op } from "../../../client/index.ts";
-import type { Attempt } from "../../../tools/checkers/transactions/attempt.ts";
-import type { BankHistory, Statement, Transfer } from "../../../tools/checkers/transactions/bank.ts";
-import type { Endpoint } from "../../../tools/local/status.ts";
+import type { Attempt } from "../../../verification/checkers/transactions/attempt.ts";
+import type { BankHistory, Statement, Transfer } from "../../../verification/checkers/transactions/bank.ts";
 import type { Dice } from "../dice.ts";
 import type { Recorder } from "../recorder.ts";
 

@@ -3,10 +3,10 @@
 
 import { readFile } from "node:fs/promises";
 import { createRequire } from "node:module";
+import type { Endpoint } from "../../../cli/local/running.ts";
 import { HttpConnection } from "../../../tools/load/http-connection.ts";
 import type { HttpReply } from "../../../tools/load/http-reply.ts";
 import type { LoadRequest } from "../../../tools/load/workload.ts";
-import type { Endpoint } from "../../../tools/local/status.ts";
 import { pause } from "../../../tools/local/until.ts";
 import { pathOf, refusalOf, target } from "./load.ts";
 

@@ -1,8 +1,8 @@
 // What the clients of a failover or resharding run observed. It yields gaps (the longest time without a success),
-// and a history for the checkers in tools/checkers/.
+// and a history for the checkers in verification/checkers/.
 
-import type { ClientOperation } from "../../../tools/checkers/client-operation.ts";
-import { judge } from "../../../tools/checkers/judge.ts";
+import type { ClientOperation } from "../../../verification/checkers/client-operation.ts";
+import { judge } from "../../../verification/checkers/judge.ts";
 
 export type Level = "strong" | "bounded" | "eventual";
 export type Series = "write" | Level;

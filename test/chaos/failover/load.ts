@@ -2,10 +2,10 @@
 // Each client has its own connection, and pauses between requests, because clients and cluster share one computer.
 // Clients retry as the API allows, and record what they observe in the History.
 
+import type { Endpoint } from "../../../cli/local/running.ts";
 import { HttpConnection } from "../../../tools/load/http-connection.ts";
 import type { HttpReply } from "../../../tools/load/http-reply.ts";
 import type { LoadTarget } from "../../../tools/load/workload.ts";
-import type { Endpoint } from "../../../tools/local/status.ts";
 import { pause } from "../../../tools/local/until.ts";
 import { parseServedBy } from "../../support/served-by.ts";
 import { type History, type Level, LOWER_LEVELS, nowNs } from "./history.ts";

@@ -2,8 +2,9 @@
 // profile of the platform, so the figures are simulated.
 
 import { randomUUID } from "node:crypto";
+import type { Endpoint } from "../../../cli/local/running.ts";
 import { injectFault } from "../../../tools/local/platform.ts";
-import { type Endpoint, leaderOf, readStatus } from "../../../tools/local/status.ts";
+import { leaderOf, readStatus } from "../../../tools/local/status.ts";
 import { pause, until } from "../../../tools/local/until.ts";
 import { profileNamed } from "../../../tools/platform/profiles.ts";
 import { startTemporary } from "../../support/temporary-cluster.ts";

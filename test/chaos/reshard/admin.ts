@@ -1,8 +1,8 @@
 // A client for the administrative API, as an operator's program would use it.
 
+import type { Endpoint } from "../../../cli/local/running.ts";
 import type { Topology } from "../../../routing/topology/topology.ts";
 import type { TopologyChange } from "../../../routing/topology/topology-change.ts";
-import type { Endpoint } from "../../../tools/local/status.ts";
 import { pause } from "../../../tools/local/until.ts";
 
 export interface PairProgress {

@@ -1,8 +1,8 @@
 // Counts the records of the data set in the cluster. If the count is too high, two shards have kept the same record. If
 // it is too low, no shard has kept it.
 
+import type { Endpoint } from "../../../cli/local/running.ts";
 import { HttpConnection } from "../../../tools/load/http-connection.ts";
-import type { Endpoint } from "../../../tools/local/status.ts";
 import { until } from "../../../tools/local/until.ts";
 import { RECORDS_PREFIX } from "../failover/data-set.ts";
 import { refusalOf, target } from "../failover/load.ts";

@@ -2,7 +2,7 @@
 
 import { once } from "node:events";
 import { get, request } from "node:http";
-import type { Endpoint } from "../../../tools/local/status.ts";
+import type { Endpoint } from "../../../cli/local/running.ts";
 
 /** The value that the upload stores. */
 export const UPLOADED = "begun, finished";

@@ -12,7 +12,7 @@ import type {
   TransactionMutation,
   TransactionOperation,
 } from "../../../durable/store/command.ts";
-import type { Model } from "../../../tools/checkers/wing-gong-lowe.ts";
+import type { Model } from "../../../verification/checkers/wing-gong-lowe.ts";
 import { textOf } from "../values.ts";
 
 export interface Cell {

@@ -1,9 +1,9 @@
-// Hands the history of the simulated clients to the checkers in tools/checkers/, which also judge chaos runs:
+// Hands the history of the simulated clients to the checkers in verification/checkers/, which also judge chaos runs:
 // linearizability, monotonic reads, staleness bounds and lost writes.
 
-import type { ClientOperation } from "../../../tools/checkers/client-operation.ts";
-import { judge } from "../../../tools/checkers/judge.ts";
-import { STEPS_MAX_DEFAULT } from "../../../tools/checkers/wing-gong-lowe.ts";
+import type { ClientOperation } from "../../../verification/checkers/client-operation.ts";
+import { judge } from "../../../verification/checkers/judge.ts";
+import { STEPS_MAX_DEFAULT } from "../../../verification/checkers/wing-gong-lowe.ts";
 import { isExpiringKey, type Operation, type ReadOperation, type WriteOperation } from "../history.ts";
 import { boundOf } from "./log-positions.ts";
 import { GAVE_UP, type Report } from "./report.ts";

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import type { KeyMutation, Mutation, Outcome, PurgeScope } from "../../../durable/store/command.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import { checkLinearizability } from "../../../tools/checkers/wing-gong-lowe.ts";
+import { checkLinearizability } from "../../../verification/checkers/wing-gong-lowe.ts";
 import { bytesOf } from "../values.ts";
 import type { CommandOperation, FillGrant, PurgeOperation } from "../workload/history.ts";
 import { CELLS_MODEL, type CellCommand, type CellOperation, type Cells, EVICTABLE_CELL_MODEL } from "./cells-model.ts";

@@ -1,8 +1,12 @@
 // The linearizability checker on histories that are known to be good and known to be bad.
 
 import { describe, expect, it } from "vitest";
-import { registerModel } from "../../../tools/checkers/register-model.ts";
-import { checkLinearizability, type Model, type TimedOperation } from "../../../tools/checkers/wing-gong-lowe.ts";
+import { registerModel } from "../../../verification/checkers/register-model.ts";
+import {
+  checkLinearizability,
+  type Model,
+  type TimedOperation,
+} from "../../../verification/checkers/wing-gong-lowe.ts";
 import type { Operation, Seen } from "../history.ts";
 
 const OPEN = Number.POSITIVE_INFINITY;

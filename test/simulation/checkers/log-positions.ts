@@ -7,7 +7,7 @@
 
 import { READ_REPLICA_AGE_MS_MAX } from "../../../durable/shard/access/replica-reads.ts";
 import { isReadReplica } from "../../../routing/topology/read-replicas.ts";
-import { stalenessLimitMs } from "../../../tools/checkers/staleness.ts";
+import { stalenessLimitMs } from "../../../verification/checkers/staleness.ts";
 import { describe, type Operation, type ReadOperation, type WriteOperation } from "../history.ts";
 import type { GroundTruth } from "./ground-truth.ts";
 import { isBefore, KeyStates, type Place, type TimelineState } from "./key-states.ts";

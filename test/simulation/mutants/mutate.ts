@@ -4,8 +4,8 @@
 import { readFileSync } from "node:fs";
 import { registerHooks } from "node:module";
 import { fileURLToPath } from "node:url";
-
-import { type Profile, type ProfileName, profileNamed } from "../../../tools/platform/profiles.ts";
+import { type ProfileName, profileNamed } from "../../../tools/platform/profiles.ts";
+import type { Profile } from "../../../verification/platform-figures.ts";
 import type { FaultKind } from "../../deployment/simulation/faults/kinds.ts";
 import type { PhaseFaultKind } from "../faulty-replica.ts";
 import type { WorkloadName } from "../swarm.ts";

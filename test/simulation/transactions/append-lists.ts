@@ -6,7 +6,7 @@ import { slotOf } from "../../../routing/slots.ts";
 import {
   checkStrictSerializability,
   type ListTransaction,
-} from "../../../tools/checkers/transactions/strict-serializability.ts";
+} from "../../../verification/checkers/transactions/strict-serializability.ts";
 import type { Report } from "../checkers/report.ts";
 import { bytesOf, textOf } from "../values.ts";
 import type { Actor, WorkloadObject } from "../workload/actor.ts";

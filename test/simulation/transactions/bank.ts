@@ -1,7 +1,7 @@
 // Accounts on all shards, between which transactions move money with counters.
 
 import type { Outcome } from "../../../durable/store/command.ts";
-import { checkBank, type Statement, type Transfer } from "../../../tools/checkers/transactions/bank.ts";
+import { checkBank, type Statement, type Transfer } from "../../../verification/checkers/transactions/bank.ts";
 import type { Report } from "../checkers/report.ts";
 import { textOf } from "../values.ts";
 import type { Actor, WorkloadObject } from "../workload/actor.ts";

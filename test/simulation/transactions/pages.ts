@@ -2,7 +2,7 @@
 // of two editions. A purge removes every edition that was visible before it, even where that was still an intent.
 
 import type { PurgeScope } from "../../../durable/store/command.ts";
-import type { Attempt } from "../../../tools/checkers/transactions/attempt.ts";
+import type { Attempt } from "../../../verification/checkers/transactions/attempt.ts";
 import type { Report } from "../checkers/report.ts";
 import { bytesOf, textOf } from "../values.ts";
 import type { Actor, WorkloadObject } from "../workload/actor.ts";

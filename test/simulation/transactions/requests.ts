@@ -3,8 +3,8 @@
 import type { GetOperation, Outcome, TransactionMutation } from "../../../durable/store/command.ts";
 import type { ServedBy } from "../../../durable/wire/protocol.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import type { Attempt } from "../../../tools/checkers/transactions/attempt.ts";
-import type { Violation } from "../../../tools/checkers/violation.ts";
+import type { Attempt } from "../../../verification/checkers/transactions/attempt.ts";
+import type { Violation } from "../../../verification/checkers/violation.ts";
 import type { WriteResult } from "../../../worker/shards/operations.ts";
 import type { Report } from "../checkers/report.ts";
 import type { Answer } from "../client-timeout.ts";

@@ -3,7 +3,7 @@
 
 import { CLOCK_SKEW_MS_MAX } from "../../../common/time/replica-timing.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import { checkLinearizability, type Model } from "../../../tools/checkers/wing-gong-lowe.ts";
+import { checkLinearizability, type Model } from "../../../verification/checkers/wing-gong-lowe.ts";
 import {
   CELLS_MODEL,
   type CellCommand,

@@ -1,6 +1,7 @@
 // Gives the objects of a simulated deployment data centres, drawn from the platform's profile.
 
-import { drawDataCentre, extraRoundTripMs, type Profile, profileNamed } from "../../../tools/platform/profiles.ts";
+import { drawDataCentre, extraRoundTripMs, profileNamed } from "../../../tools/platform/profiles.ts";
+import type { Profile } from "../../../verification/platform-figures.ts";
 import { SeededRandom } from "../../simulation/random.ts";
 import type { Deployment } from "./deployment.ts";
 

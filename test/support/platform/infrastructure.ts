@@ -3,7 +3,8 @@
 
 import type { ReplicaTimers } from "../../../common/time/port.ts";
 import { HeldClock } from "../../../tools/platform/held-clock.ts";
-import { drawMs, type Latency, type Profile, profileNamed } from "../../../tools/platform/profiles.ts";
+import { drawMs, profileNamed } from "../../../tools/platform/profiles.ts";
+import type { Latency, Profile } from "../../../verification/platform-figures.ts";
 import { connectionLost } from "../../simulation/call-errors.ts";
 import { START_MS } from "../../simulation/clock.ts";
 import { HANG_MS_MAX, Network, type NetworkConfig } from "../../simulation/network.ts";

@@ -10,7 +10,9 @@ import { type Block, blocksOfDocstrings, blocksOfPage, compile, find, read } fro
 
 const BLOCKS = [
   ...find("{*.md,{docs,examples,bench,durable,test,worker}/**/*.md}").flatMap((file) => blocksOfPage(file, read(file))),
-  ...find("{client,worker,cli,testing,tools}/**/*.ts").flatMap((file) => blocksOfDocstrings(file, read(file))),
+  ...find("{client,worker,cli,testing,tools,verification}/**/*.ts").flatMap((file) =>
+    blocksOfDocstrings(file, read(file)),
+  ),
 ];
 
 /** An excerpt of an example is compiled in that example's project, which may have libraries of its own. */

@@ -6,7 +6,7 @@ import { figuresOf, leaderAt, longestPauseMs, type Observation, verdictsOf } fro
 import { PAGE, withRecordedCluster } from "../../../bench/cluster/pages.ts";
 import { assertInstalled } from "../../../bench/cluster/programs.ts";
 import { byStore, placementProblem, type Store } from "../../../bench/cluster/stores.ts";
-import type { ClientOperation } from "../../../tools/checkers/client-operation.ts";
+import type { ClientOperation } from "../../../verification/checkers/client-operation.ts";
 
 const ns = (ms: number) => ms * 1e6;
 

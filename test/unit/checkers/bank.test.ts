@@ -1,7 +1,7 @@
 // Each way in which money can appear or vanish is found. What concurrency explains is accepted.
 
 import { expect, test } from "vitest";
-import { checkBank, type Statement, type Transfer } from "../../../tools/checkers/transactions/bank.ts";
+import { checkBank, type Statement, type Transfer } from "../../../verification/checkers/transactions/bank.ts";
 
 /** Moves 3 of a's 10 to b, between 10 and 20 ms. */
 const TRANSFER: Transfer = { client: 0, callMs: 10, returnMs: 20, outcome: "ok", from: "a", to: "b", amount: 3 };

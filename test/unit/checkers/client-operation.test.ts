@@ -1,7 +1,7 @@
 // History files: valid and invalid lines, and errors that name the invalid line.
 
 import { describe, expect, test } from "vitest";
-import { HistoryError, parseHistory } from "../../../tools/checkers/client-operation.ts";
+import { HistoryError, parseHistory } from "../../../verification/checkers/client-operation.ts";
 import { linesOf, read, swap, write } from "./histories.ts";
 
 const GOOD = {

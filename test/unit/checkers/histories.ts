@@ -1,7 +1,7 @@
 // Hand-made histories for the checkers. Times are in milliseconds. All operations use the same key, unless a test says
 // otherwise.
 
-import type { ClientOperation } from "../../../tools/checkers/client-operation.ts";
+import type { ClientOperation } from "../../../verification/checkers/client-operation.ts";
 
 type Extra = Partial<ClientOperation>;
 

@@ -3,8 +3,8 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import type { ClientOperation } from "../../../tools/checkers/client-operation.ts";
-import { judge } from "../../../tools/checkers/judge.ts";
+import type { ClientOperation } from "../../../verification/checkers/client-operation.ts";
+import { judge } from "../../../verification/checkers/judge.ts";
 import { scaled } from "../../support/effort.ts";
 
 const CLIENTS = 4;

@@ -1,8 +1,8 @@
 // The judge on histories that are known to be good or bad, checker by checker.
 
 import { describe, expect, test } from "vitest";
-import { type ClientOperation, HistoryError } from "../../../tools/checkers/client-operation.ts";
-import { judge } from "../../../tools/checkers/judge.ts";
+import { type ClientOperation, HistoryError } from "../../../verification/checkers/client-operation.ts";
+import { judge } from "../../../verification/checkers/judge.ts";
 import { read, remove, swap, write } from "./histories.ts";
 
 type Named = readonly [string, readonly ClientOperation[]];

@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import {
   checkStrictSerializability,
   type ListTransaction,
-} from "../../../tools/checkers/transactions/strict-serializability.ts";
+} from "../../../verification/checkers/transactions/strict-serializability.ts";
 import { scaled } from "../../support/effort.ts";
 
 /** `x=ab` reads the list a, b from x. `x+c` appends c. Without times, all transactions are concurrent. */

@@ -6,7 +6,7 @@ import path from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { checkedToken, checkedUrl, chooseTarget } from "../../../cli/connection.ts";
 import { writePrivately } from "../../../cli/files/partial-file.ts";
-import { userDirectory } from "../../../tools/local/project.ts";
+import { userDirectory } from "../../../cli/local/directories.ts";
 import { HAS_FILE_MODES } from "../../support/file-modes.ts";
 
 describe("the cluster of a command", () => {

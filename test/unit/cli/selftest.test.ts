@@ -15,9 +15,9 @@ import {
 import { expect as ownExpect } from "../../../cli/selftest/expect.ts";
 import { GUARANTEES } from "../../../cli/selftest/report.ts";
 import { PHASES, selftest } from "../../../cli/selftest/selftest.ts";
-import type { Matchers } from "../../../tools/contract/suite.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { extraRoundTripMs, profileNamed } from "../../../tools/platform/profiles.ts";
+import type { Matchers } from "../../../verification/contract/suite.ts";
 
 const read = (file: string) => readFile(path.join(projectRoot, file), "utf8");
 const call = (tookMs: number, startedAt = 0, endedAt = startedAt) => ({ tookMs, startedAt, endedAt });

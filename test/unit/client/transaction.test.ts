@@ -1,4 +1,4 @@
-// What a transaction's function meets if requests fail or overlap. tools/contract/transaction-contract.ts has the rest.
+// What a transaction's function meets if requests fail or overlap. verification/contract/transaction-contract.ts has the rest.
 
 import { expect, expectTypeOf, test, vi } from "vitest";
 import {

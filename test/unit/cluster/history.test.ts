@@ -1,7 +1,7 @@
 // The history judges failover runs. So these tests show that it detects lost writes, stale reads and gaps.
 
 import { expect, test } from "vitest";
-import type { ClientOperation } from "../../../tools/checkers/client-operation.ts";
+import type { ClientOperation } from "../../../verification/checkers/client-operation.ts";
 import { History } from "../../chaos/failover/history.ts";
 
 /** The counters that are not 0 after the writes of 1 and 2, and this read a second later. */

@@ -4,7 +4,7 @@ import { mkdir, mkdtemp, rm, stat, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { announce, findRunning } from "../../../tools/local/running.ts";
+import { announce, findRunning } from "../../../cli/local/running.ts";
 import { HAS_FILE_MODES } from "../../support/file-modes.ts";
 
 const RUNNING = { url: "http://127.0.0.1:8787", token: "token-of-the-running" };

@@ -28,7 +28,7 @@ test("a Worker with the handler has all of it, and the edge imports no module du
 test("the Worker contains no tool, so nothing of the model of the platform", async () => {
   const { bundled } = await bundle("default, HaloReplica, HaloDirectory, HaloEntrypoint");
   expect(bundled).toContain("durable/object/replica-supervisor.ts");
-  expect(bundled.filter((file) => file.startsWith("tools/"))).toEqual([]);
+  expect(bundled.filter((file) => /^(tools|verification)\//.test(file))).toEqual([]);
 });
 
 /**

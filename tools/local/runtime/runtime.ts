@@ -5,10 +5,11 @@ import { type ChildProcess, fork } from "node:child_process";
 import { closeSync, mkdirSync, openSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
+import { isAlive } from "../../../cli/local/is-alive.ts";
 import type { Host } from "../network.ts";
 import { LOOPBACK } from "../ports.ts";
 import { until } from "../until.ts";
-import { isAlive, killNow, signal, untilGone } from "./processes.ts";
+import { killNow, signal, untilGone } from "./processes.ts";
 import type { RuntimePlan } from "./runtime-plan.ts";
 import type { FromRuntime, ToRuntime } from "./runtime-protocol.ts";
 

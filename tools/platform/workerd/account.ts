@@ -3,10 +3,11 @@
 
 import { type Region, startRegionOf } from "../../../routing/regions/region.ts";
 import { regionRoundTripMs } from "../../../routing/regions/region-distance.ts";
+import type { Latency, Profile } from "../../../verification/platform-figures.ts";
 import { SeededRandom } from "../../load/seeded-random.ts";
 import { DailyQuotas } from "../daily-quotas.ts";
 import { IMPOSED_VARIABLE, type Imposed, type ModelledObject, type StartKind } from "../imposed.ts";
-import { drawDataCentre, drawMs, extraRoundTripMs, type Latency, type Profile } from "../profiles.ts";
+import { drawDataCentre, drawMs, extraRoundTripMs } from "../profiles.ts";
 import { runtime } from "./runtime.ts";
 
 export interface Place {

@@ -2,9 +2,9 @@
 // are checked for strict serializability. The others move money between accounts that must not be overdrawn.
 
 import type { Halo, TransactionOptions } from "../../../../client/index.ts";
-import type { Attempt } from "../../../../tools/checkers/transactions/attempt.ts";
-import { checkBank, type Statement, type Transfer } from "../../../../tools/checkers/transactions/bank.ts";
-import { checkStrictSerializability } from "../../../../tools/checkers/transactions/strict-serializability.ts";
+import type { Attempt } from "../../../../verification/checkers/transactions/attempt.ts";
+import { checkBank, type Statement, type Transfer } from "../../../../verification/checkers/transactions/bank.ts";
+import { checkStrictSerializability } from "../../../../verification/checkers/transactions/strict-serializability.ts";
 import type { SeededRandom } from "../../../simulation/random.ts";
 import { type Call, type CallSpec, type Space, settledMs } from "../call.ts";
 import { boundMsOf, drawConsistency, drawOptions, drawVariant } from "../draw.ts";

@@ -1,7 +1,7 @@
 // The verdict of a chaos run is good only if no check found a problem.
 
 import { expect, test } from "vitest";
-import { judge } from "../../../../tools/checkers/judge.ts";
+import { judge } from "../../../../verification/checkers/judge.ts";
 import { planEpisodes } from "../../../chaos/episodes.ts";
 import { figuresOf } from "../../../chaos/report.ts";
 import type { ChaosRun } from "../../../chaos/run.ts";

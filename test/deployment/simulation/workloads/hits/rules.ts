@@ -1,6 +1,6 @@
 // Judges the reads of one key by the rule in ../freshness.ts. It needs no search, so a run can have many reads.
 
-import { stalenessLimitMs } from "../../../../../tools/checkers/staleness.ts";
+import { stalenessLimitMs } from "../../../../../verification/checkers/staleness.ts";
 import { LEADER_PATIENCE_MS } from "../../../../../worker/near-cache/leader-wait.ts";
 import { type Call, settledMs } from "../../call.ts";
 import type { Visit } from "../../visit.ts";

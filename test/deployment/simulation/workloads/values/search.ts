@@ -1,5 +1,5 @@
 // Pure. Checks the linearizability of one key by keeping every state that it may have (Lowe, "Testing for
-// linearizability", 2017, section 4). Unlike the search in tools/checkers, it allows several results of one write, because
+// linearizability", 2017, section 4). Unlike the search in verification/checkers, it allows several results of one write, because
 // the caller cannot know on which side of an expiry the write has fallen.
 
 export interface Step<State> {

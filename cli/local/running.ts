@@ -3,11 +3,15 @@
 
 import { mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import path from "node:path";
-import { projectRoot, userDirectory } from "./project.ts";
-import { isAlive } from "./runtime/processes.ts";
-import type { Endpoint } from "./status.ts";
+import { projectRoot, userDirectory } from "./directories.ts";
+import { isAlive } from "./is-alive.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
+
+export interface Endpoint {
+  readonly url: string;
+  readonly token: string;
+}
 
 export interface Running extends Endpoint {
   /** The clone of Halo that has started the cluster. */
