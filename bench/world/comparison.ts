@@ -3,11 +3,10 @@
 
 import { dataCentreOfMajority } from "../../routing/topology/data-centres.ts";
 import { Platform } from "../../test/simulation/platform.ts";
-import { SeededRandom } from "../../test/simulation/random.ts";
 import type { SwarmConfig } from "../../test/simulation/swarm.ts";
 import { spreadKeys } from "../../test/simulation/transactions/workload.ts";
-import type { Latency as Duration } from "../../verification/platform-figures.ts";
-import type { Profile } from "../../verification/platform-figures.ts";
+import { SeededRandom } from "../../test/support/random.ts";
+import type { Latency as Duration, Profile } from "../../verification/platform-figures.ts";
 import { percentile, round, sum } from "../harness/statistics.ts";
 import { dollars, type Usage } from "../trickle/bill.ts";
 import { HaloSubject } from "./halo-subject.ts";

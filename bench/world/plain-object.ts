@@ -1,9 +1,9 @@
 // The rival: one Durable Object that reads or writes a row, on the same simulated platform. It has the same times for calls,
 // writes and starts, and the data centre of Halo's first replica. Its Worker repeats a failed call until Halo's deadline.
 
-import { HANG_MS_MAX } from "../../test/simulation/network.ts";
 import { Residence } from "../../test/simulation/residence.ts";
 import { edgeName } from "../../test/simulation/world.ts";
+import { HANG_MS_MAX } from "../../test/support/network.ts";
 import type { Usage } from "../trickle/bill.ts";
 import { PLATFORM } from "./map.ts";
 import { ERROR_SHARE, FAULT_MS, type Fault, LOST_DATA_CENTRE, Subject } from "./subject.ts";

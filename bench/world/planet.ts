@@ -8,12 +8,12 @@ import { DEFAULT_CHECKPOINT_LIMITS } from "../../durable/shard/host/checkpoint-l
 import type { Region } from "../../routing/regions/region.ts";
 import { isReadReplica } from "../../routing/topology/read-replicas.ts";
 import { Edge } from "../../test/simulation/edge.ts";
-import type { SeededRandom } from "../../test/simulation/random.ts";
 import type { ReplicaHost } from "../../test/simulation/replica-host.ts";
 import type { Caller, CallOptions } from "../../test/simulation/rpc.ts";
 import { drawSwarm, type SwarmConfig } from "../../test/simulation/swarm.ts";
 import { Trace } from "../../test/simulation/trace.ts";
 import { DIRECTORY, World } from "../../test/simulation/world.ts";
+import type { SeededRandom } from "../../test/support/random.ts";
 import { Bill } from "../trickle/bill.ts";
 import { nearest, OBJECT_REGIONS, PLATFORM, REGIONS } from "./map.ts";
 import { type Kind, User } from "./user.ts";

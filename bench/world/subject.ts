@@ -1,9 +1,9 @@
 // What the comparison measures: a store in the simulator, asked by a Worker in its home region.
 
-import type { SeededRandom } from "../../test/simulation/random.ts";
 import type { SwarmConfig } from "../../test/simulation/swarm.ts";
 import { Trace } from "../../test/simulation/trace.ts";
 import { World } from "../../test/simulation/world.ts";
+import type { SeededRandom } from "../../test/support/random.ts";
 import type { Usage } from "../trickle/bill.ts";
 import { PLATFORM } from "./map.ts";
 

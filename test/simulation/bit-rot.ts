@@ -2,9 +2,9 @@
 // shard it happens to one replica only, as often as chance will have it: whatever two disks have lost together, nobody can bring
 // back, and worlds in which other disks are destroyed for good have none of it.
 
+import type { SeededRandom } from "../support/random.ts";
 import type { Coverage } from "./coverage.ts";
 import type { DiskContent, LogRow } from "./disk.ts";
-import type { SeededRandom } from "./random.ts";
 import type { ReplicaHost } from "./replica-host.ts";
 
 export class BitRot {

@@ -1,7 +1,7 @@
 // The errors with which the platform fails a call (see worker/shards/call/transport-errors.ts).
 
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
-import type { SeededRandom } from "./random.ts";
+import type { SeededRandom } from "../support/random.ts";
 
 /** The runtime sets these independently of each other, so none of them proves that a call never ran. */
 const RESET_FLAGS = ["retryable", "overloaded", "durableObjectReset", "remote"] as const;

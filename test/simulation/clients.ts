@@ -7,10 +7,10 @@ import type { KeyMutation } from "../../durable/store/command.ts";
 import type { ServedBy } from "../../durable/wire/protocol.ts";
 import { slotOf } from "../../routing/slots.ts";
 import type { ReadResult, WriteResult } from "../../worker/shards/operations.ts";
+import type { SeededRandom } from "../support/random.ts";
 import { type Answer, isSafeToRepeat, orGone } from "./client-timeout.ts";
 import type { Edge } from "./edge.ts";
 import { isExpiringKey, type Operation, type ReadOperation, type Seen, type WriteOperation } from "./history.ts";
-import type { SeededRandom } from "./random.ts";
 import { bytesOf, textOf } from "./values.ts";
 import type { World } from "./world.ts";
 

@@ -4,8 +4,8 @@
 
 import { DEFAULT_TIMING } from "../../common/time/replica-timing.ts";
 import type { Region } from "../../routing/regions/region.ts";
-import type { MessageKind } from "./network.ts";
-import type { SeededRandom } from "./random.ts";
+import type { MessageKind } from "../support/network.ts";
+import type { SeededRandom } from "../support/random.ts";
 import type { SwarmConfig } from "./swarm.ts";
 
 const REGIONS: readonly Region[] = ["weur", "enam", "apac", "oc", "wnam"];

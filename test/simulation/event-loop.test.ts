@@ -1,8 +1,8 @@
 // Virtual time: order of events, and that everything an event sets in motion is over before the next one.
 
 import { describe, expect, it } from "vitest";
+import { SeededRandom } from "../support/random.ts";
 import { EventLoop } from "./event-loop.ts";
-import { SeededRandom } from "./random.ts";
 
 describe("event loop", () => {
   it("runs events in order of time and, at the same time, of their making", async () => {

@@ -4,7 +4,7 @@
 import { DEFAULT_TIMING } from "../../common/time/replica-timing.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import { measuredRoundTripMs } from "../support/measured-round-trips.ts";
-import type { SeededRandom } from "./random.ts";
+import type { SeededRandom } from "../support/random.ts";
 import type { SwarmConfig } from "./swarm.ts";
 
 /** Regions whose distances were measured. */

@@ -1,10 +1,10 @@
 // The storm: faults of the kinds that the seed has switched on, each again and again at random times.
 
+import type { CutMode } from "../support/network.ts";
+import type { SeededRandom } from "../support/random.ts";
 import type { Edge } from "./edge.ts";
-import type { CutMode } from "./network.ts";
 import { loseDataCentre, reachLimit, rollOut, stallStorage } from "./platform-faults.ts";
 import { PLATFORM_FAULT_KINDS } from "./platform-worlds.ts";
-import type { SeededRandom } from "./random.ts";
 import { injectFault, possibleFaults } from "./replica-faults.ts";
 import type { ReplicaHost } from "./replica-host.ts";
 import type { Reshaping } from "./reshaping.ts";

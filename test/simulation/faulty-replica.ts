@@ -3,11 +3,11 @@
 // and must stay the leader.
 
 import { LEADER_ANSWER_MS_MIN } from "../../durable/raft/config.ts";
+import type { SeededRandom } from "../support/random.ts";
 import { Client } from "./clients.ts";
 import { Edge } from "./edge.ts";
 import type { Operation } from "./history.ts";
 import { hibernateIdleObjects } from "./idle.ts";
-import type { SeededRandom } from "./random.ts";
 import { REPLICA_FAULT_KINDS } from "./replica-fault-kinds.ts";
 import { beginFault, injectFault, possibleFaults } from "./replica-faults.ts";
 import type { ReplicaHost } from "./replica-host.ts";

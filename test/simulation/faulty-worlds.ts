@@ -1,7 +1,7 @@
 // Worlds in whose storms replicas are half broken (replica-faults.ts).
 
+import type { SeededRandom } from "../support/random.ts";
 import { smallWorld } from "./dense-worlds.ts";
-import type { SeededRandom } from "./random.ts";
 import type { SwarmConfig } from "./swarm.ts";
 
 /** Of the worlds that are not made for one purpose. */

@@ -2,8 +2,8 @@
 // isolates, the write queue, a log entry and a reply.
 
 import { DEFAULT_QUEUE_LIMITS } from "../../durable/shard/host/queue-limits.ts";
+import type { SeededRandom } from "../support/random.ts";
 import { smallWorld } from "./dense-worlds.ts";
-import type { SeededRandom } from "./random.ts";
 import type { SwarmConfig } from "./swarm.ts";
 
 const MIB = 1024 * 1024;

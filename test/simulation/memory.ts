@@ -14,8 +14,8 @@ import { budgetedClient } from "../../worker/memory/budgeted-client.ts";
 import { CHUNK_BYTES, RequestMemory } from "../../worker/memory/request-memory.ts";
 import type { ShardClient } from "../../worker/shards/operations.ts";
 import type { Timers } from "../../worker/shards/ports.ts";
+import type { SeededRandom } from "../support/random.ts";
 import type { Coverage } from "./coverage.ts";
-import type { SeededRandom } from "./random.ts";
 import type { World } from "./world.ts";
 
 const NEIGHBOUR_CHANGE_MS = 400;

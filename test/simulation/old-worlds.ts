@@ -2,9 +2,9 @@
 // periods end while requests are under way: outcomes are remembered for a day, parts of uploads are swept after ten minutes, purges are
 // forgotten. To an object, a leap is a long pause: its timers are overdue afterwards.
 
+import type { SeededRandom } from "../support/random.ts";
 import type { Report } from "./checkers/report.ts";
 import { smallWorld } from "./dense-worlds.ts";
-import type { SeededRandom } from "./random.ts";
 import type { SwarmConfig } from "./swarm.ts";
 import type { World } from "./world.ts";
 

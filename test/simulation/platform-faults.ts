@@ -1,7 +1,7 @@
 // The faults of the real platform that last, or that strike many objects at once. Storms and benchmarks inject the same ones.
 
+import type { SeededRandom } from "../support/random.ts";
 import type { Edge } from "./edge.ts";
-import type { SeededRandom } from "./random.ts";
 import type { ReplicaHost, StorageLimit } from "./replica-host.ts";
 import type { World } from "./world.ts";
 

@@ -4,8 +4,8 @@
 import { readFileSync } from "node:fs";
 import { PROFILE_NAMES, parseProfile, profileNamed } from "../../tools/platform/profiles.ts";
 import type { Profile } from "../../verification/platform-figures.ts";
+import type { SeededRandom } from "../support/random.ts";
 import type { CallLimits } from "./platform.ts";
-import type { SeededRandom } from "./random.ts";
 import type { SwarmConfig } from "./swarm.ts";
 
 export const DEFAULT_PLATFORM = "paid";

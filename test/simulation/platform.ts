@@ -3,7 +3,7 @@
 
 import { drawDataCentre, drawMs, extraRoundTripMs } from "../../tools/platform/profiles.ts";
 import type { Profile } from "../../verification/platform-figures.ts";
-import type { SeededRandom } from "./random.ts";
+import type { SeededRandom } from "../support/random.ts";
 
 export type StartKind = "create" | "wake" | "coldStart";
 export type CallLimits = Pick<Profile, "callDepthMax" | "openCallsMax">;

@@ -3,8 +3,8 @@
 
 import type { AppendMessage } from "../../durable/raft/message.ts";
 import type { PeerMessage } from "../../durable/wire/peer-message.ts";
+import type { SeededRandom } from "../support/random.ts";
 import type { Instance } from "./instance.ts";
-import type { SeededRandom } from "./random.ts";
 import type { World } from "./world.ts";
 
 /**

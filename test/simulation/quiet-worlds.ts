@@ -2,8 +2,8 @@
 // sleep, and loses its memory again and again. Its leaders are cut off, superseded and replaced meanwhile.
 
 import { DEFAULT_TIMING } from "../../common/time/replica-timing.ts";
+import type { SeededRandom } from "../support/random.ts";
 import { smallWorld } from "./dense-worlds.ts";
-import type { SeededRandom } from "./random.ts";
 import type { SwarmConfig } from "./swarm.ts";
 
 export function quieting(world: SwarmConfig, random: SeededRandom): SwarmConfig {

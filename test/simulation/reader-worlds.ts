@@ -3,8 +3,8 @@
 
 import { DEFAULT_TIMING } from "../../common/time/replica-timing.ts";
 import type { Region } from "../../routing/regions/region.ts";
+import type { SeededRandom } from "../support/random.ts";
 import { FAR_REGIONS } from "./far-worlds.ts";
-import type { SeededRandom } from "./random.ts";
 import type { FaultKind, SwarmConfig } from "./swarm.ts";
 
 /** Of the kinds of faults in one world. */

@@ -1,9 +1,9 @@
 // The ways in which one replica can be faulty without being dead. Storms inject them for a moment, and faulty-replica.ts
 // demands progress while one of them lasts.
 
+import type { SeededRandom } from "../support/random.ts";
 import { damageLogRow } from "./bit-rot.ts";
 import { drawResetFlags, type ResetFlag } from "./call-errors.ts";
-import type { SeededRandom } from "./random.ts";
 import { REPLICA_FAULT_KINDS, type ReplicaFaultKind } from "./replica-fault-kinds.ts";
 import type { ReplicaHost } from "./replica-host.ts";
 

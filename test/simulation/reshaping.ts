@@ -10,7 +10,7 @@ import type { Topology } from "../../routing/topology/topology.ts";
 import { changedTopology, type ReplicaChange } from "../../routing/topology/topology-change.ts";
 import { FORMER_REPLICAS_MAX } from "../../routing/topology/topology-parser.ts";
 import { TopologyView } from "../../routing/topology/topology-view.ts";
-import type { SeededRandom } from "./random.ts";
+import type { SeededRandom } from "../support/random.ts";
 import type { ReplicaHost } from "./replica-host.ts";
 import { PUBLISHER } from "./topology-publisher.ts";
 import type { World } from "./world.ts";

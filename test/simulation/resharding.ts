@@ -5,7 +5,7 @@
 import { isResizing } from "../../routing/topology/resize.ts";
 import { withLists } from "../../routing/topology/slot-moves.ts";
 import type { SlotMove, Topology } from "../../routing/topology/topology.ts";
-import type { SeededRandom } from "./random.ts";
+import type { SeededRandom } from "../support/random.ts";
 import type { ReplicaHost } from "./replica-host.ts";
 import type { Reshaping } from "./reshaping.ts";
 import { TopologyPublisher } from "./topology-publisher.ts";

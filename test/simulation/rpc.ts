@@ -3,6 +3,8 @@
 
 import { IDEMPOTENCY_RETENTION_MS } from "../../common/keys/limits.ts";
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
+import { HANG_MS_MAX, type MessageKind, type Network } from "../support/network.ts";
+import type { SeededRandom } from "../support/random.ts";
 import {
   connectionLost,
   connectionRefused,
@@ -14,9 +16,7 @@ import {
 import { type Coverage, resetName } from "./coverage.ts";
 import type { EventLoop } from "./event-loop.ts";
 import type { Instance } from "./instance.ts";
-import { HANG_MS_MAX, type MessageKind, type Network } from "./network.ts";
 import { FIRST_DEPTH, type Platform } from "./platform.ts";
-import type { SeededRandom } from "./random.ts";
 import type { ReplicaFault } from "./replica-faults.ts";
 import type { ReplicaHost } from "./replica-host.ts";
 

@@ -1,8 +1,8 @@
 // Worlds whose replicas run the production adapter on SQLite. What it is afraid of is to meet often: instances that end between
 // any two turns, checkpoints in slices, and snapshots that break off.
 
+import type { SeededRandom } from "../support/random.ts";
 import { snapshotting } from "./dense-worlds.ts";
-import type { SeededRandom } from "./random.ts";
 import type { SwarmConfig } from "./swarm.ts";
 
 /** Of all worlds: they take several times as long. */

@@ -1,8 +1,8 @@
 // Worlds with a standby. A deployment has one by default, if its replicas share a region.
 
 import { STANDBY_REGIONS } from "../../routing/topology/standby.ts";
+import type { SeededRandom } from "../support/random.ts";
 import { quieting } from "./quiet-worlds.ts";
-import type { SeededRandom } from "./random.ts";
 import type { SwarmConfig } from "./swarm.ts";
 
 /** HALO_STANDBY_SECONDS: the smallest value, one with several visits in a storm, and the default. */

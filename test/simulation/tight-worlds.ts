@@ -1,8 +1,8 @@
 // Worlds with small limits and long writes (`--workload tight`): a few writes fill a log entry, the write queue, a slice of a checkpoint, a
 // part of a snapshot, the table of remembered outcomes or a reply.
 
+import type { SeededRandom } from "../support/random.ts";
 import { smallWorld } from "./dense-worlds.ts";
-import type { SeededRandom } from "./random.ts";
 import type { SwarmConfig } from "./swarm.ts";
 
 export function tightening(world: SwarmConfig, random: SeededRandom): SwarmConfig {

@@ -2,8 +2,8 @@
 
 import { REGIONS } from "../../../routing/regions/region.ts";
 import { CACHE_MATCH_MS } from "../../../tools/platform/profiles.ts";
-import type { SeededRandom } from "../../simulation/random.ts";
 import type { Caches } from "../../support/platform/data-centre-cache.ts";
+import type { SeededRandom } from "../../support/random.ts";
 import { drawVariant } from "./draw.ts";
 import type { World } from "./world.ts";
 

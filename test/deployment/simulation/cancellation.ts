@@ -4,8 +4,8 @@
 import type { MoveRequest } from "../../../durable/wire/move-protocol.ts";
 import { PROTOCOL_VERSION, type ReplicaStatus } from "../../../durable/wire/protocol.ts";
 import { connectionLost } from "../../simulation/call-errors.ts";
-import type { SeededRandom } from "../../simulation/random.ts";
 import type { ObjectCall } from "../../support/platform/deployment.ts";
+import type { SeededRandom } from "../../support/random.ts";
 import { CRON_MS, idle, settle } from "./checkers/convergence.ts";
 import { listedOf } from "./topologies.ts";
 import type { World } from "./world.ts";

@@ -2,7 +2,7 @@
 // variant or option does not compile until it is drawn too.
 
 import type { Consistency } from "../../../client/index.ts";
-import type { SeededRandom } from "../../simulation/random.ts";
+import type { SeededRandom } from "../../support/random.ts";
 
 /** Picks a member of a union. The numbers are weights. */
 export function drawVariant<Name extends string>(random: SeededRandom, weights: Readonly<Record<Name, number>>): Name {

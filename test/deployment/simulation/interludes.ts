@@ -4,7 +4,7 @@
 import { variablesFor } from "../../../cli/recover.ts";
 import { homeOfObject } from "../../../routing/regions/homes.ts";
 import { standbyRegionOf } from "../../../routing/topology/standby.ts";
-import type { SeededRandom } from "../../simulation/random.ts";
+import type { SeededRandom } from "../../support/random.ts";
 import { cancelResize } from "./cancellation.ts";
 import { checkOnlyReplacement } from "./checkers/autopilot.ts";
 import { CRON_MS, HOUR_MS, idle, settle } from "./checkers/convergence.ts";

@@ -8,8 +8,8 @@ import { REGIONS } from "../../../routing/regions/region.ts";
 import { REPLICA_COUNTS } from "../../../routing/topology/cluster-config.ts";
 import { STANDBY_REGIONS } from "../../../routing/topology/standby.ts";
 import { readSettings, type SettingName } from "../../../settings/read.ts";
-import type { SeededRandom } from "../../simulation/random.ts";
 import { TOKEN, type Variables } from "../../support/platform/deployment.ts";
+import type { SeededRandom } from "../../support/random.ts";
 
 interface Drawn {
   /** An empty text selects the default. */

@@ -3,11 +3,11 @@
 
 import type { ClientOptions, Halo, HaloBinding } from "../../../client/index.ts";
 import type { Region } from "../../../routing/regions/region.ts";
-import type { SeededRandom } from "../../simulation/random.ts";
 import { ORIGIN, TOKEN } from "../../support/platform/deployment.ts";
 import type { Invocation } from "../../support/platform/edge-isolate.ts";
 import type { WorkerModule } from "../../support/platform/isolate.ts";
 import type { VirtualTime } from "../../support/platform/virtual-time.ts";
+import type { SeededRandom } from "../../support/random.ts";
 import { type Call, type CallError, type CallSpec, FAILURES, type Space } from "./call.ts";
 import type { Checker } from "./violation.ts";
 

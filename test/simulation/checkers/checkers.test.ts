@@ -9,7 +9,7 @@ import { encodeBatch } from "../../../durable/store/batch-codec.ts";
 import type { Mutation } from "../../../durable/store/command.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { buildTopology } from "../../../routing/topology/topology.ts";
-import { SimClock } from "../clock.ts";
+import { SimClock } from "../../support/clock.ts";
 import { DiskContent } from "../disk.ts";
 import type { Operation, ReadOperation, WriteOperation } from "../history.ts";
 import type { Instance } from "../instance.ts";

@@ -1,7 +1,7 @@
 // Nothing expires early, and nothing is served after its time: by the shard's clock, which is never ahead of the clocks of
 // the replicas that have led it.
 
-import type { SimClock } from "../clock.ts";
+import type { SimClock } from "../../support/clock.ts";
 import type { ReadOperation, WriteOperation } from "../history.ts";
 import type { ReplicaHost } from "../replica-host.ts";
 import type { GroundTruth } from "./ground-truth.ts";

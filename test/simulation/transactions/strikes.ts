@@ -2,9 +2,9 @@
 // meet one. These follow a message instead: a client's transaction, a call between two shards, or the reply to either.
 
 import { INTENT_TIMEOUT_MS } from "../../../common/keys/limits.ts";
+import type { CutMode } from "../../support/network.ts";
+import type { SeededRandom } from "../../support/random.ts";
 import type { Edge } from "../edge.ts";
-import type { CutMode } from "../network.ts";
-import type { SeededRandom } from "../random.ts";
 import type { ReplicaHost } from "../replica-host.ts";
 import type { World } from "../world.ts";
 

@@ -2,8 +2,8 @@
 
 import { slotOf } from "../../../routing/slots.ts";
 import type { TopologyView } from "../../../routing/topology/topology-view.ts";
+import { SeededRandom } from "../../support/random.ts";
 import type { Edge } from "../edge.ts";
-import { SeededRandom } from "../random.ts";
 import type { WorkloadObject } from "../workload/actor.ts";
 import type { Workload, WorkloadConfig } from "../workload/workload.ts";
 import type { World } from "../world.ts";

@@ -2,8 +2,8 @@
 // aimed at the steps of the protocol (strikes.ts).
 
 import { DEFAULT_TIMING } from "../../../common/time/replica-timing.ts";
+import type { SeededRandom } from "../../support/random.ts";
 import { smallWorld } from "../dense-worlds.ts";
-import type { SeededRandom } from "../random.ts";
 import type { SwarmConfig } from "../swarm.ts";
 
 export function transacting(world: SwarmConfig, random: SeededRandom): SwarmConfig {

@@ -5,10 +5,10 @@ import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts
 import type { GetOperation, KeyMutation, PurgeScope } from "../../../durable/store/command.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import type { BatchOperation, WriteResult } from "../../../worker/shards/operations.ts";
+import type { SeededRandom } from "../../support/random.ts";
 import type { Report } from "../checkers/report.ts";
 import { type Answer, isSafeToRepeat, orGone } from "../client-timeout.ts";
 import type { Edge } from "../edge.ts";
-import type { SeededRandom } from "../random.ts";
 import type { World } from "../world.ts";
 import type { CommandOperation, PurgeOperation, WorkloadHistory } from "./history.ts";
 

@@ -21,8 +21,8 @@ import {
 } from "../../../common/keys/limits.ts";
 import type { KeyMutation, MutationHeader } from "../../../durable/store/command.ts";
 import { slotOf } from "../../../routing/slots.ts";
+import type { SeededRandom } from "../../support/random.ts";
 import type { Report } from "../checkers/report.ts";
-import type { SeededRandom } from "../random.ts";
 import { bytesOf } from "../values.ts";
 import type { Actor, WorkloadObject } from "./actor.ts";
 import type { CommandOperation } from "./history.ts";

@@ -5,7 +5,7 @@ import { LIMIT_MAX } from "../../../common/keys/limits.ts";
 import type { LimitMutation } from "../../../durable/store/command.ts";
 import { BUCKETS_MAX } from "../../../durable/store/commands/limit.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import type { SeededRandom } from "../random.ts";
+import type { SeededRandom } from "../../support/random.ts";
 import type { Actor, WorkloadObject } from "./actor.ts";
 
 /** For worlds in which time leaps. */

@@ -1,9 +1,9 @@
 // The workload of the data model: which objects a seed's clients work on, how many clients there are, and the judgement of
 // what they were told. Drawn by itself, so that the rest of a world does not depend on it.
 
+import { SeededRandom } from "../../support/random.ts";
 import type { Report } from "../checkers/report.ts";
 import type { Edge } from "../edge.ts";
-import { SeededRandom } from "../random.ts";
 import type { World } from "../world.ts";
 import { Actor, type WorkloadObject } from "./actor.ts";
 import { Boundaries } from "./boundaries.ts";

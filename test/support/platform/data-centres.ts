@@ -2,7 +2,7 @@
 
 import { drawDataCentre, extraRoundTripMs, profileNamed } from "../../../tools/platform/profiles.ts";
 import type { Profile } from "../../../verification/platform-figures.ts";
-import { SeededRandom } from "../../simulation/random.ts";
+import { SeededRandom } from "../random.ts";
 import type { Deployment } from "./deployment.ts";
 
 export class DataCentres {

@@ -6,9 +6,9 @@ import { HeldClock } from "../../../tools/platform/held-clock.ts";
 import { drawMs, profileNamed } from "../../../tools/platform/profiles.ts";
 import type { Latency, Profile } from "../../../verification/platform-figures.ts";
 import { connectionLost } from "../../simulation/call-errors.ts";
-import { START_MS } from "../../simulation/clock.ts";
-import { HANG_MS_MAX, Network, type NetworkConfig } from "../../simulation/network.ts";
-import { SeededRandom } from "../../simulation/random.ts";
+import { START_MS } from "../clock.ts";
+import { HANG_MS_MAX, Network, type NetworkConfig } from "../network.ts";
+import { SeededRandom } from "../random.ts";
 import type { Caches } from "./data-centre-cache.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 

@@ -1,7 +1,7 @@
 // Replaces the globals whose results or timing differ from run to run. The Worker, the client and the test all use them.
 
-import { SeededRandom } from "../../simulation/random.ts";
 import { bytesOf } from "../instant-crypto.ts";
+import { SeededRandom } from "../random.ts";
 
 /** Seeds `Math.random` and `crypto`. Returns the undo function. */
 export function seedRandomness(seed: number): () => void {

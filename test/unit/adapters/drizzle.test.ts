@@ -13,8 +13,8 @@ import { ASSUMED_QUERY_MS, QUERY_MS_MAX } from "../../../client/adapters/limits.
 import { tablesIn } from "../../../client/adapters/sql-tables.ts";
 import { Halo, HaloUnavailableError } from "../../../client/index.ts";
 import { createTestHalo, type TestHalo } from "../../../testing/index.ts";
-import { SeededRandom } from "../../simulation/random.ts";
 import { scaled } from "../../support/effort.ts";
+import { SeededRandom } from "../../support/random.ts";
 
 const MUTATION_MS = 5_000;
 /** Ages of markers have whole seconds. */

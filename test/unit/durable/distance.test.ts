@@ -3,7 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { FAR_ROUND_TRIP_MS } from "../../../durable/raft/config.ts";
 import type { ReadReply } from "../../../durable/wire/protocol.ts";
-import { SeededRandom } from "../../simulation/random.ts";
+import { SeededRandom } from "../../support/random.ts";
 import { ShardGroup, T } from "./shard-group.ts";
 
 /** One-way latency between the two regions that are farthest apart. */

@@ -8,7 +8,7 @@ import type { Region } from "../../../routing/regions/region.ts";
 import { SHARDS_MAX } from "../../../routing/topology/cluster-config.ts";
 import { replicaName } from "../../../routing/topology/replica-name.ts";
 import { buildTopology, type Topology } from "../../../routing/topology/topology.ts";
-import { SeededRandom } from "../../simulation/random.ts";
+import { SeededRandom } from "../../support/random.ts";
 
 const CODES = ["AMS", "CDG", "LHR", "LIS", "MAD", "MRS"];
 const dataCentreOf = (name: string) => new SeededRandom(name).pick(CODES);

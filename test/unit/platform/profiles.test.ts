@@ -6,7 +6,7 @@ import {
   parseProfile,
   profileNamed,
 } from "../../../tools/platform/profiles.ts";
-import { SeededRandom } from "../../simulation/random.ts";
+import { SeededRandom } from "../../support/random.ts";
 
 const paid = profileNamed("paid");
 

@@ -2,7 +2,7 @@
 
 import type { Consistency, Halo, Lifetime } from "../../../../client/index.ts";
 import { TIME_MS_MAX } from "../../../../common/keys/limits.ts";
-import type { SeededRandom } from "../../../simulation/random.ts";
+import type { SeededRandom } from "../../../support/random.ts";
 import type { Call, Space } from "../call.ts";
 import { boundMsOf, drawOptions, drawVariant } from "../draw.ts";
 import type { Rule } from "../rules.ts";

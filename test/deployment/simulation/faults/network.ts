@@ -2,7 +2,7 @@
 
 import { PLATFORM_ERRORS } from "../../../../tools/platform/profiles.ts";
 import { connectionLost, overloaded } from "../../../simulation/call-errors.ts";
-import type { CutMode } from "../../../simulation/network.ts";
+import type { CutMode } from "../../../support/network.ts";
 import { type ObjectCall, ORIGIN } from "../../../support/platform/deployment.ts";
 import { Scope } from "../../../support/platform/isolate.ts";
 import { drawVariant } from "../draw.ts";

@@ -3,11 +3,11 @@
 import { PROBE_INTERVAL_MS } from "../../../../durable/persistence/space-reserve.ts";
 import { PLATFORM_ERRORS } from "../../../../tools/platform/profiles.ts";
 import { connectionLost } from "../../../simulation/call-errors.ts";
-import type { SeededRandom } from "../../../simulation/random.ts";
 import { REPLICA_FAULT_KINDS } from "../../../simulation/replica-fault-kinds.ts";
 import { drawFault, type ReplicaFault } from "../../../simulation/replica-faults.ts";
 import type { ObjectCall } from "../../../support/platform/deployment.ts";
 import type { Commit, ObjectHost } from "../../../support/platform/object-host.ts";
+import type { SeededRandom } from "../../../support/random.ts";
 import { type Fault, namesOf, objectsOf, type Strike } from "./strike.ts";
 
 const FOR_EVER = Number.POSITIVE_INFINITY;

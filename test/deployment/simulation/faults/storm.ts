@@ -1,8 +1,8 @@
 // Injects faults at random times. Each run has only a few kinds, as in swarm testing (Groce et al., 2012). With all kinds
 // at once, no shard would ever be healthy, and most promises would not apply.
 
-import type { SeededRandom } from "../../../simulation/random.ts";
 import type { ObjectHost } from "../../../support/platform/object-host.ts";
+import type { SeededRandom } from "../../../support/random.ts";
 import { drawVariant } from "../draw.ts";
 import { LOAD_SCALE } from "../releases.ts";
 import { votersOf } from "../topologies.ts";

@@ -2,7 +2,7 @@
 
 import type { Scope } from "../../../../settings/principal.ts";
 import type { OPERATIONS } from "../../../../worker/v1/schemas/operations.ts";
-import type { SeededRandom } from "../../../simulation/random.ts";
+import type { SeededRandom } from "../../../support/random.ts";
 
 export interface AccessRequest {
   readonly line: string;

@@ -7,9 +7,9 @@ import type { Conditions, SetOptions, WriteOptions } from "../../../../client/in
 import { PART_BYTES_MAX } from "../../../../common/keys/limits.ts";
 import type { ImportMode, ImportReply } from "../../../../worker/admin/admin-schemas.ts";
 import type { ExportEnd, ExportEntry, ExportPart } from "../../../../worker/admin/backup/format.ts";
-import type { SeededRandom } from "../../../simulation/random.ts";
 import { Deployment } from "../../../support/platform/deployment.ts";
 import { Operator } from "../../../support/platform/operator.ts";
+import type { SeededRandom } from "../../../support/random.ts";
 import { type Call, type Space, settledMs } from "../call.ts";
 import { drawOptions, drawVariant } from "../draw.ts";
 import type { Visit } from "../visit.ts";

@@ -7,7 +7,7 @@
 import type { Consistency } from "../../../../client/index.ts";
 import { CLOCK_DRIFT_MAX } from "../../../../common/time/replica-timing.ts";
 import { REGIONS } from "../../../../routing/regions/region.ts";
-import type { SeededRandom } from "../../../simulation/random.ts";
+import type { SeededRandom } from "../../../support/random.ts";
 import { CONFIDENTIAL } from "../cache-api.ts";
 import type { CallSpec, Space } from "../call.ts";
 import { strainClocks } from "../clocks.ts";

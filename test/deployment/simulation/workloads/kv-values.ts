@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { KVPutOptions } from "../../../../client/kv/index.ts";
-import type { SeededRandom } from "../../../simulation/random.ts";
+import type { SeededRandom } from "../../../support/random.ts";
 import { type Call, settledMs } from "../call.ts";
 import { drawOptions } from "../draw.ts";
 import { EXPIRY_SLACK_MS } from "./visible-writes.ts";

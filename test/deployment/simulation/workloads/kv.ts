@@ -3,7 +3,7 @@
 import type { ClientOptions } from "../../../../client/index.ts";
 import type { HaloKVNamespace, KVEntry, KVListOptions, KVValue } from "../../../../client/kv/index.ts";
 import { INLINE_BYTES_MAX } from "../../../../client/kv/store.ts";
-import type { SeededRandom } from "../../../simulation/random.ts";
+import type { SeededRandom } from "../../../support/random.ts";
 import { type Call, type CallSpec, type Space, settledMs } from "../call.ts";
 import { drawOptions, drawVariant } from "../draw.ts";
 import type { Visit } from "../visit.ts";

@@ -1,7 +1,7 @@
 // Rate limits. No failure lets one allow more than its limit, and only a failure makes one refuse early.
 
 import type { RateLimit, RateLimitOptions, RateLimitResult } from "../../../../client/index.ts";
-import type { SeededRandom } from "../../../simulation/random.ts";
+import type { SeededRandom } from "../../../support/random.ts";
 import type { Call, CallSpec, Space } from "../call.ts";
 import { drawVariant } from "../draw.ts";
 import type { Visit } from "../visit.ts";

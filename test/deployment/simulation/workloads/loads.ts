@@ -2,7 +2,7 @@
 
 import type { GetOrSetOptions, LoadContext, PurgeScope, StoreOptions } from "../../../../client/index.ts";
 import { locationOf } from "../../../../routing/regions/region-distance.ts";
-import type { SeededRandom } from "../../../simulation/random.ts";
+import type { SeededRandom } from "../../../support/random.ts";
 import { type Call, type CallError, type CallSpec, failureOf, type Space } from "../call.ts";
 import { drawConsistency, drawOptions, drawVariant, type OptionTable } from "../draw.ts";
 import type { Visit } from "../visit.ts";

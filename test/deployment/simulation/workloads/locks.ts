@@ -1,7 +1,7 @@
 // Locks, by hand and with `withLock`: one holder at a time, rising fencing tokens, and no needless refusal or loss.
 
 import type { HaloLock, Held, LockLease, LockOptions } from "../../../../client/index.ts";
-import type { SeededRandom } from "../../../simulation/random.ts";
+import type { SeededRandom } from "../../../support/random.ts";
 import type { Call, CallSpec, Space } from "../call.ts";
 import { drawOptions, type OptionTable } from "../draw.ts";
 import type { Visit } from "../visit.ts";

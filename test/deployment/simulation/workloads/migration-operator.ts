@@ -1,9 +1,9 @@
 // The operator of a migration, who follows docs/use/migrate-from-kv.md forwards and back, again and again.
 
 import type { KVJob, KVMethods, KVMigration } from "../../../../client/kv/index.ts";
-import type { SeededRandom } from "../../../simulation/random.ts";
 import { bindingOf, ModelKV } from "../../../support/model-kv.ts";
 import { Scope } from "../../../support/platform/isolate.ts";
+import type { SeededRandom } from "../../../support/random.ts";
 import type { Space } from "../call.ts";
 import type { Visit } from "../visit.ts";
 import type { World } from "../world.ts";

@@ -2,7 +2,7 @@
 // and no deleted key returns, within the limits that docs/reference/kv-migration.md lists.
 
 import type { HaloKVNamespace } from "../../../../client/kv/index.ts";
-import type { SeededRandom } from "../../../simulation/random.ts";
+import type { SeededRandom } from "../../../support/random.ts";
 import type { Call, CallSpec, Space } from "../call.ts";
 import { drawVariant } from "../draw.ts";
 import type { Visit } from "../visit.ts";

@@ -13,8 +13,8 @@ import {
   type VerifyView,
   verifyViewSchema,
 } from "../../../../worker/admin/admin-schemas.ts";
-import type { SeededRandom } from "../../../simulation/random.ts";
 import type { ObjectCall } from "../../../support/platform/deployment.ts";
+import type { SeededRandom } from "../../../support/random.ts";
 import type { Call, Space } from "../call.ts";
 import { isChanging } from "../topologies.ts";
 import type { Visit } from "../visit.ts";

@@ -1,9 +1,9 @@
 // A second Worker of the zone, such as a staging environment, with the same cluster name and keys. Both share the
 // Cache API, but neither may read the other's values at any level.
 
-import type { SeededRandom } from "../../../simulation/random.ts";
 import { Deployment, ORIGIN, TOKEN } from "../../../support/platform/deployment.ts";
 import { Infrastructure } from "../../../support/platform/infrastructure.ts";
+import type { SeededRandom } from "../../../support/random.ts";
 import type { CallSpec, Space } from "../call.ts";
 import { drawConsistency } from "../draw.ts";
 import type { Visit } from "../visit.ts";

@@ -5,7 +5,7 @@ import type { Consistency } from "../../../../client/index.ts";
 import { BALANCE_POLICIES } from "../../../../routing/balancing/balance-policy.ts";
 import { type ClientOperation, describeOperation } from "../../../../verification/checkers/client-operation.ts";
 import { judge } from "../../../../verification/checkers/judge.ts";
-import type { SeededRandom } from "../../../simulation/random.ts";
+import type { SeededRandom } from "../../../support/random.ts";
 import type { Call, CallSpec, Space } from "../call.ts";
 import { drawConsistency, drawOptions, drawVariant } from "../draw.ts";
 import type { Visit } from "../visit.ts";

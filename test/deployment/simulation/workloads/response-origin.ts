@@ -1,6 +1,6 @@
 // An origin with a few pages, whose caching headers are drawn for each run. It numbers and records its answers.
 
-import type { SeededRandom } from "../../../simulation/random.ts";
+import type { SeededRandom } from "../../../support/random.ts";
 import { drawVariant } from "../draw.ts";
 import type { World } from "../world.ts";
 

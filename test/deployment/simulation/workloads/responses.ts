@@ -4,7 +4,7 @@ import type { Consistency, PurgeScope } from "../../../../client/index.ts";
 import type { ResponsePolicy } from "../../../../common/http/response-policy.ts";
 import type { Region } from "../../../../routing/regions/region.ts";
 import { locationOf } from "../../../../routing/regions/region-distance.ts";
-import type { SeededRandom } from "../../../simulation/random.ts";
+import type { SeededRandom } from "../../../support/random.ts";
 import type { Call, CallSpec } from "../call.ts";
 import { boundMsOf, drawConsistency, drawOptions, drawVariant, type OptionTable } from "../draw.ts";
 import type { Visit } from "../visit.ts";

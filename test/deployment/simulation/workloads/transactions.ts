@@ -5,7 +5,7 @@ import type { Halo, TransactionOptions } from "../../../../client/index.ts";
 import type { Attempt } from "../../../../verification/checkers/transactions/attempt.ts";
 import { checkBank, type Statement, type Transfer } from "../../../../verification/checkers/transactions/bank.ts";
 import { checkStrictSerializability } from "../../../../verification/checkers/transactions/strict-serializability.ts";
-import type { SeededRandom } from "../../../simulation/random.ts";
+import type { SeededRandom } from "../../../support/random.ts";
 import { type Call, type CallSpec, type Space, settledMs } from "../call.ts";
 import { boundMsOf, drawConsistency, drawOptions, drawVariant } from "../draw.ts";
 import type { Visit } from "../visit.ts";

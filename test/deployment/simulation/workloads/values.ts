@@ -3,7 +3,7 @@
 
 import type { Lifetime } from "../../../../client/index.ts";
 import { IDEMPOTENCY_RETENTION_MS, VALUE_BYTES_MAX } from "../../../../common/keys/limits.ts";
-import type { SeededRandom } from "../../../simulation/random.ts";
+import type { SeededRandom } from "../../../support/random.ts";
 import type { CallSpec } from "../call.ts";
 import { drawOptions, drawVariant } from "../draw.ts";
 import type { Visit } from "../visit.ts";

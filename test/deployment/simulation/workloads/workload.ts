@@ -1,6 +1,6 @@
 // A workload is one kind of application. It uses only public interfaces, in namespaces of its own, and judges its results.
 
-import type { SeededRandom } from "../../../simulation/random.ts";
+import type { SeededRandom } from "../../../support/random.ts";
 import type { Visit } from "../visit.ts";
 import type { World } from "../world.ts";
 

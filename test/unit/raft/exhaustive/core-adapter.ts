@@ -8,7 +8,7 @@ import type { HardState, LogReader } from "../../../../durable/raft/log/log-read
 import type { Membership, MembershipChange } from "../../../../durable/raft/log/membership.ts";
 import type { Message } from "../../../../durable/raft/message.ts";
 import { RaftNode } from "../../../../durable/raft/raft-node.ts";
-import { SeededRandom } from "../../../simulation/random.ts";
+import { SeededRandom } from "../../../support/random.ts";
 
 const ROUND_TRIP_MS = 12;
 

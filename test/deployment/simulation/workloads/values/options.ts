@@ -8,7 +8,7 @@ import type {
   SetOptions,
   WriteOptions,
 } from "../../../../../client/index.ts";
-import type { SeededRandom } from "../../../../simulation/random.ts";
+import type { SeededRandom } from "../../../../support/random.ts";
 import { drawOptions, drawVariant } from "../../draw.ts";
 import type { Write } from "./model.ts";
 

@@ -1,8 +1,6 @@
 // The network between all machines of a simulation: every direction of every link has its own delay, and can lose, hold back
 // (clog) or refuse messages. Nothing keeps order.
 
-import type { Coverage } from "./coverage.ts";
-import type { EventLoop } from "./event-loop.ts";
 import type { SeededRandom } from "./random.ts";
 
 export interface NetworkConfig {
@@ -45,6 +43,20 @@ export type Fate =
 
 export type CutMode = "silent" | "refusing";
 
+type NetworkFault =
+  | "message met a cut"
+  | "message refused"
+  | "message lost"
+  | "message held up by a clogged link"
+  | "message delivered twice"
+  | "message of the seed's slow kind held up"
+  | "straggler";
+
+/** Counts the faults that took effect. */
+interface FaultCounter {
+  readonly count: (fault: NetworkFault) => void;
+}
+
 /** One direction between two machines. */
 interface Link {
   /** Drawn when it is first needed. */
@@ -60,12 +72,12 @@ export const HANG_MS_MAX = 20_000;
 const REFUSAL_MS = 1;
 
 export class Network {
-  readonly #loop: Pick<EventLoop, "nowMs">;
+  readonly #loop: { readonly nowMs: number };
   readonly #random: SeededRandom;
   /** By sender, then by receiver. */
   readonly #links = new Map<string, Map<string, Link>>();
   readonly #config: NetworkConfig;
-  readonly #coverage: Pick<Coverage, "count">;
+  readonly #coverage: FaultCounter;
   /** No more random losses, delays and repeats. */
   isCalm = false;
   /** One way between two machines whose distance is known; undefined: it is drawn. */
@@ -73,12 +85,7 @@ export class Network {
   /** Draws the least time that a message takes on the platform. */
   floorMs: (from: string, to: string) => number = () => 0;
 
-  constructor(
-    loop: Pick<EventLoop, "nowMs">,
-    random: SeededRandom,
-    config: NetworkConfig,
-    coverage: Pick<Coverage, "count">,
-  ) {
+  constructor(loop: { readonly nowMs: number }, random: SeededRandom, config: NetworkConfig, coverage: FaultCounter) {
     this.#loop = loop;
     this.#random = random;
     this.#config = config;
