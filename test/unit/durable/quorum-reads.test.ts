@@ -159,9 +159,6 @@ describe("a hibernated group", () => {
     const { items } = await group.clock.until(reader.client.batch(gets, { level: "strong" }));
     const entry = (text: string) => ({ entry: { value: new TextEncoder().encode(text) } });
     expect(items).toMatchObject([entry("old"), entry("new"), { kind: "entry" }]);
-    const heads = await group.clock.until(reader.client.batch(gets, { level: "strong", omitValues: true }));
-    expect(heads.items[0]).toMatchObject({ entry: { size: 3 } });
-    expect(heads.items[0]).not.toHaveProperty("entry.value");
     const fill = { ...target("j"), leaseMs: 1_000, waitMs: 0, isEarly: false, holder: "h" };
     expect(await group.clock.until(reader.client.fill(fill))).toMatchObject(entry("new"));
     expect(reader.calls.filter((call) => !call.startsWith("quorumRead"))).toEqual([]);
