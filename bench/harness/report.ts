@@ -46,11 +46,11 @@ export function slipsOf(page: string, name: string, verdicts: readonly Verdict[]
   });
 }
 
-/** `recorded`: the cell of the table. Without a target, a lower figure is better. */
-function holds({ bound, finding, state, isNoisy }: Verdict, recorded: string): boolean {
+/** `recorded`: the cell of the table. */
+function holds({ bound, finding, state, isNoisy, isHigherBetter }: Verdict, recorded: string): boolean {
   if ("reason" in finding || (state === "missed" && !recorded.includes("**missed**"))) return false;
   const [before, now] = [Number.parseFloat(recorded), finding.value.median];
-  const worseBy = bound?.least === undefined ? now - before : before - now;
+  const worseBy = isHigherBetter === true || bound?.least !== undefined ? before - now : now - before;
   const share = isNoisy === true ? SLIP_SHARE_MAX.noisy : SLIP_SHARE_MAX.usual;
   // If either figure is missing, this compares NaN and is false.
   return worseBy <= share * Math.max(before, bound?.most ?? bound?.least ?? 0);

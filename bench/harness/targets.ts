@@ -11,6 +11,8 @@ export interface Target {
   readonly title: string;
   /** Absent: the figure is only reported. */
   readonly bound?: Bound;
+  /** For a figure without a bound. Absent: a lower figure is better. */
+  readonly isHigherBetter?: boolean;
   readonly unit: "×" | "ms" | "rows" | "";
   /** What was tried to meet the target. The table of results shows it while the target is missed. */
   readonly tried?: string | undefined;
@@ -26,7 +28,7 @@ export function target(id: string, title: string, bound: Bound, unit: Target["un
   return { id, title, bound, unit, tried };
 }
 
-/** A figure without a target, because it depends on loopback or this machine, and predicts nothing on Cloudflare. */
+/** A figure that is measured and recorded, but has no target. */
 export function figure(id: string, title: string, unit: Target["unit"] = "×"): Target {
   return { id, title, unit };
 }

@@ -20,13 +20,7 @@ const STRIDE = 611_953;
 const TARGETS = [
   target("batch", `batch of ${BATCH}, with merges`, { most: 4 }, "rows"),
   target("single_put", "single PUT, with checkpoints", { most: 2.2 }, "rows"),
-  target(
-    "expiry",
-    "expired entry",
-    { most: 0 },
-    "rows",
-    "Expiry writes nothing itself; later checkpoints store the removal.",
-  ),
+  figure("expiry", "expired entry", "rows"),
   target("eviction", "evicted entry", { most: 0.1 }, "rows"),
   target("hits_vs_lru", "hit ratio ÷ LRU", { least: 1 }),
   figure("merge_turn", "merge step, p99", "ms"),

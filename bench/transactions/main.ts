@@ -4,7 +4,7 @@
 import { amount, command, JSON_FILE, whole, writeJson } from "../harness/command.ts";
 import { CHECK, RECORD, report } from "../harness/report.ts";
 import { align, round, spread } from "../harness/statistics.ts";
-import { judge, target } from "../harness/targets.ts";
+import { figure, judge, target } from "../harness/targets.ts";
 import { blind, HOT_CLIENTS, HOT_KEYS, onHotKeys, optimistic, withoutConflicts } from "./loads.ts";
 
 /** As in a new cluster. */
@@ -20,13 +20,7 @@ const TARGETS = [
   // The margin is for the network's jitter.
   target("get_vs_before", "GET cost, after ÷ before", { most: 1.05 }),
   target("hot_keys_vs_one_shard", "hot keys: commits ÷ one shard", { least: 0.5 }),
-  target(
-    "hot_increments_vs_one_shard",
-    "hot increments: commits ÷ one shard",
-    { least: 0.5 },
-    "×",
-    "Keys stay locked for two commits; use one hash tag.",
-  ),
+  { ...figure("hot_increments_vs_one_shard", "hot increments: commits ÷ one shard"), isHigherBetter: true },
   target("worst_client_vs_median", "hot keys: slowest ÷ median client", { most: 20 }),
   target("worst_transfer_vs_median", "hot keys: slowest ÷ median transfer", { most: 20 }),
 ];

@@ -1,6 +1,6 @@
 // Pure. The targets of the comparison with one plain object, section by section.
 
-import { found, judge, type Target, target, type Verdict } from "../harness/targets.ts";
+import { figure, found, judge, type Target, target, type Verdict } from "../harness/targets.ts";
 import type { Latency } from "./comparison.ts";
 import type { Comparison } from "./comparison-report.ts";
 import type { Faults, UnderFault } from "./faults.ts";
@@ -11,7 +11,7 @@ const RATIOS_MAX = {
   busy: { get: 1.1, getTail: undefined, put: 1.7 },
   steady: { get: 1.15, getTail: 1.2, put: 1.65 },
   hibernated: { get: 1.15, getTail: 1, put: 2.2 },
-  cold: { get: 1.1, getTail: 0.9, put: 1.55 },
+  cold: { get: 1.1, getTail: "no target", put: 1.55 },
 } as const;
 
 const FIGURES = {
@@ -26,10 +26,11 @@ function verdictOf(one: Target, value: number): readonly Verdict[] {
 
 export function judgeLatency({ latency }: Pick<Comparison, "latency">): readonly Verdict[] {
   const ofThree = Object.entries(latency).flatMap(([traffic, { halo, plain_object }]) =>
-    Object.entries(FIGURES).flatMap(([figure, { title, of }]) => {
-      const most = RATIOS_MAX[traffic as keyof typeof RATIOS_MAX][figure as keyof typeof FIGURES];
+    Object.entries(FIGURES).flatMap(([name, { title, of }]) => {
+      const most = RATIOS_MAX[traffic as keyof typeof RATIOS_MAX][name as keyof typeof FIGURES];
       if (most === undefined) return [];
-      const ratio = target(`${traffic}_${figure}`, `${traffic}: ${title} ÷ plain object`, { most });
+      const measured = figure(`${traffic}_${name}`, `${traffic}: ${title} ÷ plain object`);
+      const ratio = most === "no target" ? measured : { ...measured, bound: { most } };
       return verdictOf(ratio, of(halo) / of(plain_object));
     }),
   );

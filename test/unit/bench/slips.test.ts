@@ -21,6 +21,7 @@ describe("the nightly check of the benchmarks", () => {
     ["fails a worse result that still meets its target", atMost(20), 6, 12, 1],
     ["fails a lower rate", atLeast(1), 3, 2, 1],
     ["fails a worse figure without a target", figure("id", "measure"), 20, 30, 1],
+    ["fails a lower rate without a target", { ...figure("id", "measure"), isHigherBetter: true }, 3, 2, 1],
     ["fails a result that was not measured", atMost(20), 6, Number.NaN, 1],
   ])("%s", (_, one, recorded, measured, slips) => {
     const page = withResults("| command | old |", "command", verdicts(one, recorded));

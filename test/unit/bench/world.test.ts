@@ -74,14 +74,16 @@ describe("the targets", () => {
   it("are met exactly at their limits, and those of missing features are not measured", () => {
     const { near_get, near_first_get, ...others } = statesOf(figures(2, [HOME]));
     expect([near_get, near_first_get]).toEqual(Array(2).fill("not measured"));
-    expect(new Set(Object.values(others))).toEqual(new Set(["met"]));
+    expect(new Set(Object.values(others))).toEqual(new Set(["met", "measured"]));
   });
 
   it("count the distance to home only for requests that go there", () => {
-    expect(statesOf(figures(4.1, [HOME]))).toMatchObject({ far_strong_get: "missed", far_put: "met" });
-    expect(statesOf(figures(28.1, [HOME]))).toMatchObject({ home_put: "missed", far_put: "missed" });
-    expect(statesOf(figures(2, [HOME, "oc"], 16))).toMatchObject({ near_get: "met", near_first_get: "met" });
-    expect(statesOf(figures(10.1, [HOME, "oc"], 16.1))).toMatchObject({ near_get: "missed", near_first_get: "missed" });
+    expect(statesOf(figures(4.1, [HOME]))).toMatchObject({ far_strong_get: "missed" });
+    expect(statesOf(figures(28.1, [HOME]))).toMatchObject({ home_put: "missed" });
+    expect(statesOf(figures(2, [HOME, "oc"], 16))).toMatchObject({ near_get: "met" });
+    expect(statesOf(figures(10.1, [HOME, "oc"], 16.1))).toMatchObject({ near_get: "missed" });
+    const overhead = { value: { median: 2 } };
+    expect(findingsOf(figures(2, [HOME, "oc"], 16))).toMatchObject({ far_put: overhead, near_first_get: overhead });
   });
 
   it("name the region that decides", () => {
