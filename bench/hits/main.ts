@@ -3,15 +3,17 @@
 
 import { command, JSON_FILE, someOf, whole, writeJson } from "../harness/command.ts";
 import { CHECK, RECORD, report } from "../harness/report.ts";
-import { type Finding, figure, found, judge, target } from "../harness/targets.ts";
+import { type Finding, figure, found, judge, noisy, target } from "../harness/targets.ts";
 import { measureVolume } from "../world/applications.ts";
 import { each } from "../world/comparison.ts";
+import { measureCrowd, measureRefusals } from "./overload.ts";
 import { recordHits } from "./pages.ts";
 import { measureViral } from "./viral.ts";
 import { measureZipf, ZIPF } from "./zipf.ts";
 
 /** Suits Halo badly: a few keys get most reads, but a data centre's reads are further apart than their bound. */
 const SPARSE = { ...ZIPF, exponent: 1.5, perSecond: 2, seconds: 240 };
+const STAMPEDE = { isStampede: true, boundedMs: 1_000 };
 
 /** By their key in the JSON. */
 const PARTS = {
@@ -22,6 +24,12 @@ const PARTS = {
   viral_strong: (seed) => measureViral("strong", 400, seed),
   viral_bounded: (seed) => measureViral("bounded", 2_000, seed),
   strong_limit: (seed) => each(["1000", "2000"], (isolates) => measureViral("strong", Number(isolates), seed)),
+  refusals: measureRefusals,
+  stampede: (seed) => measureCrowd({ ...STAMPEDE, isolates: 1_000, perSecond: 2_500 }, seed),
+  stampede_2000: (seed) => measureCrowd({ ...STAMPEDE, isolates: 2_000, perSecond: 5_000 }, seed),
+  crowd: (seed) => measureCrowd({ isolates: 2_000, perSecond: 20_000 }, seed),
+  crowd_bounded: (seed) => measureCrowd({ isolates: 2_000, perSecond: 8_000, boundedMs: 1_000 }, seed),
+  five_keys: (seed) => measureCrowd({ isolates: 400, perSecond: 4_000, keys: 5 }, seed),
   volume: async () => ({ dollars_a_month: await measureVolume() }),
   workerd: async () => (await import("./on-workerd.ts")).measureOnWorkerd(),
 } satisfies Record<string, (seed: number) => Promise<object>>;
@@ -33,6 +41,11 @@ const TARGETS = [
   target("zipf.stalest_ms", "Zipf, bound of 1 s: stalest read", { most: 1_000 }, "ms"),
   target("viral_strong.failed_share", "one key, strong, 400 isolates: failed share", { most: 0.01 }, ""),
   target("viral_bounded.failed_share", "one key, `cacheTtl`, 2,000 isolates: failed share", { most: 0 }, ""),
+  noisy(target("refusals.failed_share", "1% of calls refused: failed share", { most: 0.001 }, "")),
+  noisy(target("stampede.loads", "a popular page ends, 1,000 isolates: loads", { most: 3 }, "")),
+  noisy(target("stampede.others_p90_ms", "a popular page ends: p90 of other keys", { most: 1_000 }, "ms")),
+  noisy(target("crowd.failed_share", "one key, strong, 2,000 isolates: failed share", { most: 0.1 }, "")),
+  noisy(target("crowd.others_failed_share", "one key, strong, 2,000 isolates: other keys", { most: 0.01 }, "")),
   target("volume.dollars_a_month", "5,000 strong requests a second, 500 isolates: $/month", { most: 5_000 }, ""),
   figure("workerd.local_vs_strong", "on workerd: time of a local hit ÷ strong read"),
   figure("workerd.local_vs_kv", "on workerd: time of a local hit ÷ Miniflare's KV"),

@@ -5,13 +5,23 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { percent } from "../world/comparison-report.ts";
 import { markdown } from "../world/markdown.ts";
 import { projectFile, withParts } from "../world/recording.ts";
+import type { CrowdFigures } from "./overload.ts";
 import type { ViralFigures } from "./viral.ts";
 import type { ReadFigures, ZipfFigures } from "./zipf.ts";
 
 export const PAGE = projectFile("docs/understand/benchmarks.md");
 const RECORDED = new URL("recorded.json", import.meta.url);
 
-type Recorded = Record<"zipf" | "zipf_minute" | "zipf_without_cache_api" | "sparse", ZipfFigures> &
+const CROWDS = {
+  stampede: "`getOrSet` with a bound, 1,000 isolates",
+  stampede_2000: "`getOrSet` with a bound, 2,000 isolates",
+  crowd_bounded: "`get` with a bound, 2,000 isolates",
+  crowd: "Strong `get`, 2,000 isolates",
+  five_keys: "Strong `get` of five keys, 400 isolates",
+};
+
+type Recorded = Record<keyof typeof CROWDS, CrowdFigures> &
+  Record<"zipf" | "zipf_minute" | "zipf_without_cache_api" | "sparse", ZipfFigures> &
   Record<"viral_strong" | "viral_bounded", ViralFigures> & { readonly strong_limit: Record<string, ViralFigures> };
 
 /** Replaces the recorded figures of the parts in `measured`. */
@@ -21,7 +31,7 @@ export function recordHits(measured: object): void {
 }
 
 export function withRecordedHits(text: string): string {
-  return withParts(text, "hits", { hits: hitsTable, viral: viralTable }, readRecorded());
+  return withParts(text, "hits", { hits: hitsTable, viral: viralTable, crowds: crowdsTable }, readRecorded());
 }
 
 function readRecorded(): Recorded {
@@ -63,4 +73,19 @@ function viralTable({ viral_strong, strong_limit, viral_bounded }: Recorded): st
     ["Reads", "Isolates", "Failed", "Median read", "Failed, other keys", "Median, other keys"],
     [...strong, row("With `cacheTtl`", viral_bounded)],
   );
+}
+
+function crowdsTable(recorded: Recorded): string {
+  const rows = Object.entries(CROWDS).map(([name, title]) => {
+    const figures = recorded[name as keyof typeof CROWDS];
+    return [
+      title,
+      percent(figures.failed_share),
+      `${figures.loads || "–"}`,
+      percent(figures.others_failed_share),
+      `${figures.others_p90_ms} ms`,
+      `${figures.recovery_seconds} s`,
+    ];
+  });
+  return markdown(["Reads", "Failed", "Loads", "Failed, other keys", "p90, other keys", "Recovery"], rows);
 }
