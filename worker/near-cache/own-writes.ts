@@ -58,6 +58,15 @@ export class OwnWrites {
     return this.#pendingCounts.has(subject);
   }
 
+  /**
+   * Notes that a strong answer has shown a new version. Race: that is an own write whose request was killed, or that was
+   * applied late. No weaker read may undo it.
+   */
+  noteShown(subject: number): void {
+    if (this.isPending(subject) || this.possible.has(subject))
+      this.possible.note([subject], { endedMs: this.clock.tick() });
+  }
+
   begin(subjects: readonly number[], forMs: number): PendingWrite {
     const startedMs = this.clock.now();
     const write = { subjects: [...new Set(subjects)], startedMs, dueMs: startedMs + forMs };

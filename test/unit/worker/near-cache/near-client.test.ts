@@ -17,8 +17,8 @@ beforeEach(() => {
 
 const takeCalls = () => world.calls.splice(0).map(({ call }) => call);
 const gets = (...keys: string[]) => keys.map((key) => ({ kind: "get", ...target(key) }) as const);
-const fill = (key: string, near = world.near) =>
-  near.fill({ ...target(key), ...MINUTE, leaseMs: 1_000, waitMs: 0, isEarly: false, holder: "h" });
+const fill = (key: string, near = world.near, level = MINUTE) =>
+  near.fill({ ...target(key), ...level, leaseMs: 1_000, waitMs: 0, isEarly: false, holder: crypto.randomUUID() });
 
 describe("a read", () => {
   test.each([
@@ -169,7 +169,7 @@ describe("a fill", () => {
     expect(takeCalls()).toEqual(["fill"]);
   });
 
-  test("that finds a newer value at the leader drops the entry, so that an early refresh is not tried again", async () => {
+  test("that finds a newer value at the leader replaces the entry, so that an early refresh is not tried again", async () => {
     await fill("a");
     world.put("a", "refreshed");
     await world.near.fill({ ...target("a"), leaseMs: 1_000, waitMs: 0, isEarly: false, holder: "h" });
@@ -182,7 +182,54 @@ describe("a fill", () => {
     world.put("b", "loaded");
     expect(textOf(await fill("b"))).toBe("loaded");
     await world.clock.pass(500);
-    expect([await world.read("b"), await world.read("b")]).toEqual(["loaded from leader", "loaded from isolate"]);
+    expect(await world.read("b")).toBe("loaded from isolate");
+  });
+
+  test("gives its answer to an isolate of the data centre that knows only of the miss", async () => {
+    const other = world.isolate();
+    for (const near of [world.near, other]) await fill("b", near);
+    world.put("b", "loaded");
+    takeCalls();
+    for (const near of [world.near, other]) expect(textOf(await fill("b", near))).toBe("loaded");
+    expect(takeCalls()).toEqual(["fill"]);
+  });
+
+  describe("that is in flight", () => {
+    async function start(lifeMs = 9_000) {
+      await fill("b");
+      world.put("b", "loaded", { expiresMs: world.clock.nowMs + lifeMs });
+      takeCalls();
+      world.replyMs = 600;
+      void fill("b");
+      await world.clock.pass(100);
+      world.replyMs = 0;
+    }
+
+    test("serves later fills within their bound, and dates its answer from its start", async () => {
+      await start();
+      world.put("b", "newer");
+      const joined = await world.clock.until(fill("b", world.near, SECOND));
+      expect([textOf(joined), joined, takeCalls()]).toMatchObject(["loaded", { level: "bounded" }, ["fill"]]);
+      expect(await world.read("b", { boundMs: 400 })).toBe("newer from leader");
+    });
+
+    test("race: does not serve a strong fill that began after a write", async () => {
+      await start();
+      world.put("b", "newer");
+      expect(textOf(await world.clock.until(fill("b", world.near, { level: "strong" })))).toBe("newer");
+    });
+
+    test("race: does not serve a fill that began after the value had expired", async () => {
+      await start(50);
+      expect(textOf(await world.clock.until(fill("b")))).toBeUndefined();
+    });
+
+    test("race: does not undo an own write", async () => {
+      await start();
+      await world.near.write(removal("b"));
+      await world.clock.pass(600);
+      expect(textOf(await world.clock.until(fill("b")))).toBe("own");
+    });
   });
 });
 
