@@ -65,7 +65,7 @@ export interface GetOrSetOptions extends ReadOptions, StoreOptions, FallbackOpti
   readonly waitUntil?: ((refresh: Promise<void>) => void) | undefined;
   /**
    * How early some reads refresh the value before it is stale. 1 is usual, and a larger number refreshes earlier.
-   * Default: no early refresh.
+   * Default: 0, which refreshes only a popular value that is read below `strong`, in its last three seconds.
    */
   readonly earlyRefresh?: number | undefined;
   /**

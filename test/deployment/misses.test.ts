@@ -252,3 +252,51 @@ test("race: callers that follow a new leader wait only for the rest of their tim
     await Promise.all([first, ...waiting]);
     expect({ loads, errors: errors.map(({ slug }) => slug) }).toEqual({ loads: 2, errors: [] });
   }));
+
+describe("a weaker getOrSet", () => {
+  const consistency = { boundedMs: 1_000 };
+
+  test("asks only the leader after its read has missed", () =>
+    withCluster(ONE_SHARD, async (cluster) => {
+      await cluster.halo.set("other", 1);
+      await cluster.time.pass(4_000);
+      const calls = edgeCalls(cluster);
+      await cluster.halo.getOrSet("k", () => 1, { consistency });
+      expect(calls.filter((kind) => kind !== "read")).toEqual(["fill", "write"]);
+    }));
+
+  test.each([
+    { traffic: "four calls a second", everyMs: 250, burst: 1, loads: 1 },
+    { traffic: "two calls a second", everyMs: 500, burst: 1, loads: 0 },
+    { traffic: "rare bursts", everyMs: 2_000, burst: 8, loads: 0 },
+  ])("with $traffic in each isolate refreshes a fresh value $loads times", ({ everyMs, burst, loads }) =>
+    withCluster(ONE_SHARD, async ({ deployment, halo, time }) => {
+      const clients = Array.from({ length: 12 }, (_, isolate) => deployment.client({}, "weur", isolate));
+      for (const client of clients) await client.get("other");
+      const startMs = Date.now();
+      await halo.set("k", 1, { ttlMs: 9_000 });
+      const loadedMs: number[] = [];
+      const load = () => loadedMs.push(Date.now() - startMs);
+      const calls: Promise<unknown>[] = [];
+      for (; Date.now() - startMs < 8_700; await time.pass(everyMs + 10)) {
+        for (let at = 0; at < burst; at++)
+          calls.push(...clients.map((one) => one.getOrSet("k", load, { consistency })));
+      }
+      await Promise.all(calls);
+      expect(loadedMs.map((ms) => ms >= 6_000)).toEqual(Array(loads).fill(true));
+    }),
+  );
+
+  test("race: releases an early lease if the value was replaced just before it", () =>
+    withCluster(ONE_SHARD, async ({ deployment, halo }) => {
+      await halo.set("k", "old", { ttlMs: 2_000 });
+      deployment.onCall = ({ method, args }) => {
+        if (method !== "ask" || args[0] !== "fill" || !unpack<{ isEarly: boolean }>(args[1] as never).isEarly) return;
+        return halo.set("k", "new");
+      };
+      const read = () => halo.getOrSet("k", () => "loaded", { consistency, earlyRefresh: 100 });
+      let value = "old";
+      while (value === "old") value = await read();
+      expect(value).toBe("new");
+    }));
+});

@@ -14,6 +14,8 @@ const DEFAULTS = { leaseMs: 10_000, waitMs: 4_000, fallbackAfterMs: 1_750 };
 /** The longest default wait: two of the workload's longest leases, and the request that then finds a third. */
 const WAIT_MS_MAX = 70_000;
 const STALE_WAIT_MS = 1_000;
+/** A value with so many weaker hits in this time may be refreshed as long before its end. */
+const POPULAR = { hits: 7, ms: 3_000 };
 /** The deadline of the write that stores a loaded value. */
 const STORE_MS = 15_000;
 /** How long callers do not wait after a load that stores nothing, and the longest backoff. */
@@ -222,15 +224,23 @@ export class KeyHistory {
       if (!isServed) this.#report(read, `${what} is not served`, `${last.id}`);
     };
     // A caller that adopts an abandoned lease loads, whatever is stored.
-    if (overMs < -30_000 * (options.earlyRefresh ?? 0)) {
+    if (overMs < -this.#earlyMs(read)) {
       if (!this.#mayAdopt(read, last)) expect("fresh value", own === undefined && call.value?.source === "cache");
     } else if (overMs < staleWhileRevalidateMs && hasWaitUntil(read)) expect("stale value", isHit(call.value));
     else if (overMs < Math.max(staleWhileRevalidateMs, staleIfErrorMs) && own?.result === "error")
       expect("value for errors", isHit(call.value));
   }
 
+  /** How long before a value ends the read may refresh it. */
+  #earlyMs(read: Read): number {
+    const { startMs, endMs } = read.call;
+    const isRecent = ({ call }: Read) => call.startMs <= endMs && call.endMs >= startMs - POPULAR.ms;
+    const hits = boundOf(read) > 0 ? this.#reads.filter((other) => isRecent(other) && boundOf(other) > 0).length : 0;
+    return Math.max(30_000 * (read.options.earlyRefresh ?? 0), hits >= POPULAR.hits ? POPULAR.ms : 0);
+  }
+
   #mayAdopt(read: Read, { endMs }: Load): boolean {
-    const isEarly = ({ options, call }: Read) => options.earlyRefresh && failureOf(call) && call.endMs >= endMs;
+    const isEarly = (other: Read) => failureOf(other.call) && other.call.endMs >= endMs && this.#earlyMs(other) > 0;
     return this.#rivals(read, read.call.startMs).some(isEarly);
   }
 
