@@ -96,7 +96,7 @@ describe("load", () => {
     expect((await shapeOf(cluster)).length).toBeOneOf(shards === 1 ? [1] : [shards, shards + 1]);
   });
 
-  test("an edge reports the platform's refusal, but not its own that follow", async () => {
+  test("an edge reports the platform's refusal, and adds none of its own", async () => {
     const cluster = await start();
     let [calls, reported] = [0, 0];
     cluster.deployment.onCall = ({ method, args }) => {
@@ -105,7 +105,7 @@ describe("load", () => {
       reported += unpack<{ refusals?: number }>(args[1] as never).refusals ?? 0;
     };
     const [first] = await cluster.run(3, 15);
-    expect(first?.failed).toBeGreaterThan(1);
+    expect(first?.failed).toBe(1);
     expect(reported).toBe(1);
   });
 

@@ -1,4 +1,4 @@
-// The errors with which the platform fails a call (see worker/shards/call/transport-errors.ts).
+// The errors with which the platform fails a call (see worker/shards/transport-errors.ts).
 
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import type { SeededRandom } from "../support/random.ts";

@@ -5,7 +5,7 @@ import { isProgrammingError, referencedErrorId } from "../../common/telemetry/er
 import type { ReplicaTimers } from "../../common/time/port.ts";
 import { hedged, type Retry, retrying } from "../../common/time/retry.ts";
 import { ANSWER_DEADLINE_MS, limitOf, REPLICA_ATTEMPTS_MAX } from "../../durable/wire/health-protocol.ts";
-import { classifyTransportError } from "../shards/call/transport-errors.ts";
+import { classifyTransportError } from "../shards/transport-errors.ts";
 import type { ShardBudget } from "./budget.ts";
 
 /** If half of all calls fail, one request to the Directory in 1,000 does. */

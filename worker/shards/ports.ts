@@ -31,7 +31,7 @@ export interface ReplicaAddress {
   readonly region: Region;
   /** Name of the Durable Object, from `replicaName()`. */
   readonly name: string;
-  /** The follower that forwards the call to this replica (call/leader-route.ts). Absent: the call is direct. */
+  /** The follower that forwards the call to this replica (group/leader-route.ts). Absent: the call is direct. */
   readonly via?: ReplicaAddress | undefined;
 }
 
@@ -50,6 +50,13 @@ export interface ReplicaPort {
   scan(address: ReplicaAddress, request: ScanRequest): Promise<ScanReply>;
   purge(address: ReplicaAddress, request: PurgeRequest): Promise<PurgeReply>;
   part(address: ReplicaAddress, request: PartRequest): Promise<PartReply>;
+}
+
+export interface HealthPorts {
+  /** Resolves when the replica has answered. */
+  ping(address: ReplicaAddress): Promise<unknown>;
+  /** Keeps the work going after the request that triggered it has ended. */
+  background(work: Promise<unknown>): void;
 }
 
 /** Calls that only operators make. */

@@ -2,9 +2,8 @@
 // by label are computed when the metrics are read.
 
 import { addedReadings, countOf, Histogram } from "../../common/telemetry/histogram.ts";
-import type { BreakerState } from "../../routing/health/replica-health.ts";
 import { CallCounts } from "../shards/call-counts.ts";
-import type { BreakerView } from "../shards/operations.ts";
+import type { BreakerState, BreakerView } from "../shards/operations.ts";
 import { type FamilySet, secondsOf } from "./families.ts";
 
 /**

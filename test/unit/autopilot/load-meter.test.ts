@@ -4,7 +4,7 @@ import { LoadMeter } from "../../../durable/shard/admission/load-meter.ts";
 import { DemandReporter } from "../../../durable/shard/maintenance/demand-reporter.ts";
 import { type Demand, needOf } from "../../../routing/autopilot/demand.ts";
 import { THRESHOLDS } from "../../../routing/autopilot/thresholds.ts";
-import { REFUSALS_KEPT_MS, RefusalCount } from "../../../routing/health/refusal-count.ts";
+import { REFUSALS_KEPT_MS, RefusalCount } from "../../../worker/shards/group/refusal-count.ts";
 
 /** The loads that are measured while each second has its number of calls. */
 function loadsOf(perSecond: readonly number[], slotOf: (call: number) => number | undefined = (call) => call) {

@@ -1,38 +1,9 @@
 // Pure. The replicas that will refuse one call however often it asks: their release cannot serve it, or they have lost
 // their storage.
 
-import type { Refusal } from "../../../durable/wire/protocol.ts";
 import { quorumSize } from "../../../routing/topology/quorum.ts";
-import type { GroupMember } from "./group-member.ts";
-
-type Unavailable = Extract<Refusal, { status: "unavailable" }>;
-
-/** How often a call checks whether a shard's majority is still lost. */
-const RECHECK_MS = 5_000;
-
-/**
- * A call's finding that most replicas have lost their storage. Other calls share it, because the remaining replicas would
- * hold each of them for an election.
- */
-export class LostMajority {
-  readonly refusal: Unavailable;
-  readonly #foundMs: number;
-  #checkedMs: number;
-
-  constructor(refusal: Unavailable, nowMs: number) {
-    this.refusal = refusal;
-    this.#foundMs = nowMs;
-    this.#checkedMs = nowMs;
-  }
-
-  /** Returns whether this caller is to ask the replicas again. */
-  claimRecheck(nowMs: number): boolean {
-    const isDue = nowMs >= this.#checkedMs + RECHECK_MS;
-    if (isDue) this.#checkedMs = nowMs;
-    // Race: several calls arrive together after a pause, during which the shard may have come back.
-    return isDue || nowMs >= this.#foundMs + 2 * RECHECK_MS;
-  }
-}
+import type { GroupMember } from "../group/group-member.ts";
+import type { Unavailable } from "../group/outcome.ts";
 
 export class LastingRefusals {
   readonly #byName = new Map<string, Unavailable>();

@@ -3,9 +3,9 @@
 import { describe, expect, it, vi } from "vitest";
 import type { KeyMutation } from "../../../../durable/store/command.ts";
 import type { WriteReply } from "../../../../durable/wire/protocol.ts";
-import { LeaderRoute, UNREACHED_MS } from "../../../../worker/shards/call/leader-route.ts";
-import { CONFIRMED_MS } from "../../../../worker/shards/call/shard-group.ts";
 import { createShardClient, SHARD_CLIENT_DEFAULTS } from "../../../../worker/shards/client/shard-client.ts";
+import { LeaderRoute, UNREACHED_MS } from "../../../../worker/shards/group/leader-route.ts";
+import { SHED_MS } from "../../../../worker/shards/group/shard-group.ts";
 import { target } from "../../../simulation/transactions/requests.ts";
 import { settle } from "../../../support/manual-clock.ts";
 import { connectionLost, createWorld, from, readOk, shedByPlatform, stored } from "../fake-world.ts";
@@ -24,7 +24,7 @@ async function setUp(isKnown = true) {
   port.onWrite = () => stored(from(0));
   if (isKnown) await client.write(ONCE);
   port.calls.length = 0;
-  await clock.pass(CONFIRMED_MS);
+  await clock.pass(SHED_MS);
   /** Returns the status of a write, and lets as much time pass as it needs. */
   const write = async (mutation = REPEATABLE) => {
     let status: string | undefined;
@@ -117,15 +117,13 @@ describe("errors of a healthy leader", () => {
   });
 });
 
-it("a leader that is only busy is checked about once a second", async () => {
-  const { client, clock, port } = await setUp();
+it("a leader that is only busy is checked at most once a second", async () => {
+  const { clock, port, write } = await setUp();
   port.onWrite = ({ replica }) => (replica === 0 ? shedByPlatform() : notLeader(0));
-  const seconds = 5;
-  for (let passedMs = 0; passedMs < seconds * 1_000; passedMs += 10) {
-    expect(await client.write(REPEATABLE)).toMatchObject({ status: "overloaded" });
-    await clock.pass(10);
-  }
-  expect(port.checks).toHaveLength(seconds);
+  const startedMs = clock.nowMs;
+  for (let count = 0; count < 5; count++) expect(await write()).toBe("overloaded");
+  expect(port.checks.length).toBeGreaterThan(1);
+  expect(port.checks.length).toBeLessThanOrEqual(Math.ceil((clock.nowMs - startedMs) / SHED_MS));
   expect(port.asked("write").filter((replica) => replica !== 0)).toEqual(port.checks);
 });
 

@@ -2,9 +2,9 @@
 
 import { describe, expect, it } from "vitest";
 import { slotOf } from "../../../../routing/slots.ts";
-import { PING_TIMEOUT_MS, PING_UNHEALTHY_INTERVAL_MS } from "../../../../worker/shards/call/health-pings.ts";
-import { HIBERNATE_AFTER_MS } from "../../../../worker/shards/call/shard-group.ts";
+import { PING_MS } from "../../../../worker/shards/call/health-pings.ts";
 import { createShardClient } from "../../../../worker/shards/client/shard-client.ts";
+import { HIBERNATE_AFTER_MS } from "../../../../worker/shards/group/shard-group.ts";
 import type { ClientRead } from "../../../../worker/shards/operations.ts";
 import type { ReplicaPort } from "../../../../worker/shards/ports.ts";
 import { connectionLost, createWorld, from, readOk } from "../fake-world.ts";
@@ -47,7 +47,7 @@ function setUp() {
     world.port.onRead = ({ replica }) =>
       replica === 2 ? connectionLost() : readOk(from(replica, replica === 0 ? "leader" : "follower"));
     for (let read = 0; read < 6; read++) await client.read({ ...STRONG, level: "eventual" });
-    await world.clock.pass(PING_UNHEALTHY_INTERVAL_MS);
+    await world.clock.pass(PING_MS);
   };
   return { ...world, client, loseReplica, pings, fates, traffic, backgrounds: () => backgrounds };
 }
@@ -105,7 +105,7 @@ describe("pings", () => {
     expect(await client.read(STRONG)).toMatchObject({ status: "ok" });
     expect(pings).toEqual([2]);
     expect(backgrounds()).toBe(1);
-    await clock.pass(PING_TIMEOUT_MS);
+    await clock.pass(PING_MS);
     expect(clock.pending).toBe(0);
   });
 
@@ -115,7 +115,7 @@ describe("pings", () => {
       const { client, traffic, loseReplica, pings, fates } = setUp();
       await loseReplica();
       fates.set(2, fate);
-      await traffic(10 * PING_UNHEALTHY_INTERVAL_MS);
+      await traffic(10 * PING_MS);
       expect(new Set(pings)).toEqual(new Set([2]));
       expect(pings.length).toBeGreaterThanOrEqual(2);
       expect(pings.length).toBeLessThanOrEqual(10);
@@ -132,7 +132,7 @@ describe("pings", () => {
     const { traffic, loseReplica, fates, pings } = setUp();
     await loseReplica();
     fates.set(2, Object.assign(new Error("busy"), { overloaded: true }));
-    await traffic(10 * PING_UNHEALTHY_INTERVAL_MS);
+    await traffic(10 * PING_MS);
     // Each failure would double the breaker's cooldown.
     expect(pings).toHaveLength(10);
   });

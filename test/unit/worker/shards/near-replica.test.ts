@@ -5,8 +5,8 @@ import type { ReadReply, ReadRequest } from "../../../../durable/wire/protocol.t
 import type { Region } from "../../../../routing/regions/region.ts";
 import { slotOf } from "../../../../routing/slots.ts";
 import { buildTopology } from "../../../../routing/topology/topology.ts";
-import { NEAR_COOLDOWN_MS, SLOW_PAUSE_MS_MIN, SLOW_REPLIES_MAX } from "../../../../worker/shards/call/near-replica.ts";
 import { createShardClient } from "../../../../worker/shards/client/shard-client.ts";
+import { NEAR_COOLDOWN_MS, SLOW_PAUSE_MS_MIN, SLOW_REPLIES_MAX } from "../../../../worker/shards/group/near-replica.ts";
 import type { ClientRead } from "../../../../worker/shards/operations.ts";
 import { CLUSTER, createWorld, from, readOk } from "../fake-world.ts";
 

@@ -4,8 +4,8 @@
 import { expect, it } from "vitest";
 import { systemKey } from "../../../../common/keys/keyspace.ts";
 import { FINISHING_URGENCY, type ShardHeader } from "../../../../durable/wire/protocol.ts";
-import { OVERDUE_MS, WINDOW_MIN } from "../../../../routing/health/call-window.ts";
 import { createShardClient, SHARD_CLIENT_DEFAULTS } from "../../../../worker/shards/client/shard-client.ts";
+import { OVERDUE_MS, STALLED_SIZE } from "../../../../worker/shards/limit/window.ts";
 import { target } from "../../../simulation/transactions/requests.ts";
 import { createWorld, from, readOk } from "../fake-world.ts";
 
@@ -74,9 +74,9 @@ it("suspects no leader that is working through its queue", async () => {
 it("lets only a few calls look for a silent leader", async () => {
   const { clock, port, occupy, read } = setUp(1);
   occupy(OVERDUE_MS);
-  for (let count = 0; count < 10 * WINDOW_MIN; count++) void read();
+  for (let count = 0; count < 10 * STALLED_SIZE; count++) void read();
   await clock.pass(OVERDUE_MS - 1);
-  expect(port.asked("read").filter((replica) => replica !== 0)).toHaveLength(2 * WINDOW_MIN);
+  expect(port.asked("read").filter((replica) => replica !== 0)).toHaveLength(2 * STALLED_SIZE);
 });
 
 it("holds no call back because others wait for a lock", async () => {
@@ -84,8 +84,8 @@ it("holds no call back because others wait for a lock", async () => {
   void read("held");
   await serve((1.1 * OVERDUE_MS) / 1_000);
   port.calls.length = 0;
-  for (let count = 0; count < 10 * WINDOW_MIN; count++) void read();
-  expect(port.asked("read")).toHaveLength(10 * WINDOW_MIN);
+  for (let count = 0; count < 10 * STALLED_SIZE; count++) void read();
+  expect(port.asked("read")).toHaveLength(10 * STALLED_SIZE);
 });
 
 it.for([
@@ -93,13 +93,13 @@ it.for([
   { end: "failures", pauseMs: 6 * OVERDUE_MS },
 ])("holds no call back after a backlog has ended with $end", async ({ pauseMs }) => {
   const { clock, port, occupy, read } = setUp(1);
-  const burst = () => Promise.all(Array.from({ length: 10 * WINDOW_MIN }, () => read()));
+  const burst = () => Promise.all(Array.from({ length: 10 * STALLED_SIZE }, () => read()));
   occupy(pauseMs);
   void burst();
   await clock.pass(pauseMs + OVERDUE_MS);
   port.calls.length = 0;
   void burst();
-  expect(port.asked("read")).toHaveLength(10 * WINDOW_MIN);
+  expect(port.asked("read")).toHaveLength(10 * STALLED_SIZE);
 });
 
 it("sends a shedding leader only the requests that finish accepted work", async () => {

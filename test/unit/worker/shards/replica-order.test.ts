@@ -5,18 +5,29 @@ import { expect, test } from "vitest";
 import { BALANCE_POLICIES, type BalancePolicy, Balancers } from "../../../../routing/balancing/balance-policy.ts";
 import { buildTopology } from "../../../../routing/topology/topology.ts";
 import { TopologyView } from "../../../../routing/topology/topology-view.ts";
-import { ReplicaOrder } from "../../../../worker/shards/call/replica-order.ts";
-import { ShardGroup } from "../../../../worker/shards/call/shard-group.ts";
+import type { Delay, Outcome } from "../../../../worker/shards/group/outcome.ts";
+import { ReplicaOrder } from "../../../../worker/shards/group/replica-order.ts";
+import { ShardGroup } from "../../../../worker/shards/group/shard-group.ts";
 import { CLUSTER } from "../fake-world.ts";
 
-/** A group whose leader is replica 0, and whose replicas `down` have refused a connection. */
-function setUp(policy: BalancePolicy, down: readonly number[] = [], random = 0) {
+/** A group whose leader is replica 0, and whose replicas `down` have been silent. */
+function setUp(
+  policy: BalancePolicy,
+  down: readonly number[] = [],
+  random = 0,
+  samples: readonly [number, number][] = [],
+) {
   const view = new TopologyView(buildTopology(CLUSTER)).ownerOf(0);
-  const group = new ShardGroup(view, 0, { cluster: "test", silenceMsMin: 250, nowMs: 0 });
-  for (const replica of down) group.member(replica)?.health.onFailure("refused", 0, 0);
+  const group = new ShardGroup(view, 0, { cluster: "test", silenceMsMin: 250, nowMs: 0, random: () => 0 });
+  const observe = (replica: number, event: Outcome | Delay, tookMs: number) => {
+    for (const member of group.members.slice(replica, replica + 1))
+      group.observe(group.begin(member, { kind: "ping", isRepeatable: true }, -tookMs), event, 0);
+  };
+  for (const [replica, latencyMs] of samples) observe(replica, { kind: "reply", reply: { status: "pong" } }, latencyMs);
+  for (const replica of down) observe(replica, "outrun", 1_000);
   const balancer = new Balancers({ from: () => "weur", weights: new Map([["apac", 0]]) }).of(policy);
   const order = new ReplicaOrder({ balancer, random: () => random });
-  return { group, next: () => order.anyReplica(group, 0).map(({ address }) => address.replica) };
+  return { next: () => order.anyReplica(group, 0).map(({ address }) => address.replica) };
 }
 
 test("the policy chooses the first replica, and the leader is the last fallback", () => {
@@ -42,11 +53,8 @@ test("a replica that is down is never first while another is up, for any policy 
   });
   fc.assert(
     fc.property(scenario, ({ policy, down, random, samples }) => {
-      const { group, next } = setUp(policy, down, random);
-      for (const [replica, latencyMs] of samples) {
-        group.member(replica)?.health.latency.onReply(latencyMs, 0);
-        expect(down).not.toContain(next()[0]);
-      }
+      const { next } = setUp(policy, down, random, samples);
+      for (const _ of samples) expect(down).not.toContain(next()[0]);
     }),
   );
 });

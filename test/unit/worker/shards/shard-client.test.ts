@@ -3,7 +3,6 @@ import { storedKey } from "../../../../common/keys/keyspace.ts";
 import type { KeyMutation } from "../../../../durable/store/command.ts";
 import type { BatchReply, ReadReply, WriteReply } from "../../../../durable/wire/protocol.ts";
 import { HEDGE_BUDGET, RETRY_BUDGET } from "../../../../routing/balancing/request-budget.ts";
-import { WINDOW_MIN } from "../../../../routing/health/call-window.ts";
 import { slotOf } from "../../../../routing/slots.ts";
 import { buildTopology, type Topology } from "../../../../routing/topology/topology.ts";
 import { HEDGE_AFTER_MS_MIN } from "../../../../worker/shards/call/call-round.ts";
@@ -13,6 +12,7 @@ import {
   type ShardClientOptions,
   TOPOLOGY_READ_INTERVAL_MS,
 } from "../../../../worker/shards/client/shard-client.ts";
+import { STALLED_SIZE } from "../../../../worker/shards/limit/window.ts";
 import type { ClientRead } from "../../../../worker/shards/operations.ts";
 import type { ReplicaPort } from "../../../../worker/shards/ports.ts";
 import { settle } from "../../../support/manual-clock.ts";
@@ -288,9 +288,9 @@ describe("a leader that freezes", () => {
 
   it("is checked by a limited number of calls, however many requests wait for it", async () => {
     const { client, port, clock } = setUp();
-    for (let write = 0; write < 10 * WINDOW_MIN; write++) void client.write(REPEATABLE);
+    for (let write = 0; write < 10 * STALLED_SIZE; write++) void client.write(REPEATABLE);
     await clock.pass(SHARD_CLIENT_DEFAULTS.silenceMsMin);
-    expect(port.asked("write").filter((replica) => replica !== 0).length).toBeLessThanOrEqual(2 * WINDOW_MIN);
+    expect(port.asked("write").filter((replica) => replica !== 0).length).toBeLessThanOrEqual(2 * STALLED_SIZE);
   });
 
   it("is asked last by an edge that had lost all replicas, however the policy orders them", async () => {
@@ -1005,15 +1005,14 @@ describe("refusals that end a request", () => {
     expect(await client.write(DELETE)).toMatchObject({ status: "ok" });
   });
 
-  it("a call shed by the platform keeps the next ones from the object for a while", async () => {
+  it.for([1, 2, 9])("after %d calls shed by the platform, the next request is sent and succeeds", async (count) => {
     const { client, port, clock } = setUp();
     port.onWrite = ({ replica }) => (replica === 0 ? shedByPlatform() : notLeader(0));
-    await client.write(REPEATABLE);
-    expect(await client.write(DELETE, { urgency: 0 })).toMatchObject({ status: "overloaded" });
-    expect(port.asked("write").toSorted()).toEqual([0, 1, 2]);
-    await clock.pass(SHARD_CLIENT_DEFAULTS.overloadedRetryAfterMs);
+    for (let shed = 0; shed < count; shed++) await clock.until(client.write(REPEATABLE));
+    const startedMs = clock.nowMs;
     port.onWrite = () => deleted(0);
-    expect(await client.write(DELETE)).toMatchObject({ status: "ok" });
+    expect(await clock.until(client.write(DELETE))).toMatchObject({ status: "ok" });
+    expect(clock.nowMs > startedMs, "it has waited for a pause").toBe(count > 1);
   });
 
   it("a call shed by the platform is not repeated, and does not count against the replica", async () => {

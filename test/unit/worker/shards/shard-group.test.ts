@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
 import { buildTopology } from "../../../../routing/topology/topology.ts";
 import { TopologyView } from "../../../../routing/topology/topology-view.ts";
-import { ShardGroup } from "../../../../worker/shards/call/shard-group.ts";
+import { ShardGroup } from "../../../../worker/shards/group/shard-group.ts";
 import { CLUSTER } from "../fake-world.ts";
 
-const NEAR = { cluster: "test", silenceMsMin: 250, nowMs: 0 };
+const NEAR = { cluster: "test", silenceMsMin: 250, nowMs: 0, random: () => 0 };
 const PLACE = { term: 2, index: 9 };
 
 function viewOf(cluster: string) {
@@ -44,7 +44,7 @@ describe("a leader that did not answer", () => {
   function afterSilence(): ShardGroup {
     const group = new ShardGroup(viewOf("test"), 0, NEAR);
     if (group.leader === undefined) throw new Error("a new group guesses its leader");
-    group.onFailure(group.leader, { kind: "silent", startedMs: 0 }, 250);
+    group.observe(group.begin(group.leader, { kind: "read", isRepeatable: true }, 0), "silent", 250);
     return group;
   }
 

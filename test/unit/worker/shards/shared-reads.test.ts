@@ -18,10 +18,11 @@ function setUp() {
   const clock = new ManualClock();
   const calls: { readonly request: unknown; readonly resolve: (result: never) => void }[] = [];
   const send = (request: unknown) => new Promise<never>((resolve) => calls.push({ request, resolve }));
-  const world = { view: {} as TopologyView, skewMs: 0, keptAlive: 0 };
+  const world = { view: {} as TopologyView, skewMs: 0, keptAlive: 0, pauseMs: 0 };
   const counts = new CallCounts();
   const context = { timers: clock, now: () => clock.nowMs + world.skewMs, times, background: () => world.keptAlive++ };
-  const shared = new SharedReads({ read: send, fill: send, batch: send }, world, { ...context, counts });
+  const groupOf = () => ({ pauseMs: () => world.pauseMs });
+  const shared = new SharedReads({ read: send, fill: send, batch: send }, world, { ...context, counts, groupOf });
   let holders = 0;
   /** Answers the oldest calls. */
   const answer = async (result: object, count = calls.length) => {
@@ -46,6 +47,26 @@ describe("strong reads of one key", () => {
     const { read, calls } = setUp();
     crowd(read);
     expect(calls).toHaveLength(OVERLAPPING_READERS_MAX);
+  });
+
+  it("do not overlap a call that is late", async () => {
+    const { read, calls, answer, clock } = setUp();
+    await Promise.all([read(), clock.pass(10).then(() => answer(found(1)))]);
+    await Promise.race([read(), clock.pass(50)]);
+    void read();
+    expect(calls).toHaveLength(1);
+  });
+
+  it("share one call if they begin during the pause of a window", async () => {
+    const { read, calls, answer, clock, world } = setUp();
+    world.pauseMs = 1_000;
+    const first = read();
+    await clock.pass(900);
+    const second = read();
+    await clock.pass(100);
+    expect(calls).toHaveLength(1);
+    await answer(found(1));
+    expect([await first, await second]).toEqual([found(1), found(1)]);
   });
 
   it("add no call while an overloaded replica answers slowly", async () => {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { classifyTransportError } from "../../../../worker/shards/call/transport-errors.ts";
+import { classifyTransportError } from "../../../../worker/shards/transport-errors.ts";
 
 const withFlags = (message: string, flags: Record<string, unknown>) => Object.assign(new Error(message), flags);
 

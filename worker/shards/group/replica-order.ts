@@ -37,7 +37,7 @@ export class ReplicaOrder {
 
   /** Returns the given replicas in the order of the policy. */
   balanced(members: readonly GroupMember[], nowMs: number, policy: BalancePolicy | undefined): readonly GroupMember[] {
-    const candidates = members.map((member) => ({ ...member.address, ...member.health.load(nowMs), member }));
+    const candidates = members.map((member) => ({ ...member.address, ...member.breaker.load(nowMs), member }));
     return this.#balancerOf(policy)
       .order(candidates, this.#deps.random())
       .map(({ member }) => member);
@@ -50,7 +50,7 @@ export class ReplicaOrder {
    */
   anyReplica({ members, leader, near }: ShardGroup, nowMs: number, policy?: BalancePolicy): readonly GroupMember[] {
     // The policy sees only healthy replicas. Otherwise all turns of an unhealthy one would go to the one after it.
-    const healthy = members.filter(({ health }) => health.isAllowed(nowMs));
+    const healthy = members.filter(({ breaker }) => breaker.isAllowed(nowMs));
     const ordered = this.balanced(healthy, nowMs, policy);
     const unhealthy = members.filter((member) => !healthy.includes(member));
     const isLeaderMoved = leader !== undefined && ordered[0] !== leader;

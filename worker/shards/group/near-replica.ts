@@ -56,7 +56,7 @@ export class NearReplica {
 
   /** Whether a read should go there first. While no voter is healthy, a slow read replica is still the best. */
   isUsable(nowMs: number): boolean {
-    if (!this.#isInUse || nowMs < this.#cooldownUntilMs || !this.member.health.isAllowed(nowMs)) return false;
+    if (!this.#isInUse || nowMs < this.#cooldownUntilMs || !this.member.breaker.isAllowed(nowMs)) return false;
     return nowMs >= this.#pausedUntilMs || this.#fastestVoterMs(nowMs) === Number.POSITIVE_INFINITY;
   }
 
@@ -83,7 +83,7 @@ export class NearReplica {
 
   /** The mean latency of the fastest healthy voter, or its estimate before the first reply. Infinity: none is healthy. */
   #fastestVoterMs(nowMs: number): number {
-    const healthy = this.#voters.filter(({ health }) => health.state(nowMs) === "closed");
-    return Math.min(...healthy.map(({ health }) => health.latency.meanMs));
+    const healthy = this.#voters.filter(({ breaker }) => breaker.state(nowMs) === "closed");
+    return Math.min(...healthy.map(({ latency }) => latency.meanMs));
   }
 }

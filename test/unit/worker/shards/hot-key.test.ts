@@ -1,18 +1,11 @@
 // When an edge holds back the calls for a hot key, on the scripted cluster.
 
 import { expect, it } from "vitest";
-import {
-  FLOOD_MS,
-  HOLD_MS_MAX,
-  HOT_MEMORY_MS,
-  HotKeyThrottle,
-  IN_FLIGHT_MS_MAX,
-  PAUSE_STEP_MS,
-} from "../../../../worker/shards/call/hot-key-throttle.ts";
+import { HOT_BACKLOG_MAX } from "../../../../worker/shards/call/shard-call.ts";
 import { createShardClient } from "../../../../worker/shards/client/shard-client.ts";
+import { MEMORY_MS } from "../../../../worker/shards/limit/window.ts";
 import { overloaded } from "../../../simulation/call-errors.ts";
 import { target } from "../../../simulation/transactions/requests.ts";
-import { ManualClock } from "../../../support/manual-clock.ts";
 import { createWorld, from, readOk } from "../fake-world.ts";
 
 const BURST = 10;
@@ -51,7 +44,7 @@ it.for([
 
 it("forgets a key that is no longer called hot", async () => {
   const { clock, sentOfBurst } = await afterReply(SLOW_MS, 0);
-  await clock.pass(HOT_MEMORY_MS);
+  await clock.pass(MEMORY_MS);
   expect(await sentOfBurst("hot")).toBe(BURST);
 });
 
@@ -68,54 +61,15 @@ it("keeps a throttled call alive, so that it frees its place even if its client 
   expect(keptAlive).toHaveLength(BURST);
 });
 
-it("repeats no call of a key that floods its shard", async () => {
-  const { clock, port, read } = await afterReply(2 * FLOOD_MS, 0);
-  port.calls.length = 0;
-  port.onRead = () => Promise.reject(new Error("Network connection lost."));
-  await clock.until(read("hot"));
-  expect(port.calls.length).toBeLessThanOrEqual(3);
+it("refuses a hot key's request at once if too many are waiting", async () => {
+  const { read } = await afterReply(SLOW_MS, 0);
+  for (let count = 0; count < HOT_BACKLOG_MAX; count++) void read("hot");
+  expect(await read("hot")).toMatchObject({ status: "overloaded" });
 });
 
-async function windowOfOne() {
-  const clock = new ManualClock();
-  const throttle = new HotKeyThrottle({ timers: clock, now: clock.now, random: () => 0.5 });
-  const startedMs = clock.nowMs;
-  await clock.pass(SLOW_MS);
-  for (let reply = 0; reply < BURST; reply++) throttle.onReply("flow", startedMs, SLOW_MS);
-  return { clock, throttle, enter: () => clock.until(throttle.windowOf("flow")?.enter()) };
-}
-
-it("pauses only after a second round of slow replies, and refuses at once during a long pause", async () => {
-  const { clock, throttle, enter } = await windowOfOne();
-  const { nowMs } = clock;
-  (await enter())?.();
-  for (let pauseMs = 0; pauseMs < HOLD_MS_MAX; pauseMs += PAUSE_STEP_MS) throttle.onReply("flow", nowMs, FLOOD_MS - 1);
-  expect(await enter()).toBeUndefined();
-  throttle.onReply("flow", nowMs, undefined);
-  expect(await enter()).toBeDefined();
-  expect(clock.nowMs).toBe(nowMs);
-});
-
-it("refuses no call after one long stall, but after the second round of a flood, even if a call is shed", async () => {
-  const { clock, throttle, enter } = await windowOfOne();
-  const startedMs = clock.nowMs;
-  await clock.pass(FLOOD_MS);
-  for (let reply = 0; reply < BURST; reply++) throttle.onReply("flow", startedMs, FLOOD_MS);
-  const leave = await enter();
-  expect(leave).toBeDefined();
-  leave?.();
-  throttle.onReply("flow", clock.nowMs, FLOOD_MS);
-  expect(await enter()).toBeUndefined();
-  throttle.windowOf("flow")?.onShed(clock.nowMs);
-  expect(await enter()).toBeUndefined();
-});
-
-it("gives away the place of a call whose request has ended without notice", async () => {
-  const { clock, enter } = await windowOfOne();
-  const { nowMs } = clock;
-  await enter();
-  await clock.pass(IN_FLIGHT_MS_MAX - 100);
-  expect(await enter()).toBeDefined();
-  expect(clock.nowMs).toBe(nowMs + IN_FLIGHT_MS_MAX);
+it("refuses the requests for which the window has no room in time, and lets none time out", async () => {
+  const { clock, read } = await afterReply(SLOW_MS, 0);
+  const results = await clock.until(Promise.all(Array.from({ length: BURST }, () => read("hot"))));
+  expect(new Set(results.map(({ status }) => status))).toEqual(new Set(["ok", "overloaded"]));
   expect(clock.pending).toBe(0);
 });

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { InFlight } from "../../../routing/health/in-flight.ts";
+import { InFlight } from "../../../../worker/shards/limit/in-flight.ts";
 
 const WINDOW_MS = 1_000;
 

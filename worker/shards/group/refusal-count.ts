@@ -1,8 +1,8 @@
 // Pure. Counts the calls that a replica, or the platform in front of it, has refused as overloaded. The edge reports them
-// with its next call, for the autopilot. The edge's own refusals never count: it answers one error with many of them.
+// with its next call, for the autopilot. The edge's own refusals never count.
 
 /** Refusals are forgotten once the last one is this old. It is longer than an edge's pause after a refusal. */
-export const REFUSALS_KEPT_MS = 2_000;
+export const REFUSALS_KEPT_MS = 4_000;
 
 export class RefusalCount {
   #count = 0;

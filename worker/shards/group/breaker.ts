@@ -1,34 +1,22 @@
-// Pure. The health of one replica, as one edge isolate sees it: a circuit breaker, driven by an accrual failure
-// detector. Health only decides the order in which replicas are asked. If no other replica is left, an open one is
-// asked too.
+// Pure. The circuit breaker of one replica. It only decides the order in which replicas are asked. If no other replica is
+// left, an open one is asked too.
 //
-//   closed ──(two errors in a row, or φ ≥ 8)──▶ open ──(after the cooldown)──▶ half-open ──(two probes succeed)──▶ closed
-//                                                ▲                               │
-//                                                └──(a probe fails: the cooldown doubles)
+//   closed ──(two errors in a row, or silence)──▶ open ──(after the cooldown)──▶ half-open ──(two probes succeed)──▶ closed
+//                                                  ▲                               │
+//                                                  └──(a probe fails: the cooldown doubles)
 //
-// φ follows Hayashibara et al., "The φ accrual failure detector" (2004): a live replica reaches φ = n once in 10^n
-// times. As in Cassandra, latencies are assumed to be exponentially distributed, so φ = silence / (mean latency × ln
-// 10). There are no heartbeats here. Silence is the time since the last reply during which at least one call was
-// waiting:
+// There are no heartbeats here. Silence is the time since the last reply during which at least one call was waiting:
 //
 //   calls    ├──────x            ├────────x      x: timed out, or lost to a hedge
 //                ├────x
 //   silence  ├────────┤     +    ├────────┤      a reply resets it to zero
 
-import { type LatencyEstimator, STALE_MS } from "../../common/time/latency-estimator.ts";
-import { InFlight } from "./in-flight.ts";
+import { type LatencyEstimator, STALE_MS } from "../../../common/time/latency-estimator.ts";
+import { InFlight } from "../limit/in-flight.ts";
+import type { BreakerState } from "../operations.ts";
 
-/** The φ at which the breaker opens: Cassandra's default. */
-export const PHI_TO_OPEN = 8;
-/** Silence that does not count towards φ: the longest garbage collection pause seen. */
-export const PAUSE_MS = 190;
-/**
- * Bounds of the mean latency in φ. Below the minimum, latency is scheduler noise. With the maximum, even the slowest
- * replica opens its breaker after 3 s of silence.
- */
-export const PHI_MEAN_MS_MIN = 5;
-export const PHI_MEAN_MS_MAX = 150;
-
+/** The silence that opens the breaker, beyond the mean latency. The longest pause of a garbage collector was 190 ms. */
+export const SILENCE_MS_MAX = 300;
 /** The first cooldown: about the time that a process takes to restart. */
 export const COOLDOWN_MS_MIN = 200;
 export const COOLDOWN_MS_MAX = 5_000;
@@ -37,15 +25,10 @@ export const PROBE_INTERVAL_MS = 50;
 /** Consecutive successful probes that close the breaker. A starting replica may answer once and then fail again. */
 export const PROBES_TO_CLOSE = 2;
 
-/** Longer than most calls take. */
-const IN_FLIGHT_WINDOW_MS = 5_000;
-
 /**
  * `refused`: the connection broke, so the replica is down. `silent`: the call timed out, so the replica may be down.
  */
 export type FailureKind = "refused" | "silent";
-
-export type BreakerState = "closed" | "open" | "half-open";
 
 /** The state of a breaker that is open or half-open. */
 interface Tripped {
@@ -55,10 +38,9 @@ interface Tripped {
   successes: number;
 }
 
-export class ReplicaHealth {
-  /** The latency of reads and pings. */
-  readonly latency: LatencyEstimator;
-  readonly #inFlight = new InFlight(IN_FLIGHT_WINDOW_MS);
+export class Breaker {
+  readonly #latency: LatencyEstimator;
+  readonly #inFlight = new InFlight(STALE_MS / 2);
   /** Undefined while the breaker is closed. */
   #tripped: Tripped | undefined;
   #cooldownMs = COOLDOWN_MS_MIN;
@@ -69,7 +51,7 @@ export class ReplicaHealth {
   #isErrorExcused = false;
 
   constructor(latency: LatencyEstimator) {
-    this.latency = latency;
+    this.#latency = latency;
   }
 
   state(nowMs: number): BreakerState {
@@ -83,11 +65,6 @@ export class ReplicaHealth {
     return this.#tripped === undefined || nowMs >= this.#tripped.nextProbeMs;
   }
 
-  get phi(): number {
-    const meanMs = Math.min(Math.max(this.latency.meanMs, PHI_MEAN_MS_MIN), PHI_MEAN_MS_MAX);
-    return Math.max(0, this.#silenceMs - PAUSE_MS) / (meanMs * Math.LN10);
-  }
-
   /** When a call last failed. Negative infinity: never. */
   get failedMs(): number {
     return this.#failedMs;
@@ -98,7 +75,7 @@ export class ReplicaHealth {
    * it before its breaker opens. `latencyMs` is undefined if nothing recent is known.
    */
   load(nowMs: number): { readonly latencyMs: number | undefined; readonly inFlight: number } {
-    const meanMs = this.latency.isStale(nowMs) ? undefined : this.latency.meanMs;
+    const meanMs = this.#latency.isStale(nowMs) ? undefined : this.#latency.meanMs;
     const isSilent = this.#silenceMs > 0 && nowMs - this.#failedMs <= STALE_MS;
     const latencyMs = isSilent ? Math.max(meanMs ?? 0, this.#silenceMs) : meanMs;
     return { latencyMs, inFlight: this.#inFlight.count(nowMs) };
@@ -126,15 +103,13 @@ export class ReplicaHealth {
     if (this.#tripped.successes >= PROBES_TO_CLOSE) this.reset();
   }
 
-  /**
-   * Called when a call that may be repeated has failed with an error. Returns true for the first such error since a reply
-   * of a healthy replica: the caller should repeat the call, and record no failure. While a share of all calls fails, one
-   * error says nothing about this replica.
-   */
-  excuseError(): boolean {
-    const isExcused = !this.#isErrorExcused && this.#tripped === undefined;
+  /** While a share of all calls fails, one error says nothing about a replica. So the first after a reply is excused. */
+  get excusesError(): boolean {
+    return !this.#isErrorExcused && this.#tripped === undefined;
+  }
+
+  onExcused(): void {
     this.#isErrorExcused = true;
-    return isExcused;
   }
 
   /** Records that a call that began at `startedMs` was refused, or has no reply yet. */
@@ -147,7 +122,7 @@ export class ReplicaHealth {
     }
     this.#silenceMs += Math.max(0, nowMs - Math.max(startedMs, this.#countedUntilMs));
     this.#countedUntilMs = Math.max(this.#countedUntilMs, nowMs);
-    if (this.phi >= PHI_TO_OPEN) this.#open(nowMs);
+    if (this.#silenceMs >= SILENCE_MS_MAX + this.#latency.meanMs) this.#open(nowMs);
   }
 
   /** Closes the breaker and forgets past failures, because the replica is known to be up. */

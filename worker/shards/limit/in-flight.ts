@@ -11,14 +11,16 @@ export class InFlight {
     this.#windowMs = windowMs;
   }
 
-  /** Counts a call. Returns the function that ends it, to be called once. */
+  /** Counts a call. Returns the function that ends it. Calling that again does nothing. */
   begin(nowMs: number): () => void {
     const window = Math.floor(nowMs / this.#windowMs);
     if (window > this.#current.window) [this.#previous, this.#current] = [this.#current, { window, calls: 0 }];
     const counter = this.#current;
     counter.calls += 1;
+    let counted = 1;
     return () => {
-      counter.calls -= 1;
+      counter.calls -= counted;
+      counted = 0;
     };
   }
 

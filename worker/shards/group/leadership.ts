@@ -1,0 +1,79 @@
+// Pure. Which replica leads a group, as far as one edge knows.
+//
+//   followed  ─▶ the leader fails a call, or says that it does not lead ─▶ suspected
+//   suspected ─▶ that replica serves as a follower ─────────────────────▶ unknown
+//   any state ─▶ a replica answers as leader, or a follower names one ──▶ followed
+//
+// Invariant: while a leader is followed, nothing from an earlier term replaces it. A suspected leader is followed again
+// only if it answers, or if a follower has checked it.
+
+type State<Member> =
+  | { readonly name: "followed"; readonly member: Member; readonly sinceMs: number }
+  | { readonly name: "suspected"; readonly member: Member }
+  | { readonly name: "unknown" };
+
+export class Leadership<Member> {
+  #state: State<Member>;
+  #term = 0;
+
+  constructor(guess: Member | undefined) {
+    const sinceMs = Number.NEGATIVE_INFINITY;
+    this.#state = guess === undefined ? { name: "unknown" } : { name: "followed", member: guess, sinceMs };
+  }
+
+  /** Returns the same knowledge for another list of members. Undefined: that list lacks the replica. */
+  among(find: (member: Member) => Member | undefined): Leadership<Member> | undefined {
+    const state = this.#state;
+    const member = state.name === "unknown" ? undefined : find(state.member);
+    if (member === undefined) return undefined;
+    const next = new Leadership<Member>(member);
+    next.#term = this.#term;
+    // Race: a call that ends in silence asks for a newer topology. A new guess would name the same silent leader again.
+    if (state.name === "suspected") next.suspect(member);
+    return next;
+  }
+
+  get leader(): Member | undefined {
+    return this.#state.name === "followed" ? this.#state.member : undefined;
+  }
+
+  get suspected(): Member | undefined {
+    return this.#state.name === "suspected" ? this.#state.member : undefined;
+  }
+
+  /** The term of the last leader that the edge has heard of. 0: it has only guessed. */
+  get term(): number {
+    return this.#term;
+  }
+
+  /** Returns false for the late answer of a deposed leader. */
+  follow(member: Member, term: number, nowMs: number): boolean {
+    if (term < this.#term && this.leader !== undefined) return false;
+    if (this.leader !== member || term > this.#term) this.#state = { name: "followed", member, sinceMs: nowMs };
+    this.#term = term;
+    return true;
+  }
+
+  /**
+   * Returns whether the edge follows a replica's hint. `hinted`: undefined if the topology does not list that leader.
+   * The next request then names the term, and the followers check it.
+   */
+  onHint(hinted: Member | undefined, term: number, isChecked: boolean, nowMs: number): boolean {
+    if (term < this.#term) return false;
+    const isTried = this.leader === undefined && (this.#term === 0 ? hinted === this.suspected : term === this.#term);
+    if (hinted !== undefined && (isChecked || !isTried)) return this.follow(hinted, term, nowMs);
+    if (this.leader === undefined) this.#term = term;
+    return false;
+  }
+
+  /** `askedMs`: when the call left. Race: the replica was still a follower then, and has won the election since. */
+  suspect(member: Member, askedMs = Number.POSITIVE_INFINITY): void {
+    const state = this.#state;
+    if (state.name === "followed" && state.member === member && askedMs >= state.sinceMs)
+      this.#state = { name: "suspected", member };
+  }
+
+  onFollower(member: Member): void {
+    if (this.suspected === member) this.#state = { name: "unknown" };
+  }
+}

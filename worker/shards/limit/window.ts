@@ -1,0 +1,106 @@
+// Pure. The one limit on an isolate's calls in flight: a congestion window, for each replica and for each hot key. With
+// thousands of isolates, even one call from each is too much. So the window can fall below one call, which puts pauses
+// between the calls (Kumar et al., "Swift: Delay is simple and effective for congestion control in the datacenter", 2020).
+//
+//   open ─▶ a refusal or a long queue ─▶ limited: it halves, once in a round trip ─▶ paced: below one call
+//        ◀─ neither for `MEMORY_MS`  ◀─ each success adds up to one call         ◀─ a reply that has met no queue
+//
+// Invariant: an open window holds no call back, and one refusal or one stall never causes a pause.
+
+import { InFlight } from "./in-flight.ts";
+
+/** Four times the shortest timeout, and three times the longest round trip between two regions. */
+export const OVERDUE_MS = 1_000;
+/** The size after an overdue call. Slowness alone may come from a stall or from the network, so it allows no less. */
+export const STALLED_SIZE = 16;
+/** How long a refusal or a queue counts. It spans a pause and the next call. */
+export const MEMORY_MS = 15_000;
+/** The first pause, unless a third of the excess queue is longer. Each halving about doubles it. */
+export const PAUSE_MS_MIN = 300;
+const SIZE_MIN = 1 / 8;
+
+export interface WindowPolicy {
+  /** The longest acceptable wait in the platform's queue. */
+  readonly queueMsMax: number;
+  readonly pauseMsMax: number;
+}
+
+/** A hot key yields before the other keys do. Its target is above the pauses of a garbage collector. */
+export const HOT_KEY_WINDOW: WindowPolicy = { queueMsMax: 200, pauseMsMax: 10_000 };
+export const REPLICA_WINDOW: WindowPolicy = { queueMsMax: 500, pauseMsMax: 3_000 };
+
+export class Window {
+  readonly #policy: WindowPolicy;
+  readonly #random: () => number;
+  readonly #inFlight = new InFlight(2 * OVERDUE_MS);
+  /** Does not count while the window is open. */
+  #size = 0;
+  #isStalled = false;
+  /** Race: the calls that were in flight together have all met the same queue. Those from before this time count no more. */
+  #shrunkMs = Number.NEGATIVE_INFINITY;
+  #pauseMs = 0;
+  #resumeAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(policy: WindowPolicy, random: () => number) {
+    this.#policy = policy;
+    this.#random = random;
+  }
+
+  state(nowMs: number): "open" | "limited" | "paced" {
+    // A clock that was set back must not prolong a pause.
+    if (nowMs >= this.#shrunkMs + MEMORY_MS || nowMs < this.#shrunkMs - OVERDUE_MS)
+      return this.#isStalled ? "limited" : "open";
+    return this.#size < 1 ? "paced" : "limited";
+  }
+
+  /** The rest of the present pause in milliseconds. 0: there is none. */
+  pauseMs(nowMs: number): number {
+    return this.state(nowMs) === "paced" ? Math.max(0, this.#resumeAtMs - nowMs) : 0;
+  }
+
+  isFull(nowMs: number, sizeMax = Number.POSITIVE_INFINITY): boolean {
+    return this.#inFlight.count(nowMs) >= Math.min(this.#sizeAt(nowMs), sizeMax);
+  }
+
+  /** Counts a call. Returns the function that frees its place. */
+  enter(nowMs: number): () => void {
+    this.#resumeAtMs = nowMs + this.#pauseMs;
+    return this.#inFlight.begin(nowMs);
+  }
+
+  /** `queuedMs`: how long the call has waited in front of the replica. `isPrompt`: the window may double in a round trip. */
+  onReply(startedMs: number, nowMs: number, queuedMs: number, isPrompt: boolean): void {
+    const { queueMsMax } = this.#policy;
+    if (queuedMs > queueMsMax) this.shrink(startedMs, nowMs, queuedMs - queueMsMax);
+    else if (this.#size >= 1) this.#size += isPrompt ? 1 : 1 / this.#size;
+    else if (queuedMs < queueMsMax / 2) this.#size = 1;
+  }
+
+  /** Called for a call that the platform has refused, or that has waited `excessMs` too long. */
+  shrink(startedMs: number, nowMs: number, excessMs = 0): void {
+    const size = this.#sizeAt(nowMs);
+    if (startedMs < this.#shrunkMs && Number.isFinite(size)) return;
+    const halved = Math.floor(Math.min(size, this.#inFlight.count(nowMs)) / 2);
+    this.#size = size > 1 ? Math.max(1, halved) : Math.max(SIZE_MIN, size / 2);
+    const pauseMs = Math.max(PAUSE_MS_MIN, excessMs / 3) * Math.max(0, 1 / this.#size - 1);
+    // The isolates must not all return together.
+    this.#pauseMs = Math.min(pauseMs, this.#policy.pauseMsMax) * (0.75 + this.#random() / 2);
+    this.#resumeAtMs = nowMs + this.#pauseMs;
+    this.#shrunkMs = nowMs;
+  }
+
+  /** Called if a call is overdue while the replica has answered no other promptly. */
+  onStall(nowMs: number): void {
+    this.#size = Math.min(this.#sizeAt(nowMs), STALLED_SIZE);
+    this.#isStalled = true;
+  }
+
+  /** A stall ends with its backlog. Otherwise one cold start would split a later burst, and each part costs a commit. */
+  onRequest(backlog: number): void {
+    if (backlog < STALLED_SIZE) this.#isStalled = false;
+  }
+
+  #sizeAt(nowMs: number): number {
+    return this.state(nowMs) === "open" ? Number.POSITIVE_INFINITY : this.#size;
+  }
+}
