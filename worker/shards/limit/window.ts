@@ -15,8 +15,10 @@ export const OVERDUE_MS = 1_000;
 export const STALLED_SIZE = 16;
 /** How long a refusal or a queue counts. It spans a pause and the next call. */
 export const MEMORY_MS = 15_000;
-/** The first pause, unless a third of the excess queue is longer. Each halving about doubles it. */
+/** The first pause after a refusal. Each halving about doubles it. */
 export const PAUSE_MS_MIN = 300;
+/** After a long queue, pauses are within this factor of its excess. */
+const EXCESS_FACTOR = 3;
 const SIZE_MIN = 1 / 8;
 
 export interface WindowPolicy {
@@ -73,7 +75,7 @@ export class Window {
     const { queueMsMax } = this.#policy;
     if (queuedMs > queueMsMax) this.shrink(startedMs, nowMs, queuedMs - queueMsMax);
     else if (this.#size >= 1) this.#size += isPrompt ? 1 : 1 / this.#size;
-    else if (queuedMs < queueMsMax / 2) this.#size = 1;
+    else if (queuedMs < queueMsMax / 2) [this.#size, this.#pauseMs] = [1, 0];
   }
 
   /** Called for a call that the platform has refused, or that has waited `excessMs` too long. */
@@ -82,10 +84,12 @@ export class Window {
     if (startedMs < this.#shrunkMs && Number.isFinite(size)) return;
     const halved = Math.floor(Math.min(size, this.#inFlight.count(nowMs)) / 2);
     this.#size = size > 1 ? Math.max(1, halved) : Math.max(SIZE_MIN, size / 2);
-    const pauseMs = Math.max(PAUSE_MS_MIN, excessMs / 3) * Math.max(0, 1 / this.#size - 1);
+    const wantedMs = Math.max(PAUSE_MS_MIN, excessMs / EXCESS_FACTOR) * Math.max(0, 1 / this.#size - 1);
+    // A queue that is only a little too long must not starve the calls.
+    const limitMs = excessMs > 0 ? Math.max(this.#pauseMs, EXCESS_FACTOR * excessMs) : wantedMs;
+    this.#pauseMs = Math.min(wantedMs, limitMs, this.#policy.pauseMsMax);
     // The isolates must not all return together.
-    this.#pauseMs = Math.min(pauseMs, this.#policy.pauseMsMax) * (0.75 + this.#random() / 2);
-    this.#resumeAtMs = nowMs + this.#pauseMs;
+    this.#resumeAtMs = nowMs + this.#pauseMs * (0.75 + this.#random() / 2);
     this.#shrunkMs = nowMs;
   }
 
