@@ -13,8 +13,8 @@ export type Names<Options> = { readonly [Name in keyof Options]-?: true };
  * has milliseconds that are not a number, or a string in place of a list.
  */
 export function known<Options extends object>(options: Options, names: NoInfer<Names<Options>>): Options {
-  const expected = () => `expected an object with any of ${Object.keys(names).join(", ")}`;
-  if (typeof options !== "object" || options === null) throw invalid("unknown-option", `the options: ${expected()}`);
+  if (typeof options !== "object" || options === null)
+    throw invalid("unknown-option", `the options: ${expected(names)}`);
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined) continue;
     if (name === "home" && !Object.hasOwn(names, name))
@@ -22,7 +22,7 @@ export function known<Options extends object>(options: Options, names: NoInfer<N
     if (!Object.hasOwn(names, name))
       throw invalid(
         "unknown-option",
-        `there is no option "${name}": ${timeHint(name, Object.keys(names)) ?? expected()}`,
+        `there is no option "${name}": ${timeHint(name, Object.keys(names)) ?? expected(names)}`,
       );
     // A string is iterable, so each of its characters would become an item.
     if (typeof value === "string" && /^(tags|ignoreParams)$|Headers$/.test(name))
@@ -85,3 +85,7 @@ export const FILL = {
   onError: true,
 } as const;
 export const DEFAULTS = { ...DEFAULT_LIFETIME, ...FILL, codec: true, consistency: true, deadlineMs: true } as const;
+
+function expected(names: object): string {
+  return `expected an object with any of ${Object.keys(names).join(", ")}`;
+}

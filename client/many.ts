@@ -191,10 +191,10 @@ export async function writeValues<T>(
   const batched = writes.flatMap(({ key, value }) => (large.has(key) ? [] : [op.set(key, value, raw, complete)]));
   const ofBatch = (await sendBatch(core, batched, options)).values();
   const results: ItemResult<unknown>[] = [];
-  for (const { key, value } of writes) {
-    const alone = () => itemOfCall(writeValue(core, key, value, raw, { ...options, deadlineMs: endMs - nowMs() }));
-    results.push(large.has(key) ? await alone() : (ofBatch.next().value as ItemResult<unknown>));
-  }
+  const alone = (key: string, value: Uint8Array<ArrayBuffer>) =>
+    itemOfCall(writeValue(core, key, value, raw, { ...options, deadlineMs: endMs - nowMs() }));
+  for (const { key, value } of writes)
+    results.push(large.has(key) ? await alone(key, value) : (ofBatch.next().value as ItemResult<unknown>));
   return valuesOf(results);
 }
 

@@ -1,7 +1,8 @@
 // Stores the result of a database driver as JSON, with the values that JSON would change or refuse: bytes, dates, big
 // integers and numbers that are not finite. Each of these, and each array, becomes an array that begins with its type.
 
-import { fromUtf8, fromWire, toBase64, utf8 } from "../codec.ts";
+import { fromBase64, toBase64 } from "../../common/base64.ts";
+import { fromUtf8, utf8 } from "../codec.ts";
 import type { Codec, Json } from "../index.ts";
 
 export const rows: Codec<unknown> = {
@@ -36,7 +37,7 @@ function unpacked(value: Json): unknown {
   if (type === "bigint") return BigInt(content);
   if (type === "number") return Number(content);
   if (type === "Date") return new Date(Number(content));
-  const bytes = fromWire({ base64: content });
+  const bytes = fromBase64(content);
   if (type === "ArrayBuffer") return bytes.buffer;
   return (type === "Buffer" && nodeBuffer()?.from(bytes)) || bytes;
 }

@@ -4,7 +4,8 @@
 // A record is in Halo, or in KV if Halo did not take it in time. Each has a key of its own, so KV's limit of one write a
 // second for a key does not apply, and removing one record never removes another.
 
-import { json, toBase64, utf8 } from "../codec.ts";
+import { toBase64 } from "../../common/base64.ts";
+import { json, utf8 } from "../codec.ts";
 import type { Bytes } from "../transport.ts";
 import { nowSeconds, type Put } from "./arguments.ts";
 import type { KVStore } from "./store.ts";

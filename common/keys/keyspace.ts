@@ -161,10 +161,13 @@ export function compareKeys(left: string, right: string): number {
     const a = left.charCodeAt(at);
     const b = right.charCodeAt(at);
     if (a === b) continue;
-    const isSurrogate = (unit: number) => unit >= SURROGATES_FIRST && unit <= SURROGATES_LAST;
     // A surrogate stands for a code point above all those that need no surrogates.
     if (isSurrogate(a) !== isSurrogate(b)) return isSurrogate(a) ? 1 : -1;
     return a - b;
   }
   return left.length - right.length;
+}
+
+function isSurrogate(unit: number): boolean {
+  return unit >= SURROGATES_FIRST && unit <= SURROGATES_LAST;
 }

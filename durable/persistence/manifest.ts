@@ -1,5 +1,6 @@
 // The manifest of a checkpoint, as the `meta` table stores it.
 
+import { fromBase64, toBase64 } from "../../common/base64.ts";
 import type { StoreState } from "../store/model/entry.ts";
 import { EMPTY_STORE_STATE } from "../store/store.ts";
 import type { Run } from "./lsm/run-reader.ts";
@@ -37,24 +38,16 @@ export function readManifest(meta: MetaTable, name: ManifestName): StoredCheckpo
 
 export function storedRunOf({ segments, from, isFrozen }: Run): StoredCheckpoint["runs"][number] {
   return {
-    segments: segments.map((segment) => ({ ...segment, first: textOf(segment.first) })),
-    from: from && textOf(from),
+    segments: segments.map((segment) => ({ ...segment, first: toBase64(segment.first) })),
+    from: from && toBase64(from),
     isFrozen,
   };
 }
 
 export function runOf({ segments, from, isFrozen }: StoredCheckpoint["runs"][number]): Run {
   return {
-    segments: segments.map((segment) => ({ ...segment, first: bytesOf(segment.first) })),
-    from: from === undefined ? undefined : bytesOf(from),
+    segments: segments.map((segment) => ({ ...segment, first: fromBase64(segment.first) })),
+    from: from === undefined ? undefined : fromBase64(from),
     isFrozen,
   };
-}
-
-function textOf(bytes: Uint8Array): string {
-  return btoa(String.fromCharCode(...bytes));
-}
-
-function bytesOf(text: string): Uint8Array {
-  return Uint8Array.from(atob(text), (char) => char.charCodeAt(0));
 }

@@ -195,8 +195,13 @@ function withPlace({ id, page, start, length, checksum }: BlockAddress, value: U
 /** Reads the block location from an index row, or from a row with a separate body. */
 export function placeIn({ value = NOTHING }: BlockRow): BlockAddress {
   const view = new DataView(value.buffer, value.byteOffset);
-  const at = (field: number) => view.getInt32(4 * field);
-  return { id: at(0), page: at(1), start: at(2), length: at(3), checksum: at(4) };
+  return {
+    id: view.getInt32(0),
+    page: view.getInt32(4),
+    start: view.getInt32(8),
+    length: view.getInt32(12),
+    checksum: view.getInt32(16),
+  };
 }
 
 /** Returns a row of a block for readers. */

@@ -23,16 +23,18 @@ export function conditionsHold<Row extends StoredRow>(
 ): boolean {
   const { ifMatch, ifNoneMatch, ifUnmodifiedSinceMs, ifValue, sourceVersion } = conditions;
   const current = visibleAt(kept, nowMs);
-  const matches = (match: VersionMatch) =>
-    match === "any" ? current !== undefined : kept !== undefined && match.includes(kept.version);
   if (conditions.ifExists === true && current === undefined) return false;
-  if (ifMatch !== undefined && !matches(ifMatch)) return false;
+  if (ifMatch !== undefined && !matches(ifMatch, kept, current)) return false;
   if (ifUnmodifiedSinceMs !== undefined && current !== undefined && isModifiedSince(current, ifUnmodifiedSinceMs))
     return false;
-  if (ifNoneMatch !== undefined && matches(ifNoneMatch)) return false;
+  if (ifNoneMatch !== undefined && matches(ifNoneMatch, kept, current)) return false;
   if (ifValue !== undefined && !(current !== undefined && isSameValue(current, ifValue, load))) return false;
   const known = kept?.extras?.sourceVersion;
   return sourceVersion === undefined || known === undefined || sourceVersion > known;
+}
+
+function matches(match: VersionMatch, kept: StoredRow | undefined, current: StoredRow | undefined): boolean {
+  return match === "any" ? current !== undefined : kept !== undefined && match.includes(kept.version);
 }
 
 /**

@@ -3,8 +3,8 @@
 //
 // A cursor stays valid when the topology changes, because it names a key and not a shard.
 
-import { decodeBase64Url, encodeBase64Url } from "hono/utils/encode";
 import { fromUtf8 } from "../../../client/codec.ts";
+import { fromBase64Url, toBase64Url } from "../../../common/base64.ts";
 import { type Parsed, parsed, refused } from "../../../common/http/problem.ts";
 import { STORED_KEY_BYTES_MAX } from "../../../common/keys/limits.ts";
 import type { Listing } from "../../../common/keys/listing.ts";
@@ -23,7 +23,7 @@ const EXPECTED = "expected the last cursor, unchanged, with the same home, names
 export function encodeCursor(scope: CursorScope, position: string): string {
   const { cluster, namespace, prefix, start, end, reverse = false } = scope;
   const checksum = hash32(JSON.stringify([cluster, namespace, prefix, start, end, reverse, position])).toString(36);
-  return encodeBase64Url(new TextEncoder().encode(`1.${checksum}.${position}`).buffer).replaceAll("=", "");
+  return toBase64Url(new TextEncoder().encode(`1.${checksum}.${position}`));
 }
 
 /** Returns the position in a cursor. Undefined: there is no cursor. */
@@ -38,7 +38,7 @@ export function decodeCursor(scope: CursorScope, cursor: string | undefined): Pa
 function positionIn(cursor: string): string | undefined {
   if (cursor.length > CURSOR_CHARS_MAX || !/^[A-Za-z0-9_-]+$/.test(cursor)) return undefined;
   try {
-    return /^1\.[0-9a-z]{1,7}\.(.+)$/su.exec(fromUtf8(decodeBase64Url(cursor)))?.[1];
+    return /^1\.[0-9a-z]{1,7}\.(.+)$/su.exec(fromUtf8(fromBase64Url(cursor)))?.[1];
   } catch {
     return undefined;
   }

@@ -1,8 +1,9 @@
 // Values inside JSON: `{"text": …}`, `{"base64": …}` or `{"json": …}`. Replies have only the first two, because the
 // store keeps bytes and not how they were written.
 
-import { decodeBase64 } from "hono/utils/encode";
 import * as z from "zod/mini";
+import { toWire } from "../../../client/codec.ts";
+import { fromBase64, toBase64 } from "../../../common/base64.ts";
 
 export const valueSchema = z.lazy(() =>
   z
@@ -32,8 +33,6 @@ export type WireValue = z.infer<typeof valueSchema>;
 export type ReadValue = z.infer<typeof readValueSchema>;
 
 const encoder = new TextEncoder();
-/** This decoder keeps a byte order mark, because it is part of the value. */
-const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 export function bytesOfValue({ text, base64, json }: WireValue): Uint8Array {
   if (text !== undefined) return encoder.encode(text);
@@ -57,39 +56,10 @@ const ESCAPE_BYTES = Uint8Array.from(
 
 /** Returns a value for a reply. Its JSON has at most 4/3 of the bytes and 1 KiB; as text, it could have six times as many. */
 export function valueOfBytes(bytes: Uint8Array): ReadValue {
+  const value = toWire(bytes);
+  if ("base64" in value) return value;
+  // This loop is faster than measuring with `JSON.stringify`, if the text has many quotes.
   let added = 0;
   for (let at = 0; at < bytes.length; at++) added += ESCAPE_BYTES[bytes[at] ?? 0] ?? 0;
-  if (added > bytes.length / 3 + TEXT_EXCESS_BYTES_MAX) return { base64: toBase64(bytes) };
-  try {
-    return { text: decoder.decode(bytes) };
-  } catch {
-    return { base64: toBase64(bytes) };
-  }
-}
-
-/**
- * The most characters in one call of `String.fromCharCode`. Each is an argument, and many more would overflow the
- * stack.
- */
-const CHARS_AT_ONCE = 8_192;
-
-/** workerd has native conversions, which are many times faster. Node 24 lacks them. */
-interface NativeBase64 {
-  toBase64?(): string;
-  fromBase64?(text: string): Uint8Array;
-}
-
-/** Throws if the text is not base64. */
-export function fromBase64(text: string): Uint8Array {
-  return (Uint8Array as NativeBase64).fromBase64?.(text) ?? decodeBase64(text);
-}
-
-export function toBase64(bytes: Uint8Array): string {
-  const native = (bytes as NativeBase64).toBase64?.();
-  if (native !== undefined) return native;
-  let binary = "";
-  for (let at = 0; at < bytes.byteLength; at += CHARS_AT_ONCE) {
-    binary += String.fromCharCode(...bytes.subarray(at, at + CHARS_AT_ONCE));
-  }
-  return btoa(binary);
+  return added > bytes.length / 3 + TEXT_EXCESS_BYTES_MAX ? { base64: toBase64(bytes) } : value;
 }
