@@ -1,9 +1,9 @@
 // `npm run bench -- hits`: where reads are served, what one popular key does to its shard, and the price of many isolates.
-// All parts but `workerd` are simulated. Exit status 0: every target is met.
+// All parts are simulated. Exit status 0: every target is met.
 
 import { command, JSON_FILE, someOf, whole, writeJson } from "../harness/command.ts";
 import { CHECK, RECORD, report } from "../harness/report.ts";
-import { type Finding, figure, found, judge, noisy, target } from "../harness/targets.ts";
+import { type Finding, found, judge, noisy, target } from "../harness/targets.ts";
 import { measureVolume } from "../world/applications.ts";
 import { each } from "../world/comparison.ts";
 import { measureCrowd, measureRefusals } from "./overload.ts";
@@ -31,7 +31,6 @@ const PARTS = {
   crowd_bounded: (seed) => measureCrowd({ isolates: 2_000, perSecond: 8_000, boundedMs: 1_000 }, seed),
   five_keys: (seed) => measureCrowd({ isolates: 400, perSecond: 4_000, keys: 5 }, seed),
   volume: async () => ({ dollars_a_month: await measureVolume() }),
-  workerd: async () => (await import("./on-workerd.ts")).measureOnWorkerd(),
 } satisfies Record<string, (seed: number) => Promise<object>>;
 const PART_NAMES = Object.keys(PARTS) as (keyof typeof PARTS)[];
 
@@ -47,8 +46,6 @@ const TARGETS = [
   noisy(target("crowd.failed_share", "one key, strong, 2,000 isolates: failed share", { most: 0.1 }, "")),
   noisy(target("crowd.others_failed_share", "one key, strong, 2,000 isolates: other keys", { most: 0.01 }, "")),
   target("volume.dollars_a_month", "5,000 strong requests a second, 500 isolates: $/month", { most: 5_000 }, ""),
-  figure("workerd.local_vs_strong", "on workerd: time of a local hit ÷ strong read"),
-  figure("workerd.local_vs_kv", "on workerd: time of a local hit ÷ Miniflare's KV"),
 ];
 
 const OPTIONS = {
@@ -61,10 +58,10 @@ const OPTIONS = {
 
 export const hits = command("hits", OPTIONS, async ({ only, seed, json, check, record }) => {
   const findings: Record<string, Finding> = {};
-  const names = only ?? PART_NAMES.filter((name) => !check || name !== "workerd");
+  const names = only ?? PART_NAMES;
   const measured = await each(names, async (name) => {
     const figures = await PARTS[name](seed);
-    console.log(`${name} (${name === "workerd" ? "measured" : "simulated"}): ${JSON.stringify(figures)}`);
+    console.log(`${name} (simulated): ${JSON.stringify(figures)}`);
     for (const [key, value] of Object.entries(figures))
       if (typeof value === "number") findings[`${name}.${key}`] = found(value);
     return figures;

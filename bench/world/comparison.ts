@@ -36,7 +36,7 @@ export interface Setting {
 
 /**
  * The world of the README's table and of all faults. Objects and isolates are in drawn data centres, and Halo's voters
- * are placed apart. `startUpMs` is a constant so that the figures are the same on every machine: start-up.ts measures it.
+ * are placed apart. `startUpMs` is a constant so that the figures are the same on every machine: bench/cpu/ measures it.
  */
 export const REALISTIC: Setting = { platform: PLATFORM, isolates: 20, startUpMs: 100 };
 /** Shows the cost of the protocol alone: any two machines are one round trip apart, and one isolate knows the leader. */

@@ -9,7 +9,7 @@ import { CHECK, RECORD, report } from "../harness/report.ts";
 import { align, rounded, spread } from "../harness/statistics.ts";
 import { judge, type Verdict } from "../harness/targets.ts";
 import { applicationsTable, measureApplications } from "./applications.ts";
-import { compareIdeal, compareLoad, compareRealistic, REALISTIC } from "./comparison.ts";
+import { compareIdeal, compareLoad, compareRealistic } from "./comparison.ts";
 import {
   faultTable,
   homesText,
@@ -29,7 +29,6 @@ import { DURABLE_WRITE_MS, JITTER_MS, USERS_PER_REGION, VOTERS, type Voters } fr
 import { measureQuorumReads } from "./quorum-reads.ts";
 import { recordComparison } from "./recording.ts";
 import * as load from "./scenarios.ts";
-import { measureStartUpCpuMs } from "./start-up.ts";
 import { FAULTS, type Fault } from "./subject.ts";
 import { type Figures, findingsOf, TARGETS } from "./targets.ts";
 import { ALL_KINDS, KINDS } from "./user.ts";
@@ -76,7 +75,6 @@ const SECTIONS = {
   // It comes before `homes`, whose JSON has the same key and includes these figures.
   miss: async () => section(await measureFarMiss(), farMissText, judgeFarMiss),
   ...COMPARISON,
-  startup: measureStartUp,
 };
 const SECTION_NAMES = Object.keys(SECTIONS) as (keyof typeof SECTIONS)[];
 
@@ -91,8 +89,7 @@ const OPTIONS = {
 
 export const world = command("world", OPTIONS, async ({ only, json, check, record, ...wanted }) => {
   if (record && wanted.fault !== undefined) throw new UsageError("--record needs all faults: use --only faults.");
-  const all = SECTION_NAMES.filter((name) => !check || name !== "startup");
-  const names = only ?? (wanted.fault === undefined ? all : (["faults"] as const));
+  const names = only ?? (wanted.fault === undefined ? SECTION_NAMES : (["faults"] as const));
   const sections: Section[] = [];
   const comparison = {};
   for (const name of names) {
@@ -131,17 +128,6 @@ async function measureRegions({ voters }: Wanted): Promise<Section> {
     json: { home, voters, elections, regions, costs, traffic, write_gap_ms: rounded(spread(writeGapsMs)) },
     verdicts: judge(TARGETS, findingsOf(figures)),
   };
-}
-
-async function measureStartUp(): Promise<Section> {
-  const ms = await measureStartUpCpuMs();
-  const found =
-    ms === null
-      ? "Only Linux can measure how long Halo's code takes to load."
-      : `On this machine, loading Halo's code takes ${ms.embedded} ms of CPU in your Worker, and ${ms.standalone} ms in a Worker of its own. ` +
-        `A request with a hit takes ${ms.request.first.toFixed(1)} ms in a new isolate, and ${ms.request.later.toFixed(1)} ms later.`;
-  const text = `${found} The realistic world assumes ${REALISTIC.startUpMs} ms for loading.`;
-  return { text, json: { startup_cpu_ms: ms }, verdicts: [] };
 }
 
 function assumptions(voters: Voters): string {

@@ -1,0 +1,62 @@
+// A Worker that contains Halo, with the exports of docs/use/install.md.
+
+import { bytes, Halo } from "halo-cache";
+import { embedded, scheduled } from "halo-cache/worker";
+import {
+  areAbsent,
+  areBinary,
+  areValues,
+  BINARY,
+  BINARY_KEYS,
+  type Calls,
+  failingLoader,
+  isValue,
+  KEYS,
+  LARGE,
+  newUrls,
+  nextKey,
+  respond,
+  SMALL,
+} from "./calls.ts";
+
+export { HaloAdmin, HaloDirectory, HaloEntrypoint, HaloReplica } from "halo-cache/worker";
+
+const TTL = { ttlMs: 3_600_000 };
+const BOUND = { consistency: { boundedMs: 3_600_000 } };
+const BOTH = { ...TTL, ...BOUND };
+/** An entry of the near cache has a maximum age, so this share of the reads may ask a replica again. */
+const REMOTE_SHARE_MAX = 0.05;
+
+let remoteReadsLeft = KEYS.length;
+
+function isLocal(entry: { readonly value: unknown; readonly tier?: string | undefined } | undefined): boolean {
+  remoteReadsLeft += entry?.tier === "isolate" ? REMOTE_SHARE_MAX : -1;
+  return isValue(entry?.value) && remoteReadsLeft >= 0;
+}
+
+const CALLS: Calls<Halo> = {
+  async seed(halo) {
+    await halo.set("large", LARGE, TTL);
+    await halo.setMany(
+      KEYS.map((key) => [key, SMALL]),
+      TTL,
+    );
+    await halo.setMany(
+      BINARY_KEYS.map((key) => [key, BINARY]),
+      bytes,
+      TTL,
+    );
+  },
+  local: async (halo) => isLocal(await halo.getEntry(nextKey(), BOUND)),
+  localHit: async (halo) => isLocal(await halo.getOrSetEntry(nextKey(), failingLoader, BOTH)),
+  get: async (halo) => isValue(await halo.get(nextKey())),
+  hit: async (halo) => isValue(await halo.getOrSet(nextKey(), failingLoader, TTL)),
+  put: (halo) => halo.set(`put:${nextKey()}`, SMALL, TTL),
+  many: async (halo) => areValues(await halo.getMany(KEYS)),
+  manyBytes: async (halo) => areBinary(await halo.getMany(BINARY_KEYS, bytes)),
+  manyMiss: async (halo) => areAbsent(await halo.getMany(newUrls())),
+  getLarge: async (halo) => isValue(await halo.get("large"), LARGE),
+  putLarge: (halo) => halo.set("put:large", LARGE, TTL),
+};
+
+export default { scheduled, fetch: ({ url }: Request) => respond(url, new Halo({ binding: embedded }), CALLS) };

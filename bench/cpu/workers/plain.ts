@@ -1,0 +1,74 @@
+// The same calls to one plain Durable Object with a SQLite table.
+
+import { DurableObject } from "cloudflare:workers";
+import {
+  areAbsent,
+  areBinary,
+  areValues,
+  BINARY,
+  BINARY_KEYS,
+  type Calls,
+  isValue,
+  KEYS,
+  LARGE,
+  newUrls,
+  nextKey,
+  respond,
+  SMALL,
+} from "./calls.ts";
+
+export class Store extends DurableObject<unknown> {
+  readonly #sql = this.ctx.storage.sql;
+
+  constructor(ctx: DurableObjectState, env: unknown) {
+    super(ctx, env);
+    this.#sql.exec("CREATE TABLE IF NOT EXISTS entries (key TEXT PRIMARY KEY, value BLOB) WITHOUT ROWID");
+  }
+
+  read(key: string) {
+    return this.#sql.exec("SELECT value FROM entries WHERE key = ?", key).toArray()[0]?.value;
+  }
+
+  readMany(keys: string[]) {
+    return keys.map((key) => this.read(key));
+  }
+
+  write(key: string, value: string | Uint8Array): void {
+    this.#sql.exec("INSERT OR REPLACE INTO entries VALUES (?, ?)", key, value);
+  }
+}
+
+type Stores = DurableObjectNamespace<Store>;
+
+let writes = 0;
+
+const stub = (stores: Stores) => stores.getByName("store");
+const parse = (text: unknown): unknown => JSON.parse(text as string);
+const get = async (stores: Stores) => isValue(parse(await stub(stores).read(nextKey())));
+
+/** Each value differs, because SQLite skips pages that have not changed. */
+function put(stores: Stores, key: string, value: object): Promise<void> {
+  return stub(stores).write(key, JSON.stringify({ ...value, id: writes++ }));
+}
+
+const CALLS: Calls<Stores> = {
+  async seed(stores) {
+    for (const key of KEYS) await put(stores, key, SMALL);
+    for (const key of BINARY_KEYS) await stub(stores).write(key, BINARY);
+    // The key sorts last. SQLite reads the whole of a large row that a search passes.
+    await put(stores, "very-large", LARGE);
+  },
+  get,
+  hit: get,
+  put: (stores) => put(stores, `put:${nextKey()}`, SMALL),
+  many: async (stores) => areValues((await stub(stores).readMany(KEYS)).map(parse)),
+  manyBytes: async (stores) => areBinary(await stub(stores).readMany(BINARY_KEYS)),
+  manyMiss: async (stores) => areAbsent(await stub(stores).readMany(newUrls())),
+  getLarge: async (stores) => isValue(parse(await stub(stores).read("very-large")), LARGE),
+  putLarge: (stores) => put(stores, "very-large", LARGE),
+};
+
+export default {
+  fetch: ({ url }: Request, _: unknown, ctx: { readonly exports: { readonly Store: Stores } }) =>
+    respond(url, ctx.exports.Store, CALLS),
+};
