@@ -21,6 +21,7 @@ import type { TokenLimits } from "../auth/token-limits.ts";
 import type { Access } from "../client-stack/client-stack.ts";
 import type { Homes } from "../homes/homes.ts";
 import type { RequestMemory } from "../memory/request-memory.ts";
+import type { IsolateClient } from "../near-cache/local-reads.ts";
 import type { ShardCircuits } from "../shards/client/shard-circuits.ts";
 import type { ShardClient } from "../shards/operations.ts";
 import type { AdminPort, ReplicaAddress, ReplicaPort, Timers } from "../shards/ports.ts";
@@ -103,6 +104,7 @@ export interface EdgeDeps extends KvDeps, AdminDeps {
 
 /** What all requests of an isolate to one home share. */
 export interface EdgeServices extends Omit<Shared<EdgeDeps>, "principal"> {
+  readonly unguarded: IsolateClient;
   readonly config: EdgeConfig;
   readonly circuits: ShardCircuits;
   readonly pool: CachePool;

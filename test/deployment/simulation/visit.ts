@@ -33,6 +33,15 @@ interface VisitPorts {
   violation(checker: Checker, kind: string, message: string, where: { call: Call }): void;
 }
 
+const copies = new WeakMap<HaloBinding, HaloBinding>();
+
+/** A copy of `embedded` gets a request even for a local hit. An isolate has one, by which its clients share their state. */
+function alwaysRequesting(embedded: HaloBinding): HaloBinding {
+  const copy = copies.get(embedded) ?? { ...embedded };
+  copies.set(embedded, copy);
+  return copy;
+}
+
 export class Visit {
   readonly edge: Edge;
   readonly invocation: Invocation;
@@ -58,7 +67,7 @@ export class Visit {
   rootClient(options: ClientOptions = {}): Halo {
     const { entrypoint, worker } = this.invocation.isolate;
     const connections = {
-      embedded: { binding: worker.embedded },
+      embedded: { binding: this.edge.isolate % 2 === 0 ? worker.embedded : alwaysRequesting(worker.embedded) },
       service: { binding: entrypoint as HaloBinding },
       http: { url: ORIGIN, token: TOKEN },
     };

@@ -1,0 +1,23 @@
+// What the client asks `embedded` before it builds a request. worker/local-hits.ts answers.
+
+import { type Codec, tryDecode } from "./codec.ts";
+import type { EntryInfo, FoundEntry } from "./entry.ts";
+import type { GetOrSetOptions } from "./fill-options.ts";
+import type { Operation, WireResult } from "./operation.ts";
+import type { Bytes } from "./transport.ts";
+
+export type LocalOptions = GetOrSetOptions & { readonly maxStaleMs?: number | "any" | undefined };
+
+/** A copy that belongs to the caller. Null: the key is absent. */
+type LocalValue = { readonly info: EntryInfo; readonly body: Bytes } | null;
+
+/** Each method returns undefined if the call needs a request. `Core` is a parameter, because core.ts imports this. */
+export interface LocalHits<Core> {
+  get(core: Core, key: string, options: LocalOptions): LocalValue | undefined;
+  fill(core: Core, key: string, options: LocalOptions): LocalValue | undefined;
+  batch(core: Core, operations: readonly Operation<unknown>[], options: LocalOptions): WireResult[] | undefined;
+}
+
+export function localEntry<T>(key: string, codec: Codec<T>, hit?: LocalValue): FoundEntry<T> | undefined {
+  return hit ? Object.assign(hit.info, tryDecode(codec, hit.body, hit.info.contentType, key)) : undefined;
+}
