@@ -17,7 +17,9 @@ export const STALLED_SIZE = 16;
 export const MEMORY_MS = 15_000;
 /** The first pause after a refusal. Each halving about doubles it. */
 export const PAUSE_MS_MIN = 300;
-/** After a long queue, pauses are within this factor of its excess. */
+/** Behind a longer queue, replies are too rare for small steps. */
+const FLOOD_MS = 2_000;
+/** A queue raises the pause to at most this many times its excess. */
 const EXCESS_FACTOR = 3;
 const SIZE_MIN = 1 / 8;
 
@@ -40,6 +42,9 @@ export class Window {
   #isStalled = false;
   /** Race: the calls that were in flight together have all met the same queue. Those from before this time count no more. */
   #shrunkMs = Number.NEGATIVE_INFINITY;
+  /** Whether a refusal has shrunk it. Even a short queue may then be full, so it ends no pause. */
+  #wasRefused = false;
+  #enteredMs = Number.NEGATIVE_INFINITY;
   #pauseMs = 0;
   #resumeAtMs = Number.NEGATIVE_INFINITY;
 
@@ -61,13 +66,17 @@ export class Window {
   }
 
   isFull(nowMs: number, sizeMax = Number.POSITIVE_INFINITY): boolean {
-    return this.#inFlight.count(nowMs) >= Math.min(this.#sizeAt(nowMs), sizeMax);
+    // Race: a lost call keeps the only place. Unless a queue explains its wait, another may leave, as by TCP's persist timer.
+    const isStuck = this.#wasRefused && Math.abs(nowMs - this.#enteredMs) >= PAUSE_MS_MIN;
+    return this.#inFlight.count(nowMs) >= (isStuck ? sizeMax : Math.min(this.#sizeAt(nowMs), sizeMax));
   }
 
-  /** Counts a call. Returns the function that frees its place. */
-  enter(nowMs: number): () => void {
-    this.#resumeAtMs = nowMs + this.#pauseMs;
-    return this.#inFlight.begin(nowMs);
+  /** Notes that a call leaves. Returns the function that frees its place, if it keeps one. */
+  enter(nowMs: number, keepsPlace: boolean): (() => void) | undefined {
+    // A call that need not obey the pause does not prolong it.
+    if (nowMs >= this.#resumeAtMs) this.#resumeAtMs = nowMs + this.#pauseMs;
+    if (keepsPlace) this.#enteredMs = nowMs;
+    return keepsPlace ? this.#inFlight.begin(nowMs) : undefined;
   }
 
   /** `queuedMs`: how long the call has waited in front of the replica. `isPrompt`: the window may double in a round trip. */
@@ -75,18 +84,19 @@ export class Window {
     const { queueMsMax } = this.#policy;
     if (queuedMs > queueMsMax) this.shrink(startedMs, nowMs, queuedMs - queueMsMax);
     else if (this.#size >= 1) this.#size += isPrompt ? 1 : 1 / this.#size;
-    else if (queuedMs < queueMsMax / 2) [this.#size, this.#pauseMs] = [1, 0];
+    else if (!this.#wasRefused || queuedMs < queueMsMax / 2) [this.#size, this.#pauseMs] = [1, 0];
   }
 
   /** Called for a call that the platform has refused, or that has waited `excessMs` too long. */
   shrink(startedMs: number, nowMs: number, excessMs = 0): void {
     const size = this.#sizeAt(nowMs);
+    this.#wasRefused = excessMs === 0 || (this.#wasRefused && size < 1);
     if (startedMs < this.#shrunkMs && Number.isFinite(size)) return;
     const halved = Math.floor(Math.min(size, this.#inFlight.count(nowMs)) / 2);
     this.#size = size > 1 ? Math.max(1, halved) : Math.max(SIZE_MIN, size / 2);
-    const wantedMs = Math.max(PAUSE_MS_MIN, excessMs / EXCESS_FACTOR) * Math.max(0, 1 / this.#size - 1);
+    const wantedMs = Math.max(PAUSE_MS_MIN, excessMs - FLOOD_MS) * Math.max(0, 1 / this.#size - 1);
     // A queue that is only a little too long must not starve the calls.
-    const limitMs = excessMs > 0 ? Math.max(this.#pauseMs, EXCESS_FACTOR * excessMs) : wantedMs;
+    const limitMs = excessMs > 0 ? Math.max(this.#wasRefused ? this.#pauseMs : 0, EXCESS_FACTOR * excessMs) : wantedMs;
     this.#pauseMs = Math.min(wantedMs, limitMs, this.#policy.pauseMsMax);
     // The isolates must not all return together.
     this.#resumeAtMs = nowMs + this.#pauseMs * (0.75 + this.#random() / 2);

@@ -194,6 +194,17 @@ describe("a fill", () => {
     expect(takeCalls()).toEqual(["fill"]);
   });
 
+  test.for([
+    [2_000, ["fill"]],
+    [4_000, ["read", "fill"]],
+  ] as const)("that begins %d ms after a miss, and beyond its bound, makes the calls %j", async ([ms, calls]) => {
+    await fill("b", world.near, SECOND);
+    await world.clock.pass(ms);
+    takeCalls();
+    await fill("b", world.near, SECOND);
+    expect(takeCalls()).toEqual(calls);
+  });
+
   describe("that is in flight", () => {
     async function start(lifeMs = 9_000) {
       await fill("b");

@@ -28,7 +28,7 @@ async function afterReply(ms: number, hotHeldMs: number | undefined) {
     await clock.pass(1);
     return port.calls.length;
   };
-  return { ...world, read, sentOfBurst, keptAlive };
+  return { ...world, client, read, sentOfBurst, keptAlive };
 }
 
 it.for([
@@ -40,6 +40,15 @@ it.for([
   const { sentOfBurst } = await afterReply(ms, heldMs);
   expect(await sentOfBurst("hot")).toBe(sent);
   expect(await sentOfBurst("other")).toBe(BURST);
+});
+
+it("race: leaves a follower that hangs after the queue of a hot key as quickly as ever", async () => {
+  const { client, clock, port } = await afterReply(3_000, 0);
+  port.onRead = ({ replica }) => (replica === 1 ? "silence" : readOk(from(replica, replica ? "follower" : "leader")));
+  const startedMs = clock.nowMs;
+  for (const key of ["a", "b", "c"]) await clock.until(client.read({ ...target(key), level: "eventual" }));
+  expect(port.asked("read")).toContain(1);
+  expect(clock.nowMs - startedMs).toBeLessThan(200);
 });
 
 it("forgets a key that is no longer called hot", async () => {

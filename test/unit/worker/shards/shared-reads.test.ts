@@ -49,12 +49,12 @@ describe("strong reads of one key", () => {
     expect(calls).toHaveLength(OVERLAPPING_READERS_MAX);
   });
 
-  it("do not overlap a call that is late", async () => {
-    const { read, calls, answer, clock } = setUp();
-    await Promise.all([read(), clock.pass(10).then(() => answer(found(1)))]);
-    await Promise.race([read(), clock.pass(50)]);
-    void read();
-    expect(calls).toHaveLength(1);
+  it("end as overloaded if the platform has refused the calls of others until their deadline", async () => {
+    const { read, answer, clock } = setUp();
+    const reads = many(10, read);
+    await clock.pass(10);
+    for (const _ of [1, 2]) await answer({ status: "overloaded", isByPlatform: true });
+    expect(new Set((await clock.until(reads)).map(({ status }) => status))).toEqual(new Set(["overloaded"]));
   });
 
   it("share one call if they begin during the pause of a window", async () => {
@@ -71,9 +71,9 @@ describe("strong reads of one key", () => {
 
   it("add no call while an overloaded replica answers slowly", async () => {
     const { read, calls, answer, clock } = setUp();
-    for (const inFlight of [OVERLAPPING_READERS_MAX, 1, 1]) {
+    for (const _ of [1, 2, 3]) {
       for (let at = 0; at < 20; at++) await Promise.race([read(), clock.pass(100)]);
-      expect(calls).toHaveLength(inFlight);
+      expect(calls).toHaveLength(1);
       await answer(found(1));
     }
   });

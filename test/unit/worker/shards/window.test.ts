@@ -23,7 +23,7 @@ function afterRefusals(count: number): Window {
 /** Fills the window, and returns the number of calls that it took. */
 function room(window: Window, nowMs: number): number {
   let calls = 0;
-  for (; calls < UNLIMITED && !window.isFull(nowMs) && window.pauseMs(nowMs) === 0; calls++) window.enter(nowMs);
+  for (; calls < UNLIMITED && !window.isFull(nowMs) && window.pauseMs(nowMs) === 0; calls++) window.enter(nowMs, true);
   return calls;
 }
 
@@ -34,7 +34,7 @@ it("pauses from the second refusal on, for longer each time, up to a limit", () 
 
 it("lets only one call leave after a pause, even if that keeps no place", () => {
   const window = afterRefusals(2);
-  window.enter(PAUSE_MS_MIN)();
+  window.enter(PAUSE_MS_MIN, false);
   expect([room(window, PAUSE_MS_MIN), room(window, 2 * PAUSE_MS_MIN)]).toEqual([0, 1]);
 });
 
@@ -48,11 +48,28 @@ it.for([
   expect(room(window, 0)).toBe(calls);
 });
 
+it("race: does not let a lost call keep the only place after a refusal", () => {
+  const window = afterRefusals(1);
+  expect([0, PAUSE_MS_MIN - 1, PAUSE_MS_MIN].map((nowMs) => room(window, nowMs))).toEqual([1, 0, 1]);
+});
+
+it("does not prolong a pause for a call that bypasses it", () => {
+  const window = afterRefusals(2);
+  window.enter(PAUSE_MS_MIN - 1, false);
+  expect(window.pauseMs(PAUSE_MS_MIN)).toBe(0);
+});
+
+it("pauses only briefly for a queue that is a little too long", () => {
+  const window = afterRefusals(0);
+  for (let reply = 0; reply < 5; reply++) window.onReply(0, 0, REPLICA_WINDOW.queueMsMax + 10, false);
+  expect(window.pauseMs(0)).toBe(30);
+});
+
 it("race: halves once for calls that were in flight together", () => {
   const window = afterRefusals(0);
-  for (const leave of Array.from({ length: 8 }, () => window.enter(0))) {
+  for (const leave of Array.from({ length: 8 }, () => window.enter(0, true))) {
     window.onReply(0, OVERDUE_MS, OVERDUE_MS, false);
-    leave();
+    leave?.();
   }
   expect(room(window, OVERDUE_MS)).toBe(4);
 });
@@ -80,6 +97,7 @@ it("race: lets a call leave within seconds after any history, although no reques
       for (const [kind, afterMs, queuedMs] of events) {
         nowMs += afterMs;
         if (kind === "reply") window.onReply(nowMs, nowMs, queuedMs, false);
+        else if (kind === "enter") window.enter(nowMs, true);
         else window[kind](nowMs, nowMs);
       }
       expect(room(window, nowMs + 4 * OVERDUE_MS)).toBeGreaterThan(0);
