@@ -8,9 +8,6 @@ import type { AppendMessage } from "./message.ts";
 import type { RaftState } from "./raft-state.ts";
 import { becomeFollower } from "./transitions.ts";
 
-/** How long after a client's read a follower asks for each entry at once. */
-export const READERS_STAY_MS = 1_000;
-
 export function handleAppend(replica: RaftState, message: AppendMessage): void {
   if (message.term < replica.term) {
     // Tells a deposed leader the current term. This refusal grants no lease.
@@ -126,7 +123,6 @@ function quiesce(replica: RaftState, message: AppendMessage): void {
 
 function replyToAppend(replica: RaftState, message: AppendMessage, accepted: Accepted, wasSuspected = false): void {
   const { success, at, damaged } = accepted;
-  const hasReaders = replica.nowMs - replica.followerReadMs < READERS_STAY_MS;
   // A reply promises that entries are durable here, and grants a lease. Only the live instance may do so.
   replica.outbox.requireFenceCheck();
   replica.outbox.send({
@@ -141,7 +137,6 @@ function replyToAppend(replica: RaftState, message: AppendMessage, accepted: Acc
     grantedMs: Math.max(0, replica.leaseGrantedUntilMs - replica.nowMs),
     clockMs: replica.nowMs,
     instance: replica.instance,
-    ...(hasReaders ? { hasReaders } : {}),
     ...(wasSuspected ? { wasSuspected } : {}),
     ...(replica.log.lost === undefined ? {} : { lost: true }),
     ...(damaged === undefined ? {} : { damaged }),

@@ -211,7 +211,7 @@ export class LeaderState {
    */
   heartbeatDueMs(replica: LeadingReplica, progress: Progress): number {
     if (progress.isSkippable) {
-      // While another follower renews the lease, this one gets no turn. But only its reply can tell of its own readers.
+      // While another follower renews the lease, this one gets no turn. But it needs appends to serve bounded reads.
       const overdueMs = progress.triedMs + replica.config.electionMinMs;
       if (Math.min(replica.lastActivityMs, this.selfGrantMs) > overdueMs) return overdueMs;
       // After a pause of the writes, a skipped follower gets what the next write would have brought.

@@ -67,7 +67,6 @@ export function handleAppendReply(replica: RaftState, message: AppendReplyMessag
   if (leader === undefined || progress === undefined || message.term < replica.term) return;
   progress.noteAnswered(message, replica.nowMs);
   progress.isPaused = false;
-  progress.hasReaders = message.hasReaders === true;
   if (message.wasSuspected === true) leader.suspectedMs = Math.max(leader.suspectedMs, message.sentAtMs);
   progress.noteClock(message.instance, message.clockMs);
   progress.ackedSentAtMs = Math.max(progress.ackedSentAtMs, message.sentAtMs);

@@ -118,8 +118,6 @@ export interface AppendReplyMessage extends MessageHeader {
   readonly clockMs: number;
   /** The instance that has received the append (`RaftState.instance`). */
   readonly instance: string;
-  /** Present if clients have recently read at the receiver. */
-  readonly hasReaders?: true | undefined;
   /** Present if a caller has told the receiver, since the previous append, that it has tried this leader in vain. */
   readonly wasSuspected?: true | undefined;
   /**

@@ -227,13 +227,9 @@ export class RaftNode {
     else wakeBriefly(replica);
   }
 
-  /**
-   * Reports use that wakes nothing. `work` postpones quiescence. `follower_read`: a client reads here below `strong`,
-   * so this replica asks its leader for each entry at once.
-   */
-  noteActivity(kind: "work" | "follower_read", nowMs: number): void {
-    if (kind === "work") this.#change().lastActivityMs = nowMs;
-    else this.#change().followerReadMs = nowMs;
+  /** Reports work that postpones quiescence, but wakes nothing. */
+  noteActivity(nowMs: number): void {
+    this.#change().lastActivityMs = nowMs;
   }
 
   /** As leader, changes when heartbeats are sent and when the group may quiesce, for the rest of the term. */

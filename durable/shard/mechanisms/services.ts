@@ -34,7 +34,7 @@ export function createServices(options: ShardReplicaOptions, ports: ShardReplica
   const eviction = new EvictionPolicy(seed);
   // Garbage collection runs at the end of turns, and a quiescent leader has none.
   const onShortage = (): void => {
-    if (core.status.quiescent) driver.turn((nowMs) => core.noteActivity("work", nowMs));
+    if (core.status.quiescent) driver.turn((nowMs) => core.noteActivity(nowMs));
   };
   return {
     ...base,

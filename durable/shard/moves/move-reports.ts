@@ -90,7 +90,7 @@ export class MoveReports {
     const isEager = this.#repeats <= EAGER_REPEATS_MAX;
     if (nowMs - this.#lastReportMs < (isEager ? REPORT_INTERVAL_MS : LATE_REPEAT_MS)) {
       // Keeps the group awake until the report is sent.
-      if (isEager) this.#deps.core.noteActivity("work", nowMs);
+      if (isEager) this.#deps.core.noteActivity(nowMs);
       this.#mover.checkAfter(REPORT_INTERVAL_MS / 2);
       return;
     }

@@ -137,6 +137,6 @@ export class Steps {
   noteProgress(): void {
     const { core, driver, ports } = this.#deps;
     if (core.status.quiescent) driver.turn((nowMs) => core.wake(nowMs));
-    else core.noteActivity("work", ports.timers.now());
+    else core.noteActivity(ports.timers.now());
   }
 }

@@ -10,7 +10,7 @@ import { verifyShard } from "../../../worker/admin/routes/verify.ts";
 import type { StatusDeps } from "../../../worker/v1/status.ts";
 import { IS_FULL_EFFORT } from "../../support/effort.ts";
 import { range } from "./collected-shard.ts";
-import { type Host, restarted, ShardGroup, T, textIn } from "./shard-group.ts";
+import { type Host, restarted, ShardGroup, T } from "./shard-group.ts";
 
 async function home(storage?: StorageOptions) {
   const group = new ShardGroup({ storage, regions: ["weur", "weur", "weur"] });
@@ -65,20 +65,7 @@ describe("a group that is awake", () => {
     expect(appends()).toBe(20);
   });
 
-  test("sends each write to a follower once the leader knows of its readers", async () => {
-    const { group, clock, put } = await home();
-    const read = () => clock.until(group.host(1).read("key", "eventual"));
-    await put("key", "first");
-    expect(textIn(await read())).toBeUndefined();
-    for (const key of ["one", "two"]) await put(key);
-    for (const text of ["second", "third"]) {
-      await put("key", text);
-      await clock.pass(10 * group.network.oneWayMs);
-      expect(textIn(await read())).toBe(text);
-    }
-  });
-
-  test("learns of readers at one follower while the other one renews the lease", async () => {
+  test("keeps sending appends to one follower while the other one renews the lease", async () => {
     const { group, leader, readAt } = await home();
     await readAt([leader, group.host(1)], 2_000);
     await readAt(group.hosts, 2_000);

@@ -2,7 +2,6 @@
 
 import { describe, expect, test } from "vitest";
 import { ANSWER_DUE_MS_MIN, DEFAULT_LIMITS } from "../../../durable/raft/config.ts";
-import { READERS_STAY_MS } from "../../../durable/raft/follower.ts";
 import { bytes, CoreGroup, T } from "./core-group.ts";
 
 function awake(voters = ["a", "b", "c"]) {
@@ -97,21 +96,6 @@ describe("writes", () => {
     leader.act((core, nowMs) => core.reportUnreachable("b", nowMs));
     group.deliver();
     expect(leader.appliedTexts).toContain("x");
-  });
-
-  test("reach a follower at once while clients read there, and the other stays at most one behind", () => {
-    const { group, leader, asked, write } = awake();
-    group.node("b").core.noteActivity("follower_read", group.nowMs);
-    for (const text of ["w", "x", "y", "z"]) {
-      write(text);
-      expect(group.node("b").appliedTexts.at(-1)).toBe(text);
-      expect(leader.core.status.lastIndex - group.node("c").core.status.lastIndex).toBeLessThanOrEqual(1);
-    }
-    group.pass(READERS_STAY_MS);
-    write("1", "2");
-    asked();
-    write("3", "4");
-    expect(asked()).toHaveLength(2);
   });
 });
 
