@@ -300,3 +300,79 @@ describe("a weaker getOrSet", () => {
       expect(value).toBe("new");
     }));
 });
+
+describe("a weaker getOrSet of a stale value", () => {
+  const options = {
+    ttlMs: 3_000,
+    staleWhileRevalidateMs: 30_000,
+    consistency: { boundedMs: 5_000 },
+    onRefreshError() {},
+  };
+
+  /** Runs the test with an application whose near cache has the stale value. */
+  const withStaleValue = (run: (cluster: Cluster, far: ReturnType<typeof farApplication>) => Promise<void>) =>
+    withCluster(ONE_SHARD, async (cluster) => {
+      const far = farApplication(cluster);
+      await cluster.halo.getOrSet("k", () => "old", { ...options, staleIfErrorMs: 600_000 });
+      await cluster.time.pass(9_000);
+      await far.halo.get("k", { consistency: options.consistency });
+      await run(cluster, far);
+    });
+
+  test("race: returns it at once, and refreshes it although the caller's signal ends with the reply", () =>
+    withStaleValue(async (_, { halo, settle }) => {
+      const request = new AbortController();
+      const read = () => halo.getOrSet("k", () => "new", { ...options, signal: request.signal });
+      expect(await roundTripsOf(async () => expect(await read()).toBe("old"))).toBeLessThan(0.1);
+      request.abort();
+      await settle();
+      expect(await halo.getOrSet("k", () => "again", options)).toBe("new");
+    }));
+
+  test("stays local while the origin fails, and asks the leader after growing pauses", () =>
+    withStaleValue(async (cluster, { halo, settle }) => {
+      const startMs = Date.now();
+      const seconds: number[] = [];
+      cluster.deployment.onResponse = ({ headers }) => {
+        if (headers.has("Halo-Fill")) seconds.push(Math.floor((Date.now() - startMs) / 1_000));
+      };
+      const fail = () => Promise.reject(new Error("the origin is down"));
+      for (; Date.now() - startMs < 12_000; await cluster.time.pass(100))
+        expect(await halo.getOrSetEntry("k", fail, options)).toMatchObject({ source: "stale", tier: "isolate" });
+      await settle();
+      expect(seconds).toEqual([0, 1, 3, 7, 11]);
+    }));
+
+  test("lets only the refreshing caller wait if there is no waitUntil", () =>
+    withStaleValue(async ({ deployment }) => {
+      const halo = deployment.client({}, "oc", 0);
+      const results = await Promise.all([1, 2, 3].map(() => halo.getOrSetEntry("k", () => "new", options)));
+      expect(results.map(({ value, tier }) => `${value} ${tier}`).sort()).toEqual([
+        "new undefined",
+        "old isolate",
+        "old isolate",
+      ]);
+    }));
+
+  test("runs no loader while the leader is silent, and uses its late lease", () =>
+    withStaleValue(async ({ deployment, time }, { halo, settle }) => {
+      deployment.onCall = ({ args }) =>
+        args[0] === "fill" && new Promise<void>((resolve) => time.after(2_000, resolve));
+      let loads = 0;
+      expect(await halo.getOrSet<unknown>("k", () => ++loads, options)).toBe("old");
+      await settle();
+      expect(await halo.get("k")).toBe(1);
+    }));
+
+  test.each([
+    ["its bound has passed since a delete", true, 5_001],
+    ["only its window for errors is left", false, 30_000],
+  ])("does not return it once %s", (_, isDeleted, ms) =>
+    withStaleValue(async (cluster, { halo, settle }) => {
+      if (isDeleted) await cluster.halo.delete("k");
+      await cluster.time.pass(ms);
+      expect(await halo.getOrSet("k", () => "new", options)).toBe("new");
+      await settle();
+    }),
+  );
+});

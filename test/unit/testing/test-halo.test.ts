@@ -189,3 +189,12 @@ test("values that are changed after a call stay as they were stored", async () =
   for (const chunk of await read()) chunk.fill(1);
   expect((await read()).every((chunk) => chunk.every((byte) => byte === 0))).toBe(true);
 });
+
+test("advancing the clock ends the pause after a failed refresh of a weaker getOrSet", async () => {
+  const halo = createTestHalo({ consistency: "eventual" });
+  await halo.set("k", "old", { ttlMs: 1_000, staleWhileRevalidateMs: 60_000 });
+  halo.clock.advance(5_000);
+  expect(await halo.getOrSet("k", () => Promise.reject(new Error("down")), { onRefreshError() {} })).toBe("old");
+  halo.clock.advance(5_000);
+  expect(await halo.getOrSet("k", () => "new")).toBe("new");
+});

@@ -1,5 +1,6 @@
 // Judges the concurrent fills of one key by docs/use/caching.md and docs/reference/get-or-set.md.
 
+import { boundMsOf } from "../draw.ts";
 import type { Fill, Load } from "./loads.ts";
 import { keptMs, mayHide, mayShow, revalidateMs, type Span, type Value } from "./model.ts";
 import { type Key, readOf, type Site } from "./site.ts";
@@ -10,6 +11,7 @@ import {
   LOAD_PASS_MS,
   MARKER_MS,
   PASS_MS,
+  REFRESH_PAUSE_MS,
   STALE_WAIT_MS,
 } from "./tolerances.ts";
 
@@ -18,6 +20,8 @@ export class LoadRules {
   readonly #key: Key;
   #failedMs = 0;
   #hasLastLoadFailed = false;
+  /** The earlier weaker calls of `getOrSet` that have returned a stale value. */
+  readonly #staleHits: Fill[] = [];
 
   constructor(site: Site, key: Key) {
     this.#site = site;
@@ -51,6 +55,19 @@ export class LoadRules {
     if (isFailing && loads.length > 0) this.#failedMs = span.endMs;
     const hasFailed = isFailing || hadFailed || (this.#isPage && sinceFailureMs < PASS_MS);
     for (const fill of fills) this.#judgeResult(fill, hasFailed);
+    this.#staleHits.push(...fills.filter((fill) => this.#isWeaker(fill) && fill.call.value?.isStale));
+  }
+
+  #isWeaker({ consistency }: Fill): boolean {
+    return !this.#isPage && boundMsOf(consistency) > 0;
+  }
+
+  /** Whether the call's isolate may just have asked for the lease of the stale value that the call has returned. */
+  #mayPause(fill: Fill): boolean {
+    const isSame = ({ call }: Fill) => call.isolate === fill.call.isolate && call.value?.text === fill.call.value?.text;
+    return (
+      this.#isWeaker(fill) && this.#staleHits.some((hit) => isSame(hit) && fill.startMs - hit.endMs < REFRESH_PAUSE_MS)
+    );
   }
 
   get #isPage(): boolean {
@@ -67,9 +84,16 @@ export class LoadRules {
         const isHit = fill.loads.every((load) => this.#mayFallBack(fill, load));
         const rule = this.#isPage ? "calm: a fresh response is a hit" : "calm: a fresh value runs no loader";
         this.#site.check(rule, isHit, fill.call, latest);
-      } else if (!hadFailed && !values.some((value) => mayShow(value, 0, clock))) {
+      } else if (!hadFailed && !this.#mayPause(fill) && !values.some((value) => mayShow(value, 0, clock))) {
         const isLoaded = fills.some(({ loads }) => loads.length > 0);
         this.#site.check("calm: an ended value is loaded again", isLoaded, fill.call, values);
+      }
+      const isStale = values.every((value) => !mayShow(value, 0, clock) && !mayHide(value, revalidateMs(value), clock));
+      if (!isStale || !fill.hasWaitUntil || !this.#isWeaker(fill)) continue;
+      // A weaker call does not wait for the lease, whose arrival starts the loader.
+      for (const load of fill.loads) {
+        const hasReturned = load.startMs > fill.endMs || this.#mayFallBack(fill, load);
+        this.#site.check("calm: a stale window is used", hasReturned, fill.call, values);
       }
     }
   }

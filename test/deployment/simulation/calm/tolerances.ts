@@ -19,6 +19,8 @@ export const FALLBACK_MS = 1_750;
 export const STALE_WAIT_MS = 1_000;
 /** docs/reference/get-or-set.md: the longest pause after failed loads. */
 export const BACKOFF_MS = 10_000;
+/** docs/reference/get-or-set.md: the longest pause between two requests of an isolate for a stale value's lease. */
+export const REFRESH_PAUSE_MS = 4_000;
 /** docs/use/http/fills.md: for this long after failed loads, callers may load without a lease. */
 export const LOAD_PASS_MS = 2_000;
 /** docs/reference/http-cache.md: how long requests are not collapsed after a failure of the origin. */

@@ -159,12 +159,12 @@ export class KeyHistory {
 
   /** The value that a loader has stored is a write like any other. */
   #checkVersion(read: Read): void {
-    const { source, version = Number.POSITIVE_INFINITY, tier } = read.call.value ?? {};
+    const { version = Number.POSITIVE_INFINITY, tier } = read.call.value ?? {};
     if (tier !== undefined) this.#world.count(`getOrSet hit in the ${tier}`);
     const isNewer = ({ call: { value } }: Read) => value?.source === "loaded" && (value.version ?? 0) > version;
     const limitMs = ageLimitMs(this.#world, read.call, boundOf(read));
     const newer = this.#reads.find((other) => isNewer(other) && mustInclude(read.call, limitMs, other.call));
-    if (source === "cache" && newer) this.#report(read, "replaced value", `before ${newer.call.value?.value}`);
+    if (isHit(read.call.value) && newer) this.#report(read, "replaced value", `before ${newer.call.value?.value}`);
   }
 
   /** The window for errors also covers a wait for another caller's loader, once it has run out, and a backoff. */
@@ -217,6 +217,9 @@ export class KeyHistory {
     if (others.some(mayReplace)) return;
     // A weaker read may find the previous value, and refresh that early.
     if (options.earlyRefresh && this.#storedMs(last) >= call.startMs - boundOf(read)) return;
+    // It may also return the previous value as stale.
+    const mayLag = this.#storedMs(last) >= call.startMs - ageLimitMs(this.#world, call, boundOf(read));
+    if (mayLag && call.value?.source === "stale" && call.value.value !== last.id) return;
     const overMs = waitEndMs + this.#world.skewMs + 1 - expiryMs(last, last.endMs);
     const { staleWhileRevalidateMs = 0, staleIfErrorMs = 0 } = last.options;
     const expect = (what: string, isServed: boolean) => {

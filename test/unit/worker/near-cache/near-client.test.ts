@@ -80,6 +80,33 @@ describe("a read", () => {
     expect(await world.read("a")).toMatch(/from leader/);
   });
 
+  test("at eventual stays local until the value expires, however long its shard has been idle", async () => {
+    world.put("a", "v", { expiresMs: world.clock.nowMs + 10_000 });
+    world.freezeFollower();
+    await world.read("a", EVENTUAL);
+    for (let at = 0; at < 99; at++) {
+      await world.clock.pass(100);
+      expect(await world.read("a", EVENTUAL)).toBe("v from isolate");
+    }
+    await world.clock.pass(100);
+    expect(await world.read("a", EVENTUAL)).toBe("undefined from follower");
+  });
+
+  test.each([SECOND, EVENTUAL])(
+    "race: at $level gets no expired entry of a slow clock that a list has renewed",
+    async (level) => {
+      world.put("a", "v", { expiresMs: world.clock.nowMs + 202_000 });
+      world.freezeFollower();
+      await world.clock.pass(200_000);
+      world.followerClockLagMs = 10_000;
+      await world.read("a", EVENTUAL);
+      await world.clock.pass(2_000);
+      world.followerClockLagMs = 0;
+      expect(await world.read("b", SECOND)).toBe("undefined from leader");
+      expect(await world.read("a", level)).toMatch(/^undefined/);
+    },
+  );
+
   test("that accepts a stale value does not share its answer with one that does not", async () => {
     world.put("a", "stale", { extras: { staleMs: world.clock.nowMs - 1, staleIfErrorMs: 9_000 } });
     await world.read("a");
@@ -378,7 +405,8 @@ describe("an own write", () => {
 
 test("an open circuit lets local hits through, and they do not close it", async () => {
   const client = new ShardCircuits(world.near, { ...world.deps, nearCache: {} }).guard(world.near, 1_750);
-  await world.read("a");
+  world.put("s", "stale", { extras: { staleMs: world.clock.nowMs, staleWhileRevalidateMs: 60_000 } });
+  for (const key of ["a", "s"]) await world.read(key);
   world.replyMs = 60_000;
   void fill("slow", client);
   await world.clock.pass(SLOW_MS / 2);
@@ -390,5 +418,7 @@ test("an open circuit lets local hits through, and they do not close it", async 
     { status: "unavailable" },
     { kind: "entry" },
   ]);
-  expect((await fill("b", client)).status).toBe("unavailable");
+  for (const key of ["b", "s"]) expect((await fill(key, client)).status).toBe("unavailable");
+  const accepting = { ...MINUTE, acceptsStale: true };
+  expect(textOf(await fill("s", client, accepting))).toBe("stale");
 });
