@@ -42,21 +42,24 @@ type Stores = DurableObjectNamespace<Store>;
 
 let writes = 0;
 
-const stub = (stores: Stores) => stores.getByName("store");
+/** Writes and the large value have their own objects, so that their rows do not slow down the searches of other calls. */
+function stub(stores: Stores, key = "") {
+  return stores.getByName(key === "large" ? key : key.startsWith("put:") ? "writes" : "store");
+}
+
 const parse = (text: unknown): unknown => JSON.parse(text as string);
 const get = async (stores: Stores) => isValue(parse(await stub(stores).read(nextKey())));
 
 /** Each value differs, because SQLite skips pages that have not changed. */
 function put(stores: Stores, key: string, value: object): Promise<void> {
-  return stub(stores).write(key, JSON.stringify({ ...value, id: writes++ }));
+  return stub(stores, key).write(key, JSON.stringify({ ...value, id: writes++ }));
 }
 
 const CALLS: Calls<Stores> = {
   async seed(stores) {
     for (const key of KEYS) await put(stores, key, SMALL);
     for (const key of BINARY_KEYS) await stub(stores).write(key, BINARY);
-    // The key sorts last. SQLite reads the whole of a large row that a search passes.
-    await put(stores, "very-large", LARGE);
+    await put(stores, "large", LARGE);
   },
   get,
   hit: get,
@@ -64,8 +67,8 @@ const CALLS: Calls<Stores> = {
   many: async (stores) => areValues((await stub(stores).readMany(KEYS)).map(parse)),
   manyBytes: async (stores) => areBinary(await stub(stores).readMany(BINARY_KEYS)),
   manyMiss: async (stores) => areAbsent(await stub(stores).readMany(newUrls())),
-  getLarge: async (stores) => isValue(parse(await stub(stores).read("very-large")), LARGE),
-  putLarge: (stores) => put(stores, "very-large", LARGE),
+  getLarge: async (stores) => isValue(parse(await stub(stores, "large").read("large")), LARGE),
+  putLarge: (stores) => put(stores, "large", LARGE),
 };
 
 export default {
