@@ -364,6 +364,20 @@ describe("a weaker getOrSet of a stale value", () => {
       expect(await halo.get("k")).toBe(1);
     }));
 
+  test("race: a hit during the pause leaves a lease whose reply was lost to the next refresh", () =>
+    withStaleValue(async ({ deployment, time }, { halo, settle }) => {
+      const read = () => halo.getOrSet("k", () => "new", { ...options, deadlineMs: 600 }).then(settle);
+      deployment.onResponse = ({ headers }) => {
+        if (headers.has("Halo-Fill")) throw new Error("the reply is lost");
+      };
+      await read();
+      deployment.onResponse = () => {};
+      await read();
+      await time.pass(1_000);
+      await read();
+      expect(await halo.get("k")).toBe("new");
+    }));
+
   test.each([
     ["its bound has passed since a delete", true, 5_001],
     ["only its window for errors is left", false, 30_000],

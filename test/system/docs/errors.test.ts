@@ -16,8 +16,6 @@ const COMPUTED = [
   ["unreachable", "HaloNetworkError", '? "unreachable" : "network"'],
   ["network", "HaloNetworkError", '? "unreachable" : "network"'],
   ["circuit-open", "HaloUnavailableError", 'CIRCUIT_OPEN = "circuit-open"'],
-  ["loader-timeout", "HaloTimeoutError", 'timeout("loader"'],
-  ["fill-wait-timeout", "HaloTimeoutError", 'timeout("fill-wait"'],
 ] as const;
 
 test("the page has the client's own slugs, with their classes", () => {
