@@ -63,3 +63,17 @@ test.for(["strong", "eventual"] as const)("refused calls fail only their senders
     expect(calls).toBeLessThan(2 * REFUSED);
   }),
 );
+
+test("race: a loaded value is stored promptly although its waiters keep the queue full", () =>
+  withCluster({ HALO_SHARDS: "1" }, async ({ deployment, time }) => {
+    const halo = deployment.client(ONCE);
+    await halo.set("first", 1);
+    let refusals = 4;
+    deployment.onCall = ({ from, args }) => {
+      if (from === "edge" && args[0] === "write" && refusals-- > 0) throw overloaded();
+    };
+    const startedMs = time.nowMs;
+    await halo.getOrSet("page", () => "loaded");
+    expect([await halo.get("page"), refusals]).toEqual(["loaded", -1]);
+    expect(time.nowMs - startedMs).toBeLessThan(1_000);
+  }));

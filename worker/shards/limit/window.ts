@@ -2,10 +2,10 @@
 // thousands of isolates, even one call from each is too much. So the window can fall below one call, which puts pauses
 // between the calls (Kumar et al., "Swift: Delay is simple and effective for congestion control in the datacenter", 2020).
 //
-//   open ─▶ a refusal or a long queue ─▶ limited: it halves, once in a round trip ─▶ paced: below one call
-//        ◀─ neither for `MEMORY_MS`  ◀─ each success adds up to one call         ◀─ a reply that has met no queue
+//   unlimited ─▶ a refusal or a long queue ─▶ limited: it halves, once in a round trip ─▶ paced: below one call
+//             ◀─ neither for `MEMORY_MS`  ◀─ each success adds up to one call         ◀─ a reply that has met no queue
 //
-// Invariant: an open window holds no call back, and one refusal or one stall never causes a pause.
+// Invariant: an unlimited window holds no call back, and one refusal or one stall never causes a pause.
 
 import { InFlight } from "./in-flight.ts";
 
@@ -37,7 +37,7 @@ export class Window {
   readonly #policy: WindowPolicy;
   readonly #random: () => number;
   readonly #inFlight = new InFlight(2 * OVERDUE_MS);
-  /** Does not count while the window is open. */
+  /** Does not count while the window is unlimited. */
   #size = 0;
   #isStalled = false;
   /** Race: the calls that were in flight together have all met the same queue. Those from before this time count no more. */
@@ -53,10 +53,10 @@ export class Window {
     this.#random = random;
   }
 
-  state(nowMs: number): "open" | "limited" | "paced" {
+  state(nowMs: number): "unlimited" | "limited" | "paced" {
     // A clock that was set back must not prolong a pause.
     if (nowMs >= this.#shrunkMs + MEMORY_MS || nowMs < this.#shrunkMs - OVERDUE_MS)
-      return this.#isStalled ? "limited" : "open";
+      return this.#isStalled ? "limited" : "unlimited";
     return this.#size < 1 ? "paced" : "limited";
   }
 
@@ -115,6 +115,6 @@ export class Window {
   }
 
   #sizeAt(nowMs: number): number {
-    return this.state(nowMs) === "open" ? Number.POSITIVE_INFINITY : this.#size;
+    return this.state(nowMs) === "unlimited" ? Number.POSITIVE_INFINITY : this.#size;
   }
 }

@@ -84,7 +84,7 @@ it.for([
   expect(room(window, 0)).toBe(calls);
 });
 
-it.for([MEMORY_MS, -2 * OVERDUE_MS])("is open again when the clock shows %d", (nowMs) => {
+it.for([MEMORY_MS, -2 * OVERDUE_MS])("is unlimited again when the clock shows %d", (nowMs) => {
   expect(room(afterRefusals(4), nowMs)).toBe(UNLIMITED);
 });
 
