@@ -26,6 +26,7 @@ const PARTS = {
   strong_limit: (seed) => each(["1000", "2000"], (isolates) => measureViral("strong", Number(isolates), seed)),
   refusals: measureRefusals,
   stampede: (seed) => measureCrowd({ ...STAMPEDE, isolates: 1_000, perSecond: 2_500 }, seed),
+  stampede_slow: (seed) => measureCrowd({ ...STAMPEDE, isolates: 1_000, perSecond: 2_500, loaderMs: 1_000 }, seed),
   stampede_2000: (seed) => measureCrowd({ ...STAMPEDE, isolates: 2_000, perSecond: 5_000 }, seed),
   crowd: (seed) => measureCrowd({ isolates: 2_000, perSecond: 20_000 }, seed),
   crowd_bounded: (seed) => measureCrowd({ isolates: 2_000, perSecond: 8_000, boundedMs: 1_000 }, seed),

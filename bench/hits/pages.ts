@@ -14,6 +14,7 @@ const RECORDED = new URL("recorded.json", import.meta.url);
 
 const CROWDS = {
   stampede: "`getOrSet` with a bound, 1,000 isolates",
+  stampede_slow: "The same, with a loader of one second",
   stampede_2000: "`getOrSet` with a bound, 2,000 isolates",
   crowd_bounded: "`get` with a bound, 2,000 isolates",
   crowd: "Strong `get`, 2,000 isolates",
