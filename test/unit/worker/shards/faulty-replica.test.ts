@@ -127,6 +127,17 @@ it("a leader that is only busy is checked at most once a second", async () => {
   expect(port.asked("write").filter((replica) => replica !== 0)).toEqual(port.checks);
 });
 
+it("race: a leader that wins another term in each call that it fails is checked in that term", async () => {
+  const { port, write } = await setUp();
+  let term = 1;
+  port.onWrite = ({ replica }, { suspectedTerm }) => {
+    if (replica !== 0) return suspectedTerm === term ? stored(from(replica, "leader", ++term)) : notLeader(0, term);
+    term++;
+    return shedByPlatform();
+  };
+  expect([await write(), port.asked("write").toSorted()]).toEqual(["ok", [0, 1, 2]]);
+});
+
 it("a request is refused at once if the platform sheds the calls to all replicas", async () => {
   const { client, port } = await setUp();
   port.onWrite = shedByPlatform;
