@@ -107,13 +107,14 @@ export class Contact {
 
   /** Returns answers that include the last leader's. Undefined: there is no majority, or a silent voter may have led. */
   #withLastLeader(pongs: readonly Received[]): readonly Received[] | undefined {
-    const { lastTerm, membership, quiescent, term } = this.#deps.core.status;
+    const { lastTerm, membership, term } = this.#deps.core.status;
     // Race: a quiescent leader may not know that it was deposed, so its answer alone proves nothing.
     if (pongs.length < quorumSize(membership.voters.length)) return undefined;
     const leader = pongs.find(({ from, leader }) => from === leader);
     if (leader !== undefined) return [leader];
-    // The winner of a finished election has a vote in every majority.
-    const isFinished = quiescent || lastTerm === term;
+    // The winner of a finished election has a vote in every majority. Race: a candidate restarts before it has won, and
+    // all replicas are quiescent again. So only an entry of the term shows that its election has finished.
+    const isFinished = lastTerm === term;
     const votes = isFinished ? pongs.flatMap((pong) => (pong.term === term ? (pong.vote ?? []) : [])) : [];
     const hasWinner = votes.length > 0 && votes.every((vote) => pongs.some(({ from }) => from === vote));
     return hasWinner || pongs.length === membership.voters.length ? pongs : undefined;

@@ -293,12 +293,17 @@ describe("time", () => {
     }
   });
 
-  test("woken followers whose clocks are ahead keep to the clock of the last leader", async () => {
+  test.for([
+    { after: "a restart", hasVoted: false },
+    { after: "an election that a restart has interrupted", hasVoted: true },
+  ])("followers whose clocks are ahead keep to the clock of the last leader after $after", async ({ hasVoted }) => {
     const group = new ShardGroup();
     for (const at of [1, 2]) group.host(at).clockOffsetMs = 3_600_000;
     await group.lead(0);
     await written(group, "k", "v", { ttlMs: 600_000 });
     await group.clock.pass(599_000);
+    for (const { storage } of hasVoted ? group.hosts.slice(1) : [])
+      storage.saveHardState({ ...storage.hardState, term: storage.hardState.term + 1, vote: "2.1" });
     for (const host of group.hosts) restarted(host);
     expect(textIn(await group.clock.until(group.host(1).read("k", "eventual")))).toBe("v");
     await group.clock.pass(1_200);
