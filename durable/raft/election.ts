@@ -190,8 +190,10 @@ export function handlePreVote(replica: RaftState, message: PreVoteMessage): void
     // Only the live instance may say that it leads.
     replica.outbox.requireFenceCheck();
   } else if (granted && replica.role === "pre_candidate") withdraw(replica);
-  // The candidate has a caller but cannot win, so this replica campaigns in its place.
-  else if (!isUpToDate && !isNonMember && message.term > replica.term) suspect(replica);
+  // The candidate has a caller but cannot win, so this replica campaigns in its place. Race: a replica that has lost
+  // entries cannot win either, and the two would keep each other awake for ever.
+  else if (!isUpToDate && !isNonMember && message.term > replica.term && replica.log.lost === undefined)
+    suspect(replica);
   replica.outbox.send({
     kind: "pre_vote_reply",
     to: message.from,

@@ -61,6 +61,17 @@ describe("a replica that has lost entries which it had acknowledged", () => {
     }
   });
 
+  test("quiesces with a voter that never had them, although each refuses the other's pre-votes", () => {
+    const group = groupOfTwo();
+    damage(group.node("b"), 2);
+    group.node("b").restart();
+    group.heal();
+    group.cut("a");
+    group.node("c").suspectLeader();
+    group.pass(2 * (T.quiesceAfterMs + T.electionMaxMs));
+    expect(["b", "c"].map((id) => group.node(id).core.status.quiescent)).toEqual([true, true]);
+  });
+
   test("does not campaign itself, not even if the leader transfers its leadership to it", () => {
     const group = groupOfTwo();
     damage(group.node("b"), 3);
