@@ -104,6 +104,23 @@ describe("concurrent requests of an isolate", () => {
     expect(await get()).toBe("1");
   });
 
+  test("race: a slow check fails after another has taken over, and new requests still share that one", async () => {
+    const { list, get, burst } = await isolateOf();
+    const [slow, next] = [Promise.withResolvers<never>(), Promise.withResolvers<void>()];
+    list.mockReturnValueOnce(slow.promise);
+    list.mockReturnValueOnce(next.promise.then(() => ({ keys: [], list_complete: true, cacheStatus: null })));
+    const first = get();
+    await passUntil(() => list.mock.calls.length === 1);
+    pass(GATE_CHECK_MS / 1_000);
+    const second = get();
+    await passUntil(() => list.mock.calls.length === 2);
+    slow.reject(new Error("KV has failed"));
+    await expect(first).rejects.toThrow("KV has failed");
+    const reads = [second, ...burst()];
+    next.resolve();
+    expect([new Set(await Promise.all(reads)), list.mock.calls.length]).toEqual([new Set(["1"]), 2]);
+  });
+
   test("race: the request that checks is cancelled, and one of the others takes over", async () => {
     const { list, get, burst } = await isolateOf();
     list.mockReturnValueOnce(new Promise(() => undefined));

@@ -4,7 +4,9 @@
 import { expect, it } from "vitest";
 import { systemKey } from "../../../../common/keys/keyspace.ts";
 import { FINISHING_URGENCY, type ShardHeader } from "../../../../durable/wire/protocol.ts";
+import { BACKLOG_MAX } from "../../../../worker/shards/call/shard-call.ts";
 import { createShardClient, SHARD_CLIENT_DEFAULTS } from "../../../../worker/shards/client/shard-client.ts";
+import { BYPASSING_MAX } from "../../../../worker/shards/group/shard-group.ts";
 import { OVERDUE_MS, STALLED_SIZE } from "../../../../worker/shards/limit/window.ts";
 import { target } from "../../../simulation/transactions/requests.ts";
 import { createWorld, from, readOk } from "../fake-world.ts";
@@ -32,6 +34,7 @@ function setUp(callMs: number) {
   const read = (key = "k") => client.read({ ...target(key), level: "strong" });
   return {
     ...world,
+    client,
     occupy,
     read,
     /** Sends strong reads. Returns the latencies of those that have succeeded meanwhile, earlier ones included. */
@@ -100,6 +103,31 @@ it.for([
   port.calls.length = 0;
   void burst();
   expect(port.asked("read")).toHaveLength(10 * STALLED_SIZE);
+});
+
+/** The leader's window is full of overdue calls. */
+async function stalled() {
+  const world = setUp(1);
+  await world.serve(0.1);
+  for (let count = 0; count < 2 * STALLED_SIZE; count++) void world.read("held");
+  await world.clock.pass(1.5 * OVERDUE_MS);
+  return world;
+}
+
+it("refuses a request at once if too many wait for the window", async () => {
+  const { clock, read } = await stalled();
+  const ended: string[] = [];
+  for (let count = 0; count < BACKLOG_MAX; count++) void read("held").then(({ status }) => ended.push(status));
+  await clock.pass(1);
+  expect(ended).toEqual(Array(2 * STALLED_SIZE).fill("overloaded"));
+});
+
+it("lets only a limited number of unchecked fill tokens bypass the window", async () => {
+  const { client, port } = await stalled();
+  port.onWrite = () => "silence";
+  for (let token = 1; token <= 2 * BYPASSING_MAX; token++)
+    void client.write({ kind: "release_fill", ...target("k"), token });
+  expect(port.asked("write")).toEqual(Array(BYPASSING_MAX).fill(0));
 });
 
 it("sends a shedding leader only the requests that finish accepted work", async () => {

@@ -473,7 +473,7 @@ describe("an import that stops half way", () => {
     ["overwrite", 8],
     ["if-absent", 4],
     ["if-absent", 16],
-  ])("in mode %s on %i shards has made fewer than the free plan's 50 subrequests", async (mode, shards) => {
+  ])("in mode %s on %i shards has made fewer than 50 calls", async (mode, shards) => {
     const target = new StoreClient();
     target.refuse = (operation) => (isPut(operation) ? { status: "overloaded", retryAfterMs: 1 } : undefined);
     const { problem } = await imported(target, await segment(filled(100)), mode, { shards });
