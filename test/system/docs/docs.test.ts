@@ -107,13 +107,23 @@ test("the code names no page or section that does not exist", () => {
   expect(missing).toEqual([]);
 });
 
+const WORKFLOWS = globSync("{.,examples/template}/.github/workflows/*", { cwd: projectRoot });
+
 test("pages, messages and scripts call the command line `npx halo-cache`", () => {
   const others = find(
     "{**/*.{js,sh,jsonc,yml,yaml},examples/template/**/*.md,{.,examples/template}/.dev.vars.example}",
   );
-  const workflows = globSync("{.,examples/template}/.github/workflows/*", { cwd: projectRoot });
-  const files = [...PAGES, ...SOURCES, ...others, ...workflows];
+  const files = [...PAGES, ...SOURCES, ...others, ...WORKFLOWS];
   expect(files.flatMap((file) => unsafeCommands(read(file)).map((found) => `${file}: ${found}`))).toEqual([]);
+});
+
+test("a workflow gives secrets only to single steps, and to none that installs packages", () => {
+  // The keys of a step are indented by eight spaces.
+  const steps = /^ {6}- .*\n(?: {8}.*\n)*/gm;
+  const exposed = WORKFLOWS.filter((file) =>
+    /\{\{ *secrets\./.test(read(file).replaceAll(steps, (step) => (/npm (ci|install)\b/.test(step) ? step : ""))),
+  );
+  expect(exposed).toEqual([]);
 });
 
 test.each([
