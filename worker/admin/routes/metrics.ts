@@ -30,7 +30,7 @@ export const metricsRoutes = [
     id: "metrics",
     summary:
       "Returns the metrics of this isolate and of every replica for Prometheus, in all homes or the selected one.",
-    scope: ["read", ...OBSERVING],
+    scope: OBSERVING,
     query: metricsQuerySchema,
     responses: {
       200: {

@@ -146,7 +146,7 @@ function clusterRequests(key: string): AccessRequest[] {
     ...all("POST /admin/v1/", ["check", "verify"], OBSERVE),
     ...all("GET /admin/v1/", ["export", "settings"], "admin"),
     ...all("POST /admin/v1/", CHANGES, "admin"),
-    ...all("GET /", ["metrics", "v1/status"], ["read", ...OBSERVE]),
+    ...all("GET /", ["metrics", "v1/status"], OBSERVE),
     { line: "GET /v1/whoami", scopes: [] },
     { line: `GET /admin/v1/keys/${encodeURIComponent(key)}?value=true`, scopes: [OBSERVE, ["read", "admin"]] },
   ];

@@ -50,15 +50,19 @@ describe("a token that is limited to a prefix", () => {
     const reply = await edge().call("GET", path, bearer(limited.token));
     expect(await reply.text()).not.toMatch(/secret|payroll/);
   });
-
-  test("sees its own hot keys in the status", async () => {
-    const reply = await edge().call("GET", "/v1/status", bearer(limited.token));
-    expect([reply.status, await reply.text()]).toEqual([200, expect.stringContaining("alice/own")]);
-  });
 });
 
-test("a token that may read everything, or observe, sees all hot keys", async () => {
-  for (const { token } of [reader, watcher]) {
-    expect(await (await edge().call("GET", "/v1/status", bearer(token))).text()).toMatch(/secret-4711.*payroll/s);
-  }
+test.each([
+  ["GET", "/v1/status"],
+  ["HEAD", "/v1/status"],
+  ["GET", "/metrics"],
+  ["GET", "/metrics?replicas=none"],
+])("%s %s is refused without the scope observe, and calls no replica", async (method, path) => {
+  const { call, port } = edge();
+  for (const { token } of [reader, limited]) expect((await call(method, path, bearer(token))).status).toBe(403);
+  expect(port.calls).toEqual([]);
+});
+
+test("an observer sees all hot keys", async () => {
+  expect(await (await edge().call("GET", "/v1/status", bearer(watcher.token))).text()).toMatch(/secret-4711.*payroll/s);
 });
