@@ -44,6 +44,7 @@ export const batchRoutes = [
       200: {
         description: "The body contains one result for each operation, in request order.",
         body: batchReplySchema,
+        headers: ["Halo-Consistency"],
       },
     },
     problems: SHARD_PROBLEMS,

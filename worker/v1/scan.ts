@@ -55,6 +55,7 @@ export const scanRoutes = [
       200: {
         description: "The body contains one page of keys. Only the last page has no cursor; others may be short.",
         body: scanReplySchema,
+        headers: ["Halo-Consistency"],
       },
     },
     problems: [...SHARD_PROBLEMS, "malformed-cursor"],

@@ -1,6 +1,7 @@
 // The headers in /openapi.json.
 
 import { openApiDocument } from "../../../worker/admin/routes/openapi.ts";
+import { KEY_PARAMETER } from "../../../worker/router/route.ts";
 
 interface Parameter {
   readonly name: string;
@@ -41,4 +42,21 @@ export function documented(side: "request" | "response"): readonly string[] {
 
 function headersOf(operation: Operation | undefined): readonly string[] {
   return (operation?.parameters ?? []).flatMap((one) => (one.in === "header" ? [one.name] : []));
+}
+
+const KNOWN = documented("response");
+const TEMPLATES = Object.entries(paths).map(([template, methods]) => {
+  const pattern = template.replace(KEY_PARAMETER, ".+").replaceAll(/\{\w+\}/g, "[^/]+");
+  return { pattern: new RegExp(`^${pattern}$`), methods };
+});
+
+/** Returns the API's headers in a response that the document does not list for this operation and status. */
+export function undocumentedIn(method: string, url: string, { status, headers }: Response): readonly string[] {
+  const { pathname } = new URL(url, "https://halo.test");
+  const operation = TEMPLATES.find(({ pattern }) => pattern.test(pathname))?.methods[method.toLowerCase()];
+  if (operation === undefined) return [];
+  const reply = operation.responses[status];
+  const listed = (components.responses[reply?.$ref?.split("/").at(-1) ?? ""] ?? reply)?.headers ?? {};
+  // CORS adds `Vary: Origin` to every response.
+  return KNOWN.filter((name) => headers.has(name) && headers.get(name) !== "Origin" && !(name in listed));
 }

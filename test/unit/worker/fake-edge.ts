@@ -11,6 +11,7 @@ import { createHttpApp } from "../../../worker/http-app.ts";
 import { cachingProxy } from "../../../worker/proxy/middleware.ts";
 import { edgeConfigOf } from "../../../worker/router/config.ts";
 import { createServices, type ServiceDeps } from "../../../worker/services.ts";
+import { undocumentedIn } from "./documented-headers.ts";
 import { createWorld } from "./fake-world.ts";
 
 export const TOKEN = "a-token-of-the-test";
@@ -57,12 +58,15 @@ export function setUp(
     request: (input: string | Request, init?: RequestInit, _env?: unknown, context = CONTEXT) =>
       hono.request(input, init, services, context),
   };
-  const call = async (method: string, path: string, headers: Record<string, string> = {}, body?: Body) =>
-    app.request(path, {
+  const call = async (method: string, path: string, headers: Record<string, string> = {}, body?: Body) => {
+    const response = await app.request(path, {
       method,
       headers: { Authorization: `Bearer ${TOKEN}`, ...headers },
       ...(body === undefined ? {} : { body, duplex: "half" }),
     } as RequestInit);
+    expect(undocumentedIn(method, path, response), `${method} ${path}: ${response.status}`).toEqual([]);
+    return response;
+  };
   return { ...world, app, services, budget, call, internalErrors, audited };
 }
 

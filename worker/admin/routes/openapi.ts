@@ -11,7 +11,14 @@ import {
   type Route,
   type RouteResponse,
 } from "../../router/route.ts";
-import { EVERY_REPLY, HEADERS, type HeaderName, NUMERIC_HEADERS } from "../../router/route-headers.ts";
+import {
+  EVERY_REPLY,
+  FILL_STATE,
+  HEADERS,
+  type HeaderName,
+  NUMERIC_HEADERS,
+  VALUE,
+} from "../../router/route-headers.ts";
 import { components } from "../../v1/schemas/schema-parts.ts";
 import { ROUTES } from "./all-routes.ts";
 
@@ -69,6 +76,19 @@ const PROBLEM_HEADERS: Readonly<Partial<Record<ProblemSlug, readonly HeaderName[
   "too-many-streams": ["Retry-After"],
   unavailable: ["Retry-After"],
   overloaded: ["Retry-After"],
+  "table-full": ["Retry-After"],
+  "plan-quota-exceeded": ["Retry-After"],
+};
+const SOURCE = ["Halo-Consistency", "Halo-Served-By"] as const;
+/** The headers of an operation's success that its problems with this status can have too, because a replica has answered. */
+const SHARED_HEADERS: Readonly<Record<number, readonly HeaderName[]>> = {
+  404: [...SOURCE, ...FILL_STATE],
+  409: SOURCE,
+  412: [...SOURCE, ...FILL_STATE, ...VALUE],
+  413: SOURCE,
+  416: [...SOURCE, "ETag", ...VALUE],
+  422: SOURCE,
+  429: SOURCE,
 };
 const REFERENCE = "#/components/schemas/";
 const IN_PATH = { in: "path", required: true } as const;
@@ -164,7 +184,7 @@ function operationObject(operation: Operation): object {
     ...(body === undefined
       ? {}
       : { requestBody: { required: body.isOptional !== true, content: requestContentOf(body.schema) } }),
-    responses: { ...mapValues(responses, responseObject), ...problemResponses(problemsOf(operation)) },
+    responses: { ...mapValues(responses, responseObject), ...problemResponses(operation) },
   };
 }
 
@@ -244,24 +264,25 @@ function problemsOf({ path, headers = [], query, body, problems = [] }: Operatio
 }
 
 /** Groups problems by status: OpenAPI allows one response for each. */
-function problemResponses(problems: readonly ProblemSlug[]): object {
-  const byStatus = Map.groupBy(new Set(problems), (slug) => PROBLEMS[slug].status);
+function problemResponses(operation: Operation): object {
+  const ofSuccess = Object.values(operation.responses).flatMap(({ headers = [] }) => headers);
+  const byStatus = Map.groupBy(new Set(problemsOf(operation)), (slug) => PROBLEMS[slug].status);
   return Object.fromEntries(
     [...byStatus].map(([status, list]) => {
-      const [only] = list;
-      if (list.length === 1 && only !== undefined) return [status, { $ref: `#/components/responses/${only}` }];
-      return [status, problemsObject(list)];
+      const shared = ofSuccess.filter((name) => SHARED_HEADERS[status]?.includes(name));
+      if (list.length === 1 && shared.length === 0) return [status, { $ref: `#/components/responses/${list[0]}` }];
+      return [status, problemsObject(list, shared)];
     }),
   );
 }
 
-function problemsObject(list: readonly ProblemSlug[]): object {
+function problemsObject(list: readonly ProblemSlug[], headers: readonly HeaderName[] = []): object {
   const type = { enum: list.map((slug) => `${PROBLEM_TYPE_PREFIX}${slug}`) };
   const items = list.map((slug) => `\`${slug}\` (${PROBLEMS[slug].title})`);
   const schema = { allOf: [{ $ref: `${REFERENCE}Problem` }, { properties: { type } }] };
   return {
     description: `The request failed with ${list.length === 1 ? "this problem" : "one of these problems"}: ${items.join(", ")}.`,
-    headers: headersObject(list.flatMap((slug) => PROBLEM_HEADERS[slug] ?? [])),
+    headers: headersObject([...headers, ...list.flatMap((slug) => PROBLEM_HEADERS[slug] ?? [])]),
     content: { [PROBLEM_CONTENT_TYPE]: { schema } },
   };
 }

@@ -5,6 +5,7 @@ import { describe, expect, test } from "vitest";
 import { settle } from "../../../support/manual-clock.ts";
 import { documented, documentedOf } from "../documented-headers.ts";
 import { setUp, TOKEN } from "../fake-edge.ts";
+import { from, readOk } from "../fake-world.ts";
 import { ROUTES } from "../routes.ts";
 
 const ROOT = new URL("../../../../", import.meta.url);
@@ -63,6 +64,14 @@ describe("the contract", () => {
     const names = [...documented("request"), ...documented("response")];
     expect(names.filter((name) => !new RegExp(`\\b${name}\\b`).test(code))).toEqual([]);
   });
+});
+
+test("a miss that grants a fill lease has only documented headers", async () => {
+  const { call, port } = setUp();
+  port.onFill = () => ({ ...readOk(from(0)), fill: { state: "granted", token: 7, untilMs: 1 } });
+  // `call` compares the headers of every response with the document.
+  const { status, headers } = await call("GET", "/v1/kv/k", { "Halo-Fill": "lease" });
+  expect([status, headers.get("Halo-Fill-Token")]).toEqual([404, "7"]);
 });
 
 describe("every operation", () => {
