@@ -15,7 +15,10 @@ export interface CacheOptions<E extends Env = Env> extends ResponsePolicy {
   readonly halo: Halo | ((c: Context<E>) => Halo);
   /** Keeps a copy of each response in the home nearest to its visitor. A change invalidates all copies. Default: false. */
   readonly near?: boolean | undefined;
-  /** Tags to purge the response by. A function runs after the handler. Default: none. */
+  /**
+   * Tags to purge the response by. A function runs after the handler. If it reads a route parameter, give the middleware
+   * the same path as the handler: in Hono 5, a middleware on `/products/*` does not see `:id`. Default: none.
+   */
   readonly tags?: readonly string[] | ((c: Context<E>) => readonly string[]) | undefined;
 }
 
@@ -33,7 +36,7 @@ const cached = new WeakSet<Context>();
 /**
  * Creates a middleware that caches the responses of the handlers after it. Put it after authentication: on a hit,
  * nothing after it runs. While Halo is unavailable, requests go to the handler. A request fails if two of these
- * middlewares match its path.
+ * middlewares match its path. A request with any cookie bypasses the cache, unless an option lists that header.
  *
  * @throws {HaloInvalidRequestError} If an option is unknown or invalid.
  * @example
@@ -42,7 +45,10 @@ const cached = new WeakSet<Context>();
  * import { Hono } from "hono";
  *
  * const app = new Hono();
- * app.use("/products/*", cache({ halo, ttlMs: 60_000, tags: ["products"] }));
+ * app.use(
+ *   "/products/:id",
+ *   cache({ halo, ttlMs: 60_000, tags: (c) => [`product:${c.req.param("id")}`] }),
+ * );
  * app.get("/products/:id", (c) => c.json({ id: c.req.param("id") }));
  * ```
  */

@@ -97,4 +97,12 @@ describe("TypeScript", () => {
     expect(others.join("\n")).toBe("");
     expect(found.map((error) => error.split(": ")[0]).sort()).toEqual(["mistake.md:4", "mistake.ts:4"]);
   });
+
+  test("the examples of the Hono middleware also compile with Hono 4", () => {
+    const pages = ["docs/use/responses.md", "client/adapters/hono.ts"];
+    const examples = BLOCKS.filter(({ file, language }) => language === "ts" && pages.includes(file));
+    const onlyInHono4 = blocksOfPage("hono-4.md", "```ts\napp.fire();\n```\n");
+    expect(examples.map(({ file }) => file)).toEqual(expect.arrayContaining(pages));
+    expect(compile([...examples, ...onlyInHono4], { hono: "node_modules/hono-4/dist/types/index.d.ts" })).toEqual([]);
+  });
 });

@@ -16,6 +16,8 @@ export interface Block {
   readonly code: string;
 }
 
+type Aliases = Readonly<Record<string, string>>;
+
 const isInstalled = (name: string) => /^(?:node_modules|dist|\.\w+)$/.test(path.basename(name));
 export const find = (pattern: string) => globSync(pattern, { cwd: projectRoot, exclude: isInstalled });
 export const read = (file: string) => readFileSync(path.join(projectRoot, file), "utf8");
@@ -48,8 +50,9 @@ const RETURN_OUTSIDE_FUNCTION = "TS1108";
 /**
  * Compiles each block as a module of its own, beside surroundings.d.ts. A block can import the named blocks before it in
  * its file, and those of the page that has its folder's name. Returns the errors, each beginning with `file:line`.
+ * `aliases` maps imports to other files of this checkout.
  */
-export function compile(blocks: readonly Block[]): readonly string[] {
+export function compile(blocks: readonly Block[], aliases: Aliases = {}): readonly string[] {
   const directory = mkdtempSync(path.join(tmpdir(), "halo-test-"));
   const write = (name: string, text: string) => {
     mkdirSync(path.dirname(path.join(directory, name)), { recursive: true });
@@ -64,7 +67,7 @@ export function compile(blocks: readonly Block[]): readonly string[] {
       for (const other of [...ofParent, ...before].filter(nameOf)) write(`${index}/${nameOf(other)}`, other.code);
       write(`${files[index]}`, block.code);
     }
-    write("tsconfig.json", JSON.stringify(projectOf(files)));
+    write("tsconfig.json", JSON.stringify(projectOf(files, aliases)));
     const compiler = path.join(projectRoot, "node_modules/typescript/bin/tsc");
     const run = spawnSync(process.execPath, [compiler, "--pretty", "false"], { cwd: directory, encoding: "utf8" });
     if (run.status === null || run.stderr !== "") throw new Error(`the compiler has failed: ${run.stderr}`);
@@ -83,8 +86,11 @@ function located(error: string, blocks: readonly Block[], files: readonly string
   return [`${block.file}:${block.line + Number(line)}: ${message?.trim()}`];
 }
 
-function projectOf(files: readonly string[]): object {
-  const paths = Object.entries(ENTRY_POINTS).map(([name, source]) => [name, [path.join(projectRoot, source)]]);
+function projectOf(files: readonly string[], aliases: Aliases): object {
+  const paths = Object.entries({ ...ENTRY_POINTS, ...aliases }).map(([name, source]) => [
+    name,
+    [path.join(projectRoot, source)],
+  ]);
   return {
     extends: path.join(projectRoot, "tsconfig.base.json"),
     compilerOptions: {

@@ -24,7 +24,7 @@ function write(file: string, code: string): void {
   writeFileSync(path.join(directory, file), linked);
 }
 
-for (const page of ["responses", "homes", "adapters"])
+for (const page of ["homes", "adapters"])
   for (const { code } of blocksOf(page)) {
     const [, name] = /^\/\/ src\/(\S+)\n/.exec(code) ?? [];
     if (name !== undefined) write(`${page}/${name}`, code);
@@ -39,8 +39,10 @@ const load = (file: string) => import(/* @vite-ignore */ path.join(directory, fi
 const { halo }: { halo: TestHalo } = await load("adapters/halo.ts");
 beforeEach(() => halo.clear());
 
-test("responses.md: the commands for the middleware print what the page shows", async () => {
-  const { default: app } = await load("responses/shop.ts");
+test.for(["hono", "hono-4"])("responses.md: with %s, the commands print what the page shows", async (hono) => {
+  const shop = blocksOf("responses").find(({ code }) => code.startsWith("// src/shop.ts"))?.code ?? "";
+  write(`${hono}/shop.ts`, shop.replace('from "hono"', `from "${hono}"`));
+  const { default: app } = await load(`${hono}/shop.ts`);
   const [commands, shown] = ["sh", "text"].map((name) => blocksOf("responses").find((one) => one.language === name));
   const headers = { "User-Agent": "curl/8", Accept: "*/*" };
   let printed = "";
