@@ -55,7 +55,11 @@ export class HaloError extends Error {
    * ```ts
    * import { HaloUnavailableError } from "halo-cache";
    *
-   * const error = new HaloUnavailableError({ slug: "unavailable", status: 503, detail: "the shard has no leader" });
+   * const error = new HaloUnavailableError({
+   *   slug: "unavailable",
+   *   status: 503,
+   *   detail: "the shard has no leader",
+   * });
    * ```
    */
   constructor({ cause, ...details }: ErrorDetails) {

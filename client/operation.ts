@@ -102,7 +102,10 @@ export type ItemResults<O extends readonly Operation<unknown>[]> = {
  *
  * @example
  * ```ts
- * const [, visits] = await halo.batch([op.set("user:7", { name: "Ada" }), op.increment("visits")]);
+ * const [, visits] = await halo.batch([
+ *   op.set("user:7", { name: "Ada" }),
+ *   op.increment("visits"),
+ * ]);
  * ```
  */
 export const op = {
@@ -140,7 +143,10 @@ export const op = {
    * @throws {HaloInvalidRequestError} If an option is invalid or the value cannot be encoded.
    * @example
    * ```ts
-   * await halo.batch([op.set("user:7", { name: "Ada" }, { ttlMs: 60_000 }), op.set("motd", "Hello", text)]);
+   * await halo.batch([
+   *   op.set("user:7", { name: "Ada" }, { ttlMs: 60_000 }),
+   *   op.set("motd", "Hello", text),
+   * ]);
    * ```
    */
   set<T>(key: string, value: T, ...rest: CodecAndOptions<T, SetOptions>): Operation<Stored> {
@@ -176,7 +182,10 @@ export const op = {
    * @throws {HaloInvalidRequestError} If an option is unknown or invalid.
    * @example
    * ```ts
-   * await halo.batch([op.touch("user:7", { ttlMs: 60_000 }), op.touch("user:8", { ttlMs: 60_000 })]);
+   * await halo.batch([
+   *   op.touch("user:7", { ttlMs: 60_000 }),
+   *   op.touch("user:8", { ttlMs: 60_000 }),
+   * ]);
    * ```
    */
   touch(key: string, options: Lifetime & Conditions = {}): Operation<number | undefined> {
@@ -189,7 +198,10 @@ export const op = {
    * @throws {HaloInvalidRequestError} If an option is unknown or invalid.
    * @example
    * ```ts
-   * const [visits] = await halo.batch([op.increment("visits"), op.increment("stock", -1, { initial: 10, min: 0 })]);
+   * const [visits] = await halo.batch([
+   *   op.increment("visits"),
+   *   op.increment("stock", -1, { initial: 10, min: 0 }),
+   * ]);
    * if (visits.ok) console.log(visits.value); // 1
    * ```
    */

@@ -45,7 +45,9 @@ export interface TransactionContext {
    * @throws {HaloError} If the request is invalid or not allowed, or Halo does not answer in time.
    * @example
    * ```ts
-   * const [first = 0, second = 0] = await halo.transaction((tx) => tx.getMany<number>(["account:1", "account:2"]));
+   * const [first = 0, second = 0] = await halo.transaction((tx) =>
+   *   tx.getMany<number>(["account:1", "account:2"]),
+   * );
    * ```
    */
   getMany<T = Json, const Keys extends readonly string[] = readonly string[]>(

@@ -33,7 +33,8 @@ export interface TestFaults {
    *
    * const halo = createTestHalo();
    * halo.faults.unavailable({ on: "write" });
-   * console.log(await halo.delete("user:7").catch((error) => error.name)); // HaloUnavailableError
+   * const error = await halo.delete("user:7").catch((error) => error);
+   * console.log(error.name); // HaloUnavailableError
    * ```
    */
   unavailable(options?: FaultOptions): void;
@@ -48,7 +49,8 @@ export interface TestFaults {
    *
    * const halo = createTestHalo();
    * halo.faults.loseReply({ times: 1 });
-   * console.log(await halo.increment("visits").catch((error) => error.name)); // HaloUnknownOutcomeError
+   * const error = await halo.increment("visits").catch((error) => error);
+   * console.log(error.name); // HaloUnknownOutcomeError
    * console.log(await halo.get("visits")); // 1
    * ```
    */

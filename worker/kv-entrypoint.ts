@@ -127,7 +127,12 @@ function refuseStubs(name: MethodName, args: readonly unknown[]): void {
  *
  * @example
  * ```ts
- * export { HaloDirectory, HaloEntrypoint, HaloKV, HaloReplica } from "halo-cache/kv/worker";
+ * export {
+ *   HaloDirectory,
+ *   HaloEntrypoint,
+ *   HaloKV,
+ *   HaloReplica,
+ * } from "halo-cache/kv/worker";
  * ```
  */
 export const HaloKV: new (context: ExecutionContext, env: object) => WorkerEntrypoint<object> = KVEntrypoint;

@@ -36,7 +36,11 @@ const ATTEMPTS_MAX = 100;
  * import { waitUntil } from "cloudflare:workers";
  * import { haloSessionDriver } from "halo-cache/astro";
  *
- * export default haloSessionDriver({ halo: halo.namespace("sessions"), ttlMs: 86_400_000, waitUntil });
+ * export default haloSessionDriver({
+ *   halo: halo.namespace("sessions"),
+ *   ttlMs: 86_400_000,
+ *   waitUntil,
+ * });
  * ```
  */
 export function haloSessionDriver(options: SessionDriverOptions) {

@@ -23,7 +23,10 @@ export interface HaloDriverOptions {
  * import { BentoCache, bentostore } from "bentocache";
  * import { haloDriver } from "halo-cache/bentocache";
  *
- * const bento = new BentoCache({ default: "halo", stores: { halo: bentostore().useL2Layer(haloDriver({ halo })) } });
+ * const bento = new BentoCache({
+ *   default: "halo",
+ *   stores: { halo: bentostore().useL2Layer(haloDriver({ halo })) },
+ * });
  * await bento.set({ key: "user:7", value: { name: "Ada" }, ttl: "1m" });
  * ```
  */

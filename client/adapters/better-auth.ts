@@ -64,7 +64,10 @@ const VERIFICATION_BYTES_MAX = 64 * 1_024;
  * import { haloStorage } from "halo-cache/better-auth";
  *
  * const storage = haloStorage(halo);
- * const auth = betterAuth({ secondaryStorage: storage, rateLimit: { enabled: true, customStorage: storage } });
+ * const auth = betterAuth({
+ *   secondaryStorage: storage,
+ *   rateLimit: { enabled: true, customStorage: storage },
+ * });
  * ```
  */
 export function haloStorage(halo: Halo, options: LimitFallbackOptions & NearOption = {}): HaloAuthStorage {

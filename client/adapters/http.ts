@@ -45,7 +45,9 @@ export interface HttpCache {
    * ```ts
    * import { httpCache } from "halo-cache/http";
    *
-   * const response = (await httpCache(halo).match(request)) ?? new Response("Not cached", { status: 404 });
+   * const response =
+   *   (await httpCache(halo).match(request)) ??
+   *   new Response("Not cached", { status: 404 });
    * ```
    */
   match(request: RequestLike, options?: MatchOptions): Promise<Response | undefined>;
@@ -78,7 +80,9 @@ export interface HttpCache {
    * ```ts
    * import { httpCache } from "halo-cache/http";
    *
-   * const existed = await httpCache(halo).delete("https://api.example.com/prices", { ignoreVary: true });
+   * const existed = await httpCache(halo).delete("https://api.example.com/prices", {
+   *   ignoreVary: true,
+   * });
    * ```
    */
   delete(request: RequestLike, options?: MatchOptions & { readonly ignoreVary?: boolean }): Promise<boolean>;
@@ -94,7 +98,10 @@ export interface HttpCache {
  * import { httpCache } from "halo-cache/http";
  *
  * const cache = httpCache(halo);
- * const response = await cache.fetch("https://api.example.com/prices", { ttlMs: 60_000, tags: ["prices"] });
+ * const response = await cache.fetch("https://api.example.com/prices", {
+ *   ttlMs: 60_000,
+ *   tags: ["prices"],
+ * });
  * const prices = await response.json();
  * ```
  */

@@ -43,7 +43,9 @@ const VERSIONS_PER_MS = 1_000;
  * ```ts
  * import { haloIncrementalCache } from "halo-cache/opennext";
  *
- * const incrementalCache = haloIncrementalCache({ halo: () => halo.namespace("next") });
+ * const incrementalCache = haloIncrementalCache({
+ *   halo: () => halo.namespace("next"),
+ * });
  * ```
  */
 export function haloIncrementalCache(options: IncrementalCacheOptions) {

@@ -56,11 +56,20 @@ interface SessionReader {
  * export const halo = new Halo({ binding: env.HALO, namespace: "sessions" });
  * export const tagOf = (user: string) => `user:${encodeURIComponent(user)}`;
  *
- * export const sessions = haloSessionStorage(createSessionStorage<{ user: string }>, {
- *   halo,
- *   cookie: { httpOnly: true, secure: true, sameSite: "lax", maxAge: 86_400, secrets: [env.SESSION_SECRET] },
- *   tags: ({ user }) => (user === undefined ? [] : [tagOf(user)]),
- * });
+ * export const sessions = haloSessionStorage(
+ *   createSessionStorage<{ user: string }>,
+ *   {
+ *     halo,
+ *     cookie: {
+ *       httpOnly: true,
+ *       secure: true,
+ *       sameSite: "lax",
+ *       maxAge: 86_400,
+ *       secrets: [env.SESSION_SECRET],
+ *     },
+ *     tags: ({ user }) => (user === undefined ? [] : [tagOf(user)]),
+ *   },
+ * );
  * ```
  */
 export function haloSessionStorage<Cookie, Storage extends SessionReader>(

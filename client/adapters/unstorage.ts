@@ -33,7 +33,9 @@ interface CallOptions {
  * import haloDriver from "halo-cache/unstorage";
  * import { createStorage } from "unstorage";
  *
- * const storage = createStorage({ driver: haloDriver({ halo, base: "data", ttl: 3_600 }) });
+ * const storage = createStorage({
+ *   driver: haloDriver({ halo, base: "data", ttl: 3_600 }),
+ * });
  * await storage.setItem("user:7", { name: "Ada" });
  * ```
  */

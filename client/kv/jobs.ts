@@ -132,7 +132,11 @@ const NO_COUNTS = { copied: 0, exported: 0, failed: 0, equal: 0, skipped: 0, dif
  * import { type KVMigration, migrateKV } from "halo-cache/kv";
  *
  * export async function backfillStep(kv: KVNamespace): Promise<boolean> {
- *   const migration: KVMigration = { kv, read: "kv", waitUntil: (work) => ctx.waitUntil(work) };
+ *   const migration: KVMigration = {
+ *     kv,
+ *     read: "kv",
+ *     waitUntil: (work) => ctx.waitUntil(work),
+ *   };
  *   const { pass } = await migrateKV(halo, migration, { name: "backfill" });
  *   return pass === "done";
  * }
@@ -184,7 +188,11 @@ export async function migrateKV(halo: Halo, options: KVMigration, job: KVJob): P
  * import { kvMigrationStatus } from "halo-cache/kv";
  *
  * export async function mayReadFromHalo(kv: KVNamespace): Promise<boolean> {
- *   const status = await kvMigrationStatus(halo, { kv, read: "kv", waitUntil: (work) => ctx.waitUntil(work) });
+ *   const status = await kvMigrationStatus(halo, {
+ *     kv,
+ *     read: "kv",
+ *     waitUntil: (work) => ctx.waitUntil(work),
+ *   });
  *   return status.isBackfilled && !status.hasMissedWrites;
  * }
  * ```

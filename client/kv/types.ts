@@ -143,7 +143,10 @@ export interface KVMethods<Key extends string = string> {
    *   `HaloError` as its `cause`.
    * @example
    * ```ts
-   * const users = await haloKV(halo).get<{ name: string }>(["user:7", "user:8"], "json");
+   * const users = await haloKV(halo).get<{ name: string }>(
+   *   ["user:7", "user:8"],
+   *   "json",
+   * );
    * ```
    */
   get<Value = unknown>(keys: Key[], options?: As<"json">): Promise<Map<string, Value | null>>;
@@ -158,7 +161,9 @@ export interface KVMethods<Key extends string = string> {
    * ```ts
    * const kv = haloKV(halo);
    * await kv.put("greeting", "Hello", { metadata: { language: "en" } });
-   * const { value, metadata } = await kv.getWithMetadata<{ language: string }>("greeting");
+   * const { value, metadata } = await kv.getWithMetadata<{ language: string }>(
+   *   "greeting",
+   * );
    * console.log(value, metadata?.language); // Hello en
    * ```
    */
@@ -172,7 +177,9 @@ export interface KVMethods<Key extends string = string> {
    *   `HaloError` as its `cause`.
    * @example
    * ```ts
-   * const { value, metadata } = await haloKV(halo).getWithMetadata<{ name: string }>("user:7", "json");
+   * const { value, metadata } = await haloKV(halo).getWithMetadata<{
+   *   name: string;
+   * }>("user:7", "json");
    * ```
    */
   getWithMetadata<Value = unknown, Metadata = unknown>(
@@ -187,7 +194,9 @@ export interface KVMethods<Key extends string = string> {
    *   `HaloError` as its `cause`.
    * @example
    * ```ts
-   * const { value, metadata } = await haloKV(halo).getWithMetadata<{ type: string }>("logo.png", "arrayBuffer");
+   * const { value, metadata } = await haloKV(halo).getWithMetadata<{
+   *   type: string;
+   * }>("logo.png", "arrayBuffer");
    * ```
    */
   getWithMetadata<Metadata = unknown>(key: Key, options: As<"arrayBuffer">): Promise<KVEntry<ArrayBuffer, Metadata>>;
@@ -199,8 +208,12 @@ export interface KVMethods<Key extends string = string> {
    *   `HaloError` as its `cause`.
    * @example
    * ```ts
-   * const { value, metadata } = await haloKV(halo).getWithMetadata<{ type: string }>("report.pdf", "stream");
-   * const response = new Response(value, { headers: { "Content-Type": metadata?.type ?? "text/plain" } });
+   * const { value, metadata } = await haloKV(halo).getWithMetadata<{
+   *   type: string;
+   * }>("report.pdf", "stream");
+   * const response = new Response(value, {
+   *   headers: { "Content-Type": metadata?.type ?? "text/plain" },
+   * });
    * ```
    */
   getWithMetadata<Metadata = unknown>(key: Key, options: As<"stream">): Promise<KVEntry<ReadableStream, Metadata>>;
@@ -225,7 +238,10 @@ export interface KVMethods<Key extends string = string> {
    *   `HaloError` as its `cause`.
    * @example
    * ```ts
-   * const entries = await haloKV(halo).getWithMetadata<{ name: string }>(["user:7", "user:8"], "json");
+   * const entries = await haloKV(halo).getWithMetadata<{ name: string }>(
+   *   ["user:7", "user:8"],
+   *   "json",
+   * );
    * console.log(entries.get("user:7")?.value?.name);
    * ```
    */
@@ -243,7 +259,9 @@ export interface KVMethods<Key extends string = string> {
    *   `HaloError` as its `cause`.
    * @example
    * ```ts
-   * await haloKV(halo).put("session:7", JSON.stringify({ user: "ada" }), { expirationTtl: 3_600 });
+   * await haloKV(halo).put("session:7", JSON.stringify({ user: "ada" }), {
+   *   expirationTtl: 3_600,
+   * });
    * ```
    */
   put(key: Key, value: KVValue, options?: KVPutOptions): Promise<void>;
@@ -304,7 +322,10 @@ export interface HaloKVNamespace<Key extends string = string> extends KVMethods<
    *   `HaloError` as its `cause`.
    * @example
    * ```ts
-   * const { value, version } = await haloKV(halo).getWithVersion<string[]>("cart", "json");
+   * const { value, version } = await haloKV(halo).getWithVersion<string[]>(
+   *   "cart",
+   *   "json",
+   * );
    * ```
    */
   getWithVersion<Value = unknown, Metadata = unknown>(
@@ -319,7 +340,10 @@ export interface HaloKVNamespace<Key extends string = string> extends KVMethods<
    *   `HaloError` as its `cause`.
    * @example
    * ```ts
-   * const { value, version } = await haloKV(halo).getWithVersion("logo.png", "arrayBuffer");
+   * const { value, version } = await haloKV(halo).getWithVersion(
+   *   "logo.png",
+   *   "arrayBuffer",
+   * );
    * ```
    */
   getWithVersion<Metadata = unknown>(key: Key, type: "arrayBuffer"): Promise<KVVersionedEntry<ArrayBuffer, Metadata>>;
@@ -335,7 +359,8 @@ export interface HaloKVNamespace<Key extends string = string> extends KVMethods<
    * ```ts
    * const kv = haloKV(halo);
    * const { value, version } = await kv.getWithVersion<string[]>("cart", "json");
-   * console.log(await kv.compareAndSet("cart", version, JSON.stringify([...(value ?? []), "tea"]))); // true
+   * const cart = JSON.stringify([...(value ?? []), "tea"]);
+   * console.log(await kv.compareAndSet("cart", version, cart)); // true
    * ```
    */
   compareAndSet(key: Key, version: number | null, value: KVValue, options?: KVPutOptions): Promise<boolean>;
@@ -350,7 +375,8 @@ export interface HaloKVNamespace<Key extends string = string> extends KVMethods<
    *   `HaloError` as its `cause`.
    * @example
    * ```ts
-   * console.log(await haloKV(halo).increment("logins:ada", 1, { expirationTtl: 60 })); // 1
+   * const kv = haloKV(halo);
+   * console.log(await kv.increment("logins:ada", 1, { expirationTtl: 60 })); // 1
    * ```
    */
   increment(key: Key, by?: number, options?: KVLifetime): Promise<number>;

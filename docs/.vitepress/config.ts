@@ -29,7 +29,8 @@ function likeGitHub(markdown: MarkdownRenderer): void {
   rules.fence = (tokens, index, ...rest) => {
     const { info, content } = tokens[index] ?? { info: "", content: "" };
     if (info.trim() === "mermaid") return `<MermaidDiagram source="${encodeURIComponent(content)}" />`;
-    return fence?.(tokens, index, ...rest) ?? "";
+    const html = fence?.(tokens, index, ...rest) ?? "";
+    return info.trim() === "text" && /.{92}/.test(content) ? `<div class="wide-output">${html}</div>` : html;
   };
   rules.html_inline = (tokens, index) => {
     const html = tokens[index]?.content ?? "";

@@ -1,5 +1,6 @@
-// Moves money between accounts on different shards, while the machine that leads one of them is killed with -9. The
-// example starts a cluster of its own, because it needs machines to kill.
+// Moves money between accounts on different shards, while the machine that
+// leads one of them is killed with -9. The example starts a cluster of its own,
+// because it needs machines to kill.
 
 import { Halo, json } from "../../client/index.ts";
 import { leaderOf, readStatus } from "../../tools/local/status.ts";
@@ -7,13 +8,26 @@ import { startRegionCluster } from "../../tools/local/supervisor.ts";
 import { newToken } from "../../tools/local/token.ts";
 import { until } from "../../tools/local/until.ts";
 
-const cluster = await startRegionCluster({ replicas: 3, shards: 2, token: newToken() });
-const halo = new Halo({ url: cluster.url, token: cluster.token, deadlineMs: 60_000, retry: { attemptsMax: 20 } });
+const cluster = await startRegionCluster({
+  replicas: 3,
+  shards: 2,
+  token: newToken(),
+});
+const halo = new Halo({
+  url: cluster.url,
+  token: cluster.token,
+  deadlineMs: 60_000,
+  retry: { attemptsMax: 20 },
+});
 const customers = ["ada", "bob", "cleo", "dan"];
 const accounts = [...customers, "shop"];
 
 /** Returns whether the money was there. */
-function transfer(payer: string, payee: string, amount: number): Promise<boolean> {
+function transfer(
+  payer: string,
+  payee: string,
+  amount: number,
+): Promise<boolean> {
   return halo.transaction(async (tx) => {
     const [from, to] = await tx.getMany([payer, payee], json);
     if (from < amount) return tx.abort(false);
@@ -26,11 +40,16 @@ function transfer(payer: string, payee: string, amount: number): Promise<boolean
 async function printBalances(): Promise<void> {
   const balances = await halo.transaction((tx) => tx.getMany(accounts));
   const sum = balances.reduce((all, value) => all + value, 0);
-  console.log(`${balances.map((value, at) => `${accounts[at]} ${value}`).join(", ")}: ${sum} in all`);
+  const parts = balances.map((value, at) => `${accounts[at]} ${value}`);
+  console.log(`${parts.join(", ")}: ${sum} in all`);
 }
 
 async function killLeader(shard: number): Promise<void> {
-  const leader = await until("a leader", async () => leaderOf(await readStatus(cluster), shard), { timeoutMs: 30_000 });
+  const leader = await until(
+    "a leader",
+    async () => leaderOf(await readStatus(cluster), shard),
+    { timeoutMs: 30_000 },
+  );
   const machine = cluster.machines[leader.replica];
   if (machine === undefined) throw new Error("every replica has a machine");
   await cluster.kill(machine);
@@ -39,7 +58,10 @@ async function killLeader(shard: number): Promise<void> {
 
 let payments = 0;
 
-/** Pays until the account is empty. The other customers go on paying during the kill. */
+/**
+ * Pays until the account is empty. The other customers go on paying during the
+ * kill.
+ */
 async function spendAll(customer: string): Promise<void> {
   while (await transfer(customer, "shop", 20)) {
     if (++payments === 5) await killLeader(0);

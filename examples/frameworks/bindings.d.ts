@@ -1,4 +1,5 @@
-// The types of the examples' bindings. In an application, `wrangler types` writes them.
+// The types of the examples' bindings. In an application, `wrangler types`
+// writes them.
 
 interface CloudflareEnv {
   readonly HALO: import("halo-cache").HaloBinding;

@@ -1,7 +1,15 @@
-// Starts imports at the Worker in this folder, and plays an upstream API whose first reply is very late.
+// Starts imports at the Worker in this folder, and plays an upstream API whose
+// first reply is very late.
 
 import { connect } from "../support/connect.ts";
-import { ADMIN, print, send, show, startOutage, startUpstream } from "../support/demo.ts";
+import {
+  ADMIN,
+  print,
+  send,
+  show,
+  startOutage,
+  startUpstream,
+} from "../support/demo.ts";
 
 const firstAsked = Promise.withResolvers<() => void>();
 let asked = 0;
@@ -17,11 +25,16 @@ const answerFirst = await firstAsked.promise;
 console.log("Import A has the lock, and its download of the rate 1.08 hangs.");
 show("Import B", await runImport());
 
-// Releases A's lock behind its back. To A, this is the same as a lock lease that ends during a pause.
+// Releases A's lock behind its back. To A, this is the same as a lock lease
+// that ends during a pause.
 const lock = connect("jobs").lock("import-rates");
 const { HALO_URL, HALO_TOKEN } = process.env;
 const token = `${(await lock.inspect())?.token}`;
-const headers = { Authorization: `Bearer ${HALO_TOKEN}`, "Halo-Namespace": "jobs", "Halo-Lock-Token": token };
+const headers = {
+  Authorization: `Bearer ${HALO_TOKEN}`,
+  "Halo-Namespace": "jobs",
+  "Halo-Lock-Token": token,
+};
 await fetch(`${HALO_URL}/v1/locks/${lock.name}`, { method: "DELETE", headers });
 console.log("\nA loses the lock without noticing.");
 show("Import C downloads the rate 1.09", await runImport());

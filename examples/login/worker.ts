@@ -1,4 +1,5 @@
-// A login with Better Auth, whose sessions are in Halo, and an API that allows each user three requests a minute.
+// A login with Better Auth, whose sessions are in Halo, and an API that allows
+// each user three requests a minute.
 
 import { env } from "cloudflare:workers";
 import { betterAuth } from "better-auth/minimal";
@@ -12,14 +13,21 @@ interface Api {
   Variables: { user: { readonly id: string; readonly name: string } };
 }
 
-const halo = new Halo({ binding: (env as { HALO: HaloBinding }).HALO, namespace: "example-login" });
+const halo = new Halo({
+  binding: (env as { HALO: HaloBinding }).HALO,
+  namespace: "example-login",
+});
 const storage = haloStorage(halo);
 
-/** Without a `database`, Better Auth keeps the users in memory. In your Worker, pass D1 or another database. */
+/**
+ * Without a `database`, Better Auth keeps the users in memory. In your Worker,
+ * pass D1 or another database.
+ */
 function createAuth(baseURL: string) {
   return betterAuth({
     baseURL,
-    // In your Worker, use a secret: `npx wrangler secret put BETTER_AUTH_SECRET`.
+    // In your Worker, use a secret: `npx wrangler secret put
+    // BETTER_AUTH_SECRET`.
     secret: "only-for-this-example-0123456789-abcdefghij",
     emailAndPassword: { enabled: true },
     secondaryStorage: storage,
@@ -37,15 +45,24 @@ function authOf(request: Request) {
 
 const app = new Hono<Api>();
 
-app.on(["GET", "POST"], "/api/auth/*", (c) => authOf(c.req.raw).handler(c.req.raw));
+app.on(["GET", "POST"], "/api/auth/*", (c) =>
+  authOf(c.req.raw).handler(c.req.raw),
+);
 app.use(async (c, next) => {
-  const session = await authOf(c.req.raw).api.getSession({ headers: c.req.raw.headers });
+  const session = await authOf(c.req.raw).api.getSession({
+    headers: c.req.raw.headers,
+  });
   if (session === null) return c.text("sign in first", 401);
   c.set("user", session.user);
   return await next();
 });
 app.use(
-  rateLimiter<Api>({ limit: 3, windowMs: 60_000, keyGenerator: (c) => c.var.user.id, store: new HaloStore(halo) }),
+  rateLimiter<Api>({
+    limit: 3,
+    windowMs: 60_000,
+    keyGenerator: (c) => c.var.user.id,
+    store: new HaloStore(halo),
+  }),
 );
 app.get("/hello", (c) => c.text(`Hello, ${c.var.user.name}`));
 

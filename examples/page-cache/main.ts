@@ -6,10 +6,14 @@ async function visit(...paths: string[]): Promise<void> {
   for (const path of paths) show(`GET ${path}`, await send(`GET ${path}`));
 }
 
-const setPrice = (id: string, cents: number, headers = ADMIN) => send(`PUT /admin/products/${id}`, headers, { cents });
+const setPrice = (id: string, cents: number, headers = ADMIN) =>
+  send(`PUT /admin/products/${id}`, headers, { cents });
 
 await visit("/", "/products/tea", "/products/milk", "/products/tea");
-show("With a cookie and ?utm_source=mail", await send("GET /products/tea?utm_source=mail", { Cookie: "theme=dark" }));
+show(
+  "With a cookie and ?utm_source=mail",
+  await send("GET /products/tea?utm_source=mail", { Cookie: "theme=dark" }),
+);
 
 console.log();
 show("A new price without the token", await setPrice("tea", 1, {}));

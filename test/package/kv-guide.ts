@@ -135,7 +135,9 @@ async function addHalo(project: UserProject, guide: Reader): Promise<void> {
   const printed = await guide.run(INIT);
   expect(JSON.parse(read(project, "wrangler.jsonc"))).toMatchObject(JSON.parse(`{${guide.code(INIT, 1)}}`));
   const entry = guide.code("2. Export Halo from your Worker");
-  for (const line of entry.split("\n").filter((each) => each.includes("halo"))) expect(printed).toContain(line.trim());
+  const unwrapped = entry.replace(/^export \{[^}]*\}/m, (list) => list.replace(",\n}", " }").replaceAll(/\s+/g, " "));
+  for (const line of unwrapped.split("\n").filter((each) => each.includes("halo")))
+    expect(printed).toContain(line.trim());
   await edit(project, "src/index.ts", "export default {\n", entry.replace(/};$/, ""));
   await project.write("src/library.ts", LIBRARY);
   await project.run("npx", "wrangler", "types");

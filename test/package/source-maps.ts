@@ -32,7 +32,7 @@ export async function locatesError(project: UserProject): Promise<void> {
   await project.write("src/index.ts", ENTRY);
   await project.run("npx", "halo-cache", "init", "--yes");
   const page = await readFile(path.join(projectRoot, "docs/operate/runbooks/report-a-bug.md"), "utf8");
-  const [build = "", translate = ""] = /```sh\n(npx wrangler deploy .*?)```/s.exec(page)?.[1]?.split("\n") ?? [];
+  const [, build = "", translate = ""] = /```sh\n(npx wrangler deploy .*?)\n(.*?)```/s.exec(page) ?? [];
   await project.run("sh", "-ec", build);
   // Runs the built file itself. `wrangler dev` would bundle again, without minifying.
   const { url } = await project.serve("out/index.js", "--no-bundle");

@@ -1,4 +1,7 @@
-import { defineCloudflareConfig, getCloudflareContext } from "@opennextjs/cloudflare";
+import {
+  defineCloudflareConfig,
+  getCloudflareContext,
+} from "@opennextjs/cloudflare";
 import prerendered from "@opennextjs/cloudflare/overrides/incremental-cache/static-assets-incremental-cache";
 import queue from "@opennextjs/cloudflare/overrides/queue/memory-queue";
 import { Halo } from "halo-cache";

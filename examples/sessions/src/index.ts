@@ -8,7 +8,12 @@ import { HTTPException } from "hono/http-exception";
 import { sha256 } from "hono/utils/crypto";
 import { type Credentials, createUser, verifyUser } from "./accounts";
 
-export { HaloAdmin, HaloDirectory, HaloEntrypoint, HaloReplica } from "halo-cache/worker";
+export {
+  HaloAdmin,
+  HaloDirectory,
+  HaloEntrypoint,
+  HaloReplica,
+} from "halo-cache/worker";
 
 interface Session {
   readonly userId: string;
@@ -16,32 +21,58 @@ interface Session {
   readonly endsAt: number;
 }
 
-/** A session ends after 30 minutes without a request, and after 12 hours at the latest. */
+/**
+ * A session ends after 30 minutes without a request, and after 12 hours at the
+ * latest.
+ */
 const IDLE_MS = 30 * 60_000;
 const LIFETIME_MS = 12 * 3_600_000;
 const COOKIE = "__Host-session";
-const COOKIE_OPTIONS = { path: "/", httpOnly: true, secure: true, sameSite: "Lax" } as const;
+const COOKIE_OPTIONS = {
+  path: "/",
+  httpOnly: true,
+  secure: true,
+  sameSite: "Lax",
+} as const;
 
-const halo = new Halo({ binding: embedded, consistency: "strong", deadlineMs: 4_000 });
+const halo = new Halo({
+  binding: embedded,
+  consistency: "strong",
+  deadlineMs: 4_000,
+});
 const sessions = halo.namespace("sessions");
 const logins = halo.namespace("anon.logins");
 
-/** The key is a hash, so a backup or a listing of keys reveals no cookie. Any forged cookie gives a valid key. */
+/**
+ * The key is a hash, so a backup or a listing of keys reveals no cookie. Any
+ * forged cookie gives a valid key.
+ */
 const keyOf = async (id: string) => `session:${await sha256(id)}`;
 
-async function startSession(c: Context, userId: string, name: string): Promise<void> {
-  // Each sign-in gets a new ID, so a cookie that an attacker has planted never becomes valid.
+async function startSession(
+  c: Context,
+  userId: string,
+  name: string,
+): Promise<void> {
+  // Each sign-in gets a new ID, so a cookie that an attacker has planted never
+  // becomes valid.
   await endSession(c);
-  const id = btoa(String.fromCharCode(...crypto.getRandomValues(new Uint8Array(24))));
+  const id = btoa(
+    String.fromCharCode(...crypto.getRandomValues(new Uint8Array(24))),
+  );
   const session: Session = { userId, name, endsAt: Date.now() + LIFETIME_MS };
-  await sessions.set(await keyOf(id), session, { slidingMs: IDLE_MS, tags: [`user:${userId}`] });
+  await sessions.set(await keyOf(id), session, {
+    slidingMs: IDLE_MS,
+    tags: [`user:${userId}`],
+  });
   setCookie(c, COOKIE, id, { ...COOKIE_OPTIONS, maxAge: LIFETIME_MS / 1_000 });
 }
 
 async function requireSession(c: Context): Promise<Session> {
   const id = getCookie(c, COOKIE);
   const session = id ? await sessions.get<Session>(await keyOf(id)) : undefined;
-  if (session === undefined || session.endsAt <= Date.now()) throw new HTTPException(401, { message: "Sign in." });
+  if (session === undefined || session.endsAt <= Date.now())
+    throw new HTTPException(401, { message: "Sign in." });
   return session;
 }
 
@@ -50,16 +81,33 @@ async function endSession(c: Context): Promise<void> {
   if (id) await sessions.delete(await keyOf(id));
 }
 
-/** Reads the name and the password, and counts the attempt against the address and against the account. */
+/**
+ * Reads the name and the password, and counts the attempt against the address
+ * and against the account.
+ */
 async function readCredentials(c: Context): Promise<Credentials> {
   const { name, password } = Object(await c.req.json().catch(() => null));
-  if (typeof name !== "string" || !/^[a-z0-9]{1,32}$/.test(name) || typeof password !== "string" || password.length < 8)
+  if (
+    typeof name !== "string" ||
+    !/^[a-z0-9]{1,32}$/.test(name) ||
+    typeof password !== "string" ||
+    password.length < 8
+  )
     throw new HTTPException(400, {
-      message: "Expected a name of a-z and 0-9, and a password of 8 or more characters.",
+      message:
+        "Expected a name of a-z and 0-9, " +
+        "and a password of 8 or more characters.",
     });
-  for (const counted of [`address:${addressKey(c.req.header("CF-Connecting-IP"))}`, `account:${name}`]) {
-    const { allowed } = await logins.rateLimit(counted, { limit: 10, windowMs: 15 * 60_000 });
-    if (!allowed) throw new HTTPException(429, { message: "Too many attempts." });
+  for (const counted of [
+    `address:${addressKey(c.req.header("CF-Connecting-IP"))}`,
+    `account:${name}`,
+  ]) {
+    const { allowed } = await logins.rateLimit(counted, {
+      limit: 10,
+      windowMs: 15 * 60_000,
+    });
+    if (!allowed)
+      throw new HTTPException(429, { message: "Too many attempts." });
   }
   return { name, password };
 }
@@ -90,7 +138,8 @@ app.get("/me", async (c) => {
 });
 
 app.post("/logout", async (c) => {
-  // The cookie is removed only after Halo has confirmed the delete, so the user can repeat a failed sign-out.
+  // The cookie is removed only after Halo has confirmed the delete, so the user
+  // can repeat a failed sign-out.
   await endSession(c);
   deleteCookie(c, COOKIE, COOKIE_OPTIONS);
   return c.body(null, 204);
@@ -106,8 +155,10 @@ app.post("/logout-everywhere", async (c) => {
 app.onError((error, c) => {
   if (error instanceof HTTPException) return error.getResponse();
   console.error(error);
-  // An outage must not look like a missing session, or every user would be sent to the sign-in page.
-  if (error instanceof HaloError) return c.text("Try again shortly.", 503, { "Retry-After": "5" });
+  // An outage must not look like a missing session, or every user would be sent
+  // to the sign-in page.
+  if (error instanceof HaloError)
+    return c.text("Try again shortly.", 503, { "Retry-After": "5" });
   return c.text("Internal error.", 500);
 });
 

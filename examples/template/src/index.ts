@@ -1,3 +1,10 @@
-// The whole Worker is Halo: its HTTP API, its console at /console, its health check and its entrypoint.
+// The whole Worker is Halo: its HTTP API, its console at /console, its health
+// check and its entrypoint.
 
-export { default, HaloAdmin, HaloDirectory, HaloEntrypoint, HaloReplica } from "halo-cache/worker";
+export {
+  default,
+  HaloAdmin,
+  HaloDirectory,
+  HaloEntrypoint,
+  HaloReplica,
+} from "halo-cache/worker";

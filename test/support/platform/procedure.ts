@@ -64,7 +64,8 @@ export class Reader {
   async run(heading: string, status: number = EXIT.ok): Promise<string> {
     const block = this.#next(heading, "sh");
     let output = "";
-    for (const command of block.code.split("\n")) output += await this.#command(command, status);
+    for (const command of block.code.replaceAll(/\\\n */g, "").split("\n"))
+      output += await this.#command(command, status);
     this.#printed.set(block, asShown(output));
     return output;
   }

@@ -6,6 +6,11 @@ import { type ParseError, parse as parseJsonc } from "jsonc-parser";
 import { getStaticTOMLValue, parseTOML } from "toml-eslint-parser";
 import { describe, expect, test } from "vitest";
 import { readSetting, SETTING_NAMES } from "../../../settings/read.ts";
+import {
+  EXAMPLE_COLUMNS_MAX,
+  FILES_WITH_EXAMPLES,
+  withFormattedExamples,
+} from "../../../tools/scripts/example-format.ts";
 import { type Block, blocksOfDocstrings, blocksOfPage, compile, find, read } from "./code-blocks.ts";
 
 const BLOCKS = [
@@ -16,7 +21,7 @@ const BLOCKS = [
 ];
 
 /** An excerpt of an example is compiled in that example's project, which may have libraries of its own. */
-const condensed = (code: string) => code.replaceAll(/^\s*\/\/.*$|\s+/gm, "");
+const condensed = (code: string) => code.replaceAll(/^\s*\/\/.*$|,(?=\s*[)}\]])|\s+/gm, "");
 const EXAMPLES = find("examples/**/*.{ts,tsx,js,jsx,astro}").map((file) => condensed(read(file)));
 const isExcerpt = ({ code }: Pick<Block, "code">) => EXAMPLES.some((source) => source.includes(condensed(code)));
 const unlessExcerpt = (code: string) => (isExcerpt({ code }) ? [] : ["expected TypeScript, or a part of an example"]);
@@ -81,6 +86,29 @@ test.each([
   ["toml", '[vars]\nHALO_REPLICA = "3"'],
 ])("a mistake is found in %j: %j", (language, code) => {
   expect(problemsOf({ file: "page.md", line: 1, language, code })).not.toEqual([]);
+});
+
+describe("the width of examples", () => {
+  test("`npm run generate` has formatted them", () => {
+    const changed = [...withFormattedExamples(FILES_WITH_EXAMPLES, read)].filter(([file, text]) => text !== read(file));
+    expect(changed.map(([file]) => file)).toEqual([]);
+  });
+
+  test("the formatter breaks a long call, and keeps the margin of its block", () => {
+    const name = "a".repeat(75);
+    const block = (...lines: string[]) => ["```ts", ...lines, "```"].map((line) => ` * ${line}`).join("\n");
+    const formatted = withFormattedExamples(["a.ts"], () => block(`call(${name});`));
+    expect(formatted.get("a.ts")).toBe(block("call(", `  ${name},`, ");"));
+  });
+
+  test("only output, diagrams and the name of an imported module are wider than the limit", () => {
+    const wide = BLOCKS.filter(
+      ({ file, language }) => FILES_WITH_EXAMPLES.includes(file) && !/text|http|mermaid/.test(language),
+    )
+      .flatMap(({ file, code }) => code.split("\n").map((line) => ({ file, line })))
+      .filter(({ line }) => line.length > EXAMPLE_COLUMNS_MAX && !/^import \w+ from /.test(line));
+    expect(wide).toEqual([]);
+  });
 });
 
 describe("TypeScript", () => {

@@ -5,4 +5,8 @@ import { haloSessionDriver } from "halo-cache/astro";
 
 const halo = new Halo({ binding: env.HALO, namespace: "sessions" });
 
-export default haloSessionDriver({ halo, ttlMs: 86_400_000, waitUntil }) satisfies () => SessionDriver;
+export default haloSessionDriver({
+  halo,
+  ttlMs: 86_400_000,
+  waitUntil,
+}) satisfies () => SessionDriver;

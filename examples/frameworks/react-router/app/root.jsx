@@ -11,12 +11,16 @@ export async function loader({ request }) {
 export async function action({ request }) {
   const form = await request.formData();
   const old = await sessions.getSession(request.headers.get("Cookie"));
-  if (form.get("logout") === "everywhere" && old.has("user")) await halo.purge({ tags: [tagOf(old.get("user"))] });
+  if (form.get("logout") === "everywhere" && old.has("user"))
+    await halo.purge({ tags: [tagOf(old.get("user"))] });
   const removal = await sessions.destroySession(old);
-  if (form.has("logout")) return redirect("/", { headers: { "Set-Cookie": removal } });
+  if (form.has("logout"))
+    return redirect("/", { headers: { "Set-Cookie": removal } });
   const session = await sessions.getSession();
   session.set("user", form.get("user"));
-  return redirect("/", { headers: { "Set-Cookie": await sessions.commitSession(session) } });
+  return redirect("/", {
+    headers: { "Set-Cookie": await sessions.commitSession(session) },
+  });
 }
 
 export default function Page({ loaderData }) {

@@ -1,4 +1,5 @@
-// The build renders this page. The random text shows which rendering a visitor gets.
+// The build renders this page. The random text shows which rendering a visitor
+// gets.
 
 export default function About() {
   return <output>{crypto.randomUUID()}</output>;

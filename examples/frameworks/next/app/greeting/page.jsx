@@ -1,5 +1,5 @@
-// A form with a Server Action. Next.js runs it only if the request's Origin is the site's own host, so a proxy in front
-// must tell Next.js that host.
+// A form with a Server Action. Next.js runs it only if the request's Origin is
+// the site's own host, so a proxy in front must tell Next.js that host.
 
 import { cookies } from "next/headers";
 import { redirect } from "next/navigation";

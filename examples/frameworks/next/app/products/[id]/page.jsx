@@ -1,10 +1,15 @@
-// The first visit renders this page. Random texts stand in for the answers of a database.
+// The first visit renders this page. Random texts stand in for the answers of a
+// database.
 
 import { cacheTag, unstable_cache } from "next/cache";
 
 export const generateStaticParams = () => [];
 
-const readPrice = unstable_cache(async (_id) => crypto.randomUUID(), ["price"], { tags: ["prices"] });
+const readPrice = unstable_cache(
+  async (_id) => crypto.randomUUID(),
+  ["price"],
+  { tags: ["prices"] },
+);
 
 async function readName(id) {
   "use cache";
