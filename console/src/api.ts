@@ -101,11 +101,11 @@ export function signIn(accepted: string): void {
 export function signInByLink(): void {
   if (!IS_LOOPBACK) return;
   const takeToken = () => {
-    const [, given, view = "", home] =
-      /^#token=([\w-]+)(?:&view=([a-z]+))?(?:&(home=[a-z]+))?$/.exec(location.hash) ?? [];
+    // The router checks the view and the home. Whatever they are, the token must leave the address bar.
+    const { token: given, view = "", home } = Object.fromEntries(new URLSearchParams(location.hash.slice(1)));
     if (given !== undefined) {
       sessionStorage.setItem(LINK_TOKEN, given);
-      const route = `${view}${home === undefined ? "" : `?${home}`}`;
+      const route = `${view}${home === undefined ? "" : `?home=${home}`}`;
       history.replaceState(null, "", route === "" ? location.pathname : `#/${route}`);
     }
     return given;

@@ -34,7 +34,7 @@ export function linkTo(name: ViewName, home = linkedHome.value ?? null): string 
 }
 
 function follow(): void {
-  const [, view, home] = /^#\/(\w*)(?:\?home=([a-z]{1,32}))?$/.exec(location.hash) ?? [];
+  const [, view, home] = /^#\/(\w*)(?:\?home=([a-z-]{1,32}))?$/.exec(location.hash) ?? [];
   batch(() => {
     linked.value = VIEWS.find((name) => name === view);
     linkedHome.value = home;

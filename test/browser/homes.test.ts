@@ -4,8 +4,8 @@ import { retryingFetch, startCluster } from "../cluster/support/cluster.ts";
 import { launchChromium } from "./support/chromium.ts";
 import { openConsole, showView, signIn } from "./support/console-page.ts";
 
-test("the console shows the selected home, warns of another, and purges all", async () => {
-  const cluster = await startCluster({ vars: { HALO_HOME: "weur,oc" } });
+test("the console shows the selected home, warns of another, purges all, and opens a link to one", async () => {
+  const cluster = await startCluster({ vars: { HALO_HOME: "weur,apac-ne" } });
   onTestFinished(() => cluster.stop());
   const browser = await launchChromium();
   onTestFinished(() => browser.close());
@@ -14,7 +14,7 @@ test("the console shows the selected home, warns of another, and purges all", as
       ...init,
       headers: { Authorization: `Bearer ${cluster.token}`, "Halo-Home": home },
     });
-  for (const home of ["weur", "oc"]) await call(home, `/v1/kv/in-${home}`, { method: "PUT", body: "value" });
+  for (const home of ["weur", "apac-ne"]) await call(home, `/v1/kv/in-${home}`, { method: "PUT", body: "value" });
 
   const { page, problems } = await openConsole(browser, cluster, undefined, "#/keys");
   // The console polls this route only for the homes that are not selected.
@@ -26,16 +26,16 @@ test("the console shows the selected home, warns of another, and purges all", as
   await signIn(page, cluster.token);
 
   const key = (name: string) => page.getByRole("button", { name, exact: true });
-  await page.getByLabel("Home").selectOption("oc");
-  await key("in-oc").waitFor();
+  await page.getByLabel("Home").selectOption("apac-ne");
+  await key("in-apac-ne").waitFor();
   expect(await page.getByRole("alert").textContent()).toBe("Home weur is unhealthy: 1 shard is under-replicated.");
   await showView(page, "Shards");
-  expect(new URL(page.url()).hash).toBe("#/shards?home=oc");
+  expect(new URL(page.url()).hash).toBe("#/shards?home=apac-ne");
 
   await showView(page, "Keys");
   await page.getByRole("alert").getByRole("link", { name: "weur" }).click();
   await key("in-weur").waitFor();
-  expect(await key("in-oc").count()).toBe(0);
+  expect(await key("in-apac-ne").count()).toBe(0);
   await key("Purge").click();
   const dialog = page.getByRole("dialog");
   await dialog.getByText("This purge covers all homes").waitFor();
@@ -43,6 +43,12 @@ test("the console shows the selected home, warns of another, and purges all", as
   await dialog.getByLabel("I understand").check();
   await dialog.getByRole("button", { name: "Purge", exact: true }).click();
   await page.getByText("Purged in all homes.").waitFor();
-  expect((await call("oc", "/v1/kv/in-oc")).status).toBe(404);
+  expect((await call("apac-ne", "/v1/kv/in-apac-ne")).status).toBe(404);
   expect(problems).toEqual([]);
+
+  // The link of `console --home`.
+  await page.goto("about:blank");
+  await page.goto(`${cluster.url}/console#token=${cluster.token}&home=apac-ne`);
+  expect(await page.getByLabel("Home").inputValue()).toBe("apac-ne");
+  expect(new URL(page.url()).hash).toBe("#/?home=apac-ne");
 });
