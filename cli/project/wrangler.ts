@@ -17,7 +17,7 @@ import { environmentsOf } from "./environments.ts";
 import { named } from "./files.ts";
 import { addCommand } from "./package-manager.ts";
 
-/** The oldest version that Halo supports. package.json has it in `peerDependencies`. */
+/** The oldest version that Halo supports. The peer range is `*`, because npm enforces even an optional one. */
 export const WRANGLER_MIN = "4.107.0";
 
 interface Wrangler {
@@ -42,7 +42,12 @@ export async function loadWrangler(file: string): Promise<Wrangler> {
       `Wrangler is not installed in ${path.dirname(file)}: run \`${installWrangler(file)}\``,
     );
   const module = await import(pathToFileURL(found).href);
-  return module.default ?? module;
+  const wrangler = module.default ?? module;
+  if (typeof wrangler.unstable_readConfig === "function") return wrangler;
+  throw new CliError(
+    EXIT.failed,
+    `Halo needs Wrangler ${WRANGLER_MIN} or a later 4.x: run \`${installWrangler(file)}\``,
+  );
 }
 
 /** Returns the command that installs or updates Wrangler in the project of the configuration. */

@@ -3,6 +3,7 @@
 import { expect, test } from "vitest";
 import { DATE_TESTED } from "../../../cli/init/compatibility.ts";
 import { problemsOf } from "../../../cli/init/requirements.ts";
+import { WRANGLER_MIN } from "../../../cli/project/wrangler.ts";
 import { FORMATS } from "../../../common/format.ts";
 import { readPage } from "../../support/procedure.ts";
 
@@ -15,10 +16,15 @@ function rowOf(title: string): readonly string[] {
   return row?.split("|").slice(2, -1) ?? [];
 }
 
-test("the supported versions of Node.js and Wrangler are those of package.json", () => {
+test("the supported versions of Node.js and Wrangler are those of the package", () => {
   expect(rowOf("Node.js")[0]?.match(/(?<=`)[\^>][^`]+/g)).toEqual(engines.node.split(" || "));
-  expect(rowOf("Wrangler")[0]).toBe(`${peerDependencies.wrangler.replace("^", "")} or a later 4.x`);
+  expect(rowOf("Wrangler")[0]).toBe(`${WRANGLER_MIN} or a later 4.x`);
   expect(rowOf("Wrangler")[1]).toBe(devDependencies.wrangler);
+});
+
+// npm accepts a prerelease only for exactly this range. `>=0` would refuse it.
+test("no version of a peer dependency blocks an installation", () => {
+  expect(new Set(Object.values(peerDependencies))).toEqual(new Set(["*"]));
 });
 
 test("the compatibility dates are those that init and doctor use", () => {
