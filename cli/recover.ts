@@ -9,9 +9,11 @@ import { STANDBY_REGIONS } from "../routing/topology/standby.ts";
 import { type StandbysView, standbysSchema } from "../worker/admin/admin-schemas.ts";
 import { isLoopback } from "./connection.ts";
 import { CliError, EXIT, usageError } from "./exit.ts";
+import { cfCommand } from "./init/cf.ts";
 import { variablesOf } from "./init/requirements.ts";
+import { CF_NAME, isCf } from "./project/cf-lines.ts";
 import type { Change, Config } from "./project/change.ts";
-import { type Configuration, editedText, writeConfiguration } from "./project/configuration.ts";
+import { type Configuration, editedText, lineFor, writeConfiguration } from "./project/configuration.ts";
 import { placeOf } from "./project/environments.ts";
 import { deployWithWrangler } from "./project/wrangler.ts";
 import type { Session } from "./session.ts";
@@ -180,7 +182,12 @@ async function change(
   environment: string | undefined,
   variables: Readonly<Record<string, string>>,
 ): Promise<void> {
-  const after = editedText(configuration, changesFor(configuration.config ?? {}, environment, variables));
+  const changes = changesFor(configuration.config ?? {}, environment, variables);
+  if (isCf(configuration.file)) {
+    const next = `then run \`${cfCommand("deploy", environment)}\`; each shard recovers with its next request`;
+    throw new CliError(EXIT.failed, `${CF_NAME} is not changed: set ${lineFor(configuration.file, changes)} ${next}`);
+  }
+  const after = editedText(configuration, changes);
   if (after !== undefined) return writeConfiguration(configuration, after);
   const lines = Object.entries(variables).map(([name, value]) => `${name} = "${value}"`);
   throw new CliError(EXIT.failed, `the configuration is not changed: set ${lines.join(", ")}, and deploy it`);

@@ -25,12 +25,14 @@ import {
   variablesOf,
 } from "../init/requirements.ts";
 import { developmentFiles, secretsFileIn } from "../init/secrets.ts";
+import { evaluated, readEnvironment } from "../project/cf.ts";
+import { isCf } from "../project/cf-lines.ts";
 import { type Config, fieldAt } from "../project/change.ts";
 import { type Configuration, lineFor } from "../project/configuration.ts";
 import { type Entry, readEntry } from "../project/entry.ts";
 import { hideFromAssets } from "../project/exposure.ts";
 import { named, realPathOf, textOf } from "../project/files.ts";
-import { isRefusal, readWithWrangler } from "../project/wrangler.ts";
+import { isRefusal } from "../project/wrangler.ts";
 import { plural } from "../terminal/units.ts";
 import { type Check, fail, pass, skip, warn } from "./check.ts";
 import { triggerOfOwnJob } from "./own-job.ts";
@@ -45,7 +47,9 @@ export interface Configured {
   readonly checks: readonly Check[];
 }
 
-export async function checkConfiguration(found: Configuration, environment?: string): Promise<Configured> {
+export async function checkConfiguration(written: Configuration, environment?: string): Promise<Configured> {
+  // The second reading, below, reports a failure.
+  const found = await evaluated(written, environment).catch(() => written);
   const directory = path.dirname(found.file);
   const entry = await readEntry(found, [...CLASSES, ENTRYPOINT], environment);
   const suffix = environment === undefined ? "" : `.${environment}`;
@@ -55,7 +59,7 @@ export async function checkConfiguration(found: Configuration, environment?: str
     ...(await checkExposure(found, environment)),
   ];
   try {
-    const config = await readWithWrangler(found.file, environment);
+    const config = await readEnvironment(found.file, { env: environment });
     const read = readSettings(variablesOf(config, undefined));
     const checks = [
       ...(read.ok ? [configured(read.settings)] : [misconfigured(read.problems.join("; "))]),
@@ -77,10 +81,10 @@ export async function checkConfiguration(found: Configuration, environment?: str
   } catch (error) {
     if (!(error instanceof CliError || isRefusal(error))) throw error;
     const check =
-      error instanceof CliError
+      error instanceof CliError && !isCf(found.file)
         ? fail("wrangler", error.message, "this command reads the configuration with your project's Wrangler")
         : misconfigured(error.message);
-    return { config: undefined, checks: [check, ...secrets] };
+    return { config: undefined, checks: [check, ...wranglerVersion(found.file), ...secrets] };
   }
 }
 
@@ -140,7 +144,7 @@ function declared(config: Config, file: string): Check {
   return fail(
     "classes",
     `${path.basename(file)} does not declare ${missing.join(" and ")}`,
-    `\`npx halo-cache init\` adds ${lineFor(file, lines)}`,
+    `${isCf(file) ? "add" : "`npx halo-cache init` adds"} ${lineFor(file, lines)}`,
   );
 }
 

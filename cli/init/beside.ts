@@ -4,8 +4,9 @@
 import { existsSync } from "node:fs";
 import path from "node:path";
 import { usageError } from "../exit.ts";
+import { isCf } from "../project/cf-lines.ts";
 import { type Change, type Config, fieldAt } from "../project/change.ts";
-import { type Configuration, configurationsIn, lineFor } from "../project/configuration.ts";
+import { type Configuration, configurationsIn, lineFor, refuseObsolete } from "../project/configuration.ts";
 import { readEntry } from "../project/entry.ts";
 import {
   checkEnvironment,
@@ -22,6 +23,7 @@ import { addCommand } from "../project/package-manager.ts";
 import { runnableDate } from "../project/wrangler.ts";
 import type { Session } from "../session.ts";
 import { asksForHttp, chooseSize, type InitOptions, nameProblem, type Questions } from "./answers.ts";
+import { cfCommand } from "./cf.ts";
 import { DATE_TESTED } from "./compatibility.ts";
 import { pendingNotes } from "./other-environments.ts";
 import { consoleCommand, evictionNotes, type Plan, planConfiguration, relocationNotes } from "./plan.ts";
@@ -68,6 +70,7 @@ export async function planBeside(
   const secrets = isOpen ? await planSecrets(worker, options, app === undefined ? [] : [app]) : undefined;
   return {
     edits: [...edits, ...(secrets?.edits ?? [])],
+    changes: [...binding, ...kv.changes],
     advice: {
       place: "your Vitest configuration, if it has Cloudflare's plugin",
       lines: app === undefined ? [] : vitestLines(environment),
@@ -127,13 +130,14 @@ function vitestLines(environment: string | undefined): readonly string[] {
  */
 async function workerConfiguration(app: Configuration | undefined, options: InitOptions): Promise<Configuration> {
   const directory = app === undefined ? process.cwd() : path.dirname(app.file);
+  const file = path.join(directory, FOLDER, "wrangler.jsonc");
+  await refuseObsolete(file);
   const [existing] = await configurationsIn(path.join(directory, FOLDER));
   if (existing !== undefined) {
     const { exportsClasses } = await readEntry(existing, [ENTRYPOINT], options.env);
     if (exportsClasses || existing.config === undefined) return existing;
     throw usageError(`${named(existing.file)} describes a Worker without Halo: rename its folder`);
   }
-  const file = path.join(directory, FOLDER, "wrangler.jsonc");
   const appName = fieldAt(app?.config, ["name"]) ?? path.basename(directory).toLowerCase();
   const name = options.name ?? `${appName}-halo`;
   const problem = nameProblem(name);
@@ -197,7 +201,8 @@ function nextCommands(
 ): readonly string[] {
   const environment = env === undefined ? "" : ` --env ${env}`;
   const deploy = `npx wrangler deploy -c ${named(worker.file)}${environment}`;
-  const both = app === undefined ? "" : ` -c ${named(app.file)}`;
+  const usesCf = app !== undefined && isCf(app.file);
+  const both = app === undefined || usesCf ? "" : ` -c ${named(app.file)}`;
   return [
     ...(existsSync(path.join(path.dirname(worker.file), String(fieldAt(worker.config, ["main"]))))
       ? []
@@ -206,6 +211,7 @@ function nextCommands(
     isPages(app?.config)
       ? `npx wrangler pages dev${both} -c ${named(worker.file)}`
       : `npx wrangler dev${both} -c ${named(worker.file)}${environment}`,
+    ...(usesCf ? [`${cfCommand("dev", env)}   # in a second terminal`] : []),
     `${deploy}${secrets === undefined ? "" : ` --secrets-file ${named(secrets)}`}   # before your Worker`,
     consoleCommand(environment),
   ];

@@ -3,6 +3,7 @@
 
 import path from "node:path";
 import { usageError } from "../exit.ts";
+import { CF_NAME, isCf } from "../project/cf-lines.ts";
 import { type Change, type Config, changed } from "../project/change.ts";
 import { type Configuration, findConfiguration, lineFor } from "../project/configuration.ts";
 import { type Entry, readEntry } from "../project/entry.ts";
@@ -11,6 +12,7 @@ import { named } from "../project/files.ts";
 import type { Session } from "../session.ts";
 import { asksForHttp, chooseSize, type InitOptions, nameProblem, Questions } from "./answers.ts";
 import { planBeside } from "./beside.ts";
+import { cfCommand, planForCf } from "./cf.ts";
 import { chooseForDate } from "./early-date.ts";
 import { BASE_PATH, cronFor, entryLines } from "./entry-lines.ts";
 import { checkTools, hasTestPool } from "./old-tools.ts";
@@ -41,7 +43,8 @@ export async function init(session: Session, given: InitOptions): Promise<void> 
   checkEnvironment(found?.config, options.env);
   const toolNotes = checkTools(found?.file ?? path.resolve("wrangler.jsonc"));
   const questions = new Questions(session);
-  const plan = await (options.beside === true ? planBeside : planInside)(session, questions, found, options);
+  const planner = (options.beside === true ? planBeside : planInside).bind(undefined, session, questions);
+  const plan = await (found && isCf(found.file) ? planForCf(found, options, planner) : planner(found, options));
   const notes = [...plan.notes, ...toolNotes];
   await applyPlan(session, questions, { ...plan, notes }, options.dryRun === true);
 }
@@ -56,8 +59,8 @@ async function planInside(
   // Its refusals also apply with --beside, so they come before any error that recommends it.
   const kv = planReplacement(found, options.env, options.replaceKv);
   if (found === undefined) {
-    const advice = `\`npm create cloudflare\` creates a Worker, and ${BESIDE} one for Halo alone`;
-    throw usageError(`this folder has no wrangler.jsonc, wrangler.json or wrangler.toml: ${advice}`);
+    const advice = `\`npx cf init\` creates a Worker, and ${BESIDE} one for Halo alone`;
+    throw usageError(`this folder has no wrangler.jsonc, wrangler.json, wrangler.toml or ${CF_NAME}: ${advice}`);
   }
   const [config, environment] = [found.config ?? {}, options.env];
   const entry = await readEntry(found, [...CLASSES, ENTRYPOINT], environment);
@@ -84,13 +87,17 @@ async function planInside(
   const losesLogs = hasLogs(config, environment) && withoutInvocationLogs(config, environment).length > 0;
   return {
     edits: [...edits, ...kv.edits, ...(secrets?.edits ?? [])],
-    advice: { place: entry.main, lines: entryLines(entry, crons, isOpen, options.replaceKv !== undefined) },
+    changes,
+    advice: {
+      place: entry.main || "your entry file",
+      lines: entryLines(entry, crons, isOpen, options.replaceKv !== undefined),
+    },
     notes: [
       ...date.notes,
       ...(isNew && !entry.isHalo ? [OBJECTS_NOTE] : []),
       ...(undeclaredClasses(config, environment).length > 0 && !entry.isHalo ? [ROLLBACK_NOTE] : []),
       ...(isNew ? evictionNotes(options) : relocationNotes(current, variables)),
-      ...(losesLogs ? [LOGS_NOTE] : []),
+      ...(losesLogs && edits.length > 0 ? [LOGS_NOTE] : []),
       ...environmentNotes(config, after, environment),
       ...(hasOtherTriggers ? [TRIGGERS_NOTE] : []),
       ...(isRenamed ? [RENAME_NOTE] : []),
@@ -169,6 +176,7 @@ function httpNote(worker: string, basePath: string, secrets: string): string {
 
 function nextCommands(file: string, { config: given, env }: InitOptions, secrets?: string): readonly string[] {
   const options = `${given === undefined ? "" : ` --config ${named(file)}`}${env === undefined ? "" : ` --env ${env}`}`;
+  if (isCf(file)) return [cfCommand("dev", env), cfCommand("deploy", env), consoleCommand(options, "cf")];
   if (secrets === undefined)
     return [...["types", "dev", "deploy"].map((name) => `npx wrangler ${name}${options}`), consoleCommand(options)];
   return [`npx wrangler deploy${options} --secrets-file ${named(secrets)}`, `npx halo-cache doctor${options}`];

@@ -7,6 +7,7 @@ import type { Home } from "../../routing/regions/homes.ts";
 import { readSettings, type Variables } from "../../settings/read.ts";
 import { CliError, EXIT } from "../exit.ts";
 import { writePrivately, writeText } from "../files/partial-file.ts";
+import { CF_NAME, isCf } from "../project/cf-lines.ts";
 import type { Change } from "../project/change.ts";
 import { type Configuration, editedText, linesFor } from "../project/configuration.ts";
 import { difference, type Edit, named, textOf } from "../project/files.ts";
@@ -18,6 +19,10 @@ import type { InitOptions, Questions } from "./answers.ts";
 export interface Plan {
   /** In the order of writing. */
   readonly edits: readonly Edit[];
+  /** The changes of the application's configuration. `edits` has them, unless that is cloudflare.config.ts. */
+  readonly changes: readonly Change[];
+  /** The lines that the user adds to cloudflare.config.ts. Default: none. */
+  readonly declaration?: readonly string[];
   /** Lines that only the user can add, and the file or place that they belong to. */
   readonly advice: { readonly place: string; readonly lines: readonly string[] };
   /** Consequences that the user must know, one sentence each. */
@@ -35,7 +40,7 @@ export async function planConfiguration(
   found: Configuration,
   changes: readonly Change[],
 ): Promise<readonly Edit[]> {
-  if (changes.length === 0) return [];
+  if (changes.length === 0 || isCf(found.file)) return [];
   const after = editedText(found, changes);
   const name = path.basename(found.file);
   if (after === undefined) {
@@ -49,8 +54,8 @@ export async function planConfiguration(
 }
 
 /** The last of the next commands. `options`: those that select the configuration, each after a space. */
-export function consoleCommand(options: string): string {
-  return `npx halo-cache console${options}   # with --local for \`wrangler dev\`, like every command`;
+export function consoleCommand(options: string, tool = "wrangler"): string {
+  return `npx halo-cache console${options}   # with --local for \`${tool} dev\`, like every command`;
 }
 
 /** For the plan of a new cluster. The keys of a replaced KV binding are never evicted, so it gets no such note. */
@@ -86,14 +91,14 @@ function mainHomeOf({ HALO_HOME }: Variables): Home | undefined {
 
 /** Shows the edits, writes them if the user agrees, and says what to do next. */
 export async function applyPlan(session: Session, questions: Questions, plan: Plan, isDryRun: boolean): Promise<void> {
-  const { edits, advice, notes, next } = plan;
+  const { edits, declaration, advice, notes, next } = plan;
   if (!session.out.isJson) for (const edit of edits) show(session, edit);
-  if (isDryRun) return;
+  if (isDryRun) return session.out.isJson ? undefined : showLines(session, CF_NAME, declaration);
   if (edits.length > 0 && !(await questions.isYes("Make these changes?", true)))
     throw new CliError(EXIT.failed, "cancelled; nothing was changed");
   await write(edits);
   if (!session.out.isJson) return report(session, plan);
-  session.out.json({ written: edits.map(({ file }) => file), lines: advice.lines, notes, next });
+  session.out.json({ written: edits.map(({ file }) => file), declaration, lines: advice.lines, notes, next });
 }
 
 function show({ out }: Session, edit: Edit): void {
@@ -116,13 +121,19 @@ async function write(edits: readonly Edit[]): Promise<void> {
   }
 }
 
-function report({ out }: Session, { edits, advice, notes, next }: Plan): void {
+function showLines({ out }: Session, place: string, lines: readonly string[] = []): void {
+  if (lines.length > 0) out.line(`\nAdd to ${printable(place)}:\n`);
+  for (const line of lines) out.line(`  ${printable(line)}`.trimEnd());
+}
+
+function report(session: Session, { edits, declaration = [], advice, notes, next }: Plan): void {
+  const { out } = session;
   out.line();
   for (const { file } of edits) out.line(`wrote ${printable(named(file))}`);
-  if (edits.length === 0) out.line("nothing to change: the configuration is complete");
+  if (edits.length + declaration.length === 0) out.line("nothing to change: the configuration is complete");
   for (const note of notes) out.line(`\n${printable(note)}`);
-  if (advice.lines.length > 0) out.line(`\nAdd to ${printable(advice.place)}:\n`);
-  for (const line of advice.lines) out.line(`  ${printable(line)}`.trimEnd());
+  showLines(session, CF_NAME, declaration);
+  showLines(session, advice.place, advice.lines);
   out.line("\nNext:\n");
   for (const command of next) out.line(`  ${printable(command)}`);
 }

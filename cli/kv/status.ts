@@ -4,10 +4,10 @@ import type { KVMigrationStatus } from "../../client/kv/jobs.ts";
 import type { KVReplacement } from "../../settings/kv-replacements.ts";
 import { EXIT, usageError } from "../exit.ts";
 import { bindingsIn, lastStepOf, listedIn } from "../init/replace-kv.ts";
+import { readEnvironment } from "../project/cf.ts";
 import { findConfiguration } from "../project/configuration.ts";
 import { checkEnvironment } from "../project/environments.ts";
 import { named } from "../project/files.ts";
-import { readWithWrangler } from "../project/wrangler.ts";
 import type { Session } from "../session.ts";
 import { openKV, replacedBindingsIn } from "./binding.ts";
 import { called } from "./keys.ts";
@@ -40,7 +40,7 @@ export async function showStatus(session: Session, name: string | undefined): Pr
   const found = await findConfiguration(options.config);
   if (found === undefined) throw usageError("this folder has no Wrangler configuration: pass --config");
   checkEnvironment(found.config, options.env || undefined);
-  const config = await readWithWrangler(found.file, options.env);
+  const config = await readEnvironment(found.file, options);
   const replaced = replacedBindingsIn(config);
   const sources = [...replaced.values()];
   const plain = bindingsIn(config, undefined, "kv_namespaces")

@@ -5,8 +5,10 @@ import path from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { usageError } from "../exit.ts";
 import { writeText } from "../files/partial-file.ts";
+import { CF_NAME, cfLines, isCf } from "./cf-lines.ts";
 import { type Change, type Config, changed } from "./change.ts";
-import { textOf } from "./files.ts";
+import { withoutComments } from "./entry.ts";
+import { named, textOf } from "./files.ts";
 import { changeJsonc, parseJsonc } from "./jsonc.ts";
 import { changeToml, parseToml } from "./toml.ts";
 
@@ -16,7 +18,7 @@ const NAMES = ["wrangler.json", "wrangler.jsonc", "wrangler.toml"];
 export interface Configuration {
   readonly file: string;
   readonly text: string;
-  /** The parsed text. Undefined: the text cannot be parsed. */
+  /** The parsed text. Undefined: the text cannot be parsed, or is a program (cf.ts). */
   readonly config: Config | undefined;
   /** Whether the file does not exist yet. Default: false. */
   readonly isNew?: boolean;
@@ -24,20 +26,44 @@ export interface Configuration {
 
 /**
  * Returns the configuration in the file `given`, or else the one in the working directory. Undefined: there is none.
+ * It is never a Wrangler file that cloudflare.config.ts has replaced.
  */
 export async function findConfiguration(given: string | undefined): Promise<Configuration | undefined> {
-  for (const name of given === undefined ? NAMES : [given]) {
-    const file = path.resolve(name);
-    const text = await textOf(file);
-    if (text !== undefined) return { file, text, config: parse(file, text) };
+  if (given === undefined) {
+    let found = await cfWorkerIn(".");
+    for (const name of NAMES) found ??= await read(name);
+    return found;
   }
-  if (given !== undefined) throw usageError(`there is no file ${given}`);
-  return undefined;
+  await refuseObsolete(given);
+  const found = await read(given);
+  if (found === undefined) throw usageError(`there is no file ${given}`);
+  return found;
 }
 
-/** Returns the configurations in a folder that this user can read. */
+/** Throws a usage error for a Wrangler file that `cf migrate` has left behind. No deployment reads it. */
+export async function refuseObsolete(file: string): Promise<void> {
+  const current = NAMES.includes(path.basename(file)) ? await cfWorkerIn(path.dirname(file)) : undefined;
+  if (current !== undefined)
+    throw usageError(`${named(path.resolve(file))} is obsolete: ${named(current.file)} configures this Worker`);
+}
+
+/** Ignores a cloudflare.config.ts that only selects an account: it neither names a Worker nor can import one. */
+async function cfWorkerIn(directory: string): Promise<Configuration | undefined> {
+  const found = await read(path.join(directory, CF_NAME));
+  return /worker|\b(?:from|import\()\s*["'](?!cf\/config)/i.test(withoutComments(found?.text ?? ""))
+    ? found
+    : undefined;
+}
+
+async function read(name: string): Promise<Configuration | undefined> {
+  const file = path.resolve(name);
+  const text = await textOf(file);
+  return text === undefined ? undefined : { file, text, config: isCf(file) ? undefined : parse(file, text) };
+}
+
+/** Returns the Wrangler files in a folder that this user can read. */
 export async function configurationsIn(directory: string): Promise<readonly Configuration[]> {
-  const found = NAMES.map((name) => findConfiguration(path.join(directory, name)).catch(() => undefined));
+  const found = NAMES.map((name) => read(path.join(directory, name)).catch(() => undefined));
   return (await Promise.all(found)).filter((each) => each !== undefined);
 }
 
@@ -69,6 +95,7 @@ function plain(config: Config | undefined): unknown {
 
 /** Returns the changes as lines in the file's format, for users who add them by hand. */
 export function linesFor(file: string, changes: readonly Change[]): string {
+  if (isCf(file)) return cfLines(changes).join("\n");
   if (isToml(file)) return changes.reduce(changeToml, "").trim();
   return changes.reduce(changeJsonc, "{\n}\n").trim().split("\n").slice(1, -1).join("\n");
 }

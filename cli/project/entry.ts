@@ -4,7 +4,7 @@
 import { readFile } from "node:fs/promises";
 import path from "node:path";
 import { projectRoot } from "../local/directories.ts";
-import type { Configuration } from "./configuration.ts";
+import type { Config } from "./change.ts";
 import { valueIn } from "./environments.ts";
 
 /** Matches paths in folders that a build writes. */
@@ -37,7 +37,7 @@ export interface Entry {
 
 /** Reads the entry file of the environment. `classes`: the names that it must export. */
 export async function readEntry(
-  { file, config }: Configuration,
+  { file, config }: { readonly file: string; readonly config: Config | undefined },
   classes: readonly string[],
   environment?: string,
 ): Promise<Entry> {

@@ -2,6 +2,7 @@
 // writes them into the file that the cluster is deployed from, and `halo-cache import` compares them with the cluster's.
 
 import { readFile } from "node:fs/promises";
+import path from "node:path";
 import { parseEnv } from "node:util";
 import { validate } from "../../common/validate.ts";
 import { isPortable, type SettingTexts, settingsToChange } from "../../settings/portable.ts";
@@ -10,6 +11,8 @@ import { settingsSchema } from "../../worker/admin/backup/format.ts";
 import { CliError, EXIT, usageError } from "../exit.ts";
 import { ifMissing, OWNER_ONLY, writeText } from "../files/partial-file.ts";
 import { variablesOf } from "../init/requirements.ts";
+import { readEnvironment } from "../project/cf.ts";
+import { cfLines, isCf } from "../project/cf-lines.ts";
 import { editedText, findConfiguration, writeConfiguration } from "../project/configuration.ts";
 import { checkEnvironment, placeOf } from "../project/environments.ts";
 import type { Session } from "../session.ts";
@@ -59,6 +62,20 @@ export async function differingSettings(session: Session, exported: unknown): Pr
  */
 export async function writeSettings(exported: unknown, file: string, environment?: string): Promise<SettingTexts> {
   const wanted = checkedSettings(exported);
+  if (isCf(file)) {
+    const missing = settingsToChange(
+      variablesOf(await readEnvironment(path.resolve(file), { env: environment }), undefined),
+      wanted,
+    );
+    const changes = Object.entries(missing).map(([name, value]) => ({ path: ["vars", name], value }));
+    if (changes.length === 0) return missing;
+    throw new CliError(
+      EXIT.failed,
+      `${file} is not changed: set ${cfLines(changes)
+        .map((line) => line.trim())
+        .join(" ")}`,
+    );
+  }
   if (/\.(?:toml|jsonc?)$/.test(file)) return await writeVars(wanted, file, environment);
   if (environment !== undefined) throw usageError(`${file} has no Wrangler environments: remove --env`);
   if (file.endsWith(".env")) return await writeEnvFile(wanted, file);

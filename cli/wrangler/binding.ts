@@ -9,10 +9,11 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { CliError, END_SIGNALS, EXIT } from "../exit.ts";
 import { DATE_MIN } from "../init/compatibility.ts";
+import { readEnvironment } from "../project/cf.ts";
 import { type Config, isObject } from "../project/change.ts";
 import type { Configuration } from "../project/configuration.ts";
 import { checkEnvironment } from "../project/environments.ts";
-import { loadWrangler, readWithWrangler } from "../project/wrangler.ts";
+import { loadWrangler } from "../project/wrangler.ts";
 import type { Session } from "../session.ts";
 import { printable } from "../terminal/escape.ts";
 
@@ -36,7 +37,7 @@ export async function openBinding(
   const environment = session.options.env || undefined;
   checkEnvironment(project.config, environment);
   loadEnvFiles(environment);
-  const config = await readWithWrangler(project.file, session.options.env);
+  const config = await readEnvironment(project.file, session.options);
   const chosen = choose(config);
   const label = `${isLocal ? "`wrangler dev` of" : "the deployed Worker"} ${chosen.service}`;
   session.out.note(`using ${printable(label)}`);

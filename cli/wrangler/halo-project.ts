@@ -6,6 +6,8 @@ import { usageError } from "../exit.ts";
 import { bindingsIn, KV_ENTRYPOINT } from "../init/replace-kv.ts";
 import { CLASSES, ENTRYPOINT, undeclaredClasses } from "../init/requirements.ts";
 import { projectRoot } from "../local/directories.ts";
+import { evaluated, readEnvironment } from "../project/cf.ts";
+import { isCf } from "../project/cf-lines.ts";
 import type { Config } from "../project/change.ts";
 import { type Configuration, findConfiguration } from "../project/configuration.ts";
 import { checkEnvironment, workerNameOf } from "../project/environments.ts";
@@ -19,15 +21,24 @@ export const BESIDE_CONFIGURATION = path.join("halo", "wrangler.jsonc");
  */
 export async function findProject(given: string | undefined, isRequired: boolean): Promise<Configuration | undefined> {
   const own = await findConfiguration(given);
-  const isBeside = given === undefined && !usesHalo(own?.text) && existsSync(BESIDE_CONFIGURATION);
+  const isBeside = given === undefined && existsSync(BESIDE_CONFIGURATION) && !(await usesHalo(own));
   const found = isBeside ? await findConfiguration(BESIDE_CONFIGURATION) : own;
   if (isRequired && found === undefined) throw usageError("this folder has no Wrangler configuration: pass --config");
   if (isRequired || found === undefined) return found;
-  return usesHalo(found.text) && path.dirname(found.file) !== path.resolve(projectRoot) ? found : undefined;
+  return (await usesHalo(found)) && path.dirname(found.file) !== path.resolve(projectRoot) ? found : undefined;
 }
 
 /** Reads the text, so that a configuration with a syntax error is reported, and no other cluster is used in its place. */
-function usesHalo(text = ""): boolean {
+async function usesHalo(found: Configuration | undefined): Promise<boolean> {
+  if (found === undefined) return false;
+  if (!isCf(found.file)) return namesHalo(found.text);
+  // A program may import its declarations. `cf migrate` drops the classes, and keeps the variables.
+  const config = await readEnvironment(found.file, {}).catch(() => undefined);
+  const text = found.text + JSON.stringify(config);
+  return config === undefined || namesHalo(text) || text.includes("HALO_REPLICAS");
+}
+
+function namesHalo(text: string): boolean {
   return [...CLASSES, ENTRYPOINT, KV_ENTRYPOINT].some((name) => text.includes(name));
 }
 
@@ -67,7 +78,8 @@ export async function findHaloConfiguration(
   environment: string | undefined,
 ): Promise<Configuration> {
   const advice = "run it where the cluster is deployed from, or pass --config";
-  const own = await findConfiguration(given);
+  const written = await findConfiguration(given);
+  const own = written && (await evaluated(written, environment));
   const isBeside = given === undefined && !containsHalo(own, environment) && existsSync(BESIDE_CONFIGURATION);
   const found = isBeside ? await findConfiguration(BESIDE_CONFIGURATION) : own;
   if (found === undefined) throw usageError(`this folder has no Wrangler configuration: ${advice}`);

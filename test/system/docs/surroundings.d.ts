@@ -38,3 +38,6 @@ declare const user: User;
 declare const id: string;
 declare const ip: string;
 declare function render(name: string): Promise<string>;
+
+// This project does not install `cf`. `npm run test:frameworks` runs the block that imports it.
+declare module "cf/config";

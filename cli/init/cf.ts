@@ -1,0 +1,58 @@
+// `init` in a project of the command `cf`. It plans as for Wrangler, and prints the changes of cloudflare.config.ts.
+
+import { type CliError, EXIT, usageError } from "../exit.ts";
+import { evaluated } from "../project/cf.ts";
+import { CF_NAME, cfLines } from "../project/cf-lines.ts";
+import { type Configuration, lineFor } from "../project/configuration.ts";
+import { installWrangler, manifestOf } from "../project/wrangler.ts";
+import type { InitOptions } from "./answers.ts";
+import type { Plan } from "./plan.ts";
+import { CLASSES, TOKEN_VARIABLE } from "./requirements.ts";
+
+type Planner = (found: Configuration, options: InitOptions) => Promise<Plan>;
+
+export async function planForCf(found: Configuration, options: InitOptions, planner: Planner): Promise<Plan> {
+  // Only the bundler knows which folder it publishes, so a file with a token could become a static asset.
+  if (options.http === true)
+    throw usageError(
+      `--http writes no token in a project with ${CF_NAME}: add \`${TOKEN_VARIABLE}: bindings.secret()\` to its env, and follow docs/use/http-access.md`,
+    );
+  const notes: string[] = [];
+  const read = await evaluated(found, options.env).catch((error: CliError) => {
+    refuseToGuess(found, options, error);
+    notes.push(`Your configuration was not checked, because ${error.message}`);
+    return found;
+  });
+  const plan = await planner(read, { ...options, http: false });
+  if (plan.changes.some(({ path }) => path.includes("kv_namespaces")))
+    throw usageError(`with ${CF_NAME}, --replace-kv works only for Halo inside your Worker: remove --beside`);
+  const lines = cfLines(plan.changes);
+  const helpers = ["bindings", "exports", "triggers"].filter((name) => lines.join().includes(`${name}.`));
+  const head = [
+    ...(helpers.length === 0 ? [] : [`// In the import from "cf/config": ${helpers.join(", ")}`]),
+    "// In `worker`, merged with the fields that it already has:",
+  ];
+  const install = `${installWrangler(found.file)}   # Halo's commands reach your Worker through it`;
+  return {
+    ...plan,
+    declaration: lines.length === 0 ? [] : [...head, ...lines],
+    notes: [...notes, ...plan.notes],
+    next: [...(manifestOf(found.file, "wrangler") === undefined ? [install] : []), ...plan.next],
+  };
+}
+
+/** Returns a command of `cf` for the selected mode. */
+export function cfCommand(name: string, mode: string | undefined): string {
+  return `npx cf ${name}${mode === undefined ? "" : ` --mode ${mode}`}`;
+}
+
+/** Throws unless the lines of a new installation are right without the contents of the unreadable file. */
+function refuseToGuess({ file, text }: Configuration, options: InitOptions, error: CliError): void {
+  if (error.exitCode === EXIT.usage || options.beside === true || options.replaceKv !== undefined) throw error;
+  // The variables of a new cluster would resize the existing one.
+  if (!text.includes("HALO_")) return;
+  if (CLASSES.every((name) => text.includes(name))) throw error;
+  // `cf migrate` keeps the variables and drops the migrations.
+  const classes = CLASSES.map((name) => ({ path: ["exports", name], value: true }));
+  throw usageError(`${error.message} For Halo, its \`worker\` needs ${lineFor(file, classes)}`);
+}

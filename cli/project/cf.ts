@@ -1,0 +1,89 @@
+// Projects of Cloudflare's command `cf`. Their configuration is a TypeScript program, so this program never edits it. The
+// project's own `cf` evaluates it, and converts the result to Wrangler's fields, which all commands understand.
+
+import { existsSync } from "node:fs";
+import { createRequire } from "node:module";
+import path from "node:path";
+import { pathToFileURL } from "node:url";
+import { isDeepStrictEqual } from "node:util";
+import { CliError, EXIT, usageError } from "../exit.ts";
+import { CF_NAME, isCf } from "./cf-lines.ts";
+import type { Config } from "./change.ts";
+import type { Configuration } from "./configuration.ts";
+import { addCommand } from "./package-manager.ts";
+import { manifestOf, readWithWrangler } from "./wrangler.ts";
+
+type Parsed =
+  | { readonly success: true; readonly data: unknown }
+  | { readonly success: false; readonly error: { readonly issues: { path: unknown[]; message: string }[] } };
+
+/** The package @cloudflare/config, with which `cf` reads the file. */
+interface Loader {
+  loadAndParseConfig(
+    file: string,
+    context: { mode: string | undefined; isPreview: false },
+  ): Promise<{ result: Parsed }>;
+  convertToWranglerConfig(data: unknown): Config;
+}
+
+interface Selection {
+  /** The environment of Wrangler, or the mode of `cf`. */
+  readonly env?: string | undefined;
+  readonly local?: boolean | undefined;
+}
+
+/** Reads one environment of a configuration with the tool that deploys it. Throws if that tool refuses it. */
+export async function readEnvironment(file: string, { env, local }: Selection): Promise<Config> {
+  if (!isCf(file)) return await readWithWrangler(file, env);
+  const usual = defaultMode(file, local === true);
+  const mode = (env ?? process.env.CLOUDFLARE_ENV) || usual;
+  const config = await evaluate(file, mode);
+  // The file has no list of its modes. So a mistyped one would select the default Worker, which is often production.
+  if (mode !== usual && isDeepStrictEqual(config, await evaluate(file, usual).catch(() => undefined)))
+    throw usageError(`${CF_NAME} has no separate configuration for the mode "${mode}": correct or remove --env`);
+  return config;
+}
+
+/** Gives cloudflare.config.ts the `config` of a Wrangler file whose only environment is the mode. Throws if it fails. */
+export async function evaluated(found: Configuration, env: string | undefined): Promise<Configuration> {
+  if (!isCf(found.file)) return found;
+  const config = await readEnvironment(found.file, { env });
+  if (env === undefined) return { ...found, config };
+  const usual = await readEnvironment(found.file, { env: "" }).catch(() => config);
+  return { ...found, config: { name: usual.name, env: { [env]: config } } };
+}
+
+/** Returns the mode of `cf dev` or `cf deploy` without --mode, which depends on the project's bundler. */
+function defaultMode(file: string, isLocal: boolean): string | undefined {
+  const usesWrangler = existsSync(path.join(path.dirname(file), "wrangler.config.ts"));
+  if (usesWrangler || manifestOf(file, "@cloudflare/vite-plugin") === undefined) return undefined;
+  return isLocal ? "development" : "production";
+}
+
+async function evaluate(file: string, mode: string | undefined): Promise<Config> {
+  const directory = path.dirname(file);
+  try {
+    if (manifestOf(file, "cf") === undefined)
+      throw new Error(`cf is not installed: run \`${addCommand(directory)} -D cf\``);
+    const loader = await loaderOf(file);
+    const { result } = await loader.loadAndParseConfig(file, { mode, isPreview: false });
+    if (!result.success)
+      throw new Error(result.error.issues.map((each) => `${each.path.join(".")}: ${each.message}`).join("; "));
+    const config = loader.convertToWranglerConfig(result.data);
+    if (typeof config.main !== "string") return config;
+    // An imported entry file has an absolute path.
+    const main = path.relative(directory, path.resolve(directory, config.main));
+    return { ...config, main: main.split(path.sep).join("/") };
+  } catch (error) {
+    throw new CliError(EXIT.failed, `${CF_NAME} cannot be read: ${error instanceof Error ? error.message : error}`);
+  }
+}
+
+/** Searches the folders itself, because the package has no export that `require` can resolve. */
+async function loaderOf(file: string): Promise<Loader> {
+  const folders = createRequire(createRequire(file).resolve("cf/package.json")).resolve.paths("@cloudflare/config");
+  const found = folders?.map((at) => path.join(at, "@cloudflare/config/dist/index.mjs")).find(existsSync);
+  const loader = found === undefined ? undefined : await import(pathToFileURL(found).href);
+  if (loader?.loadAndParseConfig && loader.convertToWranglerConfig) return loader;
+  throw new Error("Halo does not support this version of cf: see docs/reference/cli.md");
+}

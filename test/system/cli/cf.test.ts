@@ -1,0 +1,142 @@
+// The commands in a project of `cf`, with an imitation of its loader. `npm run test:frameworks` runs the real one.
+//
+// Invariant: no command edits cloudflare.config.ts, and none edits or reads the Wrangler file that it has replaced.
+
+import { readFileSync } from "node:fs";
+import { PassThrough } from "node:stream";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { unstable_readConfig } from "wrangler";
+import { EXPORT_LINE } from "../../../cli/init/entry-lines.ts";
+import { recover } from "../../../cli/recover.ts";
+import { Output } from "../../../cli/terminal/output.ts";
+import { writeSettings } from "../../../cli/transfer/settings.ts";
+import { halo } from "../../support/cli.ts";
+import { readPage } from "../../support/procedure.ts";
+import { createProject, HEAD } from "./init-project.ts";
+
+const CF = "cloudflare.config.ts";
+const OBJECT = { type: "durable-object", storage: "sqlite" };
+const INSIDE = { exports: { HaloReplica: OBJECT, HaloDirectory: OBJECT } };
+const TOOLS = {
+  "node_modules/wrangler/index.js": "module.exports = { ...globalThis.imitatedWrangler };",
+  "node_modules/cf/package.json": "{}",
+  "node_modules/@cloudflare/config/dist/index.mjs": `
+    export const loadAndParseConfig = (file, { mode }) => ({ result: { success: true, data: imitatedWorker(mode) } });
+    export const convertToWranglerConfig = (data) => data;`,
+};
+
+/** Enters a project after `cf migrate`. `worker` returns Wrangler's fields for a mode. */
+async function migrated(worker: (mode?: string) => object, files = {}) {
+  const all = { [CF]: 'export { default } from "./shop.ts";', ...TOOLS, ...files };
+  const project = await createProject({ ...INSIDE, name: "obsolete" }, all);
+  const reached: string[] = [];
+  const getPlatformProxy = async ({ configPath }: { configPath: string }) => {
+    const [{ binding, service }] = JSON.parse(readFileSync(configPath, "utf8")).services;
+    reached.push(service);
+    const fetch = async () => Response.json({ count: 7 });
+    return { env: { [binding]: { fetch, put: async () => undefined } }, dispose: async () => undefined };
+  };
+  vi.stubGlobal("imitatedWrangler", { unstable_readConfig, getPlatformProxy });
+  vi.stubGlobal("imitatedWorker", (mode?: string) => ({ ...HEAD, name: "shop", ...worker(mode) }));
+  const texts = () => Promise.all([CF, "wrangler.jsonc"].map(project.read));
+  const [before, directory] = [await texts(), process.cwd()];
+  process.chdir(project.directory);
+  onTestFinished(async () => {
+    process.chdir(directory);
+    vi.unstubAllGlobals();
+    expect(await texts()).toEqual(before);
+  });
+  return { ...project, reached };
+}
+
+function incomplete(): never {
+  throw new Error("Migration incomplete.");
+}
+
+async function declaration(...args: readonly string[]): Promise<string[]> {
+  return JSON.parse((await halo(["init", "--json", ...args])).stdout).declaration;
+}
+
+test("init prints the lines of the install page", async () => {
+  await migrated(() => ({}));
+  const lines = (await declaration()).filter((line) => !line.startsWith("//"));
+  expect(lines).toContain('  HaloReplica: exports.durableObject({ storage: "sqlite" }),');
+  for (const line of lines) expect(readPage("docs/use/install.md")).toContain(line);
+});
+
+test.each([
+  [["--beside"], 'HALO: bindings.worker({ worker: "shop-halo", exportName: "HaloEntrypoint" })'],
+  [["--replace-kv", "S"], 'HALO_KV: bindings.json({"S":{"namespace":"kv.s","read":"kv"}})'],
+  [[], "compatibilityFlags: ["],
+])("init %j prints its changes in the syntax of cf", async (args, line) => {
+  await migrated(() => ({ compatibility_date: "2025-10-01", kv_namespaces: [{ binding: "S", id: "1" }] }));
+  expect((await declaration(...args)).join()).toContain(line);
+});
+
+test("init does not resize the cluster of an incomplete migration, and names the missing classes", async () => {
+  await migrated(incomplete, { [CF]: 'worker: { env: { HALO_REPLICAS: bindings.text("3") } }' });
+  const { stdout, stderr } = await halo(["init"]);
+  expect([stdout, stderr]).toEqual(["", expect.stringMatching(/Migration incomplete.*HaloReplica: exports/)]);
+});
+
+test.each([["init"], ["doctor"], ["count"], ["kv", "status"]])("%s refuses the obsolete file", async (...args) => {
+  await migrated(() => INSIDE);
+  expect((await halo([...args, "--config", "wrangler.jsonc"])).stderr).toContain("wrangler.jsonc is obsolete");
+});
+
+test("a file that only selects an account leaves the Wrangler file in use", async () => {
+  const { reached } = await migrated(incomplete, { [CF]: 'export default { accountId: "1" }; // for the Worker' });
+  await halo(["count"]);
+  expect(reached).toEqual(["obsolete"]);
+});
+
+test("commands reach the Worker of the mode, and a mistyped mode reaches none", async () => {
+  const services = [{ binding: "S", service: "sessions", entrypoint: "HaloKV" }];
+  const { reached } = await migrated((mode) => ({ ...INSIDE, services, name: mode === "staging" ? mode : "shop" }));
+  for (const line of ["count", "count --env staging", "count --env stagin", "kv put S a 1"])
+    await halo(line.split(" "));
+  expect(reached).toEqual(["shop", "staging", "sessions"]);
+});
+
+test("with Vite, the default modes are those of its build and its server", async () => {
+  const vite = { "node_modules/@cloudflare/vite-plugin/package.json": "{}" };
+  const { reached } = await migrated((name) => ({ ...INSIDE, name }), vite);
+  for (const where of ["--remote", "--local"]) await halo(["count", where]);
+  expect(reached).toEqual(["production", "development"]);
+});
+
+test("a file that cannot be read is reported, and the documented file reaches the Worker by its name", async () => {
+  const byName = /halo\.json`:\s+```json\n(.*?)```/s.exec(readPage("docs/reference/cli.md"))?.[1];
+  const { reached } = await migrated(incomplete, { "halo.json": byName });
+  expect((await halo(["count"])).stderr).toContain("Migration incomplete");
+  await halo(["count", "--config", "halo.json"]);
+  expect(reached).toEqual(["shop"]);
+});
+
+test("doctor finds the classes that only the obsolete file declares", async () => {
+  await migrated(() => ({}), { "src/index.ts": EXPORT_LINE });
+  const { stdout } = await halo(["doctor", "--offline"]);
+  expect(stdout).toMatch(/✗ classes +cloudflare\.config\.ts.*\n.*durableObject.*\n✓ entry/);
+});
+
+test("import --settings prints the settings that differ", async () => {
+  await migrated(() => INSIDE);
+  const settings = { HALO_DEFAULT_CONSISTENCY: "eventual" };
+  await expect(writeSettings(settings, "wrangler.jsonc")).rejects.toThrow("is obsolete");
+  await expect(writeSettings(settings, CF)).rejects.toThrow('HALO_DEFAULT_CONSISTENCY: bindings.text("eventual")');
+});
+
+test("recover prints the variables, and leaves the deployment to cf", async () => {
+  await migrated(() => INSIDE);
+  const stream = new PassThrough() as never;
+  const standbys = [{ shard: 0, index: 7, writtenAt: 0, keys: 1 }];
+  const view = { recordedAt: 0, incarnation: 1, homeSetting: "weur:enam", standbys };
+  const session = {
+    out: new Output({ stdout: stream, stderr: stream, isJson: true }),
+    surroundings: { environment: {}, stderr: stream },
+    target: async () => ({ url: "https://halo.internal" }),
+    admin: async () => ({ read: async () => ({ ...view, slotsAtRisk: [], silent: [], abandoned: [] }) }),
+    confirm: async () => undefined,
+  };
+  await expect(recover(session as never, { from: "enam" })).rejects.toThrow(/text\("2:enam"\).*npx cf deploy/);
+});
