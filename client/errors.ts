@@ -226,14 +226,22 @@ export interface Problem {
   readonly sourceVersion?: unknown;
 }
 
-/** Creates the error of a failed reply. `problem`: its body, or `{}`. */
-export function errorOfReply({ status, headers }: HaloResponse, problem: Problem): HaloError {
-  // A reply without a problem type comes from the platform or from a proxy.
-  const slug = /\/problems\/([a-z0-9-]+)$/.exec(`${problem.type}`)?.[1] ?? `http-${status}`;
+/** The page of a proxy may have another encoding than UTF-8. */
+const lenientDecoder = /* @__PURE__ */ new TextDecoder();
+
+/** Creates the error of a failed reply. `implied`: the problem of a reply that cannot have a body. */
+export function errorOfReply(
+  { status, headers }: Omit<HaloResponse, "body">,
+  body: Uint8Array,
+  implied?: Problem,
+): HaloError {
+  const text = lenientDecoder.decode(body);
   // For a failed transaction, `at` is the position of the failed operation, and `result` says what was wrong with it.
-  const { detail, retryable, at, result, failedHomes } = problem;
-  return errorOf(slug, status, {
-    detail,
+  const { type, detail, retryable, at, result, failedHomes } = implied ?? problemOf(text);
+  // A reply without a problem type comes from the platform or from a proxy.
+  const slug = /\/problems\/([a-z0-9-]+)$/.exec(`${type}`)?.[1];
+  return errorOf(slug ?? `http-${status}`, status, {
+    detail: slug ? detail : causeOf(headers, text, detail),
     retryable,
     retryAfterMs: retryAfterMsOf(headers),
     version: numberOf(headers.etag),
@@ -242,6 +250,40 @@ export function errorOfReply({ status, headers }: HaloResponse, problem: Problem
     ...(at !== undefined && { at, problem: result?.problem }),
   });
 }
+
+function problemOf(text: string): Problem {
+  try {
+    return Object(JSON.parse(text));
+  } catch {
+    return {};
+  }
+}
+
+/**
+ * Returns what a reply of the platform or a proxy says: Cloudflare's error code, and the title of a page or the beginning
+ * of a text. The rest of a page may have the caller's IP address. Undefined: the reply says nothing.
+ */
+function causeOf(headers: HaloResponse["headers"], text: string, detail: unknown): string | undefined {
+  if (headers["cf-mitigated"] === "challenge") return "Cloudflare's bot challenge";
+  const code = /error[-_]code"[>: ]+(\d+)/.exec(text)?.[1];
+  const words = detail ?? /<(?:title|h1)>([^<]*)/i.exec(text)?.[1] ?? text.split("<", 1)[0];
+  return excerptOf(code ? `error code: ${code} ${words}` : `${words}`) || undefined;
+}
+
+/**
+ * Makes another program's text fit for a log: one short line of printable ASCII. The text may repeat the request, so
+ * this removes credentials, paths, which contain keys, and every word that is long enough to be a token.
+ */
+export function excerptOf(text: string): string {
+  return text
+    .slice(0, SEARCHED_CHARS_MAX)
+    .replace(/[^!-~]+/g, " ")
+    .replace(/Bearer \S+|\/\S+|[^ "]{16,}/gi, "...")
+    .trim()
+    .slice(0, SHOWN_CHARS_MAX);
+}
+
+const SEARCHED_CHARS_MAX = 10_000;
 
 /** Creates the error of a problem, from a reply or from a result in a batch. */
 export function errorOf(

@@ -1,7 +1,7 @@
 // `halo-cache import`: checks the whole file, then sends one segment after another. So a file that is truncated, altered or of a
 // newer format changes nothing. After an interruption, the import can be repeated from the start.
 
-import { errorOfReply, type HaloError, HaloNetworkError, type Problem } from "../../client/errors.ts";
+import { errorOfReply, type HaloError, HaloNetworkError } from "../../client/errors.ts";
 import { parseBody } from "../../client/json.ts";
 import { sleep } from "../../client/retry.ts";
 import { type HaloResponse, readBytes } from "../../client/transport.ts";
@@ -233,9 +233,5 @@ async function sendSegment(
   }
   const bytes = await readBytes(response.body);
   if (response.status === 200) return checked(importReplySchema, "/admin/v1/import", parseBody<unknown>(bytes));
-  return errorOfReply(response, problemIn(response, bytes));
-}
-
-function problemIn({ headers }: HaloResponse, bytes: Uint8Array): Problem {
-  return /json/.test(headers["content-type"] ?? "") ? parseBody<Problem>(bytes) : {};
+  return errorOfReply(response, bytes);
 }

@@ -458,3 +458,32 @@ test("types follow the codec", () => {
   // @ts-expect-error a client needs a token, a binding or a transport
   void (() => new Halo({ url: "https://halo.test" }));
 });
+
+describe("a reply of the platform or of a proxy", () => {
+  const PAGE = `<html><title>Worker exceeded resource limits | app.my-name.workers.dev | Cloudflare</title>
+    <span class="cf-error-code">1102</span> Your IP: 192.0.2.7`;
+  const answering = (body: string | Uint8Array<ArrayBuffer>, init: ResponseInit) =>
+    connect({ fetch: async () => new Response(body, init), retry: { attemptsMax: 1 } }).halo;
+
+  test.each([
+    ["a text", "error code: 1102\n", "error code: 1102"],
+    ["a page", PAGE, "error code: 1102 Worker exceeded resource limits | ... | Cloudflare"],
+    ["a document", '{"error_code":1015,"detail":"Slow\\u001b down"}', "error code: 1015 Slow down"],
+    ["other JSON", '{"message":"Forbidden"}', '{"message":"Forbidden"}'],
+    ["a page without a title", "<p>192.0.2.7", "status 503"],
+    ["control characters", "a\u001b[2J\r\n\u009b\u202eb", "a [2J b"],
+    ["invalid UTF-8", new Uint8Array([255, 110, 111]), "no"],
+    ["the request", "GET /v1/kv/s:7 with Bearer short", "GET ... with ..."],
+    ["a token at the limit", `${"word ".repeat(18)}0123456789abcdef`, `${"word ".repeat(18)}...`],
+    ["a long text", "word ".repeat(100_000), "word ".repeat(20)],
+  ])("with %s leaves a short and harmless cause in the error", async (_name, body, detail) => {
+    const halo = answering(body, { status: 503 });
+    await expect(halo.get("k")).rejects.toMatchObject({ slug: "http-503", detail });
+    await expect(halo.set("k", 1)).rejects.toMatchObject({ slug: "unknown-outcome", cause: { detail } });
+  });
+
+  test("is named as a bot challenge even without a body", async () => {
+    const halo = answering("", { status: 403, headers: { "cf-mitigated": "challenge" } });
+    await expect(halo.head("k")).rejects.toThrow("http-403: Cloudflare's bot challenge");
+  });
+});
