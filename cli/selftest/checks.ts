@@ -2,6 +2,7 @@
 
 import { HaloUnauthorizedError, HaloUnknownOutcomeError, op, text } from "../../client/index.ts";
 import type { Fetch } from "../../client/transport.ts";
+import { encodeKey } from "../../common/keys/key-path.ts";
 import type { Suite } from "../../verification/contract/suite.ts";
 import type { ClusterView } from "../../worker/admin/admin-schemas.ts";
 import { type Connection, mapLimited } from "./connection.ts";
@@ -15,6 +16,8 @@ const IDLE_WINDOW_MS = 3_000;
 export interface ContractResult {
   readonly tests: number;
   readonly problems: readonly string[];
+  /** What the user should know, although it is no failure. */
+  readonly notes: readonly string[];
 }
 
 /** Runs the tests that `describe` declares. Each has a namespace that begins with `namespace`. */
@@ -24,17 +27,19 @@ export async function runContract(
   describe: (suite: Suite) => void,
 ): Promise<ContractResult> {
   const tests: { readonly name: string; readonly run: () => Promise<void> }[] = [];
+  const notes: string[] = [];
   let clients = 0;
   describe({
     test: (name, run) => void tests.push({ name, run }),
     expect,
+    onRefusedKey: (key, { message }) => notes.push(`a proxy refuses the key ${encodeKey(key)} in a URL: ${message}`),
     connect: () => ({ halo: connection.client(`${namespace}-${clients++}`), pass: (ms) => connection.sleep(ms) }),
   });
   const problems: string[] = [];
   await mapLimited(tests, CONCURRENCY, ({ name, run }) =>
     run().catch((error) => problems.push(`${name}: ${messageOf(error)}`)),
   );
-  return { tests: tests.length, problems };
+  return { tests: tests.length, problems, notes };
 }
 
 /** Reads and writes with no token and with a wrong one. */

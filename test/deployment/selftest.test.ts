@@ -5,7 +5,7 @@ import { failuresOf, type Report } from "../../cli/selftest/report.ts";
 import { type SelftestOptions, selftest } from "../../cli/selftest/selftest.ts";
 import type { Fetch } from "../../client/transport.ts";
 import { parseProfile } from "../../tools/platform/profiles.ts";
-import { IS_FULL_EFFORT } from "../support/effort.ts";
+import { IS_FULL_EFFORT, sweep } from "../support/effort.ts";
 import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { withStaleRead } from "../support/stale-read.ts";
@@ -145,3 +145,18 @@ test("the probe refuses unbounded work and unknown replicas", () =>
       [0, 1, 2].map((replica) => [`halo:halo:s0:r${replica}:g1`, []]),
     );
   }));
+
+test.each(
+  sweep([
+    { by: "a proxy", body: "<h1>Blocked</h1>", failures: [], detail: /key %00%01%0A in a URL: http-403: Blocked/ },
+    { by: "Halo", body: '{"type":"/problems/forbidden"}', failures: ["contract"], detail: /different keys: forbidden/ },
+  ]),
+)("unusual keys that $by refuses are reported, and fail the checks $failures", ({ body, failures, detail }) =>
+  withCluster({ HALO_SHARDS: "1", HALO_REPLICAS: "1" }, async (cluster) => {
+    const proxy: Options["proxy"] = (fetch) => async (url, init) =>
+      /%[01]|%2F|%5C|\.\./.test(new URL(url).pathname) ? new Response(body, { status: 403 }) : await fetch(url, init);
+    const report = await run(cluster, { quick: true, proxy });
+    expect(checkOf(report, "contract")?.detail).toMatch(detail);
+    expect(failuresOf(report)).toEqual(failures);
+  }),
+);

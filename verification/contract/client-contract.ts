@@ -5,6 +5,7 @@ import {
   bytes,
   type Halo,
   HaloCounterError,
+  HaloError,
   HaloLockHeldError,
   HaloLockLostError,
   HaloPreconditionFailedError,
@@ -39,14 +40,25 @@ export function describeOperations(suite: Suite): void {
   describeCoordination(suite);
 }
 
-function describeKeys({ test, expect, connect }: Suite): void {
+function describeKeys({ test, expect, connect, onRefusedKey }: Suite): void {
   test("keys with dots, slashes and control characters are all different keys", async () => {
     const { halo } = connect();
     const keys = [".", "..", ",..", "a/../b", "b", "/b/", "a\\..", "\u0000\u0001\n", "\ufeff "];
-    expect(await halo.get("..")).toBeUndefined();
-    await Promise.all(keys.map((key) => halo.set(key, key)));
+    const inUrls: string[] = [];
+    for (const key of keys) {
+      try {
+        expect(await halo.get(key)).toBeUndefined();
+        await halo.set(key, key);
+        inUrls.push(key);
+      } catch (error) {
+        if (!(onRefusedKey && error instanceof HaloError && /^http-[34]/.test(error.slug))) throw error;
+        onRefusedKey(key, error);
+        // A batch has its keys in the body.
+        await halo.batch([op.set(key, key)]);
+      }
+    }
     expect(await halo.getMany(keys)).toEqual(keys);
-    expect(await Promise.all(keys.map((key) => halo.get(key)))).toEqual(keys);
+    expect(await Promise.all(inUrls.map((key) => halo.get(key)))).toEqual(inUrls);
     expect(await keysOf(halo)).toEqual([...keys].sort());
   });
 }

@@ -1,7 +1,7 @@
 // What the client's contract needs from a test runner. The tests pass vitest's functions, and `halo-cache selftest`,
 // which ships without vitest, its own.
 
-import type { Halo } from "../../client/index.ts";
+import type { Halo, HaloError } from "../../client/index.ts";
 
 export interface ContractWorld {
   readonly halo: Halo;
@@ -32,4 +32,6 @@ export interface Suite {
   expect(actual: unknown): Matchers;
   /** Returns a client with an empty namespace of its own. */
   connect(): ContractWorld;
+  /** Called if a proxy in front of Halo refuses an unusual key in a URL. Absent: such a refusal fails its test. */
+  onRefusedKey?(key: string, error: HaloError): void;
 }
