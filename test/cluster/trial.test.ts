@@ -1,5 +1,4 @@
-// `npm run trial` against a stand-in for Wrangler and local workerd. The real Wrangler only makes dry runs, or gets a port
-// on loopback as the address of Cloudflare's API.
+// `npm run trial` with the real Wrangler, whose API is on loopback, and with a stand-in for it. No test reaches Cloudflare.
 
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
@@ -9,7 +8,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { PassThrough } from "node:stream";
-import { beforeEach, expect, onTestFinished, test } from "vitest";
+import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { EXIT } from "../../cli/exit.ts";
 import { buildWorker } from "../../tools/local/build.ts";
 import { parsePlatform } from "../../tools/local/platform.ts";
@@ -18,9 +17,10 @@ import { Runtime } from "../../tools/local/runtime/runtime.ts";
 import type { TrialReport } from "../../tools/trial/report.ts";
 import { untilAnswering } from "../../tools/trial/requests.ts";
 import { runTrial, type TrialHost, type TrialOptions } from "../../tools/trial/trial.ts";
-import { isLoggedIn, runWrangler } from "../../tools/trial/wrangler.ts";
+import { type RunWrangler, runWrangler } from "../../tools/trial/wrangler.ts";
 import { LONG_TIMEOUTS } from "../support/real-time.ts";
 import { Command } from "./support/command.ts";
+import { ACCOUNT_ID, LoopbackApi, SUBDOMAIN } from "./support/loopback-api.ts";
 import { StandInWrangler, type Upload } from "./support/stand-in-wrangler.ts";
 
 let directory: string;
@@ -39,7 +39,7 @@ interface Person {
   readonly ends?: readonly [at: RegExp, signal: string];
 }
 
-async function trial(options: TrialOptions, { types, ends }: Person, environment = {}) {
+async function trial(options: TrialOptions, { types, ends }: Person, environment = {}, run = wrangler.run) {
   const stream = () => Object.assign(new PassThrough(), { isTTY: types !== undefined });
   const [stdin, stdout, end] = [stream(), stream(), new AbortController()];
   const signals = [end.signal];
@@ -52,12 +52,14 @@ async function trial(options: TrialOptions, { types, ends }: Person, environment
   const exitCode = await runTrial(options, {
     ...({ stdin, stdout, stderr: stdout } as unknown as TrialHost),
     environment,
-    wrangler: wrangler.run,
+    wrangler: run,
     directory: path.join(directory, "trial"),
     nextEndSignal: () => signals.pop() ?? new AbortController().signal,
   });
   const files = await readdir(path.join(directory, "trial")).catch(() => []);
-  return { exitCode, output, files: files.sort(), name: wrangler.uploads.at(-1)?.config.name };
+  const paths = files.sort().map((file) => path.join(directory, "trial", file));
+  const [json = "", text = ""] = await Promise.all(paths.map((file) => readFile(file, "utf8")));
+  return { exitCode, output, files, json, text, name: wrangler.uploads.at(-1)?.config.name };
 }
 
 async function startWorkerd({ config, token }: Upload): Promise<string> {
@@ -83,6 +85,7 @@ async function serve(listener: RequestListener): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
+const JSON_TYPE = { "Content-Type": "application/json" };
 const refusing = () => serve((_request, reply) => reply.writeHead(404).end());
 
 /** Has no credentials, and cannot reach Cloudflare's API. */
@@ -95,29 +98,53 @@ const offline = async () => ({
   CLOUDFLARE_API_BASE_URL: await refusing(),
 });
 
-test("a trial deploys, measures, reports without secrets and cleans up", { timeout: 600_000 }, async () => {
+/** Runs a trial with the real Wrangler. The last two variables would give the Worker another name. */
+async function realTrial(api: LoopbackApi) {
+  onTestFinished(() => api.dispose());
+  const environment = {
+    ...(await offline()),
+    CLOUDFLARE_API_BASE_URL: await serve(api.listener),
+    CLOUDFLARE_ENV: "production",
+    WRANGLER_CI_OVERRIDE_NAME: "shop",
+  };
+  const run: RunWrangler = (call) => runWrangler({ ...call, isCaptured: true });
+  return await trial({ quick: true }, { types: "" }, environment, run);
+}
+
+test("a trial behind a proxy deploys, measures, reports and cleans up", { timeout: 600_000 }, async () => {
   const changes = () => execFileSync("git", ["status", "--porcelain"], { cwd: projectRoot, encoding: "utf8" });
   const before = changes();
-  let [url, unauthorized] = ["", 0];
-  wrangler.onDeploy = async (upload) => {
-    url = await startWorkerd(upload);
-    unauthorized = (await fetch(`${url}/trial/cache/store`, { method: "POST" })).status;
-    return url;
-  };
-  const { exitCode, output, files, name } = await trial({ quick: true }, { types: "" });
+  const [api, send] = [new LoopbackApi(), fetch];
+  const endsOnce = new Set(["/trial/embedded", "/v1/kv/large"]);
+  const proxy = vi.spyOn(globalThis, "fetch").mockImplementation(async (url, init) => {
+    const { pathname, search } = new URL(`${url}`);
+    if (pathname.includes("%00")) return new Response("<title>400 Bad Request</title>", { status: 400 });
+    if (endsOnce.delete(pathname)) return new Response("error code: 1102", { status: 503 });
+    return await send(`${api.worker?.url}${pathname}${search}`, init);
+  });
+  onTestFinished(() => proxy.mockRestore());
+  const { exitCode, output, files, json, text } = await realTrial(api);
   expect(exitCode, output).toBe(EXIT.ok);
-  expect(unauthorized).toBe(401);
-  expect(wrangler.commands).toEqual(["whoami", "deploy", "delete"]);
-  expect(wrangler.calls[2]?.args).toEqual(["delete", name, "--force", "--env=", "--temporary"]);
+  const { name, url, variables } = api.worker ?? {};
+  for (const route of ["cache/store", "embedded"]) {
+    for (const headers of [undefined, { Authorization: "Bearer wrong" }]) {
+      expect((await send(`${url}/trial/${route}`, { method: "POST", headers })).status).toBe(401);
+    }
+  }
+  expect(variables).toMatchObject({ HALO_PLAN: "free" });
+  expect(api.deleted).toEqual([name]);
   expect(files).toEqual([`${name}.json`, `${name}.txt`]);
   expect(changes()).toBe(before);
 
-  const [jsonFile = "", textFile = ""] = files.map((file) => path.join(directory, "trial", file));
-  const [json, text] = [await readFile(jsonFile, "utf8"), await readFile(textFile, "utf8")];
-  expect(output + json + text).not.toContain(wrangler.uploads[0]?.token);
-  expect(json + text).not.toContain(new URL(url).hostname);
-  const { comparisons, profile }: TrialReport = JSON.parse(json);
-  expect(parsePlatform(jsonFile)).toMatchObject(profile);
+  expect(output + json + text).not.toContain(variables?.HALO_TOKEN);
+  expect(json + text).not.toContain(SUBDOMAIN);
+  const { comparisons, profile, failedRequests }: TrialReport = JSON.parse(json);
+  expect(failedRequests.filter(({ cause }) => cause.startsWith("http-"))).toEqual([
+    { cause: "http-503: error code: 1102", count: 2 },
+    { cause: "http-400: 400 Bad Request", count: 1 },
+  ]);
+  expect(text).toMatch(/EMBEDDED.*\nwrite .*\d\nstrong read .*\d\nlocal hit .*\d\n\d+ of 2000 /);
+  expect(parsePlatform(path.join(directory, "trial", `${name}.json`))).toMatchObject(profile);
   for (const { title } of comparisons) expect(text).toContain(title);
   expect(Object.fromEntries(comparisons.map(({ title, measured }) => [title, measured]))).toMatchObject({
     "confirmed write": expect.stringMatching(/^p50 /),
@@ -131,33 +158,35 @@ test("a trial deploys, measures, reports without secrets and cleans up", { timeo
 
 test("Ctrl-C during the self-test keeps what was measured, and still offers to clean up", async () => {
   wrangler.onDeploy = startWorkerd;
-  const { exitCode, output, files } = await trial({}, { types: "y", ends: [/checking access/, "SIGINT"] });
+  const { exitCode, output, files, name } = await trial({}, { types: "y", ends: [/checking access/, "SIGINT"] });
   expect(exitCode, output).toBe(EXIT.interrupted);
   expect(output).toMatch(/confirmed write .* ms +p50/);
   expect(files).toHaveLength(2);
-  expect(wrangler.commands.at(-1)).toBe("delete");
+  expect(wrangler.calls.at(-1)?.args).toEqual(["delete", name, "--force", "--env=", "--temporary"]);
 });
 
-test("the real Wrangler accepts the configuration and the commands, and says that it is logged out", async () => {
-  const environment = { ...(await offline()), CLOUDFLARE_ENV: "production", WRANGLER_CI_OVERRIDE_NAME: "shop" };
-  const signal = new AbortController().signal;
-  expect(await isLoggedIn(runWrangler, environment, signal)).toBe(false);
+test("the report of a refused upload has the API's error code, and not the account", async () => {
+  const { exitCode, output, json, text } = await realTrial(Object.assign(new LoopbackApi(), { refusal: 10_097 }));
+  expect(exitCode, output).toBe(EXIT.failed);
+  expect(text).toContain("the deployment failed with code 10097");
+  expect(json + text).not.toContain(ACCOUNT_ID);
+});
 
-  const dryRun = (call: (typeof wrangler.calls)[number]) =>
-    runWrangler({ ...call, args: [...call.args, "--dry-run"], isCaptured: true });
-  let deployed = { stdout: "", entries: "" };
-  wrangler.onDeploy = async (_upload, call) => {
-    const { stdout } = await dryRun(call);
-    const file = call.environment.WRANGLER_OUTPUT_FILE_PATH ?? "";
-    deployed = { stdout, entries: await readFile(file, "utf8") };
-    await rm(file);
-    throw new Error("a dry run deploys nothing");
-  };
-  const { name } = await trial({}, { types: "y" }, environment);
-  expect(deployed.stdout).toContain('env.HALO_PLAN ("free")');
-  expect(deployed.entries).toContain(`"type":"deploy","version":1,"worker_name":"${name}"`);
-  const deletions = wrangler.calls.filter(({ args }) => args[0] === "delete");
-  expect(await Promise.all(deletions.map(dryRun))).toMatchObject([{ status: 0 }]);
+test.each<{ when: string; answers: number; person: Person; failures: RegExp[] }>([
+  { when: "until Ctrl-C", answers: 0, person: { types: "y", ends: [/challenge/, "SIGINT"] }, failures: [/SIGINT/] },
+  { when: "after 8 answers", answers: 8, person: { types: "y" }, failures: [/embedded.*challenge/, /challenge/] },
+])("a bot challenge $when is in the report", async ({ answers, person, failures }) => {
+  let requests = 0;
+  wrangler.onDeploy = () =>
+    serve((_request, reply) => {
+      if (requests++ < answers) reply.writeHead(200, JSON_TYPE).end("{}");
+      else reply.writeHead(403, { "cf-mitigated": "challenge" }).end("<title>Just a moment...</title>");
+    });
+  const { exitCode, json, text } = await trial({}, person);
+  expect(exitCode).not.toBe(EXIT.ok);
+  expect(text).toContain(`${requests - answers}  http-403: Cloudflare's bot challenge`);
+  expect(JSON.parse(json).failures).toEqual(failures.map((failure) => expect.stringMatching(failure)));
+  expect(wrangler.commands.at(-1)).toBe("delete");
 });
 
 test("each trial has a new name and token, and takes no trigger or route from wrangler.toml", async () => {
@@ -205,22 +234,27 @@ test.each<{ when: string; person: Person; deleteStatus?: number; deletes: boolea
   { when: "a failed deletion", person: { types: "y" }, deleteStatus: 1, deletes: true, exitCode: EXIT.failed },
   { when: "Ctrl-C", person: { types: "y", ends: [WAITING, "SIGINT"] }, deletes: true, exitCode: EXIT.interrupted },
   { when: "SIGTERM", person: { types: "y", ends: [WAITING, "SIGTERM"] }, deletes: false, exitCode: EXIT.interrupted },
-])("after $when, the Worker is deleted or the output says how", async ({ person, deleteStatus = 0, ...expected }) => {
-  Object.assign(wrangler, { isLoggedIn: true, deleteStatus }, person.ends && { onDeploy: refusing });
-  const { exitCode, output, files, name } = await trial({ account: true }, person);
-  expect({ exitCode, deletes: wrangler.commands.includes("delete") }).toEqual({
-    exitCode: expected.exitCode,
-    deletes: expected.deletes,
-  });
-  expect(output.includes(`npx wrangler delete --name ${name} --force`)).toBe(!expected.deletes || deleteStatus !== 0);
-  expect(files).toEqual([]);
-});
+])(
+  "after $when, there is a report, and the Worker is deleted or the output says how",
+  async ({ person, deleteStatus = 0, ...expected }) => {
+    Object.assign(wrangler, { isLoggedIn: true, deleteStatus }, person.ends && { onDeploy: refusing });
+    const { exitCode, output, files, name } = await trial({ account: true }, person);
+    expect({ exitCode, deletes: wrangler.commands.includes("delete") }).toEqual({
+      exitCode: expected.exitCode,
+      deletes: expected.deletes,
+    });
+    expect(output.includes(`npx wrangler delete --name ${name} --force`)).toBe(!expected.deletes || deleteStatus !== 0);
+    expect(files).toEqual([`${name}.json`, `${name}.txt`]);
+  },
+);
 
 test("a new address must answer several times in a row, and one that never does is reported", async () => {
   const signal = new AbortController().signal;
   let requests = 0;
-  const url = await serve((_request, reply) => reply.writeHead(++requests === 3 ? 404 : 200).end("{}"));
-  await untilAnswering({ url, token: "token" }, signal);
+  const url = await serve((_request, reply) => reply.writeHead(++requests === 3 ? 404 : 200, JSON_TYPE).end("{}"));
+  await untilAnswering({ url, token: "token", fetch }, signal);
   expect(requests).toBe(3 + 8);
-  await expect(untilAnswering({ url: await refusing(), token: "token" }, signal, 0)).rejects.toThrow(/status 404/);
+  await expect(untilAnswering({ url: await refusing(), token: "token", fetch }, signal, 0)).rejects.toThrow(
+    /status 404/,
+  );
 });

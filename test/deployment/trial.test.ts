@@ -30,7 +30,15 @@ async function trial(figures: Partial<Profile>, { quick }: { quick: boolean }) {
     const options = { quick, probe: true, signal: new AbortController().signal, onProgress: () => undefined };
     const found = await selftest(target, options);
     const rows = [...deployment.objects.values()].reduce((sum, { rowsWritten }) => sum + rowsWritten, 0);
-    const facts = { version: "0.1.0", startedAt: "", account: "temporary", variables } as const;
+    const facts = {
+      version: "0.1.0",
+      startedAt: "",
+      account: "temporary",
+      variables,
+      embedded: [],
+      failedRequests: [],
+      failures: [],
+    } as const;
     return { report: { ...facts, ...found, comparisons: compareSelftest(found) }, rows, calls: deployment.sentCalls };
   } finally {
     deployment.close();
@@ -72,7 +80,7 @@ test.runIf(IS_FULL_EFFORT)(
 
     const url = "https://halo-trial.my-name.workers.dev";
     const checks = report.checks.map((check) => ({ ...check, detail: `${url}/v1 refused ${TOKEN}` }));
-    const redacted = withoutSecrets({ ...report, checks }, { url, token: TOKEN });
+    const redacted = withoutSecrets({ ...report, checks }, TOKEN);
     expect(redacted.checks[0]?.detail).toBe("https://[host]/v1 refused [token]");
   },
 );

@@ -6,6 +6,8 @@ import { printReport, type Report } from "../../cli/selftest/report.ts";
 import { printable } from "../../cli/terminal/escape.ts";
 import { Output, type Stream } from "../../cli/terminal/output.ts";
 import { type Comparison, unmeasuredFigures } from "./comparison.ts";
+import { printEmbedded } from "./embedded.ts";
+import type { Sample } from "./embedded-probe.ts";
 
 /** It extends the self-test's report, so `npm start -- --platform` accepts it too. */
 export interface TrialReport extends Report {
@@ -15,17 +17,37 @@ export interface TrialReport extends Report {
   readonly account: "temporary" | "own";
   readonly variables: Readonly<Record<string, string>>;
   readonly comparisons: readonly Comparison[];
+  readonly embedded: readonly Sample[];
+  /** The requests that failed outside Halo's API, by cause. It includes those whose retry has succeeded. */
+  readonly failedRequests: readonly { readonly cause: string; readonly count: number }[];
+  /** Why the trial has failed or stopped. Empty: it has passed. */
+  readonly failures: readonly string[];
 }
 
+/** Stands for a self-test that has not run. */
+export const NO_SELFTEST: Report = {
+  namespace: "",
+  requests: 0,
+  seconds: 0,
+  checks: [],
+  latency: { warm: {}, idle: {} },
+  replicas: [],
+  roundTrips: [],
+  profile: {},
+  probes: [],
+};
+
 /** The message of a failed request may quote the address, whose subdomain identifies the account. */
-export function withoutSecrets(report: TrialReport, { url, token }: { url: string; token: string }): TrialReport {
+export function withoutSecrets(report: TrialReport, token: string): TrialReport {
   const redact = (_key: string, value: unknown) =>
-    typeof value === "string" ? value.replaceAll(token, "[token]").replaceAll(new URL(url).hostname, "[host]") : value;
+    typeof value === "string"
+      ? value.replaceAll(token, "[token]").replaceAll(/[\w.-]+\.workers\.dev/gi, "[host]")
+      : value;
   return JSON.parse(JSON.stringify(report, redact));
 }
 
 export function printTrialReport(out: Output, report: TrialReport): void {
-  const { version, startedAt, account, variables, comparisons } = report;
+  const { version, startedAt, account, variables, failedRequests, failures } = report;
   out.line(`Trial of Halo ${version} at ${startedAt}, in ${account === "own" ? "the user's" : "a temporary"} account`);
   out.line(
     Object.entries(variables)
@@ -33,7 +55,18 @@ export function printTrialReport(out: Output, report: TrialReport): void {
       .join(" "),
   );
   // The comparisons below have the profile and the probes.
-  printReport(out, { ...report, profile: {}, probes: [] });
+  if (report.checks.length > 0) printReport(out, { ...report, profile: {}, probes: [] });
+  printEmbedded(out, report.embedded);
+  printComparisons(out, report);
+  if (failedRequests.length > 0) out.line("\nFailed requests, including those that were repeated:");
+  for (const { cause, count } of failedRequests) out.line(`${String(count).padStart(5)}  ${printable(cause)}`);
+  if (failures.length > 0) out.line("\nThe trial has not passed:");
+  for (const failure of failures) out.line(`- ${printable(failure)}`);
+}
+
+function printComparisons(out: Output, report: TrialReport): void {
+  const { comparisons } = report;
+  if (comparisons.length === 0) return;
   out.line();
   out.table(
     ["MEASUREMENT", "ASSUMED", "MEASURED", "VERDICT"].map((title) => ({ title })),

@@ -1,24 +1,30 @@
 // The steps of `npm run trial`: check the account, deploy, measure, write the report, and offer to clean up.
+//
+// Invariant: once Wrangler may have uploaded the Worker, the trial ends with a report of all that it has found.
 
 import { randomBytes } from "node:crypto";
 import { mkdir, mkdtemp, writeFile } from "node:fs/promises";
 import path from "node:path";
 import type { Environment } from "../../cli/connection.ts";
-import { CliError, EXIT, type ExitCode, endingOf, usageError } from "../../cli/exit.ts";
+import { EXIT, type ExitCode, endingOf, usageError } from "../../cli/exit.ts";
 import { guessedRegion } from "../../cli/init/answers.ts";
+import { messageOf } from "../../cli/selftest/outcome.ts";
 import { failuresOf } from "../../cli/selftest/report.ts";
 import { selftest } from "../../cli/selftest/selftest.ts";
 import { ask } from "../../cli/terminal/ask.ts";
+import { printable, printableJson } from "../../cli/terminal/escape.ts";
 import { Output, type Stream } from "../../cli/terminal/output.ts";
 import { VERSION } from "../../common/version.ts";
 import { buildConsole } from "../../console/build.ts";
 import { projectRoot } from "../local/project.ts";
 import { newToken } from "../local/token.ts";
 import { measureCacheApi } from "./cache-api.ts";
-import { compareSelftest } from "./comparison.ts";
+import { type Comparison, compareSelftest } from "./comparison.ts";
 import { trialConfig, trialVariables } from "./config.ts";
-import { printTrialReport, type TrialReport, textOf, withoutSecrets } from "./report.ts";
-import { type Address, ANSWER_MS_MAX, sendExperiment, untilAnswering } from "./requests.ts";
+import { measureEmbedded } from "./embedded.ts";
+import type { Sample } from "./embedded-probe.ts";
+import { NO_SELFTEST, printTrialReport, type TrialReport, textOf, withoutSecrets } from "./report.ts";
+import { ANSWER_MS_MAX, observedFetch, requestSample, sendExperiment, untilAnswering } from "./requests.ts";
 import { isLoggedIn, type RunWrangler, TermsDeclined, TrialWorker } from "./wrangler.ts";
 
 export interface TrialOptions {
@@ -43,6 +49,8 @@ export interface TrialHost {
 const NAME_BYTES = 8;
 /** The home if the time zone names no place. */
 const HOME_DEFAULT = "weur";
+/** The most causes of failed requests that a report tells apart. */
+const CAUSES_MAX = 20;
 
 /** Never rejects. A measurement that differs from its assumption does not change the exit code. */
 export function runTrial(options: TrialOptions, host: TrialHost): Promise<ExitCode> {
@@ -58,6 +66,12 @@ class Trial {
   readonly #name = `halo-trial-${randomBytes(NAME_BYTES).toString("hex")}`;
   readonly #token = newToken();
   readonly #variables = trialVariables(guessedRegion() ?? HOME_DEFAULT);
+  readonly #startedAt = new Date().toISOString();
+  readonly #comparisons: Comparison[] = [];
+  readonly #embedded: Sample[] = [];
+  readonly #failedRequests = new Map<string, number>();
+  readonly #failures: string[] = [];
+  #selftest = NO_SELFTEST;
   /** Even a deployment that fails may have uploaded the Worker. */
   #mayExist = false;
 
@@ -71,18 +85,32 @@ class Trial {
   }
 
   async run(): Promise<ExitCode> {
-    let exitCode: ExitCode = EXIT.ok;
+    let exitCode: ExitCode | undefined;
     try {
       await this.#checkAccount();
-      await this.#measure({ url: await this.#deploy(), token: this.#token });
+      await this.#measure(await this.#deploy());
     } catch (error) {
       if (error instanceof TermsDeclined) this.#mayExist = false;
-      const ending = endingOf(this.#signal.aborted ? this.#signal.reason : error, [this.#token]);
-      this.#out.note(ending.line);
-      exitCode = ending.exitCode;
+      exitCode = this.#fail(this.#signal.aborted ? this.#signal.reason : error);
     }
+    if (this.#mayExist) await this.#publish().catch((error) => this.#fail(error));
     const isClean = !this.#mayExist || (await this.#offerCleanUp());
-    return exitCode === EXIT.ok && !isClean ? EXIT.failed : exitCode;
+    return exitCode ?? (isClean && this.#failures.length === 0 ? EXIT.ok : EXIT.failed);
+  }
+
+  /** Prints a failure, and keeps it for the report. */
+  #fail(error: unknown): ExitCode {
+    const { line, exitCode } = endingOf(error, [this.#token]);
+    this.#out.note(line);
+    this.#failures.push(messageOf(error));
+    return exitCode;
+  }
+
+  #countFailedRequest(found: string): void {
+    const counts = this.#failedRequests;
+    const cause = counts.has(found) || counts.size < CAUSES_MAX ? found : "other causes";
+    if (!counts.has(cause)) this.#out.note(`A request failed: ${printable(cause.replaceAll(this.#token, "[token]"))}`);
+    counts.set(cause, (counts.get(cause) ?? 0) + 1);
   }
 
   /** Wrangler asks its questions only if both of these streams are a terminal. */
@@ -122,31 +150,48 @@ class Trial {
     return await this.#worker.deploy(config, this.#token, files, this.#signal);
   }
 
-  async #measure(address: Address): Promise<void> {
-    const [signal, out, startedAt] = [this.#signal, this.#out, new Date().toISOString()];
+  async #measure(url: string): Promise<void> {
+    const [signal, out] = [this.#signal, this.#out];
+    const address = { url, token: this.#token, fetch: observedFetch((cause) => this.#countFailedRequest(cause)) };
     out.note(`Waiting for the new address to answer, for at most ${ANSWER_MS_MAX / 60_000} minutes.`);
     await untilAnswering(address, signal);
     out.note("Measuring the Cache API.");
     const cacheApi = await measureCacheApi((experiment) => sendExperiment(address, experiment, signal), signal);
+    this.#comparisons.push(...cacheApi);
+    out.note("Measuring the client with `embedded`.");
+    const problem = await measureEmbedded(() => requestSample(address, signal), this.#embedded, signal);
+    if (problem !== undefined) this.#fail(`the client with \`embedded\` failed: ${problem}`);
     out.note("Running `selftest --probe`.");
     const options = { quick: this.#options.quick, probe: true, signal, onProgress: (line: string) => out.note(line) };
-    const found = await selftest({ ...address, fetch: (url, init) => fetch(url, init) }, options);
-
-    const comparisons = [...compareSelftest(found), ...cacheApi];
-    const account = this.#options.account ? "own" : "temporary";
-    const report = { version: VERSION, startedAt, account, variables: this.#variables, comparisons, ...found } as const;
-    await this.#publish(withoutSecrets(report, address));
+    this.#selftest = await selftest(address, options);
+    this.#comparisons.unshift(...compareSelftest(this.#selftest));
     signal.throwIfAborted();
-    const failures = failuresOf(found);
-    if (failures.length > 0) throw new CliError(EXIT.failed, `the self-test failed: ${failures.join("; ")}`);
+    const failures = failuresOf(this.#selftest);
+    if (failures.length > 0) this.#fail(`the self-test failed: ${failures.join("; ")}`);
   }
 
-  async #publish(report: TrialReport): Promise<void> {
-    this.#out.line();
-    printTrialReport(this.#out, report);
+  async #publish(): Promise<void> {
+    const found: TrialReport = {
+      version: VERSION,
+      startedAt: this.#startedAt,
+      account: this.#options.account ? "own" : "temporary",
+      variables: this.#variables,
+      failures: this.#failures,
+      failedRequests: Array.from(this.#failedRequests, ([cause, count]) => ({ cause, count })),
+      comparisons: this.#comparisons,
+      embedded: this.#embedded,
+      ...this.#selftest,
+    };
+    const report = withoutSecrets(found, this.#token);
     const file = path.join(this.#host.directory, this.#name);
-    await writeFile(`${file}.txt`, textOf(report));
-    await writeFile(`${file}.json`, `${JSON.stringify(report, undefined, 2)}\n`);
+    // The files come first, because printing to a closed pipe ends the process.
+    try {
+      await writeFile(`${file}.json`, `${printableJson(report, 2)}\n`);
+      await writeFile(`${file}.txt`, textOf(report));
+    } finally {
+      this.#out.line();
+      printTrialReport(this.#out, report);
+    }
     this.#out.note(
       `\nThe report is in ${path.relative(projectRoot, file)}.txt, and as JSON beside it. It has no secrets.`,
     );

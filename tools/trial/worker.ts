@@ -1,32 +1,47 @@
-// The Worker that `npm run trial` deploys: Halo's own Worker, and one more route with experiments on the Cache API.
+// The Worker that `npm run trial` deploys: Halo's own Worker, and routes with experiments on the Cache API and on `embedded`.
 
+import { Halo } from "../../client/index.ts";
 import { equalsInConstantTime } from "../../worker/auth/constant-time.ts";
 import { encryptedCache } from "../../worker/cache-api/encrypted-cache.ts";
 import { allowance } from "../../worker/cache-api/invocation.ts";
-import halo from "../../worker/index.ts";
-import { CACHE_PROBE_PATH, EXPERIMENTS, runExperiment } from "./cache-probe.ts";
+import halo, { embedded } from "../../worker/index.ts";
+import { CACHE_PROBE_PATH, EXPERIMENTS, type Experiment, type Reply, runExperiment } from "./cache-probe.ts";
+import { EMBEDDED_PROBE_PATH, takeSample } from "./embedded-probe.ts";
 
 export { HaloDirectory, HaloEntrypoint, HaloReplica } from "../../worker/index.ts";
 
 /** The first experiment sets it, because the runtime allows no random numbers at start-up. */
 let isolate: string | undefined;
 
+const client = new Halo({ binding: embedded, namespace: "trial" });
+const now = () => Date.now();
+const DETAIL_CHARS_MAX = 500;
+
 export default {
   async fetch(request: Request, env: { readonly HALO_TOKEN?: string }, context: ExecutionContext): Promise<Response> {
     const { pathname } = new URL(request.url);
     const experiment = EXPERIMENTS.find((name) => pathname === `${CACHE_PROBE_PATH}${name}`);
-    if (experiment === undefined) return await halo.fetch(request, env, context);
+    if (experiment === undefined && pathname !== EMBEDDED_PROBE_PATH) return await halo.fetch(request, env, context);
 
     const token = env.HALO_TOKEN;
     if (!token || !equalsInConstantTime(request.headers.get("Authorization") ?? "", `Bearer ${token}`)) {
       return new Response(null, { status: 401 });
     }
-    isolate ??= crypto.randomUUID();
-    const cache = encryptedCache(
-      () => token,
-      (name) => caches.open(name),
-    );
-    const colo = request.cf?.colo as string | undefined;
-    return Response.json(await runExperiment(experiment, { cache, isolate, colo, allowance, now: () => Date.now() }));
+    try {
+      return Response.json(await (experiment ? probeCache(experiment, request, token) : takeSample(client, now)));
+    } catch (error) {
+      // For an uncaught error, Cloudflare would say only `error code: 1101`.
+      const detail = String(error).slice(0, DETAIL_CHARS_MAX);
+      return Response.json({ type: "/problems/experiment-failed", detail }, { status: 500 });
+    }
   },
 };
+
+function probeCache(experiment: Experiment, request: Request, token: string): Promise<Reply> {
+  isolate ??= crypto.randomUUID();
+  const cache = encryptedCache(
+    () => token,
+    (name) => caches.open(name),
+  );
+  return runExperiment(experiment, { cache, isolate, colo: request.cf?.colo as string | undefined, allowance, now });
+}

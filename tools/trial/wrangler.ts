@@ -7,6 +7,7 @@ import { readFile, rm, writeFile } from "node:fs/promises";
 import path from "node:path";
 import type { Environment } from "../../cli/connection.ts";
 import { CliError, EXIT } from "../../cli/exit.ts";
+import { excerptOf } from "../../client/errors.ts";
 import { projectRoot } from "../local/project.ts";
 
 export interface WranglerCall {
@@ -115,6 +116,8 @@ interface OutputEntry {
   readonly type: string;
   readonly targets?: readonly string[];
   readonly message?: string;
+  /** The error code of Cloudflare's API. */
+  readonly code?: number;
 }
 
 /** `output`: the file that Wrangler writes for other programs, with one JSON object on each line. */
@@ -126,5 +129,8 @@ function urlIn(output: string): string {
   if (deployed !== undefined) throw new CliError(EXIT.failed, "Wrangler has given the Worker no workers.dev address");
   if (entries.some(({ message }) => message?.startsWith("You must accept Cloudflare's Terms")))
     throw new TermsDeclined();
-  throw new CliError(EXIT.failed, "the deployment failed: Wrangler's output above says why");
+  const { message = "Wrangler has given no reason", code } =
+    entries.find(({ type }) => type === "command-failed") ?? {};
+  // The message may have a path with the ID of the account.
+  throw new CliError(EXIT.failed, `the deployment failed${code ? ` with code ${code}` : ""}: ${excerptOf(message)}`);
 }

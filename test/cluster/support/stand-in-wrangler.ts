@@ -1,4 +1,5 @@
-// Stands in for Wrangler in the tests of `npm run trial`. It answers as Wrangler 4.156 does, and never reaches Cloudflare.
+// Stands in for Wrangler where a test of `npm run trial` needs a person at its terminal, or is about the trial's own steps.
+// The real Wrangler takes seconds for each command.
 
 import { appendFile, readFile, stat } from "node:fs/promises";
 import type { RunWrangler, WranglerCall } from "../../../tools/trial/wrangler.ts";
