@@ -1,9 +1,11 @@
 // Halo in real workerd under the profiles of the platform. A busy machine only adds time, so the tests of imposed
 // durations assert lower bounds.
 
+import { readFile } from "node:fs/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { text } from "../../client/index.ts";
-import { injectFault } from "../../tools/local/platform.ts";
+import { buildWorker } from "../../tools/local/build.ts";
+import { injectFault, PLATFORM_MAIN } from "../../tools/local/platform.ts";
 import { answeringReplicas, untilAllAnswer } from "../../tools/local/status.ts";
 import { profileNamed } from "../../tools/platform/profiles.ts";
 import type { Latency } from "../../verification/platform-figures.ts";
@@ -70,4 +72,9 @@ describe("the imposed figures", () => {
   test("only the root token injects a fault", async () => {
     await expect(injectFault({ ...cluster, token: "other" }, { kind: "deploy" })).rejects.toThrow("401");
   });
+});
+
+test("the model replaces the runtime's clock before the Worker keeps a reference to it", async () => {
+  const bundle = await readFile(await buildWorker(PLATFORM_MAIN), "utf8");
+  expect(bundle.match(/Date\.now(?= ?=[^=])|\("Date",/g)).toEqual(["Date.now", '("Date",']);
 });

@@ -11,6 +11,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { projectRoot } from "../../tools/local/project.ts";
 import { newToken } from "../../tools/local/token.ts";
 import { REPORT_FILE, readPublicApi, reportOf } from "../../tools/scripts/public-api.ts";
+import { blocksOfPage, read } from "../system/docs/code-blocks.ts";
 import { bundlesOnlyUsedParts, hasDocumentedSize } from "./bundles.ts";
 import { documentedOf, gapsOf } from "./docstrings.ts";
 import { blocksOf, LANGUAGES, TESTED } from "./install-pages.ts";
@@ -245,6 +246,16 @@ describe("docs/use/migrate-from-kv.md", () => {
 
 test("without HTTP, the commands and the console work, and a data binding reaches no admin route", async () => {
   await operateWithoutHttp(await create("kv", WORKER));
+});
+
+test("docs/use/testing.md: real objects start each test empty, and ignore fake timers", async () => {
+  const project = await create("plugin", [...WORKER, "vitest", "@cloudflare/vitest-plugin"]);
+  const blocks = blocksOfPage("testing.md", read("docs/use/testing.md"));
+  for (const file of ["test/setup.ts", "vitest.config.ts"])
+    await project.write(file, blocks.find(({ code }) => code.startsWith(`// ${file}\n`))?.code ?? "");
+  const printed = await project.run("npx", "vitest", "run", "--maxWorkers=1", "--testTimeout=60000");
+  expect(printed).toMatch(/12 passed/);
+  expect(printed).not.toContain("Cannot perform I/O");
 });
 
 test("a Vitest project tests its own code without a cluster", async () => {

@@ -95,7 +95,7 @@ function projectOf(files: readonly string[], aliases: Aliases): object {
     extends: path.join(projectRoot, "tsconfig.base.json"),
     compilerOptions: {
       lib: ["ES2024"],
-      types: ["@cloudflare/workers-types", "node"],
+      types: ["@cloudflare/workers-types", "@cloudflare/vitest-plugin/types", "node"],
       moduleDetection: "force",
       // As in the projects that `npm create cloudflare` writes.
       noUncheckedIndexedAccess: false,

@@ -12,6 +12,8 @@ const modules: Record<string, object> = { vitest, "halo-cache": client, "halo-ca
 for (const { language, code, line } of blocksOfPage(PAGE, read(PAGE))) {
   // A mock of a module works only in a file that Vitest loads itself.
   if (language !== "ts" || code.includes("vi.mock(")) continue;
+  // test/package/package.test.ts runs the files for Cloudflare's Vitest plugin.
+  if (/from "@?cloudflare/.test(code)) continue;
   const source = /^\/\/ (src\/\w+)\.ts\n/.exec(code)?.[1];
   if (source !== undefined) modules[`../${source}`] = { default: await runBlock(code, modules, {}) };
   else vitest.describe(`${PAGE}:${line}`, async () => void (await runBlock(code, modules, {})));

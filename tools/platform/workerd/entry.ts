@@ -2,12 +2,13 @@
 // clusters bundle this folder. It imposes every figure of a profile except the limits on memory, CPU time and the
 // account's storage, and the time until hibernation.
 
+// biome-ignore assist/source/organizeImports: This replaces the clock and timers, which the Worker reads when it loads.
+import { Context } from "./context.ts";
 import type { HaloRequest, HaloResponse } from "../../../client/transport.ts";
 import worker, * as halo from "../../../worker/index.ts";
 import { FAULT_PATH, type Fault, OBJECTS_PATH } from "../imposed.ts";
 import { PLATFORM_ERRORS } from "../profiles.ts";
 import { type Account, accountOf } from "./account.ts";
-import { Context } from "./context.ts";
 import { ObjectHost } from "./object.ts";
 import { runtime } from "./runtime.ts";
 import { modelledExports, type Namespaces } from "./stubs.ts";
