@@ -11,6 +11,7 @@ npm() {
   if [[ $1 != test ]]; then return; fi
   if printenv TEST_EFFORT >/dev/null; then eval "$FULL"; else eval "$PLAIN"; fi
 }
+promtool() { :; }
 env() { export "$1"; shift; "$@"; }
 source "$0"`;
 
@@ -36,4 +37,13 @@ test.for([
     encoding: "utf8",
   });
   expect([stdout.trimEnd().split("\n").at(-1), status]).toEqual([line, exitStatus]);
+});
+
+test("the gate fails before its first step if promtool is missing and cannot be downloaded", () => {
+  const script = `command() { [[ $2 != promtool ]]; }; apt-get() { return 100; }; ${GATE}`;
+  const { stdout, status } = spawnSync("bash", ["-c", script, path.join(projectRoot, ".ci/run")], {
+    env: { PATH: process.env.PATH, PLAIN: RUNS.passes, FULL: RUNS.passes },
+    encoding: "utf8",
+  });
+  expect([stdout, status]).toEqual(["", 100]);
 });
