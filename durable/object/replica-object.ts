@@ -29,6 +29,8 @@ export class ReplicaObject extends DurableObject<Variables> implements ReplicaRp
   readonly #gate: FormatGate<ReplicaSupervisor>;
   readonly #timers = createTimers((error) => reported(error, replicaErrorContext("timer", ReplicaObject.nameOf(this))));
   #hasLoggedRefusal = false;
+  /** Whether this instance has refused a request at the quota of rows read. Its replica does not learn of that. */
+  #hasMetQuota = false;
   /** The name in the first call. An object of a local cluster cannot read its own. */
   #calledAs: string | undefined;
 
@@ -96,6 +98,7 @@ export class ReplicaObject extends DurableObject<Variables> implements ReplicaRp
     } catch (error) {
       const refusal = refusalFor(error, this.#timers.now());
       if (refusal === undefined) throw error;
+      this.#hasMetQuota ||= refusal.status === "full";
       return refusal;
     }
   }
@@ -114,7 +117,10 @@ export class ReplicaObject extends DurableObject<Variables> implements ReplicaRp
   }
 
   async status(...args: Args<"status">) {
-    return this.#enter(args[0].to).status(...args);
+    const status = await this.#enter(args[0].to).status(...args);
+    // The quota may have been reset since.
+    this.#hasMetQuota &&= this.#refusal(args[0].to, undefined, true)?.status === "full";
+    return this.#hasMetQuota ? { ...status, limit: "quota" as const } : status;
   }
 
   async readReplica(...args: Args<"readReplica">) {

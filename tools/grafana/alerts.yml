@@ -10,11 +10,11 @@ groups:
           runbook: docs/operate/runbooks/no-answer.md
 
       - alert: HaloShardDown
-        expr: avg by (job, home, shard) (halo_replica_up) <= 0.5
+        expr: avg by (job, home, shard) ((halo_replica_up - ignoring (region) halo_replica_faulty) or ignoring (region) halo_replica_up) <= 0.5
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: A majority of the replicas of shard {{ $labels.shard }} does not answer.
+          summary: A majority of the replicas of shard {{ $labels.shard }} does not answer, or is faulty.
           runbook: docs/operate/runbooks/shard-down.md
 
       # A quiescent shard needs no leader.
@@ -25,6 +25,23 @@ groups:
         annotations:
           summary: Shard {{ $labels.shard }} is awake, but has no leader.
           runbook: docs/operate/runbooks/no-leader.md
+
+      # Fires if two of the last 15 minutes had new refusals. A replica that hibernates between scrapes can report the
+      # same count each time, which rate() takes for no change. So all refusals of a replica that has just started are new.
+      - alert: HaloWritesRefused
+        expr: count_over_time(count by (job, home, shard) (halo_replica_writes_refused_total > halo_replica_writes_refused_total offset 1m or (halo_replica_writes_refused_total > 0 and halo_replica_uptime_seconds < 60))[15m:1m]) >= 2
+        labels: { severity: critical }
+        annotations:
+          summary: Shard {{ $labels.shard }} refuses writes for lack of space or quota.
+          runbook: docs/operate/runbooks/storage-full.md
+
+      # One scrape is enough, because a replica forgets the platform's error when it hibernates.
+      - alert: HaloDailyQuotaUsedUp
+        expr: max by (job, home) (max_over_time(halo_replica_plan_quota_exceeded[15m])) == 1
+        labels: { severity: critical }
+        annotations:
+          summary: A daily quota of the free plan is used up, and resets at 00:00 UTC.
+          runbook: docs/operate/runbooks/daily-quota.md
 
       # A shard that wakes often starts a new term each time, which is normal.
       - alert: HaloFrequentElections
@@ -77,8 +94,9 @@ groups:
           summary: Shard {{ $labels.shard }} has used 90% of its storage budget.
           runbook: docs/operate/runbooks/storage-full.md
 
+      # Only a leader reports its moves, and a shard that has hibernated has none.
       - alert: HaloSlotMovesStuck
-        expr: max by (job, home, shard) (halo_replica_moves_pending) > 0
+        expr: (max by (job, home, shard) (halo_replica_moves_pending) or max by (job, home, shard) (max_over_time(halo_replica_moves_pending[15m]))) > 0
         for: 1h
         labels: { severity: warning }
         annotations:

@@ -42,6 +42,7 @@ export const METRICS = {
 
   halo_replica_up: gauge([...REPLICA, "region"], "1 if the replica responded"),
   halo_replica_faulty: gauge(REPLICA, "1 if the replica refuses writes or has lost entries"),
+  halo_replica_plan_quota_exceeded: gauge(REPLICA, "1 if a daily quota stops the replica, even if it did not respond"),
   halo_replica_role: gauge([...REPLICA, "role"], "1 for the current role"),
   halo_replica_term: gauge(REPLICA, "Raft term"),
   halo_replica_last_index: gauge(REPLICA, "Last log index"),
@@ -86,6 +87,7 @@ export const METRICS = {
   halo_replica_rows_evicted_total: counter(REPLICA, "Entries evicted"),
   halo_replica_purges_total: counter(REPLICA, "Purges applied"),
   halo_replica_shed_total: counter(REPLICA, "Requests shed"),
+  halo_replica_writes_refused_total: counter(REPLICA, "Write attempts refused for lack of space or quota"),
   halo_replica_slow_requests_total: counter(REPLICA, "Requests slower than HALO_SLOW_MS"),
   halo_replica_slots_moved_out_total: counter(REPLICA, "Slots sent"),
   halo_replica_slots_moved_in_total: counter(REPLICA, "Slots received"),

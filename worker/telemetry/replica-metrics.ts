@@ -32,6 +32,7 @@ const COUNTERS: readonly (readonly [counter: string, metric: PlainCounter])[] = 
   ["rows_evicted", "halo_replica_rows_evicted_total"],
   ["purges", "halo_replica_purges_total"],
   ["requests_shed", "halo_replica_shed_total"],
+  ["writes_refused", "halo_replica_writes_refused_total"],
   ["slow", "halo_replica_slow_requests_total"],
   ["slots_given", "halo_replica_slots_moved_out_total"],
   ["slots_taken", "halo_replica_slots_moved_in_total"],
@@ -47,6 +48,8 @@ export function addReplicas(set: FamilySet, shards: readonly ShardReport[]): voi
     for (const report of replicas) {
       const labels = { shard: `${shard}`, replica: `${report.replica}` };
       set.add("halo_replica_up", { ...labels, region: report.region }, "error" in report ? 0 : 1);
+      const cause = "error" in report ? report.error : report.limit;
+      set.add("halo_replica_plan_quota_exceeded", labels, cause === "quota" ? 1 : 0);
       if (!("error" in report)) addReplica(set, labels, report, furthest);
     }
   }

@@ -3,6 +3,7 @@
 
 import { Histogram, type HistogramReading } from "../../../common/telemetry/histogram.ts";
 import { SlowLog } from "../../../common/telemetry/slow-log.ts";
+import type { BatchReply, PurgeReply, WriteReply } from "../../wire/protocol.ts";
 
 /** Bounds for the time that a commit takes: from a write on a single machine up to an election. */
 export const COMMIT_BOUNDS_MS: readonly number[] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000];
@@ -23,6 +24,8 @@ const NO_COUNTS = {
   /** Number of calls that edges made for clients. The Workers got at least as many requests. */
   client_requests: 0,
   requests_shed: 0,
+  /** Number of writes that were refused for lack of space, or at the daily quota. A repeated attempt counts again. */
+  writes_refused: 0,
   purges: 0,
   lease_renewals: 0,
   snapshot_parts_sent: 0,
@@ -64,6 +67,12 @@ export class ReplicaTelemetry {
 
   count(counter: Counter, by = 1): void {
     this.#counters[counter] += by;
+  }
+
+  /** Counts the writes that `reply` refuses. A caller that has used up its own share of a table is no outage. */
+  countRefused(reply: BatchReply | PurgeReply | WriteReply): void {
+    if (reply.status === "full" && reply.isTable !== true) this.count("writes_refused");
+    if ("items" in reply) for (const { kind } of reply.items) if (kind === "full") this.count("writes_refused");
   }
 
   get counters(): Readonly<Record<Counter, number>> {

@@ -1,8 +1,7 @@
 // Compares the dashboard and the alert rules with the catalogue of metrics. Both may use only existing metrics, and
-// must include the important ones. Prometheus's own grammar parses the queries.
+// must include the important ones. test/system/monitoring/ evaluates the queries.
 
 import { readFileSync } from "node:fs";
-import { parser } from "@prometheus-io/lezer-promql";
 import { describe, expect, test } from "vitest";
 import { METRICS, type Metric, type MetricName } from "../../../worker/telemetry/catalogue.ts";
 
@@ -22,28 +21,10 @@ const rules = readFileSync("tools/grafana/alerts.yml", "utf8")
     return { name: rule.split("\n")[0], expr: field("expr"), summary: field("summary"), runbook: field("runbook") };
   });
 
-interface Query {
-  readonly metrics: readonly string[];
-  readonly labels: readonly string[];
-  readonly isWhole: boolean;
-}
-
-/** The metrics and labels that a query uses. */
-function read(expr: string): Query {
-  // Grafana replaces this variable by a range.
-  const text = expr.replaceAll("$__rate_interval", "5m");
-  const metrics: string[] = [];
-  const labels: string[] = [];
-  let isWhole = true;
-  parser.parse(text).iterate({
-    enter: ({ type, from, to, node }) => {
-      const said = text.slice(from, to);
-      if (type.isError) isWhole = false;
-      if (type.name === "Identifier" && node.parent?.name === "VectorSelector") metrics.push(said);
-      if (type.name === "LabelName") labels.push(said);
-    },
-  });
-  return { metrics, labels, isWhole };
+/** The metrics that a query uses, and the labels by which it selects or groups. */
+function read(expr: string): { readonly metrics: readonly string[]; readonly labels: readonly string[] } {
+  const lists = expr.match(/(?<=\b(?:by|on|ignoring) \()[^)]+|\w+(?=(?:=~?|![=~])")/g) ?? [];
+  return { metrics: expr.match(/\bhalo_\w+/g) ?? [], labels: lists.flatMap((list) => list.split(", ")) };
 }
 
 function metricOf(name: string): Metric | undefined {
@@ -87,8 +68,7 @@ describe("the dashboard", () => {
   test.each(targets.map(({ title, expr, legendFormat }) => [title, expr, legendFormat] as const))(
     "%s: %s uses only existing metrics and labels",
     (_, expr, legend) => {
-      const { metrics, labels, isWhole } = read(expr);
-      expect(isWhole).toBe(true);
+      const { metrics, labels } = read(expr);
       expect(metrics.length).toBeGreaterThan(0);
       const known = metrics.map(metricOf);
       expect(metrics.filter((__, at) => known[at] === undefined)).toEqual([]);
@@ -114,11 +94,9 @@ describe("the dashboard", () => {
   test("is checked by a test that finds wrong metrics and labels", () => {
     expect(metricOf("halo_edge_request_total")).toBeUndefined();
     expect(metricOf("halo_replica_batch_size")).toBeUndefined();
-    expect(read("sum(rate(a{b=").isWhole).toBe(false);
-    expect(read('sum by (x) (rate(a{b="c"}[$__rate_interval]))')).toEqual({
-      metrics: ["a"],
+    expect(read('sum by (x) (rate(halo_a{b="c"}[$__rate_interval]))')).toEqual({
+      metrics: ["halo_a"],
       labels: ["x", "b"],
-      isWhole: true,
     });
   });
 });
@@ -127,8 +105,7 @@ describe("the alert rules", () => {
   test("exist", () => expect(rules.length).toBeGreaterThan(8));
 
   test.each(rules)("$name uses only existing metrics and labels, and keeps homes apart", ({ expr, summary }) => {
-    const { metrics, labels, isWhole } = read(expr);
-    expect(isWhole).toBe(true);
+    const { metrics, labels } = read(expr);
     expect(metrics.length).toBeGreaterThan(0);
     expect(metrics.filter((name) => metricOf(name) === undefined)).toEqual([]);
     const there = new Set([...metrics.flatMap((name) => metricOf(name)?.labels ?? []), "le", "home", "job"]);

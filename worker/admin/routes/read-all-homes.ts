@@ -14,7 +14,8 @@ export async function readAllHomes<Found>(
   const main = homes.opened.get(homes.first);
   const readIn = async (services: EdgeServices) => read(services === main ? services : await refreshed(services));
   const found = await homes.inEach(readIn);
-  return !found.ok && found.problem.slug === "unavailable" ? homes.inEachUnchecked(read) : orThrow(found);
+  // If no home answers, also at a quota or a spending limit, the metrics must say so.
+  return !found.ok && found.problem.slug !== "misconfigured" ? homes.inEachUnchecked(read) : orThrow(found);
 }
 
 /** An edge may never serve a far home, so no reply would tell it of that home's new shards and replicas. */
