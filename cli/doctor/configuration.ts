@@ -58,12 +58,15 @@ export async function checkConfiguration(written: Configuration, environment?: s
     ...(await checkDeployedSecrets(secretsFileIn(directory, environment))),
     ...(await checkExposure(found, environment)),
   ];
+  const version = wranglerVersion(found.file);
+  // So old a Wrangler may lack the parser.
+  if (version[0]?.verdict === "fail") return { config: undefined, checks: [...version, ...secrets] };
   try {
     const config = await readEnvironment(found.file, { env: environment });
     const read = readSettings(variablesOf(config, undefined));
     const checks = [
       ...(read.ok ? [configured(read.settings)] : [misconfigured(read.problems.join("; "))]),
-      ...wranglerVersion(found.file),
+      ...version,
       ...unknown([...Object.keys(variablesOf(config, undefined)), ...(await secretNamesIn(directory, suffix))]),
       ...finishedMigrations(config),
       ...problemsOf(config, undefined, hasTestPool(found.file)).map(({ text, remedy }) =>
@@ -84,7 +87,7 @@ export async function checkConfiguration(written: Configuration, environment?: s
       error instanceof CliError && !isCf(found.file)
         ? fail("wrangler", error.message, "this command reads the configuration with your project's Wrangler")
         : misconfigured(error.message);
-    return { config: undefined, checks: [check, ...wranglerVersion(found.file), ...secrets] };
+    return { config: undefined, checks: [check, ...version, ...secrets] };
   }
 }
 

@@ -1,5 +1,5 @@
-// Finds tools in the user's project that are older than Halo supports. A package manager may install Halo beside an old
-// Wrangler with only a warning. Cloudflare's Vitest integration also brings its own Wrangler, which may be older.
+// Finds tools in the user's project that are older than Halo supports. A package manager installs Halo beside any
+// Wrangler. Cloudflare's Vitest integration also brings its own Wrangler, which may be older.
 
 import { usageError } from "../exit.ts";
 import { installWrangler, isSupportedWrangler, manifestOf, runnableDate, WRANGLER_MIN } from "../project/wrangler.ts";
@@ -22,7 +22,8 @@ export function oldWrangler(file: string): OldWrangler | undefined {
   return {
     text: `Wrangler ${version} is installed, and Halo supports ${WRANGLER_MIN} or later`,
     advice: `run \`${installWrangler(file)}\``,
-    canRunHalo: runnableDate(file, DATE_MIN) === DATE_MIN,
+    // Before version 4, the manifest may not name the runtime.
+    canRunHalo: !/^[1-3]\./.test(version) && runnableDate(file, DATE_MIN) === DATE_MIN,
   };
 }
 

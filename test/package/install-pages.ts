@@ -6,7 +6,8 @@ import { projectRoot } from "../../tools/local/project.ts";
 
 /** The languages of the blocks that the tests run or compare, by the name of the page in docs/use/. */
 export const TESTED = {
-  install: ["sh", "ts", "sh", "text"],
+  // test/frameworks/ runs the last two, with `cf`.
+  install: ["sh", "ts", "sh", "text", "ts", "sh"],
   beside: ["sh", "ts", "ts", "toml"],
   "http-access": ["sh", "ts", "sh", "sh", "text", "sh", "text", "ts", "sh", "text"],
 };

@@ -1,6 +1,7 @@
 // What `init` prints is true for the project at hand, and the commands that it recommends work there.
 
 import { describe, expect, test } from "vitest";
+import { halo } from "../../support/cli.ts";
 import { createProject, refusalOf } from "./init-project.ts";
 
 const withKV = (binding: string, config: object = {}) => ({ kv_namespaces: [{ binding, id: "1" }], ...config });
@@ -76,4 +77,16 @@ test("a Pages project gets `wrangler pages dev`, which has no --env", async () =
   expect(stdout.match(/wrangler (pages )?dev -c.*/g)).toEqual([
     `wrangler pages dev -c ${project.file} -c ${project.at("halo/wrangler.jsonc")}`,
   ]);
+});
+
+test.each([["init"], ["doctor", "--offline"]])("%s names a Wrangler 3 without loading it", async (...args) => {
+  const { file } = await createProject(
+    {},
+    {
+      "node_modules/wrangler/package.json": '{ "version": "3.60.0" }',
+      "node_modules/wrangler/index.js": "throw new Error('loaded');",
+    },
+  );
+  const { status, stdout, stderr } = await halo([...args, "--config", file]);
+  expect([status === 0, stdout + stderr]).toEqual([false, expect.stringContaining("Wrangler 3.60.0 is installed")]);
 });
