@@ -60,6 +60,10 @@ export class Flow extends WorkflowEntrypoint<Env> {
 
 const namesIn = async (kv: KVNamespace) => (await kv.list()).keys.map(({ name }) => name);
 
+/** R2 shares Halo's thread here. On a busy machine, more uploads at once would hold a read beyond KV's fixed deadline. */
+const UPLOADS_MAX = 2;
+let uploads = 0;
+
 const app = new Hono<{ Bindings: Env }>()
   .onError((error, c) => c.json(String(error)))
   .get("/write", async ({ env, executionCtx, json }) => {
@@ -139,7 +143,10 @@ const app = new Hono<{ Bindings: Env }>()
     const stream = await env[req.param("binding") as "HALO"].get("video", "stream");
     // Longer than the edge waits for a reader while its memory is scarce.
     await scheduler.wait(5_000);
-    return json((await env.BUCKET.put(crypto.randomUUID(), stream))?.size ?? null);
+    while (uploads >= UPLOADS_MAX) await scheduler.wait(10);
+    uploads += 1;
+    const stored = await env.BUCKET.put(crypto.randomUUID(), stream).finally(() => uploads--);
+    return json(stored?.size ?? null);
   });
 
 export default Object.assign(app, {
