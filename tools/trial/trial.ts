@@ -15,7 +15,6 @@ import { ask } from "../../cli/terminal/ask.ts";
 import { printable, printableJson } from "../../cli/terminal/escape.ts";
 import { Output, type Stream } from "../../cli/terminal/output.ts";
 import { VERSION } from "../../common/version.ts";
-import { buildConsole } from "../../console/build.ts";
 import { projectRoot } from "../local/project.ts";
 import { newToken } from "../local/token.ts";
 import { measureCacheApi } from "./cache-api.ts";
@@ -142,7 +141,6 @@ class Trial {
     if (!this.#options.account)
       this.#out.note("Wrangler prints a claim URL. Keep it secret: it gives that account away.");
     const config = trialConfig(this.#name, this.#variables);
-    await buildConsole();
     await mkdir(directory, { recursive: true });
     this.#signal.throwIfAborted();
     const files = await mkdtemp(path.join(directory, "deploy-"));

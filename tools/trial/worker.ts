@@ -4,15 +4,18 @@ import { Halo } from "../../client/index.ts";
 import { equalsInConstantTime } from "../../worker/auth/constant-time.ts";
 import { encryptedCache } from "../../worker/cache-api/encrypted-cache.ts";
 import { allowance } from "../../worker/cache-api/invocation.ts";
-import halo, { embedded } from "../../worker/index.ts";
+import { embedded } from "../../worker/core.ts";
+import { createHandler } from "../../worker/handler.ts";
 import { CACHE_PROBE_PATH, EXPERIMENTS, type Experiment, type Reply, runExperiment } from "./cache-probe.ts";
 import { EMBEDDED_PROBE_PATH, takeSample } from "./embedded-probe.ts";
 
-export { HaloDirectory, HaloEntrypoint, HaloReplica } from "../../worker/index.ts";
+export { HaloDirectory, HaloEntrypoint, HaloReplica } from "../../worker/core.ts";
 
 /** The first experiment sets it, because the runtime allows no random numbers at start-up. */
 let isolate: string | undefined;
 
+/** Has neither the console nor the proxy, because a temporary account may limit a script to 1 MiB. */
+const halo = createHandler();
 const client = new Halo({ binding: embedded, namespace: "trial" });
 const now = () => Date.now();
 const DETAIL_CHARS_MAX = 500;
