@@ -4,6 +4,8 @@
 import { existsSync } from "node:fs";
 import path from "node:path";
 import { usageError } from "../exit.ts";
+import { devRegistries } from "../local/dev-registries.ts";
+import { usesVite } from "../project/cf.ts";
 import { isCf } from "../project/cf-lines.ts";
 import { type Change, type Config, fieldAt } from "../project/change.ts";
 import { type Configuration, configurationsIn, lineFor, refuseObsolete } from "../project/configuration.ts";
@@ -202,6 +204,8 @@ function nextCommands(
   const environment = env === undefined ? "" : ` --env ${env}`;
   const deploy = `npx wrangler deploy -c ${named(worker.file)}${environment}`;
   const usesCf = app !== undefined && isCf(app.file);
+  // Vite finds only the Workers in its own dev registry.
+  const registry = usesCf && usesVite(app.file) ? `WRANGLER_REGISTRY_PATH="${devRegistries().at(-1)}" ` : "";
   const both = app === undefined || usesCf ? "" : ` -c ${named(app.file)}`;
   return [
     ...(existsSync(path.join(path.dirname(worker.file), String(fieldAt(worker.config, ["main"]))))
@@ -210,7 +214,7 @@ function nextCommands(
     // Wrangler refuses `dev` for a Pages project, and `--env` for `pages dev`.
     isPages(app?.config)
       ? `npx wrangler pages dev${both} -c ${named(worker.file)}`
-      : `npx wrangler dev${both} -c ${named(worker.file)}${environment}`,
+      : `${registry}npx wrangler dev${both} -c ${named(worker.file)}${environment}`,
     ...(usesCf ? [`${cfCommand("dev", env)}   # in a second terminal`] : []),
     `${deploy}${secrets === undefined ? "" : ` --secrets-file ${named(secrets)}`}   # before your Worker`,
     consoleCommand(environment),

@@ -35,7 +35,8 @@ interface Selection {
 /** Reads one environment of a configuration with the tool that deploys it. Throws if that tool refuses it. */
 export async function readEnvironment(file: string, { env, local }: Selection): Promise<Config> {
   if (!isCf(file)) return await readWithWrangler(file, env);
-  const usual = defaultMode(file, local === true);
+  // The mode of `cf dev` or `cf deploy` without --mode.
+  const usual = usesVite(file) ? (local === true ? "development" : "production") : undefined;
   const mode = (env ?? process.env.CLOUDFLARE_ENV) || usual;
   const config = await evaluate(file, mode);
   // The file has no list of its modes. So a mistyped one would select the default Worker, which is often production.
@@ -53,11 +54,10 @@ export async function evaluated(found: Configuration, env: string | undefined): 
   return { ...found, config: { name: usual.name, env: { [env]: config } } };
 }
 
-/** Returns the mode of `cf dev` or `cf deploy` without --mode, which depends on the project's bundler. */
-function defaultMode(file: string, isLocal: boolean): string | undefined {
+/** Whether `cf` builds the project with Vite. `cf migrate` writes wrangler.config.ts if it chooses Wrangler. */
+export function usesVite(file: string): boolean {
   const usesWrangler = existsSync(path.join(path.dirname(file), "wrangler.config.ts"));
-  if (usesWrangler || manifestOf(file, "@cloudflare/vite-plugin") === undefined) return undefined;
-  return isLocal ? "development" : "production";
+  return !usesWrangler && manifestOf(file, "@cloudflare/vite-plugin") !== undefined;
 }
 
 async function evaluate(file: string, mode: string | undefined): Promise<Config> {

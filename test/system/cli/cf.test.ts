@@ -73,6 +73,12 @@ test.each([
   expect((await declaration(...args)).join()).toContain(line);
 });
 
+test("with Vite, init --beside starts Halo's Worker in Vite's dev registry", async () => {
+  await migrated(() => ({}), { "node_modules/@cloudflare/vite-plugin/package.json": "{}" });
+  const { stdout } = await halo(["init", "--beside"]);
+  expect(stdout).toMatch(/WRANGLER_REGISTRY_PATH=".+" npx wrangler dev -c halo.wrangler\.jsonc\n +npx cf dev/);
+});
+
 test("init does not resize the cluster of an incomplete migration, and names the missing classes", async () => {
   await migrated(incomplete, { [CF]: 'worker: { env: { HALO_REPLICAS: bindings.text("3") } }' });
   const { stdout, stderr } = await halo(["init"]);
