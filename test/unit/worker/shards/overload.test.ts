@@ -1,7 +1,7 @@
 // An edge and a shard whose replicas share one thread, as on a starved machine. Late answers must not cause so many
 // further calls that the answers stay late.
 
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import { systemKey } from "../../../../common/keys/keyspace.ts";
 import { FINISHING_URGENCY, type ShardHeader } from "../../../../durable/wire/protocol.ts";
 import { BACKLOG_MAX } from "../../../../worker/shards/call/shard-call.ts";
@@ -122,12 +122,19 @@ it("refuses a request at once if too many wait for the window", async () => {
   expect(ended).toEqual(Array(2 * STALLED_SIZE).fill("overloaded"));
 });
 
-it("lets only a limited number of unchecked fill tokens bypass the window", async () => {
+it("limits the stores and the releases that bypass the window, and lets neither keep out the other or a part", async () => {
   const { client, port } = await stalled();
   port.onWrite = () => "silence";
-  for (let token = 1; token <= 2 * BYPASSING_MAX; token++)
-    void client.write({ kind: "release_fill", ...target("k"), token });
-  expect(port.asked("write")).toEqual(Array(BYPASSING_MAX).fill(0));
+  port.onPart = vi.fn(() => "silence" as const);
+  const { slot, key } = target("k");
+  const tokens = Array.from({ length: 2 * BYPASSING_MAX }, (_, at) => at + 1);
+  for (const fillToken of tokens)
+    void client.write({ kind: "put", slot, key, value: new Uint8Array(), contentType: "text/plain", fillToken });
+  expect(port.asked("write")).toHaveLength(BYPASSING_MAX);
+  for (const token of tokens) void client.write({ kind: "release_fill", slot, key, token });
+  expect(port.asked("write")).toHaveLength(2 * BYPASSING_MAX);
+  void client.part(slot, key, "upload", 1);
+  expect(port.onPart).toHaveBeenCalledOnce();
 });
 
 it("sends a shedding leader only the requests that finish accepted work", async () => {
