@@ -52,7 +52,7 @@ test.for(sweep(["custom", "secondary"]))(
   (kind) =>
     withCluster(
       { ...SMALLEST, HALO_NAMESPACES: '{"anon.auth-limits": {"quotaBytesPerShard": 20000}}' },
-      async ({ halo }) => {
+      async ({ halo, operator }) => {
         const storage = haloStorage(halo);
         const auth = authOnSimulatedTime(storage, {
           rateLimit: { window: 600, customStorage: kind === "custom" ? storage : undefined },
@@ -66,6 +66,9 @@ test.for(sweep(["custom", "secondary"]))(
         for (let sent = 0; sent < 4; sent++) statuses.push((await auth.send("/sign-in/email", "", guess)).status);
         expect(statuses).toEqual([401, 401, 401, 429]);
         expect(await halo.namespace("kv.better-auth").count()).toBe(2);
+        // The flood must not raise the critical alert for refused writes.
+        const metrics = await operator.send("GET", "/metrics");
+        expect(metrics).toMatch(/^halo_replica_writes_refused_total\{.*\} 0$/m);
       },
     ),
 );

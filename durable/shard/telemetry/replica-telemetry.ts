@@ -1,6 +1,8 @@
 // What a replica measures: counters, histograms and slow requests. Runs on every platform. The
 // platform's clock stands still while code runs. So a reply from memory takes 0 ms here, and only waiting is measured.
 
+import { isAnonymousNamespace } from "../../../common/keys/anonymous-namespace.ts";
+import { namespaceOf } from "../../../common/keys/keyspace.ts";
 import { Histogram, type HistogramReading } from "../../../common/telemetry/histogram.ts";
 import { SlowLog } from "../../../common/telemetry/slow-log.ts";
 import type { BatchReply, PurgeReply, WriteReply } from "../../wire/protocol.ts";
@@ -69,9 +71,13 @@ export class ReplicaTelemetry {
     this.#counters[counter] += by;
   }
 
-  /** Counts the writes that `reply` refuses. A caller that has used up its own share of a table is no outage. */
-  countRefused(reply: BatchReply | PurgeReply | WriteReply): void {
-    if (reply.status === "full" && reply.isTable !== true) this.count("writes_refused");
+  /**
+   * Counts the writes that `reply` refuses. `key`: that of a single write. It is no outage if a caller has used up its own
+   * share of a table, or if visitors have flooded an anonymous namespace.
+   */
+  countRefused(reply: BatchReply | PurgeReply | WriteReply, key = ""): void {
+    if (reply.status === "full" && reply.isTable !== true && !isAnonymousNamespace(namespaceOf(key)))
+      this.count("writes_refused");
     if ("items" in reply) for (const { kind } of reply.items) if (kind === "full") this.count("writes_refused");
   }
 
