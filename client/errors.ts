@@ -266,19 +266,20 @@ function problemOf(text: string): Problem {
 function causeOf(headers: HaloResponse["headers"], text: string, detail: unknown): string | undefined {
   if (headers["cf-mitigated"] === "challenge") return "Cloudflare's bot challenge";
   const code = /error[-_]code"[>: ]+(\d+)/.exec(text)?.[1];
-  const words = detail ?? /<(?:title|h1)>([^<]*)/i.exec(text)?.[1] ?? text.split("<", 1)[0];
+  const words =
+    typeof detail === "string" ? detail : (/<(?:title|h1)>([^<]*)/i.exec(text)?.[1] ?? text.split("<", 1)[0]);
   return excerptOf(code ? `error code: ${code} ${words}` : `${words}`) || undefined;
 }
 
 /**
  * Makes another program's text fit for a log: one short line of printable ASCII. The text may repeat the request, so
- * this removes credentials, paths, which contain keys, and every word that is long enough to be a token.
+ * this removes credentials, paths, which contain keys, IPv4 addresses, and every word that is long enough to be a token.
  */
 export function excerptOf(text: string): string {
   return text
     .slice(0, SEARCHED_CHARS_MAX)
     .replace(/[^!-~]+/g, " ")
-    .replace(/Bearer \S+|\/\S+|[^ "]{16,}/gi, "...")
+    .replace(/Bearer \S+|\/\S+|[^ "]{16,}|(\d+\.){3}\d+/gi, "...")
     .trim()
     .slice(0, SHOWN_CHARS_MAX);
 }

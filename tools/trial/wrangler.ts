@@ -132,5 +132,6 @@ function urlIn(output: string): string {
   const { message = "Wrangler has given no reason", code } =
     entries.find(({ type }) => type === "command-failed") ?? {};
   // The message may have a path with the ID of the account.
-  throw new CliError(EXIT.failed, `the deployment failed${code ? ` with code ${code}` : ""}: ${excerptOf(message)}`);
+  const cause = `${code ? ` with code ${code}` : ""} (${excerptOf(message)})`;
+  throw new CliError(EXIT.failed, `the deployment failed${cause}. Wrangler's output has the details`);
 }

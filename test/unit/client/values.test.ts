@@ -470,6 +470,8 @@ describe("a reply of the platform or of a proxy", () => {
     ["a page", PAGE, "error code: 1102 Worker exceeded resource limits | ... | Cloudflare"],
     ["a document", '{"error_code":1015,"detail":"Slow\\u001b down"}', "error code: 1015 Slow down"],
     ["other JSON", '{"message":"Forbidden"}', '{"message":"Forbidden"}'],
+    ["a detail that is no text", '{"detail":{"toString":1}}', '{"detail":{"toString":1}}'],
+    ["an address", "Your IP 203.0.113.7 is blocked", "Your IP ... is blocked"],
     ["a page without a title", "<p>192.0.2.7", "status 503"],
     ["control characters", "a\u001b[2J\r\n\u009b\u202eb", "a [2J b"],
     ["invalid UTF-8", new Uint8Array([255, 110, 111]), "no"],
