@@ -2,7 +2,7 @@
 // platform's clock stands still while code runs. So a reply from memory takes 0 ms here, and only waiting is measured.
 
 import { isAnonymousNamespace } from "../../../common/keys/anonymous-namespace.ts";
-import { namespaceOf } from "../../../common/keys/keyspace.ts";
+import { chargedNamespaceOf } from "../../../common/keys/keyspace.ts";
 import { Histogram, type HistogramReading } from "../../../common/telemetry/histogram.ts";
 import { SlowLog } from "../../../common/telemetry/slow-log.ts";
 import type { BatchReply, PurgeReply, WriteReply } from "../../wire/protocol.ts";
@@ -76,7 +76,7 @@ export class ReplicaTelemetry {
    * share of a table, or if visitors have flooded an anonymous namespace.
    */
   countRefused(reply: BatchReply | PurgeReply | WriteReply, key = ""): void {
-    if (reply.status === "full" && reply.isTable !== true && !isAnonymousNamespace(namespaceOf(key)))
+    if (reply.status === "full" && reply.isTable !== true && !isAnonymousNamespace(chargedNamespaceOf(key)))
       this.count("writes_refused");
     if ("items" in reply) for (const { kind } of reply.items) if (kind === "full") this.count("writes_refused");
   }
