@@ -67,7 +67,7 @@ export function createProgram(surroundings: Surroundings): Command {
     .version(VERSION, "-V, --version")
     .option("--json", "print JSON")
     .option("--verbose", "also show internals, such as shards, terms, epochs and slots")
-    .addOption(new Option("--local", "use the running `wrangler dev` of this project").conflicts(["remote", "url"]))
+    .addOption(new Option("--local", "use this project's running `wrangler dev` or Vite").conflicts(["remote", "url"]))
     .addOption(new Option("--remote", "use the deployment of this project; the default").conflicts(["url"]))
     .option("-e, --env <name>", "Wrangler environment")
     .option("--config <file>", "Wrangler configuration; default: the one in this folder")

@@ -1,5 +1,6 @@
 # Searches fresh seeds with both simulators, because the gate always runs the same ones. Each search starts at a random
-# seed, and prints the command that replays a failure. Also compares the simulated benchmarks with their recorded results.
+# seed, and prints the command that replays a failure. Also compares the simulated benchmarks with their recorded results,
+# and follows the guides with the newest packages on npm.
 name: Nightly
 
 on:
@@ -64,3 +65,16 @@ jobs:
         env:
           COMMAND: ${{ matrix.command }}
         run: npm run bench -- "$COMMAND" --check
+
+  frameworks:
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 24
+      - run: npm ci
+      - run: npm run test:frameworks

@@ -30,7 +30,7 @@ export async function connectToProject(session: Session, isRequired: boolean): P
   const url = local === true ? "http://localhost" : "https://halo.internal";
   const reason = await failureOf(fetch, url, session.signal);
   if (reason === undefined) return { url, token: "no-token-needed", namespace, source: label, binding: fetch };
-  const start = local === true ? "`npx wrangler dev` is running" : "it is deployed";
+  const start = local === true ? "`wrangler dev`, `vite dev` or `cf dev` is running" : "it is deployed";
   const advice = `check that ${start}, and that its entry file has \`${ADMIN_EXPORT_LINE}\``;
   throw new CliError(EXIT.unreachable, `cannot reach ${label} (${advice}): ${reason}`);
 }

@@ -1,5 +1,5 @@
 // Opens a service binding from this machine through Wrangler: to the deployment, with the user's Wrangler login, or to a
-// running `wrangler dev`. So a command needs no token of Halo and no HTTP route.
+// running `wrangler dev` or Vite. So a command needs no token of Halo and no HTTP route.
 
 import { Console } from "node:console";
 import { randomBytes } from "node:crypto";
@@ -9,6 +9,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { CliError, END_SIGNALS, EXIT } from "../exit.ts";
 import { DATE_MIN } from "../init/compatibility.ts";
+import { registryOf } from "../local/dev-registries.ts";
 import { readEnvironment } from "../project/cf.ts";
 import { type Config, isObject } from "../project/change.ts";
 import type { Configuration } from "../project/configuration.ts";
@@ -39,11 +40,14 @@ export async function openBinding(
   loadEnvFiles(environment);
   const config = await readEnvironment(project.file, session.options);
   const chosen = choose(config);
-  const label = `${isLocal ? "`wrangler dev` of" : "the deployed Worker"} ${chosen.service}`;
+  const label = `the ${isLocal ? "local" : "deployed"} Worker ${chosen.service}`;
   session.out.note(`using ${printable(label)}`);
   // Wrangler's proxy on loopback serves a binding to every local user and web page that knows its name.
   const name = `HALO_${randomBytes(16).toString("hex")}`;
   const proxyConfig = proxyConfigOf(config, { ...chosen, binding: name, remote: !isLocal });
+  const registry = isLocal ? registryOf(String(chosen.service)) : undefined;
+  // The proxy has no option for this, and would not find a Worker that runs in Vite.
+  if (registry !== undefined) process.env.WRANGLER_REGISTRY_PATH = registry;
   const env = await startProxy(session, project.file, proxyConfig).catch((error: Error) => {
     throw isLocal || error instanceof CliError ? error : unreachable(error);
   });

@@ -62,6 +62,7 @@ const USER_SECTIONS: readonly Section[] = [
     title: "Guides",
     items: [
       "docs/use/beside.md",
+      "docs/use/vite.md",
       { title: "HTTP caching", items: guide("responses", ["fetch", "proxy", "cache-key", "cache-status"]) },
       {
         title: "Workers KV",

@@ -4,11 +4,15 @@
 import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, onTestFinished, test } from "vitest";
+import { getDefaultDevRegistryPath } from "miniflare";
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
+import { getPlatformProxy } from "wrangler";
+import { Halo, type HaloBinding } from "../../client/index.ts";
 import { buildWorker } from "../../tools/local/build.ts";
 import { freePort, LOOPBACK } from "../../tools/local/ports.ts";
 import { Runtime } from "../../tools/local/runtime/runtime.ts";
 import { until } from "../../tools/local/until.ts";
+import { homeIn } from "../support/home.ts";
 import { LONG_TIMEOUTS, TIMEOUT_MS } from "../support/real-time.ts";
 import { Command, pasteIntoShell } from "./support/command.ts";
 
@@ -31,11 +35,9 @@ describe("npm start", () => {
 
   async function start(environment: Record<string, string> = {}, ...more: string[]): Promise<readonly string[]> {
     const options = ["--data", directory, "--port", String(await freePort()), ...more];
-    // Not the registry of the user who runs the tests.
-    const registry = { CLOUDFLARE_DEV_REGISTRY_PATH: path.join(directory, "registry") };
     started = new Command("npm", ["start", "--", ...options], {
       HALO_DEADLINE_MS: LONG_TIMEOUTS.HALO_DEADLINE_MS,
-      ...registry,
+      ...homeIn(directory),
       ...environment,
     });
     await started.untilOutput(/Ctrl-C to stop/);
@@ -141,10 +143,17 @@ describe("npm start", () => {
     TEST_TIMEOUT_MS,
   );
 
-  test(
-    "a Worker in another development session reaches the cluster through a service binding",
-    async () => {
-      await start();
+  test.each([
+    ["several processes", []],
+    ["one process", ["--replicas", "1"]],
+  ])(
+    "Workers in Wrangler and in Miniflare, which Vite uses, reach a cluster of %s through a service binding",
+    async (_, options) => {
+      await start({}, ...options);
+      for (const [name, value] of Object.entries(homeIn(directory))) vi.stubEnv(name, value);
+      // Miniflare would download an example of `request.cf`.
+      vi.stubEnv("CLOUDFLARE_CF_FETCH_ENABLED", "false");
+      onTestFinished(() => void vi.unstubAllEnvs());
       const port = await freePort();
       const binding = { binding: "HALO", service: "halo", entrypoint: "HaloEntrypoint" };
       const workerPath = await buildWorker("test/cluster/support/binding/guest.ts");
@@ -160,7 +169,7 @@ describe("npm start", () => {
           ...session,
           dataDir: path.join(directory, "session"),
           port: 0,
-          registryDir: path.join(directory, "registry"),
+          registryDir: getDefaultDevRegistryPath(),
           guests: [{ ...session, name: "guest", services: [binding], port }],
         },
         { runDir: path.join(directory, "session"), logFile: path.join(directory, "session.log") },
@@ -168,6 +177,11 @@ describe("npm start", () => {
       try {
         const stored = await fetch(`http://${LOOPBACK}:${port}/blob`, { method: "POST", body: "from another session" });
         expect([stored.status, await stored.text()]).toEqual([200, "from another session"]);
+        const configPath = path.join(directory, "wrangler.json");
+        await writeFile(configPath, JSON.stringify({ compatibility_date: "2026-11-01", services: [binding] }));
+        const { env, dispose } = await getPlatformProxy<{ HALO: HaloBinding }>({ configPath, persist: false });
+        const halo = new Halo({ binding: env.HALO, deadlineMs: TIMEOUT_MS });
+        expect(await halo.increment("visits").finally(dispose)).toBe(1);
       } finally {
         await runtime.stop();
         await end();

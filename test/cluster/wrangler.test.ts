@@ -8,6 +8,7 @@ import { afterEach, beforeEach, expect, test } from "vitest";
 import { freePort } from "../../tools/local/ports.ts";
 import { newToken } from "../../tools/local/token.ts";
 import { TOKEN_VARIABLE } from "../../tools/local/worker-config.ts";
+import { type Environment, homeIn } from "../support/home.ts";
 import { clientOf } from "./support/cluster.ts";
 import { Command } from "./support/command.ts";
 
@@ -27,13 +28,11 @@ function wrangler(...args: string[]): Command {
   return new Command("npx", ["wrangler", ...args], quietly());
 }
 
-function quietly(): Record<string, string> {
+function quietly(): Environment {
   return {
     CI: "1",
     WRANGLER_SEND_METRICS: "false",
-    // Not the user's own registry, in which other Workers may be running.
-    CLOUDFLARE_DEV_REGISTRY_PATH: path.join(directory, "registry"),
-    WRANGLER_LOG_PATH: path.join(directory, "logs"),
+    ...homeIn(directory),
   };
 }
 

@@ -24,7 +24,7 @@ async function read({ url }: Served, path: string, cookie = "") {
   const response = await fetch(url + path, { headers: { Cookie: cookie } });
   const html = await response.text();
   assert.equal(response.status, 200, html);
-  const outputs = Array.from(html.matchAll(/<output>(.*?)<\/output>/g), ([, output = ""]) => output);
+  const outputs = Array.from(html.matchAll(/<output[^>]*>(.*?)<\/output>/g), ([, output = ""]) => output);
   return { outputs, cache: response.headers.get("x-nextjs-cache") };
 }
 
@@ -40,6 +40,21 @@ async function post({ url }: Served, path: string, form: Record<string, string> 
 async function usersOf(site: Served, ...cookies: readonly string[]): Promise<string> {
   const pages = await Promise.all(cookies.map((cookie) => read(site, "/", cookie)));
   return pages.flatMap(({ outputs }) => outputs).join(" ");
+}
+
+export async function visitLogin(site: Served): Promise<void> {
+  assert.equal(await usersOf(site, ""), "guest");
+  // Race: on a busy machine, the first write times out while Vite is still loading modules.
+  const cookie = await until(
+    "a login succeeds",
+    () => post(site, "/", { user: "ada" }).catch(() => undefined),
+    TIMEOUT,
+  );
+  assert.equal(await usersOf(site, cookie), "ada");
+}
+
+export async function visitCachedPage(site: Served): Promise<void> {
+  await until("a new page is a hit", async () => (await read(site, "/products/3")).cache === "HIT", TIMEOUT);
 }
 
 async function visitSessions({ serve, halo }: Example, name: string): Promise<Served> {

@@ -6,6 +6,7 @@ import { readFileSync, rmSync } from "node:fs";
 import path from "node:path";
 import { expect } from "vitest";
 import { SeededRandom } from "../../tools/load/seeded-random.ts";
+import { homeIn } from "../support/home.ts";
 import { type Block, blocksOf } from "../support/procedure.ts";
 import type { Served, UserProject } from "./project.ts";
 
@@ -82,8 +83,8 @@ class Application {
   /** Stops the application, makes the changes and starts it. */
   async deploy(change: () => Promise<unknown>, ...args: readonly string[]): Promise<void> {
     await this.#served?.stop();
-    // A killed `wrangler dev` stays in the dev registry for a while, where the commands would find it.
-    rmSync(path.join(this.#project.directory, "registry"), { recursive: true, force: true });
+    // A killed `wrangler dev` stays in the home folder's dev registry for a while, where the commands would find it.
+    rmSync(homeIn(this.#project.directory).HOME, { recursive: true, force: true });
     await change();
     this.#served = await this.#project.serve(...args);
   }

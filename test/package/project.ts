@@ -8,6 +8,7 @@ import path from "node:path";
 import { freePort } from "../../tools/local/ports.ts";
 import { projectRoot } from "../../tools/local/project.ts";
 import { Command } from "../cluster/support/command.ts";
+import { type Environment, homeIn } from "../support/home.ts";
 
 const modules = path.join(projectRoot, "node_modules");
 
@@ -39,8 +40,8 @@ async function copyDependencies(directory: string): Promise<void> {
 
 /** Builds the package and packs it. Returns the path of the tarball. */
 export async function packInto(directory: string): Promise<string> {
-  await run(projectRoot, {}, process.execPath, "tools/scripts/build-package.ts");
-  await run(projectRoot, {}, "npm", "pack", "--ignore-scripts", "--pack-destination", directory);
+  await run(projectRoot, homeIn(directory), process.execPath, "tools/scripts/build-package.ts");
+  await run(projectRoot, homeIn(directory), "npm", "pack", "--ignore-scripts", "--pack-destination", directory);
   const tarball = (await readdir(directory)).find((name) => name.endsWith(".tgz"));
   if (tarball === undefined) throw new Error("npm pack wrote no tarball");
   return path.join(directory, tarball);
@@ -130,7 +131,7 @@ export class UserProject {
 
 async function run(
   directory: string,
-  environment: Readonly<Record<string, string>>,
+  environment: Environment,
   program: string,
   ...args: readonly string[]
 ): Promise<string> {
@@ -145,7 +146,7 @@ async function run(
 }
 
 /** The project's own commands come first. Wrangler must not find Workers of the user who runs the tests. */
-export function environmentOf(directory: string): Record<string, string> {
+export function environmentOf(directory: string): Environment {
   return {
     CI: "1",
     NEXT_TELEMETRY_DISABLED: "1",
@@ -153,8 +154,6 @@ export function environmentOf(directory: string): Record<string, string> {
       path.delimiter,
     ),
     WRANGLER_SEND_METRICS: "false",
-    WRANGLER_LOG_PATH: path.join(directory, "logs"),
-    CLOUDFLARE_DEV_REGISTRY_PATH: path.join(directory, "registry"),
-    XDG_CONFIG_HOME: path.join(directory, "config"),
+    ...homeIn(directory),
   };
 }

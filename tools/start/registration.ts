@@ -1,17 +1,26 @@
-// Lets a Worker in `wrangler dev` reach a cluster of several processes through a service binding.
+// Lets a Worker in `wrangler dev` or Vite reach the cluster through a service binding.
 //
 // The processes find each other in a dev registry of their own, so that two clusters on one machine stay apart. This
-// copies the edge's entry into the user's registry, and follows Miniflare's rules there: an entry is a file with the
+// copies the edge's entry into the user's registries, and follows Miniflare's rules there: an entry is a file with the
 // Worker's name, its owner touches it regularly, and others leave it alone until it is stale.
 
 import { mkdirSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from "node:fs";
 import path from "node:path";
+import { devRegistries } from "../../cli/local/dev-registries.ts";
 import { isAlive } from "../../cli/local/is-alive.ts";
 
 /** The entry changes when Miniflare respawns the edge's workerd. */
 const REFRESH_MS = 1_000;
 /** Miniflare's WORKER_STALE_MS. */
 export const STALE_MS = 90_000;
+
+/** Publishes the entry `source` as the Worker `name` in each of the user's registries. Returns a function that withdraws it. */
+export function register(source: string, name: string): () => void {
+  const withdrawals = devRegistries().map((registry) => mirrorEntry(source, path.join(registry, name)));
+  return () => {
+    for (const withdraw of withdrawals) withdraw();
+  };
+}
 
 /** Keeps `target` a copy of the entry `source`, unless another process owns it. Returns a function that withdraws it. */
 export function mirrorEntry(source: string, target: string): () => void {

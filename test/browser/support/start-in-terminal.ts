@@ -1,10 +1,11 @@
-// `npm start` in a real terminal, with data and a dev registry of its own.
+// `npm start` in a real terminal, with data and a home folder of its own.
 
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { freePort } from "../../../tools/local/ports.ts";
 import { Command } from "../../cluster/support/command.ts";
+import { homeIn } from "../../support/home.ts";
 
 export interface Started {
   readonly terminal: Command;
@@ -19,8 +20,7 @@ export async function startInTerminal(environment: Readonly<Record<string, strin
   const port = await freePort();
   const terminal = Command.inTerminal(`npm start --silent -- --port ${port} --data "$DATA"`, {
     DATA: directory,
-    XDG_CONFIG_HOME: directory,
-    CLOUDFLARE_DEV_REGISTRY_PATH: path.join(directory, "registry"),
+    ...homeIn(directory),
     ...environment,
   });
   const close = async () => {

@@ -5,6 +5,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { until } from "../../../tools/local/until.ts";
+import type { Environment } from "../../support/home.ts";
 
 /** An npm script on a busy machine: npm, Node, Wrangler's parser and workerd start one after the other. */
 const OUTPUT_TIMEOUT_MS = 90_000;
@@ -23,7 +24,7 @@ export class Command {
   constructor(
     command: string,
     args: readonly string[],
-    environment: Readonly<Record<string, string>> = {},
+    environment: Environment = {},
     cwd: string = projectRoot,
     input: "ignore" | "pipe" = "ignore",
   ) {
@@ -47,7 +48,7 @@ export class Command {
   }
 
   /** Runs a shell's line in a pseudo-terminal, which `script` of util-linux provides. */
-  static inTerminal(line: string, environment: Readonly<Record<string, string>> = {}): Command {
+  static inTerminal(line: string, environment: Environment = {}): Command {
     return new Command(
       "script",
       ["-qfec", line, "/dev/null"],
@@ -82,12 +83,12 @@ export class Command {
   }
 
   /** Resolves with the match; throws with the whole output where the command ends, or time does, without it. */
-  async untilOutput(pattern: RegExp): Promise<RegExpExecArray> {
+  async untilOutput(pattern: RegExp, timeoutMs = OUTPUT_TIMEOUT_MS): Promise<RegExpExecArray> {
     try {
       const found = await until(
         `${pattern} printed`,
         () => pattern.exec(this.#output) ?? (this.#isClosed ? "ended" : undefined),
-        { timeoutMs: OUTPUT_TIMEOUT_MS },
+        { timeoutMs },
       );
       if (found !== "ended") return found;
     } catch (error) {
@@ -97,8 +98,8 @@ export class Command {
   }
 
   /** Resolves with the exit status, or the signal that ended it. */
-  async untilEnd(): Promise<number | NodeJS.Signals | null> {
-    if (!this.#isClosed) await once(this.#child, "close", { signal: AbortSignal.timeout(RUN_TIMEOUT_MS) });
+  async untilEnd(timeoutMs = RUN_TIMEOUT_MS): Promise<number | NodeJS.Signals | null> {
+    if (!this.#isClosed) await once(this.#child, "close", { signal: AbortSignal.timeout(timeoutMs) });
     return this.#child.exitCode ?? this.#child.signalCode;
   }
 

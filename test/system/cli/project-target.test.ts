@@ -1,13 +1,15 @@
 // Which cluster a command uses in a project's folder, with an imitation of Wrangler's proxy. test/package/ runs the real one.
 
-import { readFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
+import { getDefaultDevRegistryPath } from "miniflare";
 import { beforeEach, describe, expect, test, vi } from "vitest";
 import { unstable_readConfig } from "wrangler";
 import { EXIT } from "../../../cli/exit.ts";
 import { findProject } from "../../../cli/wrangler/halo-project.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { halo } from "../../support/cli.ts";
+import { homeIn } from "../../support/home.ts";
 import { createProject } from "./init-project.ts";
 
 const proxy = { opened: [] as Record<string, unknown>[], open: 0, service: {} as object };
@@ -35,6 +37,7 @@ beforeEach(() => {
   proxy.service = { fetch: async () => Response.json({ count: 7 }) };
   return () => {
     vi.unstubAllGlobals();
+    vi.unstubAllEnvs();
     expect(proxy.open).toBe(0);
   };
 });
@@ -69,6 +72,16 @@ describe("in a project, a command", () => {
   ])("refuses %s", async (_, config, args, environment, message) => {
     const { status, stderr } = await run(config, ["count", ...args], environment);
     expect([status, stderr, proxy.opened]).toEqual([EXIT.usage, expect.stringContaining(message), []]);
+  });
+
+  test("with --local, leads Wrangler to the dev registry of Vite if the Worker runs there", async () => {
+    const home = { ...homeIn((await createProject({})).directory), WRANGLER_REGISTRY_PATH: undefined };
+    for (const [name, value] of Object.entries(home)) vi.stubEnv(name, value);
+    const registry = getDefaultDevRegistryPath();
+    mkdirSync(registry, { recursive: true });
+    writeFileSync(path.join(registry, "app"), "{}");
+    await run(INSIDE, ["count", "--local"]);
+    expect(process.env.WRANGLER_REGISTRY_PATH).toBe(registry);
   });
 
   test("prints the line to add if the Worker lacks the entrypoint", async () => {

@@ -39,5 +39,6 @@ declare const id: string;
 declare const ip: string;
 declare function render(name: string): Promise<string>;
 
-// This project does not install `cf`. `npm run test:frameworks` runs the block that imports it.
+// This project does not install these packages. `npm run test:frameworks` runs the blocks that import them.
 declare module "cf/config";
+declare module "@cloudflare/vite-plugin";

@@ -1,11 +1,13 @@
-// The entry by which `wrangler dev` finds the cluster of `npm start`.
+// The entry by which `wrangler dev` and Vite find the cluster of `npm start`, and by which --local finds them.
 
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import { mirrorEntry, STALE_MS } from "../../../tools/start/registration.ts";
+import { devRegistries, registryOf } from "../../../cli/local/dev-registries.ts";
+import { mirrorEntry, register, STALE_MS } from "../../../tools/start/registration.ts";
+import { homeIn } from "../../support/home.ts";
 
 describe("the entry in the user's dev registry", () => {
   let [directory, source, target] = ["", "", ""];
@@ -15,10 +17,12 @@ describe("the entry in the user's dev registry", () => {
     directory = mkdtempSync(path.join(tmpdir(), "halo-test-"));
     [source, target] = [path.join(directory, "edge"), path.join(directory, "halo")];
     writeFileSync(source, '{"port": 1}');
+    for (const [name, value] of Object.entries(homeIn(directory))) vi.stubEnv(name, value);
   });
 
   afterEach(() => {
     vi.useRealTimers();
+    vi.unstubAllEnvs();
     rmSync(directory, { recursive: true });
   });
 
@@ -30,6 +34,23 @@ describe("the entry in the user's dev registry", () => {
     expect(JSON.parse(readFileSync(target, "utf8"))).toMatchObject({ port: 2 });
     withdraw();
     expect(existsSync(target)).toBe(false);
+  });
+
+  test("is in ~/.wrangler if that folder exists, and is withdrawn from every registry", () => {
+    const legacy = path.join(homeIn(directory).HOME, ".wrangler");
+    mkdirSync(legacy, { recursive: true });
+    const withdraw = register(source, "halo");
+    expect(existsSync(path.join(legacy, "registry/halo"))).toBe(true);
+    withdraw();
+    expect(registryOf("halo")).toBeUndefined();
+  });
+
+  test.each([0, 1])("of a killed server in registry %i does not hide a running one in the other", (killed) => {
+    const withdraw = register(source, "shop");
+    const earlier = new Date(Date.now() - 5_000);
+    utimesSync(`${devRegistries()[killed]}/shop`, earlier, earlier);
+    expect(registryOf("shop")).toBe(devRegistries()[1 - killed]);
+    withdraw();
   });
 
   test("is neither replaced nor removed while another process keeps it fresh", () => {
