@@ -13,9 +13,15 @@ import { cfCommand } from "./init/cf.ts";
 import { variablesOf } from "./init/requirements.ts";
 import { CF_NAME, isCf } from "./project/cf-lines.ts";
 import type { Change, Config } from "./project/change.ts";
-import { type Configuration, editedText, lineFor, writeConfiguration } from "./project/configuration.ts";
+import {
+  type Configuration,
+  editedText,
+  findConfiguration,
+  lineFor,
+  writeConfiguration,
+} from "./project/configuration.ts";
 import { placeOf } from "./project/environments.ts";
-import { deployWithWrangler } from "./project/wrangler.ts";
+import { deployWithWrangler, isBuiltByVite } from "./project/wrangler.ts";
 import type { Session } from "./session.ts";
 import { parseNumber } from "./shard-arguments.ts";
 import { formatCount, formatDuration, plural } from "./terminal/units.ts";
@@ -58,11 +64,7 @@ export async function recover(session: Session, options: RecoverOptions): Promis
   await session.confirm(`${question} You may lose ${lossText(view)}.`);
   if (configuration === undefined) {
     if (out.isJson) return out.json(shown);
-    const assignments = Object.entries(variables).map(([name, value]) => `${name}=${value}`);
-    const start =
-      target.binding === undefined
-        ? `${assignments.join(" ")} npm start`
-        : `npx wrangler dev ${assignments.map((each) => `--var ${each.replace("=", ":")}`).join(" ")}`;
+    const start = await localStart(variables, options.config, target.binding !== undefined);
     return out.line(`Stop this local cluster, and start it with these variables:\n\n  ${start}`);
   }
   await change(configuration, environment, variables);
@@ -72,6 +74,16 @@ export async function recover(session: Session, options: RecoverOptions): Promis
   out.line(
     `recovered in ${region} as incarnation ${view.incarnation + 1}: commit the changed configuration and use it for all deployments`,
   );
+}
+
+/** Returns the command with the variables. Vite and `cf` take them only from the configuration, so they get its lines. */
+async function localStart(variables: Readonly<Record<string, string>>, config: string | undefined, isProject: boolean) {
+  const entries = Object.entries(variables);
+  if (!isProject) return `${entries.map((each) => each.join("=")).join(" ")} npm start`;
+  const file = (await findConfiguration(config))?.file;
+  const changes = entries.map(([name, value]) => ({ path: ["vars", name], value }));
+  if (file !== undefined && (isCf(file) || isBuiltByVite(file))) return lineFor(file, changes);
+  return `npx wrangler dev ${entries.map((each) => `--var ${each.join(":")}`).join(" ")}`;
 }
 
 /** Pure. The variables of the new incarnation. Every isolate and every object that starts with them ignores the lost home. */

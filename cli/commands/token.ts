@@ -88,10 +88,14 @@ async function newToken({ out }: Session, id: string, options: NewOptions): Prom
   out.line(token);
   out.note("");
   if (list === undefined) out.note(`Add this entry to HALO_TOKENS:\n\n  ${printable(JSON.stringify(entry))}`);
-  else
-    out.note(
-      `${printable(list)} has ${plural(entries.length, "entry", "entries")} now. Next:\n\n  npx wrangler secret put HALO_TOKENS < ${printable(list)}`,
-    );
+  else out.note(`${printable(list)} has ${plural(entries.length, "entry", "entries")} now. ${await nextStep(list)}`);
+}
+
+async function nextStep(list: string): Promise<string> {
+  const { cfWorkerIn } = await import("../project/configuration.ts");
+  // Wrangler would take the Worker and the account from an obsolete file.
+  if ((await cfWorkerIn(".")) !== undefined) return "Next, store its content as the secret HALO_TOKENS of your Worker.";
+  return `Next:\n\n  npx wrangler secret put HALO_TOKENS < ${printable(list)}`;
 }
 
 async function listed(file: string): Promise<unknown[]> {

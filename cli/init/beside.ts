@@ -22,7 +22,7 @@ import {
 import { named } from "../project/files.ts";
 import { parseJsonc } from "../project/jsonc.ts";
 import { addCommand } from "../project/package-manager.ts";
-import { runnableDate } from "../project/wrangler.ts";
+import { isBuiltByVite, runnableDate } from "../project/wrangler.ts";
 import type { Session } from "../session.ts";
 import { asksForHttp, chooseSize, type InitOptions, nameProblem, type Questions } from "./answers.ts";
 import { cfCommand } from "./cf.ts";
@@ -203,20 +203,29 @@ function nextCommands(
 ): readonly string[] {
   const environment = env === undefined ? "" : ` --env ${env}`;
   const deploy = `npx wrangler deploy -c ${named(worker.file)}${environment}`;
-  const usesCf = app !== undefined && isCf(app.file);
-  // Vite finds only the Workers in its own dev registry.
-  const registry = usesCf && usesVite(app.file) ? `WRANGLER_REGISTRY_PATH="${devRegistries().at(-1)}" ` : "";
-  const both = app === undefined || usesCf ? "" : ` -c ${named(app.file)}`;
   return [
     ...(existsSync(path.join(path.dirname(worker.file), String(fieldAt(worker.config, ["main"]))))
       ? []
       : [`${addCommand(path.dirname(worker.file))} halo-cache`]),
-    // Wrangler refuses `dev` for a Pages project, and `--env` for `pages dev`.
-    isPages(app?.config)
-      ? `npx wrangler pages dev${both} -c ${named(worker.file)}`
-      : `${registry}npx wrangler dev${both} -c ${named(worker.file)}${environment}`,
-    ...(usesCf ? [`${cfCommand("dev", env)}   # in a second terminal`] : []),
+    ...devCommands(worker, app, env),
     `${deploy}${secrets === undefined ? "" : ` --secrets-file ${named(secrets)}`}   # before your Worker`,
     consoleCommand(environment),
   ];
+}
+
+/** Returns the commands that run both Workers locally. Vite finds only the Workers in its own dev registry. */
+function devCommands(worker: Configuration, app: Configuration | undefined, env: string | undefined): string[] {
+  const halo = `-c ${named(worker.file)}${env === undefined ? "" : ` --env ${env}`}`;
+  if (app === undefined) return [`npx wrangler dev ${halo}`];
+  if (isCf(app.file)) {
+    const registry = usesVite(app.file) ? `WRANGLER_REGISTRY_PATH="${devRegistries().at(-1)}" ` : "";
+    return [`${registry}npx wrangler dev ${halo}`, `${cfCommand("dev", env)}   # in a second terminal`];
+  }
+  // Wrangler refuses `dev` for a Pages project, and `--env` for `pages dev`.
+  if (isPages(app.config)) return [`npx wrangler pages dev -c ${named(app.file)} -c ${named(worker.file)}`];
+  if (isBuiltByVite(app.file))
+    return [
+      `# Give Cloudflare's Vite plugin auxiliaryWorkers: [{ configPath: "${named(worker.file)}" }], and start Vite.`,
+    ];
+  return [`npx wrangler dev -c ${named(app.file)} ${halo}`];
 }

@@ -9,6 +9,7 @@ import { type Configuration, findConfiguration, lineFor } from "../project/confi
 import { type Entry, readEntry } from "../project/entry.ts";
 import { checkEnvironment, isPages, ownPlaceOf, valueIn, workerNameOf } from "../project/environments.ts";
 import { named } from "../project/files.ts";
+import { isBuiltByVite } from "../project/wrangler.ts";
 import type { Session } from "../session.ts";
 import { asksForHttp, chooseSize, type InitOptions, nameProblem, Questions } from "./answers.ts";
 import { planBeside } from "./beside.ts";
@@ -177,6 +178,13 @@ function httpNote(worker: string, basePath: string, secrets: string): string {
 function nextCommands(file: string, { config: given, env }: InitOptions, secrets?: string): readonly string[] {
   const options = `${given === undefined ? "" : ` --config ${named(file)}`}${env === undefined ? "" : ` --env ${env}`}`;
   if (isCf(file)) return [cfCommand("dev", env), cfCommand("deploy", env), consoleCommand(options, "cf")];
+  if (isBuiltByVite(file)) {
+    // The plugin selects the environment while it builds. With --config, Wrangler would ignore that build.
+    const selection = env === undefined ? "" : `CLOUDFLARE_ENV=${env} `;
+    const deploy = `npx wrangler deploy${secrets === undefined ? "" : ` --secrets-file ${named(secrets)}`}`;
+    const [dev, build] = [`${selection}npx vite dev`, `${selection}npx vite build   # or your framework's build`];
+    return [`npx wrangler types${options}`, dev, build, deploy, consoleCommand(options, "vite")];
+  }
   if (secrets === undefined)
     return [...["types", "dev", "deploy"].map((name) => `npx wrangler ${name}${options}`), consoleCommand(options)];
   return [`npx wrangler deploy${options} --secrets-file ${named(secrets)}`, `npx halo-cache doctor${options}`];

@@ -11,7 +11,7 @@ import { CF_NAME, isCf } from "./cf-lines.ts";
 import type { Config } from "./change.ts";
 import type { Configuration } from "./configuration.ts";
 import { addCommand } from "./package-manager.ts";
-import { manifestOf, readWithWrangler } from "./wrangler.ts";
+import { loadEnvFiles, manifestOf, readWithWrangler } from "./wrangler.ts";
 
 type Parsed =
   | { readonly success: true; readonly data: unknown }
@@ -22,7 +22,7 @@ interface Loader {
   loadAndParseConfig(
     file: string,
     context: { mode: string | undefined; isPreview: false },
-  ): Promise<{ result: Parsed }>;
+  ): Promise<{ result: Parsed } | { config: unknown }>;
   convertToWranglerConfig(data: unknown): Config;
 }
 
@@ -35,6 +35,8 @@ interface Selection {
 /** Reads one environment of a configuration with the tool that deploys it. Throws if that tool refuses it. */
 export async function readEnvironment(file: string, { env, local }: Selection): Promise<Config> {
   if (!isCf(file)) return await readWithWrangler(file, env);
+  // The file may read its variables.
+  loadEnvFiles(env || undefined);
   // The mode of `cf dev` or `cf deploy` without --mode.
   const usual = usesVite(file) ? (local === true ? "development" : "production") : undefined;
   const mode = (env ?? process.env.CLOUDFLARE_ENV) || usual;
@@ -66,7 +68,9 @@ async function evaluate(file: string, mode: string | undefined): Promise<Config>
     if (manifestOf(file, "cf") === undefined)
       throw new Error(`cf is not installed: run \`${addCommand(directory)} -D cf\``);
     const loader = await loaderOf(file);
-    const { result } = await loader.loadAndParseConfig(file, { mode, isPreview: false });
+    const loaded = await loader.loadAndParseConfig(file, { mode, isPreview: false });
+    // Later versions of the loader throw for an invalid file.
+    const result: Parsed = "result" in loaded ? loaded.result : { success: true, data: loaded.config };
     if (!result.success)
       throw new Error(result.error.issues.map((each) => `${each.path.join(".")}: ${each.message}`).join("; "));
     const config = loader.convertToWranglerConfig(result.data);

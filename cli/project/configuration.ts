@@ -48,9 +48,9 @@ export async function refuseObsolete(file: string): Promise<void> {
 }
 
 /** Ignores a cloudflare.config.ts that only selects an account: it neither names a Worker nor can import one. */
-async function cfWorkerIn(directory: string): Promise<Configuration | undefined> {
+export async function cfWorkerIn(directory: string): Promise<Configuration | undefined> {
   const found = await read(path.join(directory, CF_NAME));
-  return /worker|\b(?:from|import\()\s*["'](?!cf\/config)/i.test(withoutComments(found?.text ?? ""))
+  return /worker|\b(?:from|import\()\s*["'](?!cf\/config|node:|dotenv)/i.test(withoutComments(found?.text ?? ""))
     ? found
     : undefined;
 }

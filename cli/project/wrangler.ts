@@ -3,7 +3,7 @@
 
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { rm, writeFile } from "node:fs/promises";
 import { createRequire } from "node:module";
 import path from "node:path";
@@ -94,12 +94,30 @@ async function refusalOf(file: string, environment: string): Promise<string | un
   }
 }
 
-/** Runs `wrangler deploy` of the user's project. Throws if it fails. */
+/**
+ * `wrangler deploy` takes its token and account from these files, but Wrangler's API does not. Without them, the command
+ * could reach a Worker of the same name in another account. A variable that is already set stays.
+ */
+export function loadEnvFiles(environment: string | undefined): void {
+  const own = environment === undefined ? [] : [`.env.${environment}.local`, `.env.${environment}`];
+  for (const file of [...own, ".env.local", ".env"])
+    if (statSync(file, { throwIfNoEntry: false })?.isFile()) process.loadEnvFile(file);
+}
+
+/** Whether Cloudflare's Vite plugin builds the Worker of a Wrangler file. Wrangler alone would bundle its raw sources. */
+export function isBuiltByVite(file: string): boolean {
+  if (manifestOf(file, "@cloudflare/vite-plugin") === undefined) return false;
+  return readdirSync(path.dirname(file)).some((name) => /^(?:vite|astro)\.config\./.test(name));
+}
+
+/** Runs `wrangler deploy` of the user's project. Throws if it fails, or if the project needs a build first. */
 export async function deployWithWrangler(
   file: string,
   environment: string | undefined,
   { stderr }: Pick<Surroundings, "stderr">,
 ): Promise<void> {
+  if (isBuiltByVite(file))
+    throw new CliError(EXIT.failed, "the configuration is changed, but not deployed: build and deploy your project");
   const manifest = resolved(file, "wrangler/package.json");
   const selection = environment === undefined ? [] : ["--env", environment];
   // A plain `wrangler deploy` would deploy another Worker if Halo runs beside it, or in a named environment.

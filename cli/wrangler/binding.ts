@@ -3,7 +3,7 @@
 
 import { Console } from "node:console";
 import { randomBytes } from "node:crypto";
-import { rmSync, statSync } from "node:fs";
+import { rmSync } from "node:fs";
 import { mkdtemp, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -14,7 +14,7 @@ import { readEnvironment } from "../project/cf.ts";
 import { type Config, isObject } from "../project/change.ts";
 import type { Configuration } from "../project/configuration.ts";
 import { checkEnvironment } from "../project/environments.ts";
-import { loadWrangler } from "../project/wrangler.ts";
+import { loadEnvFiles, loadWrangler } from "../project/wrangler.ts";
 import type { Session } from "../session.ts";
 import { printable } from "../terminal/escape.ts";
 
@@ -109,16 +109,6 @@ async function withOwnSignals<T>(signal: AbortSignal, start: () => Promise<T>): 
     for (const name of END_SIGNALS)
       for (const listener of process.listeners(name)) if (!own.has(listener)) process.off(name, listener);
   }
-}
-
-/**
- * `wrangler deploy` takes its token and account from these files, but Wrangler's API does not. Without them, the command
- * could reach a Worker of the same name in another account. A variable that is already set stays.
- */
-function loadEnvFiles(environment: string | undefined): void {
-  const own = environment === undefined ? [] : [`.env.${environment}.local`, `.env.${environment}`];
-  for (const file of [...own, ".env.local", ".env"])
-    if (statSync(file, { throwIfNoEntry: false })?.isFile()) process.loadEnvFile(file);
 }
 
 /** The innermost cause says what is wrong. The notes of an API error have the reply of Cloudflare's API. */

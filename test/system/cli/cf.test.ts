@@ -91,9 +91,31 @@ test.each([["init"], ["doctor"], ["count"], ["kv", "status"]])("%s refuses the o
 });
 
 test("a file that only selects an account leaves the Wrangler file in use", async () => {
-  const { reached } = await migrated(incomplete, { [CF]: 'export default { accountId: "1" }; // for the Worker' });
+  const { reached } = await migrated(incomplete, {
+    [CF]: 'import { env } from "node:process"; export default { accountId: env.A }; // for the Worker',
+  });
   await halo(["count"]);
   expect(reached).toEqual(["obsolete"]);
+});
+
+test("a later loader, which returns the configuration itself, works too", async () => {
+  const name = "node_modules/@cloudflare/config/dist/index.mjs";
+  const later = TOOLS[name].replace(/result: \{.*?\}/, "config: imitatedWorker(mode)");
+  const { reached } = await migrated(() => INSIDE, { [name]: later });
+  await halo(["count"]);
+  expect(reached).toEqual(["shop"]);
+});
+
+test("init evaluates the file with the variables of .env", async () => {
+  onTestFinished(() => void delete process.env.NAME_OF_THE_WORKER);
+  await migrated(() => ({ name: process.env.NAME_OF_THE_WORKER }), { ".env": "NAME_OF_THE_WORKER=blog" });
+  expect((await declaration("--beside")).join()).toContain("blog-halo");
+});
+
+test("token new suggests no Wrangler command, which would read the obsolete file", async () => {
+  await migrated(() => INSIDE);
+  const { stderr } = await halo(["token", "new", "a", "--scope", "read", "--list", "tokens.json"]);
+  expect(stderr).toContain("store its content as the secret HALO_TOKENS");
 });
 
 test("commands reach the Worker of the mode, and a mistyped mode reaches none", async () => {
@@ -145,4 +167,10 @@ test("recover prints the variables, and leaves the deployment to cf", async () =
     confirm: async () => undefined,
   };
   await expect(recover(session as never, { from: "enam" })).rejects.toThrow(/text\("2:enam"\).*npx cf deploy/);
+  const out = new Output({ stdout: stream, stderr: stream, isJson: false });
+  const line = vi.spyOn(out, "line");
+  await recover({ ...session, out, target: async () => ({ url: "http://localhost", binding: {} }) } as never, {
+    from: "enam",
+  });
+  expect(line).toHaveBeenLastCalledWith(expect.stringContaining('bindings.text("2:enam")'));
 });

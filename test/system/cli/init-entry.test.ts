@@ -106,3 +106,16 @@ describe("the user's scheduled job", () => {
     expect((await project.init()).stdout).not.toContain("Add to");
   });
 });
+
+test.each([
+  [[], /npx vite dev\n +npx vite build.*\n +npx wrangler deploy\n/],
+  [["--beside"], /auxiliaryWorkers: .*halo.wrangler\.jsonc/],
+])("with Cloudflare's Vite plugin, init %j suggests Vite instead of `wrangler dev`", async (args, expected) => {
+  const { file } = await createProject(
+    {},
+    { "vite.config.ts": "", "node_modules/@cloudflare/vite-plugin/package.json": "{}" },
+  );
+  const { stdout } = await halo(["init", "--config", file, ...args]);
+  expect(stdout).toMatch(expected);
+  expect(stdout).not.toContain("npx wrangler dev");
+});

@@ -96,7 +96,7 @@ test("it changes those variables of the configuration that would keep the old ho
   expect(after).toContain("# near us");
 });
 
-test("it deploys with the project's own Wrangler, and fails if that does", async () => {
+test("it deploys with the project's own Wrangler, and fails if that does or if Vite has to build first", async () => {
   const directory = await mkdtemp(path.join(tmpdir(), "halo-test-"));
   try {
     const wrangler = path.join(directory, "node_modules", "wrangler");
@@ -113,6 +113,12 @@ test("it deploys with the project's own Wrangler, and fails if that does", async
     await expect(deployWithWrangler(file, "broken", surroundings)).rejects.toThrow(
       `the deployment failed; the configuration is changed: run \`npx wrangler deploy -c ${file} --env broken\``,
     );
+    // Wrangler would deploy the sources without Vite's transforms and assets.
+    const plugin = path.join(directory, "node_modules/@cloudflare/vite-plugin");
+    await mkdir(plugin, { recursive: true });
+    await writeFile(path.join(plugin, "package.json"), "{}");
+    await writeFile(path.join(directory, "vite.config.ts"), "");
+    await expect(deployWithWrangler(file, undefined, surroundings)).rejects.toThrow("but not deployed");
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
