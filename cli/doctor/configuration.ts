@@ -187,6 +187,8 @@ async function scheduled(config: Config, entry: Entry, file: string): Promise<Ch
     return fail("health check", text, `${shared === SEPARATE_CRON ? "" : other}begin the handler with: ${line}`);
   }
   if (handler === "halo" || handler === "calls-halo") return pass("health check", `scheduled: ${crons.join("; ")}`);
+  if (handler === "none")
+    return warn("health check", `${main} has no \`scheduled\` handler`, "`npx halo-cache init` prints the lines");
   const advice = "call `halo.scheduled(controller, env, ctx)` there; `npx halo-cache init` prints the lines";
   return warn("health check", `the \`scheduled\` handler in ${main} does not call Halo`, advice);
 }

@@ -78,21 +78,23 @@ function scheduledLines(entry: Entry, crons: readonly unknown[]): readonly strin
   const cron = cronFor(entry, crons);
   const isHandled = cron === HEALTH_CHECK_CRON || entry.code.includes(cron);
   if (entry.scheduled === "halo" || (entry.scheduled === "calls-halo" && isHandled)) return [];
+  // Many examples call their client `halo`.
+  const name = /\b(?:const|let|function) halo\b|\bimport \{[^}]*\bhalo\b/.test(entry.code) ? "haloWorker" : "halo";
   const head = [
     "// The health check. It replaces failed replicas, and keeps voters in different data centres.",
-    'import * as halo from "halo-cache/worker";',
+    `import * as ${name} from "halo-cache/worker";`,
   ];
   if (entry.scheduled === "none" && crons.every((each) => each === cron)) {
     const app = exportedHonoApp(entry.code);
     return app === undefined
-      ? [...head, "// In the default export:", "scheduled: halo.scheduled,"]
+      ? [...head, "// In the default export:", `scheduled: ${name}.scheduled,`]
       : [
           ...head,
           `// In place of \`export default ${app}\`:`,
-          `export default { fetch: ${app}.fetch, scheduled: halo.scheduled };`,
+          `export default { fetch: ${app}.fetch, scheduled: ${name}.scheduled };`,
         ];
   }
-  const call = "halo.scheduled(controller, env, ctx)";
+  const call = `${name}.scheduled(controller, env, ctx)`;
   return [
     ...head,
     "// At the top of the default export's `scheduled(controller, env, ctx)` handler; add one if there is none:",

@@ -26,6 +26,9 @@ interface Loader {
   convertToWranglerConfig(data: unknown): Config;
 }
 
+/** For a missing `exports`, Node's own message blames the module format. */
+const MISSING_HELPER = /^(bindings|exports|triggers) is not defined.*/s;
+
 interface Selection {
   /** The environment of Wrangler, or the mode of `cf`. */
   readonly env?: string | undefined;
@@ -79,7 +82,11 @@ async function evaluate(file: string, mode: string | undefined): Promise<Config>
     const main = path.relative(directory, path.resolve(directory, config.main));
     return { ...config, main: main.split(path.sep).join("/") };
   } catch (error) {
-    throw new CliError(EXIT.failed, `${CF_NAME} cannot be read: ${error instanceof Error ? error.message : error}`);
+    const reason = `${error instanceof Error ? error.message : error}`.replace(
+      MISSING_HELPER,
+      'it does not import `$1` from "cf/config"',
+    );
+    throw new CliError(EXIT.failed, `${CF_NAME} cannot be read: ${reason}`);
   }
 }
 

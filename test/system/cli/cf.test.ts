@@ -141,6 +141,13 @@ test("a file that cannot be read is reported, and the documented file reaches th
   expect(reached).toEqual(["shop"]);
 });
 
+test("doctor names a helper that the file has not imported", async () => {
+  await migrated(() => {
+    throw new ReferenceError("exports is not defined in ES module scope");
+  });
+  expect((await halo(["doctor", "--offline"])).stdout).toContain('import `exports` from "cf/config"');
+});
+
 test("doctor finds the classes that only the obsolete file declares", async () => {
   await migrated(() => ({}), { "src/index.ts": EXPORT_LINE });
   const { stdout } = await halo(["doctor", "--offline"]);

@@ -269,6 +269,8 @@ migrations = [{ tag = "v1", new_sqlite_classes = ["HaloReplica", "HaloDirectory"
     expect((await verdicts(SHAPE))["health check"]).toMatch(
       /^warn: the `scheduled` handler in index.ts does not call Halo/,
     );
+    await writeFile(path.join(directory, "index.ts"), `${ENTRY.replace("default, ", "")}\nexport default {};`);
+    expect((await verdicts(SHAPE))["health check"]).toBe("warn: index.ts has no `scheduled` handler");
   });
 
   test("fails with the line to add if the entry or the configuration lacks the classes, or the date is too old", async () => {

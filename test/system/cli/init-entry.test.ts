@@ -84,7 +84,12 @@ describe("the user's scheduled job", () => {
     const entry = `${CLASSES}import ${names} from "halo-cache/worker";\nexport default { ${members} };`;
     const project = await createProject({ triggers: { crons: ["*/10 * * * *"] } }, { "src/index.ts": entry });
     const { stdout } = await halo(["doctor", "--offline", "--config", project.file]);
-    expect(stdout.includes("does not call Halo")).toBe(isNeeded);
+    expect(stdout.includes("`scheduled` handler")).toBe(isNeeded);
+  });
+
+  test("is imported under another name if the file already declares `halo`", async () => {
+    const { file } = await createProject({}, { "src/index.ts": "const halo = 1;\nexport default {};" });
+    expect((await halo(["init", "--config", file])).stdout).toMatch(/as haloWorker .*: haloWorker\.scheduled/s);
   });
 
   test("does not exist in a Hono application, which gets a default export to paste", async () => {
