@@ -6,8 +6,8 @@
 //
 // Race: Halo acknowledges a purge or write while a load runs. As with a lease, later callers must not get its value.
 //
-// Race: Workers cancel the request that is loading, so its promise never settles. Its timers stop too. The loading
-// caller therefore counts heartbeats, and a waiting caller takes over when they stop.
+// Race: Workers cancel the request that is loading, and its timers stop. Newer runtimes reject its promise, and older
+// ones leave it pending. So the loading caller counts heartbeats, and a waiting caller takes over when they stop.
 
 import { LruCache } from "../common/lru-cache.ts";
 import { LOADS_BYTES_MAX } from "../common/memory-limits.ts";
@@ -96,7 +96,8 @@ export class SharedLoad {
       if (awaited.add(other).size > AWAITED_LOADS_MAX) return { own: await load() };
       if (nowMs() >= endMs) return undefined;
       // Waits with a timer of this request. Workers fail a request that waits only for the promise of another.
-      await within(other.ended, Math.min(HEARTBEAT_MS, endMs - nowMs()), signal);
+      const ended = other.ended.catch(() => new Promise(() => {}));
+      await within(ended, Math.min(HEARTBEAT_MS, endMs - nowMs()), signal);
       // The table does not keep a result that is too large for it.
       if (other.result === undefined) other = loads.get(name);
     }

@@ -23,7 +23,7 @@ export interface IsolateRegionPorts {
 export class IsolateRegion {
   readonly #ports: IsolateRegionPorts;
   #region: Region | undefined;
-  /** Race: the platform cancels the request that asks, and its promise never settles. So a time guards the retry. */
+  /** Race: the platform cancels the request that asks, and its promise never resolves. So a time guards the retry. */
   #askAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(ports: IsolateRegionPorts) {

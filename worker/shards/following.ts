@@ -6,6 +6,15 @@
 //    flag `handle_cross_request_promise_resolution`.
 // 2. Each follower has a timer of its own, and takes part in another call once this one is overdue. Race: the platform
 //    kills the sender, or the sender is a Durable Object whose gate has closed.
+// 3. Newer runtimes reject the promise of a killed sender, and older ones leave it pending. Followers ignore that
+//    rejection, so the second rule covers both.
+
+/** Resolves with the first of the senders' promises that resolves, and never rejects. */
+export function follow<T>(promises: readonly Promise<T>[]): Promise<T> {
+  return new Promise((resolve) => {
+    for (const promise of promises) promise.then(resolve, () => {});
+  });
+}
 
 /**
  * Longer than a pause of the garbage collector, and shorter than the silence after which the edge suspects a replica.

@@ -30,7 +30,7 @@ interface TopologyCachePorts {
 export class TopologyCache {
   readonly #ports: TopologyCachePorts;
   #isLoaded = false;
-  /** Race: the platform cancels the request that looks up, and its promise never settles. So a time guards the retry. */
+  /** Race: the platform cancels the request that looks up, and its promise never resolves. So a time guards the retry. */
   #lookupEndsAt = Number.NEGATIVE_INFINITY;
 
   constructor(ports: TopologyCachePorts) {
