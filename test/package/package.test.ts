@@ -73,7 +73,7 @@ test("the types of every entry point resolve in Node and in bundlers", () => {
   expect(status, stdout + stderr).toBe(0);
 });
 
-test("every dependency and every bundled package supports each Node version that `engines` allows", async () => {
+test("every dependency and every bundled package except Hono supports each Node version that `engines` allows", async () => {
   const semver: { subset(range: string, of: string): boolean } = createRequire(import.meta.url)("semver");
   const read = (...file: readonly string[]) => readFile(path.join(projectRoot, ...file), "utf8");
   const nodeOf = async (folder: string) => JSON.parse(await read(folder, "package.json")).engines?.node ?? "*";
@@ -81,7 +81,10 @@ test("every dependency and every bundled package supports each Node version that
   const shipped = [...DEPENDENCIES, ...bundled.map((name) => `node_modules/${name}`)];
   expect(shipped).toEqual(expect.arrayContaining(["node_modules/commander", "node_modules/hono"]));
   const allowed = await nodeOf(".");
-  for (const folder of shipped) {
+  // Hono 5 names Node 22, but only its bundled modules ship, as part of the Worker's code. The last test of this file runs
+  // them on the Node that has started npm, which may be 20. A new requirement of Hono needs a new review.
+  expect(await nodeOf("node_modules/hono")).toBe(">=22.12.0");
+  for (const folder of shipped.filter((each) => each !== "node_modules/hono")) {
     const needed = await nodeOf(folder);
     expect.soft(semver.subset(allowed, needed), `${folder} needs Node ${needed}`).toBe(true);
   }
@@ -272,5 +275,6 @@ test("the test Halo runs without the functions that Node 20 lacks", async () => 
     await halo.setMany([["a", 1], ["b", 2]]);
     console.log(await halo.getOrSet("c", () => halo.increment("a").then(String)), await halo.count());`;
   await project.write("program.mjs", program);
-  expect(await project.run("node", "program.mjs")).toMatch(/^2 \D*3/);
+  for (const node of ["node", process.env.npm_node_execpath ?? "node"])
+    expect(await project.run(node, "program.mjs")).toMatch(/^2 \D*3/);
 });
