@@ -38,8 +38,6 @@ interface Selection {
 /** Reads one environment of a configuration with the tool that deploys it. Throws if that tool refuses it. */
 export async function readEnvironment(file: string, { env, local }: Selection): Promise<Config> {
   if (!isCf(file)) return await readWithWrangler(file, env);
-  // The file may read its variables.
-  loadEnvFiles(env || undefined);
   // The mode of `cf dev` or `cf deploy` without --mode.
   const usual = usesVite(file) ? (local === true ? "development" : "production") : undefined;
   const mode = (env ?? process.env.CLOUDFLARE_ENV) || usual;
@@ -53,6 +51,9 @@ export async function readEnvironment(file: string, { env, local }: Selection): 
 /** Gives cloudflare.config.ts the `config` of a Wrangler file whose only environment is the mode. Throws if it fails. */
 export async function evaluated(found: Configuration, env: string | undefined): Promise<Configuration> {
   if (!isCf(found.file)) return found;
+  // The file may read these variables. `readEnvironment` must not load them: it also probes the default mode, whose
+  // account would then stay set.
+  loadEnvFiles(env);
   const config = await readEnvironment(found.file, { env });
   if (env === undefined) return { ...found, config };
   const usual = await readEnvironment(found.file, { env: "" }).catch(() => config);

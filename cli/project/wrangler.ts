@@ -116,8 +116,10 @@ export async function deployWithWrangler(
   environment: string | undefined,
   { stderr }: Pick<Surroundings, "stderr">,
 ): Promise<void> {
-  if (isBuiltByVite(file))
-    throw new CliError(EXIT.failed, "the configuration is changed, but not deployed: build and deploy your project");
+  if (isBuiltByVite(file)) {
+    const build = `build your project${environment === undefined ? "" : ` with CLOUDFLARE_ENV=${environment}`}`;
+    throw new CliError(EXIT.failed, `the configuration is changed, but not deployed: ${build}, and deploy it`);
+  }
   const manifest = resolved(file, "wrangler/package.json");
   const selection = environment === undefined ? [] : ["--env", environment];
   // A plain `wrangler deploy` would deploy another Worker if Halo runs beside it, or in a named environment.

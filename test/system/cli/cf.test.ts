@@ -112,6 +112,17 @@ test("init evaluates the file with the variables of .env", async () => {
   expect((await declaration("--beside")).join()).toContain("blog-halo");
 });
 
+test("the variables of .env.<mode> override those of .env, although the search for the project comes first", async () => {
+  onTestFinished(() => void delete process.env.NAME_OF_THE_WORKER);
+  const files = { ".env": "NAME_OF_THE_WORKER=production", ".env.staging": "NAME_OF_THE_WORKER=staging" };
+  const { reached } = await migrated(
+    (mode) => ({ ...INSIDE, name: process.env.NAME_OF_THE_WORKER, vars: { mode } }),
+    files,
+  );
+  await halo(["count", "--env", "staging"]);
+  expect(reached).toEqual(["staging"]);
+});
+
 test("token new suggests no Wrangler command, which would read the obsolete file", async () => {
   await migrated(() => INSIDE);
   const { stderr } = await halo(["token", "new", "a", "--scope", "read", "--list", "tokens.json"]);

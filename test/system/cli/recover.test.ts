@@ -118,7 +118,7 @@ test("it deploys with the project's own Wrangler, and fails if that does or if V
     await mkdir(plugin, { recursive: true });
     await writeFile(path.join(plugin, "package.json"), "{}");
     await writeFile(path.join(directory, "vite.config.ts"), "");
-    await expect(deployWithWrangler(file, undefined, surroundings)).rejects.toThrow("but not deployed");
+    await expect(deployWithWrangler(file, "staging", surroundings)).rejects.toThrow(/not deployed.*ENV=staging/);
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
