@@ -206,9 +206,9 @@ export class Namespace {
     checkBulkRead(keys, read);
     const entries = await asKV("GET_BULK", this.#store.readMany(keys, consistencyOf(read.cacheTtl)));
     const results = entries.map((entry) => {
+      if (entry === undefined) return null;
       try {
-        const value = entry === undefined ? null : decode(entry.value, read.type || "text", bulkDecoder);
-        return value === null ? null : resultOf(value, parseMetadata(entry?.metadata));
+        return resultOf(decode(entry.value, read.type || "text", bulkDecoder), parseMetadata(entry.metadata));
       } catch {
         throw kvError("GET_BULK", 400, "At least one of the requested keys corresponds to a non-json value");
       }

@@ -36,6 +36,13 @@ describe.each([
     expect(await both(halo, "get", () => ["none", { cacheTtl: 30 }])).toEqual({ result: null });
   });
 
+  test.each(["null", "false", "0", '""'])("returns the metadata of the JSON value %s in a bulk read", async (json) => {
+    const halo = open();
+    await both(halo, "put", () => ["falsy", json, { metadata: { a: 1 } }]);
+    const map = Object.entries({ falsy: { value: JSON.parse(json), metadata: { a: 1 } }, none: null });
+    expect(await both(halo, "getWithMetadata", () => [["falsy", "none"], "json"])).toEqual({ result: { map } });
+  });
+
   test("refuses a used stream, and keeps the value", async () => {
     const halo = open();
     const [stored, cancelled] = [new Response("flour").body, new Response("water").body] as [
