@@ -9,7 +9,7 @@ import { clusterOf } from "../../settings/cluster.ts";
 import { readSetting, readSettings, SETTING_NAMES, type Settings } from "../../settings/read.ts";
 import { unknownVariables } from "../../settings/unknown.ts";
 import { CliError } from "../exit.ts";
-import { EXPORT_LINE, kvLines, SEPARATE_CRON } from "../init/entry-lines.ts";
+import { EXPORT_LINE, importNameIn, kvLines, SEPARATE_CRON } from "../init/entry-lines.ts";
 import { hasTestPool, oldWrangler } from "../init/old-tools.ts";
 import { bindingsIn, KV_ENTRYPOINT, lastStepOf } from "../init/replace-kv.ts";
 import {
@@ -178,10 +178,11 @@ async function scheduled(config: Config, entry: Entry, file: string): Promise<Ch
     const line = lineFor(file, [{ path: ["triggers", "crons"], item: HEALTH_CHECK_CRON }]);
     return warn("health check", "no cron trigger: idle shards are not checked", `add ${line}`);
   }
+  const call = `${importNameIn(entry)}.scheduled(controller, env, ctx)`;
   const shared = await triggerOfOwnJob(crons, entry, path.dirname(file));
   if (shared !== undefined) {
     const text = `Halo's trigger ${shared} would run the \`scheduled\` handler in ${main} every ten minutes`;
-    const line = `if (controller.cron === "${shared}") return halo.scheduled(controller, env, ctx);`;
+    const line = `if (controller.cron === "${shared}") return ${call};`;
     // The usual form of the trigger may also be the user's own.
     const other = "if your job needs that trigger too, choose by `controller.cron` there; otherwise ";
     return fail("health check", text, `${shared === SEPARATE_CRON ? "" : other}begin the handler with: ${line}`);
@@ -189,7 +190,7 @@ async function scheduled(config: Config, entry: Entry, file: string): Promise<Ch
   if (handler === "halo" || handler === "calls-halo") return pass("health check", `scheduled: ${crons.join("; ")}`);
   if (handler === "none")
     return warn("health check", `${main} has no \`scheduled\` handler`, "`npx halo-cache init` prints the lines");
-  const advice = "call `halo.scheduled(controller, env, ctx)` there; `npx halo-cache init` prints the lines";
+  const advice = `call \`${call}\` there; \`npx halo-cache init\` prints the lines`;
   return warn("health check", `the \`scheduled\` handler in ${main} does not call Halo`, advice);
 }
 

@@ -74,12 +74,16 @@ const MOUNT_LINES: readonly string[] = [
   `if (new URL(request.url).pathname.startsWith("${BASE_PATH}/")) return http.fetch(request, env, ctx);`,
 ];
 
+/** The name under which an entry file should import "halo-cache/worker". Many examples call their client `halo`. */
+export function importNameIn(entry: Entry): string {
+  return /\b(?:const|let|function) halo\b|\bimport \{[^}]*\bhalo\b/.test(entry.code) ? "haloWorker" : "halo";
+}
+
 function scheduledLines(entry: Entry, crons: readonly unknown[]): readonly string[] {
   const cron = cronFor(entry, crons);
   const isHandled = cron === HEALTH_CHECK_CRON || entry.code.includes(cron);
   if (entry.scheduled === "halo" || (entry.scheduled === "calls-halo" && isHandled)) return [];
-  // Many examples call their client `halo`.
-  const name = /\b(?:const|let|function) halo\b|\bimport \{[^}]*\bhalo\b/.test(entry.code) ? "haloWorker" : "halo";
+  const name = importNameIn(entry);
   const head = [
     "// The health check. It replaces failed replicas, and keeps voters in different data centres.",
     `import * as ${name} from "halo-cache/worker";`,

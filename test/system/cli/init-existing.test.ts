@@ -196,6 +196,12 @@ describe("doctor", () => {
     expect(await doctor(project)).toContain(`${symbol} health check`);
   });
 
+  test.each([SEPARATE_CRON, "0 4 * * 0"])("does not advise a call to a client named halo (%s)", async (cron) => {
+    const entry = "const halo = connect();\nexport default { scheduled() { job(); } };";
+    const project = await createProject({ triggers: { crons: ["0 3 * * *", cron] } }, { "src/index.ts": entry });
+    expect(await doctor(project)).toContain("haloWorker.scheduled(controller, env, ctx)");
+  });
+
   const [DAILY, WEEKLY] = ["0 3 * * *", "0 4 * * 0"];
   const IF_SEPARATE = `if (controller.cron === "${SEPARATE_CRON}")`;
   const SHARED = `if (controller.cron === "${HEALTH_CHECK_CRON}") ctx.waitUntil(${CALL});`;
