@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { OVERDUE_AFTER_MS_MIN } from "../../../../worker/shards/following.ts";
 import {
   BATCH_SIZE_MAX,
@@ -157,6 +157,21 @@ describe("calls that are sent together", () => {
     for (const name of ["C", "D"]) ask(name);
     await advance(1);
     expect(["C", "D"].map((name) => fates.get(name))).toEqual(["re C", "re D"]);
+    await advance(OVERDUE_AFTER_MS_MIN);
+    expect(fates.get("B")).toBe("alone");
+  });
+
+  // Race: the sender's request has ended, and the runtime rejects its promises. An unhandled rejection fails the run.
+  it("are sent again by their own timers if the promise of their sender is rejected", async () => {
+    const { askApart, ask, platform, advance, fates } = setUp();
+    askApart();
+    vi.spyOn(platform, "keepAlive").mockReturnValueOnce();
+    vi.spyOn(platform, "after").mockImplementationOnce(() => {
+      throw new Error("the request has ended");
+    });
+    for (const name of ["A", "B"]) ask(name);
+    await advance(1);
+    expect(fates.has("B")).toBe(false);
     await advance(OVERDUE_AFTER_MS_MIN);
     expect(fates.get("B")).toBe("alone");
   });
