@@ -1,6 +1,6 @@
 // The rules of the response cache, each as two requests. docs/reference/http-cache.md refers readers to this table.
 
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { Site, stopDate } from "./site.ts";
 
 stopDate();
@@ -52,6 +52,7 @@ const RULES: readonly Rule[] = [
   ["9111 §4.3.2", TAGGED, 0, 'If-Match: "a"', passed("condition")],
   ["9111 §4.3.4", `${TAGGED} + Age: 70`, 0, "", `${VALIDATED}; detail=not-loader`, "304 + Age: 0"],
   ["9111 §4.3.4", `${TAGGED} + Age: 60`, 0, "", `${VALIDATED}; detail=not-loader`, "304 + Age: 0"],
+  ["9111 §4.3.4", `${TAGGED} + Age: 70`, 0, "", `${VALIDATED}; detail=not-loader`, "304 + Age: 70"],
   ["9111 §4.3.5", TAGGED, 60, "HEAD", "200 fwd=stale; fwd-status=200"],
   ["9111 §5.2", 'max-age=60, a="b, private', 0, "", passed("malformed")],
   ["9111 §5.2.1.1", TAGGED, 10, "max-age=5", "200 fwd=request; fwd-status=304", "304"],
@@ -129,3 +130,44 @@ test.for(["max-age", "s-maxage", "stale-while-revalidate", "stale-if-error"])(
     expect((await site.visit()).note).toBe("Halo; hit; ttl=60");
   },
 );
+
+describe.each(["304", "200"])("a response with only a stale window, whose validation gets %s", (status) => {
+  function siteWith(directive: string, ageSeconds: number): Site {
+    const site = new Site();
+    const fields = `max-age=0, ${directive}=30 + ETag: "a"`;
+    site.origin = ({ headers }) => {
+      if (site.asked.length === 1) return responseOf(`${fields} + Age: ${ageSeconds}`);
+      return responseOf(headers.has("if-none-match") ? `${status} + ${fields}` : fields);
+    };
+    return site;
+  }
+
+  test.for(["stale-while-revalidate", "stale-if-error"])("is renewed if it arrived after its %s", async (name) => {
+    const site = siteWith(name, 30);
+    await site.visit();
+    expect((await site.visit()).note).toContain("detail=not-loader");
+    site.skip(1);
+    expect((await site.visit()).note).not.toContain("detail=");
+    site.origin = () => responseOf("503");
+    expect((await site.visit()).status).toBe(200);
+  });
+
+  test("still replaces an error after a validation without the fill lease", async () => {
+    const site = siteWith("stale-if-error=3600, stale-while-revalidate", 30);
+    await site.visit();
+    await site.visit();
+    site.origin = () => responseOf("503");
+    expect((await site.visit()).status).toBe(200);
+  });
+
+  test.for([29, 31, 60, 119])("replaces an error after a request in each of %i seconds", async (seconds) => {
+    const site = siteWith("stale-if-error", 0);
+    for (let second = 0; second < seconds; second++) {
+      await site.visit();
+      site.skip(1);
+    }
+    site.skip(14);
+    site.origin = () => responseOf("503");
+    expect((await site.visit()).status).toBe(200);
+  });
+});
