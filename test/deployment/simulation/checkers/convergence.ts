@@ -73,7 +73,8 @@ function areFailedSyncs({ health, nowMs, settings }: World, calls: number, rows:
   const failed = health.during(nowMs, nowMs).flatMap(({ effect, machines }) => (effect === "outage" ? machines : []));
   const standbys = new Set(failed.filter((name) => isReadReplica(parseReplicaName(name)?.replica ?? 0)));
   const attempts = 2 * standbys.size * settings.HALO_REPLICAS;
-  const syncs = Math.max(1, 60 / settings.HALO_STANDBY_SECONDS);
+  // `allowed` is for three voters, and each further voter makes attempts of its own.
+  const syncs = Math.max(1, (60 / settings.HALO_STANDBY_SECONDS) * Math.max(1, settings.HALO_REPLICAS / 3));
   return (
     health.hasOutage(nowMs, nowMs) &&
     rows <= allowed * syncs + attempts * FAILED_SYNC.rows &&
