@@ -171,3 +171,13 @@ describe.each(["304", "200"])("a response with only a stale window, whose valida
     expect((await site.visit()).status).toBe(200);
   });
 });
+
+test("a response that each request must validate is written only once in two minutes", async () => {
+  const site = new Site({ "Cache-Control": "no-cache", ETag: '"a"' });
+  const storedAt: number[] = [];
+  for (let second = 0; second <= 120; second += 10) {
+    if ((await site.visit()).note?.endsWith("stored")) storedAt.push(second);
+    site.skip(10);
+  }
+  expect(storedAt).toEqual([0, 120]);
+});
