@@ -1,10 +1,10 @@
 // The administrative API for the commands. It uses the client's core, so it has the same retries, timeouts and errors.
 
 import type * as z from "zod/mini";
-import type { Call, CallOptions, Core } from "../client/core.ts";
-import { HaloConflictError, HaloServerError } from "../client/errors.ts";
-import { jsonBody, parseBody } from "../client/json.ts";
-import type { ByteStream } from "../client/transport.ts";
+import type { Call, CallOptions, Core } from "../client/requests/core.ts";
+import { HaloConflictError, HaloServerError } from "../client/wire/errors.ts";
+import { jsonBody, parseBody } from "../client/wire/json.ts";
+import type { ByteStream } from "../client/wire/transport.ts";
 import { validate } from "../common/validate.ts";
 import type { TopologyChange } from "../routing/topology/topology-change.ts";
 import { type ClusterView, clusterViewSchema } from "../worker/admin/admin-schemas.ts";

@@ -1,6 +1,6 @@
 // Chooses the cluster and the token for a command. It sends a token only to the cluster that the token belongs to.
 
-import type { Fetch } from "../client/transport.ts";
+import type { Fetch } from "../client/wire/transport.ts";
 import { CliError, EXIT, usageError } from "./exit.ts";
 import type { Running } from "./local/running.ts";
 

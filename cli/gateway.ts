@@ -10,7 +10,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from "node:ht
 import type { AddressInfo } from "node:net";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import type { Fetch } from "../client/transport.ts";
+import type { Fetch } from "../client/wire/transport.ts";
 import { type ProblemSlug, problem } from "../common/http/problem.ts";
 import { equalsInConstantTime } from "../worker/auth/constant-time.ts";
 import { problemReply } from "../worker/router/replies.ts";

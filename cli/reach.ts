@@ -1,7 +1,7 @@
 // Distinguishes a cluster that was never reached from a change whose outcome is unknown. If every attempt ended before
 // a connection was open, the change was never sent. The client cannot know that, because it judges each attempt alone.
 
-import type { Fetch } from "../client/transport.ts";
+import type { Fetch } from "../client/wire/transport.ts";
 
 /** Codes of errors that occur before the connection is open, so that no byte of the request was sent. */
 const BEFORE_SENDING: ReadonlySet<string> = new Set([

@@ -1,8 +1,8 @@
 // The context of one command: its output, the chosen cluster, the client and the signal that ends it.
 
 import { Halo, HaloNetworkError } from "../client/index.ts";
-import { createCore } from "../client/options.ts";
-import { type Fetch, type HaloRequest, type HaloResponse, httpTransport } from "../client/transport.ts";
+import { createCore } from "../client/requests/client-options.ts";
+import { type Fetch, type HaloRequest, type HaloResponse, httpTransport } from "../client/wire/transport.ts";
 import type { Home } from "../routing/regions/homes.ts";
 import type { Admin } from "./admin.ts";
 import { chooseTarget, type Environment, labelOf, projectUse, type Target, type TargetOptions } from "./connection.ts";

@@ -5,7 +5,7 @@ import { existsSync, readdirSync } from "node:fs";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
 import { unstable_getMiniflareWorkerOptions, unstable_readConfig } from "wrangler";
-import { known } from "../client/known.ts";
+import { known } from "../client/options/known.ts";
 
 /** Where {@link haloWorker} finds Halo's configuration. */
 export interface HaloWorkerOptions {

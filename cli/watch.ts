@@ -2,7 +2,7 @@
 // that the last view is out of date.
 
 import { createParser, type EventSourceMessage } from "eventsource-parser";
-import { HaloError, HaloInvalidRequestError, HaloUnauthorizedError } from "../client/errors.ts";
+import { HaloError, HaloInvalidRequestError, HaloUnauthorizedError } from "../client/wire/errors.ts";
 import {
   type ClusterChange,
   type ClusterView,

@@ -1,10 +1,53 @@
 // The public exports of the client.
 
-export { addressKey } from "./address.ts";
-export type { CallOptions, Consistency, ReadOptions, WriteOptions } from "./call-options.ts";
-export { type AsJson, bytes, type Codec, type CodecAndOptions, type Json, json, text } from "./codec.ts";
-export type { Defaults } from "./defaults.ts";
-export type { Entry, EntryInfo, FoundEntry, UndecodedEntry } from "./entry.ts";
+export { Halo, type RateLimit, type RateLimitOptions, type RateLimitResult } from "./halo.ts";
+export { addressKey } from "./methods/address.ts";
+export type { HaloLock, Held, LockLease, LockOptions, LockState } from "./methods/lock.ts";
+export type {
+  Comparison,
+  CountOptions,
+  PurgeResult,
+  PurgeScope,
+  ScanItem,
+  ScanOptions,
+  ScanPage,
+  SetManyOptions,
+  Transaction,
+  TransactionResult,
+} from "./methods/many.ts";
+export type { TransactionContext, TransactionOptions, TransactionWork } from "./methods/transaction.ts";
+export type {
+  ByteRange,
+  CompareAndSetResult,
+  GetOptions,
+  GetStreamOptions,
+  SetStreamOptions,
+  StreamEntry,
+} from "./methods/values.ts";
+export type { Defaults } from "./options/defaults.ts";
+export type { FallbackOptions, LimitFallbackOptions } from "./options/fallback-options.ts";
+export type { Filled, GetOrSetOptions, LoadContext, Loader, StoreOptions } from "./options/fill-options.ts";
+export type { Visitor } from "./options/home.ts";
+export type {
+  BindingOptions,
+  ClientOptions,
+  HaloOptions,
+  HttpOptions,
+  ServiceBinding,
+  TransportOptions,
+} from "./requests/client-options.ts";
+export {
+  type Counted,
+  type IncrementOptions,
+  type ItemResult,
+  type Operation,
+  op,
+  type Stored,
+} from "./requests/operation.ts";
+export type { RetryOptions } from "./requests/retry.ts";
+export type { CallOptions, Consistency, ReadOptions, WriteOptions } from "./wire/call-options.ts";
+export { type AsJson, bytes, type Codec, type CodecAndOptions, type Json, json, text } from "./wire/codec.ts";
+export type { Entry, EntryInfo, FoundEntry, UndecodedEntry } from "./wire/entry.ts";
 export {
   HaloBatchError,
   HaloConflictError,
@@ -25,42 +68,6 @@ export {
   HaloUnauthorizedError,
   HaloUnavailableError,
   HaloUnknownOutcomeError,
-} from "./errors.ts";
-export type { FallbackOptions, LimitFallbackOptions } from "./fallback-options.ts";
-export type { Filled, GetOrSetOptions, LoadContext, Loader, StoreOptions } from "./fill-options.ts";
-export { Halo, type RateLimit, type RateLimitOptions, type RateLimitResult } from "./halo.ts";
-export type { Conditions, Lifetime, SetOptions } from "./headers.ts";
-export type { Visitor } from "./home.ts";
-export type { HaloLock, Held, LockLease, LockOptions, LockState } from "./lock.ts";
-export type {
-  Comparison,
-  CountOptions,
-  PurgeResult,
-  PurgeScope,
-  ScanItem,
-  ScanOptions,
-  ScanPage,
-  SetManyOptions,
-  Transaction,
-  TransactionResult,
-} from "./many.ts";
-export { type Counted, type IncrementOptions, type ItemResult, type Operation, op, type Stored } from "./operation.ts";
-export type {
-  BindingOptions,
-  ClientOptions,
-  HaloOptions,
-  HttpOptions,
-  ServiceBinding,
-  TransportOptions,
-} from "./options.ts";
-export type { RetryOptions } from "./retry.ts";
-export type { TransactionContext, TransactionOptions, TransactionWork } from "./transaction.ts";
-export type { HaloBinding, HaloRequest, HaloResponse, Transport } from "./transport.ts";
-export type {
-  ByteRange,
-  CompareAndSetResult,
-  GetOptions,
-  GetStreamOptions,
-  SetStreamOptions,
-  StreamEntry,
-} from "./values.ts";
+} from "./wire/errors.ts";
+export type { Conditions, Lifetime, SetOptions } from "./wire/headers.ts";
+export type { HaloBinding, HaloRequest, HaloResponse, Transport } from "./wire/transport.ts";

@@ -1,8 +1,8 @@
 // An in-memory deployment with one replica in each home. It runs the production code of the edge and the replica without a network, so
 // tests get the same responses, limits and errors as a deployment.
 
-import { invalid } from "../client/errors.ts";
-import type { HaloBinding } from "../client/transport.ts";
+import { invalid } from "../client/wire/errors.ts";
+import type { HaloBinding } from "../client/wire/transport.ts";
 import { errorLog } from "../common/telemetry/error-log.ts";
 import { replicaSettings } from "../durable/object/replica-settings.ts";
 import { Ownership } from "../durable/shard/host/ownership.ts";

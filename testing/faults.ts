@@ -1,7 +1,7 @@
 // Fault injection for the test Halo.
 
-import { invalid } from "../client/errors.ts";
-import type { HaloRequest } from "../client/transport.ts";
+import { invalid } from "../client/wire/errors.ts";
+import type { HaloRequest } from "../client/wire/transport.ts";
 import { decodeKey } from "../common/keys/key-path.ts";
 
 /** Selects the requests that a fault affects. By default it affects all requests until `faults.clear()`. */

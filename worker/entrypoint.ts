@@ -3,7 +3,7 @@
 //
 // Small replies arrive as bytes in the same RPC message, so that the caller has no stream to read or to cancel.
 
-import { byteStream, type HaloRequest, type HaloResponse } from "../client/transport.ts";
+import { byteStream, type HaloRequest, type HaloResponse } from "../client/wire/transport.ts";
 import { reported } from "../common/telemetry/error-log.ts";
 import { fromBinding } from "./auth/binding-callers.ts";
 

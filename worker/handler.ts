@@ -1,6 +1,6 @@
 // The handler of Halo's HTTP interface, for a Worker of its own or mounted below a path of another Worker.
 
-import { known } from "../client/known.ts";
+import { known } from "../client/options/known.ts";
 import type { HaloConsole } from "./console.ts";
 import { serve } from "./edge.ts";
 import { runCron } from "./health-check/runner.ts";

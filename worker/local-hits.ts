@@ -4,11 +4,11 @@
 // Invariant: a call returns and counts what its request would, or it is declined without an effect. Invalid input is
 // declined, so that only the request's way has errors. test/deployment/embedded-hits.test.ts compares both ways.
 
-import type { Core } from "../client/core.ts";
-import type { EntryInfo } from "../client/entry.ts";
-import type { LocalHits, LocalOptions } from "../client/local-hits.ts";
-import type { WireResult } from "../client/operation.ts";
-import type { Bytes } from "../client/transport.ts";
+import type { Core } from "../client/requests/core.ts";
+import type { LocalHits, LocalOptions } from "../client/requests/local-hits.ts";
+import type { WireResult } from "../client/requests/operation.ts";
+import type { EntryInfo } from "../client/wire/entry.ts";
+import type { Bytes } from "../client/wire/transport.ts";
 import { parseMaxStaleMs } from "../common/http/cache-control.ts";
 import { parseConsistency } from "../common/http/consistency.ts";
 import { parsed } from "../common/http/problem.ts";

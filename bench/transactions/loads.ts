@@ -1,6 +1,6 @@
 // The loads of `npm run bench -- transactions`.
 
-import { conflictPauseMsMax } from "../../client/transaction.ts";
+import { conflictPauseMsMax } from "../../client/methods/transaction.ts";
 import type { PutMutation } from "../../durable/store/command.ts";
 import { type Lists, target, transactionOf } from "../../test/simulation/transactions/requests.ts";
 import { spreadKeys } from "../../test/simulation/transactions/workload.ts";

@@ -1,7 +1,7 @@
 // `halo-cache inspect` and `halo-cache hot-keys`: show operators the state of single keys.
 
 import type { Command } from "commander";
-import { pathOf } from "../../client/headers.ts";
+import { pathOf } from "../../client/wire/headers.ts";
 import type { KeyView } from "../../worker/admin/admin-schemas.ts";
 import { EXIT } from "../exit.ts";
 import type { Start } from "../run.ts";

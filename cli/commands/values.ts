@@ -3,8 +3,6 @@
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { type Command, Option } from "commander";
-import { toWire } from "../../client/codec.ts";
-import type { EntryInfo } from "../../client/entry.ts";
 import {
   bytes,
   type Codec,
@@ -13,6 +11,8 @@ import {
   type ScanItem,
   type SetOptions,
 } from "../../client/index.ts";
+import { toWire } from "../../client/wire/codec.ts";
+import type { EntryInfo } from "../../client/wire/entry.ts";
 import { LARGE_VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
 import { CliError, EXIT, usageError } from "../exit.ts";
 import { readValue } from "../files/input.ts";

@@ -1,9 +1,9 @@
 // `halo-cache kv get`, `put`, `delete` and `list`: the arguments, flags and output of `wrangler kv key`.
 
 import { setImmediate as yieldToEvents } from "node:timers/promises";
-import { toWire } from "../../client/codec.ts";
 import { VALUE_BYTES_MAX } from "../../client/kv/arguments.ts";
 import type { KVMethods } from "../../client/kv/types.ts";
+import { toWire } from "../../client/wire/codec.ts";
 import { CliError, EXIT, usageError } from "../exit.ts";
 import { readValue } from "../files/input.ts";
 import type { Session } from "../session.ts";

@@ -1,7 +1,7 @@
 // The checks of the self-test, apart from the concurrent history (history.ts).
 
 import { HaloUnauthorizedError, HaloUnknownOutcomeError, op, text } from "../../client/index.ts";
-import type { Fetch } from "../../client/transport.ts";
+import type { Fetch } from "../../client/wire/transport.ts";
 import { encodeKey } from "../../common/keys/key-path.ts";
 import type { Suite } from "../../verification/contract/suite.ts";
 import type { ClusterView } from "../../worker/admin/admin-schemas.ts";

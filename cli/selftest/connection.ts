@@ -4,9 +4,9 @@
 // Invariant: once `run` has ended, no request of the phase is under way, and none is sent any more.
 
 import { Halo, HaloError, HaloTimeoutError } from "../../client/index.ts";
-import { createCore, type HttpOptions } from "../../client/options.ts";
-import { sleep, withDeadline } from "../../client/retry.ts";
-import type { Fetch } from "../../client/transport.ts";
+import { createCore, type HttpOptions } from "../../client/requests/client-options.ts";
+import { sleep, withDeadline } from "../../client/requests/retry.ts";
+import type { Fetch } from "../../client/wire/transport.ts";
 import { Admin } from "../admin.ts";
 
 export interface Deployment {

@@ -1,7 +1,7 @@
 // Records a short history of concurrent clients, and has the checkers judge it.
 
-import type { Consistency } from "../../client/call-options.ts";
 import { type Halo, HaloPreconditionFailedError, HaloUnknownOutcomeError, text } from "../../client/index.ts";
+import type { Consistency } from "../../client/wire/call-options.ts";
 import type { ClientOperation, ConsistencyName } from "../../verification/checkers/client-operation.ts";
 import { judge } from "../../verification/checkers/judge.ts";
 import type { Connection } from "./connection.ts";

@@ -2,8 +2,8 @@
 // covers the homes that existed when the export began.
 
 import { existsSync } from "node:fs";
-import { HaloInvalidRequestError, HaloUnauthorizedError } from "../../client/errors.ts";
-import { onAbort, sleep } from "../../client/retry.ts";
+import { onAbort, sleep } from "../../client/requests/retry.ts";
+import { HaloInvalidRequestError, HaloUnauthorizedError } from "../../client/wire/errors.ts";
 import { CliError, EXIT, unlessAborted, usageError } from "../exit.ts";
 import { isStream, outputName, reportOutput, writeOutput } from "../files/output.ts";
 import { linkTargetOf, type Write } from "../files/partial-file.ts";

@@ -1,10 +1,10 @@
 // `halo-cache import`: checks the whole file, then sends one segment after another. So a file that is truncated, altered or of a
 // newer format changes nothing. After an interruption, the import can be repeated from the start.
 
-import { errorOfReply, type HaloError, HaloNetworkError } from "../../client/errors.ts";
-import { parseBody } from "../../client/json.ts";
-import { sleep } from "../../client/retry.ts";
-import { type HaloResponse, readBytes } from "../../client/transport.ts";
+import { sleep } from "../../client/requests/retry.ts";
+import { errorOfReply, type HaloError, HaloNetworkError } from "../../client/wire/errors.ts";
+import { parseBody } from "../../client/wire/json.ts";
+import { type HaloResponse, readBytes } from "../../client/wire/transport.ts";
 import { type Home, homeOfCluster } from "../../routing/regions/homes.ts";
 import type { SettingTexts } from "../../settings/portable.ts";
 import { type ImportMode, type ImportReply, importReplySchema } from "../../worker/admin/admin-schemas.ts";

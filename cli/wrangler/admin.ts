@@ -1,6 +1,6 @@
 // Sends the requests of the HTTP API to the entrypoint HaloAdmin (worker/admin-entrypoint.ts), through Wrangler.
 
-import type { Fetch } from "../../client/transport.ts";
+import type { Fetch } from "../../client/wire/transport.ts";
 import type { Target } from "../connection.ts";
 import { CliError, EXIT } from "../exit.ts";
 import { ADMIN_ENTRYPOINT, ADMIN_EXPORT_LINE } from "../init/requirements.ts";

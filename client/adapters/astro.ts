@@ -1,7 +1,7 @@
 // A driver for Astro's sessions (docs/use/frameworks/astro.md).
 
 import { type Halo, type HaloPreconditionFailedError, text } from "../index.ts";
-import { known } from "../known.ts";
+import { known } from "../options/known.ts";
 import { ignoreFailedCondition, isRefusedValue } from "./conditions.ts";
 import { hashedKey } from "./keys.ts";
 import { lifetimeOf, SESSION_MS, TOMBSTONE_MS } from "./lifetime.ts";

@@ -9,8 +9,8 @@
 //
 // A session contains a copy of its user. If that is missing, Better Auth reads the user from its database.
 
-import { fromUtf8 } from "../codec.ts";
 import { bytes, type Halo, HaloConflictError, HaloError, HaloFullError, type Lifetime, text } from "../index.ts";
+import { fromUtf8 } from "../wire/codec.ts";
 import { ignoreFailedCondition } from "./conditions.ts";
 import { lifetimeUntil, TOMBSTONE_MS } from "./lifetime.ts";
 

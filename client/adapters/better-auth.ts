@@ -12,7 +12,7 @@ import {
   type LimitFallbackOptions,
   text,
 } from "../index.ts";
-import { known, knownChoice, LIMIT_CHOICES } from "../known.ts";
+import { known, knownChoice, LIMIT_CHOICES } from "../options/known.ts";
 import { parseSession, SESSION_LIST, SessionRecords, textOf } from "./better-auth-sessions.ts";
 import { clientPerRequest, hitCounter, type NearOption } from "./hit-counter.ts";
 import { hashedKey } from "./keys.ts";

@@ -16,7 +16,7 @@
 // is older than the purge. Halo then refuses the result, or the purge removes it.
 
 import { type Halo, type HaloError, type Json, type Lifetime, text } from "../index.ts";
-import { known } from "../known.ts";
+import { known } from "../options/known.ts";
 import { hashedKey, sha256 } from "./keys.ts";
 import { lifetimeOf, lifetimeUntil } from "./lifetime.ts";
 import { ASSUMED_QUERY_MS, QUERY_MS_MAX } from "./limits.ts";

@@ -3,9 +3,9 @@
 // begins with the first request, and every request costs a write.
 
 import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../../common/keys/limits.ts";
-import { OPEN_MS } from "../edge-circuit.ts";
-import { invalid } from "../errors.ts";
 import type { Halo, LimitFallbackOptions, RateLimit, Visitor } from "../index.ts";
+import { OPEN_MS } from "../requests/edge-circuit.ts";
+import { invalid } from "../wire/errors.ts";
 import { ignoreFailedCondition } from "./conditions.ts";
 import { OwnClient } from "./own-client.ts";
 import { asStore, readOrMiss, withClock } from "./roles.ts";

@@ -1,8 +1,8 @@
 // A store for hono-rate-limiter: `rateLimiter({ limit, keyGenerator, store: new HaloStore(halo) })`.
 
-import { addressKey } from "../address.ts";
 import type { Halo, HaloError, LimitFallbackOptions, RateLimit } from "../index.ts";
-import { known, knownChoice, LIMIT_CHOICES } from "../known.ts";
+import { addressKey } from "../methods/address.ts";
+import { known, knownChoice, LIMIT_CHOICES } from "../options/known.ts";
 import { clientPerRequest, type HitCounter, hitCounter, type NearOption } from "./hit-counter.ts";
 import { hashedKey } from "./keys.ts";
 import { REFUSED_CALLERS_MAX } from "./limits.ts";

@@ -3,8 +3,8 @@
 import type { Context, Env, MiddlewareHandler } from "hono";
 import type { ResponsePolicy } from "../../common/http/response-policy.ts";
 import type { Halo } from "../halo.ts";
-import { withHomeOf } from "../home.ts";
-import { known } from "../known.ts";
+import { withHomeOf } from "../options/home.ts";
+import { known } from "../options/known.ts";
 import { POLICY_NAMES } from "../responses/options.ts";
 import { httpCache } from "./http.ts";
 import { requireClient } from "./roles.ts";

@@ -4,7 +4,7 @@
 // cannot reach prerendered pages, and Next.js names some tags of an entry only when it reads that entry.
 
 import { type Halo, type Json, json, op } from "../index.ts";
-import { known } from "../known.ts";
+import { known } from "../options/known.ts";
 import { ignoreFailedCondition } from "./conditions.ts";
 import { hashedKey } from "./keys.ts";
 import { asStore, readCache, requireFixedHome, writeCache } from "./roles.ts";

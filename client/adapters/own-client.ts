@@ -2,7 +2,7 @@
 // lifetime.
 
 import { Halo } from "../halo.ts";
-import type { Lifetime } from "../headers.ts";
+import type { Lifetime } from "../wire/headers.ts";
 import { coreOf } from "./roles.ts";
 
 export class OwnClient extends Halo {

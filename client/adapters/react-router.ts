@@ -2,7 +2,7 @@
 // so that this package does not depend on the framework.
 
 import { type Halo, type Json, json, type SetOptions } from "../index.ts";
-import { known } from "../known.ts";
+import { known } from "../options/known.ts";
 import { ignoreFailedCondition, isRefusedValue } from "./conditions.ts";
 import { hashedKey } from "./keys.ts";
 import { lifetimeOf, lifetimeUntil, SESSION_MS } from "./lifetime.ts";

@@ -3,10 +3,10 @@
 //
 // This file imports only types, so that an adapter does not bundle a second client.
 
-import type { CacheOptions, Core } from "../core.ts";
-import type { HaloError } from "../errors.ts";
-import type { CacheResult } from "../fallback.ts";
 import type { Halo } from "../halo.ts";
+import type { CacheOptions, Core } from "../requests/core.ts";
+import type { CacheResult } from "../requests/fallback.ts";
+import type { HaloError } from "../wire/errors.ts";
 
 /** The protected members of `Halo` that adapters use. */
 interface Internals {

@@ -2,8 +2,8 @@
 // integers and numbers that are not finite. Each of these, and each array, becomes an array that begins with its type.
 
 import { fromBase64, toBase64 } from "../../common/base64.ts";
-import { fromUtf8, utf8 } from "../codec.ts";
 import type { Codec, Json } from "../index.ts";
+import { fromUtf8, utf8 } from "../wire/codec.ts";
 
 export const rows: Codec<unknown> = {
   contentType: "application/json",

@@ -1,8 +1,8 @@
 // Checks and converts the arguments of KV methods as Workers KV does, with its errors. Callers may be untyped, so every
 // argument is unknown. test/cluster/kv.test.ts compares the results with those of the runtime and Miniflare.
 
-import { utf8 } from "../codec.ts";
-import type { Bytes } from "../transport.ts";
+import { utf8 } from "../wire/codec.ts";
+import type { Bytes } from "../wire/transport.ts";
 
 // The limits of Workers KV: https://developers.cloudflare.com/kv/platform/limits/
 const KEY_BYTES_MAX = 512;

@@ -4,9 +4,9 @@
 
 import { KV_MIGRATION_NAMESPACE } from "../../common/keys/kv-namespace.ts";
 import { inOwnHome } from "../adapters/roles.ts";
-import { json } from "../codec.ts";
 import type { Halo } from "../halo.ts";
-import { known } from "../known.ts";
+import { known } from "../options/known.ts";
+import { json } from "../wire/codec.ts";
 import { VALUE_BYTES_MAX } from "./arguments.ts";
 import {
   backfillKey,

@@ -2,8 +2,8 @@
 // invariants that these functions rely on. Each throws `TooLarge` instead of holding a value of more than `bytesMax`.
 
 import { withoutStaleWindows } from "../adapters/own-client.ts";
-import { bytes } from "../codec.ts";
-import { HaloFillRefusedError } from "../errors.ts";
+import { bytes } from "../wire/codec.ts";
+import { HaloFillRefusedError } from "../wire/errors.ts";
 import { nowSeconds, type Put, readUpTo, TTL_SECONDS_MIN } from "./arguments.ts";
 import { type Markers, type Migration, WRITE_MS_MAX } from "./migration.ts";
 import { digestOf, firstPageWithKeys, isMissed, type PendingWrite, type Side } from "./pending-writes.ts";

@@ -16,10 +16,10 @@
 //   isolate of the earlier phase writes it too. Going back removes that marker once KV has the write.
 
 import { KV_MIGRATION_NAMESPACE } from "../../common/keys/kv-namespace.ts";
-import { fromUtf8, text } from "../codec.ts";
-import { HaloError } from "../errors.ts";
-import { known } from "../known.ts";
-import { sleep } from "../retry.ts";
+import { known } from "../options/known.ts";
+import { sleep } from "../requests/retry.ts";
+import { fromUtf8, text } from "../wire/codec.ts";
+import { HaloError } from "../wire/errors.ts";
 import { kvError, nowSeconds, type Put, TTL_SECONDS_MIN, VALUE_BYTES_MAX } from "./arguments.ts";
 import {
   newPendingId,

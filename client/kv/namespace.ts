@@ -1,10 +1,10 @@
 // The methods of a `KVNamespace` on Halo. During a migration, writes go through migration.ts, and reads may go to KV.
 
 import { OwnClient } from "../adapters/own-client.ts";
-import { bytes } from "../codec.ts";
-import { HaloError } from "../errors.ts";
 import type { Halo } from "../halo.ts";
-import type { Bytes } from "../transport.ts";
+import { bytes } from "../wire/codec.ts";
+import { HaloError } from "../wire/errors.ts";
+import type { Bytes } from "../wire/transport.ts";
 import {
   checkBulkRead,
   checkCacheTtl,

@@ -5,8 +5,8 @@
 // second for a key does not apply, and removing one record never removes another.
 
 import { toBase64 } from "../../common/base64.ts";
-import { json, utf8 } from "../codec.ts";
-import type { Bytes } from "../transport.ts";
+import { json, utf8 } from "../wire/codec.ts";
+import type { Bytes } from "../wire/transport.ts";
 import { nowSeconds, type Put } from "./arguments.ts";
 import type { KVStore } from "./store.ts";
 import type { KVListOptions, KVListResult, KVMethods, KVMigration } from "./types.ts";

@@ -7,9 +7,9 @@
 // Invariant: a stream yields the bytes of one version, or fails.
 
 import { isolateBudget, type MemoryBudget, type MemoryReservation } from "../../common/memory-budget.ts";
-import type { ReadOptions } from "../core.ts";
-import { type Bytes, readBytes } from "../transport.ts";
-import type { StreamEntry } from "../values.ts";
+import type { StreamEntry } from "../methods/values.ts";
+import type { ReadOptions } from "../requests/core.ts";
+import { type Bytes, readBytes } from "../wire/transport.ts";
 import { kvError } from "./arguments.ts";
 import { CONFLICTS_MAX, INLINE_BYTES_MAX, type KVStore } from "./store.ts";
 

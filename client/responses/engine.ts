@@ -7,7 +7,7 @@
 //                   ─▶ missing or stale ─────────▶ load.ts; stale-if-error also covers a slow load
 //                   ─▶ Halo fails or is slow ────▶ origin; a late fill lease loads in the background
 
-import { keptAlive, STALE_WAIT_MS, within } from "../leases.ts";
+import { keptAlive, STALE_WAIT_MS, within } from "../fills/leases.ts";
 import { type Entry, findEntry, hitNote, NEVER_FRESH } from "./entry.ts";
 import { type Exchange, ignore, inBackground, sendUnshared, verdictOn } from "./exchange.ts";
 import { Load, UNFORESEEN } from "./load.ts";

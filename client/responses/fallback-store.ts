@@ -1,6 +1,6 @@
-// Limits how long one request waits for the store of responses (../fallback.ts).
+// Limits how long one request waits for the store of responses (../requests/fallback.ts).
 
-import type { CacheCall, CacheResult } from "../fallback.ts";
+import type { CacheCall, CacheResult } from "../requests/fallback.ts";
 import { ignore } from "./exchange.ts";
 import { type Store, StoreOutage } from "./store.ts";
 

@@ -1,9 +1,9 @@
 // Removes the copies of responses that other homes have (docs/use/homes/responses.md). A purge does that, because it reaches every
 // listed home.
 
-import type { CacheOptions, Core } from "../core.ts";
-import { HaloError } from "../errors.ts";
-import { jsonBody } from "../json.ts";
+import type { CacheOptions, Core } from "../requests/core.ts";
+import { HaloError } from "../wire/errors.ts";
+import { jsonBody } from "../wire/json.ts";
 import { StoreOutage } from "./store.ts";
 
 /** Call it after a request to the client's own home, whose reply says whether there are others. */

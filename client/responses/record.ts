@@ -9,7 +9,7 @@
 // A value is a line of JSON, followed by the body if that is small.
 
 import { RESPONSE_PREFIX } from "../../common/http/response-keys.ts";
-import type { Bytes } from "../transport.ts";
+import type { Bytes } from "../wire/transport.ts";
 import type { Checksums } from "./rules/miss-cause.ts";
 import type { Storable } from "./rules/storing.ts";
 

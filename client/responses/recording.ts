@@ -2,7 +2,7 @@
 // else. If it reaches a limit, recording stops and the caller reads the rest at its own speed.
 
 import { isolateBudget, RESPONSES_CALLER, SMALL_BYTES_MAX } from "../../common/memory-budget.ts";
-import type { ByteStream, Bytes } from "../transport.ts";
+import type { ByteStream, Bytes } from "../wire/transport.ts";
 import { concat } from "./record.ts";
 import { BODY_BYTES_MAX } from "./rules/storing.ts";
 import type { BodyMemory } from "./store.ts";

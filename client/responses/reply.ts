@@ -1,7 +1,7 @@
 // Builds the responses that callers get. Each says in Cache-Status (RFC 9211) what the cache has done.
 
 import { contentRange } from "../../common/http/range.ts";
-import type { ByteStream } from "../transport.ts";
+import type { ByteStream } from "../wire/transport.ts";
 import type { StoredResponse } from "./record.ts";
 import { type Fields, type Head, hopByHop, TAG_FIELDS, without } from "./rules/fields.ts";
 import { shownAge } from "./rules/reuse.ts";

@@ -6,7 +6,7 @@ import type { AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { expect, onTestFinished, test } from "vitest";
 import type { Report } from "../../cli/selftest/report.ts";
-import type { Fetch } from "../../client/transport.ts";
+import type { Fetch } from "../../client/wire/transport.ts";
 import { parseProfile, profileNamed } from "../../tools/platform/profiles.ts";
 import { withStaleRead } from "../support/stale-read.ts";
 import type { TemporaryOptions } from "../support/temporary-cluster.ts";

@@ -3,7 +3,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { bytes, type Halo, type HaloBinding, op } from "../../client/index.ts";
-import { LOCAL_HITS } from "../../client/transport.ts";
+import { LOCAL_HITS } from "../../client/wire/transport.ts";
 import { scaled } from "../support/effort.ts";
 import { ORIGIN, TOKEN, type Variables } from "../support/platform/deployment.ts";
 import { withCluster } from "../support/platform/fixture.ts";

@@ -3,7 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { httpCache } from "../../client/adapters/http.ts";
 import { type HaloError, text } from "../../client/index.ts";
-import type { ClientOptions } from "../../client/options.ts";
+import type { ClientOptions } from "../../client/requests/client-options.ts";
 import { unpack } from "../../durable/wire/codec.ts";
 import { regionRoundTripMs } from "../../routing/regions/region-distance.ts";
 import type { ObjectCall } from "../support/platform/deployment.ts";

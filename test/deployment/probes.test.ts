@@ -11,7 +11,7 @@ import {
 import { Connection } from "../../cli/selftest/connection.ts";
 import { LIMIT_PROBE_CALLS_MAX, PlatformMeter } from "../../cli/selftest/platform.ts";
 import { findSaturation, SATURATION_LIMITS } from "../../cli/selftest/saturation.ts";
-import type { Fetch } from "../../client/transport.ts";
+import type { Fetch } from "../../client/wire/transport.ts";
 import { OpenCalls } from "../../tools/platform/call-limits.ts";
 import { PROBE_LOAD_CALLS_MAX } from "../../worker/admin/probe-schemas.ts";
 import { IS_FULL_EFFORT } from "../support/effort.ts";

@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { failuresOf, type Report } from "../../cli/selftest/report.ts";
 import { type SelftestOptions, selftest } from "../../cli/selftest/selftest.ts";
-import type { Fetch } from "../../client/transport.ts";
+import type { Fetch } from "../../client/wire/transport.ts";
 import { parseProfile } from "../../tools/platform/profiles.ts";
 import { IS_FULL_EFFORT, sweep } from "../support/effort.ts";
 import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";

@@ -1,6 +1,6 @@
 // Plain requests to the HTTP API, without the client. It runs in Node and in workerd.
 
-import type { Fetch } from "../../client/transport.ts";
+import type { Fetch } from "../../client/wire/transport.ts";
 
 export interface Init {
   readonly headers?: Record<string, string>;

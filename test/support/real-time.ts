@@ -1,8 +1,8 @@
 // Keeps the machine's speed out of the results of tests in real time. Requests are retried, as a client retries them, and
 // timeouts are so long that they only end a test that hangs. This runs in Node and in workerd.
 
-import type { ClientOptions } from "../../client/options.ts";
-import type { Fetch, HaloBinding } from "../../client/transport.ts";
+import type { ClientOptions } from "../../client/requests/client-options.ts";
+import type { Fetch, HaloBinding } from "../../client/wire/transport.ts";
 
 /** How long a test waits for a condition or retries a request. */
 export const TIMEOUT_MS = 100_000;

@@ -1,6 +1,6 @@
 // A proxy that plants exactly one stale read into a healthy cluster.
 
-import type { Fetch } from "../../client/transport.ts";
+import type { Fetch } from "../../client/wire/transport.ts";
 
 /** Among this many writes of six clients, three are of one client. Its second began and ended after the first reply. */
 const WRITES_BETWEEN = 13;

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from "vitest";
-import { fromWire, toWire } from "../../client/codec.ts";
+import { fromWire, toWire } from "../../client/wire/codec.ts";
 
 test("the client converts binary values with workerd's native base64", () => {
   const natives = [

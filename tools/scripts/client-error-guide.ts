@@ -1,7 +1,7 @@
 // Pure. What docs/reference/error-codes.md says about the slugs that only the client raises.
 // test/system/docs/errors.test.ts compares them with the client's code. Links are relative to that page.
 
-import type * as errors from "../../client/errors.ts";
+import type * as errors from "../../client/wire/errors.ts";
 import type { Explanation } from "./problem-guide.ts";
 
 export interface ClientExplanation extends Explanation {

@@ -1,7 +1,7 @@
 // Pure. Writes the entries of docs/reference/error-codes.md and docs/reference/log-events.md. Each has its own heading,
 // so that a link can point to it.
 
-import { errorOf } from "../../client/errors.ts";
+import { errorOf } from "../../client/wire/errors.ts";
 import { PROBLEMS, type ProblemSlug } from "../../common/http/problem.ts";
 import { LOG_EVENTS, type LogEvent } from "../../common/telemetry/log-events.ts";
 import { CLIENT_EXPLANATIONS } from "./client-error-guide.ts";

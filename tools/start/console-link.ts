@@ -3,7 +3,7 @@
 
 import { openConsole } from "../../cli/console.ts";
 import type { Endpoint } from "../../cli/local/running.ts";
-import type { Fetch } from "../../client/transport.ts";
+import type { Fetch } from "../../client/wire/transport.ts";
 import { SAMPLE_EVENT, type SampleReport } from "../../console/src/sample-report.ts";
 
 /** `report` returns undefined if there is no terminal, and so no sample traffic. */

@@ -4,8 +4,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { CliError, EXIT } from "../../cli/exit.ts";
 import type { Deployment } from "../../cli/selftest/connection.ts";
 import { messageOf } from "../../cli/selftest/outcome.ts";
-import { errorOfReply, type HaloError } from "../../client/errors.ts";
-import type { Fetch } from "../../client/transport.ts";
+import { errorOfReply, type HaloError } from "../../client/wire/errors.ts";
+import type { Fetch } from "../../client/wire/transport.ts";
 import { CACHE_PROBE_PATH, type Experiment, type Reply, replySchema } from "./cache-probe.ts";
 import { EMBEDDED_PROBE_PATH, type Sample, sampleSchema } from "./embedded-probe.ts";
 

@@ -7,7 +7,7 @@ import { readFile, rm, writeFile } from "node:fs/promises";
 import path from "node:path";
 import type { Environment } from "../../cli/connection.ts";
 import { CliError, EXIT } from "../../cli/exit.ts";
-import { excerptOf } from "../../client/errors.ts";
+import { excerptOf } from "../../client/wire/errors.ts";
 import { projectRoot } from "../local/project.ts";
 
 export interface WranglerCall {

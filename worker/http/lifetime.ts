@@ -1,7 +1,7 @@
 // Pure. How long a written value lives, from the headers Cache-Control, Expires and Halo-Sliding-TTL,
 // which have whole seconds, or from Halo-Lifetime, which has milliseconds.
 
-import { defined } from "../../client/given.ts";
+import { defined } from "../../client/wire/given.ts";
 import {
   parseStorageDirectives,
   type StorageDirectives,

@@ -2,11 +2,11 @@
 //
 // Invariant: a failed shard delays only the requests that need it (../shards/client/shard-circuits.ts).
 
-import { HaloUnavailableError } from "../../client/errors.ts";
-import { type CacheCall, callCache, type Wait } from "../../client/fallback.ts";
+import { type CacheCall, callCache, type Wait } from "../../client/requests/fallback.ts";
 import { ignore } from "../../client/responses/exchange.ts";
 import { fallbackStore, type StoreCaller } from "../../client/responses/fallback-store.ts";
 import type { Store } from "../../client/responses/store.ts";
+import { HaloUnavailableError } from "../../client/wire/errors.ts";
 import type { CachePart } from "../../common/cache-pool.ts";
 import { VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
 import type { Home } from "../../routing/regions/homes.ts";

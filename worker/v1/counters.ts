@@ -1,7 +1,7 @@
 // POST /v1/counters/{key}: adds to a number that is stored as decimal text, and returns the sum.
 
 import * as z from "zod/mini";
-import { defined } from "../../client/given.ts";
+import { defined } from "../../client/wire/given.ts";
 import { entityTag } from "../../common/http/entity-tag.ts";
 import { jsonReply, orThrow, problemReply } from "../router/replies.ts";
 import { route } from "../router/route.ts";

@@ -2,8 +2,8 @@
 
 import { setTimeout as pause } from "node:timers/promises";
 import type { Endpoint } from "../../../cli/local/running.ts";
-import { settled } from "../../../client/errors.ts";
 import { Halo, HaloError, HaloUnknownOutcomeError, json, op } from "../../../client/index.ts";
+import { settled } from "../../../client/wire/errors.ts";
 import type { Attempt } from "../../../verification/checkers/transactions/attempt.ts";
 import type { BankHistory, Statement, Transfer } from "../../../verification/checkers/transactions/bank.ts";
 import type { Dice } from "../dice.ts";

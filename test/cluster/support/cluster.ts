@@ -2,7 +2,7 @@
 
 import type { Endpoint } from "../../../cli/local/running.ts";
 import { Halo } from "../../../client/index.ts";
-import type { ClientOptions } from "../../../client/options.ts";
+import type { ClientOptions } from "../../../client/requests/client-options.ts";
 import { httpApi } from "../../support/http-api.ts";
 import { LONG_CLIENT_TIMEOUTS, LONG_TIMEOUTS, retrying } from "../../support/real-time.ts";
 import { startTemporary, type TemporaryCluster, type TemporaryOptions } from "../../support/temporary-cluster.ts";

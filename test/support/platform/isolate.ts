@@ -7,7 +7,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { compileFunction } from "node:vm";
 import { crc32 } from "node:zlib";
 import { build } from "esbuild";
-import type { HaloBinding } from "../../../client/transport.ts";
+import type { HaloBinding } from "../../../client/wire/transport.ts";
 import type { ReplicaTimers } from "../../../common/time/port.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { TRACE_URL } from "../../../tools/platform/imposed.ts";

@@ -2,7 +2,7 @@
 
 import { Admin } from "../../../cli/admin.ts";
 import { variablesFor } from "../../../cli/recover.ts";
-import { createCore } from "../../../client/options.ts";
+import { createCore } from "../../../client/requests/client-options.ts";
 import { storedKey } from "../../../common/keys/keyspace.ts";
 import { PROTOCOL_VERSION, type ReplicaStatus } from "../../../durable/wire/protocol.ts";
 import { publishChange, type TopologyChangePorts, tellSources } from "../../../durable/wire/stubs/topology-changes.ts";

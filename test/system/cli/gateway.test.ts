@@ -5,7 +5,7 @@ import { type IncomingMessage, request } from "node:http";
 import { text } from "node:stream/consumers";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { openGateway } from "../../../cli/gateway.ts";
-import type { Fetch } from "../../../client/transport.ts";
+import type { Fetch } from "../../../client/wire/transport.ts";
 
 async function open(reply: Fetch = async () => new Response("data")) {
   const upstream = vi.fn(reply);

@@ -33,7 +33,9 @@ const GUIDES = [
   "outages",
 ];
 const PAGES = ["README.md", ...GUIDES.map((name) => `docs/use/${name}.md`)];
-const SOURCES = find("{client/*.ts,client/kv/*.ts,client/adapters/http.ts,testing/*.ts}");
+const SOURCES = find(
+  "{client/*.ts,client/{wire,options,requests,fills,methods,kv}/*.ts,client/adapters/http.ts,testing/*.ts}",
+);
 
 const examples = [
   ...PAGES.map((page) => blocksOfPage(page, read(page))),

@@ -5,7 +5,7 @@ import { haloStorage } from "../../../client/adapters/better-auth.ts";
 import { HaloStore } from "../../../client/adapters/hono-rate-limiter.ts";
 import { REFUSED_CALLERS_MAX } from "../../../client/adapters/limits.ts";
 import { Halo, HaloFullError, HaloUnavailableError } from "../../../client/index.ts";
-import type { HaloRequest } from "../../../client/transport.ts";
+import type { HaloRequest } from "../../../client/wire/transport.ts";
 import { isEvictableNamespace, NO_NAMESPACES } from "../../../settings/namespace-settings.ts";
 import { createTestHalo, type TestHalo } from "../../../testing/index.ts";
 

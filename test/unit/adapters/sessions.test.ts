@@ -7,7 +7,7 @@ import { KeyvHalo } from "../../../client/adapters/keyv.ts";
 import { haloSessionStorage, type SessionStrategy } from "../../../client/adapters/react-router.ts";
 import unstorage from "../../../client/adapters/unstorage.ts";
 import { Halo, HaloFullError } from "../../../client/index.ts";
-import type { HaloRequest } from "../../../client/transport.ts";
+import type { HaloRequest } from "../../../client/wire/transport.ts";
 import { createTestHalo } from "../../../testing/index.ts";
 import { authOn } from "../../support/better-auth.ts";
 import { passUntil } from "../../support/fake-time.ts";

@@ -3,8 +3,8 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod/mini";
 import { Admin } from "../../../cli/admin.ts";
-import { createCore } from "../../../client/options.ts";
-import { httpTransport } from "../../../client/transport.ts";
+import { createCore } from "../../../client/requests/client-options.ts";
+import { httpTransport } from "../../../client/wire/transport.ts";
 
 test("a reply of another program than Halo ends with the advice to check the URL", async () => {
   const page = async () => new Response("<h1>Home</h1>", { headers: { "Content-Type": "text/html" } });

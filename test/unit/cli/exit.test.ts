@@ -4,7 +4,7 @@ import { EventEmitter } from "node:events";
 import { describe, expect, test, vi } from "vitest";
 import { CliError, EXIT, endingOf, endSignalOf } from "../../../cli/exit.ts";
 import { usageLine } from "../../../cli/run.ts";
-import { errorOf } from "../../../client/errors.ts";
+import { errorOf } from "../../../client/wire/errors.ts";
 
 describe("an error", () => {
   const CODES = [

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { Connection } from "../../../cli/selftest/connection.ts";
 import { PlatformMeter } from "../../../cli/selftest/platform.ts";
 import { PHASES } from "../../../cli/selftest/selftest.ts";
-import type { Fetch } from "../../../client/transport.ts";
+import type { Fetch } from "../../../client/wire/transport.ts";
 import { SeededRandom } from "../../../tools/load/seeded-random.ts";
 import { drawDataCentre, drawMs, extraRoundTripMs, profileNamed } from "../../../tools/platform/profiles.ts";
 import { type Experiment, experimentSchema, type TimedCall } from "../../../worker/admin/probe-schemas.ts";

@@ -2,7 +2,7 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { type ByteStream, byteStream, readBytes } from "../../../client/transport.ts";
+import { type ByteStream, byteStream, readBytes } from "../../../client/wire/transport.ts";
 
 test("passes all bytes up to its limit and refuses more, however they are divided into chunks", () =>
   fc.assert(

@@ -3,8 +3,8 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { httpCache } from "../../../client/adapters/http.ts";
 import { KeyvHalo } from "../../../client/adapters/keyv.ts";
-import { OPEN_MS } from "../../../client/edge-circuit.ts";
 import { Halo, type HaloRequest } from "../../../client/index.ts";
+import { OPEN_MS } from "../../../client/requests/edge-circuit.ts";
 import { createTestHalo } from "../../../testing/index.ts";
 import { later, pass, timed } from "../../support/fake-time.ts";
 

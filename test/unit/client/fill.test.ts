@@ -12,7 +12,7 @@ import {
   type StoreOptions,
   text,
 } from "../../../client/index.ts";
-import { REFRESH_LOG_MS } from "../../../client/refresh-log.ts";
+import { REFRESH_LOG_MS } from "../../../client/requests/refresh-log.ts";
 import { scaled } from "../../support/effort.ts";
 import { later } from "../../support/fake-time.ts";
 import { failedRefresh, watchRefreshLog } from "../../support/refresh-log.ts";

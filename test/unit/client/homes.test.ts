@@ -13,7 +13,7 @@ import { haloSessionStorage } from "../../../client/adapters/react-router.ts";
 import haloDriver from "../../../client/adapters/unstorage.ts";
 import { type ClientOptions, Halo, type HaloRequest, op } from "../../../client/index.ts";
 import { finishKVMigration, haloKV } from "../../../client/kv/index.ts";
-import { RETRIES_MAX } from "../../../client/retry.ts";
+import { RETRIES_MAX } from "../../../client/requests/retry.ts";
 import { createTestHalo } from "../../../testing/index.ts";
 import { passUntil } from "../../support/fake-time.ts";
 

@@ -2,8 +2,7 @@
 // has a new client.
 
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import { EdgeCircuit, OPEN_MS } from "../../../client/edge-circuit.ts";
-import { callCache, FALLBACK_AFTER_MS } from "../../../client/fallback.ts";
+import { ABANDONED_MS } from "../../../client/fills/shared-loads.ts";
 import {
   bytes,
   type GetOrSetOptions,
@@ -16,9 +15,10 @@ import {
   type LoadContext,
   type Loader,
 } from "../../../client/index.ts";
-import { sleep } from "../../../client/retry.ts";
-import { ABANDONED_MS } from "../../../client/shared-loads.ts";
-import type { Fetch } from "../../../client/transport.ts";
+import { EdgeCircuit, OPEN_MS } from "../../../client/requests/edge-circuit.ts";
+import { callCache, FALLBACK_AFTER_MS } from "../../../client/requests/fallback.ts";
+import { sleep } from "../../../client/requests/retry.ts";
+import type { Fetch } from "../../../client/wire/transport.ts";
 import { later, pass, timed } from "../../support/fake-time.ts";
 import { clientOf } from "./connect.ts";
 import { type Failure, TestEdge } from "./test-edge.ts";

@@ -2,10 +2,10 @@
 
 import fc from "fast-check";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { SharedLoad } from "../../../client/fills/shared-loads.ts";
 import { type Halo, op, text } from "../../../client/index.ts";
-import { HomeState } from "../../../client/isolate-state.ts";
-import { SharedLoad } from "../../../client/shared-loads.ts";
-import type { Fetch } from "../../../client/transport.ts";
+import { HomeState } from "../../../client/requests/isolate-state.ts";
+import type { Fetch } from "../../../client/wire/transport.ts";
 import { LOADS_BYTES_MAX } from "../../../common/memory-limits.ts";
 import { createTestHalo } from "../../../testing/index.ts";
 import { coverageBound, scaled } from "../../support/effort.ts";

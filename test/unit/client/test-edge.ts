@@ -1,7 +1,7 @@
 // A `fetch` in front of the test Halo, which runs the real edge and a real replica. It records the requests, and makes
 // them fail by script. The cluster follows `Date.now()`, so fake timers move its clock.
 
-import { type Fetch, type HaloRequest, type HaloResponse, readBytes } from "../../../client/transport.ts";
+import { type Fetch, type HaloRequest, type HaloResponse, readBytes } from "../../../client/wire/transport.ts";
 import { createTestHalo } from "../../../testing/index.ts";
 
 /** A scripted failure of a request. `lost` and `applies`: the request is executed, but its reply does not arrive. */

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { haloKV } from "../../../client/kv/index.ts";
-import type { HaloRequest } from "../../../client/transport.ts";
+import type { HaloRequest } from "../../../client/wire/transport.ts";
 import { createTestHalo } from "../../../testing/test-halo.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { halo as command } from "../../support/cli.ts";

@@ -8,7 +8,7 @@ import { haloKV, migrateKV } from "../../../client/kv/index.ts";
 import { type MigrationOptions, WRITE_MS_MAX } from "../../../client/kv/migration.ts";
 import { GATE_CHECK_MS, KV_CHECK_MS } from "../../../client/kv/read-gate.ts";
 import type { KVMethods } from "../../../client/kv/types.ts";
-import type { HaloRequest } from "../../../client/transport.ts";
+import type { HaloRequest } from "../../../client/wire/transport.ts";
 import { SeededRandom } from "../../../tools/load/seeded-random.ts";
 import { IS_FULL_EFFORT, scaled, sweep, sweepBelow } from "../../support/effort.ts";
 import { createWorld, pass } from "./world.ts";

@@ -3,7 +3,7 @@
 import { describe, expect, expectTypeOf, test } from "vitest";
 import { Halo, HaloUnavailableError, text } from "../../../client/index.ts";
 import { haloKV, type KVMethods } from "../../../client/kv/index.ts";
-import type { HaloRequest } from "../../../client/transport.ts";
+import type { HaloRequest } from "../../../client/wire/transport.ts";
 import { createTestHalo } from "../../../testing/test-halo.ts";
 
 const times = <T>(count: number, call: (at: number) => Promise<T>) =>

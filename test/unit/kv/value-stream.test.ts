@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { Halo } from "../../../client/index.ts";
 import { KVStore } from "../../../client/kv/store.ts";
 import { readStreamEntry } from "../../../client/kv/value-stream.ts";
-import { type Bytes, type HaloRequest, readBytes } from "../../../client/transport.ts";
+import { type Bytes, type HaloRequest, readBytes } from "../../../client/wire/transport.ts";
 import { isolateBudget, MemoryBudget } from "../../../common/memory-budget.ts";
 import { createTestHalo } from "../../../testing/test-halo.ts";
 

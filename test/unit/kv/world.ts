@@ -1,12 +1,12 @@
 // An in-memory Halo beside a model of Workers KV, with calls that a test can hold or fail. Both follow a fake date.
 
 import { onTestFinished, vi } from "vitest";
-import { utf8 } from "../../../client/codec.ts";
 import { Halo } from "../../../client/halo.ts";
 import { haloKV, type KVJob, type KVProgress, migrateKV } from "../../../client/kv/index.ts";
 import { Migration, type MigrationOptions } from "../../../client/kv/migration.ts";
 import { KVStore } from "../../../client/kv/store.ts";
-import type { HaloRequest } from "../../../client/transport.ts";
+import { utf8 } from "../../../client/wire/codec.ts";
+import type { HaloRequest } from "../../../client/wire/transport.ts";
 import { PROBLEM_CONTENT_TYPE, problem, problemBody } from "../../../common/http/problem.ts";
 import { createTestHalo } from "../../../testing/test-halo.ts";
 import { bindingOf, ModelKV } from "../../support/model-kv.ts";

@@ -2,8 +2,8 @@
 
 import { expect, test } from "vitest";
 import { Halo } from "../../../client/halo.ts";
-import type { PurgeScope } from "../../../client/many.ts";
-import type { HaloBinding } from "../../../client/transport.ts";
+import type { PurgeScope } from "../../../client/methods/many.ts";
+import type { HaloBinding } from "../../../client/wire/transport.ts";
 import { createTestHalo } from "../../../testing/test-halo.ts";
 
 /** A client whose first attempt fails without arriving. `deliver` lets that attempt arrive. */

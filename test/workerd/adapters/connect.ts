@@ -2,7 +2,7 @@
 
 import { exports } from "cloudflare:workers";
 import { Halo } from "../../../client/index.ts";
-import type { HaloBinding } from "../../../client/transport.ts";
+import type { HaloBinding } from "../../../client/wire/transport.ts";
 import { idempotent, LONG_CLIENT_TIMEOUTS } from "../../support/real-time.ts";
 
 const { HaloEntrypoint } = exports as unknown as { readonly HaloEntrypoint: HaloBinding };

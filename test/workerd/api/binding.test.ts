@@ -3,7 +3,7 @@
 import { exports } from "cloudflare:workers";
 import { describe, expect, test } from "vitest";
 import { bytes, Halo } from "../../../client/index.ts";
-import type { HaloBinding } from "../../../client/transport.ts";
+import type { HaloBinding } from "../../../client/wire/transport.ts";
 import { embedded } from "../../../worker/index.ts";
 import { contractSuite } from "../../support/client-contract.ts";
 import { idempotent, LONG_CLIENT_TIMEOUTS } from "../../support/real-time.ts";

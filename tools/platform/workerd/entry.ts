@@ -4,7 +4,7 @@
 
 // biome-ignore assist/source/organizeImports: This replaces the clock and timers, which the Worker reads when it loads.
 import { Context } from "./context.ts";
-import type { HaloRequest, HaloResponse } from "../../../client/transport.ts";
+import type { HaloRequest, HaloResponse } from "../../../client/wire/transport.ts";
 import worker, * as halo from "../../../worker/index.ts";
 import { FAULT_PATH, type Fault, OBJECTS_PATH } from "../imposed.ts";
 import { PLATFORM_ERRORS } from "../profiles.ts";

@@ -1,6 +1,6 @@
 // The fields that every request to a replica has.
 
-import { defined } from "../../../client/given.ts";
+import { defined } from "../../../client/wire/given.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { urgencyField } from "../../http/priority.ts";
 import type { Route } from "../call/call-plan.ts";

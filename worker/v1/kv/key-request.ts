@@ -1,7 +1,7 @@
 // Reads the parts that requests on one key share: the key, conditions and a lifetime. The parsers of single headers are
 // in ../../http/. A malformed header throws a `ProblemError`.
 
-import { defined } from "../../../client/given.ts";
+import { defined } from "../../../client/wire/given.ts";
 import {
   parseIfMatch,
   parseIfNoneMatch,

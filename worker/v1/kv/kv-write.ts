@@ -2,7 +2,7 @@
 // value, so that it can be repeated; Halo-Existed tells the difference. With `Halo-Return: previous`, both answer 200
 // with the old value, if there was one.
 
-import { defined } from "../../../client/given.ts";
+import { defined } from "../../../client/wire/given.ts";
 import { parseConsistency } from "../../../common/http/consistency.ts";
 import { entityTag } from "../../../common/http/entity-tag.ts";
 import { type Parsed, parsed, refused } from "../../../common/http/problem.ts";

@@ -3,7 +3,7 @@
 //
 // A cursor stays valid when the topology changes, because it names a key and not a shard.
 
-import { fromUtf8 } from "../../../client/codec.ts";
+import { fromUtf8 } from "../../../client/wire/codec.ts";
 import { fromBase64Url, toBase64Url } from "../../../common/base64.ts";
 import { type Parsed, parsed, refused } from "../../../common/http/problem.ts";
 import { STORED_KEY_BYTES_MAX } from "../../../common/keys/limits.ts";

@@ -1,6 +1,6 @@
 // Converts operations and conditions of batches and transactions to mutations of the store.
 
-import { defined } from "../../../client/given.ts";
+import { defined } from "../../../client/wire/given.ts";
 import { type Parsed, type Problem, parsed, problem, refused } from "../../../common/http/problem.ts";
 import type { Conditions, VersionMatch } from "../../../common/keys/conditions.ts";
 import { EXPECTED_VALUE_BYTES_MAX, VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";

@@ -2,7 +2,7 @@
 // store keeps bytes and not how they were written.
 
 import * as z from "zod/mini";
-import { toWire } from "../../../client/codec.ts";
+import { toWire } from "../../../client/wire/codec.ts";
 import { fromBase64, toBase64 } from "../../../common/base64.ts";
 
 export const valueSchema = z.lazy(() =>

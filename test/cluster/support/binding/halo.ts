@@ -1,7 +1,7 @@
 // A Worker with Halo's entrypoint over a handler that keeps what it is given: to see what crosses the binding, at any size.
 
 import { WorkerEntrypoint } from "cloudflare:workers";
-import type { HaloRequest } from "../../../../client/transport.ts";
+import type { HaloRequest } from "../../../../client/wire/transport.ts";
 import { isFromBinding } from "../../../../worker/auth/binding-callers.ts";
 import { answerBinding } from "../../../../worker/entrypoint.ts";
 

@@ -1,7 +1,7 @@
 // A Worker whose entrypoint is a class of its own, which passes the calls on to Halo's under another name.
 
 import { WorkerEntrypoint } from "cloudflare:workers";
-import type { HaloRequest, HaloResponse } from "../../../../client/transport.ts";
+import type { HaloRequest, HaloResponse } from "../../../../client/wire/transport.ts";
 import type { HaloEntrypoint as Entrypoint } from "../../../../worker/index.ts";
 import { callOften } from "./reads.ts";
 

@@ -1,6 +1,6 @@
 // A Worker whose entrypoint extends Halo's. It counts the calls, and notes which replica has answered the last one.
 
-import type { HaloRequest } from "../../../../client/transport.ts";
+import type { HaloRequest } from "../../../../client/wire/transport.ts";
 import { HaloEntrypoint as Entrypoint } from "../../../../worker/index.ts";
 import { callOften } from "./reads.ts";
 

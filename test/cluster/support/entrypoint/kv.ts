@@ -1,6 +1,6 @@
 // A Worker that reads through HaloKV, and notes which replica has answered.
 
-import type { HaloRequest } from "../../../../client/transport.ts";
+import type { HaloRequest } from "../../../../client/wire/transport.ts";
 import { HaloEntrypoint } from "../../../../worker/kv.ts";
 
 export { HaloDirectory, HaloEntrypoint, HaloKV, HaloReplica } from "../../../../worker/kv.ts";

@@ -1,7 +1,7 @@
 // Reads and writes keys through a binding, and returns how many calls that were.
 
 import { Halo } from "../../../../client/index.ts";
-import type { BindingOptions } from "../../../../client/options.ts";
+import type { BindingOptions } from "../../../../client/requests/client-options.ts";
 import { LONG_CLIENT_TIMEOUTS } from "../../../support/real-time.ts";
 
 /** Enough calls for an edge to learn that its region has a read replica, and to ask it. */

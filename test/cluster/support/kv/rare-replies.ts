@@ -1,6 +1,6 @@
 // A binding to Halo whose replies are legal, but of the kinds that a small and healthy cluster hardly ever sends.
 
-import { type HaloBinding, type HaloResponse, readBytes } from "../../../../client/transport.ts";
+import { type HaloBinding, type HaloResponse, readBytes } from "../../../../client/wire/transport.ts";
 import type { SeededRandom } from "../../../../tools/load/seeded-random.ts";
 
 /** The start of the cursor of an empty page. The cursor of the page before it follows. */

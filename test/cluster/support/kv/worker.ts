@@ -3,7 +3,7 @@
 
 import { Halo } from "../../../../client/index.ts";
 import { haloKV } from "../../../../client/kv/index.ts";
-import type { HaloBinding } from "../../../../client/transport.ts";
+import type { HaloBinding } from "../../../../client/wire/transport.ts";
 import { SeededRandom } from "../../../../tools/load/seeded-random.ts";
 import { LONG_CLIENT_TIMEOUTS } from "../../../support/real-time.ts";
 import { callsWithAnyArguments, type DescribedCall } from "./any-arguments.ts";

@@ -1,9 +1,9 @@
 // The options and the result of `getOrSet` and `getOrSetEntry`.
 
-import type { ReadOptions } from "./call-options.ts";
-import type { HaloError } from "./errors.ts";
+import type { ReadOptions } from "../wire/call-options.ts";
+import type { HaloError } from "../wire/errors.ts";
+import type { Lifetime, SetOptions } from "../wire/headers.ts";
 import type { FallbackOptions } from "./fallback-options.ts";
-import type { Lifetime, SetOptions } from "./headers.ts";
 
 /** What the loader of {@link Halo.getOrSet} receives. */
 export interface LoadContext {

@@ -1,7 +1,7 @@
 // Checks the instants that callers pass.
 
-import { mistakenForInstant } from "../common/keys/lifetime.ts";
-import { TIME_MS_MAX } from "../common/keys/limits.ts";
+import { mistakenForInstant } from "../../common/keys/lifetime.ts";
+import { TIME_MS_MAX } from "../../common/keys/limits.ts";
 import { invalid, shown } from "./errors.ts";
 
 /** Returns whole milliseconds since the Unix epoch. Throws `HaloInvalidRequestError` for anything else, such as seconds. */

@@ -1,8 +1,8 @@
 // The names of the options that each method accepts. In JavaScript, a misspelt option would otherwise be ignored:
 // `{ ttl: 60 }` would store a value for ever, and `{ version: 7 }` would make a write unconditional.
 
-import { timeHint } from "../common/time-names.ts";
-import { invalid, shown } from "./errors.ts";
+import { timeHint } from "../../common/time-names.ts";
+import { invalid, shown } from "../wire/errors.ts";
 import type { FallbackOptions } from "./fallback-options.ts";
 
 /** Lists every option of a type. A list that lacks one is a type error. */

@@ -20,19 +20,19 @@
 //
 // Invariant: each returned value has passed through the codec, so a miss returns what a hit would.
 
-import { type Codec, encodeWith, tryDecode } from "./codec.ts";
-import { type Consistency, type Core, callOf } from "./core.ts";
-import { type Entry, entryOf, type FoundEntry } from "./entry.ts";
-import { HaloError, HaloFillRefusedError, HaloTimeoutError, numberOf, settled } from "./errors.ts";
-import { type CacheResult, type Outage, report } from "./fallback.ts";
-import type { Filled, GetOrSetOptions, Loader, StoreOptions } from "./fill-options.ts";
-import { wireWrite, withDefaults, writeHeaders } from "./headers.ts";
-import { known, STORE } from "./known.ts";
+import type { Filled, GetOrSetOptions, Loader, StoreOptions } from "../options/fill-options.ts";
+import { known, STORE } from "../options/known.ts";
+import { type Consistency, type Core, callOf } from "../requests/core.ts";
+import { type CacheResult, type Outage, report } from "../requests/fallback.ts";
+import { localEntry } from "../requests/local-hits.ts";
+import { nowMs, withDeadline } from "../requests/retry.ts";
+import { type Codec, encodeWith, tryDecode } from "../wire/codec.ts";
+import { type Entry, entryOf, type FoundEntry } from "../wire/entry.ts";
+import { HaloError, HaloFillRefusedError, HaloTimeoutError, numberOf, settled } from "../wire/errors.ts";
+import { wireWrite, withDefaults, writeHeaders } from "../wire/headers.ts";
+import type { Bytes } from "../wire/transport.ts";
 import { keptAlive, LeaseWait, RELEASE_MS, STALE_WAIT_MS, unlessAborted, within } from "./leases.ts";
-import { localEntry } from "./local-hits.ts";
-import { nowMs, withDeadline } from "./retry.ts";
 import { SharedLoad } from "./shared-loads.ts";
-import type { Bytes } from "./transport.ts";
 
 /** Halo's reply to a request for the value or its lease. */
 interface Lookup<T> {

@@ -1,15 +1,8 @@
 // The options, results and requests of the client's methods for many keys: batches, scans, purges and transactions.
 
-import { itemOfCall, sendBatch, valuesOf } from "./batch.ts";
-import { bytes, type Codec, encodeWith, fromWire, tryDecode, type WireValue } from "./codec.ts";
-import type { CallOptions, Core, ReadOptions, WriteOptions } from "./core.ts";
-import { entryOf, type FoundEntry } from "./entry.ts";
-import { HaloDecodeError } from "./errors.ts";
-import { given } from "./given.ts";
-import { type Conditions, type Headers, type Lifetime, type SetOptions, wireWrite, withDefaultTtl } from "./headers.ts";
-import { isNearest } from "./home.ts";
-import { jsonBody } from "./json.ts";
-import { CONDITIONS, known, READ, WRITE } from "./known.ts";
+import { isNearest } from "../options/home.ts";
+import { CONDITIONS, known, READ, WRITE } from "../options/known.ts";
+import type { CallOptions, Core, ReadOptions, WriteOptions } from "../requests/core.ts";
 import {
   type ItemResult,
   type ItemResults,
@@ -18,8 +11,22 @@ import {
   type Results,
   type Stored,
   type WireResult,
-} from "./operation.ts";
-import { nowMs } from "./retry.ts";
+} from "../requests/operation.ts";
+import { nowMs } from "../requests/retry.ts";
+import { bytes, type Codec, encodeWith, fromWire, tryDecode, type WireValue } from "../wire/codec.ts";
+import { entryOf, type FoundEntry } from "../wire/entry.ts";
+import { HaloDecodeError } from "../wire/errors.ts";
+import { given } from "../wire/given.ts";
+import {
+  type Conditions,
+  type Headers,
+  type Lifetime,
+  type SetOptions,
+  wireWrite,
+  withDefaultTtl,
+} from "../wire/headers.ts";
+import { jsonBody } from "../wire/json.ts";
+import { itemOfCall, sendBatch, valuesOf } from "./batch.ts";
 import { commit } from "./transaction.ts";
 import { readCall, writeValue } from "./values.ts";
 

@@ -2,6 +2,7 @@
 // that result: `op.get("k", text)` is an `Operation<string | undefined | HaloDecodeError>`. The results of a batch have the
 // types of its operations.
 
+import { CHANGE, CONDITIONS, INCREMENT, known, SET } from "../options/known.ts";
 import {
   bytes,
   type Codec,
@@ -14,11 +15,10 @@ import {
   toWire,
   tryDecode,
   type WireValue,
-} from "./codec.ts";
-import type { FoundEntry, UndecodedEntry } from "./entry.ts";
-import { errorOf, type HaloDecodeError, type HaloError, invalid, shown } from "./errors.ts";
-import { bytesOf, type Conditions, type Lifetime, type SetOptions, wireWrite } from "./headers.ts";
-import { CHANGE, CONDITIONS, INCREMENT, known, SET } from "./known.ts";
+} from "../wire/codec.ts";
+import type { FoundEntry, UndecodedEntry } from "../wire/entry.ts";
+import { errorOf, type HaloDecodeError, type HaloError, invalid, shown } from "../wire/errors.ts";
+import { bytesOf, type Conditions, type Lifetime, type SetOptions, wireWrite } from "../wire/headers.ts";
 
 /** One step of a batch or a transaction, whose result has the type `R`. Create it with {@link op}. */
 export interface Operation<R> {

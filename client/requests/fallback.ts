@@ -5,8 +5,7 @@
 //
 // The end of the wait does not cancel the call. After a cold start, its late reply still lets the value be stored.
 
-import { log } from "../common/telemetry/log.ts";
-import { type EdgeCircuit, isBroken, isFromEdge, type Ping } from "./edge-circuit.ts";
+import { log } from "../../common/telemetry/log.ts";
 import {
   HaloBatchError,
   type HaloError,
@@ -17,7 +16,8 @@ import {
   HaloUnavailableError,
   HaloUnknownOutcomeError,
   timeoutAfter,
-} from "./errors.ts";
+} from "../wire/errors.ts";
+import { type EdgeCircuit, isBroken, isFromEdge, type Ping } from "./edge-circuit.ts";
 import { nowMs, withDeadline } from "./retry.ts";
 
 /** Longer than the start of a new Durable Object, which takes about 1.3 s. */

@@ -1,7 +1,7 @@
 // The default options of a client's calls.
 
-import type { Consistency } from "./call-options.ts";
-import type { Codec, Json } from "./codec.ts";
+import type { Consistency } from "../wire/call-options.ts";
+import type { Codec, Json } from "../wire/codec.ts";
 import type { GetOrSetOptions } from "./fill-options.ts";
 
 /**

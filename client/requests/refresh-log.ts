@@ -1,6 +1,6 @@
 // Logs failed refreshes, which a stale value hides from the callers.
 
-import { log } from "../common/telemetry/log.ts";
+import { log } from "../../common/telemetry/log.ts";
 import { nowMs } from "./retry.ts";
 
 /** The least time between two lines with the same reason. A failing origin would otherwise log one for each key. */

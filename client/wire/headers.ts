@@ -1,9 +1,9 @@
 // Converts the options of a write to headers, for a single request, and to JSON, for an operation in a batch.
 
-import { toBase64 } from "../common/base64.ts";
-import { encodeKey } from "../common/keys/key-path.ts";
-import { TTL_MS_MAX } from "../common/keys/limits.ts";
-import { areTagsValid, TAGS_EXPECTED, tagsHeader } from "../common/keys/tags.ts";
+import { toBase64 } from "../../common/base64.ts";
+import { encodeKey } from "../../common/keys/key-path.ts";
+import { TTL_MS_MAX } from "../../common/keys/limits.ts";
+import { areTagsValid, TAGS_EXPECTED, tagsHeader } from "../../common/keys/tags.ts";
 import type { WriteOptions } from "./call-options.ts";
 import { bytes, encodeWith, type Json, text, toWire } from "./codec.ts";
 import { invalid, shown } from "./errors.ts";

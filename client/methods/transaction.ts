@@ -1,16 +1,16 @@
 // Runs a function as an optimistic transaction (Kung and Robinson 1981). Reads go to the cluster at once, and writes
 // stay in the client. One request then compares the versions that were read, and applies the writes.
 
+import { CALL, known } from "../options/known.ts";
+import type { CallOptions, Core } from "../requests/core.ts";
+import { type Operation, op, type WireResult } from "../requests/operation.ts";
+import { nowMs, sleep, withDeadline } from "../requests/retry.ts";
+import { type Codec, type CodecAndOptions, codecAndOptions, type Json } from "../wire/codec.ts";
+import { decoded } from "../wire/entry.ts";
+import { HaloConflictError, HaloTimeoutError, invalid } from "../wire/errors.ts";
+import type { Lifetime, SetOptions } from "../wire/headers.ts";
+import { jsonBody } from "../wire/json.ts";
 import { sendAll } from "./batch.ts";
-import { type Codec, type CodecAndOptions, codecAndOptions, type Json } from "./codec.ts";
-import type { CallOptions, Core } from "./core.ts";
-import { decoded } from "./entry.ts";
-import { HaloConflictError, HaloTimeoutError, invalid } from "./errors.ts";
-import type { Lifetime, SetOptions } from "./headers.ts";
-import { jsonBody } from "./json.ts";
-import { CALL, known } from "./known.ts";
-import { type Operation, op, type WireResult } from "./operation.ts";
-import { nowMs, sleep, withDeadline } from "./retry.ts";
 
 /** The options of a transaction that is a function. `deadlineMs` covers all of its runs. */
 export interface TransactionOptions extends CallOptions {

@@ -8,7 +8,7 @@
 // Invariant: only a ping opens the circuit. It needs no shard, and no caller can shorten its time. So neither a failed
 // shard nor a caller's own limit affects other calls.
 
-import { HaloError, HaloTimeoutError } from "./errors.ts";
+import { HaloError, HaloTimeoutError } from "../wire/errors.ts";
 import { nowMs } from "./retry.ts";
 
 /** How long calls skip Halo after a failure. */

@@ -1,6 +1,6 @@
 // Codecs convert values to bytes and back. For other formats, such as MessagePack, write your own `Codec`.
 
-import { fromBase64, toBase64 } from "../common/base64.ts";
+import { fromBase64, toBase64 } from "../../common/base64.ts";
 import { HaloDecodeError, invalid, shown } from "./errors.ts";
 import type { Bytes } from "./transport.ts";
 

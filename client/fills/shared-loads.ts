@@ -9,13 +9,13 @@
 // Race: Workers cancel the request that is loading, and its timers stop. Newer runtimes reject its promise, and older
 // ones leave it pending. So the loading caller counts heartbeats, and a waiting caller takes over when they stop.
 
-import { LruCache } from "../common/lru-cache.ts";
-import { LOADS_BYTES_MAX } from "../common/memory-limits.ts";
-import { pathOf } from "./headers.ts";
-import type { HomeState } from "./isolate-state.ts";
+import { LruCache } from "../../common/lru-cache.ts";
+import { LOADS_BYTES_MAX } from "../../common/memory-limits.ts";
+import type { HomeState } from "../requests/isolate-state.ts";
+import { nowMs } from "../requests/retry.ts";
+import { pathOf } from "../wire/headers.ts";
+import type { Bytes } from "../wire/transport.ts";
 import { AWAITED_LOADS_MAX, within } from "./leases.ts";
-import { nowMs } from "./retry.ts";
-import type { Bytes } from "./transport.ts";
 
 const HEARTBEAT_MS = 200;
 /** A load without a heartbeat for this long belongs to a cancelled request. */

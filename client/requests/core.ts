@@ -1,10 +1,13 @@
 // Sends one request and returns its reply: common headers, timeouts, and retries under one idempotency key.
 // It does not know what the requests mean.
 
-import { LARGE_VALUE_BYTES_MAX } from "../common/keys/limits.ts";
-import { platformLimitOf } from "../common/platform-limits.ts";
-import type { CallOptions, Consistency, ReadOptions, WriteOptions } from "./call-options.ts";
-import type { Defaults } from "./defaults.ts";
+import { LARGE_VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
+import { platformLimitOf } from "../../common/platform-limits.ts";
+import { revokeLoads } from "../fills/shared-loads.ts";
+import type { Defaults } from "../options/defaults.ts";
+import { type HomeChoice, isNearest } from "../options/home.ts";
+import { known, type Names } from "../options/known.ts";
+import type { CallOptions, Consistency, ReadOptions, WriteOptions } from "../wire/call-options.ts";
 import {
   errorOfReply,
   HaloError,
@@ -14,7 +17,19 @@ import {
   HaloUnavailableError,
   invalid,
   type Problem,
-} from "./errors.ts";
+} from "../wire/errors.ts";
+import { defined } from "../wire/given.ts";
+import { type Headers, pathOf } from "../wire/headers.ts";
+import { parseBody } from "../wire/json.ts";
+import {
+  type ByteStream,
+  type Bytes,
+  byteStream,
+  type HaloRequest,
+  type HaloResponse,
+  readBytes,
+  type Transport,
+} from "../wire/transport.ts";
 import {
   type CacheCall,
   type CacheResult,
@@ -24,12 +39,7 @@ import {
   report,
   type Wait,
 } from "./fallback.ts";
-import { defined } from "./given.ts";
-import { type Headers, pathOf } from "./headers.ts";
-import { type HomeChoice, isNearest } from "./home.ts";
 import type { HomeState, NamespaceState } from "./isolate-state.ts";
-import { parseBody } from "./json.ts";
-import { known, type Names } from "./known.ts";
 import type { LocalHits } from "./local-hits.ts";
 import {
   failureClassifier,
@@ -41,16 +51,6 @@ import {
   sleep,
   withDeadline,
 } from "./retry.ts";
-import { revokeLoads } from "./shared-loads.ts";
-import {
-  type ByteStream,
-  type Bytes,
-  byteStream,
-  type HaloRequest,
-  type HaloResponse,
-  readBytes,
-  type Transport,
-} from "./transport.ts";
 
 export type { CallOptions, Consistency, ReadOptions, WriteOptions };
 

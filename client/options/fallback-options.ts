@@ -1,6 +1,6 @@
 // The options that say what a cache or a rate limit does while Halo is unavailable (docs/use/outages.md).
 
-import type { HaloError } from "./errors.ts";
+import type { HaloError } from "../wire/errors.ts";
 
 /** What a cache, such as `getOrSet`, does while Halo is unavailable. */
 export interface FallbackOptions {

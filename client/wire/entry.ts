@@ -1,6 +1,6 @@
 // The results of reads: a value and its metadata.
 
-import { tagsInHeader } from "../common/keys/tags.ts";
+import { tagsInHeader } from "../../common/keys/tags.ts";
 import { bytes, type Codec, tryDecode } from "./codec.ts";
 import { type HaloDecodeError, notHalo, numberOf } from "./errors.ts";
 import { metadataOf } from "./headers.ts";

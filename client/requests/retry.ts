@@ -1,7 +1,7 @@
 // Decides whether and when a failed request is retried. A request that may have been executed is retried only if that
 // is safe: a read, or a write with an idempotency key, whose outcome the shard stores.
 
-import { LruCache } from "../common/lru-cache.ts";
+import { LruCache } from "../../common/lru-cache.ts";
 import {
   type HaloError,
   HaloFullError,
@@ -12,7 +12,7 @@ import {
   HaloUnavailableError,
   HaloUnknownOutcomeError,
   timeoutAfter,
-} from "./errors.ts";
+} from "../wire/errors.ts";
 
 /** How the client repeats a failed request. Retries also end at the call's deadline. */
 export interface RetryOptions {

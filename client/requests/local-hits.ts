@@ -1,10 +1,10 @@
 // What the client asks `embedded` before it builds a request. worker/local-hits.ts answers.
 
-import { type Codec, tryDecode } from "./codec.ts";
-import type { EntryInfo, FoundEntry } from "./entry.ts";
-import type { GetOrSetOptions } from "./fill-options.ts";
+import type { GetOrSetOptions } from "../options/fill-options.ts";
+import { type Codec, tryDecode } from "../wire/codec.ts";
+import type { EntryInfo, FoundEntry } from "../wire/entry.ts";
+import type { Bytes } from "../wire/transport.ts";
 import type { Operation, WireResult } from "./operation.ts";
-import type { Bytes } from "./transport.ts";
 
 export type LocalOptions = GetOrSetOptions & { readonly maxStaleMs?: number | "any" | undefined };
 

@@ -1,16 +1,23 @@
 // The options, results and requests of the client's methods for a single key.
 
-import { bytes, type Codec, encodeWith } from "./codec.ts";
-import { type BytesReply, type Call, type Core, callOf, type ReadOptions, type WriteOptions } from "./core.ts";
-import { decoded, type Entry, entryOf, infoOf } from "./entry.ts";
-import { invalid, numberOf, shown } from "./errors.ts";
-import { type SetOptions, withDefaultTtl, writeHeaders } from "./headers.ts";
-import { jsonBody } from "./json.ts";
-import { GET, INCREMENT, known, WRITE } from "./known.ts";
-import { localEntry } from "./local-hits.ts";
-import { type Counted, countedOf, type IncrementOptions, type Stored, storedOf } from "./operation.ts";
-import { nowMs } from "./retry.ts";
-import type { ByteStream } from "./transport.ts";
+import { GET, INCREMENT, known, WRITE } from "../options/known.ts";
+import {
+  type BytesReply,
+  type Call,
+  type Core,
+  callOf,
+  type ReadOptions,
+  type WriteOptions,
+} from "../requests/core.ts";
+import { localEntry } from "../requests/local-hits.ts";
+import { type Counted, countedOf, type IncrementOptions, type Stored, storedOf } from "../requests/operation.ts";
+import { nowMs } from "../requests/retry.ts";
+import { bytes, type Codec, encodeWith } from "../wire/codec.ts";
+import { decoded, type Entry, entryOf, infoOf } from "../wire/entry.ts";
+import { invalid, numberOf, shown } from "../wire/errors.ts";
+import { type SetOptions, withDefaultTtl, writeHeaders } from "../wire/headers.ts";
+import { jsonBody } from "../wire/json.ts";
+import type { ByteStream } from "../wire/transport.ts";
 
 /** A part of a value. Positions count from 0. */
 export interface ByteRange {

@@ -1,12 +1,12 @@
 // Locks with a lease and a fencing token. A lease can end while its holder is paused. So send the token with every
 // action under the lock, and let the protected resource refuse a token lower than the highest that it has seen.
 
-import { type Call, type CallOptions, type Core, callOf } from "./core.ts";
-import { HaloError, HaloLockHeldError, HaloLockLostError, HaloUnknownOutcomeError, settled } from "./errors.ts";
-import { jsonBody, parseBody } from "./json.ts";
-import { CALL, known } from "./known.ts";
-import { keepAlive, keptAlive } from "./leases.ts";
-import { nowMs, onAbort, sleep, withDeadline } from "./retry.ts";
+import { keepAlive, keptAlive } from "../fills/leases.ts";
+import { CALL, known } from "../options/known.ts";
+import { type Call, type CallOptions, type Core, callOf } from "../requests/core.ts";
+import { nowMs, onAbort, sleep, withDeadline } from "../requests/retry.ts";
+import { HaloError, HaloLockHeldError, HaloLockLostError, HaloUnknownOutcomeError, settled } from "../wire/errors.ts";
+import { jsonBody, parseBody } from "../wire/json.ts";
 
 /** The options for acquiring a lock. */
 export interface LockOptions extends CallOptions {

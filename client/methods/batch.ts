@@ -2,13 +2,13 @@
 // same idempotency keys. The other operations are not repeated. Each operation has its own `classify`, which remembers
 // whether an earlier attempt may have made the change.
 
-import { utf8 } from "./codec.ts";
-import type { CallOptions, Core } from "./core.ts";
-import { HaloBatchError, HaloError, HaloUnknownOutcomeError, settled } from "./errors.ts";
-import { pathOf } from "./headers.ts";
-import { parseBody } from "./json.ts";
-import { type ItemResult, itemOf, type Operation, type WireResult } from "./operation.ts";
-import { failureClassifier } from "./retry.ts";
+import type { CallOptions, Core } from "../requests/core.ts";
+import { type ItemResult, itemOf, type Operation, type WireResult } from "../requests/operation.ts";
+import { failureClassifier } from "../requests/retry.ts";
+import { utf8 } from "../wire/codec.ts";
+import { HaloBatchError, HaloError, HaloUnknownOutcomeError, settled } from "../wire/errors.ts";
+import { pathOf } from "../wire/headers.ts";
+import { parseBody } from "../wire/json.ts";
 
 /** The maximum number of operations in one request, as the edge accepts them. */
 const OPERATIONS_MAX = 1_000;

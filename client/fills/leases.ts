@@ -2,7 +2,7 @@
 //
 // Invariant: a caller that gets a lease ends it, even if its visitor has left or its signal has aborted.
 
-import { nowMs, onAbort } from "./retry.ts";
+import { nowMs, onAbort } from "../requests/retry.ts";
 
 export type WaitUntil = (work: Promise<void>) => void;
 

@@ -1,13 +1,9 @@
 // The options of a client, and their defaults.
 
-import { Core } from "./core.ts";
-import type { Defaults } from "./defaults.ts";
-import { invalid, shown } from "./errors.ts";
-import { FALLBACK_AFTER_MS } from "./fallback.ts";
-import { defined } from "./given.ts";
-import { stateOf } from "./isolate-state.ts";
-import { DEFAULTS as DEFAULT_NAMES, known, knownFallback } from "./known.ts";
-import { RETRY_DEFAULTS, type RetryOptions, retryBudgets } from "./retry.ts";
+import type { Defaults } from "../options/defaults.ts";
+import { DEFAULTS as DEFAULT_NAMES, known, knownFallback } from "../options/known.ts";
+import { invalid, shown } from "../wire/errors.ts";
+import { defined } from "../wire/given.ts";
 import {
   bindingTransport,
   type Fetch,
@@ -16,7 +12,11 @@ import {
   LOCAL_HITS,
   type Transport,
   WAIT_UNTIL,
-} from "./transport.ts";
+} from "../wire/transport.ts";
+import { Core } from "./core.ts";
+import { FALLBACK_AFTER_MS } from "./fallback.ts";
+import { stateOf } from "./isolate-state.ts";
+import { RETRY_DEFAULTS, type RetryOptions, retryBudgets } from "./retry.ts";
 
 /** The options of a client that do not depend on how it reaches Halo. */
 export interface ClientOptions extends Defaults {

@@ -3,7 +3,7 @@
 // Applications create a client for each request, so this state belongs to the isolate. It is plain data without a timer,
 // because Workers may cancel a request at any point.
 
-import { LruCache } from "../common/lru-cache.ts";
+import { LruCache } from "../../common/lru-cache.ts";
 import { EdgeCircuit } from "./edge-circuit.ts";
 import { type RefreshLog, refreshLog } from "./refresh-log.ts";
 import { nowMs } from "./retry.ts";

@@ -3,7 +3,7 @@
 // Invariant: all requests of a client go to one home. Race: a deployment changes the list of homes between two requests
 // of a lock, transaction or fill. So after its first reply, a client of the nearest home names that home.
 
-import { invalid, shown } from "./errors.ts";
+import { invalid, shown } from "../wire/errors.ts";
 
 /** Shared by a client and the clients that derive from it. */
 export interface HomeChoice {
