@@ -14,7 +14,7 @@ import { memberId } from "../routing/topology/replica-name.ts";
 import { TopologyView } from "../routing/topology/topology-view.ts";
 import { settingsOfHome } from "../settings/homes.ts";
 import { readSettings, type Settings } from "../settings/read.ts";
-import { createApp } from "../worker/app.ts";
+import { createApp } from "../worker/app-factory.ts";
 import { answerBinding } from "../worker/entrypoint.ts";
 import { edgeConfigOf } from "../worker/router/config.ts";
 import { createServices, type ServiceDeps } from "../worker/services.ts";

@@ -3,9 +3,9 @@
 
 import { WorkerEntrypoint } from "cloudflare:workers";
 import { ROUTES } from "./admin/routes/all-routes.ts";
-import { createApp, type EdgeApp } from "./app.ts";
+import { createApp, type EdgeApp } from "./app-factory.ts";
 import { fromBinding } from "./auth/binding-callers.ts";
-import { serve } from "./edge.ts";
+import { serve } from "./environment.ts";
 
 /** The first call builds it, because most isolates never get one. */
 let app: EdgeApp | undefined;

@@ -2,7 +2,7 @@
 
 import files from "./admin/console/dist/console.txt";
 import { createConsole } from "./admin/console/serve-console.ts";
-import type { HttpParts } from "./http-app.ts";
+import type { HttpParts } from "./public-app.ts";
 
 /** The type of {@link haloConsole}. */
 export interface HaloConsole {

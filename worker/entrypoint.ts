@@ -1,4 +1,4 @@
-// Answers the bindings of core.ts: `HaloEntrypoint`, which is called by Worker RPC, and `embedded`. They
+// Answers the bindings of exports.ts: `HaloEntrypoint`, which is called by Worker RPC, and `embedded`. They
 // offer the API of docs/use/api.md as plain data. The binding itself is the permission, so the caller needs no token.
 //
 // Small replies arrive as bytes in the same RPC message, so that the caller has no stream to read or to cancel.

@@ -6,7 +6,7 @@ import { Halo } from "../client/halo.ts";
 import { finishKVMigration, hasMigrationRecords, type KVJob, kvMigrationStatus, migrateKV } from "../client/kv/jobs.ts";
 import { KV_METHODS, Namespace } from "../client/kv/namespace.ts";
 import type { KVMigration } from "../client/kv/types.ts";
-import { HaloEntrypoint } from "./core.ts";
+import { HaloEntrypoint } from "./exports.ts";
 import { assertDeployed, replaceKVBindings, workersKVOf } from "./kv-replacement.ts";
 
 interface Props {

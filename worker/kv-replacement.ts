@@ -13,8 +13,8 @@ import { KV_METHODS, Namespace } from "../client/kv/namespace.ts";
 import type { KVMethods } from "../client/kv/types.ts";
 import type { KVReplacement } from "../settings/kv-replacements.ts";
 import { readSetting, type Settings, textOf, type Variables } from "../settings/read.ts";
-import { embedded } from "./core.ts";
 import { hasSettings } from "./current-variables.ts";
+import { embedded } from "./exports.ts";
 
 type Env = Variables & Readonly<Record<string, unknown>>;
 type Method = (...args: readonly unknown[]) => Promise<unknown>;

@@ -1,7 +1,7 @@
 // The entry point `halo-cache/proxy`.
 
-import type { HttpParts } from "./http-app.ts";
 import { cachingProxy } from "./proxy/middleware.ts";
+import type { HttpParts } from "./public-app.ts";
 
 /** The type of {@link haloProxy}. */
 export interface HaloProxy {

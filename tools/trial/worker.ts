@@ -4,12 +4,12 @@ import { Halo } from "../../client/index.ts";
 import { equalsInConstantTime } from "../../worker/auth/constant-time.ts";
 import { encryptedCache } from "../../worker/cache-api/encrypted-cache.ts";
 import { allowance } from "../../worker/cache-api/invocation.ts";
-import { embedded } from "../../worker/core.ts";
-import { createHandler } from "../../worker/handler.ts";
+import { embedded } from "../../worker/exports.ts";
+import { createHandler } from "../../worker/fetch-handler.ts";
 import { CACHE_PROBE_PATH, EXPERIMENTS, type Experiment, type Reply, runExperiment } from "./cache-probe.ts";
 import { EMBEDDED_PROBE_PATH, takeSample } from "./embedded-probe.ts";
 
-export { HaloDirectory, HaloEntrypoint, HaloReplica } from "../../worker/core.ts";
+export { HaloDirectory, HaloEntrypoint, HaloReplica } from "../../worker/exports.ts";
 
 /** The first experiment sets it, because the runtime allows no random numbers at start-up. */
 let isolate: string | undefined;

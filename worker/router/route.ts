@@ -1,4 +1,4 @@
-// The declaration of a route. The application (app.ts), /openapi.json and the tables in the documentation all derive
+// The declaration of a route. The application (app-factory.ts), /openapi.json and the tables in the documentation all derive
 // from it.
 
 import type { Context, MiddlewareHandler } from "hono";

@@ -1,7 +1,7 @@
 // A handler to which the proxy was not passed.
 
 import { expect, test } from "vitest";
-import { createHttpApp } from "../../../worker/http-app.ts";
+import { createHttpApp } from "../../../worker/public-app.ts";
 import { setUp } from "../worker/fake-edge.ts";
 
 const app = createHttpApp({});

@@ -4,7 +4,7 @@ import { createExecutionContext } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { expect, test } from "vitest";
 import { haloConsole } from "../../../worker/console.ts";
-import { createHandler, type HandlerOptions } from "../../../worker/handler.ts";
+import { createHandler, type HandlerOptions } from "../../../worker/fetch-handler.ts";
 
 async function statusOf(options: HandlerOptions, path: string): Promise<number> {
   const request = new Request(`https://halo.test${path}`);

@@ -5,7 +5,7 @@ import { describe, expect, test, vi } from "vitest";
 import { PROBLEMS } from "../../../../common/http/problem.ts";
 import { SCAN_LIMIT_MAX } from "../../../../common/keys/limits.ts";
 import { openApiDocument } from "../../../../worker/admin/routes/openapi.ts";
-import { createApp } from "../../../../worker/app.ts";
+import { createApp } from "../../../../worker/app-factory.ts";
 import { byCredentials } from "../../../../worker/middleware/credentials.ts";
 import { route } from "../../../../worker/router/route.ts";
 import { setUp, TOKEN } from "../fake-edge.ts";

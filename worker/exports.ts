@@ -1,5 +1,5 @@
 // What every Worker with Halo exports: the classes and the cron handler. Their types show users only what they may call.
-// Nothing here may import handler.ts, or every bundle would contain the admin routes and the JWT library.
+// Nothing here may import fetch-handler.ts, or every bundle would contain the admin routes and the JWT library.
 
 import { type DurableObject, WorkerEntrypoint, waitUntil, env as workerEnv } from "cloudflare:workers";
 import {
@@ -10,9 +10,9 @@ import {
   WAIT_UNTIL,
 } from "../client/wire/transport.ts";
 import { ReplicaObject } from "../durable/index.ts";
-import { createApp } from "./app.ts";
-import { embeddedEdge, serve } from "./edge.ts";
+import { createApp } from "./app-factory.ts";
 import { answerBinding } from "./entrypoint.ts";
+import { embeddedEdge, serve } from "./environment.ts";
 import { DirectoryAndRunner, runCron } from "./health-check/runner.ts";
 import { localHits } from "./local-hits.ts";
 import { CLIENT_ROUTES } from "./v1/routes.ts";

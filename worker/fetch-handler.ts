@@ -2,10 +2,10 @@
 
 import { known } from "../client/options/known.ts";
 import type { HaloConsole } from "./console.ts";
-import { serve } from "./edge.ts";
+import { serve } from "./environment.ts";
 import { runCron } from "./health-check/runner.ts";
-import { createHttpApp } from "./http-app.ts";
 import type { HaloProxy } from "./proxy.ts";
+import { createHttpApp } from "./public-app.ts";
 import { mountedAt } from "./router/base-path.ts";
 
 /** The options of {@link createHandler}. */

@@ -5,7 +5,7 @@ import type { Hono, MiddlewareHandler } from "hono";
 import { problem } from "../common/http/problem.ts";
 import { ROUTES } from "./admin/routes/all-routes.ts";
 import { openApiDocument } from "./admin/routes/openapi.ts";
-import { createApp, type EdgeApp } from "./app.ts";
+import { createApp, type EdgeApp } from "./app-factory.ts";
 import { byCredentials } from "./middleware/credentials.ts";
 import type { EdgeEnv } from "./router/context.ts";
 import { problemReply } from "./router/replies.ts";
