@@ -1,95 +1,157 @@
-// The rules for callers of leases, which `getOrSet`, the response cache and locks share.
+// The fill leases of one call of `getOrSet`, or of one request of the response cache or the proxy.
 //
-// Invariant: a caller that gets a lease ends it, even if its visitor has left or its signal has aborted.
+// Invariant: every lease ends early, unless its holder is loading or storing. Otherwise other callers would wait for it.
+//
+//   the lease arrives after its caller has aborted or fallen back ─▶ it is released, and no load starts
+//   the write with its token fails ────────────────────────────────▶ it is released
+//   its token may never arrive, or the request may end first ──────▶ it is abandoned: the isolate's next caller adopts it
 
-import { nowMs, onAbort } from "../requests/retry.ts";
-
-export type WaitUntil = (work: Promise<void>) => void;
+import { adopterOf } from "../../common/keys/fill-holder.ts";
+import { type Call, type Core, callOf, type Reply } from "../requests/core.ts";
+import type { CacheResult } from "../requests/fallback.ts";
+import type { HomeState } from "../requests/isolate-state.ts";
+import { untilAborted, type WaitUntil } from "../requests/waiting.ts";
+import { HaloFillRefusedError, numberOf } from "../wire/errors.ts";
 
 /** Deadline of the request with which the client releases its own fill lease. */
-export const RELEASE_MS = 1_000;
-/** How long a caller waits for a load if it has a stale value that may replace a failure. */
-export const STALE_WAIT_MS = 1_000;
-/** A caller waits for one load, and for the one that takes over from it. */
-export const AWAITED_LOADS_MAX = 2;
-/** The longest wait in all: two of the longest fill leases. */
-const WAIT_MS_MAX = 120_000;
-/** The range of the wait in each request after the first. */
-const POLL_MS_MIN = 500;
-const POLL_MS_MAX = 30_000;
+const RELEASE_MS = 1_000;
 
-/**
- * Keeps the request alive until `task` has ended. A `waitUntil` that throws, as an unbound `ctx.waitUntil` does, fails
- * the call before it has asked for a lease.
- */
-export async function keptAlive<T>(waitUntil: WaitUntil | undefined, task: () => Promise<T>): Promise<T> {
-  const end = keepAlive(waitUntil);
-  return await task().finally(end);
+/** The answer to a request for a value or its lease (docs/use/http/fills.md). */
+export interface Lookup<Value = { readonly stale: string | undefined }> {
+  /** Its `stale` is that of the header Halo-Stale. */
+  readonly value: Value | undefined;
+  /** The fill lease token. Undefined: this caller does not hold the lease. */
+  readonly token?: number | undefined;
+  /** The state of the lease, as in the header Halo-Fill, and when that state ends. Undefined: the value is a hit. */
+  readonly state?: string | undefined;
+  readonly untilMs?: number | undefined;
 }
 
-/** Keeps the request alive until the returned function is called. */
-export function keepAlive(waitUntil: WaitUntil | undefined): () => void {
-  let end = () => {};
-  waitUntil?.(new Promise((resolve) => (end = resolve)));
-  return end;
+/** Why a load has stored nothing, as in the header Halo-Fill-Result. */
+export type LoadResult = "failed" | "unstored";
+
+export interface LeasePort {
+  release(key: string, token: number, result: LoadResult | undefined): Promise<unknown>;
+  /** Returns a new Idempotency-Key, which identifies a holder. */
+  newHolder(): string | undefined;
+  /** Returns where abandoned leases are remembered. Absent: they expire. */
+  readonly home?: () => HomeState;
+  readonly waitUntil?: WaitUntil | undefined;
+  readonly signal?: AbortSignal | undefined;
 }
 
-/** Returns the result of `work`, or undefined after `ms`. The signal ends only the wait, and `work` continues. */
-export function within<T>(work: Promise<T>, ms: number, signal: AbortSignal | undefined): Promise<T | undefined> {
-  let timer: ReturnType<typeof setTimeout>;
-  const late = new Promise<undefined>((resolve) => {
-    timer = setTimeout(() => resolve(undefined), Math.min(ms, WAIT_MS_MAX));
-  });
-  return untilAborted(Promise.race([work, late]), signal).finally(() => clearTimeout(timer));
-}
+export class Leases {
+  readonly #port: LeasePort;
+  /** By key: the holder in the last request that was sent. */
+  readonly #holders = new Map<string, string | undefined>();
 
-/**
- * Asks for a lease. Race: the caller aborts while the request is on its way, and the shard grants a lease whose token no
- * caller has. So the request of `ask` must ignore the signal, and `release` then runs in the background.
- */
-export async function unlessAborted<T>(
-  signal: AbortSignal | undefined,
-  ask: () => Promise<T>,
-  release: (asked: Promise<T>) => Promise<void>,
-  waitUntil: WaitUntil | undefined,
-): Promise<T> {
-  signal?.throwIfAborted();
-  const asked = ask();
-  return await untilAborted(asked, signal).catch((error) => {
-    // If the release fails, the lease ends by itself.
-    if (signal?.aborted) keptAlive(waitUntil, () => release(asked)).catch(() => undefined);
-    throw error;
-  });
-}
-
-function untilAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  return new Promise((resolve, reject) => void work.then(resolve, reject).finally(onAbort(signal, reject)));
-}
-
-/** One caller's wait for the fill leases of other callers, as a series of requests whose waits double. */
-export class LeaseWait {
-  /** How long the next request may wait. */
-  nextMs: number;
-  readonly #limitMs: number | undefined;
-  readonly #startMs = nowMs();
-  readonly #leases = new Set<number>();
-  #waitedMs = 0;
-
-  /** Without `limitMs`, the wait follows the leases, and is brief for a caller that has a stale value. */
-  constructor(firstMs: number, limitMs?: number) {
-    this.#limitMs = limitMs;
-    this.nextMs = Math.ceil(Math.min(firstMs, limitMs ?? STALE_WAIT_MS, POLL_MS_MAX));
+  constructor(port: LeasePort) {
+    this.#port = port;
   }
 
-  /** Whether to ask again. `heldUntilMs`: the end of the lease that the last request has waited for in vain. */
-  continues(heldUntilMs: number, hasStaleValue: boolean): boolean {
-    // A shard with too many waiting callers answers at once. Counting the whole wait limits the number of requests.
-    this.#waitedMs = Math.max(this.#waitedMs + this.nextMs, nowMs() - this.#startMs);
-    // Race: repeated purges revoke one lease after another, so that no load is ever stored.
-    const isFutile = this.#leases.add(heldUntilMs).size > AWAITED_LOADS_MAX;
-    const limitMs = this.#limitMs ?? (isFutile ? 0 : hasStaleValue ? STALE_WAIT_MS : WAIT_MS_MAX);
-    const leftMs = Math.min(limitMs, WAIT_MS_MAX) - this.#waitedMs;
-    this.nextMs = Math.ceil(Math.min(Math.max(2 * this.nextMs, POLL_MS_MIN), POLL_MS_MAX, leftMs));
-    return leftMs > 0;
+  /**
+   * Asks for the value or its lease. `send` calls `holderOf` only if it sends the request, and must ignore the caller's
+   * signal. Race: the caller aborts while the request is on its way, and the shard grants a lease that no caller knows.
+   */
+  async ask<T extends Lookup>(
+    key: string,
+    send: (holderOf: () => string | undefined) => Promise<CacheResult<T>>,
+  ): Promise<CacheResult<T>> {
+    const { home, newHolder, signal } = this.#port;
+    signal?.throwIfAborted();
+    let adopted: string | undefined;
+    const asked = send(() => {
+      adopted = home?.().adoptLease(key);
+      return this.#holders.set(key, adopted === undefined ? newHolder() : adopterOf(adopted)).get(key);
+    });
+    const onLate = (late: T | undefined) => (late === undefined ? this.#abandon(key) : this.release(key, late.token));
+    const result = await untilAborted(asked, signal).catch((error) => {
+      const late = asked.then((later) => (later.ok ? later.value : later.late), ignore);
+      this.#afterCall(key, signal?.aborted ? late : undefined, onLate);
+      throw error;
+    });
+    if (!result.ok) this.#afterCall(key, result.late, onLate);
+    // Race: a stale hit has not reached the leader, so the next refresh must still adopt the lease.
+    else if (adopted !== undefined && result.value.state === undefined && result.value.value?.stale) this.#abandon(key);
+    return result;
   }
+
+  /** Makes the write that ends a lease, and releases the lease if that fails. */
+  async write<T>(key: string, token: number | undefined, send: () => Promise<CacheResult<T>>): Promise<CacheResult<T>> {
+    const release = () => this.release(key, token, "unstored");
+    const result = await send().catch(async (error) => {
+      // The edge has already released the lease of a refused value.
+      if (!(error instanceof HaloFillRefusedError)) await release();
+      throw error;
+    });
+    if (result.ok || token === undefined) return result;
+    // Race: a release or an adoption could overtake a write that is still running, and Halo would then refuse the value.
+    if (result.late !== undefined) this.#holders.delete(key);
+    this.#afterCall(key, result.late, (reply) => (reply === undefined ? release() : undefined));
+    return result;
+  }
+
+  /** Releases the lease, if there is one. Waits for that only without `waitUntil`. If it fails, the lease expires. */
+  async release(key: string, token: number | undefined, result?: LoadResult): Promise<void> {
+    if (token === undefined) return;
+    const { release, waitUntil } = this.#port;
+    const released = release(key, token, result).then(ignore, ignore);
+    if (waitUntil === undefined) await released;
+    else waitUntil(released);
+  }
+
+  /** Handles the end of a request for which its caller no longer waits. `late`: absent if it has already failed. */
+  #afterCall<T>(key: string, late: Promise<T | undefined> | undefined, onLate: (late: T | undefined) => unknown): void {
+    const { waitUntil } = this.#port;
+    if (late === undefined || waitUntil === undefined) this.#abandon(key);
+    const ended = Promise.resolve(late).then(onLate).then(ignore, ignore);
+    waitUntil?.(ended);
+  }
+
+  #abandon(key: string): void {
+    this.#port.home?.().abandonLease(key, this.#holders.get(key));
+    this.#holders.delete(key);
+  }
+}
+
+/** Returns the leases of a call that reaches Halo through a client. */
+export function leasesOf(core: Core, { waitUntil, signal }: Pick<LeasePort, "waitUntil" | "signal">): Leases {
+  const release: LeasePort["release"] = (key, token, result) => {
+    const headers = { "Halo-Fill-Token": token, "Halo-Fill-Result": result };
+    return core.send(callOf("DELETE", "/v1/fills/", key, { headers, kind: "repeatable" }), { deadlineMs: RELEASE_MS });
+  };
+  return new Leases({ release, newHolder: () => core.newKey(), home: () => core.homeState, waitUntil, signal });
+}
+
+export interface LeaseRequest {
+  readonly leaseMs: number;
+  readonly waitMs: number;
+  readonly holder: string | undefined;
+  /** As in the header Halo-Fill-Early. Absent: the caller never refreshes a fresh value. */
+  readonly early?: number;
+}
+
+/** Returns the request for a value or its lease. Its caller must repeat it as `LeaseWait` says. */
+export function leaseCall(key: string, { leaseMs, waitMs, holder, early }: LeaseRequest): Call {
+  const headers = {
+    "Halo-Fill": `lease=${leaseMs}, poll`,
+    "Halo-Fill-Wait": waitMs,
+    "Halo-Fill-Early": early,
+    "Idempotency-Key": holder,
+  };
+  return callOf("GET", "/v1/kv/", key, { headers, kind: "read", waitMs, mayMiss: true });
+}
+
+/** Returns the lookup of a reply, given its decoded value. */
+export function lookupOf<Value>({ headers }: Reply, value: Value | undefined) {
+  return {
+    value: value && { ...value, stale: headers["halo-stale"] },
+    token: numberOf(headers["halo-fill-token"]),
+    state: headers["halo-fill"],
+    untilMs: numberOf(headers["halo-fill-until"]),
+  };
+}
+
+function ignore(): undefined {
+  return undefined;
 }

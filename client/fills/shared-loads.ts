@@ -13,9 +13,10 @@ import { LruCache } from "../../common/lru-cache.ts";
 import { LOADS_BYTES_MAX } from "../../common/memory-limits.ts";
 import type { HomeState } from "../requests/isolate-state.ts";
 import { nowMs } from "../requests/retry.ts";
+import { within } from "../requests/waiting.ts";
 import { pathOf } from "../wire/headers.ts";
 import type { Bytes } from "../wire/transport.ts";
-import { AWAITED_LOADS_MAX, within } from "./leases.ts";
+import { AWAITED_LOADS_MAX } from "./lease-wait.ts";
 
 const HEARTBEAT_MS = 200;
 /** A load without a heartbeat for this long belongs to a cancelled request. */
@@ -46,16 +47,8 @@ function nameOf({ id, generation }: HomeState, encodedKey: string): string {
   return `${id} ${generation} ${encodedKey}`;
 }
 
-/**
- * Called when Halo has acknowledged a write to `path`. Later callers do not share the loads that it may have outdated.
- * This covers the `states` of all homes, because a purge reaches them all, and the main home has two states.
- */
-export function revokeLoads(states: Iterable<HomeState>, path: string): void {
-  const encodedKey = /^\/v1\/(?:kv|counters|append)\/(.+)/.exec(path)?.[1];
-  for (const state of states) {
-    if (encodedKey !== undefined) loads.delete(nameOf(state, encodedKey));
-    else if (/^\/v1\/(purge|batch|transactions)$/.test(path)) state.generation++;
-  }
+function revokerOf(state: HomeState): HomeState["revokeLoad"] {
+  return (encodedKey) => loads.delete(nameOf(state, encodedKey));
 }
 
 interface Home {
@@ -84,7 +77,9 @@ export class SharedLoad {
     load: () => Promise<T>,
     share: (value: T) => Shared | undefined,
   ): Promise<{ readonly own: T } | Shared | undefined> {
-    const name = nameOf(await this.#home.sharedState(signal), this.#encodedKey);
+    const state = await this.#home.sharedState(signal);
+    state.revokeLoad ??= revokerOf(state);
+    const name = nameOf(state, this.#encodedKey);
     const endMs = nowMs() + (waitMs ?? Number.POSITIVE_INFINITY);
     const awaited = new Set<Load>();
     for (let other = loads.get(name); ; ) {

@@ -1,10 +1,10 @@
 // Locks with a lease and a fencing token. A lease can end while its holder is paused. So send the token with every
 // action under the lock, and let the protected resource refuse a token lower than the highest that it has seen.
 
-import { keepAlive, keptAlive } from "../fills/leases.ts";
 import { CALL, known } from "../options/known.ts";
 import { type Call, type CallOptions, type Core, callOf } from "../requests/core.ts";
 import { nowMs, onAbort, sleep, withDeadline } from "../requests/retry.ts";
+import { keepAlive, keptAlive } from "../requests/waiting.ts";
 import { HaloError, HaloLockHeldError, HaloLockLostError, HaloUnknownOutcomeError, settled } from "../wire/errors.ts";
 import { jsonBody, parseBody } from "../wire/json.ts";
 

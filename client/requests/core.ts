@@ -3,7 +3,6 @@
 
 import { LARGE_VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
 import { platformLimitOf } from "../../common/platform-limits.ts";
-import { revokeLoads } from "../fills/shared-loads.ts";
 import type { Defaults } from "../options/defaults.ts";
 import { type HomeChoice, isNearest } from "../options/home.ts";
 import { known, type Names } from "../options/known.ts";
@@ -303,13 +302,15 @@ export class Core {
   }
 
   #headersOf(call: Call, options: ReadOptions & WriteOptions): Record<string, string> {
-    const { namespace } = this.options;
+    const { namespace, wait } = this.options;
+    // The edge answers a fill with a stale value just before this time, so it must know of an earlier deadline.
+    const endsAfterMs = (options.deadlineMs ?? this.options.deadlineMs) + (call.waitMs ?? Number.POSITIVE_INFINITY);
     const consistency = call.kind === "read" ? (options.consistency ?? this.options.consistency) : undefined;
     const sent = defined<Record<string, unknown>>({
       ...call.headers,
       "Halo-Home": this.#selector,
       "Halo-Namespace": namespace,
-      "Halo-Fallback-After": this.options.wait?.fallbackAfterMs,
+      "Halo-Fallback-After": wait?.fallbackAfterMs && Math.min(wait.fallbackAfterMs, Math.ceil(endsAfterMs)),
       "Halo-Consistency":
         typeof consistency === "object"
           ? `bounded=${Math.floor(known(consistency, { boundedMs: true }).boundedMs)}`
@@ -363,7 +364,7 @@ export class Core {
           if (response.status < 300 || response.status === 404) {
             this.options.wait?.restart(0);
             state.hasSeveralHomes = "halo-homes" in response.headers;
-            if (call.kind !== "read") revokeLoads(state.values(), path);
+            if (call.kind !== "read") state.noteWrite(path);
           }
           if (method !== "HEAD") this.#allowTransfer(Number(response.headers["content-length"]), restart);
           return this.#take(call, response);

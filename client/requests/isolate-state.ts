@@ -6,7 +6,6 @@
 import { LruCache } from "../../common/lru-cache.ts";
 import { EdgeCircuit } from "./edge-circuit.ts";
 import { type RefreshLog, refreshLog } from "./refresh-log.ts";
-import { nowMs } from "./retry.ts";
 
 /** The most namespaces of one binding or `fetch`. The least recently used one is forgotten, which closes its circuit. */
 const NAMESPACES_MAX = 1_000;
@@ -14,22 +13,17 @@ const NAMESPACES_MAX = 1_000;
 const SELECTORS_MAX = 256;
 /** The most abandoned fill leases that are remembered for one home. */
 const HOLDERS_MAX = 100;
-/** The most stale values whose pauses are remembered for one home. */
-const PAUSES_MAX = 256;
-/** The pause between two requests for the lease of a stale value, which doubles each time. */
-const PAUSE_MS_MIN = 1_000;
-const PAUSE_MS_MAX = 4_000;
 
 let stateCount = 0;
 
 export class HomeState {
   /** Unique in the isolate. */
   readonly id = ++stateCount;
-  /** The number of acknowledged requests that may have changed many keys (shared-loads.ts). */
+  /** The number of acknowledged requests that may have changed many keys (../fills/shared-loads.ts). */
   generation = 0;
+  /** Ends the shared load of a key. Absent: there has been none in this home. */
+  revokeLoad: ((encodedKey: string) => void) | undefined;
   #holders: LruCache<string, string> | undefined;
-  /** By version and key. */
-  pauses: LruCache<string, readonly [startMs: number, lengthMs: number]> | undefined;
 
   /** The selector of the home for which the state was created. Empty: requests that name no home. */
   readonly home: string;
@@ -54,19 +48,6 @@ export class HomeState {
     this.#holders?.delete(key);
     return holder;
   }
-
-  /**
-   * Whether this caller should ask for the lease of a stale value. Race: Workers cancel the request that refreshes it.
-   * So the others pause for a time, and not until that refresh ends.
-   */
-  claimRefresh(key: string, version: number): boolean {
-    this.pauses ??= new LruCache(PAUSES_MAX);
-    const name = `${version} ${key}`;
-    const [startMs = 0, lengthMs = 0] = this.pauses.get(name) ?? [];
-    if (Math.abs(nowMs() - startMs) < lengthMs) return false;
-    this.pauses.set(name, [nowMs(), Math.min(2 * lengthMs || PAUSE_MS_MIN, PAUSE_MS_MAX)]);
-    return true;
-  }
 }
 
 /** The state of one namespace, and of each home by its selector (home.ts). All selectors of a home share one state. */
@@ -85,6 +66,18 @@ export class NamespaceState extends LruCache<string, HomeState> {
     const state = this.get(selector) ?? new HomeState(selector);
     if (this.peek(selector) === undefined) this.set(selector, state);
     return state;
+  }
+
+  /**
+   * Called when Halo has acknowledged a write to `path`. Later callers do not share the loads that it may have outdated.
+   * This covers all homes, because a purge reaches them all, and the main home has two states.
+   */
+  noteWrite(path: string): void {
+    const encodedKey = /^\/v1\/(?:kv|counters|append)\/(.+)/.exec(path)?.[1];
+    for (const state of this.values()) {
+      if (encodedKey !== undefined) state.revokeLoad?.(encodedKey);
+      else if (/^\/v1\/(purge|batch|transactions)$/.test(path)) state.generation++;
+    }
   }
 }
 
@@ -111,10 +104,4 @@ export function stateOf(connection: object, account: string): (namespace: string
 /** Forgets the state of a connection, which closes its circuits. */
 export function resetState(connection: object): void {
   states.delete(connection);
-}
-
-/** Ends the pauses of `claimRefresh`, because they do not follow the clock of a test Halo. */
-export function endPauses(connection: object): void {
-  for (const homes of states.get(connection)?.values() ?? [])
-    for (const home of homes.values()) home.pauses = undefined;
 }

@@ -5,9 +5,12 @@
 //                   ─▶ stale, but may be served ─▶ reply; the fill lease holder loads in the background
 //                   ─▶ marker ───────────────────▶ origin, without waiting for other callers
 //                   ─▶ missing or stale ─────────▶ load.ts; stale-if-error also covers a slow load
-//                   ─▶ Halo fails or is slow ────▶ origin; a late fill lease loads in the background
+//                   ─▶ Halo fails or is slow ────▶ origin; a later request stores the response
+//
+// Invariant: no load starts after the reply.
 
-import { keptAlive, STALE_WAIT_MS, within } from "../fills/leases.ts";
+import { STALE_WAIT_MS } from "../fills/lease-wait.ts";
+import { keptAlive, within } from "../requests/waiting.ts";
 import { type Entry, findEntry, hitNote, NEVER_FRESH } from "./entry.ts";
 import { type Exchange, ignore, inBackground, sendUnshared, verdictOn } from "./exchange.ts";
 import { Load, UNFORESEEN } from "./load.ts";
@@ -17,7 +20,6 @@ import { bypassReason } from "./rules/forwarding.ts";
 import { cacheUrl } from "./rules/query.ts";
 import { mayReplaceFailure, mayReuse, ttlSeconds } from "./rules/reuse.ts";
 import { isNeverFresh } from "./rules/storing.ts";
-import { StoreOutage } from "./store.ts";
 
 /** Methods that change nothing (RFC 9110 section 9.2.1). */
 const SAFE_METHODS = ["GET", "HEAD", "OPTIONS", "TRACE", "QUERY"];
@@ -62,10 +64,7 @@ async function attempt(exchange: Exchange): Promise<Response | undefined> {
     if (entry !== undefined) void inBackground(exchange, entry.release());
     exchange.signal?.throwIfAborted();
     const { slug = "" } = Object(error) as { readonly slug?: string };
-    const bypassed = bypass(exchange, `halo-${/^[a-z-]+$/.test(slug) ? slug : "unavailable"}`);
-    if (error instanceof StoreOutage && error.wasLeasedLate !== undefined)
-      void inBackground(exchange, loadLate(exchange, bypassed, error.wasLeasedLate));
-    return await bypassed;
+    return await bypass(exchange, `halo-${/^[a-z-]+$/.test(slug) ? slug : "unavailable"}`);
   }
   const isFutile = exchange.method === "HEAD" && entry.response === undefined;
   if (isCacheOnly || isFutile || isUnwantedRedirect(exchange, entry)) {
@@ -105,21 +104,6 @@ function isUsable({ directives }: Exchange, stale: StoredResponse): boolean {
 
 function canRefreshLater({ policy }: Exchange): boolean {
   return policy.waitUntil !== undefined && policy.fetchesOnce !== true;
-}
-
-/**
- * Stores the response after a cold start that outlasted the caller's wait. It asks the origin again under a new lease,
- * because the caller's own response may be personal, or older than a purge.
- */
-async function loadLate(exchange: Exchange, bypassed: Promise<Response>, wasLeased: Promise<boolean>): Promise<void> {
-  const { method, store } = exchange;
-  // The lease is released even if the origin fails.
-  const response = await bypassed.catch(ignore);
-  const mayAskAgain = method === "GET" && canRefreshLater(exchange);
-  if (!(await wasLeased) || response === undefined || !mayAskAgain) return;
-  if (typeof verdictOn(exchange, response, headOf(response), Date.now()) === "string") return;
-  const entry = await findEntry(store, exchange, "fill");
-  if (entry.hasFillLease) discard(await new Load(exchange, entry, "refresh").run());
 }
 
 function isHit(exchange: Exchange, entry: Entry): boolean {

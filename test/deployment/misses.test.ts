@@ -319,11 +319,12 @@ describe("a weaker getOrSet of a stale value", () => {
       await run(cluster, far);
     });
 
-  test("race: returns it at once, and refreshes it although the caller's signal ends with the reply", () =>
-    withStaleValue(async (_, { halo, settle }) => {
+  test("race: waits only for the lease, and refreshes it although the caller's signal ends with the reply", () =>
+    withStaleValue(async ({ time }, { halo, settle }) => {
       const request = new AbortController();
-      const read = () => halo.getOrSet("k", () => "new", { ...options, signal: request.signal });
-      expect(await roundTripsOf(async () => expect(await read()).toBe("old"))).toBeLessThan(0.1);
+      const load = () => time.pass(3_000).then(() => "new");
+      const read = () => halo.getOrSet("k", load, { ...options, signal: request.signal });
+      expect(await roundTripsOf(async () => expect(await read()).toBe("old"))).toBeLessThan(1.25);
       request.abort();
       await settle();
       expect(await halo.getOrSet("k", () => "again", options)).toBe("new");
@@ -337,9 +338,13 @@ describe("a weaker getOrSet of a stale value", () => {
         if (headers.has("Halo-Fill")) seconds.push(Math.floor((Date.now() - startMs) / 1_000));
       };
       const fail = () => Promise.reject(new Error("the origin is down"));
+      const reads = [];
       for (; Date.now() - startMs < 12_000; await cluster.time.pass(100))
-        expect(await halo.getOrSetEntry("k", fail, options)).toMatchObject({ source: "stale", tier: "isolate" });
+        reads.push(halo.getOrSetEntry("k", fail, options));
+      const results = await Promise.all(reads);
       await settle();
+      expect(new Set(results.map(({ source }) => source))).toEqual(new Set(["stale"]));
+      expect(results.filter(({ tier }) => tier !== "isolate")).toHaveLength(5);
       expect(seconds).toEqual([0, 1, 3, 7, 11]);
     }));
 
@@ -354,14 +359,62 @@ describe("a weaker getOrSet of a stale value", () => {
       ]);
     }));
 
-  test("runs no loader while the leader is silent, and uses its late lease", () =>
-    withStaleValue(async ({ deployment, time }, { halo, settle }) => {
-      deployment.onCall = ({ args }) =>
-        args[0] === "fill" && new Promise<void>((resolve) => time.after(2_000, resolve));
+  const delayFills = ({ deployment, time }: Cluster, ms: number) => {
+    const ready = time.pass(ms);
+    deployment.onCall = ({ args }) => args[0] === "fill" && ready;
+  };
+
+  test("gets the lease from a leader that is only starting", () =>
+    withStaleValue(async (cluster, { halo, settle }) => {
+      delayFills(cluster, 1_200);
+      expect(await halo.getOrSet("k", () => "new", options)).toBe("old");
+      await settle();
+      expect(await halo.get("k")).toBe("new");
+    }));
+
+  test("returns it before the fallback if the leader is silent, logs that, and releases the late lease", () =>
+    withStaleValue(async (cluster, { halo, errors, settle }) => {
+      delayFills(cluster, 2_000);
       let loads = 0;
       expect(await halo.getOrSet<unknown>("k", () => ++loads, options)).toBe("old");
       await settle();
-      expect(await halo.get("k")).toBe(1);
+      await cluster.time.pass(2_000);
+      expect({ loads, errors }).toEqual({ loads: 0, errors: [] });
+      expect(cluster.deployment.log.filter((line) => /refresh_failed.*no-lease/.test(line))).toHaveLength(1);
+      expect(await cluster.halo.getOrSet("k", () => "next")).toBe("next");
+    }));
+
+  test.each([{ onUnavailable: "throw" }, { deadlineMs: 500 }, { fallbackAfterMs: 400 }] as const)(
+    "returns it in time for a caller with %j if the leader is silent",
+    (impatience) =>
+      withStaleValue(async (cluster, { halo }) => {
+        delayFills(cluster, 10_000);
+        expect(await halo.getOrSet("k", () => "new", { ...options, ...impatience })).toBe("old");
+      }),
+  );
+
+  test("returns it for as long as only followers answer", () =>
+    withStaleValue(async ({ deployment, time }, { halo, errors }) => {
+      deployment.onCall = ({ from, args }) => from === "edge" && args[0] !== "read" && new Promise(() => {});
+      const times = [];
+      for (let visit = 0; visit < 4; visit++, await time.pass(4_000)) {
+        const startMs = Date.now();
+        expect(await halo.getOrSet("k", () => "new", { ...options, consistency: "eventual" })).toBe("old");
+        times.push(Date.now() - startMs);
+      }
+      expect(errors).toEqual([]);
+      expect(Math.max(...times)).toBeLessThan(1_750);
+    }));
+
+  test("race: gets its lease again if the reply was lost, although the isolate pauses", () =>
+    withStaleValue(async ({ deployment }, { halo, settle }) => {
+      deployment.onResponse = () => {
+        deployment.onResponse = () => {};
+        throw new Error("the reply is lost");
+      };
+      await halo.getOrSet("k", () => "new", options);
+      await settle();
+      expect(await halo.get("k")).toBe("new");
     }));
 
   test("race: a hit during the pause leaves a lease whose reply was lost to the next refresh", () =>

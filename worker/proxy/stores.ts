@@ -2,6 +2,7 @@
 //
 // Invariant: a failed shard delays only the requests that need it (../shards/client/shard-circuits.ts).
 
+import { Leases } from "../../client/fills/leases.ts";
 import { type CacheCall, callCache, type Wait } from "../../client/requests/fallback.ts";
 import { ignore } from "../../client/responses/exchange.ts";
 import { fallbackStore, type StoreCaller } from "../../client/responses/fallback-store.ts";
@@ -61,7 +62,12 @@ export class ProxyStores {
     };
     // The memory belongs to the request, so it is the same in every home.
     const bodyMemory = () => this.#shardStore(this.#main, memory).bodyMemory();
-    return { ...fallbackStore(call satisfies StoreCaller, true), admits, bodyMemory };
+    const leases = new Leases({
+      release: (...given) => call({ ifOpen: "wait" }, (store) => store.release(...given), true),
+      newHolder: () => crypto.randomUUID(),
+      waitUntil,
+    });
+    return { ...fallbackStore(call satisfies StoreCaller, leases, true), admits, bodyMemory };
   }
 
   /** Rejects unless every listed home has confirmed in time. The deletions go on in the background. */

@@ -107,7 +107,8 @@ export class FillLeases {
       if (mutation.kind === "delete") lease.streak = extended(lease.streak, "deleted", clockMs);
       return admitted(lease.tags);
     }
-    const isForeign = lease === undefined && !isOfTerm(token, core.status.term);
+    // Race: this leader has granted a second lease. If that refused the first, no load would outlast a hibernation.
+    const isForeign = !isOfTerm(token, core.status.term);
     // Race: the value may have been stored already, and only the reply was lost. Then the log has the first outcome.
     const isRepeated = store.answerBefore(mutation) !== undefined;
     if (isForeign || isRepeated) return admitted();

@@ -160,13 +160,12 @@ describe("a cold start that outlasts the wait", () => {
     return { halo, settle };
   }
 
-  test("race: asks the origin again only once for several callers", async () => {
+  test("race: starts no load after the reply, although a lease arrives", async () => {
     const { halo, settle } = cold();
     const fetch = vi.fn(page);
     await timed(Promise.all([1, 2, 3].map(() => httpCache(halo).fetch(PAGE, { fetch }))));
-    fetch.mockClear();
     await settle();
-    expect(fetch).toHaveBeenCalledOnce();
+    expect(fetch).toHaveBeenCalledTimes(3);
   });
 
   test("ends with the values of Keyv and Drizzle stored", async () => {
@@ -178,18 +177,18 @@ describe("a cold start that outlasts the wait", () => {
     expect([await keyv.get("k"), await queries.get("q", tables, false)]).toEqual(["v", [1]]);
   });
 
-  test.each([
-    ["max-age=60", 2, /hit/],
-    ["private", 1, /uri-miss/],
-  ])("leaves no lease, and asks again only for a cacheable response: %s", async (control, requests, status) => {
+  test("leaves no lease, so that the next request stores the response", async () => {
     const { halo, settle } = cold();
-    const fetch = vi.fn(() => new Response("page", { headers: { "Cache-Control": control } }));
+    const fetch = vi.fn(page);
     expect((await timed(httpCache(halo).fetch(PAGE, { fetch }))).ms).toBe(FALLBACK_AFTER_MS);
     await settle();
     await pass(0);
-    expect(fetch).toHaveBeenCalledTimes(requests);
+    expect(fetch).toHaveBeenCalledOnce();
     const { result, ms } = await timed(httpCache(halo).fetch(PAGE, { fetch }));
-    expect([(result as Response).headers.get("cache-status"), ms]).toEqual([expect.stringMatching(status), 0]);
+    expect([(result as Response).headers.get("cache-status"), ms]).toEqual([
+      expect.stringMatching(/uri-miss.*stored/),
+      0,
+    ]);
   });
 });
 

@@ -165,7 +165,7 @@ describe("defaults of a client", () => {
     expect(await halo.get("k")).toBe("plain");
     expect((await halo.getEntries(["k"]))[0]?.value).toBe("plain");
     await halo.getOrSet("none", () => Promise.reject(new Error("down"))).catch(() => undefined);
-    expect(edge.seen.findLast(({ method }) => method === "GET")?.headers.get("Halo-Fill")).toBe("lease=1234");
+    expect(edge.seen.findLast(({ method }) => method === "GET")?.headers.get("Halo-Fill")).toBe("lease=1234, poll");
     // The call itself, and the release of its lease.
     expect(behind).toHaveLength(2);
   });

@@ -196,17 +196,17 @@ describe("a cold start", () => {
   };
 
   test.each([
-    [1_300, 1],
-    [4_000, 2],
-  ])("of %i ms ends with the value stored, after %i loads", async (ms, loads) => {
+    [1_300, "cache"],
+    [4_000, "loaded"],
+  ])("of %i ms runs the loader once, and the next call finds no lease and has the source %s", async (ms, source) => {
     const world = isolate();
     coldFor(world, ms);
     const background: Promise<void>[] = [];
     const load = vi.fn(() => 7);
     await timed(world.get("a", load, { waitUntil: (work) => background.push(work) }));
     await timed(Promise.all(background));
-    expect((await timed(world.get("a", load))).result).toMatchObject({ value: 7, source: "cache" });
-    expect(load).toHaveBeenCalledTimes(loads);
+    expect(load).toHaveBeenCalledOnce();
+    expect(await timed(world.get("a", load))).toMatchObject({ result: { value: 7, source }, ms: 0 });
   });
 
   test("race: a value that was loaded before a purge is not stored under a later lease", async () => {
@@ -217,7 +217,7 @@ describe("a cold start", () => {
     row = "new";
     await timed(clientOf(world.edge).purge({ all: true }));
     await pass(2_000);
-    expect(await world.edge.text("a")).toBe('"new"');
+    expect((await timed(world.get("a", () => row))).result).toMatchObject({ value: "new", source: "loaded" });
   });
 
   test("releases a late lease if the loader has failed", async () => {

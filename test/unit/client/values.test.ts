@@ -388,19 +388,6 @@ describe("a client", () => {
   });
 });
 
-test("getOrSet lets no cache on the way answer, although it accepts a stale value from Halo", async () => {
-  const { edge } = connect();
-  const sent: Headers[] = [];
-  const halo = clientOf(edge, {
-    fetch(url, init) {
-      sent.push(new Headers(init.headers));
-      return edge.fetch(url, init);
-    },
-  });
-  await halo.getOrSet("a", () => 1);
-  expect(sent[0]?.get("Cache-Control")).toContain("no-cache");
-});
-
 test("only reads bypass a browser's cache, because that would add a Cache-Control header to a change", async () => {
   const { edge } = connect();
   const modes: Record<string, unknown> = {};

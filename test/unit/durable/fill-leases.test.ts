@@ -72,13 +72,13 @@ describe("a loaded value", () => {
     expect(load(late)).toEqual(refused);
   });
 
-  test("under the right of an earlier leader is left to the log, unless another caller has the right by now", () => {
+  test("under the lease of an earlier leader is left to the log, even if another caller has a lease by now", () => {
     const token = tokenOf("a", { tags: ["t"] });
     core.status.term += 1;
     expect(rights.find("a", START_MS)).toBeUndefined();
     expect(load(token)).toEqual({ mutation: put("a", "new", { fillToken: token, replacedTags: undefined }) });
     tokenOf("a");
-    expect(load(token)).toEqual(refused);
+    expect(load(token)).toHaveProperty("mutation");
   });
 
   test("that was stored before gets its first outcome", () => {

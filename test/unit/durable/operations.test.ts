@@ -2,6 +2,7 @@
 // slot's owner changes during the call.
 
 import { describe, expect, test } from "vitest";
+import { adopterOf } from "../../../common/keys/fill-holder.ts";
 import { SCAN_LIMIT_MAX } from "../../../common/keys/limits.ts";
 import { indexKeyOf } from "../../../common/keys/listing.ts";
 import { BATCH_MUTATIONS_MAX } from "../../../durable/shard/host/queue-limits.ts";
@@ -226,7 +227,7 @@ describe("a fill", () => {
     });
   });
 
-  test("at a new leader that knows no fill leases is granted again, and only one of the two values is stored", async () => {
+  test("at a new leader that knows no fill leases is granted again, and the first of the two values is stored", async () => {
     const group = new ShardGroup();
     const leader = await group.lead(0);
     const former = tokenOf(await group.clock.until(fill(leader, "k", { leaseMs: 60_000 })));
@@ -238,7 +239,31 @@ describe("a fill", () => {
       const reply = await group.clock.until(successor.put("k", String(fillToken), { fillToken }));
       outcomes.push(reply.status === "ok" && reply.outcome.kind);
     }
-    expect(outcomes).toEqual(["fill_refused", "stored", "fill_refused", "fill_refused"]);
+    expect(outcomes).toEqual(["stored", "fill_refused", "fill_refused", "fill_refused"]);
+  });
+
+  test("that adopts a lease gets a new token and the full time, and the abandoned request cannot take it back", async () => {
+    const group = new ShardGroup();
+    const leader = await group.lead(0);
+    const ask = (holder: string) => group.clock.until(fill(leader, "k", { holder, leaseMs: 10_000, waitMs: 0 }));
+    const abandoned = tokenOf(await ask("a"));
+    await group.clock.pass(9_000);
+    const token = tokenOf(await ask(adopterOf("a")));
+    await group.clock.pass(9_000);
+    expect(tokenOf(await ask(adopterOf("a")))).toBe(token);
+    for (const other of ["a", adopterOf("b")]) expect(await ask(other)).toMatchObject({ fill: { state: "held" } });
+    const put = (fillToken: number | undefined) => group.clock.until(leader.put("k", "v", { fillToken }));
+    expect(await put(abandoned)).toMatchObject({ outcome: { kind: "fill_refused" } });
+    expect(await put(token)).toMatchObject({ outcome: { kind: "stored" } });
+  });
+
+  test("with a lease of 0 ms only waits, even under the name of the holder", async () => {
+    const group = new ShardGroup();
+    const leader = await group.lead(0);
+    const wait = () => group.clock.until(fill(leader, "k", { holder: "a", leaseMs: 0, waitMs: 300 }));
+    expect(await wait()).toMatchObject({ fill: { state: "free" } });
+    await group.clock.until(fill(leader, "k", { holder: "a" }));
+    expect(await wait()).toMatchObject({ fill: { state: "held" }, waitedMs: 300 });
   });
 
   test("does not wait for a right that a purge has made useless", async () => {

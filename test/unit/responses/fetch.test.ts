@@ -430,15 +430,15 @@ describe("bodies", () => {
 
   test("race: a caller at a weak level stops waiting for a body that turns out to be slow", async () => {
     vi.useRealTimers();
-    const { halo, edge } = connect({ consistency: "eventual" });
+    const { halo, edge } = connect({ consistency: { boundedMs: 60_000 } });
     const body = new ReadableStream({ pull: (controller) => later(20_000, 0).then(() => controller.close()) });
     const slow = await httpCache(halo).fetch(PAGE, { fetch: () => new Response(body, { headers: FRESH }) });
     const other = await httpCache(halo).fetch(PAGE, { fetch: () => new Response() });
     await slow.text();
     expect(other.headers.get("cache-status")).toContain("slow-body");
-    // A near cache would repeat that the flag of a slow body is absent.
+    // At the caller's own level, a near cache would repeat for a minute that the flag of a slow body is absent.
     const reads = edge.seen.filter(({ method, headers }) => method === "GET" && !headers.has("halo-fill"));
-    expect(new Set(reads.map(({ headers }) => headers.get("halo-consistency")))).toEqual(new Set(["strong"]));
+    expect(new Set(reads.map(({ headers }) => headers.get("halo-consistency")))).toEqual(new Set(["eventual"]));
   });
 
   test("a stale response is no longer served once its replacement has turned out too large", async () => {

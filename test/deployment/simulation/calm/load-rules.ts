@@ -3,24 +3,32 @@
 import { boundMsOf } from "../draw.ts";
 import type { Fill, Load } from "./loads.ts";
 import { keptMs, mayHide, mayShow, revalidateMs, type Span, type Value } from "./model.ts";
-import { type Key, readOf, type Site } from "./site.ts";
+import { type Key, readOf, type Settled, type Site } from "./site.ts";
 import {
   BACKOFF_MS,
-  FALLBACK_MS,
   HTTP_ROUNDING_MS,
+  IDLE_MS,
   LOAD_PASS_MS,
   MARKER_MS,
   PASS_MS,
   REFRESH_PAUSE_MS,
+  SILENCE_MS,
   STALE_WAIT_MS,
 } from "./tolerances.ts";
+
+interface Run {
+  readonly fill: Fill;
+  readonly load: Load;
+  /** False: it may have loaded without a lease. */
+  readonly hasLease: boolean;
+}
 
 export class LoadRules {
   readonly #site: Site;
   readonly #key: Key;
   #failedMs = 0;
   #hasLastLoadFailed = false;
-  /** The earlier weaker calls of `getOrSet` that have returned a stale value. */
+  /** The earlier weaker calls that have returned a stale value. */
   readonly #staleHits: Fill[] = [];
 
   constructor(site: Site, key: Key) {
@@ -28,10 +36,8 @@ export class LoadRules {
     this.#key = key;
   }
 
-  judge(fills: readonly Fill[], isFailing: boolean): void {
-    const loads = fills
-      .flatMap((fill) => fill.loads.map((load) => ({ fill, load })))
-      .sort((left, right) => left.load.startMs - right.load.startMs);
+  /** `stored`: a strong read after a scene with slow loads. */
+  judge(fills: readonly Fill[], isFailing: boolean, stored?: Settled<string | undefined>): void {
     const span = {
       startMs: Math.min(...fills.map(({ startMs }) => startMs)),
       endMs: Math.max(...fills.map(({ settledMs }) => settledMs)),
@@ -40,34 +46,78 @@ export class LoadRules {
     const hadFailed = sinceFailureMs < BACKOFF_MS;
     const passMs = this.#isPage ? PASS_MS + (this.#hasLastLoadFailed ? MARKER_MS : 0) : LOAD_PASS_MS;
     const keepsLease = sinceFailureMs >= passMs && !this.#mayLoseLease(span);
+    const runs = fills
+      .flatMap((fill) =>
+        fill.loads.map((load) => ({ fill, load, hasLease: keepsLease && !this.#mayFallBack(fill, load) })),
+      )
+      .sort((left, right) => left.load.startMs - right.load.startMs);
+    this.#judgeStarts(fills);
     this.#judgeNeed(fills, span, hadFailed);
-    /** Until this time, a load has the lease, or its value is fresh. */
-    let coveredMs = 0;
-    for (const { fill, load } of loads) {
-      const hasLease = keepsLease && !this.#mayFallBack(fill, load);
-      const value = this.#valueOf(fill, load);
-      if (!isFailing) this.#key.model.write({ startMs: load.endMs, endMs: fill.settledMs }, [value], hasLease);
-      if (!hasLease) continue;
-      if (fills.length > 1) this.#site.check("calm: one loader runs", load.startMs >= coveredMs, fill.call);
-      coveredMs = isFailing ? coveredMs || load.endMs : value.expiry.startMs;
-    }
-    if (loads.length > 0) this.#hasLastLoadFailed = isFailing;
-    if (isFailing && loads.length > 0) this.#failedMs = span.endMs;
+    if (fills.length > 1) this.#judgeLeases(runs, isFailing);
+    if (!isFailing) this.#store(runs, stored);
+    if (runs.length > 0) this.#hasLastLoadFailed = isFailing;
+    if (isFailing && runs.length > 0) this.#failedMs = span.endMs;
     const hasFailed = isFailing || hadFailed || (this.#isPage && sinceFailureMs < PASS_MS);
     for (const fill of fills) this.#judgeResult(fill, hasFailed);
     this.#staleHits.push(...fills.filter((fill) => this.#isWeaker(fill) && fill.call.value?.isStale));
   }
 
+  /** This origin gives a response's load no reason for a second request. */
+  #judgeStarts(fills: readonly Fill[]): void {
+    for (const { call, loads } of fills) {
+      const isRight = loads.length <= 1 && !loads.some(({ isLate }) => isLate);
+      if (loads.length > 0) this.#site.check("calm: a call loads at most once, before it returns", isRight, call);
+    }
+  }
+
+  /** No lease is granted while another is known to the leader, or its value is fresh. */
+  #judgeLeases(runs: readonly Run[], isFailing: boolean): void {
+    let last: Run | undefined;
+    let coveredMs = 0;
+    for (const run of runs.filter(({ hasLease }) => hasLease)) {
+      const { fill, load } = run;
+      if (last !== undefined && mayForget(last, run)) this.#site.world.count("calm second lease");
+      else this.#site.check("calm: one loader runs", load.startMs >= coveredMs, fill.call);
+      last = run;
+      coveredMs = isFailing ? coveredMs || load.endMs : this.#valueOf(fill, load).expiry.startMs;
+    }
+  }
+
+  /** Updates the model. Of a forgotten lease and the next, the first value to arrive is stored, and the other refused. */
+  #store(runs: readonly Run[], stored: Settled<string | undefined> | undefined): void {
+    const rivalsOf = (run: Run) => runs.filter((other) => mayForget(run, other) || mayForget(other, run));
+    const isRefused = (run: Run) => rivalsOf(run).some((one) => one.hasLease && one.fill.settledMs < run.load.endMs);
+    const values = runs
+      .filter((run) => !isRefused(run))
+      .map((run) => {
+        const { fill, load, hasLease } = run;
+        const isFirst = rivalsOf(run).every((other) => other.load.endMs > fill.settledMs);
+        const value = this.#valueOf(fill, load);
+        this.#key.model.write({ startMs: load.endMs, endMs: fill.settledMs }, [value], hasLease && isFirst);
+        return value;
+      });
+    if (stored === undefined || !runs.some((run) => run.hasLease && rivalsOf(run).length > 0)) return;
+    const isStored = values.some(({ text }) => text === stored.call.value);
+    this.#site.check("calm: the first value to arrive is stored", isStored, stored.call, values);
+  }
+
   #isWeaker({ consistency }: Fill): boolean {
-    return !this.#isPage && boundMsOf(consistency) > 0;
+    return boundMsOf(consistency) > 0;
+  }
+
+  /** Whether the edge may have answered with the stale value, because the leader was silent. */
+  #mayLackLeader(fill: Fill): boolean {
+    return this.#isWeaker(fill) && fill.call.value?.isStale === true && this.#maySeeSilence(fill, fill.endMs);
   }
 
   /** Whether the call's isolate may just have asked for the lease of the stale value that the call has returned. */
-  #mayPause(fill: Fill): boolean {
+  #mayPause(fill: Fill, fills: readonly Fill[]): boolean {
+    const hits = [
+      ...this.#staleHits,
+      ...fills.filter((other) => other.startMs <= fill.endMs && this.#mayLackLeader(other)),
+    ];
     const isSame = ({ call }: Fill) => call.isolate === fill.call.isolate && call.value?.text === fill.call.value?.text;
-    return (
-      this.#isWeaker(fill) && this.#staleHits.some((hit) => isSame(hit) && fill.startMs - hit.endMs < REFRESH_PAUSE_MS)
-    );
+    return this.#isWeaker(fill) && hits.some((hit) => isSame(hit) && fill.startMs - hit.endMs < REFRESH_PAUSE_MS);
   }
 
   get #isPage(): boolean {
@@ -84,16 +134,9 @@ export class LoadRules {
         const isHit = fill.loads.every((load) => this.#mayFallBack(fill, load));
         const rule = this.#isPage ? "calm: a fresh response is a hit" : "calm: a fresh value runs no loader";
         this.#site.check(rule, isHit, fill.call, latest);
-      } else if (!hadFailed && !this.#mayPause(fill) && !values.some((value) => mayShow(value, 0, clock))) {
+      } else if (!hadFailed && !this.#mayPause(fill, fills) && !values.some((value) => mayShow(value, 0, clock))) {
         const isLoaded = fills.some(({ loads }) => loads.length > 0);
         this.#site.check("calm: an ended value is loaded again", isLoaded, fill.call, values);
-      }
-      const isStale = values.every((value) => !mayShow(value, 0, clock) && !mayHide(value, revalidateMs(value), clock));
-      if (!isStale || !fill.hasWaitUntil || !this.#isWeaker(fill)) continue;
-      // A weaker call does not wait for the lease, whose arrival starts the loader.
-      for (const load of fill.loads) {
-        const hasReturned = load.startMs > fill.endMs || this.#mayFallBack(fill, load);
-        this.#site.check("calm: a stale window is used", hasReturned, fill.call, values);
       }
     }
   }
@@ -131,13 +174,22 @@ export class LoadRules {
     return this.#site.written(text, options, span);
   }
 
-  /** Whether the call has waited so long for objects to start that it may load without Halo (docs/reference/outages.md). */
-  #mayFallBack({ startMs }: Fill, load: Load): boolean {
-    const span = { startMs, endMs: load.startMs };
-    const hasColdStart = this.#site.world.health.disturbances.some(
-      ({ kind, fromMs, untilMs }) => kind === "slow_start" && fromMs <= span.endMs && untilMs >= startMs,
+  /** Whether objects have taken so long to start that the call may load without Halo (docs/reference/outages.md). */
+  #mayFallBack(fill: Fill, load: Load): boolean {
+    return this.#maySeeSilence(fill, load.startMs);
+  }
+
+  /** An isolate's circuit counts the silence from the first of its calls that has met it. */
+  #maySeeSilence({ call, startMs }: Fill, endMs: number): boolean {
+    const { calls, health } = this.#site.world;
+    const starts = health.disturbances.filter(
+      ({ kind, fromMs, untilMs }) => kind === "slow_start" && fromMs <= endMs && untilMs >= startMs,
     );
-    return Math.ceil(span.endMs - startMs) >= FALLBACK_MS && (hasColdStart || this.#mayLoseLease(span));
+    if (starts.length === 0 && !this.#mayLoseLease({ startMs, endMs })) return false;
+    const sinceMs = Math.min(startMs, ...starts.map(({ fromMs }) => fromMs));
+    return calls.some(
+      (one) => one.isolate === call.isolate && one.endMs >= sinceMs && Math.ceil(endMs - one.startMs) >= SILENCE_MS,
+    );
   }
 
   /** A deployment ends a lease, and so does a move of its key to other objects (docs/use/http/fills.md). */
@@ -147,4 +199,9 @@ export class LoadRules {
     const isMoving = topologies.some(({ moves, shards }) => moves ?? shards.some(({ former }) => former?.length));
     return isMoving || deployedMs.some((atMs) => startMs <= atMs && atMs <= endMs);
   }
+}
+
+/** Whether the leader may have hibernated during the first load, before the second call arrived. */
+function mayForget({ load }: Run, second: Run): boolean {
+  return second.fill.startMs >= load.startMs + IDLE_MS && second.load.startMs < load.endMs;
 }

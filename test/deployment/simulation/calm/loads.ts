@@ -8,6 +8,8 @@ import { type Key, type Settled, type Site, TAGS } from "./site.ts";
 /** One run of a loader, or one request to the origin. */
 export interface Load extends Span {
   readonly text: string;
+  /** Whether its call had returned before it began. The clock cannot tell, because both may happen in one instant. */
+  readonly isLate: boolean;
 }
 
 interface Result {
@@ -31,44 +33,73 @@ interface Plan extends Pick<Fill, "consistency" | "options"> {
   readonly background: { readonly waitUntil?: Visit["invocation"]["waitUntil"] };
   /** Returns undefined if the origin fails. */
   load(): Promise<string | undefined>;
+  /** Called as soon as the application has the call's result. */
+  onReturn(): void;
 }
 
-export async function fill(site: Site, key: Key, isFailing: boolean): Promise<Fill> {
+/** A slow load outlasts a hibernation, but neither the 25 s of a response's load nor the 30 s of `waitUntil`. */
+export const SLOW_LOAD_MS = { min: 16_000, max: 22_000 };
+const SLOW_LEASE_MS = 28_000;
+/** Keeps the first value of a scene with slow loads fresh until the last one has arrived. */
+const SLOW_TTL_MS = 50_000;
+
+/** `loadMs` is given in a scene with slow loads. */
+export async function fill(site: Site, key: Key, isFailing: boolean, loadMs?: number): Promise<Fill> {
   const { random, world } = site;
+  const isSlow = loadMs !== undefined;
   const isPage = key === site.page;
-  const ttlMs = site.drawDurationMs() * random.pick([1, 1, 10]);
-  const options = { ...(isPage ? { ttlMs, ...site.drawWindows() } : site.drawLifetime()), tags: [random.pick(TAGS)] };
+  const ttlMs = site.drawDurationMs() * random.pick([1, 1, 10]) + (isSlow ? SLOW_TTL_MS : 0);
+  const lifetime = isPage || isSlow ? { ttlMs, ...site.drawWindows() } : site.drawLifetime();
+  const options = { ...lifetime, tags: [random.pick(TAGS)] };
   const [consistency, passesWaitUntil] = [site.drawLevel(), random.chance(0.5)];
   const label = `fill ${key.name} ${JSON.stringify({ consistency, ...options, passesWaitUntil })}`;
   const loads: Load[] = [];
   const sent = await site.request({ label, space: key.space }, (halo, visit) => {
+    let hasReturned = false;
+    const onReturn = () => {
+      hasReturned = true;
+    };
     const load = async () => {
-      const [text, startMs, ms] = [site.newText(), world.nowMs, random.pick([20, 200, 200, 2_500])];
-      loads.push({ text, startMs, endMs: startMs + ms });
+      const [text, startMs, ms] = [site.newText(), world.nowMs, loadMs ?? random.pick([20, 200, 200, 2_500])];
+      loads.push({ text, startMs, endMs: startMs + ms, isLate: hasReturned });
       world.note(visit.edge.machine, `loads ${text} for ${ms} ms${isFailing ? ", and fails" : ""}`);
       await visit.sleep(ms);
       return isFailing ? undefined : text;
     };
     const background = passesWaitUntil ? { waitUntil: visit.invocation.waitUntil } : {};
-    const plan = { key, consistency, options, background, load };
-    return isPage ? fetchPage(visit, plan) : getOrSet(halo, plan);
+    const plan = { key, consistency, options, background, load, onReturn };
+    return isPage ? fetchPage(visit, plan) : getOrSet(halo, plan, isSlow ? { leaseMs: SLOW_LEASE_MS } : {});
   });
   return { ...sent, consistency, options, loads, hasWaitUntil: passesWaitUntil || sent.isolate !== undefined };
 }
 
-async function getOrSet(halo: Halo, { key, consistency, options, background, load }: Plan): Promise<Result> {
+/** Returns the text that the leader has for the key. Runs no loader. */
+export function readStored(site: Site, key: Key): Promise<Settled<string | undefined>> {
+  return site.request({ label: `stored value of ${key.name}`, space: key.space }, async (_, visit) => {
+    const halo = visit.client(key.space, { consistency: "strong", onUnavailable: "throw" });
+    if (key !== site.page) return await halo.get<string>(key.name);
+    const request = new Request(key.name, { headers: { "Cache-Control": "only-if-cached" } });
+    const response = await visit.app.httpCache(halo).fetch(request);
+    return response.ok ? await response.text() : undefined;
+  });
+}
+
+async function getOrSet(halo: Halo, plan: Plan, lease: { readonly leaseMs?: number }): Promise<Result> {
+  const { key, consistency, options, background, load, onReturn } = plan;
   const failure = new Error("the origin fails");
   try {
-    const { value, source, tier } = await halo.getOrSetEntry(
-      key.name,
-      async ({ setOptions }) => {
-        const text = await load();
-        if (text === undefined) throw failure;
-        setOptions({ metadata: text });
-        return text;
-      },
-      { ...options, ...background, consistency, onRefreshError() {} },
-    );
+    const { value, source, tier } = await halo
+      .getOrSetEntry(
+        key.name,
+        async ({ setOptions }) => {
+          const text = await load();
+          if (text === undefined) throw failure;
+          setOptions({ metadata: text });
+          return text;
+        },
+        { ...options, ...background, ...lease, consistency, onRefreshError() {} },
+      )
+      .finally(onReturn);
     return { text: value, isStale: source === "stale", isLocal: tier !== undefined };
   } catch (error) {
     if (error !== failure) throw error;
@@ -76,13 +107,14 @@ async function getOrSet(halo: Halo, { key, consistency, options, background, loa
   }
 }
 
-async function fetchPage(visit: Visit, { key, consistency, options, background, load }: Plan): Promise<Result> {
+async function fetchPage(visit: Visit, plan: Plan): Promise<Result> {
+  const { key, consistency, options, background, load, onReturn } = plan;
   const fetch = async () => {
     const text = await load();
     return new Response(text, { status: text === undefined ? 503 : 200 });
   };
   const cache = visit.app.httpCache(visit.client(key.space, { consistency }));
-  const response = await cache.fetch(key.name, { ...options, ...background, fetch });
+  const response = await cache.fetch(key.name, { ...options, ...background, fetch }).finally(onReturn);
   const [text, status] = [await response.text(), `${response.headers.get("Cache-Status")}`];
   const result = { text: response.ok ? text : undefined, status };
   return { ...result, isStale: /ttl=[-0]/.test(status), isLocal: status.includes("tier=") };

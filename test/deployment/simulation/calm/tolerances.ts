@@ -13,8 +13,13 @@ export const SLIDING_FACTOR = 1.1;
 export const EXTENSION_MS = 5_000;
 /** docs/reference/times.md: cached responses count whole seconds. */
 export const HTTP_ROUNDING_MS = 1_000;
-/** docs/use/outages.md: after this wait, a cache loads without a fill lease. */
-export const FALLBACK_MS = 1_750;
+/**
+ * docs/reference/outages.md and get-or-set.md: once a shard has been silent for this long, the edge may refuse a call or answer it with a
+ * stale value. The client falls back 250 ms later.
+ */
+export const SILENCE_MS = 1_500;
+/** docs/use/http/fills.md: a leader that is idle for this long may hibernate, and forget its leases. */
+export const IDLE_MS = 10_000;
 /** docs/use/caching.md: after this wait for a loader, a call returns the value within `staleIfErrorMs`. */
 export const STALE_WAIT_MS = 1_000;
 /** docs/reference/get-or-set.md: the longest pause after failed loads. */

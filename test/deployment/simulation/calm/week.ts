@@ -6,7 +6,7 @@ import { drawVariant } from "../draw.ts";
 import { runCron } from "../faults/operations.ts";
 import type { World } from "../world.ts";
 import { LoadRules } from "./load-rules.ts";
-import { fill } from "./loads.ts";
+import { fill, readStored, SLOW_LOAD_MS } from "./loads.ts";
 import { read } from "./reads.ts";
 import { exportAndRestore } from "./restore.ts";
 import { type Key, LEVELS, Site } from "./site.ts";
@@ -16,6 +16,8 @@ const PHASES = 9;
 const SCENES = 12;
 /** Groups stay awake, become quiescent, hibernate, or start cold. */
 const PAUSES_MS = [300, 1_000, 6_000, 6_000, 40_000, 240_000, HOUR_MS, 36 * HOUR_MS];
+/** When the later calls of a scene with slow loads start: after a hibernation, and before the first load ends. */
+const LATE_START_MS = 13_000;
 const WRITES = { set, remove, touch, purge };
 
 export class Week {
@@ -64,6 +66,7 @@ export class Week {
       else await this.#read(key, 1 + random.below(4));
       await event;
     }
+    if (random.chance(0.4)) await this.#fillSlowly(key);
   }
 
   #pause(): Promise<void> {
@@ -87,6 +90,22 @@ export class Week {
     const fills = Array.from({ length: 1 + random.below(4) }, () => fill(this.#site, key, isFailing));
     const judged = Promise.all(fills).then((all) => this.#rules.get(key)?.judge(all, isFailing));
     return this.#read(key, random.pick([0, 0, 1]), judged);
+  }
+
+  /** A load outlasts the leader's hibernation, unless a waiting caller keeps the leader awake. Then further calls arrive. */
+  async #fillSlowly(key: Key): Promise<void> {
+    const site = this.#site;
+    const { random, world } = site;
+    const slowMs = () => Math.round(random.between(SLOW_LOAD_MS.min, SLOW_LOAD_MS.max));
+    await this.#write(key, key === site.page ? purge : random.pick([purge, remove]));
+    await this.#pause();
+    const early = Array.from({ length: random.pick([1, 1, 1, 2]) }, () => fill(site, key, false, slowMs()));
+    await world.sleep(LATE_START_MS);
+    const late = Array.from({ length: random.pick([0, 1, 1, 2]) }, () =>
+      fill(site, key, false, random.pick([200, slowMs()])),
+    );
+    const fills = await Promise.all([...early, ...late]);
+    this.#rules.get(key)?.judge(fills, false, await readStored(site, key));
   }
 
   /** What the platform and the operator do during a scene. Most runs of the cron trigger are left out, to save time. */

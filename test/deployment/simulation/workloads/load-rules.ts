@@ -37,6 +37,8 @@ export interface Read {
   readonly visit: Visit;
   readonly options: GetOrSetOptions;
   readonly call: Call<Result>;
+  /** Whether the application has the result. The clock cannot order that and a load of the same instant. */
+  hasReturned: boolean;
 }
 
 /** One run of a loader or, without `read`, the value of a `set`. */
@@ -49,6 +51,8 @@ export interface Load {
   readonly options: StoreOptions;
   /** Whether Halo had failed its caller before. */
   readonly isFallback?: boolean;
+  /** Whether its call had returned before. */
+  readonly isLate?: boolean;
   readonly startMs: number;
   result: "value" | "error" | "skip" | "nothing";
   endMs: number;
@@ -104,9 +108,10 @@ export class KeyHistory {
   check(): void {
     for (const read of this.#reads) {
       const { call } = read;
+      const [own, second] = this.#loads.filter((load) => load.read === read);
+      if (own !== undefined) this.#checkStart(read, own, second);
       if (!Number.isFinite(call.endMs)) continue;
-      const own = this.#loads.find((load) => load.read === read);
-      const waitEndMs = Math.min(own?.startMs ?? call.endMs, call.endMs);
+      const waitEndMs = own?.startMs ?? call.endMs;
       this.#world.count(`getOrSet ${call.value?.source ?? "throws"}`);
       this.#checkResult(read, own);
       this.#checkVersion(read);
@@ -116,6 +121,13 @@ export class KeyHistory {
       this.#checkHit(read, own, waitEndMs);
       this.#checkWait(read, waitEndMs);
     }
+  }
+
+  /** No fault excuses this. */
+  #checkStart(read: Read, own: Load, second: Load | undefined): void {
+    this.#world.judged("a loader runs at most once, before its call returns");
+    if (own.isLate) this.#report(read, "loader starts after the return", `${own.id}`);
+    if (second !== undefined) this.#report(read, "loader runs twice", `${own.id} and ${second.id}`);
   }
 
   #checkResult(read: Read, own: Load | undefined): void {
@@ -181,7 +193,7 @@ export class KeyHistory {
     const endsMs = this.#reads.flatMap((read) => {
       const { call, visit } = read;
       if (call.startMs > untilMs) return [];
-      const load = this.#loads.findLast((one) => one.read === read);
+      const load = this.#loads.find((one) => one.read === read);
       const leaseEndMs = Math.min(call.endMs, untilMs) + msOf(read, "leaseMs") + SLACK_MS;
       const isLost = failureOf(call) || isExhausted(visit) || !isCalm(this.#world, call, call.startMs, leaseEndMs);
       // Its retries may have got several leases.
@@ -226,10 +238,8 @@ export class KeyHistory {
       this.#world.judged("getOrSet must hit");
       if (!isServed) this.#report(read, `${what} is not served`, `${last.id}`);
     };
-    // A caller that adopts an abandoned lease loads, whatever is stored.
-    if (overMs < -this.#earlyMs(read)) {
-      if (!this.#mayAdopt(read, last)) expect("fresh value", own === undefined && call.value?.source === "cache");
-    } else if (overMs < staleWhileRevalidateMs && hasWaitUntil(read)) expect("stale value", isHit(call.value));
+    if (overMs < -this.#earlyMs(read)) expect("fresh value", own === undefined && call.value?.source === "cache");
+    else if (overMs < staleWhileRevalidateMs && hasWaitUntil(read)) expect("stale value", isHit(call.value));
     else if (overMs < Math.max(staleWhileRevalidateMs, staleIfErrorMs) && own?.result === "error")
       expect("value for errors", isHit(call.value));
   }
@@ -240,11 +250,6 @@ export class KeyHistory {
     const isRecent = ({ call }: Read) => call.startMs <= endMs && call.endMs >= startMs - POPULAR.ms;
     const hits = boundOf(read) > 0 ? this.#reads.filter((other) => isRecent(other) && boundOf(other) > 0).length : 0;
     return Math.max(30_000 * (read.options.earlyRefresh ?? 0), hits >= POPULAR.hits ? POPULAR.ms : 0);
-  }
-
-  #mayAdopt(read: Read, { endMs }: Load): boolean {
-    const isEarly = (other: Read) => failureOf(other.call) && other.call.endMs >= endMs && this.#earlyMs(other) > 0;
-    return this.#rivals(read, read.call.startMs).some(isEarly);
   }
 
   #checkSharing(read: Read, own: Load): void {
@@ -267,8 +272,7 @@ export class KeyHistory {
         const isShared =
           isSameIsolate(read.visit, rival.visit) && read.route === rival.route && [read, rival].every(knowsHome);
         const isRevoked = this.#mayAcknowledge(call.isolate, fromMs, own.startMs);
-        if (isShared && !isRevoked && other.startMs < call.endMs && own.startMs < read.call.endMs)
-          this.#report(read, "second load in an outage", `${own.id} beside ${other.id}`);
+        if (isShared && !isRevoked) this.#report(read, "second load in an outage", `${own.id} beside ${other.id}`);
       } else if (isExclusive && own.startMs < call.startMs + msOf(rival, "leaseMs")) {
         if (!this.#mayChange(fromMs, own.startMs)) this.#report(read, "second load", `${own.id} beside ${other.id}`);
       }

@@ -140,11 +140,18 @@ class Loads implements Workload {
       if (error.slug === "fill-wait-timeout") return { source: "gave up" } as const;
       throw error;
     };
+    const onReturn = () => {
+      read.hasReturned = true;
+    };
     return visit.call<NonNullable<Read["call"]["value"]>>(
       { label, space, needs: [key], kind: "write", role, expects },
-      () => halo.getOrSetEntry(key, (context) => this.#load(read, context), given).catch(explain),
+      () =>
+        halo
+          .getOrSetEntry(key, (context) => this.#load(read, context), given)
+          .finally(onReturn)
+          .catch(explain),
       (call) => {
-        read = { key, route, visit, options, call };
+        read = { key, route, visit, options, call, hasReturned: false };
         this.#reads.push(read);
       },
     );
@@ -161,6 +168,7 @@ class Loads implements Workload {
       read,
       options: changed ?? read.options,
       isFallback: failureOf(call) !== undefined,
+      isLate: read.hasReturned,
       result: drawVariant(random, this.#results),
       startMs: world.nowMs,
       endMs: Number.POSITIVE_INFINITY,

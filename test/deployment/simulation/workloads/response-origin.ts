@@ -44,11 +44,15 @@ export class Origin {
     this.pages = ["/a?m=1&n=1", "/a?m=1&n=2", "/b/%C3%A9?m=1&n=1", "/c?m=1&n=1"].map((path) => drawPage(random, path));
   }
 
+  pageOf({ url }: Request): Page | undefined {
+    const { pathname, searchParams } = new URL(url);
+    return this.pages.find(({ path }) => path === `${pathname}?m=1&n=${searchParams.get("n")}`);
+  }
+
   async fetch(request: Request): Promise<Response> {
-    const [world, random, { pathname, searchParams }] = [this.#world, this.#random, new URL(request.url)];
-    const page = this.pages.find(({ path }) => path === `${pathname}?m=1&n=${searchParams.get("n")}`);
+    const [world, random, page] = [this.#world, this.#random, this.pageOf(request)];
     // A write to another URL names the page that it has changed.
-    if (page === undefined) return new Response(null, { status: 201, headers: [...searchParams] });
+    if (page === undefined) return new Response(null, { status: 201, headers: [...new URL(request.url).searchParams] });
     if (request.method !== "GET" && request.method !== "HEAD") return new Response(null, { status: 204 });
     const [id, ms, result] = [
       this.answers.length,

@@ -26,6 +26,13 @@ export interface Reply {
   readonly isIntact: boolean;
 }
 
+/** The requests that one call has sent to the origin. */
+export interface Sent {
+  /** Whether the application has the response. The clock cannot order that and a request of the same instant. */
+  hasReturned: boolean;
+  readonly requests: { readonly isLate: boolean; readonly isConditional: boolean }[];
+}
+
 export interface Fetch {
   readonly page: Page;
   readonly path: string;
@@ -35,6 +42,7 @@ export interface Fetch {
   readonly hasWaitUntil: boolean;
   readonly boundMs: number;
   readonly call: Call<Reply>;
+  readonly sent: Sent;
 }
 
 interface Records {
@@ -99,6 +107,7 @@ export class PageHistory {
   check(): void {
     for (const fetch of this.#fetches) {
       const { value, startMs, endMs } = fetch.call;
+      this.#checkStart(fetch);
       if (!Number.isFinite(endMs) || isExhausted(fetch.visit)) continue;
       const answer = this.#answerOf(fetch);
       this.#world.count(`response ${isHit(fetch) ? "hit" : "miss"}`);
@@ -117,6 +126,15 @@ export class PageHistory {
       this.#checkDetail(fetch);
       this.#checkWait(fetch, answer);
     }
+  }
+
+  /** No fault excuses a late load. Only a load that has begun in time may ask again, after a 304 that it cannot use. */
+  #checkStart(fetch: Fetch): void {
+    const { requests } = fetch.sent;
+    if (requests.length === 0) return;
+    this.#world.judged("a response's load starts before its call returns");
+    if (requests.some(({ isLate }, at) => isLate && !(at === 1 && requests[0]?.isConditional)))
+      this.#report(fetch, "load starts after the return");
   }
 
   #checkVariant(fetch: Fetch, { request, page }: Answer): void {

@@ -4,6 +4,7 @@ import type { Consistency, PurgeScope } from "../../../../client/index.ts";
 import type { ResponsePolicy } from "../../../../common/http/response-policy.ts";
 import type { Region } from "../../../../routing/regions/region.ts";
 import { locationOf } from "../../../../routing/regions/region-distance.ts";
+import { Scope } from "../../../support/platform/isolate.ts";
 import type { SeededRandom } from "../../../support/random.ts";
 import type { Call, CallSpec } from "../call.ts";
 import { boundMsOf, drawConsistency, drawOptions, drawVariant, type OptionTable } from "../draw.ts";
@@ -11,7 +12,7 @@ import type { Visit } from "../visit.ts";
 import type { World } from "../world.ts";
 import { type Invalidation, isCalm, isExhausted, stampede } from "./caches.ts";
 import { Origin, type Page, SITE } from "./response-origin.ts";
-import { type Fetch, type Front, PageHistory, PROXY_BOUND_MS, type Reply } from "./response-rules.ts";
+import { type Fetch, type Front, PageHistory, PROXY_BOUND_MS, type Reply, type Sent } from "./response-rules.ts";
 import type { Workload } from "./workload.ts";
 
 const PROXY_HOST = "www.test";
@@ -41,6 +42,8 @@ class Responses implements Workload {
   readonly #variety: number;
   readonly #fetches: Fetch[] = [];
   readonly #changes: Invalidation[] = [];
+  /** By invocation and page. No visit asks for a page twice. */
+  readonly #sent = new Map<Scope, Map<Page, Sent>>();
 
   constructor(world: World, random: SeededRandom) {
     this.#world = world;
@@ -51,7 +54,7 @@ class Responses implements Workload {
     this.#consistency = this.#front === "proxy" ? { boundedMs: PROXY_BOUND_MS } : drawConsistency(random);
     this.#isNear = random.chance(0.6);
     this.#variety = random.pick([0, 0.02, 0.02, 0.2]);
-    world.deployment.servers.set(new URL(SITE).host, (request) => this.#origin.fetch(request));
+    world.deployment.servers.set(new URL(SITE).host, (request) => this.#askOrigin(request));
     if (this.#front !== "proxy") return;
     world.deployment.setVariables({
       HALO_ORIGIN: SITE,
@@ -98,9 +101,11 @@ class Responses implements Workload {
     const path = this.#drawPath(random, page, this.#variety);
     const method = random.chance(this.#variety / 2) ? "HEAD" : "GET";
     const hasWaitUntil = this.#front !== "fetch" || random.chance(0.6);
+    const sent: Sent = { hasReturned: false, requests: [] };
+    this.#sent.set(Scope.running, (this.#sent.get(Scope.running) ?? new Map()).set(page, sent));
     return visit.call(
       this.#specOf(`${method} ${path} ${Object.values(headers)}`, home, "home"),
-      () => this.#send(visit, home, path, { method, headers }, hasWaitUntil),
+      () => this.#send(visit, home, path, { method, headers }, hasWaitUntil, sent),
       (call) =>
         this.#fetches.push({
           page,
@@ -111,8 +116,17 @@ class Responses implements Workload {
           hasWaitUntil: hasWaitUntil || visit.edge.connection === "embedded",
           boundMs: boundMsOf(this.#consistency),
           call,
+          sent,
         }),
     );
+  }
+
+  /** Notes the request for the call that has sent it. */
+  #askOrigin(request: Request): Promise<Response> {
+    const page = this.#origin.pageOf(request);
+    const sent = page && this.#sent.get(Scope.running)?.get(page);
+    sent?.requests.push({ isLate: sent.hasReturned, isConditional: request.headers.has("if-none-match") });
+    return this.#origin.fetch(request);
   }
 
   /** One of the URLs that the policy treats as the page's. `share`: the probability of each difference. */
@@ -176,10 +190,19 @@ class Responses implements Workload {
     return { label: `${this.#front} ${label}`, space, needs, kind: "write", role: "cache", expects: ["OriginError"] };
   }
 
-  async #send(visit: Visit, home: Region, path: string, init: RequestInit, hasWaitUntil: boolean): Promise<Reply> {
+  async #send(
+    visit: Visit,
+    home: Region,
+    path: string,
+    init: RequestInit,
+    hasWaitUntil: boolean,
+    sent?: Sent,
+  ): Promise<Reply> {
     const site = this.#front === "proxy" ? `https://${PROXY_HOST}` : SITE;
     const request = Object.assign(new Request(site + path, init), { cf: locationOf(home) });
-    const response = await this.#respond(visit, request, hasWaitUntil);
+    const response = await this.#respond(visit, request, hasWaitUntil).finally(() => {
+      if (sent !== undefined) sent.hasReturned = true;
+    });
     const { status, headers } = response;
     const answer = this.#origin.answers[Number(headers.get("answer") ?? -1)];
     const isIntact = (await response.text()) === (init.method === "GET" ? answer?.body : "");
@@ -199,7 +222,7 @@ class Responses implements Workload {
     }
     return new app.Hono()
       .use(app.honoCache({ ...options, halo, near: this.#isNear }))
-      .all("*", (c) => invocation.waitFor(this.#origin.fetch(c.req.raw)))
+      .all("*", (c) => invocation.waitFor(this.#askOrigin(c.req.raw)))
       .onError((error, c) => (error.name === "OriginError" ? c.text("failed", 500) : Promise.reject(error)))
       .fetch(request, {}, { waitUntil, passThroughOnException() {}, props: {} });
   }

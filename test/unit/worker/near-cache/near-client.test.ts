@@ -418,7 +418,11 @@ test("an open circuit lets local hits through, and they do not close it", async 
     { status: "unavailable" },
     { kind: "entry" },
   ]);
-  for (const key of ["b", "s"]) expect((await fill(key, client)).status).toBe("unavailable");
-  const accepting = { ...MINUTE, acceptsStale: true };
-  expect(textOf(await fill("s", client, accepting))).toBe("stale");
+  expect((await fill("b", client)).status).toBe("unavailable");
+  // The first request for the lease opens the circuit of the leader, which then refuses the second.
+  for (const ms of [SLOW_MS + PROBE_MS, 0]) {
+    const startedMs = world.clock.nowMs;
+    expect([textOf(await world.clock.until(fill("s", client))), world.clock.nowMs - startedMs]).toEqual(["stale", ms]);
+    await world.clock.pass(100);
+  }
 });

@@ -1,6 +1,9 @@
 import { describe, expect, it } from "vitest";
+import { CachePool } from "../../../../common/cache-pool.ts";
+import { adopterOf } from "../../../../common/keys/fill-holder.ts";
 import type { TopologyView } from "../../../../routing/topology/topology-view.ts";
 import { CallCounts } from "../../../../worker/shards/call-counts.ts";
+import { Fills, HELD_MS } from "../../../../worker/shards/client/fills.ts";
 import { SHARD_CLIENT_DEFAULTS as times } from "../../../../worker/shards/client/shard-client.ts";
 import { OVERLAPPING_READERS_MAX } from "../../../../worker/shards/client/shared-calls.ts";
 import { SharedReads } from "../../../../worker/shards/client/shared-reads.ts";
@@ -22,7 +25,8 @@ function setUp() {
   const counts = new CallCounts();
   const context = { timers: clock, now: () => clock.nowMs + world.skewMs, times, background: () => world.keptAlive++ };
   const groupOf = () => ({ pauseMs: () => world.pauseMs });
-  const shared = new SharedReads({ read: send, fill: send, batch: send }, world, { ...context, counts, groupOf });
+  const shared = new SharedReads({ read: send, batch: send }, world, { ...context, counts, groupOf });
+  const fills = new Fills({ fill: send }, { ...context, counts }, new CachePool(100_000));
   let holders = 0;
   /** Answers the oldest calls. */
   const answer = async (result: object, count = calls.length) => {
@@ -33,7 +37,7 @@ function setUp() {
     ...{ clock, calls, counts, world, answer },
     read: (more: Partial<ClientRead> = {}) => shared.read({ ...KEY, level: "strong", ...more }),
     fill: (more: Partial<FillOptions> = {}) =>
-      shared.fill({ ...KEY, leaseMs: 9_000, waitMs: 500, isEarly: false, holder: `${holders++}`, ...more }),
+      fills.fill({ ...KEY, leaseMs: 9_000, waitMs: 500, isEarly: false, holder: `${holders++}`, ...more }),
     batch: (bytesMax = 100) => shared.batch(0, world.view, [{ kind: "get", ...KEY }], { level: "strong" }, bytesMax),
   };
 }
@@ -195,38 +199,116 @@ describe("fills of one key", () => {
     await answer(GRANTED);
     expect(calls).toMatchObject([{ request: { waitMs: 470 } }]);
     await answer(found(2));
-    expect([await all, world.keptAlive]).toEqual([[GRANTED, ...Array(19).fill(found(2))], 0]);
+    expect([await all, world.keptAlive]).toEqual([
+      [GRANTED, found(2), ...Array(18).fill({ ...found(2), isShared: true })],
+      0,
+    ]);
   });
 
-  it("each end when their own wait is over, although newer ones wait longer", async () => {
-    const { fill, calls, answer, clock } = setUp();
-    const held = { status: "ok", fill: { state: "held" } };
+  it("go alone for an early refresh", () => {
+    const { fill, calls } = setUp();
     crowd(fill);
-    await clock.pass(100);
-    void fill();
-    await clock.pass(100);
-    const [second, startedMs] = [fill(), clock.nowMs];
-    await clock.pass(300);
-    await answer(held);
-    expect(calls).toMatchObject([{ request: { waitMs: 100 } }]);
-    crowd(fill);
-    await clock.pass(100);
-    await answer(held);
-    await clock.pass(100);
-    expect(calls).toMatchObject([{ request: { waitMs: 400 } }, { request: { waitMs: 0 } }]);
-    calls.shift();
-    await answer(held);
-    expect([await second, clock.nowMs - startedMs]).toEqual([held, 500]);
+    void [fill(), fill({ isEarly: true })];
+    expect(calls.slice(OVERLAPPING_READERS_MAX)).toMatchObject([{ request: { isEarly: true } }]);
+  });
+});
+
+describe("fills of a key that another caller loads", () => {
+  const HELD = { status: "ok", fill: { state: "held", untilMs: 9, holder: "loader" } };
+  const PENDING = { level: "eventual", fill: { state: "pending", untilMs: 9 } };
+  const LONG_CALL = { request: { leaseMs: 0 } };
+  const OWN_CALL = { request: { leaseMs: 9_000 } };
+
+  async function whileHeld() {
+    const edge = setUp();
+    void edge.fill();
+    await edge.answer(HELD);
+    return edge;
+  }
+
+  it("share one long call that takes no lease, and each end when their own wait is over", async () => {
+    const { fill, calls, clock } = await whileHeld();
+    const startedMs = clock.nowMs;
+    const timed = async (waitMs: number) => [await fill({ waitMs, isPoll: true }), clock.nowMs - startedMs];
+    const results = await clock.until(Promise.all([300, 2_000, 100].map(timed)));
+    expect(results).toMatchObject([300, 2_000, 100].map((ms) => [PENDING, ms]));
+    expect(calls).toMatchObject([LONG_CALL]);
   });
 
-  it("go alone for an early refresh, and for a holder that asks again", async () => {
-    const { fill, calls, answer } = setUp();
-    void fill({ holder: "lost" });
+  it("ask the leader at the end of their wait, unless their caller asks again", async () => {
+    const { fill, calls, clock, answer } = await whileHeld();
+    const result = fill();
+    await clock.pass(500);
+    expect(calls).toMatchObject([LONG_CALL, { request: { leaseMs: 9_000, waitMs: 0 } }]);
+    await answer(found(1));
+    expect(await result).toEqual(found(1));
+  });
+
+  it("ask the leader if they do not wait", async () => {
+    const { fill, calls } = await whileHeld();
+    void fill({ waitMs: 0, isPoll: true });
+    expect(calls).toMatchObject([OWN_CALL]);
+  });
+
+  it("race: do not use a value that the leader may have read before they began, if they are strong", async () => {
+    const { fill, calls, answer } = await whileHeld();
+    const [sender, later] = [fill(), fill()];
+    await answer(found(1));
+    expect(calls).toMatchObject([OWN_CALL]);
+    await answer(found(2));
+    expect([await sender, await later]).toMatchObject([found(1), found(2)]);
+  });
+
+  it("ask for the lease once it has ended without a value", async () => {
+    const { fill, calls, answer } = await whileHeld();
+    const result = fill();
+    await answer({ status: "ok", fill: { state: "free" } });
+    expect(calls).toMatchObject([OWN_CALL]);
     await answer(GRANTED);
+    expect(await result).toEqual(GRANTED);
+  });
+
+  it("ask by themselves if the long call is lost", async () => {
+    const { fill, calls, clock } = await whileHeld();
+    void fill({ waitMs: 30_000, isPoll: true });
+    await clock.pass(HELD_MS - 1);
+    expect(calls).toMatchObject([LONG_CALL]);
+    await clock.pass(1);
+    expect(calls).toMatchObject([LONG_CALL, OWN_CALL]);
+  });
+
+  it("pause after the shard has refused the long call for overload, and then repeat it", async () => {
+    const { fill, calls, clock, answer } = await whileHeld();
+    void fill({ waitMs: 2_000 });
+    await answer({ status: "overloaded" });
+    await clock.pass(499);
+    expect(calls).toEqual([]);
+    await clock.pass(1);
+    expect(calls).toMatchObject([LONG_CALL]);
+  });
+
+  it("do not repeat the long call at a leader that lets no caller wait", async () => {
+    const { fill, calls, answer } = await whileHeld();
+    const result = fill({ waitMs: 30_000 });
+    await answer(HELD);
+    expect(calls).toMatchObject([OWN_CALL]);
+    await answer(HELD);
+    expect(await result).toEqual(HELD);
+  });
+
+  it.each(["loader", adopterOf("loader")])("race: do not wait for their own lease, as %s", async (holder) => {
+    const { fill, calls } = await whileHeld();
+    void fill({ holder });
+    expect(calls).toMatchObject([{ request: { leaseMs: 9_000, holder } }]);
+  });
+
+  it("race: do not take the answer of a shared call that has waited for their own lease", async () => {
+    const { fill, calls, answer, clock } = setUp();
     crowd(fill);
-    void [fill(), fill({ holder: "lost" }), fill({ isEarly: true })];
-    const alone = calls.slice(OVERLAPPING_READERS_MAX).map(({ request }) => request);
-    expect(alone).toMatchObject([{ holder: "lost" }, { isEarly: true }]);
+    void [fill(), fill({ holder: "loader" })];
+    for (const _ of [1, 2]) await answer(HELD);
+    await clock.pass(1);
+    expect(calls).toMatchObject([{ request: { leaseMs: 9_000, holder: "loader" } }]);
   });
 });
 
