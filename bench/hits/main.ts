@@ -6,14 +6,22 @@ import { CHECK, RECORD, report } from "../harness/report.ts";
 import { type Finding, found, judge, noisy, target } from "../harness/targets.ts";
 import { measureVolume } from "../world/applications.ts";
 import { each } from "../world/comparison.ts";
-import { measureCrowd, measureRefusals } from "./overload.ts";
+import { type Crowd, measureCrowd, measureRefusals } from "./overload.ts";
 import { recordHits } from "./pages.ts";
 import { measureViral } from "./viral.ts";
 import { measureZipf, ZIPF } from "./zipf.ts";
 
 /** Suits Halo badly: a few keys get most reads, but a data centre's reads are further apart than their bound. */
 const SPARSE = { ...ZIPF, exponent: 1.5, perSecond: 2, seconds: 240 };
-const STAMPEDE = { isStampede: true, boundedMs: 1_000 };
+const PAGE = { through: "getOrSet", isolates: 1_000, perSecond: 2_500 } as const;
+const BOUNDED = { ...PAGE, boundedMs: 1_000 };
+const STAMPEDE = { ...BOUNDED, events: ["expiry", "hard purge"] } as const;
+const HARD_PURGE = { ...BOUNDED, events: ["hard purge"], loaderMs: 1_000, seeds: 5 } as const;
+const SOFT_PURGE = { ...BOUNDED, events: ["soft purge"], staleMs: 60_000, seeds: 5 } as const;
+const STALE = { ...BOUNDED, events: ["expiry"], staleMs: 60_000, loaderMs: 1_000, seeds: 5 } as const;
+
+/** Loading was tuned on the seeds 1 to 8. So the crowds that load add 100 to the seed. */
+const loading = (crowd: Crowd) => (seed: number) => measureCrowd(crowd, seed + 100);
 
 /** By their key in the JSON. */
 const PARTS = {
@@ -25,15 +33,27 @@ const PARTS = {
   viral_bounded: (seed) => measureViral("bounded", 2_000, seed),
   strong_limit: (seed) => each(["1000", "2000"], (isolates) => measureViral("strong", Number(isolates), seed)),
   refusals: measureRefusals,
-  stampede: (seed) => measureCrowd({ ...STAMPEDE, isolates: 1_000, perSecond: 2_500 }, seed),
-  stampede_slow: (seed) => measureCrowd({ ...STAMPEDE, isolates: 1_000, perSecond: 2_500, loaderMs: 1_000 }, seed),
-  stampede_2000: (seed) => measureCrowd({ ...STAMPEDE, isolates: 2_000, perSecond: 5_000 }, seed),
+  stampede: loading(STAMPEDE),
+  stampede_2000: loading({ ...STAMPEDE, isolates: 2_000, perSecond: 5_000 }),
+  stampede_hard: loading(HARD_PURGE),
+  stampede_hard_hono: loading({ ...HARD_PURGE, through: "hono" }),
+  stampede_soft: loading(SOFT_PURGE),
+  stampede_soft_hono: loading({ ...SOFT_PURGE, through: "hono" }),
+  stampede_stale: loading(STALE),
+  stampede_stale_hono: loading({ ...STALE, through: "hono" }),
+  stored_400: loading({ ...PAGE, isolates: 400, perSecond: 1_000 }),
+  stored_1000: loading(PAGE),
+  stored_restart: loading({ ...BOUNDED, events: ["restart"] }),
+  stored_rollout: loading({ ...BOUNDED, events: ["rollout"] }),
   crowd: (seed) => measureCrowd({ isolates: 2_000, perSecond: 20_000 }, seed),
   crowd_bounded: (seed) => measureCrowd({ isolates: 2_000, perSecond: 8_000, boundedMs: 1_000 }, seed),
   five_keys: (seed) => measureCrowd({ isolates: 400, perSecond: 4_000, keys: 5 }, seed),
   volume: async () => ({ dollars_a_month: await measureVolume() }),
 } satisfies Record<string, (seed: number) => Promise<object>>;
 const PART_NAMES = Object.keys(PARTS) as (keyof typeof PARTS)[];
+
+const fewLoads = (part: keyof typeof PARTS, title: string, tried?: string) =>
+  noisy(target(`${part}.loads`, `${title}: loads`, { most: 3 }, "", tried));
 
 const TARGETS = [
   target("zipf.remote_share", "Zipf, bound of 1 s: share of reads that wait for an object", { most: 0.6 }, ""),
@@ -42,8 +62,22 @@ const TARGETS = [
   target("viral_strong.failed_share", "one key, strong, 400 isolates: failed share", { most: 0.01 }, ""),
   target("viral_bounded.failed_share", "one key, `cacheTtl`, 2,000 isolates: failed share", { most: 0 }, ""),
   noisy(target("refusals.failed_share", "1% of calls refused: failed share", { most: 0.001 }, "")),
-  noisy(target("stampede.loads", "a popular page ends, 1,000 isolates: loads", { most: 3 }, "")),
+  fewLoads("stampede", "a popular page ends, 1,000 isolates"),
   noisy(target("stampede.others_p90_ms", "a popular page ends: p90 of other keys", { most: 1_000 }, "ms")),
+  fewLoads(
+    "stampede_hard",
+    "a hard purge, loader of 1 s, `getOrSet`",
+    "The callers of an isolate share one long wait for the loader. Most runs meet the target, but the leader has little capacity to spare.",
+  ),
+  fewLoads(
+    "stampede_hard_hono",
+    "a hard purge, loader of 1 s, Hono",
+    "The wait is shared as in `getOrSet`, but each waiting isolate's check for a slow body adds reads.",
+  ),
+  fewLoads("stampede_soft", "a soft purge, `getOrSet`"),
+  fewLoads("stampede_soft_hono", "a soft purge, Hono"),
+  fewLoads("stampede_stale", "a page goes stale, loader of 1 s, `getOrSet`"),
+  fewLoads("stampede_stale_hono", "a page goes stale, loader of 1 s, Hono"),
   noisy(target("crowd.failed_share", "one key, strong, 2,000 isolates: failed share", { most: 0.1 }, "")),
   noisy(target("crowd.others_failed_share", "one key, strong, 2,000 isolates: other keys", { most: 0.01 }, "")),
   target("volume.dollars_a_month", "5,000 strong requests a second, 500 isolates: $/month", { most: 5_000 }, ""),
@@ -51,7 +85,7 @@ const TARGETS = [
 
 const OPTIONS = {
   only: someOf(PART_NAMES, "run only these parts"),
-  seed: whole(1, "seed of the simulated deployments"),
+  seed: whole(1, "first seed of the simulated deployments; the parts `stampede*` and `stored*` add 100"),
   json: JSON_FILE,
   check: CHECK,
   record: { ...RECORD, help: "write the figures of the parts that run into bench/README.md and docs/" },

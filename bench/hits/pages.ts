@@ -14,14 +14,31 @@ const RECORDED = new URL("recorded.json", import.meta.url);
 
 const CROWDS = {
   stampede: "`getOrSet` with a bound, 1,000 isolates",
-  stampede_slow: "The same, with a loader of one second",
   stampede_2000: "`getOrSet` with a bound, 2,000 isolates",
   crowd_bounded: "`get` with a bound, 2,000 isolates",
   crowd: "Strong `get`, 2,000 isolates",
   five_keys: "Strong `get` of five keys, 400 isolates",
 };
 
-type Recorded = Record<keyof typeof CROWDS, CrowdFigures> &
+const STAMPEDES = {
+  stampede_hard: "Hard purge, loader of 1 s, `getOrSet`",
+  stampede_hard_hono: "Hard purge, loader of 1 s, Hono",
+  stampede_soft: "Soft purge, `getOrSet`",
+  stampede_soft_hono: "Soft purge, Hono",
+  stampede_stale: "The page goes stale, loader of 1 s, `getOrSet`",
+  stampede_stale_hono: "The page goes stale, loader of 1 s, Hono",
+};
+
+const STORED = {
+  stored_400: "Strong, 400 isolates",
+  stored_1000: "Strong, 1,000 isolates",
+  stored_restart: "With a bound, 1,000 isolates, simultaneous restart",
+  stored_rollout: "With a bound, 1,000 isolates, rollout over 3 s",
+};
+
+type CrowdName = keyof (typeof CROWDS & typeof STAMPEDES & typeof STORED);
+
+type Recorded = Record<CrowdName, CrowdFigures> &
   Record<"zipf" | "zipf_minute" | "zipf_without_cache_api" | "sparse", ZipfFigures> &
   Record<"viral_strong" | "viral_bounded", ViralFigures> & { readonly strong_limit: Record<string, ViralFigures> };
 
@@ -32,7 +49,14 @@ export function recordHits(measured: object): void {
 }
 
 export function withRecordedHits(text: string): string {
-  return withParts(text, "hits", { hits: hitsTable, viral: viralTable, crowds: crowdsTable }, readRecorded());
+  const tables = {
+    hits: hitsTable,
+    viral: viralTable,
+    crowds: (recorded: Recorded) => crowdsTable("Reads", CROWDS, recorded),
+    stampedes: (recorded: Recorded) => crowdsTable("Event and interface", STAMPEDES, recorded),
+    stored: storedTable,
+  };
+  return withParts(text, "hits", tables, readRecorded());
 }
 
 function readRecorded(): Recorded {
@@ -76,9 +100,9 @@ function viralTable({ viral_strong, strong_limit, viral_bounded }: Recorded): st
   );
 }
 
-function crowdsTable(recorded: Recorded): string {
-  const rows = Object.entries(CROWDS).map(([name, title]) => {
-    const figures = recorded[name as keyof typeof CROWDS];
+function crowdsTable(heading: string, titles: Partial<Record<CrowdName, string>>, recorded: Recorded): string {
+  const rows = Object.entries(titles).map(([name, title]) => {
+    const figures = recorded[name as CrowdName];
     return [
       title,
       percent(figures.failed_share),
@@ -88,5 +112,13 @@ function crowdsTable(recorded: Recorded): string {
       `${figures.recovery_seconds} s`,
     ];
   });
-  return markdown(["Reads", "Failed", "Loads", "Failed, other keys", "p90, other keys", "Recovery"], rows);
+  return markdown([heading, "Failed", "Loads", "Failed, other keys", "p90, other keys", "Recovery"], rows);
+}
+
+function storedTable(recorded: Recorded): string {
+  const rows = Object.entries(STORED).map(([name, title]) => {
+    const { failed_share, loads, load_share, others_p90_ms } = recorded[name as CrowdName];
+    return [title, percent(failed_share), `${loads}`, percent(load_share), `${others_p90_ms} ms`];
+  });
+  return markdown(["`getOrSet`", "Failed", "Loads", "Requests that load", "p90, other keys"], rows);
 }
