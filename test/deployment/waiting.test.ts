@@ -186,6 +186,9 @@ describe("a load that outlasts a hibernation, beside a second load", () => {
       await change(cluster.halo);
       await cluster.operator.untilHibernated();
       const second = load(cluster, "second");
+      // The leader must still know the second lease when the first value arrives.
+      for (let write = 0; write < 10; write++)
+        await cluster.time.pass(2_000).then(() => cluster.halo.set("other", write));
       expect((await first).source).toBe(source);
       expect((await second).source).toBe(source === "loaded" ? "unstored" : "loaded");
     }),
