@@ -28,6 +28,8 @@ const NAMES = { halo: true, near: true, tags: true, ...POLICY_NAMES } as const;
 const DECIDING = /^(?:(?:cdn-)?cache-control|expires|set-cookie|vary|cache-tag|surrogate-key)$/;
 /** Headers whose values are appended to those of earlier middleware. For all others, the handler's value wins. */
 const LISTS = /^(?:set-cookie|vary|cache-tag|surrogate-key|link|server-timing)$/;
+/** A visitor's directives are ignored. Otherwise each reload in a browser would run the handler. */
+const DIRECTIVES = /^(?:cache-control|pragma)$/;
 const TAGS = /^(?:cache-tag|surrogate-key)$/;
 
 /** The requests that have already passed through a cache middleware. */
@@ -66,7 +68,9 @@ export function cache<E extends Env = Env>(options: CacheOptions<E>): Middleware
     const response = await httpCache(near ? client.near(c.req.raw) : client).fetch(url, {
       ...policy,
       method,
-      headers: isOwnKey(url) ? headers : { "Cache-Control": "no-store" },
+      headers: isOwnKey(url)
+        ? [...headers].filter(([name]) => !DIRECTIVES.test(name))
+        : { "Cache-Control": "no-store" },
       redirect: "manual",
       keyHeaders: policy.keyHeaders ?? [],
       tags: typeof tags === "function" ? () => tags(c) : tags,

@@ -32,6 +32,10 @@ export interface VariantIndex {
   readonly first?: string | undefined;
   /** Whether `first` is the variant of an exact request (rules/forwarding.ts). */
   readonly isFirstExact?: boolean | undefined;
+  /** The variant of an exact request that was the first one, and now has a key of its own. */
+  readonly movedExact?: string | undefined;
+  /** The tags of the variant that was moved away from the index, which the index keeps. */
+  readonly tags?: readonly string[] | undefined;
   /** The content codings that the request for `first` has accepted. */
   readonly firstCodings?: string | undefined;
   /** Whether the first response had to be validated at each use. A shared variant would then save no request. */

@@ -2,15 +2,24 @@
 
 import { type Directives, deltaSeconds, NO_DIRECTIVES, parseCacheControl } from "./directives.ts";
 import { type Fields, namesIn } from "./fields.ts";
-import type { Freshness, Storable } from "./storing.ts";
+import { type Freshness, isNoAnswer, type Storable } from "./storing.ts";
 
 export interface Aged extends Freshness {
   /** The current age (section 4.2.3). */
   readonly ageSeconds: number;
 }
 
-/** Statuses that count as errors for stale-if-error (RFC 5861 section 4). */
-export const ERROR_STATUSES = [500, 502, 503, 504];
+/** The stale window that applies to a kind of failure. */
+export type StaleTime = "ifErrorSeconds" | "ifDownSeconds";
+
+/**
+ * Returns the stale window that covers this status. Undefined: it is no failure, so it replaces the stored response. RFC 5861
+ * (section 4) names only four errors, but no other server error says anything about the page, apart from 501.
+ */
+export function staleTimeFor(status: number): StaleTime | undefined {
+  if (isNoAnswer(status)) return "ifDownSeconds";
+  return status === 429 || (status >= 500 && status !== 501) ? "ifErrorSeconds" : undefined;
+}
 
 /** Returns the directives of a request. Pragma counts only without Cache-Control (section 5.4). */
 export function directivesOf(fields: Fields): Directives {

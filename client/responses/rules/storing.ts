@@ -22,6 +22,11 @@ const HEURISTIC_STATUSES = [200, 203, 204, 300, 301, 308, 404, 405, 410, 414, 50
 /** Statuses that answer one request's range or condition, and those that RFC 6585 forbids to store. */
 const UNSTORED_STATUSES = [206, 304, 412, 416, 428, 429, 431, 511];
 
+/** Whether the status says that the origin has not answered. Cloudflare's `fetch` resolves with these where others reject. */
+export function isNoAnswer(status: number): boolean {
+  return status >= 520 && status <= 530;
+}
+
 /** How long a response may be served. The stale windows begin at the end of the freshness lifetime. */
 export interface Freshness {
   readonly lifetimeSeconds: number;
@@ -95,7 +100,7 @@ export function isNeverFresh({ lifetimeSeconds, whileRevalidateSeconds, ifErrorS
 
 /** Returns what forbids storing (section 3). */
 function prohibition({ status }: Head, directives: Directives, { hasCredentials }: Circumstances): string | undefined {
-  if (status < 200 || status > 599 || UNSTORED_STATUSES.includes(status)) return "status";
+  if (status < 200 || status > 599 || UNSTORED_STATUSES.includes(status) || isNoAnswer(status)) return "status";
   // Section 5.2.2.3.
   if (directives.has("must-understand")) {
     if (!HEURISTIC_STATUSES.includes(status)) return "status";

@@ -1,0 +1,108 @@
+// A failure of the origin never replaces a good page, and a soft purge leaves every variant its stale windows.
+
+import { describe, expect, test } from "vitest";
+import { RETRY_SECONDS } from "../../../client/responses/entry.ts";
+import { Site, stopDate } from "./site.ts";
+
+stopDate();
+
+const COVERED = { "Cache-Control": "max-age=60, stale-if-error=86400", "Cache-Tag": "pages" };
+
+/** Returns a site whose page is stale, and whose origin answers with this status. */
+async function failingWith(status: number, headers: Record<string, string>) {
+  const site = new Site(headers);
+  await site.visit();
+  site.skip(100);
+  site.origin = () => new Response("error", { status, headers: { "Cache-Control": "max-age=60" } });
+  return site;
+}
+
+test.each([429, 500, 503, 507, 520, 522, 530, 599])(
+  "stale-if-error covers the status %i, and the origin is not asked again at once",
+  async (status) => {
+    const site = await failingWith(status, COVERED);
+    for (const seconds of [0, 0, RETRY_SECONDS + 1, 0]) {
+      site.skip(seconds);
+      expect(await site.visit()).toMatchObject({ status: 200, body: "1" });
+    }
+    expect(site.asked).toHaveLength(3);
+  },
+);
+
+test.each([
+  [520, "1"],
+  [530, "1"],
+  [519, "error"],
+  [531, "error"],
+  [429, "error"],
+])("without stale-if-error, only no answer is covered: the status %i gives the body %s", async (status, body) => {
+  const site = await failingWith(status, { "Cache-Control": "max-age=60" });
+  expect((await site.visit()).body).toBe(body);
+});
+
+test.each([401, 403, 404, 410])("the status %i withdraws a page", async (status) => {
+  const site = await failingWith(status, COVERED);
+  expect((await site.visit()).status).toBe(status);
+  site.origin = () => new Response("down", { status: 503 });
+  expect((await site.visit()).body).not.toBe("1");
+});
+
+test("without a stored page, the visitor gets Cloudflare's own response, which is never stored", async () => {
+  const site = new Site();
+  site.origin = () => new Response("down", { status: 521, headers: { "Cache-Control": "public, max-age=60" } });
+  expect(await site.visit()).toMatchObject({ status: 521, body: "down" });
+  site.origin = () => new Response("up");
+  expect((await site.visit()).body).toBe("up");
+});
+
+describe.each([{ tags: ["pages"] }, { all: true }] as const)("after a soft purge of %j", (scope) => {
+  const CHROME = { "Accept-Language": "en", "Sec-CH-UA": "Chromium" };
+  const FIREFOX = { "Accept-Language": "de", DNT: "1" };
+  const [EN, DE] = [{ "Accept-Language": "en" }, { "Accept-Language": "de" }];
+
+  function siteOfLanguages() {
+    const site = new Site();
+    site.origin = ({ headers }) => new Response(headers.get("Accept-Language"), { headers: COVERED });
+    const read = async (visitors: readonly Record<string, string>[]) => {
+      const bodies = [];
+      for (const headers of visitors) {
+        bodies.push((await site.visit({ headers })).body);
+        // A moved variant is fresh for a millisecond, which a real request outlasts.
+        site.skip(0.01);
+      }
+      return bodies;
+    };
+    return { site, read };
+  }
+
+  test.each([
+    { visitors: [EN, DE], hasExpired: false },
+    { visitors: [EN, DE], hasExpired: true },
+    { visitors: [CHROME, FIREFOX], hasExpired: false },
+    { visitors: [CHROME, FIREFOX], hasExpired: true },
+  ])("each variant still replaces a failure: %j", async ({ visitors, hasExpired }) => {
+    const { site, read } = siteOfLanguages();
+    await read(visitors);
+    site.skip(hasExpired ? 70 : 1);
+    await read(visitors.toReversed());
+    await site.halo.purge({ ...scope, soft: true });
+    site.origin = () => new Response("error", { status: 503 });
+    site.skip(1);
+    expect(await read(visitors.toReversed())).toEqual(["de", "en"]);
+    site.skip(7_200);
+    expect(await read(visitors)).toEqual(["en", "de"]);
+  });
+
+  test("the index keeps its tags, and each variant is loaded again", async () => {
+    const { site, read } = siteOfLanguages();
+    await read([CHROME, FIREFOX]);
+    for (const round of [1, 2]) {
+      await site.halo.purge({ ...scope, soft: true });
+      site.skip(1);
+      await read([FIREFOX, CHROME, FIREFOX, CHROME]);
+      expect(site.asked).toHaveLength(2 + 2 * round);
+    }
+    await site.halo.purge({ tags: ["pages"] });
+    expect(await site.halo.count()).toBe(0);
+  });
+});
