@@ -3,11 +3,11 @@
 // A revalidation is stored as a timestamp, which reads compare with that of their entry. A purge is not enough: it
 // cannot reach prerendered pages, and Next.js names some tags of an entry only when it reads that entry.
 
-import { type Halo, type Json, json, op } from "../index.ts";
+import { type Halo, HaloUnavailableError, type Json, json, op } from "../index.ts";
 import { known } from "../options/known.ts";
 import { ignoreFailedCondition } from "./conditions.ts";
 import { hashedKey } from "./keys.ts";
-import { asStore, readCache, requireFixedHome, writeCache } from "./roles.ts";
+import { asStore, readCache, reportTo, requireFixedHome, writeCache } from "./roles.ts";
 
 /** Pages and routes; results of `fetch` and `unstable_cache`; results of `"use cache"`. */
 type CacheType = "cache" | "fetch" | "composable";
@@ -37,6 +37,7 @@ const VERSIONS_PER_MS = 1_000;
 /**
  * Creates OpenNext's `incrementalCache`, which stores pages, routes and the results of `fetch` and `"use cache"`. Pass
  * it to `defineCloudflareConfig`. While Halo is unavailable, `get` misses, `set` may be lost, and `delete` rejects.
+ * In a request with a failed read, `set` stores nothing, and reports that to `onError`.
  *
  * @throws {HaloInvalidRequestError} If an option is unknown or invalid.
  * @example
@@ -65,20 +66,29 @@ export function haloIncrementalCache(options: IncrementalCacheOptions) {
   return {
     // OpenNext uses this name to decide where a deployment puts prerendered pages.
     name: prerendered?.name ?? "halo",
-    async get(key: string, type: CacheType = "cache"): Promise<CacheEntry | null> {
-      // Notes the time before the rendering that may follow.
-      currentRequest();
-      const found = await readCache(
-        halo(),
-        async (cache) => await cache.get(await keyOf(key, type), json<CacheEntry>()),
-      );
-      // The prerendered page may have been replaced or deleted, so an outage must not bring it back.
-      if (!found.ok) return null;
-      const entry = found.value;
-      if (entry !== undefined) return entry.value === undefined ? null : entry;
-      return type === "composable" ? null : ((await prerendered?.get(key, type)) ?? null);
+    get(key: string, type: CacheType = "cache"): Promise<CacheEntry | null> {
+      return reading(async (request) => {
+        const found = await readCache(
+          halo(),
+          async (cache) => await cache.get(await keyOf(key, type), json<CacheEntry>()),
+        );
+        if (!found.ok) {
+          request.failedRead = { cause: found.error };
+          // The prerendered page may have been replaced or deleted, so an outage must not bring it back.
+          return null;
+        }
+        const entry = found.value;
+        if (entry !== undefined) return entry.value === undefined ? null : entry;
+        return type === "composable" ? null : ((await prerendered?.get(key, type)) ?? null);
+      });
     },
     async set(key: string, value: unknown, type: CacheType = "cache"): Promise<void> {
+      const { failedRead } = currentRequest();
+      // The entry may not be missing at all. Without the build's files, its rendering may be an error page.
+      if (failedRead !== undefined) {
+        const detail = "the entry was not stored, because a read of the same request has failed";
+        return reportTo(halo(), new HaloUnavailableError({ slug: "write-skipped", detail, ...failedRead }), undefined);
+      }
       await writeCache(halo(), (cache) => write(cache, key, value, type));
     },
     // Writes a tombstone, which hides the prerendered page.
@@ -111,7 +121,7 @@ interface Revalidation {
 export function haloTagCache(options: TagCacheOptions) {
   const { halo } = known(options, { halo: true });
   const since = async (tags: readonly string[], timeMs: number) =>
-    (await revalidationsOf(halo, tags)).filter(({ atMs }) => atMs >= timeMs);
+    (await reading((request) => revalidationsOf(halo, tags, request))).filter(({ atMs }) => atMs >= timeMs);
   return {
     name: "halo",
     mode: "nextMode" as const,
@@ -151,8 +161,11 @@ async function writeOf(write: TagWrite) {
 }
 
 /** OpenNext looks up the same tags several times. Only the first lookup of a request goes to Halo. */
-async function revalidationsOf(halo: () => Halo, tags: readonly string[]): Promise<readonly Revalidation[]> {
-  const known = currentRequest().revalidations;
+async function revalidationsOf(
+  halo: () => Halo,
+  tags: readonly string[],
+  { revalidations: known }: RequestState,
+): Promise<readonly Revalidation[]> {
   const keys = await Promise.all(tags.flatMap((tag) => KINDS.map((kind) => tagKeyOf(tag, kind))));
   const missing = keys.filter((key) => !known.has(key));
   if (missing.length > 0) {
@@ -176,6 +189,7 @@ interface RequestState {
   /** When the request first used a cache, in milliseconds since 1970. */
   readonly startMs: number;
   writes: number;
+  failedRead?: { readonly cause: unknown };
   /** What the request has read, by key. */
   revalidations: Map<string, Revalidation | undefined>;
 }
@@ -188,4 +202,13 @@ function currentRequest(): RequestState {
   const state = requests.get(store) ?? { startMs: Date.now(), writes: 0, revalidations: new Map() };
   requests.set(store, state);
   return state;
+}
+
+/** Notes the time before the rendering that may follow, and any error of `read`, which OpenNext takes for a miss. */
+function reading<T>(read: (request: RequestState) => Promise<T>): Promise<T> {
+  const request = currentRequest();
+  return read(request).catch((cause) => {
+    request.failedRead = { cause };
+    throw cause;
+  });
 }

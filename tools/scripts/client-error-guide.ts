@@ -48,6 +48,14 @@ export const CLIENT_EXPLANATIONS: Readonly<Record<string, ClientExplanation>> = 
     change: "No, for a read. A write is still sent and may be applied, so its error is a `HaloTimeoutError`.",
     action: "Look at its `cause`, which opened the circuit. The circuit closes when the edge answers again.",
   },
+  "write-skipped": {
+    errorClass: "HaloUnavailableError",
+    meaning:
+      "The [Next.js adapter](../use/frameworks/nextjs.md#during-an-outage) did not store an entry, because a read of the same request had failed. The error goes to `onError`.",
+    change: "No.",
+    action:
+      "Look at its `cause`, which is the error of the read. If the request came from `res.revalidate()`, repeat that call.",
+  },
   "malformed-reply": {
     errorClass: "HaloServerError",
     meaning: "The reply does not come from Halo. Your own application or a login page may have answered instead.",

@@ -122,6 +122,57 @@ describe("OpenNext", () => {
     await expect(stateAt(1)).rejects.toThrow(HaloUnavailableError);
     await expect(tags.writeTags(["a"])).rejects.toThrow(HaloUnavailableError);
   });
+
+  describe.each(["fallback", "throw"] as const)("after a failed read with onUnavailable: %s", (onUnavailable) => {
+    const onError = vi.fn();
+    const client = () => new Halo({ binding: halo.binding, onError, onUnavailable });
+    const prerendered = { name: "assets", get: vi.fn(async () => ({ value: "built" })) };
+    const pages = haloIncrementalCache({ halo: client, prerendered });
+    const pageTags = haloTagCache({ halo: client });
+    /** OpenNext takes an error of either cache for a miss. Halo has recovered when the rendering ends. */
+    const fail = async (read: () => Promise<unknown>) => {
+      halo.faults.unavailable();
+      await read().catch(() => null);
+      halo.faults.clear();
+      onError.mockClear();
+    };
+
+    test.each([
+      ["a page", () => pages.get("/")],
+      ["data", () => pages.get("data", "fetch")],
+      ["tags", () => pageTags.hasBeenRevalidated(["a"], 1)],
+    ])("of %s, only that request stores nothing, and it reports that", async (_, read) => {
+      await requests.run({}, async () => {
+        await fail(read);
+        await pages.get("/other");
+        await pages.set("/", "not found");
+      });
+      expect(onError.mock.calls).toMatchObject([[{ slug: "write-skipped", cause: expect.any(HaloUnavailableError) }]]);
+      expect((await pages.get("/"))?.value).toBe("built");
+      await requests.run({}, () => pages.set("/", "rendered"));
+      expect((await pages.get("/"))?.value).toBe("rendered");
+    });
+
+    test("of the build's files, the request stores nothing", async () => {
+      prerendered.get.mockRejectedValueOnce(new Error("the assets did not answer"));
+      await requests.run({}, () => pages.get("/").catch(() => pages.set("/", "not found")));
+      expect((await pages.get("/"))?.value).toBe("built");
+    });
+
+    test("the request still deletes pages and revalidates tags", async () => {
+      await requests.run({}, async () => {
+        await fail(() => pages.get("/"));
+        await Promise.all([pages.delete("/"), pageTags.writeTags(["a"])]);
+      });
+      expect([await pages.get("/"), await stateAt(1)]).toEqual([null, "expired"]);
+    });
+
+    test("outside a request, later writes are stored", async () => {
+      await fail(() => pages.get("/"));
+      await pages.set("/", "rendered");
+      expect((await pages.get("/"))?.value).toBe("rendered");
+    });
+  });
 });
 
 describe("Astro", () => {
