@@ -54,7 +54,7 @@ export async function storedReply(
   const sent = typeof body === "string" ? await store.open(body, { first, last }) : body.subarray(first, last + 1);
   if (sent === undefined) return undefined;
   if (range === undefined) return stamped(new Response(sent, template));
-  const partial = new Response(sent, { status: 206, headers: template.headers, ...(stored.isEncoded && VERBATIM) });
+  const partial = new Response(sent, { status: 206, headers: template.headers });
   partial.headers.set("content-length", `${last - first + 1}`);
   partial.headers.set("content-range", contentRange(range, size));
   return stamped(partial);

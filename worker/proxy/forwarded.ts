@@ -1,4 +1,5 @@
-// Pure. Tells the origin the public host, the scheme and the client's address (RFC 7239, and the X-Forwarded-* headers).
+// Pure. Tells the origin the public host, the scheme and the client's address (RFC 7239, and the X-Forwarded-* headers),
+// and the content codings that the client accepts.
 //
 // Invariant: the origin gets no forwarding header that the client has written, except from a trusted proxy.
 
@@ -23,6 +24,15 @@ const HOST = /^(?:[\w.-]+|\[[\da-f:.]+\])(?::\d+)?$/i;
 /** What the runtime says about a connection, in `request.cf`. `clientIp`: address and port, only outside Cloudflare. */
 export interface Peer {
   readonly clientIp?: unknown;
+  /** The client's Accept-Encoding, which Cloudflare and Miniflare overwrite. Miniflare gives "" for an absent header. */
+  readonly clientAcceptEncoding?: unknown;
+}
+
+/** Sets Accept-Encoding in `fields` to what the client accepts. It then applies to stored and bypassed responses alike. */
+export function setAcceptEncoding(fields: Map<string, string>, peer: Peer | undefined): void {
+  // A range counts encoded bytes, but the client may have received the earlier ones decoded.
+  const own = fields.has("range") ? "" : peer?.clientAcceptEncoding;
+  if (typeof own === "string") fields.set("accept-encoding", own || "identity");
 }
 
 /**

@@ -50,15 +50,11 @@ export function isNotModified(request: Fields, { status, fields }: Head, nowMs: 
 }
 
 /** Returns the range to send (RFC 9110 section 14.2). Undefined: send the whole body. */
-export function rangeOf(
-  request: Fields,
-  head: Head & { readonly isEncoded?: boolean | undefined },
-  size: number,
-): ByteRange | "unsatisfiable" | undefined {
+export function rangeOf(request: Fields, head: Head, size: number): ByteRange | "unsatisfiable" | undefined {
   const range = request.get("range");
   if (range === undefined || head.status !== 200) return undefined;
-  // A range counts encoded bytes. If the runtime encodes the body, the cache does not have them.
-  if (head.fields.has("content-encoding") && head.isEncoded !== true) return undefined;
+  // A range counts encoded bytes, but the platform may decode the body for the caller, and cannot decode a part.
+  if (head.fields.has("content-encoding")) return undefined;
   const ifRange = request.get("if-range");
   return ifRange === undefined || isStrongMatch(ifRange, head.fields) ? parseRange(range, size) : undefined;
 }
