@@ -129,14 +129,17 @@ export interface LeaseRequest {
   readonly holder: string | undefined;
   /** As in the header Halo-Fill-Early. Absent: the caller never refreshes a fresh value. */
   readonly early?: number;
+  /** As in the header Halo-Count. */
+  readonly countLabel?: string | undefined;
 }
 
 /** Returns the request for a value or its lease. Its caller must repeat it as `LeaseWait` says. */
-export function leaseCall(key: string, { leaseMs, waitMs, holder, early }: LeaseRequest): Call {
+export function leaseCall(key: string, { leaseMs, waitMs, holder, early, countLabel }: LeaseRequest): Call {
   const headers = {
     "Halo-Fill": `lease=${leaseMs}, poll`,
     "Halo-Fill-Wait": waitMs,
     "Halo-Fill-Early": early,
+    "Halo-Count": countLabel,
     "Idempotency-Key": holder,
   };
   return callOf("GET", "/v1/kv/", key, { headers, kind: "read", waitMs, mayMiss: true });

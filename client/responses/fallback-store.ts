@@ -18,9 +18,11 @@ export function fallbackStore(caller: StoreCaller, leases: Leases, hasWaitUntil:
     caller({ ifOpen: hasWaitUntil ? "wait" : "send", retriesLate: true }, task, hasWaitUntil);
   const store: Store = {
     read: (...given) => caller({ ifOpen: "skip" }, (inner) => inner.read(...given)).then(orThrow),
-    fill: (key, waitMs) =>
+    fill: (key, waitMs, label) =>
       leases
-        .ask(key, (holderOf) => caller({ ifOpen: "skip", waitMs }, (inner) => inner.fill(key, waitMs, holderOf())))
+        .ask(key, (holderOf) =>
+          caller({ ifOpen: "skip", waitMs }, (inner) => inner.fill(key, waitMs, label, holderOf())),
+        )
         .then(orThrow),
     async open(key, range) {
       const result = await caller({ ifOpen: "wait" }, (inner) => inner.open(key, range));

@@ -1,6 +1,6 @@
 // Pure. The hit ratio of each namespace over the last minutes, and where its reads were served.
 //
-// Replicas count strong reads and fills. Edges count weaker reads, because one of those takes any number of calls, often
+// Replicas count strong reads and fills. Edges count weaker ones, because one of those takes any number of calls, often
 // none. They also count the reads that have shared another's call. Their counts travel with messages that are sent anyway,
 // and are lost with such a message or with the isolate:
 //
@@ -13,7 +13,7 @@ import { isSystemKey, namespaceOf } from "../../common/keys/keyspace.ts";
 export interface HitCounts {
   readonly namespace: string;
   readonly reads: number;
-  /** Number of reads that found a value. */
+  /** Number of reads that count as hits (common/keys/count-label.ts). */
   readonly hits: number;
   /** Number of reads that each tier of the near cache has answered, with or without a value. */
   readonly isolateReads: number;
@@ -38,9 +38,9 @@ export class HitTable {
     this.#rowsMax = rowsMax;
   }
 
-  /** Counts a read. Without `tier`, a replica has answered it. */
-  note(key: string, isHit: boolean, tier?: NearCacheTier): void {
-    if (isSystemKey(key)) return;
+  /** Counts a read, unless `isHit` is undefined. Without `tier`, a replica has answered it. */
+  note(key: string, isHit: boolean | undefined, tier?: NearCacheTier): void {
+    if (isHit === undefined || isSystemKey(key)) return;
     const row = this.#rowOf(namespaceOf(key));
     row.reads++;
     if (isHit) row.hits++;

@@ -28,7 +28,7 @@ function histogram<const Labels extends readonly string[]>(labels: Labels, help:
 export const METRICS = {
   halo_edge_requests_total: counter(["operation", "status"], "Requests served"),
   halo_edge_request_duration_seconds: histogram(["operation", "level", "role", "class"], "Request latency"),
-  halo_edge_reads_total: counter(["result"], "Single-key hits and misses"),
+  halo_edge_reads_total: counter(["result"], "Single-key reads by status, so a marker of the HTTP cache is a hit"),
   halo_edge_near_cache_hits_total: counter(["tier"], "Local hits: isolate or data-centre"),
   halo_edge_calls_total: counter(["kind"], "Replica calls: first, hedge, retry, redirect or quorum"),
   halo_edge_quorum_reads_total: counter(["result"], "Quorum reads: proven or fallback"),

@@ -29,7 +29,7 @@ export function differingIn(cacheStatus: string): readonly string[] {
   return DIFFERS.exec(cacheStatus)?.[1]?.split(" ") ?? [];
 }
 
-function checksumOf(value: string): number {
+export function checksumOf(value: string): number {
   let sum = 0;
   for (let at = 0; at < value.length; at++) sum = (sum * 257 + value.charCodeAt(at)) % 65_521;
   return sum;

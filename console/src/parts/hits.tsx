@@ -9,7 +9,10 @@ const HEAD = ["Namespace", "Reads", "Hits", "Isolate", "Data centre", "Replica"]
 export function Hits() {
   const hits = view.value?.hits ?? [];
   return (
-    <Panel title="Hits by namespace" note="last few minutes, and where reads were served">
+    <Panel
+      title="Hits by namespace"
+      note="an estimate for the last few minutes, without requests that bypass the cache, as for a cookie"
+    >
       {hits.length === 0 ? (
         <Empty>No recent reads.</Empty>
       ) : (

@@ -51,7 +51,11 @@ function Figures({ cluster: { hits, shards, underReplicated } }: { readonly clus
     <dl class="figures">
       <Figure name="Reads" value={rate(last?.reads)} unit="/s" />
       <Figure name="Writes" value={rate(last?.writes)} unit="/s" />
-      <Figure name="Hit ratio" value={share(sum(hits.map((one) => one.hits)), sum(hits.map(({ reads }) => reads)))} />
+      <Figure
+        name="Hit ratio"
+        value={share(sum(hits.map((one) => one.hits)), sum(hits.map(({ reads }) => reads)))}
+        note="estimate"
+      />
       <Figure name="Keys" value={count(sum(shards.map(({ keys }) => keys)))} />
       <Figure name="Data" value={bytes(sum(shards.map((shard) => shard.bytes)))} />
       <Figure

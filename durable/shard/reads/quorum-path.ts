@@ -2,6 +2,7 @@
 // no group. Entries that may be uncommitted are applied to a fork of the store, so every kind of command counts, and
 // this file needs no list of them. Platform-free.
 
+import { countsAsHit } from "../../../common/keys/count-label.ts";
 import { CLOCK_SKEW_MS_MAX } from "../../../common/time/replica-timing.ts";
 import { isNearGroup } from "../../raft/config.ts";
 import { decodeBatch } from "../../store/batch-codec.ts";
@@ -93,7 +94,7 @@ export class QuorumPath {
    * fresh, or another replica should grant the lease. So a hit wakes no group.
    */
   fillAfter(request: QuorumReadRequest, { hasLease, result }: QuorumAnswer): FillRequest | undefined {
-    const { v, to, epoch, counts, fill, keys } = request;
+    const { v, to, epoch, hints, counts, fill, keys } = request;
     const [target] = keys;
     if (fill === undefined || target === undefined) return undefined;
     const { id, leader, vote } = this.#deps.core.status;
@@ -104,7 +105,7 @@ export class QuorumPath {
       result === undefined ? this.#staysFresh(request, target, hasLease) : entry !== undefined && !entry.stale;
     const { leaseMs, waitMs, holder, owner } = fill;
     const { slot, key } = target;
-    return isFresh ? undefined : { v, to, epoch, slot, key, leaseMs, waitMs, holder, owner, isEarly: false };
+    return isFresh ? undefined : { v, to, epoch, hints, slot, key, leaseMs, waitMs, holder, owner, isEarly: false };
   }
 
   /** Whether a key without a result may be a hit for other voters. Both expired and large values have no result. */
@@ -181,15 +182,15 @@ export class QuorumPath {
     return { items, isPending, voters: core.status.membership.voters, clockMs, from: access.servedBy() };
   }
 
-  #count({ counts, keys }: QuorumReadRequest, { items }: QuorumResult, nowMs: number): void {
+  #count({ counts, hints, keys }: QuorumReadRequest, { items }: QuorumResult, nowMs: number): void {
     const { meter } = this.#deps;
     const isRepeated = counts === "hits" && items.some(({ entry }) => entry === undefined || entry.stale !== undefined);
     if (counts === undefined || isRepeated) return;
     meter.noteQuorumRead();
     for (const [at, { key }] of keys.entries()) {
-      const isHit = items[at]?.entry !== undefined;
-      meter.noteLookup(key, isHit, nowMs);
-      meter.noteResult(key, isHit, nowMs);
+      const entry = items[at]?.entry;
+      meter.noteLookup(key, entry !== undefined, nowMs);
+      meter.noteResult(key, countsAsHit(entry, hints?.countLabel), nowMs);
     }
   }
 }

@@ -25,8 +25,9 @@ export class ReadMeter {
     hotKeys.noteRead(key, nowMs);
   }
 
-  /** Counts the hit or miss of a strong read or a fill. Edges report all other reads (hit-counts.ts). */
-  noteResult(key: string, isHit: boolean, nowMs: number): void {
+  /** Counts the hit or miss of a strong read or fill, if it is either. Edges report all others (hit-counts.ts). */
+  noteResult(key: string, isHit: boolean | undefined, nowMs: number): void {
+    if (isHit === undefined) return;
     const { hits, telemetry } = this.#deps;
     hits.note(key, isHit, nowMs);
     telemetry.count(isHit ? "reads_hit" : "reads_missed");

@@ -63,11 +63,11 @@ test("a single read, one in a batch and a fill count once each, and a value that
   await group.clock.until(leader.replica.batch({ ...batch, operations: gets }));
   expect(hits()).toEqual([{ namespace: "n", reads: 6, hits: 2, isolateReads: 0, dataCentreReads: 0 }]);
 
-  // The second caller waits until the first has stored the value, and then finds it.
+  // The second caller waits until the first has stored the value, and then finds it, which is a hit.
   expect(await group.clock.until(fill(leader, K, "one"))).not.toHaveProperty("fill");
   expect(await group.clock.until(fill(leader, NONE, "one"))).toMatchObject({ fill: { state: "granted" } });
   const waiting = fill(leader, NONE, "two");
   await group.clock.until(leader.put(NONE, "v"));
   expect(await group.clock.until(waiting)).toMatchObject({ entry: { version: expect.any(Number) } });
-  expect(hits()).toEqual([{ namespace: "n", reads: 9, hits: 3, isolateReads: 0, dataCentreReads: 0 }]);
+  expect(hits()).toEqual([{ namespace: "n", reads: 9, hits: 4, isolateReads: 0, dataCentreReads: 0 }]);
 });

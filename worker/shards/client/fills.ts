@@ -15,6 +15,7 @@ import { adopts } from "../../../common/keys/fill-holder.ts";
 import { inTime, pause } from "../../../common/time/in-time.ts";
 import { CLOCK_DRIFT_MAX } from "../../../common/time/replica-timing.ts";
 import { shownBytes } from "../../../durable/wire/commands.ts";
+import { fillCountsAsHit } from "../../../durable/wire/fill-count.ts";
 import type { CallContext } from "../call/call-plan.ts";
 import type { DatedFill, FillOptions, FinalRefusal } from "../operations.ts";
 import { awaitsLoad, TIMED_OUT } from "../shard-answers.ts";
@@ -118,7 +119,7 @@ export class Fills {
     });
     if (result === undefined) return followMs === undefined || hasSent ? TIMED_OUT : undefined;
     if (hasSent || result.status !== "ok") return result;
-    return goesOn(result) ? undefined : this.#shared(key, result);
+    return goesOn(result) ? undefined : this.#shared(options, result);
   }
 
   /** Waits for the isolate's long call, and starts it if there is none. */
@@ -149,7 +150,7 @@ export class Fills {
     // Only a fresh value ends the wait. For anything else, the fill's own call decides.
     if (result.status !== "ok" || result.fill !== undefined) return undefined;
     const answer = hasSent ? result : withinBound(options, result);
-    return answer && this.#shared(key, answer);
+    return answer && this.#shared(options, answer);
   }
 
   /** Answers a fill whose time is up. Undefined: only the leader can say whether the lease is still held. */
@@ -160,7 +161,7 @@ export class Fills {
       fill: { state: "pending", untilMs: held.fill?.untilMs ?? 0 },
     } as const;
     const answer = withinBound(options, held) ?? (options.isPoll ? pending : undefined);
-    return answer && this.#shared(options.key, answer);
+    return answer && this.#shared(options, answer);
   }
 
   async #sendLongCall(options: FillOptions, waitMs: number): Promise<Result> {
@@ -197,10 +198,8 @@ export class Fills {
     return load && Math.abs(this.#context.now() - load.arrivedMs) < HELD_MS ? load : undefined;
   }
 
-  /** A value that is only for a failed load is no hit. */
-  #shared(key: string, answer: DatedFill): DatedFill {
-    const isHit = answer.entry !== undefined && answer.entry.stale !== "accepted";
-    return { ...taken(this.#context.counts, key, answer, isHit), isShared: true };
+  #shared({ key, countLabel }: FillOptions, answer: DatedFill): DatedFill {
+    return { ...taken(this.#context.counts, key, answer, fillCountsAsHit(answer, countLabel)), isShared: true };
   }
 }
 

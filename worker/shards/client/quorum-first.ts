@@ -5,7 +5,7 @@ import type { QuorumReadRequest } from "../../../durable/wire/quorum-read.ts";
 import type { CallContext } from "../call/call-plan.ts";
 import { currentGroup } from "../call/call-round.ts";
 import { type QuorumOk, type QuorumPlan, QuorumRead } from "../call/quorum-read.ts";
-import { REPLY_VALUE_BYTES_MAX, type ShardCallOptions } from "../operations.ts";
+import { type ClientRead, REPLY_VALUE_BYTES_MAX } from "../operations.ts";
 import type { ReplicaPort } from "../ports.ts";
 import { header } from "./request-header.ts";
 
@@ -13,7 +13,7 @@ import { header } from "./request-header.ts";
 export const SMALL_VALUE_BYTES_MAX = 16 * 1024;
 
 interface StrongRead extends Pick<QuorumPlan, "release"> {
-  readonly options: Pick<ShardCallOptions, "level" | "urgency">;
+  readonly options: Pick<ClientRead, "level" | "urgency" | "countLabel">;
   readonly query: Pick<QuorumReadRequest, "keys" | "maxStaleMs" | "omitValue" | "omitValueOfVersions"> &
     Partial<Pick<QuorumReadRequest, "counts" | "valueBytesMax" | "fill">>;
   /** The shard to ask. Absent: the owner of the first key, and its next owner if the key has moved. */

@@ -4,9 +4,14 @@ import { defined } from "../../../client/wire/given.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { urgencyField } from "../../http/priority.ts";
 import type { Route } from "../call/call-plan.ts";
-import type { WriteOptions } from "../operations.ts";
+import type { ClientRead } from "../operations.ts";
 import type { ReplicaAddress } from "../ports.ts";
 
-export function header(address: ReplicaAddress, route: Route, { urgency }: WriteOptions = {}) {
-  return defined({ v: PROTOCOL_VERSION, to: address.name, ...route, ...urgencyField(urgency) });
+export function header(
+  address: ReplicaAddress,
+  route: Route,
+  { urgency, countLabel }: Pick<ClientRead, "urgency" | "countLabel"> = {},
+) {
+  const hints = countLabel === undefined ? route.hints : { ...route.hints, countLabel };
+  return defined({ v: PROTOCOL_VERSION, to: address.name, ...route, hints, ...urgencyField(urgency) });
 }

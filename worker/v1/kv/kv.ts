@@ -37,6 +37,7 @@ interface KvRead extends KeyTarget {
   readonly ifRange: string | null;
   readonly balance: BalancePolicy | undefined;
   readonly urgency: number | undefined;
+  readonly countLabel: string | undefined;
 }
 
 const FOUND = [...SERVED_BY_HEADERS, ...VALUE];
@@ -90,13 +91,14 @@ function readRequest(deps: KvDeps, request: Request): KvRead {
     maxStaleMs: readHeader(headers, "Cache-Control", parseMaxStaleMs),
     balance: orThrow(parseBalance(headers.get("Halo-Balance"))),
     urgency: parseUrgency(headers.get("Priority")),
+    countLabel: headers.get("Halo-Count") ?? undefined,
     range: headers.get("Range"),
     ifRange: headers.get("If-Range"),
   };
 }
 
 function clientRead(read: KvRead, isHead: boolean): ClientRead {
-  const { key, slot, consistency, conditions, maxStaleMs, balance, urgency } = read;
+  const { key, slot, consistency, conditions, maxStaleMs, balance, urgency, countLabel } = read;
   const { level, boundMs } = consistency;
   const { ifNoneMatch } = conditions;
   return {
@@ -107,6 +109,7 @@ function clientRead(read: KvRead, isHead: boolean): ClientRead {
     maxStaleMs,
     balance,
     urgency,
+    countLabel,
     // `If-None-Match: *` answers 304 for every existing entry, so its value is not needed.
     omitValue: isHead || ifNoneMatch === "any" ? true : undefined,
     omitValueOfVersions: ifNoneMatch === "any" ? undefined : ifNoneMatch,

@@ -14,7 +14,10 @@ import { ManualClock } from "../../../support/manual-clock.ts";
 
 const KEY = { slot: 1, key: "k" };
 const VALUE = new Uint8Array(10);
-const found = (version: number, more = {}) => ({ status: "ok", entry: { version, value: VALUE, ...more } });
+const found = (version: number, more = {}) => ({
+  status: "ok",
+  entry: { version, contentType: "text/plain", value: VALUE, ...more },
+});
 const GRANTED = { status: "ok", fill: { state: "granted", token: 1 } };
 
 function setUp() {
@@ -313,7 +316,7 @@ describe("fills of a key that another caller loads", () => {
 });
 
 describe("batches of the same keys", () => {
-  const whole = { status: "ok", items: [{ kind: "entry", entry: { value: VALUE } }] };
+  const whole = { status: "ok", items: [{ kind: "entry", entry: { contentType: "text/plain", value: VALUE } }] };
   const cut = { status: "ok", items: [{ kind: "left_out", size: VALUE.length }] };
 
   it.each([

@@ -1,0 +1,27 @@
+// Pure. Labels by which a value or a read says how it counts for the hit ratio (durable/wire/hit-counts.ts). A read has
+// its label in the header Halo-Count. A value has it in its content type, so the stored format needs no field for it.
+
+/** A read with this label does not count, and neither does a read that finds a value with it. */
+export const UNCOUNTED = "none";
+/** A read that finds a value with this label counts as a miss. */
+export const MISS = "miss";
+
+const PARAMETER = "; halo-count=";
+
+/** Returns the content type of bytes with this label. */
+export function labelledType(label: string | undefined): string | undefined {
+  return label && `application/octet-stream${PARAMETER}${label}`;
+}
+
+/**
+ * Whether a read counts as a hit or as a miss. Undefined: it does not count. A value with a label other than the two
+ * above counts only for reads with the same label.
+ */
+export function countsAsHit(found: { readonly contentType: string } | undefined, label?: string): boolean | undefined {
+  if (label === UNCOUNTED) return undefined;
+  if (found === undefined) return false;
+  const at = found.contentType.indexOf(PARAMETER);
+  if (at < 0) return true;
+  const own = found.contentType.slice(at + PARAMETER.length);
+  return own === MISS ? false : own === label || undefined;
+}
