@@ -6,6 +6,7 @@ import { evaluateRead, type ReadConditions } from "../../../common/http/conditio
 import type { Consistency } from "../../../common/http/consistency.ts";
 import { problem } from "../../../common/http/problem.ts";
 import { type ByteRange, contentRange, isRangeWanted, parseRange } from "../../../common/http/range.ts";
+import { countLabelOf } from "../../../common/keys/count-label.ts";
 import type { ReadEntry } from "../../../durable/wire/protocol.ts";
 import type { BalancePolicy } from "../../../routing/balancing/balance-policy.ts";
 import { parseBalance } from "../../http/balance.ts";
@@ -91,7 +92,7 @@ function readRequest(deps: KvDeps, request: Request): KvRead {
     maxStaleMs: readHeader(headers, "Cache-Control", parseMaxStaleMs),
     balance: orThrow(parseBalance(headers.get("Halo-Balance"))),
     urgency: parseUrgency(headers.get("Priority")),
-    countLabel: headers.get("Halo-Count") ?? undefined,
+    countLabel: countLabelOf(headers),
     range: headers.get("Range"),
     ifRange: headers.get("If-Range"),
   };
