@@ -174,8 +174,12 @@ test("the load goes on if its caller disconnects", async () => {
   await new Promise((resolve) => request(`${cluster.url}/left`, (got) => resolve(got.destroy())).end());
   await body("/healthz");
   rest.resolve("last");
-  const stored = async () => `${(await wire("/left", { "Cache-Control": "only-if-cached" })).bytes}`;
-  await vi.waitFor(async () => expect([await stored(), asked.length]).toEqual(["first last", 1]), TIMEOUT_MS);
+  answer = (_, response) => response.end("another load");
+  // A HEAD request stores nothing, so only the first load can make it a hit.
+  const status = async () => (await get("/left", { method: "HEAD" })).headers.get("cache-status");
+  await vi.waitFor(async () => expect(await status()).toContain("hit"), TIMEOUT_MS);
+  const loads = () => asked.filter(({ method }) => method === "GET").length;
+  expect([`${(await wire("/left")).bytes}`, loads()]).toEqual(["first last", 1]);
 });
 
 test("a body that the origin compresses arrives intact, stored or not", async () => {

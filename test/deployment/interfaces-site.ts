@@ -26,7 +26,9 @@ export type StaleWindow = "stale-while-revalidate" | "stale-if-error";
 export class Site {
   readonly cluster: Cluster;
   /** What the origin does from now on. Without a `page`, it fails. */
-  readonly origin: { page: string | undefined; ms: number } = { page: "new", ms: 300 };
+  readonly origin = { page: "new" as string | undefined, ms: 300, headers: {}, errorStatus: 503 };
+  /** The requests that the origin or the handler has received. */
+  readonly requests: Request[] = [];
   /** Each answer, as in "new", or "new, waited" if the origin has answered during the call. A failure is "error". */
   readonly answers: string[] = [];
   loads = 0;
@@ -40,15 +42,15 @@ export class Site {
     this.cluster = cluster;
     this.#setup = setup;
     this.#window = window;
-    cluster.deployment.servers.set(new URL(PAGE).host, (_, edge) => this.#respond(edge));
+    cluster.deployment.servers.set(new URL(PAGE).host, (request, edge) => this.#respond(request, edge));
   }
 
   /** Requests the page from an isolate in the home region, in an invocation of its own. */
-  async visit(isolate = 0): Promise<void> {
+  async visit(isolate = 0, headers: Record<string, string> = {}): Promise<void> {
     const { deployment, time } = this.cluster;
     const call = { edge: deployment.edge(deployment.home, isolate), hasWaited: false };
     this.#calls.add(call);
-    const answer = await time.until(this.#ask(call.edge, () => this.#calls.delete(call)));
+    const answer = await time.until(this.#ask(call.edge, headers, () => this.#calls.delete(call)));
     this.answers.push(call.hasWaited ? `${answer}, waited` : answer);
   }
 
@@ -72,14 +74,15 @@ export class Site {
   }
 
   /** Calls `onReturn` as soon as the interface has returned, before the body is read. */
-  #ask(edge: EdgeIsolate, onReturn: () => void): Promise<string> {
+  #ask(edge: EdgeIsolate, headers: Record<string, string>, onReturn: () => void): Promise<string> {
     const read = async (response: Promise<Response>) => {
       const got = await response.finally(onReturn);
       const body = await got.text();
+      if (got.status === 304) return "not modified";
       return got.ok ? body : "error";
     };
     const { through, consistency } = this.#setup;
-    if (through === "the proxy") return read(edge.fetch(new Request(`${ORIGIN}/page`)));
+    if (through === "the proxy") return read(edge.fetch(new Request(`${ORIGIN}/page`, { headers })));
     const { application, embedded } = edge.worker;
     return edge.invoke(async ({ waitUntil }: Invocation) => {
       const halo = new application.Halo({ binding: embedded, consistency, onError() {} });
@@ -87,10 +90,12 @@ export class Site {
         return await this.#getOrSet(halo, edge)
           .finally(onReturn)
           .catch(() => "error");
-      if (through === "cache.fetch") return await read(application.httpCache(halo).fetch(PAGE));
-      const app = new application.Hono().use(application.honoCache({ halo })).get("/page", () => this.#respond(edge));
+      if (through === "cache.fetch") return await read(application.httpCache(halo).fetch(PAGE, { headers }));
+      const app = new application.Hono()
+        .use(application.honoCache({ halo }))
+        .get("/page", (c) => this.#respond(c.req.raw, edge));
       const context = { waitUntil, passThroughOnException() {}, props: {} };
-      return await read(Promise.resolve(app.fetch(new Request(PAGE), {}, context)));
+      return await read(Promise.resolve(app.fetch(new Request(PAGE, { headers }), {}, context)));
     });
   }
 
@@ -104,11 +109,14 @@ export class Site {
     });
   }
 
-  async #respond(edge: EdgeIsolate): Promise<Response> {
+  async #respond(request: Request, edge: EdgeIsolate): Promise<Response> {
+    this.requests.push(request);
     const page = await this.#load(edge);
-    if (page === undefined) return new Response("down", { status: 503 });
+    if (page === undefined) return new Response("down", { status: this.origin.errorStatus });
     const window = this.#window === undefined ? "" : `, ${this.#window}=${WINDOW_MS / 1_000}`;
-    return new Response(page, { headers: { "Cache-Control": `max-age=${TTL_MS / 1_000}${window}`, "Cache-Tag": TAG } });
+    return new Response(page, {
+      headers: { ...this.origin.headers, "Cache-Control": `max-age=${TTL_MS / 1_000}${window}`, "Cache-Tag": TAG },
+    });
   }
 
   async #load(edge: EdgeIsolate): Promise<string | undefined> {

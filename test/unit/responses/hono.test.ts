@@ -114,7 +114,7 @@ describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, cors, stream }) => {
     });
     const odd = await app.fetch(request);
     await odd.text();
-    expect(odd.headers.get("cache-status")).toContain("fwd=bypass");
+    expect(odd.headers.get("cache-status")).toBe("Halo; fwd=bypass; detail=no-store");
     expect(await text()).toMatch(/^run/);
   });
 
