@@ -40,18 +40,19 @@ const { halo }: { halo: TestHalo } = await load("adapters/halo.ts");
 beforeEach(() => halo.clear());
 
 test.for(["hono", "hono-4"])("responses.md: with %s, the commands print what the page shows", async (hono) => {
-  const shop = blocksOf("responses").find(({ code }) => code.startsWith("// src/shop.ts"))?.code ?? "";
+  const blocks = blocksOf("responses");
+  const start = blocks.findIndex(({ code }) => code.startsWith("// src/shop.ts"));
+  const [shop = "", commands, shown] = blocks.slice(start).map(({ code }) => code);
   write(`${hono}/shop.ts`, shop.replace('from "hono"', `from "${hono}"`));
   const { default: app } = await load(`${hono}/shop.ts`);
-  const [commands, shown] = ["sh", "text"].map((name) => blocksOf("responses").find((one) => one.language === name));
   const headers = { "User-Agent": "curl/8", Accept: "*/*" };
   let printed = "";
-  for (const [, route, method] of commands?.code.matchAll(/localhost:8787(\S+)(?: -X (\w+))?/g) ?? []) {
+  for (const [, route, method] of commands?.matchAll(/localhost:8787(\S+)(?: -X (\w+))?/g) ?? []) {
     const response: Response = await app.request(route, { method, headers }, { HALO: halo.binding });
     if (method === undefined) printed += `${await response.text()} ${response.headers.get("cache-status")}\n`;
   }
   const withoutTtl = (text = "") => text.replaceAll(/ttl=\d+/g, "ttl");
-  expect(withoutTtl(printed)).toBe(withoutTtl(shown?.code));
+  expect(withoutTtl(printed)).toBe(withoutTtl(shown));
 });
 
 describe("homes/sessions.md", async () => void (await load("homes/sessions.test.ts")));
