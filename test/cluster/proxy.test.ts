@@ -56,8 +56,9 @@ const body = async (target: string, init?: RequestInit) => await (await get(targ
 const clientWith = (token: string) => clientOf({ url: cluster.url, token }, { namespace: "proxy" });
 
 /** Sends only these headers, and returns the body without decoding it. */
-async function wire(target: string, headers: Record<string, string> = {}) {
-  const [got] = (await once(request(`${cluster.url}${target}`, { headers }).end(), "response")) as [IncomingMessage];
+async function wire(target: string, headers: Record<string, string> = {}, method = "GET") {
+  const sent = request(`${cluster.url}${target}`, { method, headers }).end();
+  const [got] = (await once(sent, "response")) as [IncomingMessage];
   return { status: got.statusCode, headers: got.headers, bytes: await buffer(got) };
 }
 
@@ -176,7 +177,7 @@ test("the load goes on if its caller disconnects", async () => {
   rest.resolve("last");
   answer = (_, response) => response.end("another load");
   // A HEAD request stores nothing, so only the first load can make it a hit.
-  const status = async () => (await get("/left", { method: "HEAD" })).headers.get("cache-status");
+  const status = async () => (await wire("/left", {}, "HEAD")).headers["cache-status"];
   await vi.waitFor(async () => expect(await status()).toContain("hit"), TIMEOUT_MS);
   const loads = () => asked.filter(({ method }) => method === "GET").length;
   expect([`${(await wire("/left")).bytes}`, loads()]).toEqual(["first last", 1]);
