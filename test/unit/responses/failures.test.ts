@@ -55,6 +55,15 @@ test("without a stored page, the visitor gets Cloudflare's own response, which i
   expect((await site.visit()).body).toBe("up");
 });
 
+test("a failed load for a second browser leaves the first one its page", async () => {
+  const site = new Site(COVERED);
+  const [first, second] = [{ headers: { "Sec-CH-UA": "Chromium" } }, { headers: { DNT: "1" } }];
+  await site.visit(first);
+  site.origin = () => new Response("down", { status: 522 });
+  expect((await site.visit(second)).status).toBe(522);
+  expect(await site.visit(first)).toMatchObject({ status: 200, body: "1" });
+});
+
 describe.each([{ tags: ["pages"] }, { all: true }] as const)("after a soft purge of %j", (scope) => {
   const CHROME = { "Accept-Language": "en", "Sec-CH-UA": "Chromium" };
   const FIREFOX = { "Accept-Language": "de", DNT: "1" };
