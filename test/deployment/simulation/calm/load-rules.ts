@@ -12,7 +12,6 @@ import {
   MARKER_MS,
   PASS_MS,
   REFRESH_PAUSE_MS,
-  SILENCE_MS,
   STALE_WAIT_MS,
 } from "./tolerances.ts";
 
@@ -45,7 +44,7 @@ export class LoadRules {
     const sinceFailureMs = span.startMs - this.#failedMs;
     const hadFailed = sinceFailureMs < BACKOFF_MS;
     const passMs = this.#isPage ? PASS_MS + (this.#hasLastLoadFailed ? MARKER_MS : 0) : LOAD_PASS_MS;
-    const keepsLease = sinceFailureMs >= passMs && !this.#mayLoseLease(span);
+    const keepsLease = sinceFailureMs >= passMs && !this.#site.mayLoseLease(span);
     const runs = fills
       .flatMap((fill) =>
         fill.loads.map((load) => ({ fill, load, hasLease: keepsLease && !this.#mayFallBack(fill, load) })),
@@ -107,7 +106,7 @@ export class LoadRules {
 
   /** Whether the edge may have answered with the stale value, because the leader was silent. */
   #mayLackLeader(fill: Fill): boolean {
-    return this.#isWeaker(fill) && fill.call.value?.isStale === true && this.#maySeeSilence(fill, fill.endMs);
+    return this.#isWeaker(fill) && fill.call.value?.isStale === true && this.#site.maySeeSilence(fill, fill.endMs);
   }
 
   /** Whether the call's isolate may just have asked for the lease of the stale value that the call has returned. */
@@ -176,28 +175,7 @@ export class LoadRules {
 
   /** Whether objects have taken so long to start that the call may load without Halo (docs/reference/outages.md). */
   #mayFallBack(fill: Fill, load: Load): boolean {
-    return this.#maySeeSilence(fill, load.startMs);
-  }
-
-  /** An isolate's circuit counts the silence from the first of its calls that has met it. */
-  #maySeeSilence({ call, startMs }: Fill, endMs: number): boolean {
-    const { calls, health } = this.#site.world;
-    const starts = health.disturbances.filter(
-      ({ kind, fromMs, untilMs }) => kind === "slow_start" && fromMs <= endMs && untilMs >= startMs,
-    );
-    if (starts.length === 0 && !this.#mayLoseLease({ startMs, endMs })) return false;
-    const sinceMs = Math.min(startMs, ...starts.map(({ fromMs }) => fromMs));
-    return calls.some(
-      (one) => one.isolate === call.isolate && one.endMs >= sinceMs && Math.ceil(endMs - one.startMs) >= SILENCE_MS,
-    );
-  }
-
-  /** A deployment ends a lease, and so does a move of its key to other objects (docs/use/http/fills.md). */
-  #mayLoseLease({ startMs, endMs }: Span): boolean {
-    const { deployedMs, world } = this.#site;
-    const topologies = world.topologies.during(this.#key.space.home, startMs, endMs);
-    const isMoving = topologies.some(({ moves, shards }) => moves ?? shards.some(({ former }) => former?.length));
-    return isMoving || deployedMs.some((atMs) => startMs <= atMs && atMs <= endMs);
+    return this.#site.maySeeSilence(fill, load.startMs);
   }
 }
 

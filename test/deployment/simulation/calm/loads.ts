@@ -1,8 +1,10 @@
 // Concurrent calls of `getOrSet` or of the response cache for one key, each with options of its own.
 
 import type { Consistency, Halo, Lifetime } from "../../../../client/index.ts";
+import { ERROR_STATUSES } from "../http.ts";
 import type { Visit } from "../visit.ts";
 import type { Span, Value } from "./model.ts";
+import { drawFront, type Front, requestPage, resultOf } from "./pages.ts";
 import { type Key, type Settled, type Site, TAGS } from "./site.ts";
 
 /** One run of a loader, or one request to the origin. */
@@ -23,7 +25,7 @@ interface Result {
 export interface Fill extends Settled<Result> {
   readonly consistency: Consistency;
   readonly options: Lifetime & Pick<Value, "tags">;
-  /** Whether it can refresh a value after it has returned. */
+  /** Whether it can refresh a value after it has returned. The middleware never can. */
   readonly hasWaitUntil: boolean;
   readonly loads: readonly Load[];
 }
@@ -52,7 +54,8 @@ export async function fill(site: Site, key: Key, isFailing: boolean, loadMs?: nu
   const lifetime = isPage || isSlow ? { ttlMs, ...site.drawWindows() } : site.drawLifetime();
   const options = { ...lifetime, tags: [random.pick(TAGS)] };
   const [consistency, passesWaitUntil] = [site.drawLevel(), random.chance(0.5)];
-  const label = `fill ${key.name} ${JSON.stringify({ consistency, ...options, passesWaitUntil })}`;
+  const front = isPage ? drawFront(random) : undefined;
+  const label = `fill ${key.name} ${JSON.stringify({ consistency, ...options, passesWaitUntil, ...front })}`;
   const loads: Load[] = [];
   const sent = await site.request({ label, space: key.space }, (halo, visit) => {
     let hasReturned = false;
@@ -68,9 +71,10 @@ export async function fill(site: Site, key: Key, isFailing: boolean, loadMs?: nu
     };
     const background = passesWaitUntil ? { waitUntil: visit.invocation.waitUntil } : {};
     const plan = { key, consistency, options, background, load, onReturn };
-    return isPage ? fetchPage(visit, plan) : getOrSet(halo, plan, isSlow ? { leaseMs: SLOW_LEASE_MS } : {});
+    return front ? fetchPage(visit, plan, front) : getOrSet(halo, plan, isSlow ? { leaseMs: SLOW_LEASE_MS } : {});
   });
-  return { ...sent, consistency, options, loads, hasWaitUntil: passesWaitUntil || sent.isolate !== undefined };
+  const hasWaitUntil = !front?.isMiddleware && (passesWaitUntil || sent.isolate !== undefined);
+  return { ...sent, consistency, options, loads, hasWaitUntil };
 }
 
 /** Returns the text that the leader has for the key. Runs no loader. */
@@ -107,15 +111,12 @@ async function getOrSet(halo: Halo, plan: Plan, lease: { readonly leaseMs?: numb
   }
 }
 
-async function fetchPage(visit: Visit, plan: Plan): Promise<Result> {
+async function fetchPage(visit: Visit, plan: Plan, front: Front): Promise<Result> {
   const { key, consistency, options, background, load, onReturn } = plan;
-  const fetch = async () => {
+  const origin = async () => {
     const text = await load();
-    return new Response(text, { status: text === undefined ? 503 : 200 });
+    return new Response(text, { status: text === undefined ? visit.random.pick(ERROR_STATUSES) : 200 });
   };
-  const cache = visit.app.httpCache(visit.client(key.space, { consistency }));
-  const response = await cache.fetch(key.name, { ...options, ...background, fetch }).finally(onReturn);
-  const [text, status] = [await response.text(), `${response.headers.get("Cache-Status")}`];
-  const result = { text: response.ok ? text : undefined, status };
-  return { ...result, isStale: /ttl=[-0]/.test(status), isLocal: status.includes("tier=") };
+  const page = { ...front, url: key.name, options, passesWaitUntil: "waitUntil" in background, origin };
+  return await resultOf(await requestPage(visit, visit.client(key.space, { consistency }), page).finally(onReturn));
 }

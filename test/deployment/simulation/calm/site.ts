@@ -9,7 +9,7 @@ import type { Rule } from "../rules.ts";
 import type { Edge, Visit } from "../visit.ts";
 import type { World } from "../world.ts";
 import { expiryOf, KeyModel, type Read, type Span, type Value } from "./model.ts";
-import { EVENTUAL_AGE_MS, LATE_EXPIRY_MS } from "./tolerances.ts";
+import { EVENTUAL_AGE_MS, LATE_EXPIRY_MS, SILENCE_MS } from "./tolerances.ts";
 
 export const TAGS = ["red", "blue"];
 export const LEVELS: readonly Consistency[] = [
@@ -93,6 +93,26 @@ export class Site {
       one === undefined ? "nothing" : `${one.text} ${JSON.stringify(one.lifetime)}, fresh until ${time(one.expiry)}`,
     );
     world.violation("safety", rule, `broken by ${call.label}; the model has [${allowed.join("; ")}]`, { call });
+  }
+
+  /** Whether the call may have met a silent shard by `endMs`. An isolate's circuit counts from its first call that has. */
+  maySeeSilence({ call, startMs }: Settled<unknown>, endMs: number): boolean {
+    const { calls, health } = this.world;
+    const starts = health.disturbances.filter(
+      ({ kind, fromMs, untilMs }) => kind === "slow_start" && fromMs <= endMs && untilMs >= startMs,
+    );
+    if (starts.length === 0 && !this.mayLoseLease({ startMs, endMs })) return false;
+    const sinceMs = Math.min(startMs, ...starts.map(({ fromMs }) => fromMs));
+    return calls.some(
+      (one) => one.isolate === call.isolate && one.endMs >= sinceMs && Math.ceil(endMs - one.startMs) >= SILENCE_MS,
+    );
+  }
+
+  /** A deployment ends a lease, and so does a move of its key to other objects (docs/use/http/fills.md). */
+  mayLoseLease({ startMs, endMs }: Span): boolean {
+    const topologies = this.world.topologies.during(this.space.home, startMs, endMs);
+    const isMoving = topologies.some(({ moves, shards }) => moves ?? shards.some(({ former }) => former?.length));
+    return isMoving || this.deployedMs.some((atMs) => startMs <= atMs && atMs <= endMs);
   }
 
   drawLevel(): Consistency {

@@ -32,5 +32,11 @@ export const LOAD_PASS_MS = 2_000;
 export const PASS_MS = 120_000;
 /** docs/reference/http-cache.md: for this much longer, the first cacheable response is not stored. */
 export const MARKER_MS = 3_600_000;
+/** docs/reference/http-cache.md: after a failed refresh, the origin is not asked for this long. */
+export const RETRY_MS = 5_000;
+/** docs/reference/http-cache.md: the default stale window if the origin does not answer. */
+export const IF_DOWN_MS = 3_600_000;
+/** docs/reference/http-cache.md: the first variant keeps the index of its URL for at least this long after it has become stale. */
+export const INDEX_MS = 3_600_000;
 /** docs/use/http/purge.md: after more soft purges of one scope, a stale window may end early. */
 export const SOFT_PURGES_MAX = 4;

@@ -10,10 +10,12 @@ import { fill, readStored, SLOW_LOAD_MS } from "./loads.ts";
 import { read } from "./reads.ts";
 import { exportAndRestore } from "./restore.ts";
 import { type Key, LEVELS, Site } from "./site.ts";
+import { VariedPage } from "./variants.ts";
 import { purge, remove, set, touch } from "./writes.ts";
 
 const PHASES = 9;
 const SCENES = 12;
+const VARIANT_SCENES = 8;
 /** Groups stay awake, become quiescent, hibernate, or start cold. */
 const PAUSES_MS = [300, 1_000, 6_000, 6_000, 40_000, 240_000, HOUR_MS, 36 * HOUR_MS];
 /** When the later calls of a scene with slow loads start: after a hibernation, and before the first load ends. */
@@ -43,6 +45,7 @@ export class Week {
         for (const key of this.#site.keys) await this.#write(key, random.pick([set, touch]));
         await exportAndRestore(this.#site, () => (random.chance(0.5) ? this.#phase() : this.#pause()));
       }
+      if (phase % 3 === 0) await this.#browse(phase);
     }
   }
 
@@ -67,6 +70,15 @@ export class Week {
       await event;
     }
     if (random.chance(0.4)) await this.#fillSlowly(key);
+  }
+
+  /** Visitors request the variants of a new page, at the pace of the last phase. */
+  async #browse(phase: number): Promise<void> {
+    const page = new VariedPage(this.#site, `variants-${phase}`);
+    for (let scene = 0; scene < VARIANT_SCENES; scene++) {
+      await page.scene();
+      await this.#pause();
+    }
   }
 
   #pause(): Promise<void> {

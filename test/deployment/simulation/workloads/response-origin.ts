@@ -2,6 +2,7 @@
 
 import type { SeededRandom } from "../../../support/random.ts";
 import { drawVariant } from "../draw.ts";
+import { ERROR_STATUSES, NO_ANSWER_STATUSES } from "../http.ts";
 import type { World } from "../world.ts";
 
 export const SITE = "https://origin.test";
@@ -68,8 +69,10 @@ export class Origin {
       void world.sleep(ms).then(resolve);
       request.signal.addEventListener("abort", () => reject(request.signal.reason));
     });
-    if (result === "down") throw Object.assign(new Error("the origin is down"), { name: "OriginError" });
-    if (result === "error") return new Response("failed", { status: random.pick([500, 502, 503, 504]) });
+    if (result === "down" && random.chance(0.5))
+      throw Object.assign(new Error("the origin is down"), { name: "OriginError" });
+    if (result !== "ok")
+      return new Response("failed", { status: random.pick(result === "down" ? NO_ANSWER_STATUSES : ERROR_STATUSES) });
     const headers = {
       ...page.headers,
       ...(page.hasValidator && { etag }),

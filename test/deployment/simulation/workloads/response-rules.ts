@@ -14,6 +14,9 @@ const LEASE_MS = 40_000;
 export const PROXY_BOUND_MS = 700;
 /** The default stale window if the origin does not answer. */
 const IF_DOWN_MS = 3_600_000;
+/** How long no lease is granted for a response that has arrived stale, at most, and after a failed refresh. */
+const PASS_MS = 120_000;
+const RETRY_MS = 5_000;
 
 export type Front = "fetch" | "hono" | "proxy";
 
@@ -58,6 +61,8 @@ const hasLeft = ({ call, visit }: Fetch) => (visit.leftMs ?? Number.POSITIVE_INF
 /** Whether the request has nothing that the cache would ignore, or that could keep a response out of it. */
 const isPlain = ({ method, path, page, headers }: Fetch) =>
   method === "GET" && path === page.path && Object.keys(headers).length === 1;
+/** `max-age=0` only asks for a validation, so a stale window may still cover its failure. */
+const forbidsReuse = ({ headers }: Fetch) => /no-/.test(headers["cache-control"] ?? headers.pragma ?? "");
 const isSame = ({ call }: Fetch, other: Fetch) =>
   call.label === other.call.label && call.space.home === other.call.space.home;
 
@@ -141,8 +146,8 @@ export class PageHistory {
     const { ignoreHeaders, trustHeaders, keyHeaders } = this.#policy;
     const isPublic = ["public", "s-maxage", "must-revalidate"].some((name) => name in page.directives);
     const isPersonal = (fetch.headers.cookie && !ignoreHeaders) || (request.headers.has("authorization") && !isPublic);
-    if (this.#isPrivate || isPersonal || fetch.headers["cache-control"])
-      this.#report(fetch, "response was not to be reused");
+    if (this.#isPrivate || isPersonal || forbidsReuse(fetch)) this.#report(fetch, "response was not to be reused");
+    if (fetch.headers["cache-control"] === "max-age=0" && isHit(fetch)) this.#report(fetch, "reload is a hit");
     // The origin has seen either this visitor's value or, of an ignored header or parameter, none.
     const isIgnored = {
       cookie: true,
@@ -207,7 +212,8 @@ export class PageHistory {
     // The time that the origin has taken counts towards the age.
     if (detail === "no-lifetime") return answers.some(({ startMs, endMs }) => endMs - startMs >= this.#times.freshMs);
     if (detail === "authorization") return earlier.some(({ headers }) => headers.authorization);
-    if (detail !== "origin-slow" && detail !== "not-loader") return false;
+    if (detail === "not-loader") return this.#mayLackLease(fetch);
+    if (detail !== "origin-slow") return false;
     // Another request had the lease, or a stored response had become stale.
     const isStale = ({ startMs }: Answer) => startMs + this.#times.freshMs - SLACK_MS <= call.endMs;
     return (
@@ -215,6 +221,22 @@ export class PageHistory {
       answers.some(isStale) ||
       this.#changes.some(({ isSoft }) => isSoft)
     );
+  }
+
+  /** The causes of `detail=not-loader` in docs/use/responses/cache-status.md. */
+  #mayLackLease(fetch: Fetch): boolean {
+    const { call } = fetch;
+    const fromMs = call.startMs - ageLimitMs(this.#world, call, fetch.boundMs) - SLACK_MS;
+    const ended = (pauseMs: number) =>
+      this.#answers.filter(({ endMs }) => endMs >= fromMs - pauseMs && endMs <= call.endMs);
+    // The time that the origin has taken counts towards the age.
+    if (ended(PASS_MS).some(({ startMs, endMs }) => endMs - startMs >= this.#times.freshMs)) return true;
+    if (ended(RETRY_MS).some((one) => this.#hasFailed(one))) return true;
+    // The loads that it has waited for were invalidated or abandoned, or Halo has failed.
+    const rivals = this.#rivals(fetch, call.startMs - LEASE_MS);
+    const isRevoked = this.#changes.some((one) => mayApply(one.call, call.startMs - LEASE_MS, call.endMs));
+    const hasWaited = this.#rivals(fetch, call.startMs - SLACK_MS).length > 2;
+    return (isRevoked && hasWaited) || rivals.some(hasLeft) || !this.#isOrderly(fetch, fromMs - PASS_MS);
   }
 
   /** The response that an identical request has got, or is loading, serves this one too. */

@@ -8,6 +8,7 @@ import { Scope } from "../../../support/platform/isolate.ts";
 import type { SeededRandom } from "../../../support/random.ts";
 import type { Call, CallSpec } from "../call.ts";
 import { boundMsOf, drawConsistency, drawOptions, drawVariant, type OptionTable } from "../draw.ts";
+import { RELOADS } from "../http.ts";
 import type { Visit } from "../visit.ts";
 import type { World } from "../world.ts";
 import { type Invalidation, isCalm, isExhausted, stampede } from "./caches.ts";
@@ -93,11 +94,14 @@ class Responses implements Workload {
   #get(visit: Visit, page: Page, home: Region): Promise<unknown> {
     const { random } = visit;
     const personal = { cookie: ["u=1", "u=2"], authorization: ["Basic a", "Basic b"], referer: ["https://a.test/"] };
-    const headers = {
+    const selecting = {
       "accept-language": random.pick(["en", "en", "de"]),
       ...drawOptions<Record<string, string>>(random, personal, this.#variety),
-      ...(random.chance(this.#variety / 2) && { "cache-control": random.pick(["no-cache", "no-store"]) }),
     };
+    // The middleware and the proxy ignore a visitor's directives, so the rules do not learn of them.
+    const areObeyed = this.#front === "fetch";
+    const directives = random.chance(areObeyed ? this.#variety / 2 : 0.3) ? random.pick(RELOADS) : {};
+    const headers = { ...selecting, ...(areObeyed && directives) };
     const path = this.#drawPath(random, page, this.#variety);
     const method = random.chance(this.#variety / 2) ? "HEAD" : "GET";
     const hasWaitUntil = this.#front !== "fetch" || random.chance(0.6);
@@ -105,7 +109,7 @@ class Responses implements Workload {
     this.#sent.set(Scope.running, (this.#sent.get(Scope.running) ?? new Map()).set(page, sent));
     return visit.call(
       this.#specOf(`${method} ${path} ${Object.values(headers)}`, home, "home"),
-      () => this.#send(visit, home, path, { method, headers }, hasWaitUntil, sent),
+      () => this.#send(visit, home, path, { method, headers: { ...headers, ...directives } }, hasWaitUntil, sent),
       (call) =>
         this.#fetches.push({
           page,
