@@ -49,17 +49,22 @@ function keyPairs({ key, namespace, slot, shard, entry }: KeyView): (readonly [s
     ["owner", `shard ${shard}, slot ${slot}`],
   ];
   if (entry === null) return [...where, ["entry", "none"]];
-  const { version, size, contentType, modifiedAt, expiresAt, stale, tags, metadata, sourceVersion } = entry;
+  const { version, size, contentType, modifiedAt, staleAt, expiresAt, stale, tags, metadata, sourceVersion } = entry;
   where.push(
     ["version", sourceVersion === null ? String(version) : `${version}, source version ${sourceVersion}`],
     ["size", `${formatBytes(size)} of ${contentType}`],
     ["written", `${formatDuration(nowMs - modifiedAt)} ago`],
-    ["expires", expiresAt === null ? "never" : `in ${formatDuration(expiresAt - nowMs)}`],
+    ["expires", expiryText(staleAt ?? expiresAt, nowMs)],
   );
   if (stale) where.push(["stale", "yes"]);
   if (tags.length > 0) where.push(["tags", tags.join(", ")]);
   if (metadata !== null) where.push(["metadata", metadata]);
   return where;
+}
+
+function expiryText(endMs: number | null, nowMs: number): string {
+  if (endMs === null) return "never";
+  return endMs > nowMs ? `in ${formatDuration(endMs - nowMs)}` : `${formatDuration(nowMs - endMs)} ago`;
 }
 
 async function hotKeys(session: Session): Promise<void> {

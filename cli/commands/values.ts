@@ -280,7 +280,7 @@ function printItems({ out }: Session, items: readonly ScanItem<Uint8Array | unde
       key,
       version,
       formatBytes(size),
-      expiresAt === undefined ? "never" : formatDuration(expiresAt - nowMs),
+      expiresAt === undefined ? "never" : expiresAt > nowMs ? formatDuration(expiresAt - nowMs) : "stale",
       tags?.join(",") ?? "",
       ...(options.values === true ? [valueCell(value)] : []),
     ]),

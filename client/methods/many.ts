@@ -62,7 +62,10 @@ export interface ScanItem<T> {
   readonly contentType: string;
   /** When the value was written, in milliseconds since the Unix epoch. */
   readonly modifiedAt: number;
-  /** When the value expires, in milliseconds since the Unix epoch. Undefined: never. */
+  /**
+   * When the value stops being fresh, in milliseconds since the Unix epoch. Its stale windows start then, so the time is
+   * in the past for a stale value. Undefined: never.
+   */
   readonly expiresAt?: number | undefined;
   /** The tags by which the value can be purged. */
   readonly tags?: readonly string[] | undefined;
@@ -129,8 +132,11 @@ export interface Transaction<Success, Failure> {
   readonly onFailure?: Failure | undefined;
 }
 
+/** An item of a scan as the Worker sends it. Its `expiresAt` is the final expiry, after the stale windows. */
+export type WireItem = Omit<ScanItem<never>, "value"> & { readonly value?: WireValue; readonly staleAt?: number };
+
 interface WirePage {
-  readonly items: readonly (ScanItem<never> & { readonly value?: WireValue })[];
+  readonly items: readonly WireItem[];
   readonly cursor: string | undefined;
 }
 
@@ -205,10 +211,7 @@ export async function writeValues<T>(
   return valuesOf(results);
 }
 
-export async function readPage<T>(
-  core: Core,
-  options: ScanOptions & { readonly values?: Codec<T> },
-): Promise<ScanPage<T>> {
+export async function readWirePage(core: Core, options: ScanOptions & { readonly values?: object }): Promise<WirePage> {
   const { prefix, start, end, reverse, pageSize, cursor, values } = known(options, SCAN);
   const query = {
     prefix,
@@ -219,11 +222,19 @@ export async function readPage<T>(
     cursor,
     values: values && "true",
   };
-  const page = await core.json<WirePage>({ method: "GET", path: withQuery("/v1/scan", query), kind: "read" }, options);
-  const items = page.items.map((item): ScanItem<T> => {
+  return await core.json({ method: "GET", path: withQuery("/v1/scan", query), kind: "read" }, options);
+}
+
+export async function readPage<T>(
+  core: Core,
+  options: ScanOptions & { readonly values?: Codec<T> },
+): Promise<ScanPage<T>> {
+  const page = await readWirePage(core, options);
+  const { values } = options;
+  const items = page.items.map(({ staleAt, ...item }): ScanItem<T> => {
     const { value, key, contentType } = item;
     const found = values && value && tryDecode(values, fromWire(value), contentType, key);
-    return { ...item, ...(found ?? { value: undefined }) };
+    return { ...item, ...(staleAt !== undefined && { expiresAt: staleAt }), ...(found ?? { value: undefined }) };
   });
   return { ...page, items };
 }

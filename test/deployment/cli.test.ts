@@ -85,6 +85,16 @@ describe("values", () => {
     expect(await haloJson(["count", ...range])).toEqual({ count: 1 });
   });
 
+  test("are listed and inspected with the end of their freshness", async () => {
+    await halo(["set", "page", "x", "--ttl", "10m", "--swr", "1h"]);
+    expect((await halo(["scan"])).stdout).toMatch(/^page .* B +(10m|9m \d+s) *$/m);
+    expect((await halo(["inspect", "page"])).stdout).toMatch(/^expires +in (10m|9m \d+s)$/m);
+    await halo(["purge", "--key", "page", "--soft"]);
+    await deployed().time.pass(60_000);
+    expect((await halo(["scan"])).stdout).toMatch(/^page .* B +stale *$/m);
+    expect((await halo(["inspect", "page"])).stdout).toMatch(/^expires +1m( \d+s)? ago$/m);
+  });
+
   test("are removed and purged", async () => {
     await halo(["set", "gone/a", "x"]);
     await halo(["set", "gone/b", "x", "-t", "tagged"]);

@@ -60,11 +60,13 @@ function strongIn(namespace: string): Record<string, string> {
   return { ...namespaceHeaders(namespace), "Halo-Consistency": "strong" };
 }
 
+/** Lists one page of keys. As in `readKey`, each `expiresAt` is the end of freshness. */
 export async function scan(namespace: string, prefix: string, cursor?: string): Promise<Page> {
   const query = new URLSearchParams({ limit: String(PAGE_ITEMS) });
   if (prefix !== "") query.set("prefix", prefix);
   if (cursor !== undefined) query.set("cursor", cursor);
-  return callJson<Page>(`/v1/scan?${query}`, { headers: strongIn(namespace) });
+  const page = await callJson<Page>(`/v1/scan?${query}`, { headers: strongIn(namespace) });
+  return { ...page, items: page.items.map((item) => ({ ...item, expiresAt: item.staleAt ?? item.expiresAt })) };
 }
 
 export async function countKeys(namespace: string, prefix: string): Promise<number> {

@@ -15,7 +15,7 @@ import {
   type ScanItem,
   text,
 } from "../../../client/index.ts";
-import { connect, type User } from "./connect.ts";
+import { connect, URL_OF_TESTS, type User } from "./connect.ts";
 
 beforeEach(() => {
   vi.useFakeTimers();
@@ -125,6 +125,23 @@ describe("a scan", () => {
     const rest = await halo.scanPage({ pageSize: 2, cursor: first.cursor });
     expect([...first.items, ...rest.items].map(({ key }) => key)).toEqual(["a", "b", "c"]);
     expect(rest.cursor).toBeUndefined();
+  });
+
+  test("reports the end of freshness, as getEntry does, while the wire has both times", async () => {
+    const { halo, edge } = connect();
+    await halo.set("rates", 1, { ttlMs: 600_000, staleIfErrorMs: 3_600_000 });
+    const [item] = (await halo.scanPage()).items;
+    const writtenAt = item?.modifiedAt ?? 0;
+    expect(item?.expiresAt).toBe(writtenAt + 600_000);
+    expect(item).not.toHaveProperty("staleAt");
+    expect((await halo.getEntry("rates"))?.lifetimeMs).toBe(600_000);
+    const reply = await edge.fetch(`${URL_OF_TESTS}v1/scan`, {
+      method: "GET",
+      headers: { Authorization: `Bearer ${edge.token}` },
+    });
+    expect(await reply.json()).toMatchObject({
+      items: [{ staleAt: writtenAt + 600_000, expiresAt: writtenAt + 4_200_000 }],
+    });
   });
 });
 

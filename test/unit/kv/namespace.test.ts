@@ -1,8 +1,9 @@
 // What `haloKV` does beyond Workers KV. test/cluster/kv.test.ts compares everything else with KV itself.
 
 import { describe, expect, expectTypeOf, test } from "vitest";
-import { Halo, HaloUnavailableError, text } from "../../../client/index.ts";
+import { bytes, Halo, HaloUnavailableError, text } from "../../../client/index.ts";
 import { haloKV, type KVMethods } from "../../../client/kv/index.ts";
+import { INLINE_BYTES_MAX, KVStore } from "../../../client/kv/store.ts";
 import type { HaloRequest } from "../../../client/wire/transport.ts";
 import { createTestHalo } from "../../../testing/test-halo.ts";
 
@@ -27,6 +28,18 @@ test("the client's default lifetimes do not apply", async () => {
   halo.clock.advance(61_000);
   expect((await kv.list()).keys).toEqual([{ name: "count" }, { name: "kept" }]);
   expect(await kv.get("session")).toBeNull();
+});
+
+test("listings and migrations get the final expiry of an entry with a stale window", async () => {
+  const halo = createTestHalo();
+  const store = new KVStore(halo);
+  const lifetime = { ttlMs: 600_000, staleWhileRevalidateMs: 3_600_000 };
+  await store.set("large", new Uint8Array(2 * INLINE_BYTES_MAX), bytes, lifetime);
+  const [item] = (await store.scanPage()).items;
+  const expiration = Math.floor(((item?.modifiedAt ?? 0) + 4_200_000) / 1_000);
+  expect((await haloKV(halo).list()).keys).toEqual([{ name: "large", expiration }]);
+  // A batch cannot carry this value, so its expiry comes from a scan.
+  expect((await store.readEntry("large"))?.expiration).toBe(expiration);
 });
 
 test("reads are strong whatever the client's default, and cacheTtl makes them bounded", async () => {

@@ -18,6 +18,8 @@ export const problemSchema = named("Problem", () =>
 
 const previous = z.lazy(() => z.strictObject({ version, value: readValueSchema, contentType: z.string() }));
 
+const staleAt = () => z.optional(time).check(z.describe("The start of the stale windows. `expiresAt` is their end."));
+
 export const resultSchema = named("Result", () =>
   z.strictObject({
     status: z.int(),
@@ -34,7 +36,7 @@ export const resultSchema = named("Result", () =>
     tags: z.optional(z.array(z.string())),
     metadata: z.optional(z.string()),
     sourceVersion: z.optional(z.int()),
-    staleAt: z.optional(time).check(z.describe("The start of the stale windows. `expiresAt` is their end.")),
+    staleAt: staleAt(),
     staleWhileRevalidateMs: z.optional(z.int()),
     staleIfErrorMs: z.optional(z.int()),
     slidingMs: z.optional(z.int()),
@@ -60,6 +62,7 @@ export const scanReplySchema = named("ScanReply", () =>
         contentType: z.string(),
         modifiedAt: time,
         expiresAt: z.optional(time),
+        staleAt: staleAt(),
         tags: z.optional(z.array(z.string())),
         metadata: z.optional(z.string()),
         value: z.optional(readValueSchema),
