@@ -226,6 +226,28 @@ describe("an operator", () => {
     ]);
   });
 
+  test("sees the end of a long key, and when its value stops being fresh", async () => {
+    const { page } = opened;
+    const key = "halo:response:http://localhost:8787/shop/departments/drinks/products/green-tea";
+    const lifetime = { ttlMs: 630_000, staleIfErrorMs: 3_600_000 };
+    await clientOf(cluster).namespace("pages").set(key, "tea", lifetime);
+    await searchKeys(page, "", "pages");
+    const row = page.getByRole("region", { name: "Keys", exact: true }).getByRole("row").filter({ hasText: key });
+    // The last character is visible if the browser finds the key's button at its position.
+    const isEndVisible = `(() => {
+      const button = document.querySelector("button[title^=halo]");
+      const range = document.createRange();
+      range.setStart(button.firstChild, ${key.length - 1});
+      range.setEnd(button.firstChild, ${key.length});
+      const { x, y, width, height } = range.getBoundingClientRect();
+      return document.elementFromPoint(x + width / 2, y + height / 2) === button;
+    })()`;
+    expect.soft(await row.textContent()).toMatch(/in 1[01] ?min/);
+    expect.soft(await page.evaluate(isEndVisible)).toBe(true);
+    await openKey(page, key);
+    expect(await page.evaluate(isEndVisible), "beside the key's panel").toBe(true);
+  });
+
   test("meets no script in keys, values, tags and metadata of those who wrote them", async () => {
     const { page } = opened;
     const attack = "window.wasAttacked = true";
