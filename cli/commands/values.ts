@@ -11,8 +11,10 @@ import {
   type ScanItem,
   type SetOptions,
 } from "../../client/index.ts";
+import { keyOf } from "../../client/responses/record.ts";
 import { toWire } from "../../client/wire/codec.ts";
 import type { EntryInfo } from "../../client/wire/entry.ts";
+import { PROXY_NAMESPACE } from "../../common/keys/keyspace.ts";
 import { LARGE_VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
 import { CliError, EXIT, usageError } from "../exit.ts";
 import { readValue } from "../files/input.ts";
@@ -325,4 +327,32 @@ async function purge(session: Session, options: PurgeCommandOptions): Promise<vo
   const homes = [...new Set(result.shards.flatMap(({ home = session.home }) => home ?? []))];
   const of = homes.length === 0 ? "" : ` of ${printable(homes.join(", "))}`;
   out.line(`purged on ${plural(result.shards.length, "shard")}${of}, in ${where}`);
+  await notePageKeys(session, options);
+}
+
+/** The key of a cached page is not its URL. A value's key may be one, so the purge itself takes it literally. */
+async function notePageKeys({ out }: Session, { key = [], prefix = [], soft }: PurgeCommandOptions): Promise<void> {
+  const [keys, prefixes] = await Promise.all([pageKeysOf(key), pageKeysOf(prefix)]);
+  const advised = [
+    ...keys.map((one) => `--key ${quoted(one)}`),
+    // A soft purge keeps the index of the variants, so it must reach each of them.
+    ...(soft === true ? keys.map((one) => `--prefix ${quoted(`${one} `)}`) : []),
+    // The digest that ends the key of a long URL would match no other URL.
+    ...prefixes.map((one) => `--prefix ${quoted(one.replace(/#.*/, ""))}`),
+  ];
+  if (advised.length === 0) return;
+  out.note("A URL does not match a cached page. To purge pages, repeat the command with:");
+  out.note(`  ${advised.join(" ")}`);
+  out.note(`For pages of the proxy, use the origin's URL, and pass --namespace ${PROXY_NAMESPACE}.`);
+}
+
+/** Returns the key of the cached page for each text that is a URL. */
+function pageKeysOf(texts: readonly string[]): Promise<string[]> {
+  const urls = texts.filter((text) => /^https?:\/\//i.test(text) && URL.canParse(text));
+  return Promise.all(urls.map((url) => keyOf(new URL(url).href)));
+}
+
+/** Quotes a word for a POSIX shell. */
+function quoted(word: string): string {
+  return `'${word.replaceAll("'", "'\\''")}'`;
 }
