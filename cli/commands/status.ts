@@ -1,7 +1,8 @@
-// `halo-cache status`: shows the health, keys and size of the cluster, or of each home. With --verbose, it also shows
-// the shards, the replicas and the autopilot's decisions.
+// `halo-cache status`: shows the health, keys, size and hit ratios of the cluster, or of each home. With --verbose, it
+// also shows the shards, the replicas and the autopilot's decisions.
 
 import type { Command } from "commander";
+import { PROXY_NAMESPACE } from "../../common/keys/keyspace.ts";
 import type { Home } from "../../routing/regions/homes.ts";
 import type { ClusterView, NamespacesView, ReplicaView, ShardView } from "../../worker/admin/admin-schemas.ts";
 import { problemOf } from "../../worker/admin/faults.ts";
@@ -70,7 +71,7 @@ async function printHome(session: Session, home: Home | undefined, view: Cluster
   else out.pairs(summaryOf(view));
   const { namespacesSchema } = await import("../../worker/admin/admin-schemas.ts");
   const admin = await session.admin(home);
-  printNamespaces(out, await admin.read("/admin/v1/namespaces", namespacesSchema, { signal }));
+  printNamespaces(out, await admin.read("/admin/v1/namespaces", namespacesSchema, { signal }), view);
 }
 
 function printDetails(out: Output, view: ClusterView): void {
@@ -99,13 +100,32 @@ function printDecisions(out: Output, { recordedAt, decisions = [] }: ClusterView
 
 const NAMESPACE_ROWS_MAX = 20;
 
-function printNamespaces(out: Output, { namespaces, shards }: NamespacesView): void {
+const NAMESPACE_COLUMNS = [
+  { title: "NAMESPACE" },
+  { title: "KEYS", align: "right" },
+  { title: "BYTES", align: "right" },
+  { title: "HIT RATIO", align: "right" },
+] as const;
+
+function printNamespaces(out: Output, { namespaces: stored, shards }: NamespacesView, { hits }: ClusterView): void {
+  const read = hits.filter(({ reads }) => reads > 0);
+  const ratios = new Map(read.map((one) => [one.namespace, `${((100 * one.hits) / one.reads).toFixed(1)} %`]));
+  // A namespace without data has a row if it is read. `doctor` reads that of the proxy even where there is no proxy.
+  const empty = [...ratios.keys()]
+    .filter((name) => name !== PROXY_NAMESPACE && !stored.some(({ namespace }) => namespace === name))
+    .map((namespace) => ({ namespace, keys: 0, bytes: 0 }));
+  const namespaces = [...stored, ...empty];
   if (namespaces.length === 0) return;
   const rows = namespaces
     .slice(0, NAMESPACE_ROWS_MAX)
-    .map(({ namespace, keys, bytes }) => [namespace || "(default)", formatCount(keys), formatBytes(bytes)]);
+    .map(({ namespace, keys, bytes }) => [
+      namespace || "(default)",
+      formatCount(keys),
+      formatBytes(bytes),
+      ratios.get(namespace) ?? "-",
+    ]);
   out.line();
-  out.table([{ title: "NAMESPACE" }, { title: "KEYS", align: "right" }, { title: "BYTES", align: "right" }], rows);
+  out.table(NAMESPACE_COLUMNS, rows);
   if (namespaces.length > rows.length) out.line(`and ${plural(namespaces.length - rows.length, "smaller namespace")}`);
   const fullest = Math.max(...shards.map(({ usedBytes, budgetBytes }) => usedBytes / budgetBytes));
   out.line(`storage is ${Math.floor(100 * fullest)} % full`);

@@ -1,6 +1,7 @@
 // What the everyday commands print and change. test/cluster/cli.test.ts runs the command line as a process.
 
 import { describe, expect, test } from "vitest";
+import { checkProxy } from "../../cli/doctor/proxy.ts";
 import { EXIT } from "../../cli/exit.ts";
 import type { ClusterView, KeyView } from "../../worker/admin/admin-schemas.ts";
 import { runCli } from "../support/platform/cli.ts";
@@ -25,6 +26,21 @@ describe("status", () => {
     expect(stdout).not.toContain("\u001b");
     const view = await haloJson<{ shards: { replicas: unknown[] }[] }>(["status"]);
     expect(view.shards.map(({ replicas }) => replicas.length)).toEqual([3, 3]);
+  });
+
+  test("prints the hit ratio of each namespace in the last minutes, even of one without keys", async () => {
+    for (const namespace of ["shop", "unread"]) await halo(["set", "apple", "x", "-n", namespace]);
+    for (const key of ["apple", "pear", "apple", "apple"]) await halo(["get", key, "-n", "shop"]);
+    await halo(["get", "apple", "-n", "empty"]);
+    await checkProxy(deployed().halo);
+    const { stdout } = await halo(["status"]);
+    expect(stdout, "the read of `doctor`").not.toContain("proxy");
+    expect(stdout).toMatch(/^NAMESPACE +KEYS +BYTES +HIT RATIO$/m);
+    expect(stdout).toMatch(/^shop +1 +\d+ B +75\.0 %$/m);
+    expect(stdout).toMatch(/^unread +1 +\d+ B +-$/m);
+    expect(stdout).toMatch(/^empty +0 +0 B +0\.0 %$/m);
+    await deployed().time.pass(600_000);
+    expect((await halo(["status"])).stdout).toMatch(/^shop +1 +\d+ B +-$/m);
   });
 
   test("prints a line for each shard and each replica with --verbose", async () => {

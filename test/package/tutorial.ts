@@ -24,8 +24,8 @@ const VARYING = [
   /:\d+\/console#token=\S+/g,
   // The durations of Vitest.
   / \d+ms$|^ +(?:RUN|Start at|Duration) .*/gm,
-  // In `status`: sizes, and a rate limit that expires.
-  /[\d.]+ (?:Ki)?B\b|^anon\.limits .*\n/gm,
+  // In `status`: sizes, hit ratios, and a rate limit that expires.
+  /[\d.]+ (?:Ki)?B\b|[\d.]+ %$|^anon\.limits .*\n/gm,
   // Race: a standby that is late for a moment makes `status` say "degraded". Any other problem fails the test.
   /^health +(?:healthy|degraded.*\nproblem +the standby .*\nnext .*)$/gm,
   // The versions in `scan`.
