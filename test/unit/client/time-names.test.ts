@@ -3,7 +3,9 @@
 import { existsSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { describe, expect, test } from "vitest";
+import { coreOf } from "../../../client/adapters/roles.ts";
 import { type HaloRequest, type Lifetime, op } from "../../../client/index.ts";
+import { readWirePage } from "../../../client/methods/many.ts";
 import { namespaceSettings } from "../../../settings/namespaces.ts";
 import { createTestHalo } from "../../../testing/index.ts";
 import { openApiDocument } from "../../../worker/admin/routes/openapi.ts";
@@ -108,7 +110,7 @@ describe("a lifetime that is not a whole number of seconds", () => {
 
   test("has exact stale windows", async () => {
     await halo.set("window", 1, { ttlMs: 60_000, staleIfErrorMs: 250 });
-    const item = await stored("window");
+    const [item] = (await readWirePage(coreOf(halo), { prefix: "window" })).items;
     expect(Number(item?.expiresAt) - Number(item?.modifiedAt)).toBe(60_250);
   });
 
