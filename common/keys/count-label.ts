@@ -25,9 +25,3 @@ export function countsAsHit(found: { readonly contentType: string } | undefined,
   const own = found.contentType.slice(at + PARAMETER.length);
   return own === MISS ? false : own === label || undefined;
 }
-
-/** Returns the label of a request. The header is a hint, so an invalid value is ignored. */
-export function countLabelOf(headers: { get(name: string): string | null }): string | undefined {
-  const text = headers.get("Halo-Count");
-  return text !== null && /^[\w-]{1,32}$/.test(text) ? text : undefined;
-}

@@ -6,10 +6,10 @@ import { evaluateRead, type ReadConditions } from "../../../common/http/conditio
 import type { Consistency } from "../../../common/http/consistency.ts";
 import { problem } from "../../../common/http/problem.ts";
 import { type ByteRange, contentRange, isRangeWanted, parseRange } from "../../../common/http/range.ts";
-import { countLabelOf } from "../../../common/keys/count-label.ts";
 import type { ReadEntry } from "../../../durable/wire/protocol.ts";
 import type { BalancePolicy } from "../../../routing/balancing/balance-policy.ts";
 import { parseBalance } from "../../http/balance.ts";
+import { countLabelOf } from "../../http/count-label.ts";
 import { entryHeaders, type FoundAnswer } from "../../http/entry-headers.ts";
 import type { KeyTarget } from "../../http/key-target.ts";
 import { parseUrgency } from "../../http/priority.ts";
