@@ -14,6 +14,7 @@ import {
 import { keyOf } from "../../client/responses/record.ts";
 import { toWire } from "../../client/wire/codec.ts";
 import type { EntryInfo } from "../../client/wire/entry.ts";
+import { RESPONSE_PREFIX } from "../../common/http/response-keys.ts";
 import { PROXY_NAMESPACE } from "../../common/keys/keyspace.ts";
 import { LARGE_VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
 import { CliError, EXIT, usageError } from "../exit.ts";
@@ -340,8 +341,13 @@ async function notePageKeys({ out }: Session, { key = [], prefix = [], soft }: P
     // The digest that ends the key of a long URL would match no other URL.
     ...prefixes.map((one) => `--prefix ${quoted(one.replace(/#.*/, ""))}`),
   ];
+  const partial = key.filter((one) => soft && one.startsWith(RESPONSE_PREFIX) && !prefix.includes(`${one} `));
+  if (partial.length > 0) {
+    out.note("A soft purge of a page's key misses its variants. To purge them too, repeat the command with:");
+    out.note(`  ${partial.map((one) => `--prefix ${quoted(`${one} `)}`).join(" ")}`);
+  }
   if (advised.length === 0) return;
-  out.note("A URL does not match a cached page. To purge pages, repeat the command with:");
+  out.note("No cached page was purged, because its key is not its URL. To purge pages, repeat the command with:");
   out.note(`  ${advised.join(" ")}`);
   out.note(`For pages of the proxy, use the origin's URL, and pass --namespace ${PROXY_NAMESPACE}.`);
 }

@@ -5,6 +5,8 @@
 //   the lease arrives after its caller has aborted or fallen back ─▶ it is released, and no load starts
 //   the write with its token fails ────────────────────────────────▶ it is released
 //   its token may never arrive, or the request may end first ──────▶ it is abandoned: the isolate's next caller adopts it
+//
+// One lease can only expire: that of a slow write which the end of its request cancels, because there is no `waitUntil`.
 
 import { adopterOf } from "../../common/keys/fill-holder.ts";
 import { type Call, type Core, callOf, type Reply } from "../requests/core.ts";

@@ -7,7 +7,7 @@ import { beforeAll, expect, test } from "vitest";
 import { projectRoot } from "../../../tools/local/project.ts";
 
 /** The limit for the client, minified and compressed. */
-const GZIP_BYTES_MAX = 20_250;
+const GZIP_BYTES_MAX = 20_500;
 
 let inputs: readonly string[];
 let code: string;

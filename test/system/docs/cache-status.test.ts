@@ -10,7 +10,20 @@ const SOURCES = find("{client/responses,worker/proxy}/**/*.ts");
 const WITH_REASONS = /\b(?:engine|entry|exchange|load|record|recording|forwarding|storing|proxy)\.ts$/;
 /** Each other word in quotes in those files counts as a reason, so a new word must go here or on the page. */
 const OTHER_WORDS = [
-  ...["aborted", "age", "answer", "bypass", "cf", "content-length", "date", "eventual", "expect", "expires", "fields"],
+  ...[
+    "aborted",
+    "age",
+    "answer",
+    "bypass",
+    "cf",
+    "change",
+    "content-length",
+    "date",
+    "eventual",
+    "expect",
+    "expires",
+    "fields",
+  ],
   ...["fetch", "fill", "host", "last-modified", "method", "proxy", "read", "refresh", "stale-if-error"],
   ...["stale-while-revalidate", "unavailable", "unknown-path", "unstored", "websocket"],
 ];

@@ -55,12 +55,12 @@ test("without a stored page, the visitor gets Cloudflare's own response, which i
   expect((await site.visit()).body).toBe("up");
 });
 
-test("a failed load for a second browser leaves the first one its page", async () => {
+test.each([522, 503])("a %i for a second browser leaves the first one its page", async (status) => {
   const site = new Site(COVERED);
   const [first, second] = [{ headers: { "Sec-CH-UA": "Chromium" } }, { headers: { DNT: "1" } }];
   await site.visit(first);
-  site.origin = () => new Response("down", { status: 522 });
-  expect((await site.visit(second)).status).toBe(522);
+  site.origin = () => new Response("down", { status, headers: { "Cache-Control": "max-age=60" } });
+  expect((await site.visit(second)).status).toBe(status);
   expect(await site.visit(first)).toMatchObject({ status: 200, body: "1" });
 });
 
