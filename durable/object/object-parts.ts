@@ -84,7 +84,7 @@ export function assembleObject(ctx: DurableObjectState, env: Variables, ports: O
     ownership,
     gate: new TopologyGate({ ownership, find, store }),
     voterGate: new VoterGate({ env, storage, directory, retirement, timers }),
-    standbyHolder: new StandbyHolder({ env, storage, settings, ownership }),
+    standbyHolder: new StandbyHolder({ env, storage, settings, ownership, timers }),
     repairer: new ShardRepairer({ env, storage, settings, ownership, timers }),
     topology: new TopologyWatch({ ownership, read: directory.read, store, timers, ...events }),
   };

@@ -66,7 +66,10 @@ export interface OpenReplica {
 export function openReplica(host: ReplicaHost, identity: ReplicaIdentity, { name, region }: ReplicaView): OpenReplica {
   const { env, settings, ownership, topology, timers, pausedUntilMs, standbyBacklog, restart, scheduleStandbySync } =
     host;
-  const stubs = new KeptStubs((to: ReplicaView) => stubOf(env, to));
+  const stubs = new KeptStubs(
+    (to: ReplicaView) => stubOf(env, to),
+    () => timers.now(),
+  );
   const transport = new RpcTransport(
     memberId(identity),
     stubs,

@@ -4,6 +4,8 @@
 
 import { ExpectedError } from "../../common/expected-error.ts";
 import { log } from "../../common/telemetry/log.ts";
+import { inTime } from "../../common/time/in-time.ts";
+import type { ReplicaTimers } from "../../common/time/port.ts";
 import { firstSlotsOf } from "../../routing/topology/bootstrap-topology.ts";
 import { firstEpochOf } from "../../routing/topology/incarnation.ts";
 import { memberId, parseReplicaName } from "../../routing/topology/replica-name.ts";
@@ -30,12 +32,15 @@ const TAKEN_OVER_KEY = "taken_over";
  * answers.
  */
 const PART_TRIES_MAX = 5;
+/** How long one attempt may take. A lost call may never end, and no replica runs here in the meantime. */
+export const STANDBY_PART_MS_MAX = 20_000;
 
 interface HolderParts {
   readonly env: HaloEnv;
   readonly storage: DurableObjectStorage;
   readonly settings: Pick<ObjectSettings, "HALO_INCARNATION">;
   readonly ownership: Ownership;
+  readonly timers: Pick<ReplicaTimers, "after">;
 }
 
 export class StandbyHolder {
@@ -84,7 +89,7 @@ export class StandbyHolder {
   }
 
   async #takeOver(name: string): Promise<void> {
-    const { env, ownership, settings, storage } = this.#parts;
+    const { env, ownership, settings, storage, timers } = this.#parts;
     const { number, from, abandoned } = settings.HALO_INCARNATION;
     const identity = parseReplicaName(name);
     if (identity === undefined || from === undefined) throw new ExpectedError(`${name} has no standby to take over`);
@@ -98,8 +103,9 @@ export class StandbyHolder {
       if (isAbandoned) return emptyStandbyPart();
       for (let tries = 1; ; tries++) {
         const standby = standbyIn(env, from, source);
-        const reply = await standby.stub.handOver(standby.name, after).then(disposed, (error: unknown) => {
-          if (tries >= PART_TRIES_MAX) throw error;
+        const part = standby.stub.handOver(standby.name, after).then(disposed);
+        const reply = await inTime(part, STANDBY_PART_MS_MAX, timers, async (error) => {
+          if (tries >= PART_TRIES_MAX) throw error ?? new ExpectedError(`the standby in ${from} does not answer`);
         });
         if (reply?.status === "ok") return reply;
       }

@@ -3,6 +3,7 @@
 
 import { ExpectedError } from "../../common/expected-error.ts";
 import { log } from "../../common/telemetry/log.ts";
+import { inTime } from "../../common/time/in-time.ts";
 import type { ReplicaTimers } from "../../common/time/port.ts";
 import { memberId, parseReplicaName } from "../../routing/topology/replica-name.ts";
 import type { ObjectSettings } from "../../settings/read.ts";
@@ -11,6 +12,7 @@ import type { Ownership } from "../shard/host/ownership.ts";
 import { disposed } from "../wire/disposed.ts";
 import type { ShardRepairReply, ShardRepairRequest } from "../wire/shard-repair.ts";
 import { type HaloEnv, stubOf } from "../wire/stubs/namespaces.ts";
+import { STANDBY_PART_MS_MAX } from "./recovery.ts";
 import { type ReadStandby, ShardRepair, type ShardRepairEnd } from "./shard-repair.ts";
 
 /** Key in the object's key-value storage: until when no replica may start. */
@@ -25,7 +27,7 @@ interface ShardRepairerParts {
   readonly storage: DurableObjectStorage;
   readonly settings: Pick<ObjectSettings, "HALO_STANDBY">;
   readonly ownership: Ownership;
-  readonly timers: Pick<ReplicaTimers, "now">;
+  readonly timers: ReplicaTimers;
 }
 
 export class ShardRepairer {
@@ -82,7 +84,7 @@ export class ShardRepairer {
   }
 
   #begin(request: ShardRepairRequest): AsyncGenerator<void, ShardRepairEnd> {
-    const { env, ownership, settings, storage } = this.#parts;
+    const { env, ownership, settings, storage, timers } = this.#parts;
     const identity = parseReplicaName(request.to);
     if (identity === undefined) throw new ExpectedError(`${request.to} is not the name of a replica`);
     const { shard } = identity;
@@ -90,14 +92,14 @@ export class ShardRepairer {
     // A silent standby stops the repair: it may have the only intact copy, which the result would replace.
     const readStandby: ReadStandby | undefined =
       standby &&
-      ((after) =>
-        stubOf(env, standby)
-          .readStandby(standby.name, after)
-          .then(disposed, () => {
-            throw new ExpectedError(
-              `the standby in ${standby.region} does not answer: try again, or set HALO_STANDBY to off`,
-            );
-          }));
+      (async (after) => {
+        const call = stubOf(env, standby).readStandby(standby.name, after).then(disposed);
+        const part = await inTime(call, STANDBY_PART_MS_MAX, timers);
+        if (part !== undefined) return part;
+        throw new ExpectedError(
+          `the standby in ${standby.region} does not answer: try again, or set HALO_STANDBY to off`,
+        );
+      });
     const self = { member: memberId(identity), shard, topology: ownership.view.topology };
     return new ShardRepair(storage, self, request).run(readStandby);
   }

@@ -57,7 +57,9 @@ export function assembleReplica(
   turnEnded: () => void,
 ): ReplicaParts {
   const activity = new ActivityMeter(given.timers);
-  const limited = limitLateCalls(given.transport, given.timers);
+  // A read replica calls a member only because it needs the leader.
+  const needsLatePeers = (): boolean => parts.isReadReplica || parts.driver.isLeaderless || parts.barrier.isPartitioned;
+  const limited = limitLateCalls(given.transport, given.timers, needsLatePeers);
   const ports = { ...given, timers: activity.timers, transport: activity.transport(limited) };
   const { storage, transport, timers } = ports;
   // A read replica's storage lacks its recent entries, so it must keep them.

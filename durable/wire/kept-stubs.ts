@@ -3,26 +3,40 @@
 // The platform limits a chain of calls to a depth of 16, and a new stub inherits the depth of the newest incoming call.
 // With a new stub for each call, objects that keep calling each other would get deeper with every round. A kept stub
 // keeps its depth, and delivers its calls in order. A stub that has failed once always fails, so it is replaced.
+// So is a silent one: if one of its calls is lost, the later ones may wait behind it.
 
 import { disposed } from "./disposed.ts";
 
+/** How long a stub may owe an answer before further calls use a new one. */
+export const SILENT_STUB_MS = 1_000;
+
 export class KeptStubs<Address extends { readonly name: string }, Stub> {
   readonly #create: (to: Address) => Stub;
-  /** By name of the object. Has at most the replicas of the topologies that this instance has seen. */
-  readonly #stubs = new Map<string, Stub>();
+  readonly #now: () => number;
+  /**
+   * By name of the object. Has at most the replicas of the topologies that this instance has seen. `askedMs`: the time of
+   * the first call since the last answer.
+   */
+  readonly #stubs = new Map<string, { readonly stub: Stub; askedMs?: number | undefined }>();
 
-  constructor(create: (to: Address) => Stub) {
+  constructor(create: (to: Address) => Stub, now: () => number) {
     this.#create = create;
+    this.#now = now;
   }
 
   async call<T>(to: Address, run: (stub: Stub) => Promise<T>): Promise<T> {
-    const stub = this.#stubs.get(to.name) ?? this.#create(to);
-    this.#stubs.set(to.name, stub);
+    const nowMs = this.#now();
+    let kept = this.#stubs.get(to.name);
+    if (kept === undefined || nowMs - (kept.askedMs ?? nowMs) >= SILENT_STUB_MS) kept = { stub: this.#create(to) };
+    kept.askedMs ??= nowMs;
+    this.#stubs.set(to.name, kept);
     try {
-      return disposed(await run(stub));
+      const reply = disposed(await run(kept.stub));
+      kept.askedMs = undefined;
+      return reply;
     } catch (error) {
       // Race: an earlier failure may have replaced the stub already.
-      if (this.#stubs.get(to.name) === stub) this.#stubs.delete(to.name);
+      if (this.#stubs.get(to.name) === kept) this.#stubs.delete(to.name);
       throw error;
     }
   }

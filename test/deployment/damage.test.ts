@@ -95,6 +95,17 @@ function repair({ operator }: Cluster, accept: AcceptedLoss = "nothing") {
 
 const hasQuarantine = ({ stored }: ObjectHost) => stored.tables.some((table) => table.startsWith("quarantined"));
 
+test("a repair whose call to the standby is lost fails, and can be repeated", () =>
+  withDamage({ ...ONE, ...WITH_STANDBY }, async (cluster) => {
+    const { deployment } = cluster;
+    for (const voter of await voters(cluster)) damageEverywhere(voter, markOf(200));
+    await expect(cluster.halo.get(keyOf(200))).rejects.toThrow();
+    deployment.onCall = ({ method }) => method === "readStandby" && new Promise(() => {});
+    await expect(repair(cluster)).rejects.toThrow("the standby in enam does not answer");
+    deployment.onCall = () => undefined;
+    expect(await repair(cluster)).toMatchObject({ source: "standby", keys: COUNT });
+  }));
+
 describe("a damaged replica of three", () => {
   test("keeps its data until it has a replacement, and no longer", () =>
     withDamage(THREE, async (cluster) => {

@@ -60,6 +60,7 @@ export const COUNTED = [
   ...SITUATIONS.map((situation) => `progress with a faulty follower: ${situation}` as const),
   "progress with a faulty replica after an idle time",
   "busy leader stayed the leader",
+  "recovery from lost calls",
   // Zombies.
   "zombie",
   "call reached a zombie",

@@ -95,7 +95,10 @@ export class Instance implements Caller {
 
   readonly #label: string;
   readonly #zombieLabel: string;
-  readonly #stubs = new KeptStubs<ReplicaHost, Stub>(() => ({ depth: this.depth }));
+  readonly #stubs = new KeptStubs<ReplicaHost, Stub>(
+    () => ({ depth: this.depth }),
+    () => this.host.world.loop.nowMs,
+  );
   #openWrites: DiskWrite[] = [];
   #pending: Unit[] = [];
   #closedUnits = 0;

@@ -22,6 +22,8 @@ const TIGHT_SHARE = 0.15;
 const LONG_STALL_SHARE = 0.03;
 /** The time of such a storm beside the stall. */
 const AROUND_STALL_MS = 12_000;
+/** Of all worlds on a platform: those whose lost calls never end. */
+const ENDLESS_CALLS_SHARE = 0.3;
 
 /**
  * Resolves the value of `--platform`: the name of a profile, "ideal", or a JSON file. The file is what `halo-cache selftest
@@ -48,7 +50,10 @@ export function onPlatform(
   random: SeededRandom,
 ): SwarmConfig {
   // Little happens until the first replica and then its peers have been created.
-  const placed = { ...world, platform, stormMs: world.stormMs + 2 * platform.create.p50Ms };
+  const stormMs = world.stormMs + 2 * platform.create.p50Ms;
+  // docs/understand/failover.md: if the platform limits open calls, a shard has to wait for the lost ones to end.
+  const keepsLostCalls = platform.openCallsMax === null && random.fork("lost calls").chance(ENDLESS_CALLS_SHARE);
+  const placed = { ...world, platform, stormMs, keepsLostCalls };
   if (hasOwnFaults) return placed;
   if (random.chance(LONG_STALL_SHARE)) return outlastingStall(placed, platform.storageStallMs);
   const faults = { ...world.faults };

@@ -90,6 +90,8 @@ export class Rpc {
   onStep: ((caller: Caller, to: ReplicaHost, label: string) => void) | undefined;
   /** Called when a call is made. */
   onCall: ((caller: Caller, label: string) => void) | undefined;
+  /** Whether lost calls stay open, however long they are silent, and even if the network is whole again. */
+  keepsLostCalls = false;
   readonly #coverage: Coverage;
   readonly #random: SeededRandom;
   readonly #hung = new Set<() => void>();
@@ -129,6 +131,7 @@ export class Rpc {
 
   /** Connections that hang break now: the network is whole again. */
   breakHung(): void {
+    if (this.keepsLostCalls) return;
     for (const broken of this.#hung) this.loop.after(this.#random.between(0, 50), broken);
     this.#hung.clear();
   }
@@ -136,6 +139,7 @@ export class Rpc {
   /** Nobody hears of the call for as long as a connection can be silent. */
   hang(broken: () => void): void {
     this.#hung.add(broken);
+    if (this.keepsLostCalls) return;
     this.loop.after(HANG_MS_MAX, () => {
       if (this.#hung.delete(broken)) broken();
     });

@@ -3,6 +3,7 @@
 
 import { setImmediate } from "node:timers/promises";
 import { isMembershipOf } from "../../durable/raft/membership-plan.ts";
+import { PROBE_MS } from "../../durable/shard/driver/late-peers.ts";
 import { slotOf } from "../../routing/slots.ts";
 import { quorumSize } from "../../routing/topology/quorum.ts";
 import type { Profile } from "../../verification/platform-figures.ts";
@@ -16,6 +17,7 @@ import { Storm } from "./faults.ts";
 import { FaultyReplicaPhase, type PhaseFaultKind, PROGRESS_MS_MAX } from "./faulty-replica.ts";
 import { isExpiringKey, type Operation } from "./history.ts";
 import { demandIdleness } from "./idle.ts";
+import { demandRecovery } from "./lost-calls.ts";
 import { loseHome } from "./lost-home.ts";
 import { demandTidiness, leapAgain } from "./old-worlds.ts";
 import { QuiescentStrikes } from "./quiescent-strikes.ts";
@@ -151,8 +153,9 @@ class SimulationRun {
   }
 
   async #phases(): Promise<void> {
-    const { checks } = this.#world;
+    const { checks, rpc } = this.#world;
     const { onlyFault, transactionStrikeProbability: strikes } = this.#config;
+    rpc.keepsLostCalls = this.#config.keepsLostCalls === true;
     if (onlyFault === undefined) {
       await this.#runStorm();
       if (this.#hasFailed) return;
@@ -166,6 +169,10 @@ class SimulationRun {
     if (!this.#hasFailed) await this.#demandConvergence();
     if (!this.#hasFailed) await this.#demandProgressWithFaultyReplica();
     if (!this.#hasFailed) await this.#demandConvergence();
+    if (!this.#hasFailed && rpc.keepsLostCalls && onlyFault === undefined) {
+      await demandRecovery(this.#world, this.#probers, this.#firstKeys());
+      if (!this.#hasFailed) await this.#demandConvergence();
+    }
     if (this.#hasFailed) return;
     await this.#readEverything();
     for (const shard of this.#shardsInUse) checks.compareStates(shard);
@@ -341,7 +348,8 @@ class SimulationRun {
     this.#healAll();
     const { loop, checks, config } = this.#world;
     const isSlow = config.reshapes || (config.reshards && config.moveLimits !== undefined);
-    const limitMs = isSlow ? RESHAPED_MS_MAX : CONVERGENCE_MS_MAX;
+    // docs/understand/failover.md: a replica that the majority does not need may wait for the next probe.
+    const limitMs = (isSlow ? RESHAPED_MS_MAX : CONVERGENCE_MS_MAX) + (config.keepsLostCalls ? PROBE_MS : 0);
     const deadlineMs = loop.nowMs + limitMs;
     this.#world.endQuiet();
     await loop.run(loop.nowMs + CONVERGENCE_STEP_MS);
@@ -392,7 +400,10 @@ class SimulationRun {
   }
 
   async #demandRest(): Promise<void> {
-    const { loop, checks, hosts } = this.#world;
+    const { loop, checks, hosts, rpc } = this.#world;
+    // An open call keeps its object in memory, and would hide any other work that has not ended.
+    rpc.keepsLostCalls = false;
+    rpc.breakHung();
     // The standby's alarm may start new work up to `seconds` after the last request.
     await loop.run(loop.nowMs + REST_MS_MAX + 1_000 * (this.#config.standby?.seconds ?? 0));
     if (this.#hasFailed) return;

@@ -19,7 +19,7 @@ import { type ReplicaView, TopologyView } from "../../routing/topology/topology-
 import { CallCounts } from "../../worker/shards/call-counts.ts";
 import type { WriteOptions } from "../../worker/shards/operations.ts";
 import { SimClock } from "../support/clock.ts";
-import { type CutMode, HANG_MS_MAX, Network } from "../support/network.ts";
+import { type CutMode, Network } from "../support/network.ts";
 import { SeededRandom } from "../support/random.ts";
 import { BitRot } from "./bit-rot.ts";
 import { connectionLost } from "./call-errors.ts";
@@ -249,21 +249,21 @@ export class World {
   }
 
   #askDirectory<T>(caller: Caller, answerOf: () => T): Promise<T> {
-    const { loop, network } = this;
+    const { loop, network, rpc } = this;
     this.checks.idle.billed(caller.name, "makes a call", "to the Directory");
     return new Promise((resolve, reject) => {
+      const fail = () => reject(connectionLost());
       const send = (from: string, to: string, arrive: () => void): void => {
         const fate = network.fate(from, to, "other");
         if (fate.kind === "delivered") loop.after(fate.delayMs, arrive);
-        else
-          loop.after(fate.kind === "refused" ? fate.delayMs : HANG_MS_MAX, () =>
-            reject(new Error("no way to the Directory")),
-          );
+        else if (fate.kind === "refused") loop.after(fate.delayMs, fail);
+        else rpc.hang(fail);
       };
       caller.whenGateOpens(() => {
         const outgoing = caller.fault?.outgoing;
         if (outgoing !== undefined) {
-          loop.after(outgoing === "hang" ? HANG_MS_MAX : 0, () => reject(connectionLost()));
+          if (outgoing === "hang") rpc.hang(fail);
+          else loop.after(0, fail);
           return;
         }
         send(caller.name, DIRECTORY, () => {

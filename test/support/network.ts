@@ -65,7 +65,7 @@ interface Link {
   cloggedUntilMs: number;
 }
 
-/** A connection whose other end is silent for so long is taken down by the runtime. */
+/** How long a lost call stays open, unless a run says otherwise. Cloudflare does not publish that time. */
 export const HANG_MS_MAX = 20_000;
 
 /** A refused connection answers faster than a message travels. */

@@ -47,6 +47,11 @@ export class Contact {
     this.#deps = deps;
   }
 
+  /** Whether the last check has reached no majority, and this replica's state is too old for weaker reads. */
+  get isPartitioned(): boolean {
+    return this.#wasPartitioned && this.#ageAt(this.#deps.ports.timers.now()) >= EVENTUAL_AGE_MS_MAX;
+  }
+
   /**
    * Whether a weaker read of these keys needs a check first. A scan has none. Race: the follower of a quiescent group lacks
    * the last extension of a sliding lifetime. Its misses would extend nothing, so the value would end while it is read.

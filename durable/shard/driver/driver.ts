@@ -13,7 +13,7 @@ import { interimHardState, type Ready } from "../../raft/ready.ts";
 import { LIMIT_REASONS } from "../../wire/limit-refusal.ts";
 import type { PeerMessage } from "../../wire/peer-message.ts";
 import type { ReplicaTransport } from "../host/ports.ts";
-import { PeerCalls } from "./peer-calls.ts";
+import { CALL_DEADLINE_MS, PeerCalls } from "./peer-calls.ts";
 import { PeerCompatibility } from "./peer-compatibility.ts";
 import { Replication } from "./replication.ts";
 
@@ -106,6 +106,8 @@ export class Driver {
   #failed = false;
   #limit: StorageLimit | undefined;
   #retryWritesMs = 0;
+  /** Since when this replica has looked for a leader. Undefined: it knows one, or has not needed one. */
+  #leaderlessSinceMs: number | undefined;
   /** Number of calls made to other replicas. */
   callsSent = 0;
 
@@ -134,6 +136,11 @@ export class Driver {
     return this.#calls.size;
   }
 
+  /** Whether this replica has looked for a leader for longer than the election after a single failure takes. */
+  get isLeaderless(): boolean {
+    return this.#timers.now() - (this.#leaderlessSinceMs ?? Number.POSITIVE_INFINITY) >= CALL_DEADLINE_MS;
+  }
+
   /** The limit that keeps this replica from writing (raft/read-only.ts). Undefined: none is known. */
   get limit(): StorageLimit | undefined {
     return this.#limit;
@@ -159,6 +166,8 @@ export class Driver {
       this.#pump(nowMs);
       this.#hooks.turnEnded();
       this.#pump(nowMs);
+      if (this.core.status.leader !== undefined) this.#leaderlessSinceMs = undefined;
+      else if (!this.core.status.quiescent) this.#leaderlessSinceMs ??= nowMs;
     } catch (error) {
       this.#failed = true;
       this.#hooks.fatal(error);
@@ -319,9 +328,7 @@ export class Driver {
         // Race: the platform sheds a pre-vote to a leader that is only busy. That leader gets the time of a silent one,
         // in which its next append ends the campaign.
         if (message.kind === "pre_vote" && Object(error).overloaded === true) return;
-        // The call may fail at once, while this turn still runs. Turns do not nest, so the report waits for the end of
-        // this turn.
-        queueMicrotask(() => this.backgroundTurn((nowMs) => this.replication.reportUnreachable(message.to, nowMs)));
+        this.backgroundTurn((nowMs) => this.replication.reportUnreachable(message.to, nowMs));
       },
     );
   }

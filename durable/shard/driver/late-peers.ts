@@ -2,8 +2,11 @@
 // object only six open calls. Calls to one stalled member must not use up those that the other members need.
 // Platform-free.
 //
-// Invariant: no call to a late peer starts while two are open. A further call waits for the peer's next answer, so a
-// short delay loses no message. It fails once the peer has been silent for CALL_DEADLINE_MS.
+// Invariant: while two calls to a late peer are open, only a probe starts. Any other call waits for the peer's next
+// answer, so a short delay loses no message. It fails once the peer has been silent for CALL_DEADLINE_MS.
+//
+// Race: the open calls are lost and never end, at both ends of a link. Each end would wait for the other, so one call
+// in each interval leaves as a probe. The interval is short only if this replica cannot work without a late peer.
 //
 // Race: the open calls wait at a stalled instance that the platform has replaced. A call from the peer shows that it
 // runs again, so they no longer count. This happens once per silence, because the link may work in one direction only.
@@ -15,37 +18,59 @@ import type { ReplicaTransport } from "../host/ports.ts";
 import { CALL_DEADLINE_MS } from "./peer-calls.ts";
 
 export const LATE_CALLS_MAX = 2;
-/** After this long without an answer, open calls no longer count. They may never end. Reported stalls are shorter. */
-export const FORGET_CALLS_MS = 120_000;
+/** The time between two probes. The longest reported stall, of 80 s, then adds only one call. */
+export const PROBE_MS = 60_000;
+/** The same if this replica needs its late peers. Two of these intervals and an election take less than five seconds. */
+export const URGENT_PROBE_MS = 1_500;
+/**
+ * Maximum number of open and waiting calls to one peer, beside one probe in each PROBE_MS. Otherwise calls to a frozen
+ * peer could fill the memory. Urgent probes reach it after about a minute and a half.
+ */
+export const OPEN_CALLS_MAX = 64;
 
 class Peer {
+  readonly #timers: ReplicaTimers;
+  readonly #isNeeded: () => boolean;
   /** The open calls that are newer than the newest answered one. An older one may be lost, and the peer still be well. */
   #open: object[] = [];
   /** Since when the peer owes an answer. */
   #silentSinceMs = 0;
+  #lastCallMs = 0;
   /** The calls that no longer count because the peer has called. Forgotten when any other call ends, or one is answered. */
   #cleared: object[] = [];
   readonly #roundTripMs = new RecentMinimum();
   /** Starts or fails the calls that wait, in order. */
   readonly #waiting: ((error?: unknown) => void)[] = [];
 
-  call<T>(timers: ReplicaTimers, start: () => Promise<T>): Promise<T> {
-    const nowMs = timers.now();
-    if (nowMs - this.#silentSinceMs >= FORGET_CALLS_MS) this.#open = [];
+  constructor(timers: ReplicaTimers, isNeeded: () => boolean) {
+    this.#timers = timers;
+    this.#isNeeded = isNeeded;
+  }
+
+  call<T>(start: () => Promise<T>): Promise<T> {
+    const nowMs = this.#timers.now();
     if (this.#open.length === 0) this.#silentSinceMs = nowMs;
-    if (this.#isAtLimit(nowMs)) {
-      return new Promise((resolve, reject) => {
-        this.#waiting.push((error) => (error === undefined ? resolve(this.call(timers, start)) : reject(error)));
-        if (nowMs - this.#silentSinceMs >= CALL_DEADLINE_MS) this.#release(new Error("the replica does not answer"));
-      });
-    }
+    const isSilent = nowMs - this.#silentSinceMs >= CALL_DEADLINE_MS;
+    if (isSilent && this.#waiting.length > 0) this.#release(new Error("the replica does not answer"));
+    const isFull = this.#open.length + this.#waiting.length >= OPEN_CALLS_MAX;
+    if (!isFull && !this.#isAtLimit(nowMs)) return this.#send(start, nowMs);
+    const probeMs = !isFull && this.#isNeeded() ? URGENT_PROBE_MS : PROBE_MS;
+    if (nowMs - this.#lastCallMs >= probeMs) return this.#send(start, nowMs);
+    if (isFull || isSilent) return Promise.reject(new Error("the replica does not answer"));
+    return new Promise((resolve, reject) => {
+      this.#waiting.push((error) => (error === undefined ? resolve(this.call(start)) : reject(error)));
+    });
+  }
+
+  #send<T>(start: () => Promise<T>, nowMs: number): Promise<T> {
+    this.#lastCallMs = nowMs;
     const open = {};
     const call = start();
     this.#open.push(open);
     call.then(
       () => {
         this.#cleared = [];
-        this.#silentSinceMs = timers.now();
+        this.#silentSinceMs = this.#timers.now();
         this.#roundTripMs.note(this.#silentSinceMs - nowMs);
         this.#open.splice(0, this.#open.indexOf(open) + 1);
         this.#release();
@@ -83,13 +108,20 @@ export interface LimitedTransport extends ReplicaTransport {
   calledBy(from: string): void;
 }
 
-/** Returns the same transport, with the limit for late peers. */
-export function limitLateCalls(transport: ReplicaTransport, timers: ReplicaTimers): LimitedTransport {
+/**
+ * Returns the same transport, with the limit for late peers. `needsLatePeers`: whether this replica cannot work with the
+ * peers that answer. The limit then protects nothing.
+ */
+export function limitLateCalls(
+  transport: ReplicaTransport,
+  timers: ReplicaTimers,
+  needsLatePeers = () => false,
+): LimitedTransport {
   const peers = new Map<string, Peer>();
   const call = <T>(to: string, start: () => Promise<T>): Promise<T> => {
-    const peer = peers.get(to) ?? new Peer();
+    const peer = peers.get(to) ?? new Peer(timers, needsLatePeers);
     peers.set(to, peer);
-    return peer.call(timers, start);
+    return peer.call(start);
   };
   return {
     send: (message) => call(message.to, () => transport.send(message)),

@@ -7,28 +7,17 @@
  */
 export const CALL_DEADLINE_MS = 1_000;
 
-/**
- * Maximum number of open calls to one peer, lost ones included. Otherwise calls to a frozen peer could fill the memory.
- */
-export const OPEN_CALLS_MAX = 64;
-
-interface OpenCall {
-  readonly sinceMs: number;
-  givenUp: boolean;
-}
-
 export class PeerCalls {
-  readonly #open = new Map<string, Set<OpenCall>>();
+  /** By peer: the calls that have neither settled nor been given up. late-peers.ts limits their number. */
+  readonly #awaited = new Map<string, Set<{ readonly sinceMs: number }>>();
+  #size = 0;
 
   /** Number of calls that have not settled, lost ones included. */
   get size(): number {
-    return [...this.#open.values()].reduce((sum, calls) => sum + calls.size, 0);
+    return this.#size;
   }
 
-  /**
-   * Starts a call. `onLost` runs if the call fails, or at once if too many calls are open. A call that passes its
-   * deadline is reported by `expire` instead.
-   */
+  /** Starts a call. `onLost` runs if the call fails. A call that passes its deadline is reported by `expire` instead. */
   start<T>(
     to: string,
     nowMs: number,
@@ -36,22 +25,19 @@ export class PeerCalls {
     onAnswer: (answer: T) => void,
     onLost: (error?: unknown) => void,
   ): void {
-    const calls = this.#open.get(to) ?? new Set<OpenCall>();
-    this.#open.set(to, calls);
-    if (calls.size >= OPEN_CALLS_MAX) {
-      onLost();
-      return;
-    }
-    const open: OpenCall = { sinceMs: nowMs, givenUp: false };
-    calls.add(open);
+    const calls = this.#awaited.get(to) ?? new Set();
+    const open = { sinceMs: nowMs };
+    this.#awaited.set(to, calls.add(open));
+    this.#size++;
     call().then(
       (answer) => {
+        this.#size--;
         calls.delete(open);
         onAnswer(answer);
       },
       (error) => {
-        calls.delete(open);
-        if (!open.givenUp) onLost(error);
+        this.#size--;
+        if (calls.delete(open)) onLost(error);
       },
     );
   }
@@ -59,11 +45,11 @@ export class PeerCalls {
   /** Gives up the calls to peers that have missed a deadline, and returns those peers. */
   expire(nowMs: number): readonly string[] {
     const lost: string[] = [];
-    for (const [to, calls] of this.#open) {
-      if (![...calls].some(({ givenUp, sinceMs }) => !givenUp && nowMs - sinceMs >= CALL_DEADLINE_MS)) continue;
+    for (const [to, calls] of this.#awaited) {
+      if (![...calls].some(({ sinceMs }) => nowMs - sinceMs >= CALL_DEADLINE_MS)) continue;
       // All calls to the peer count as lost. Otherwise each would expire by itself, and the leader would try the peer
       // again each time.
-      for (const call of calls) call.givenUp = true;
+      calls.clear();
       lost.push(to);
     }
     return lost;

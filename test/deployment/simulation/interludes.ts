@@ -12,6 +12,7 @@ import { flipBit } from "./faults/objects.ts";
 import { runCron } from "./faults/operations.ts";
 import type { Storm } from "./faults/storm.ts";
 import { namesOf } from "./faults/strike.ts";
+import { loseCalls } from "./lost-calls.ts";
 import { listedOf, votersOf } from "./topologies.ts";
 import type { World } from "./world.ts";
 
@@ -85,6 +86,8 @@ export const INTERLUDES = {
   },
 
   cancellation: async (world, storm, random) => (await catchUp(world, storm)) && cancelResize(world, random),
+
+  lost_calls: async (world, storm, random) => (await catchUp(world, storm)) && loseCalls(world, random),
 
   /** The only replica of a shard is damaged, and the operator repairs it from the standby. */
   async repair(world, storm, random) {

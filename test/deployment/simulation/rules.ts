@@ -27,6 +27,7 @@ export const RULES = [
   "a call succeeds with a disturbance",
   "a lock call survives a failover",
   "a KV call survives a failover",
+  "a shard recovers from lost calls",
   "a strong read is current",
   "a bounded read keeps its bound",
   "an eventual read has an age limit",

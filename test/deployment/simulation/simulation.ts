@@ -118,6 +118,7 @@ async function run(world: World, storm: Storm, workloads: readonly Workload[]): 
       recovery: 2,
       cancellation: world.settings.HALO_SHARDS.max > world.settings.HALO_SHARDS.min ? 2 : 0,
       replacement: world.settings.HALO_REPLICAS === 1 ? 0 : 2,
+      lost_calls: world.settings.HALO_REPLICAS === 1 ? 0 : 4,
       repair: world.settings.HALO_REPLICAS === 1 ? 3 : 0,
     };
     const interlude = drawVariant<keyof typeof INTERLUDES>(random, weights);
@@ -155,7 +156,7 @@ function describe(world: World, workloads: readonly string[], kinds: readonly Fa
   const { HALO_TOKEN: _, ...variables } = world.deployment.variables;
   const settings = Object.entries(variables).map(([name, value]) => `${name.slice(5)}=${value.slice(0, 120)}`);
   return [
-    `workloads: ${workloads.join(", ")}; faults: ${kinds.join(", ") || "none"}`,
+    `workloads: ${workloads.join(", ")}; faults: ${kinds.join(", ") || "none"}; lost calls end after ${world.deployment.infrastructure.hangMs} ms`,
     `edges: ${world.edges.map(({ machine, connection }) => `${machine} (${connection})`).join(", ")}`,
     `settings: ${settings.join(" ")}; clock skew: ${world.skewMs} ms${world.isScaledDown ? "; scaled down" : ""}`,
   ].join("\n");

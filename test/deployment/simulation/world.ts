@@ -86,6 +86,7 @@ export class World {
       skewMs: this.skewMs,
     });
     infrastructure.network.isCalm = true;
+    if (random.fork("lost calls").chance(0.5)) infrastructure.hangMs = Number.POSITIVE_INFINITY;
     this.deployment = new Deployment(time, variables, infrastructure);
     this.deployment.releaseOf = () => releaseOf(this.isScaledDown, false);
     this.deployment.servers.set(new URL(ORIGIN).host, (request, from) => from.fetch(request, Scope.running));

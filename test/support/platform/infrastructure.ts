@@ -51,6 +51,8 @@ export class Infrastructure {
   readonly network: Network;
   readonly zone: Map<string, Caches>;
   readonly random: SeededRandom;
+  /** How long a lost call stays open. Infinite: it never ends. */
+  hangMs = HANG_MS_MAX;
   /** How far a machine's clock is ahead, by the time since the start. It may change by a few percent of that time. */
   offsetOf = (machine: string): ((atMs: number) => number) => {
     const offsetMs = this.#skewMs && this.random.fork(machine).between(0, this.#skewMs);
@@ -94,13 +96,13 @@ export class Infrastructure {
   /** Resolves when the message has arrived. Rejects when its connection breaks. */
   send(from: string, to: string, distanceMs: number, message: unknown): Promise<void> {
     const fate = this.network.fate(from, to, "other");
-    if (fate.kind !== "delivered") return this.breakAfter(fate.kind === "lost" ? HANG_MS_MAX : fate.delayMs);
+    if (fate.kind !== "delivered") return this.breakAfter(fate.kind === "lost" ? this.hangMs : fate.delayMs);
     const delayMs = distanceMs + fate.delayMs + this.#transferMs(from, to, message);
     return new Promise((resolve) => this.#time.after(delayMs, resolve));
   }
 
   breakAfter(ms: number): Promise<never> {
-    return new Promise((_, reject) => this.#time.after(ms, () => reject(connectionLost())));
+    return new Promise((_, reject) => Number.isFinite(ms) && this.#time.after(ms, () => reject(connectionLost())));
   }
 
   /** The bytes queue behind earlier ones, at the sender and at the receiver. */

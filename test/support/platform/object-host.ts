@@ -10,6 +10,8 @@ import { ALARM_KEY, createPlatformTables, lacksFormat, objectStorage, readKey, t
 
 /** An instance without calls and timers leaves memory after this long. */
 export const HIBERNATE_AFTER_MS = STEADY_PROFILE.hibernateAfterMs;
+/** Its own open calls keep an otherwise idle instance in memory for this long (Durable Objects' pricing page). */
+const HELD_BY_CALLS_MS = 15 * 60_000;
 /** A failed alarm is repeated this often, with a pause that doubles. */
 const ALARM_RETRIES = 6;
 const ALARM_RETRY_MS = 2_000;
@@ -372,8 +374,12 @@ class Instance implements Caller {
     if (changes.includes(ALARM_KEY)) this.#host.watchAlarm();
   }
 
+  get #isWorking(): boolean {
+    return this.#incoming.size > 0 || this.#scope.hasTimers;
+  }
+
   get #isInUse(): boolean {
-    return this.#incoming.size > 0 || this.#outgoing > 0 || this.#scope.hasTimers;
+    return this.#isWorking || this.#outgoing > 0;
   }
 
   #bill(): void {
@@ -384,8 +390,12 @@ class Instance implements Caller {
     this.#bill();
     this.#cancelHibernation();
     if (!this.isAlive) return;
-    this.#cancelHibernation = this.#ports.time.after(HIBERNATE_AFTER_MS, () => {
-      if (this.#isInUse) return;
+    const { time } = this.#ports;
+    this.#cancelHibernation = time.after(HIBERNATE_AFTER_MS, () => {
+      if (this.#isInUse) {
+        this.#cancelHibernation = time.after(HELD_BY_CALLS_MS, () => this.#isWorking || this.end());
+        return;
+      }
       this.#host.hibernations++;
       this.end();
     });

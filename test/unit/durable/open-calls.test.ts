@@ -1,16 +1,22 @@
 // What the platform limits between objects: the number of open calls, and the depth of a chain of calls.
 
 import { describe, expect, test, vi } from "vitest";
-import { FORGET_CALLS_MS, LATE_CALLS_MAX, limitLateCalls } from "../../../durable/shard/driver/late-peers.ts";
+import {
+  LATE_CALLS_MAX,
+  limitLateCalls,
+  OPEN_CALLS_MAX,
+  PROBE_MS,
+  URGENT_PROBE_MS,
+} from "../../../durable/shard/driver/late-peers.ts";
 import { CALL_DEADLINE_MS } from "../../../durable/shard/driver/peer-calls.ts";
-import { KeptStubs } from "../../../durable/wire/kept-stubs.ts";
+import { KeptStubs, SILENT_STUB_MS } from "../../../durable/wire/kept-stubs.ts";
 import type { Pong } from "../../../durable/wire/peer-message.ts";
 import { settle } from "../../support/manual-clock.ts";
 
 const PONG: Pong = { term: 1, lastIndex: 0 };
 const LATE_MS = 100;
 
-function peers() {
+function peers(areNeeded = false) {
   const clock = { nowMs: 0 };
   const started: { to: string; answer(): void; fail(): void }[] = [];
   const results: string[] = [];
@@ -20,7 +26,7 @@ function peers() {
       started.push({ to, answer: () => resolve(PONG), fail: () => reject(new Error("gone")) });
     });
   const timers = { now: () => clock.nowMs, after: () => () => undefined };
-  const transport = limitLateCalls({ send: unused, sendSnapshotPart: unused, ping }, timers);
+  const transport = limitLateCalls({ send: unused, sendSnapshotPart: unused, ping }, timers, () => areNeeded);
   const call = (count: number, to = "b") => {
     for (let at = 0; at < count; at++) {
       transport.ping(to).then(
@@ -72,7 +78,7 @@ describe("a late peer", () => {
     call(1);
     await settle();
     expect([started.length, results]).toEqual([LATE_CALLS_MAX, Array(5).fill("failed")]);
-    clock.nowMs = FORGET_CALLS_MS;
+    clock.nowMs = LATE_MS + PROBE_MS;
     call(1);
     expect(started).toHaveLength(LATE_CALLS_MAX + 1);
   });
@@ -112,6 +118,28 @@ describe("a late peer", () => {
     }
   });
 
+  test("gets one probe a minute if the replica can work without it", () => {
+    const { clock, started, call } = latePeer();
+    for (; clock.nowMs < 3.5 * PROBE_MS; clock.nowMs += LATE_MS) call(1);
+    expect(started).toHaveLength(LATE_CALLS_MAX + 3);
+  });
+
+  test("race: gets urgent probes if the replica needs it, and one a minute beyond the limit on open calls", () => {
+    const { clock, started, call } = peers(true);
+    for (; clock.nowMs < 10.5 * URGENT_PROBE_MS; clock.nowMs += LATE_MS) call(1);
+    expect(started).toHaveLength(LATE_CALLS_MAX + 10);
+    for (; clock.nowMs < OPEN_CALLS_MAX * URGENT_PROBE_MS + 2 * PROBE_MS; clock.nowMs += LATE_MS) call(1);
+    expect(started).toHaveLength(OPEN_CALLS_MAX + 2);
+  });
+
+  test("has a limited number of open and waiting calls", async () => {
+    const [prompt, late] = [peers(), latePeer()];
+    prompt.call(OPEN_CALLS_MAX + 1);
+    late.call(OPEN_CALLS_MAX - 5);
+    await settle();
+    expect([prompt.started.length, prompt.results, late.results]).toEqual([OPEN_CALLS_MAX, ["failed"], ["failed"]]);
+  });
+
   test("is not one that is far away, nor one that has answered after lost calls", async () => {
     const { clock, started, call } = peers();
     call(3);
@@ -126,7 +154,13 @@ describe("a late peer", () => {
 describe("kept stubs", () => {
   test("keep two objects that call each other at their first depth", async () => {
     let incomingDepth = 1;
-    const objects = [0, 1].map(() => new KeptStubs(() => ({ depth: incomingDepth + 1 })));
+    const objects = [0, 1].map(
+      () =>
+        new KeptStubs(
+          () => ({ depth: incomingDepth + 1 }),
+          () => 0,
+        ),
+    );
     for (let round = 0; round < 40; round++) {
       await objects[round % 2]?.call({ name: "other" }, async ({ depth }) => (incomingDepth = depth));
     }
@@ -135,13 +169,35 @@ describe("kept stubs", () => {
 
   test("dispose each reply, because a relayed one would keep the caller from hibernating", async () => {
     const reply = { [Symbol.dispose]: vi.fn() };
-    expect(await new KeptStubs(() => 1).call({ name: "b" }, async () => reply)).toBe(reply);
+    expect(
+      await new KeptStubs(
+        () => 1,
+        () => 0,
+      ).call({ name: "b" }, async () => reply),
+    ).toBe(reply);
     expect(reply[Symbol.dispose]).toHaveBeenCalledOnce();
+  });
+
+  test("race: replace a silent stub, because later calls may wait behind a lost one", async () => {
+    let [created, nowMs] = [0, 0];
+    const stubs = new KeptStubs(
+      () => ++created,
+      () => nowMs,
+    );
+    const to = { name: "b" };
+    await stubs.call(to, async () => undefined);
+    for (nowMs of [5 * SILENT_STUB_MS, 6 * SILENT_STUB_MS - 1]) void stubs.call(to, () => new Promise(() => {}));
+    expect(created).toBe(1);
+    nowMs++;
+    expect(await stubs.call(to, async (stub) => stub)).toBe(2);
   });
 
   test("race: a late failure of a replaced stub does not drop its successor", async () => {
     let created = 0;
-    const stubs = new KeptStubs(() => ++created);
+    const stubs = new KeptStubs(
+      () => ++created,
+      () => 0,
+    );
     const to = { name: "b" };
     let failLate: (error: Error) => void = () => undefined;
     const late = stubs.call(to, () => new Promise((_, reject) => (failLate = reject)));

@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import type { ReplicaStorage } from "../../../durable/persistence/port/replica-storage.ts";
 import type { RaftNode } from "../../../durable/raft/raft-node.ts";
 import { ReadQueue, WAITING_READS_MAX } from "../../../durable/shard/access/read-queue.ts";
-import { CALL_DEADLINE_MS, OPEN_CALLS_MAX, PeerCalls } from "../../../durable/shard/driver/peer-calls.ts";
+import { CALL_DEADLINE_MS, PeerCalls } from "../../../durable/shard/driver/peer-calls.ts";
 import { Ownership } from "../../../durable/shard/host/ownership.ts";
 import type { ReplicaTransport } from "../../../durable/shard/host/ports.ts";
 import {
@@ -183,20 +183,6 @@ describe("open calls", () => {
     fail(new Error("gone"));
     await settle();
     expect(call.lost).toBe(0);
-  });
-
-  test("to a peer that never answers are limited, lost ones included", () => {
-    const calls = new PeerCalls();
-    let made = 0;
-    const never = () => {
-      made++;
-      return new Promise(() => undefined);
-    };
-    for (let at = 0; at < OPEN_CALLS_MAX; at++) start(calls, never);
-    calls.expire(CALL_DEADLINE_MS);
-    const refused = start(calls, never);
-    expect(made).toBe(OPEN_CALLS_MAX);
-    expect(refused.lost).toBe(1);
   });
 });
 
