@@ -13,6 +13,7 @@ import { ExpectedError } from "../../common/expected-error.ts";
 import { invariant } from "../../common/invariant.ts";
 import { logIfUnexpected, reported } from "../../common/telemetry/error-log.ts";
 import { log } from "../../common/telemetry/log.ts";
+import { inTime } from "../../common/time/in-time.ts";
 import { createTimers } from "../../common/time/timers.ts";
 import type { Demand } from "../../routing/autopilot/demand.ts";
 import type { Bounds, Memory } from "../../routing/autopilot/memory.ts";
@@ -60,6 +61,8 @@ const REFUSED_WRITES_MAX = 256;
 const AUTOPILOT_KEY = "autopilot";
 const DECISIONS_KEY = "decisions";
 const STARTED_KEY = "started";
+/** How long the log line of a new cluster waits for the name of the former one. A lost call may never end. */
+const FORMER_NAME_WAIT_MS = 30_000;
 const NEWEST_CLUSTER_KEY = "newest_cluster";
 const PAUSED_KEY = "paused_until";
 /** Present once the Directory has stored its first topology. */
@@ -218,7 +221,7 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
   async #noteStart(): Promise<void> {
     const { cluster } = this.#config;
     const atMs = this.#timers.now();
-    const newest = await exchangeClusterName(this.env, cluster).catch(() => null);
+    const newest = await inTime(exchangeClusterName(this.env, cluster), FORMER_NAME_WAIT_MS, this.#timers, () => null);
     const formerCluster = newest === null || newest === cluster ? undefined : newest;
     const message =
       "an empty cluster starts; if you expected data, undo the last edit of HALO_CLUSTER or HALO_JURISDICTION";

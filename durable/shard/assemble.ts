@@ -58,8 +58,10 @@ export function assembleReplica(
 ): ReplicaParts {
   const activity = new ActivityMeter(given.timers);
   // A read replica calls a member only because it needs the leader.
-  const needsLatePeers = (): boolean => parts.isReadReplica || parts.driver.isLeaderless || parts.barrier.isPartitioned;
-  const limited = limitLateCalls(given.transport, given.timers, needsLatePeers);
+  const isNeeded = (peer: string): boolean =>
+    parts.isReadReplica ||
+    ((driver.isLeaderless || parts.barrier.isPartitioned) && core.status.membership.voters.includes(peer));
+  const limited = limitLateCalls(given.transport, given.timers, isNeeded);
   const ports = { ...given, timers: activity.timers, transport: activity.transport(limited) };
   const { storage, transport, timers } = ports;
   // A read replica's storage lacks its recent entries, so it must keep them.

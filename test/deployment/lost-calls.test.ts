@@ -1,7 +1,7 @@
 // Calls between objects are lost, and never end. Once the network works again, so must the objects.
 
 import { expect, test } from "vitest";
-import { LATE_CALLS_MAX, OPEN_CALLS_MAX, PROBE_MS } from "../../durable/shard/driver/late-peers.ts";
+import { LATE_CALLS_MAX, PROBE_MS, URGENT_PROBES_MAX } from "../../durable/shard/driver/late-peers.ts";
 import { standbysSchema } from "../../worker/admin/admin-schemas.ts";
 import { sweep } from "../support/effort.ts";
 import { cutLinks, LOSS_MS_MAX, RECOVERY_MS_MAX } from "../support/lost-calls.ts";
@@ -91,7 +91,9 @@ test("in a longer loss, open calls grow by one a minute beyond their limit, and 
   withCluster(SITE, async (cluster) => {
     await begin(cluster);
     const isLost = ({ from, to, method }: ObjectCall) => isVoter(from) && isVoter(to) && method !== "ask";
-    expect(await lose(cluster, isLost, () => writeFor(cluster, 4 * MINUTE_MS))).toBeLessThanOrEqual(OPEN_CALLS_MAX + 2);
+    expect(await lose(cluster, isLost, () => writeFor(cluster, 4 * MINUTE_MS))).toBeLessThanOrEqual(
+      LATE_CALLS_MAX + URGENT_PROBES_MAX + 2,
+    );
     expect(await msUntilWritten(cluster)).toBeLessThan(PROBE_MS + RECOVERY_MS_MAX);
   }));
 
@@ -130,7 +132,9 @@ test("a read replica follows its leader again", () =>
       (await reader.get("key")) === value && time.nowMs - startMs < 100;
     expect(await repeat(cluster, MINUTE_MS, () => isNear("first"))).toBeLessThan(MINUTE_MS);
     const isLost = (call: ObjectCall) => isBetweenObjects(call) && [call.from, call.to].some(isCopy);
-    await lose(cluster, isLost, () => repeat(cluster, 20_000, () => write(cluster).then(() => isNear("later"))));
+    await lose(cluster, isLost, () => repeat(cluster, LOSS_MS_MAX, () => write(cluster).then(() => isNear("later"))));
+    // An isolate that has met the loss avoids the read replica for a while, and reads from the voters.
+    deployment.endEdges();
     expect(await repeat(cluster, MINUTE_MS, () => isNear("later"))).toBeLessThan(RECOVERY_MS_MAX);
   }));
 

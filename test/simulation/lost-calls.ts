@@ -31,10 +31,11 @@ export async function demandRecovery(
   const connectedMs = loop.nowMs + loss.ms;
   let hasRecovered = false;
   const write = async (): Promise<void> => {
+    const startMs = loop.nowMs;
     const isWritten = (await prober.probe(key)).outcome === "ok";
-    hasRecovered = isWritten && loop.nowMs > connectedMs;
+    hasRecovered = isWritten && startMs >= connectedMs;
     if (hasRecovered) loop.stop();
-    else loop.after(isWritten ? PAUSE_MS : RETRY_MS, () => write().catch(checks.failed));
+    else loop.after(isWritten && loop.nowMs < connectedMs ? PAUSE_MS : RETRY_MS, () => write().catch(checks.failed));
   };
   world.note("network", "calls between objects are lost");
   write().catch(checks.failed);

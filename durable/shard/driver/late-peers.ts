@@ -22,10 +22,9 @@ export const LATE_CALLS_MAX = 2;
 export const PROBE_MS = 60_000;
 /** The same if this replica needs its late peers. Two of these intervals and an election take less than five seconds. */
 export const URGENT_PROBE_MS = 1_500;
-/**
- * Maximum number of open and waiting calls to one peer, beside one probe in each PROBE_MS. Otherwise calls to a frozen
- * peer could fill the memory. Urgent probes reach it after about a minute and a half.
- */
+/** Maximum number of open urgent probes to one peer in one outage. They last for a minute and a half. */
+export const URGENT_PROBES_MAX = 60;
+/** With this many open and waiting calls to one peer, only probes start. Otherwise a frozen peer could fill the memory. */
 export const OPEN_CALLS_MAX = 64;
 
 class Peer {
@@ -36,6 +35,7 @@ class Peer {
   /** Since when the peer owes an answer. */
   #silentSinceMs = 0;
   #lastCallMs = 0;
+  #urgentProbes = 0;
   /** The calls that no longer count because the peer has called. Forgotten when any other call ends, or one is answered. */
   #cleared: object[] = [];
   readonly #roundTripMs = new RecentMinimum();
@@ -54,12 +54,25 @@ class Peer {
     if (isSilent && this.#waiting.length > 0) this.#release(new Error("the replica does not answer"));
     const isFull = this.#open.length + this.#waiting.length >= OPEN_CALLS_MAX;
     if (!isFull && !this.#isAtLimit(nowMs)) return this.#send(start, nowMs);
-    const probeMs = !isFull && this.#isNeeded() ? URGENT_PROBE_MS : PROBE_MS;
-    if (nowMs - this.#lastCallMs >= probeMs) return this.#send(start, nowMs);
+    if (this.#maybeProbe(nowMs)) return this.#send(start, nowMs);
     if (isFull || isSilent) return Promise.reject(new Error("the replica does not answer"));
     return new Promise((resolve, reject) => {
       this.#waiting.push((error) => (error === undefined ? resolve(this.call(start)) : reject(error)));
     });
+  }
+
+  #maybeProbe(nowMs: number): boolean {
+    this.checkNeed();
+    const isUrgent = this.#isNeeded() && this.#urgentProbes < URGENT_PROBES_MAX;
+    // The clock may have jumped back.
+    const isDue = Math.abs(nowMs - this.#lastCallMs) >= (isUrgent ? URGENT_PROBE_MS : PROBE_MS);
+    if (isDue && isUrgent) this.#urgentProbes++;
+    return isDue;
+  }
+
+  /** Race: an outage ends without this peer, and two followers never call each other. The next outage needs all probes. */
+  checkNeed(): void {
+    if (this.#urgentProbes > 0 && !this.#isNeeded()) this.#urgentProbes = 0;
   }
 
   #send<T>(start: () => Promise<T>, nowMs: number): Promise<T> {
@@ -70,6 +83,7 @@ class Peer {
     call.then(
       () => {
         this.#cleared = [];
+        this.#urgentProbes = 0;
         this.#silentSinceMs = this.#timers.now();
         this.#roundTripMs.note(this.#silentSinceMs - nowMs);
         this.#open.splice(0, this.#open.indexOf(open) + 1);
@@ -79,6 +93,7 @@ class Peer {
         // Race: cleared calls fail one by one. If each failure allowed two new calls, their number would keep doubling.
         this.#cleared = this.#cleared.includes(open) ? this.#cleared.filter((other) => other !== open) : [];
         this.#open = this.#open.filter((other) => other !== open);
+        this.#urgentProbes = Math.min(this.#urgentProbes, this.#open.length + this.#cleared.length);
         this.#release(new Error("the connection to the replica broke"));
       },
     );
@@ -109,17 +124,17 @@ export interface LimitedTransport extends ReplicaTransport {
 }
 
 /**
- * Returns the same transport, with the limit for late peers. `needsLatePeers`: whether this replica cannot work with the
- * peers that answer. The limit then protects nothing.
+ * Returns the same transport, with the limit for late peers. `isNeeded`: whether this replica needs a late peer, because it
+ * cannot work with those that answer.
  */
 export function limitLateCalls(
   transport: ReplicaTransport,
   timers: ReplicaTimers,
-  needsLatePeers = () => false,
+  isNeeded: (peer: string) => boolean = () => false,
 ): LimitedTransport {
   const peers = new Map<string, Peer>();
   const call = <T>(to: string, start: () => Promise<T>): Promise<T> => {
-    const peer = peers.get(to) ?? new Peer(timers, needsLatePeers);
+    const peer = peers.get(to) ?? new Peer(timers, () => isNeeded(to));
     peers.set(to, peer);
     return peer.call(start);
   };
@@ -127,6 +142,9 @@ export function limitLateCalls(
     send: (message) => call(message.to, () => transport.send(message)),
     sendSnapshotPart: (part) => call(part.to, () => transport.sendSnapshotPart(part)),
     ping: (to) => call(to, () => transport.ping(to)),
-    calledBy: (from) => peers.get(from)?.calledUs(timers.now()),
+    calledBy(from) {
+      peers.get(from)?.calledUs(timers.now());
+      for (const peer of peers.values()) peer.checkNeed();
+    },
   };
 }

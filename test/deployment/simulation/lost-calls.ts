@@ -18,13 +18,14 @@ export async function loseCalls(world: World, random: SeededRandom): Promise<boo
   const topology = world.topologies.current(space.home);
   if (topology === undefined) return true;
   const visits: Promise<void>[] = [];
+  // When the last successful write began. One that began earlier may have been committed during the loss.
   let writtenMs = Number.NEGATIVE_INFINITY;
   // A deletion needs a commit too, and succeeds in a full shard.
   const write = () =>
     world.visit(async (visit) => {
       const spec = { label: "delete", space, needs: [KEY], kind: "write" } as const;
-      const { outcome } = await visit.call(spec, () => visit.client(space).delete(KEY));
-      if (outcome === "ok") writtenMs = world.nowMs;
+      const { outcome, startMs } = await visit.call(spec, () => visit.client(space).delete(KEY));
+      if (outcome === "ok") writtenMs = Math.max(writtenMs, startMs);
     });
   const writeFor = async (ms: number, everyMs: number, isDone = () => false) => {
     for (const endMs = world.nowMs + ms; world.nowMs < endMs && !isDone(); ) {
@@ -41,9 +42,9 @@ export async function loseCalls(world: World, random: SeededRandom): Promise<boo
   await writeFor(loss.ms, random.logarithmic(1_000, 8_000));
   const [restore, connectedMs] = [loss.reconnect(), world.nowMs];
   world.note("fault ends", `a majority is connected, without ${loss.away.join(", ") || "exception"}`);
-  await writeFor(RECOVERY_MS_MAX, WRITE_EVERY_MS, () => writtenMs > connectedMs);
+  await writeFor(RECOVERY_MS_MAX, WRITE_EVERY_MS, () => writtenMs >= connectedMs);
   world.judged("a shard recovers from lost calls");
-  if (writtenMs <= connectedMs)
+  if (writtenMs < connectedMs)
     world.violation("containment", "slow recovery", `no write within ${RECOVERY_MS_MAX} ms after lost calls`);
   restore();
   disturbance.untilMs = world.nowMs;

@@ -7,6 +7,7 @@ import {
   OPEN_CALLS_MAX,
   PROBE_MS,
   URGENT_PROBE_MS,
+  URGENT_PROBES_MAX,
 } from "../../../durable/shard/driver/late-peers.ts";
 import { CALL_DEADLINE_MS } from "../../../durable/shard/driver/peer-calls.ts";
 import { KeptStubs, SILENT_STUB_MS } from "../../../durable/wire/kept-stubs.ts";
@@ -16,7 +17,7 @@ import { settle } from "../../support/manual-clock.ts";
 const PONG: Pong = { term: 1, lastIndex: 0 };
 const LATE_MS = 100;
 
-function peers(areNeeded = false) {
+function peers(isNeeded = () => false) {
   const clock = { nowMs: 0 };
   const started: { to: string; answer(): void; fail(): void }[] = [];
   const results: string[] = [];
@@ -26,7 +27,7 @@ function peers(areNeeded = false) {
       started.push({ to, answer: () => resolve(PONG), fail: () => reject(new Error("gone")) });
     });
   const timers = { now: () => clock.nowMs, after: () => () => undefined };
-  const transport = limitLateCalls({ send: unused, sendSnapshotPart: unused, ping }, timers, () => areNeeded);
+  const transport = limitLateCalls({ send: unused, sendSnapshotPart: unused, ping }, timers, isNeeded);
   const call = (count: number, to = "b") => {
     for (let at = 0; at < count; at++) {
       transport.ping(to).then(
@@ -124,12 +125,23 @@ describe("a late peer", () => {
     expect(started).toHaveLength(LATE_CALLS_MAX + 3);
   });
 
-  test("race: gets urgent probes if the replica needs it, and one a minute beyond the limit on open calls", () => {
-    const { clock, started, call } = peers(true);
+  test("race: gets urgent probes if the replica needs it, and one a minute beyond their limit", () => {
+    const { clock, started, call } = peers(() => true);
     for (; clock.nowMs < 10.5 * URGENT_PROBE_MS; clock.nowMs += LATE_MS) call(1);
     expect(started).toHaveLength(LATE_CALLS_MAX + 10);
-    for (; clock.nowMs < OPEN_CALLS_MAX * URGENT_PROBE_MS + 2 * PROBE_MS; clock.nowMs += LATE_MS) call(1);
-    expect(started).toHaveLength(OPEN_CALLS_MAX + 2);
+    for (; clock.nowMs < URGENT_PROBES_MAX * URGENT_PROBE_MS + 2.5 * PROBE_MS; clock.nowMs += LATE_MS) call(1);
+    expect(started).toHaveLength(LATE_CALLS_MAX + URGENT_PROBES_MAX + 2);
+  });
+
+  test("race: gets urgent probes again in a later outage, although the first one has ended without its answer", () => {
+    let isNeeded = true;
+    const { clock, started, call, calledBy } = peers(() => isNeeded);
+    for (; clock.nowMs < 2 * PROBE_MS; clock.nowMs += LATE_MS) call(1);
+    isNeeded = false;
+    calledBy("leader");
+    isNeeded = true;
+    call(1);
+    expect(started).toHaveLength(LATE_CALLS_MAX + URGENT_PROBES_MAX + 1);
   });
 
   test("has a limited number of open and waiting calls", async () => {
