@@ -64,6 +64,16 @@ test.each([522, 503])("a %i for a second browser leaves the first one its page",
   expect(await site.visit(first)).toMatchObject({ status: 200, body: "1" });
 });
 
+test.each([429, 503])("a cacheable %i with a Vary of its own leaves the other variants in place", async (status) => {
+  const site = new Site(COVERED);
+  const visit = (language: string) => site.visit({ headers: { "Accept-Language": language } });
+  await visit("en");
+  await visit("de");
+  site.origin = () => new Response("down", { status, headers: { "Cache-Control": "max-age=60", Vary: "Accept" } });
+  for (const language of ["fr", "fr", "fr"]) expect((await visit(language)).status).toBe(status);
+  expect([(await visit("en")).body, (await visit("de")).body]).toEqual(["1", "2"]);
+});
+
 describe.each([{ tags: ["pages"] }, { all: true }] as const)("after a soft purge of %j", (scope) => {
   const CHROME = { "Accept-Language": "en", "Sec-CH-UA": "Chromium" };
   const FIREFOX = { "Accept-Language": "de", DNT: "1" };
