@@ -347,7 +347,7 @@ async function notePageKeys({ out }: Session, { key = [], prefix = [], soft }: P
     out.note(`  ${partial.map((one) => `--prefix ${quoted(`${one} `)}`).join(" ")}`);
   }
   if (advised.length === 0) return;
-  out.note("No cached page was purged, because its key is not its URL. To purge pages, repeat the command with:");
+  out.note("A URL purges no cached page, because a page has another key. To purge pages, repeat the command with:");
   out.note(`  ${advised.join(" ")}`);
   out.note(`For pages of the proxy, use the origin's URL, and pass --namespace ${PROXY_NAMESPACE}.`);
 }
