@@ -64,6 +64,8 @@ const namesIn = async (kv: KVNamespace) => (await kv.list()).keys.map(({ name })
 const UPLOADS_MAX = 2;
 let uploads = 0;
 
+const READS_IN_A_ROW = 10;
+
 const app = new Hono<{ Bindings: Env }>()
   .onError((error, c) => c.json(String(error)))
   .get("/write", async ({ env, executionCtx, json }) => {
@@ -85,7 +87,12 @@ const app = new Hono<{ Bindings: Env }>()
     await env.SESSIONS.put("setting", "1");
     let isDone = false;
     const traffic = Array.from({ length: 8 }, async () => {
-      while (!isDone) await env.SESSIONS.get("setting");
+      for (let reads = 1; !isDone; reads++) {
+        await env.SESSIONS.get("setting");
+        // Race: local workerd runs no timer while calls within its process follow each other without a pause. An object
+        // that waits for a timer would then exceed the 30 s of `blockConcurrencyWhile`.
+        if (reads % READS_IN_A_ROW === 0) await scheduler.wait(1);
+      }
     });
     const loaded = await Promise.all(Array.from({ length: 20 }, (_, at) => own.Room.getByName(`${at}`).load()));
     isDone = true;
