@@ -20,6 +20,11 @@ type Interlude = (world: World, storm: Storm, random: SeededRandom) => Promise<b
 
 /** A replacement takes three health checks. On the free plan, a shard may be examined only in every second one. */
 const REPLACEMENT_RUNS_MAX = 6;
+/**
+ * Voters that cannot reach their standby wake up for each retry (docs/operate/runbooks/standby-behind.md). Days of that
+ * would take many minutes to simulate, so a day ends after this many calls.
+ */
+const DAILY_RETRIES_MAX = 300;
 
 export const INTERLUDES = {
   async hibernation(world, storm, random) {
@@ -30,7 +35,7 @@ export const INTERLUDES = {
   },
   /** The outages that last get replicas replaced. */
   hour: (world, storm) => idleWithCron(world, storm, CRON_MS),
-  days: (world, storm) => idleWithCron(world, storm, 22 * HOUR_MS),
+  days: (world, storm) => idleWithCron(world, storm, 22 * HOUR_MS, DAILY_RETRIES_MAX),
 
   /** The main home is lost for good, at a time when its standbys must have everything. */
   async recovery(world, storm, random) {
@@ -114,9 +119,9 @@ export const INTERLUDES = {
   },
 } satisfies Record<string, Interlude>;
 
-async function idleWithCron(world: World, storm: Storm, everyMs: number): Promise<boolean> {
+async function idleWithCron(world: World, storm: Storm, everyMs: number, retriesMax?: number): Promise<boolean> {
   for (let run = 0; run < 4; run++) {
-    if (!(await idle(world, everyMs))) break;
+    if (!(await idle(world, everyMs, retriesMax))) break;
     storm.strike();
     await runCron(world);
   }

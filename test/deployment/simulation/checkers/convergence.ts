@@ -44,9 +44,13 @@ async function activityIn(world: World, ms: number): Promise<{ readonly calls: n
   return { calls: world.deployment.sentCalls - callsBefore, rows: rowsNow() - rowsBefore };
 }
 
-/** Lets `ms` pass without clients, or more if work goes on. Returns false as soon as it finds work that does not end. */
-export async function idle(world: World, ms: number): Promise<boolean> {
+/**
+ * Lets `ms` pass without clients, or more if work goes on. Returns false as soon as it finds work that does not end.
+ * During an outage, it ends early after `retriesMax` calls at the allowed rate.
+ */
+export async function idle(world: World, ms: number, retriesMax = Number.POSITIVE_INFINITY): Promise<boolean> {
   const endMs = world.nowMs + ms;
+  let retries = 0;
   for (let busyMinutes = 0, stepMs = MINUTE_MS; world.nowMs < endMs || busyMinutes > 0; ) {
     const { calls, rows } = await activityIn(world, stepMs);
     const shards = topologiesOf(world).reduce((sum, [, topology]) => sum + topology.shards.length, 0);
@@ -60,6 +64,8 @@ export async function idle(world: World, ms: number): Promise<boolean> {
       world.violation("convergence", isMoving ? "moves never rest" : "never idle", message);
       return false;
     }
+    if (!isBusy && world.health.hasOutage(world.nowMs, world.nowMs)) retries += calls;
+    if (retries > retriesMax) break;
     stepMs = isBusy ? MINUTE_MS : Math.max(MINUTE_MS, Math.min(2 * stepMs, endMs - world.nowMs));
   }
   return true;

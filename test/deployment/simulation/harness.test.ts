@@ -1,0 +1,79 @@
+// Tests the simulation's own rules on prepared situations, because a seed's situation changes with every new draw.
+
+import { expect, test } from "vitest";
+import { IS_FULL_EFFORT } from "../../support/effort.ts";
+import { VirtualTime } from "../../support/platform/virtual-time.ts";
+import type { Call } from "./call.ts";
+import { LoadRules } from "./calm/load-rules.ts";
+import type { Fill } from "./calm/loads.ts";
+import { Site } from "./calm/site.ts";
+import { HOUR_MS } from "./checkers/convergence.ts";
+import { Storm } from "./faults/storm.ts";
+import { INTERLUDES } from "./interludes.ts";
+import { World } from "./world.ts";
+
+async function withWorld(run: (world: World) => Promise<void>): Promise<void> {
+  const time = new VirtualTime();
+  const uninstall = time.install(1);
+  const world = new World(1, time);
+  try {
+    await time.until(run(world));
+  } finally {
+    world.deployment.close();
+    uninstall();
+  }
+}
+
+/** Records a strong call that has waited for Halo, and has then returned the value of its own loader. */
+function fallback({ world, space }: Site, isolate: object, startMs: number, waitMs: number): Fill {
+  const endMs = startMs + waitMs;
+  const call: Call<{ text: string }> = {
+    ...{ label: "fill", space, needs: "home", kind: "write", edge: "edge", isolate, startMs, endMs },
+    ...{ callsAtStart: 0, callsAtEnd: 0, outcome: "ok", value: { text: "own" }, error: undefined },
+    ...{ hidden: [], exhausted: undefined },
+  };
+  world.calls.push(call);
+  const loads = [{ text: "own", startMs: endMs, endMs, isLate: false }];
+  const settled = { call, startMs, endMs, settledMs: endMs, isolate };
+  return { ...settled, consistency: "strong", options: { tags: [] }, hasWaitUntil: false, loads };
+}
+
+test.each([
+  { when: "after 1.5 s of a slow start", waitMs: 1_500, isRight: true },
+  { when: "earlier in a slow start", waitMs: 1_499, isRight: false },
+  { when: "without a slow start", waitMs: 1_750, isQuick: true, isRight: false },
+  { when: "once its isolate has waited 1.5 s", waitMs: 500, earlier: "own", isRight: true },
+  { when: "once another isolate has waited 1.5 s", waitMs: 500, earlier: "other", isRight: false },
+])("a calm seed lets a call load a fresh value $when: $isRight", ({ waitMs, isQuick, earlier, isRight }) =>
+  withWorld(async (world) => {
+    const [site, isolate, { nowMs }] = [new Site(world, world.random), {}, world];
+    const key = { ...site.page, name: "value" };
+    const written = { startMs: nowMs - 1_000, endMs: nowMs - 1_000 };
+    key.model.write(written, [site.written("stored", { ttlMs: HOUR_MS, tags: [] }, written)]);
+    if (!isQuick) world.disturb({ kind: "slow_start", machines: [], effect: "delay" }, 5_000);
+    if (earlier !== undefined) fallback(site, earlier === "own" ? isolate : {}, nowMs, 1_500);
+    new LoadRules(site, key).judge([fallback(site, isolate, nowMs + 1_000, waitMs)], false);
+    expect(world.violations[0]?.kind).toBe(isRight ? undefined : "calm: a fresh value runs no loader");
+  }),
+);
+
+test.runIf(IS_FULL_EFFORT)("idle days are cut short only while a voter repeats a failed sync", () =>
+  withWorld(async (world) => {
+    const { deployment } = world;
+    const standby = { HALO_HOME: "weur", HALO_STANDBY: "eeur", HALO_STANDBY_SECONDS: "60" };
+    deployment.setVariables({ ...standby, HALO_SHARDS: "1", HALO_REPLICAS: "1" });
+    const hoursAfterWrite = async () => {
+      await deployment.client().increment("n");
+      const startMs = world.nowMs;
+      await INTERLUDES.days(world, new Storm(world, []));
+      return (world.nowMs - startMs) / HOUR_MS;
+    };
+    expect(await hoursAfterWrite()).toBeGreaterThanOrEqual(88);
+    for (const object of world.objects.filter(({ region }) => region === "eeur")) {
+      object.stop();
+      world.disturb({ kind: "crash", machines: [object.name], effect: "outage" });
+    }
+    expect(await hoursAfterWrite()).toBeLessThan(24);
+    expect(world.violations).toEqual([]);
+  }),
+);
