@@ -32,10 +32,13 @@ export class LeaseWait {
   /** Whether to ask again after this answer. `hasStaleValue`: the caller can use its value if the load is slow. */
   continues({ state, value, untilMs }: Lookup, hasStaleValue: boolean): boolean {
     if (state !== "pending" && (state !== "held" || (value !== undefined && value.stale !== "accepted"))) return false;
+    // The edge has ended the request early, because the leader is silent. Only a short request notices an outage in time.
+    if (untilMs === 0) this.nextMs = 1;
+    else this.#leases.add(untilMs);
     // A shard with too many waiting callers answers at once. Counting the whole wait limits the number of requests.
     this.#waitedMs = Math.max(this.#waitedMs + this.nextMs, nowMs() - this.#startMs);
     // Race: repeated purges revoke one lease after another, so that no load is ever stored.
-    const isFutile = this.#leases.add(untilMs).size > AWAITED_LOADS_MAX;
+    const isFutile = this.#leases.size > AWAITED_LOADS_MAX;
     const limitMs = this.#limitMs ?? (isFutile ? 0 : hasStaleValue ? STALE_WAIT_MS : WAIT_MS_MAX);
     const leftMs = Math.max(0, Math.min(limitMs, WAIT_MS_MAX) - this.#waitedMs);
     this.nextMs = Math.ceil(Math.min(Math.max(2 * this.nextMs, POLL_MS_MIN), POLL_MS_MAX, leftMs));

@@ -142,6 +142,36 @@ test("a caller with a value for errors returns it if Halo fails during its wait,
     { staleIfErrorMs: 60_000 },
   ));
 
+describe.each(LEVELS)("a caller at the level %j whose leader falls silent", (consistency) => {
+  /** Makes the leader silent for `silentMs`, from the first long call after `waitedMs`. Returns the time since then. */
+  const waitThrough = (waitedMs: number, silentMs: number) =>
+    withCluster(ONE_SHARD, async (cluster) => {
+      const { deployment, halo, time } = cluster;
+      await halo.set("other", 1);
+      void halo.getOrSet("k", () => time.pass(40_000).then(() => "loaded"), { leaseMs: 60_000 });
+      await time.pass(100);
+      const { ended } = request(cluster, (own) => own.getOrSet("k", () => "own", { consistency }));
+      await time.pass(waitedMs);
+      let sinceMs = 0;
+      deployment.onCall = (call) => {
+        if (isLongCall(call)) sinceMs ||= time.nowMs;
+        return call.from === "edge" && time.nowMs < sinceMs + silentMs && new Promise(() => {});
+      };
+      const { value } = await time.until(ended);
+      return { value, ms: time.nowMs - sinceMs };
+    });
+
+  test.each([3_000, 6_000, 20_000])("race: falls back in time after a wait of %i ms", async (waitedMs) => {
+    const { value, ms } = await waitThrough(waitedMs, 60_000);
+    expect(value).toBe("own");
+    expect(ms).toBeLessThanOrEqual(4_000 + 1_750);
+  });
+
+  test("goes on waiting if only one long call is lost", async () => {
+    expect((await waitThrough(20_000, 1_000)).value).toBe("loaded");
+  });
+});
+
 test("race: a purge from before the adoption of a lease does not refuse the adopter's value", () =>
   withCluster(ONE_SHARD, async ({ deployment, halo, time }) => {
     await halo.set("other", 1);

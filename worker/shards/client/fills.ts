@@ -27,6 +27,8 @@ import { idOf, sharedRefusal, taken } from "./shared-reads.ts";
 export const HELD_MS = 4_000;
 /** The long call ends this much earlier, so that its reply renews `held` in time. */
 const REPLY_MS = 500;
+/** A caller's next poll arrives within this time. */
+const NEXT_POLL_MS = 100;
 /** The pause after the shard has refused a long call. */
 const REFUSED_MS = 500;
 /** After this many calls, a fill no longer waits. The longest wait needs nine long calls. */
@@ -144,6 +146,10 @@ export class Fills {
     // The long call outlives its sender's wait. If its request is killed, a follower takes over (../following.ts).
     background?.(call);
     const result = await inTime(call, ms, timers);
+    // Race: the leader falls silent during a long poll. Its caller would notice that only at the end of this poll or the next.
+    const isSilent = result === undefined && heldMs() <= NEXT_POLL_MS && (this.#loadOf(key) ?? load) === load;
+    if (options.isPoll && (isSilent || result?.status === "unavailable"))
+      return this.#shared(options, pendingOf(load.held, 0));
     if (result === undefined) return isLast ? this.#afterWait(options, load) : undefined;
     // The isolate still relies on `held`, because the calls of its fills would only add to the load.
     if (result.status === "overloaded") await pause(Math.min(leftMs(), REFUSED_MS), timers);
@@ -155,12 +161,7 @@ export class Fills {
 
   /** Answers a fill whose time is up. Undefined: only the leader can say whether the lease is still held. */
   #afterWait(options: FillOptions, { held }: Load): Result | undefined {
-    const pending = {
-      ...held,
-      level: "eventual",
-      fill: { state: "pending", untilMs: held.fill?.untilMs ?? 0 },
-    } as const;
-    const answer = withinBound(options, held) ?? (options.isPoll ? pending : undefined);
+    const answer = withinBound(options, held) ?? (options.isPoll ? pendingOf(held) : undefined);
     return answer && this.#shared(options, answer);
   }
 
@@ -201,6 +202,11 @@ export class Fills {
   #shared({ key, countLabel }: FillOptions, answer: DatedFill): DatedFill {
     return { ...taken(this.#context.counts, key, answer, fillCountsAsHit(answer, countLabel)), isShared: true };
   }
+}
+
+/** An `untilMs` of 0 says that the leader no longer confirms the lease, so the next poll should be short. */
+function pendingOf(held: DatedFill, untilMs = held.fill?.untilMs ?? 0): DatedFill {
+  return { ...held, level: "eventual", fill: { state: "pending", untilMs } };
 }
 
 /** Race: the reply with the lease was lost, and its holder or its adopter asks again. Only its own call gets that lease. */

@@ -273,12 +273,24 @@ describe("fills of a key that another caller loads", () => {
 
   it("ask by themselves if the long call is lost", async () => {
     const { fill, calls, clock } = await whileHeld();
-    void fill({ waitMs: 30_000, isPoll: true });
+    void fill({ waitMs: 30_000 });
     await clock.pass(HELD_MS - 1);
     expect(calls).toMatchObject([LONG_CALL]);
     await clock.pass(1);
     expect(calls).toMatchObject([LONG_CALL, OWN_CALL]);
   });
+
+  it.each([HELD_MS - 50, 30_000])(
+    "race: end a poll of %i ms as unconfirmed if the long call is lost",
+    async (waitMs) => {
+      const { fill, calls, clock } = await whileHeld();
+      const startedMs = clock.nowMs;
+      expect(await clock.until(fill({ waitMs, isPoll: true }))).toMatchObject({
+        fill: { state: "pending", untilMs: 0 },
+      });
+      expect([clock.nowMs - startedMs, calls]).toMatchObject([Math.min(waitMs, HELD_MS), [LONG_CALL]]);
+    },
+  );
 
   it("pause after the shard has refused the long call for overload, and then repeat it", async () => {
     const { fill, calls, clock, answer } = await whileHeld();
