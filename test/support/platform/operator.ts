@@ -181,12 +181,12 @@ export class Operator {
   }
 
   /** Makes every object outside `region` unreachable, and deploys the variables that `halo-cache recover` would set. */
-  async loseHomeAndRecover(region: Region): Promise<void> {
+  async loseHomeAndRecover(region: Region, { keepsIsolates = false } = {}): Promise<void> {
     for (const object of this.#deployment.objects.values()) {
       if (object.region !== region && homeOfObject(object.name) === undefined) object.stop();
     }
     const { incarnation, homeSetting } = await this.admin.read(`/admin/v1/standbys?region=${region}`, standbysSchema);
-    this.#deployment.deploy(variablesFor(incarnation + 1, region, [], homeSetting));
+    this.#deployment.deploy(variablesFor(incarnation + 1, region, [], homeSetting), { keepsIsolates });
   }
 
   /** Returns the body of the reply. Throws unless its status is 200. */
