@@ -21,7 +21,7 @@ import {
   writeConfiguration,
 } from "./project/configuration.ts";
 import { placeOf } from "./project/environments.ts";
-import { deployWithWrangler, isBuiltByVite } from "./project/wrangler.ts";
+import { deploymentAdvice, deployWithWrangler, isBuiltByVite } from "./project/wrangler.ts";
 import type { Session } from "./session.ts";
 import { parseNumber } from "./shard-arguments.ts";
 import { formatCount, formatDuration, plural } from "./terminal/units.ts";
@@ -202,7 +202,10 @@ async function change(
   const after = editedText(configuration, changes);
   if (after !== undefined) return writeConfiguration(configuration, after);
   const lines = Object.entries(variables).map(([name, value]) => `${name} = "${value}"`);
-  throw new CliError(EXIT.failed, `the configuration is not changed: set ${lines.join(", ")}, and deploy it`);
+  throw new CliError(
+    EXIT.failed,
+    `the configuration is not changed: set ${lines.join(", ")}, then ${deploymentAdvice(configuration.file)}`,
+  );
 }
 
 /** Always set. The others already have the right value if they are absent. */

@@ -9,6 +9,7 @@ import { clusterOf } from "../../settings/cluster.ts";
 import { readSetting, readSettings, SETTING_NAMES, type Settings } from "../../settings/read.ts";
 import { unknownVariables } from "../../settings/unknown.ts";
 import { CliError } from "../exit.ts";
+import { codeUpdates } from "../init/code-updates.ts";
 import { EXPORT_LINE, importNameIn, kvLines, SEPARATE_CRON } from "../init/entry-lines.ts";
 import { hasTestPool, oldWrangler } from "../init/old-tools.ts";
 import { bindingsIn, KV_ENTRYPOINT, lastStepOf } from "../init/replace-kv.ts";
@@ -76,6 +77,7 @@ export async function checkConfiguration(written: Configuration, environment?: s
       exported(config, entry),
       await scheduled(config, entry, found.file),
       ...invocationLogs(config, found.file, environment),
+      ...updateStrategy(config, found.file, environment),
       ...secrets,
     ];
     const hasHealthCheck = cronsOf(config).length > 0;
@@ -200,6 +202,15 @@ function invocationLogs(config: Config, file: string, environment: string | unde
   const line = lineFor(file, [{ path: ["observability", ...field], value: false }]);
   const text = "each call to an object writes an invocation log, which can cost more than the cache";
   return [warn("invocation logs", text, `set ${line}${environment === undefined ? "" : ` for ${environment}`}`)];
+}
+
+/** Warns only of what the user can change and has not chosen, so that --strict can pass. */
+function updateStrategy(config: Config, file: string, environment: string | undefined): Check[] {
+  // Wrangler has resolved the environment, but the advice must name its place in the file.
+  const found = codeUpdates(file, environment === undefined ? config : { env: { [environment]: config } }, environment);
+  if (found === undefined) return [];
+  const { text, advice } = found;
+  return [advice === undefined ? pass("code updates", text) : warn("code updates", text, advice)];
 }
 
 function cronsOf(config: Config): readonly unknown[] {

@@ -7,7 +7,7 @@ import { usageError } from "../exit.ts";
 import { devRegistries } from "../local/dev-registries.ts";
 import { usesVite } from "../project/cf.ts";
 import { isCf } from "../project/cf-lines.ts";
-import { type Change, type Config, fieldAt } from "../project/change.ts";
+import { type Change, type Config, changed, fieldAt } from "../project/change.ts";
 import { type Configuration, configurationsIn, lineFor, refuseObsolete } from "../project/configuration.ts";
 import { readEntry } from "../project/entry.ts";
 import {
@@ -26,6 +26,7 @@ import { isBuiltByVite, runnableDate } from "../project/wrangler.ts";
 import type { Session } from "../session.ts";
 import { asksForHttp, chooseSize, type InitOptions, nameProblem, type Questions } from "./answers.ts";
 import { cfCommand } from "./cf.ts";
+import { canSetStrategy, codeUpdateNotes } from "./code-updates.ts";
 import { DATE_TESTED } from "./compatibility.ts";
 import { pendingNotes } from "./other-environments.ts";
 import { consoleCommand, evictionNotes, type Plan, planConfiguration, relocationNotes } from "./plan.ts";
@@ -60,7 +61,7 @@ export async function planBeside(
   const isOpen = options.http ?? (isNew && (await asksForHttp(questions)));
   const changes = [
     ...accountChanges(app, config, environment),
-    ...missingParts(config, { environment, variables }),
+    ...missingParts(config, { environment, variables, canSetStrategy: canSetStrategy(worker.file) }),
     ...(isOpen ? requiredSecret(config, environment) : []),
     ...(await kvChanges(worker, environment, kv)),
   ];
@@ -79,6 +80,7 @@ export async function planBeside(
     },
     notes: [
       ...(isNew ? evictionNotes(options) : relocationNotes(current, variables)),
+      ...codeUpdateNotes(worker.file, changed(config, changes) ?? config, environment),
       ...(app?.config === undefined ? [] : bindingNotes(app.config, environment)),
       ...(secrets?.notes ?? []),
       ...kv.notes,

@@ -14,6 +14,7 @@ import type { Session } from "../session.ts";
 import { asksForHttp, chooseSize, type InitOptions, nameProblem, Questions } from "./answers.ts";
 import { planBeside } from "./beside.ts";
 import { cfCommand, planForCf } from "./cf.ts";
+import { canSetStrategy, codeUpdateNotes } from "./code-updates.ts";
 import { chooseForDate } from "./early-date.ts";
 import { BASE_PATH, cronFor, entryLines } from "./entry-lines.ts";
 import { checkTools, hasTestPool } from "./old-tools.ts";
@@ -76,7 +77,7 @@ async function planInside(
   const isOpen = options.http ?? (entry.isHalo || (isNew && (await asksForHttp(questions))));
 
   const crons = listAt(valueIn(config, environment, "triggers"), ["crons"]);
-  const wanted = { environment, variables, cron: cronFor(entry, crons) };
+  const wanted = { environment, variables, cron: cronFor(entry, crons), canSetStrategy: canSetStrategy(found.file) };
   const secret = isOpen ? requiredSecret(config, environment) : [];
   const own = [...name, ...date.changes, ...missingParts(config, wanted), ...secret];
   const changes = [...own, ...shieldEnvironments(config, own), ...kv.changes];
@@ -98,6 +99,7 @@ async function planInside(
       ...(isNew && !entry.isHalo ? [OBJECTS_NOTE] : []),
       ...(undeclaredClasses(config, environment).length > 0 && !entry.isHalo ? [ROLLBACK_NOTE] : []),
       ...(isNew ? evictionNotes(options) : relocationNotes(current, variables)),
+      ...codeUpdateNotes(found.file, after, environment),
       ...(losesLogs && edits.length > 0 ? [LOGS_NOTE] : []),
       ...environmentNotes(config, after, environment),
       ...(hasOtherTriggers ? [TRIGGERS_NOTE] : []),

@@ -2,7 +2,14 @@
 // Wrangler. Cloudflare's Vitest integration also brings its own Wrangler, which may be older.
 
 import { usageError } from "../exit.ts";
-import { installWrangler, isSupportedWrangler, manifestOf, runnableDate, WRANGLER_MIN } from "../project/wrangler.ts";
+import {
+  installWrangler,
+  isAtLeast,
+  manifestOf,
+  runnableDate,
+  WRANGLER_IMMEDIATE_MIN,
+  WRANGLER_MIN,
+} from "../project/wrangler.ts";
 import { DATE_MIN } from "./compatibility.ts";
 
 const POOLS = ["@cloudflare/vitest-plugin", "@cloudflare/vitest-pool-workers"];
@@ -18,7 +25,7 @@ export interface OldWrangler {
 /** `file`: the configuration. Undefined: the project has a supported Wrangler, or none. */
 export function oldWrangler(file: string): OldWrangler | undefined {
   const version = manifestOf(file, "wrangler")?.version;
-  if (version === undefined || isSupportedWrangler(version)) return undefined;
+  if (version === undefined || isAtLeast(version, WRANGLER_MIN)) return undefined;
   return {
     text: `Wrangler ${version} is installed, and Halo supports ${WRANGLER_MIN} or later`,
     advice: `run \`${installWrangler(file)}\``,
@@ -42,10 +49,22 @@ export function hasTestPool(file: string): boolean {
   return POOLS.some((pool) => manifestOf(file, pool) !== undefined);
 }
 
+/**
+ * Returns a package whose Wrangler does not know `code_update_strategy`. Such a Wrangler refuses the whole configuration
+ * if `durable_objects` has only that field. Undefined: there is none.
+ */
+export function toolWithoutStrategy(file: string): string | undefined {
+  return ["wrangler", ...POOLS, "@cloudflare/vite-plugin"].find((name) => {
+    const manifest = manifestOf(file, name);
+    const version = name === "wrangler" ? manifest?.version : manifest?.dependencies?.wrangler;
+    return version !== undefined && !isAtLeast(version, WRANGLER_IMMEDIATE_MIN);
+  });
+}
+
 function testPoolNotes(file: string): readonly string[] {
   return POOLS.flatMap((pool) => {
     const version = manifestOf(file, pool)?.dependencies?.wrangler;
-    if (version === undefined || isSupportedWrangler(version)) return [];
+    if (version === undefined || isAtLeast(version, WRANGLER_MIN)) return [];
     return [
       `Your tests run on Wrangler ${version}, which comes with ${pool}. Halo needs ${WRANGLER_MIN} or later, ` +
         "so they may fail to start: install the latest @cloudflare/vitest-plugin.",

@@ -3,7 +3,7 @@
 
 import { textOf } from "../../settings/read.ts";
 import { type Change, type Config, fieldAt, isObject } from "../project/change.ts";
-import { copyOfInherited, ownPlaceOf, placeOf, valueIn } from "../project/environments.ts";
+import { copyOfInherited, ownPlaceOf, placeOf, valueIn, workerNameOf } from "../project/environments.ts";
 import { dateRemedies, flagsBreakTests, TESTS_PROBLEM } from "./compatibility.ts";
 
 /** Classes of Halo's Durable Objects. The entry file exports them. */
@@ -25,6 +25,8 @@ const INCOMPATIBLE_FLAGS: ReadonlyMap<unknown, string> = new Map([
   ["no_handle_cross_request_promise_resolution", "promises that several requests share"],
 ]);
 const DECLARATION = { type: "durable-object", storage: "sqlite" } as const;
+/** The states of an entry in `exports` whose class the Worker no longer has. */
+const GONE: readonly unknown[] = ["deleted", "renamed", "transferred"];
 
 export interface InitOptions {
   readonly environment: string | undefined;
@@ -34,6 +36,8 @@ export interface InitOptions {
   readonly variables: Readonly<Record<string, string>>;
   /** The cron trigger of the health check. Default: `HEALTH_CHECK_CRON`. */
   readonly cron?: string;
+  /** Whether the project's tools know `code_update_strategy`. Default: true. */
+  readonly canSetStrategy?: boolean;
 }
 
 /**
@@ -41,12 +45,13 @@ export interface InitOptions {
  * another: an inherited field is first copied.
  */
 export function missingParts(config: Config, wanted: InitOptions): readonly Change[] {
-  const { environment, variables, cron = HEALTH_CHECK_CRON } = wanted;
+  const { environment, variables, cron = HEALTH_CHECK_CRON, canSetStrategy = true } = wanted;
   const vars = variablesOf(config, environment);
   const hasCron = listAt(valueIn(config, environment, "triggers"), ["crons"]).includes(cron);
   const trigger = { path: [...ownPlaceOf(environment, "triggers"), "crons"], item: cron };
   return [
     ...missingClasses(config, wanted),
+    ...(canSetStrategy ? missingStrategy(config, environment) : []),
     ...(hasCron ? [] : [...copyOfInherited(config, environment, "triggers"), trigger]),
     ...withoutInvocationLogs(config, environment),
     ...missingBuildOptions(config, environment),
@@ -84,6 +89,37 @@ function missingBuildOptions(config: Config, environment: string | undefined): r
   return fields
     .filter((field) => valueIn(config, environment, field) === undefined)
     .map((field) => ({ path: ownPlaceOf(environment, field), value: true }));
+}
+
+/** The strategy applies to all objects of the Worker, so users who have their own choose it themselves. */
+function missingStrategy(config: Config, environment: string | undefined): readonly Change[] {
+  const isLeft = strategyOf(config, environment) !== undefined || hasOwnObjects(config, environment);
+  return isLeft ? [] : [immediateStrategy(environment)];
+}
+
+/** Returns the change that makes a deployment restart the objects at once. Environments do not inherit it. */
+export function immediateStrategy(environment: string | undefined): Change {
+  return {
+    path: [...ownPlaceOf(environment, "durable_objects"), "code_update_strategy"],
+    value: { mode: "immediate" },
+  };
+}
+
+export function strategyOf(config: Config, environment: string | undefined): unknown {
+  return fieldAt(valueIn(config, environment, "durable_objects"), ["code_update_strategy"]);
+}
+
+/** Whether the Worker defines Durable Objects besides Halo's. A binding to those of another Worker does not count. */
+export function hasOwnObjects(config: Config, environment: string | undefined): boolean {
+  const worker = workerNameOf(config, environment);
+  const bound = listAt(valueIn(config, environment, "durable_objects"), ["bindings"])
+    .filter((each) => (fieldAt(each, ["script_name"]) ?? worker) === worker)
+    .map((each) => fieldAt(each, ["class_name"]));
+  const exported = Object.entries(valueIn(config, environment, "exports") ?? {})
+    .filter(([, each]) => fieldAt(each, ["type"]) === DECLARATION.type && !GONE.includes(fieldAt(each, ["state"])))
+    .map(([name]) => name);
+  const migrated = classesAfter(listAt(valueIn(config, environment, "migrations"), []));
+  return [...bound, ...exported, ...migrated].some((name) => !CLASSES.includes(String(name)));
 }
 
 /** Whether the Worker keeps logs. */

@@ -11,6 +11,7 @@ import { pathToFileURL } from "node:url";
 import { stripVTControlCharacters } from "node:util";
 import { CliError, EXIT } from "../exit.ts";
 import type { Surroundings } from "../session.ts";
+import { isCf } from "./cf-lines.ts";
 import type { Config } from "./change.ts";
 import type { Configuration } from "./configuration.ts";
 import { environmentsOf } from "./environments.ts";
@@ -19,6 +20,8 @@ import { addCommand } from "./package-manager.ts";
 
 /** The oldest version that Halo supports. The peer range is `*`, because npm enforces even an optional one. */
 export const WRANGLER_MIN = "4.107.0";
+/** The first version that can ask for an immediate restart of the objects, with a field or with a flag. */
+export const WRANGLER_IMMEDIATE_MIN = "4.141.0";
 
 interface Wrangler {
   unstable_readConfig(args: { config: string; env?: string | undefined }, options: { hideWarnings: boolean }): Config;
@@ -110,7 +113,23 @@ export function isBuiltByVite(file: string): boolean {
   return readdirSync(path.dirname(file)).some((name) => /^(?:vite|astro)\.config\./.test(name));
 }
 
-/** Runs `wrangler deploy` of the user's project. Throws if it fails, or if the project needs a build first. */
+/** Returns the arguments with which a deployment restarts busy objects at once. Empty: the project's tool has none. */
+function immediateArguments(file: string): readonly string[] {
+  const manifest = isCf(file) ? undefined : resolved(file, "wrangler/package.json");
+  const { version = "" }: Manifest = manifest === undefined ? {} : JSON.parse(readFileSync(manifest, "utf8"));
+  return isAtLeast(version, WRANGLER_IMMEDIATE_MIN) ? ["--durable-objects-code-update-mode", "immediate"] : [];
+}
+
+/** Returns the clause that asks the user to deploy a configuration so that every object has its variables. */
+export function deploymentAdvice(file: string): string {
+  const flag = immediateArguments(file).join(" ");
+  return flag === "" ? "deploy it and allow five minutes for busy objects to restart" : `deploy it with \`${flag}\``;
+}
+
+/**
+ * Runs `wrangler deploy` of the user's project, with an immediate restart if that Wrangler offers one. Throws if it fails,
+ * or if the project needs a build first.
+ */
 export async function deployWithWrangler(
   file: string,
   environment: string | undefined,
@@ -118,15 +137,18 @@ export async function deployWithWrangler(
 ): Promise<void> {
   if (isBuiltByVite(file)) {
     const build = `build your project${environment === undefined ? "" : ` with CLOUDFLARE_ENV=${environment}`}`;
-    throw new CliError(EXIT.failed, `the configuration is changed, but not deployed: ${build}, and deploy it`);
+    throw new CliError(
+      EXIT.failed,
+      `the configuration is changed, but not deployed: ${build}, then ${deploymentAdvice(file)}`,
+    );
   }
   const manifest = resolved(file, "wrangler/package.json");
-  const selection = environment === undefined ? [] : ["--env", environment];
+  const options = [...immediateArguments(file), ...(environment === undefined ? [] : ["--env", environment])];
   // A plain `wrangler deploy` would deploy another Worker if Halo runs beside it, or in a named environment.
-  const advice = `run \`${["npx wrangler deploy -c", named(file), ...selection].join(" ")}\``;
+  const advice = `run \`${["npx wrangler deploy -c", named(file), ...options].join(" ")}\``;
   if (manifest === undefined) throw new CliError(EXIT.failed, `Wrangler is not installed: install it, and ${advice}`);
   const program = path.join(path.dirname(manifest), "bin", "wrangler.js");
-  const args = [program, "deploy", "--config", file, ...selection];
+  const args = [program, "deploy", "--config", file, ...options];
   const child = spawn(process.execPath, args, { cwd: path.dirname(file), stdio: ["ignore", "pipe", "inherit"] });
   // Standard output is for the result of this command.
   child.stdout.pipe(stderr, { end: false });
@@ -136,8 +158,8 @@ export async function deployWithWrangler(
 }
 
 /** `version`: an exact version, or a range that begins with one. */
-export function isSupportedWrangler(version: string): boolean {
-  return version.replace(/^\D+/, "").localeCompare(WRANGLER_MIN, "en", { numeric: true }) >= 0;
+export function isAtLeast(version: string, minimum: string): boolean {
+  return version.replace(/^\D+/, "").localeCompare(minimum, "en", { numeric: true }) >= 0;
 }
 
 interface Manifest {

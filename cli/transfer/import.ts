@@ -1,6 +1,7 @@
 // `halo-cache import`: checks the whole file, then sends one segment after another. So a file that is truncated, altered or of a
 // newer format changes nothing. After an interruption, the import can be repeated from the start.
 
+import path from "node:path";
 import { sleep } from "../../client/requests/retry.ts";
 import { errorOfReply, type HaloError, HaloNetworkError } from "../../client/wire/errors.ts";
 import { parseBody } from "../../client/wire/json.ts";
@@ -12,6 +13,7 @@ import { checked } from "../admin.ts";
 import { CliError, EXIT, exitCodeOf, usageError } from "../exit.ts";
 import { type Input, inputName, openInput } from "../files/input.ts";
 import { type HomeRow, readHomes, selectorOf } from "../homes.ts";
+import { deploymentAdvice } from "../project/wrangler.ts";
 import type { Session } from "../session.ts";
 import { positionAfter, type Segment, SegmentReader, select } from "../shared/segments.ts";
 import { printable } from "../terminal/escape.ts";
@@ -153,7 +155,9 @@ function printChanged({ out }: Session, file: string, changed: SettingTexts): vo
     return;
   }
   for (const line of linesOf(changed)) out.line(printable(line));
-  out.line(`${printable(file)} has the settings of the export: deploy it, then import again without --settings`);
+  // Race: an object that still has the old rules could evict or refuse the imported values.
+  const deploy = file.endsWith(".env") ? "deploy it" : deploymentAdvice(path.resolve(file));
+  out.line(`${printable(file)} has the settings of the export: ${deploy}, then import again without --settings`);
 }
 
 /**

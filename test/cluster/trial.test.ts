@@ -196,7 +196,17 @@ test("each trial has a new name and token, and takes no trigger or route from wr
   expect(first?.config.name).not.toBe(second?.config.name);
   expect(first?.token).not.toBe(second?.token);
   expect(first?.secretsMode).toBe(0o600);
-  const fields = ["compatibility_date", "keep_names", "main", "migrations", "minify", "name", "vars", "workers_dev"];
+  const fields = [
+    "compatibility_date",
+    "durable_objects",
+    "keep_names",
+    "main",
+    "migrations",
+    "minify",
+    "name",
+    "vars",
+    "workers_dev",
+  ];
   expect(Object.keys(first?.config ?? {}).sort()).toEqual(fields);
 });
 

@@ -1,10 +1,10 @@
 #!/bin/sh
 # Copies a cluster's settings and values, with lifetimes, tags and metadata: from a container to Cloudflare, or back.
 # Keys that exist there stay as they are. The arguments are the file with the other cluster's settings, and the command
-# that deploys it:
+# that deploys it. That command must restart the objects, or the import meets their old settings:
 #
 #   export FROM_URL=... FROM_TOKEN=... TO_URL=... TO_TOKEN=...
-#   tools/container/copy-data.sh wrangler.toml npx wrangler deploy
+#   tools/container/copy-data.sh wrangler.toml npx wrangler deploy --durable-objects-code-update-mode immediate
 #   tools/container/copy-data.sh tools/container/halo.env docker compose -f tools/container/compose.yaml up --wait halo
 set -eu
 : "${FROM_URL:?}" "${FROM_TOKEN:?}" "${TO_URL:?}" "${TO_TOKEN:?}" "${2:?expected a file of settings, and a command}"

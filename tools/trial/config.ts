@@ -21,6 +21,7 @@ export function trialConfig(name: string, vars: Readonly<Record<string, string>>
     ...Object.fromEntries(own.filter(([field]) => COPIED_FIELDS.includes(field))),
     name,
     main: path.join(projectRoot, "tools/trial/worker.ts"),
+    durable_objects: { code_update_strategy: { mode: "immediate" } },
     workers_dev: true,
     vars,
   };

@@ -42,6 +42,7 @@ export class Reader {
     const configuration = {
       ...{ name: "app", main: "index.ts", compatibility_date: "2026-11-01", vars },
       ...{ exports: { HaloReplica: objects, HaloDirectory: objects }, triggers: { crons: ["*/10 * * * *"] } },
+      durable_objects: { code_update_strategy: { mode: "immediate" } },
       ...{ minify: true, upload_source_maps: true, observability: { enabled: true, logs: { invocation_logs: false } } },
     };
     writeFileSync(CONFIGURATION, JSON.stringify(configuration, null, 2));
@@ -91,7 +92,8 @@ export class Reader {
   }
 
   async #command(command: string, expected: number): Promise<string> {
-    if (/^npx wrangler (?:deploy$|rollback )/.test(command)) this.#cluster?.deployment.deploy(this.variables);
+    if (/^npx wrangler (?:deploy(?: --durable-objects-code-update-mode immediate)?$|rollback )/.test(command))
+      this.#cluster?.deployment.deploy(this.variables);
     // These need an account or a registry.
     if (/^(?:npx wrangler|npm install) /.test(command)) return "";
     if (!command.startsWith("npx halo-cache ")) {

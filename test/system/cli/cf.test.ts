@@ -64,6 +64,15 @@ test("init prints the lines of the install page", async () => {
   for (const line of lines) expect(readPage("docs/use/install.md")).toContain(line);
 });
 
+test("cf has no field for immediate updates, so only a Worker beside it gets one", async () => {
+  const project = await migrated(() => ({}));
+  expect((await declaration()).join()).not.toContain("immediate");
+  for (const args of [["init"], ["doctor", "--offline"]])
+    expect((await halo(args)).stdout).toContain("old settings for up to five minutes");
+  await halo(["init", "--beside"]);
+  expect(await project.read("halo/wrangler.jsonc")).toContain('"code_update_strategy": { "mode": "immediate" }');
+});
+
 test.each([
   [["--beside"], 'HALO: bindings.worker({ worker: "shop-halo", exportName: "HaloEntrypoint" })'],
   [["--replace-kv", "S"], 'HALO_KV: bindings.json({"S":{"namespace":"kv.s","read":"kv"}})'],

@@ -53,6 +53,7 @@ describe("an existing Worker", () => {
     const { status, stdout } = await init("wrangler.jsonc");
     expect(status, stdout).toBe(EXIT.ok);
     expect(parseJsonc(await read("wrangler.jsonc"))).toEqual({
+      durable_objects: { code_update_strategy: { mode: "immediate" } },
       name: "app",
       main: "src/index.ts",
       compatibility_date: "2026-11-01",

@@ -23,6 +23,7 @@ const CONFIGURATION = {
   main: "src/index.ts",
   compatibility_date: "2026-11-01",
   triggers: { crons: ["*/10 * * * *"] },
+  durable_objects: { code_update_strategy: { mode: "immediate" } },
   migrations: [{ tag: "v1", new_sqlite_classes: ["HaloReplica", "HaloDirectory"] }],
 };
 

@@ -1,0 +1,63 @@
+// Explains when a deployment reaches Halo's objects, for `init` and `doctor`.
+//
+// Race: by default, a busy object keeps its old version for up to five minutes, while the Worker already runs the new one.
+// So it stores the values of a new namespace without their lifetime, and may evict them.
+
+import { CF_NAME, isCf } from "../project/cf-lines.ts";
+import { type Config, fieldAt } from "../project/change.ts";
+import { lineFor } from "../project/configuration.ts";
+import { WRANGLER_IMMEDIATE_MIN } from "../project/wrangler.ts";
+import { toolWithoutStrategy } from "./old-tools.ts";
+import { hasOwnObjects, immediateStrategy, strategyOf } from "./requirements.ts";
+
+export interface Consequence {
+  /** A sentence without its full stop. */
+  readonly text: string;
+  /** How to get immediate updates. Absent: the user has chosen, or has no choice. */
+  readonly advice?: string;
+}
+
+/** Whether every tool that reads this configuration knows `code_update_strategy`. */
+export function canSetStrategy(file: string): boolean {
+  return !isCf(file) && toolWithoutStrategy(file) === undefined;
+}
+
+/** Undefined: a deployment restarts Halo's objects at once, and no others. */
+export function codeUpdates(file: string, config: Config, environment: string | undefined): Consequence | undefined {
+  if (isCf(file)) return { text: deferred(`${CF_NAME} has no field for immediate updates`) };
+  const strategy = strategyOf(config, environment);
+  const tool = toolWithoutStrategy(file);
+  // Wrangler deploys, so an old plugin does not keep a present field from taking effect.
+  if (tool === "wrangler" || (tool !== undefined && strategy === undefined))
+    return {
+      text: deferred(`code_update_strategy needs Wrangler ${WRANGLER_IMMEDIATE_MIN} or later`),
+      advice: `update the package ${tool}, and repeat your \`init\` command`,
+    };
+  const isShared = hasOwnObjects(config, environment);
+  if (fieldAt(strategy, ["mode"]) === "immediate")
+    return isShared ? { text: `code_update_strategy is immediate, so ${OWN_OBJECTS}` } : undefined;
+  if (strategy !== undefined)
+    return { text: deferred("code_update_strategy is deferred", fieldAt(strategy, ["max_delay"])) };
+  const set = `set ${lineFor(file, [immediateStrategy(environment)])}`;
+  return {
+    text: deferred("code_update_strategy is not set"),
+    advice: isShared ? `${set} if you accept that ${OWN_OBJECTS}; otherwise set the mode "deferred"` : set,
+  };
+}
+
+/** `config`: the configuration after the changes of `init`. */
+export function codeUpdateNotes(file: string, config: Config, environment: string | undefined): readonly string[] {
+  const found = codeUpdates(file, config, environment);
+  if (found === undefined) return [];
+  return [`${found.text}.${found.advice === undefined ? "" : ` For immediate updates, ${found.advice}.`}`];
+}
+
+const OWN_OBJECTS = "each deployment also interrupts your own Durable Objects";
+
+function deferred(reason: string, seconds?: unknown): string {
+  const delay = seconds === undefined ? "five minutes" : `${seconds} s`;
+  return (
+    `${reason}, so busy objects keep their old settings for up to ${delay} after a deployment: ` +
+    "deploy a namespace's rule that long before the code that relies on it"
+  );
+}
