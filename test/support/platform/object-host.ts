@@ -95,6 +95,8 @@ export class ObjectHost {
   #zombie: Instance | undefined;
   /** When the object leaves its host, so that its next start is a cold one. Undefined: it has never started. */
   #evictedAtMs: number | undefined;
+  /** Whether the next start loads a new version, which makes it a cold one. */
+  #isOutdated = false;
   #cancelAlarm = () => {};
   #isAlarmRunning = false;
 
@@ -145,6 +147,8 @@ export class ObjectHost {
 
   #drawStartMs(): number {
     const { infrastructure, onStart, time } = this.#ports;
+    if (this.#isOutdated) this.#evictedAtMs &&= 0;
+    this.#isOutdated = false;
     const kind = this.#evictedAtMs === undefined ? "create" : time.nowMs < this.#evictedAtMs ? "wake" : "coldStart";
     const ms = infrastructure.drawMs(kind) * (this.fault?.slowdown ?? 1);
     onStart(ms);
@@ -161,6 +165,17 @@ export class ObjectHost {
   crash(): void {
     this.evict();
     this.#evictedAtMs &&= 0;
+  }
+
+  /** Lets the running instance keep its version. The result ends it, and says whether it was still running. */
+  deferUpdate(): () => boolean {
+    const instance = this.#instance;
+    this.#isOutdated = true;
+    return () => {
+      const wasAlive = instance?.isAlive === true;
+      instance?.end();
+      return wasAlive;
+    };
   }
 
   /** Replaces the running instance. It still gets some calls, until it touches its storage or `ms` have passed. */
@@ -227,7 +242,7 @@ class Instance implements Caller {
 
   constructor(host: ObjectHost, ports: HostPorts, startMs: number) {
     const { infrastructure, time, log } = ports;
-    const release = ports.release();
+    const [release, env] = [ports.release(), ports.env()];
     ({ name: this.name, name: this.machine, region: this.region } = host);
     this.#host = host;
     this.#ports = ports;
@@ -260,7 +275,7 @@ class Instance implements Caller {
       abort: (message?: string) => this.end(message),
     };
     this.#started = new Promise<void>((resolve) => this.#after(startMs, () => this.isAlive && resolve())).then(() =>
-      this.#scope.run(() => new (release.objects()[host.className])(context, ports.env())),
+      this.#scope.run(() => new (release.objects()[host.className])(context, env)),
     );
   }
 

@@ -3,7 +3,7 @@
 
 import { CRON_MS, HOUR_MS } from "../checkers/convergence.ts";
 import { drawVariant } from "../draw.ts";
-import { runCron } from "../faults/operations.ts";
+import { deployEitherWay, runCron } from "../faults/operations.ts";
 import type { World } from "../world.ts";
 import { LoadRules } from "./load-rules.ts";
 import { fill, readStored, SLOW_LOAD_MS } from "./loads.ts";
@@ -132,7 +132,11 @@ export class Week {
     if (event === "isolate") world.deployment.endEdges([random.pick(world.edges).machine]);
     else if (event === "deployment") {
       deployedMs.push(world.nowMs);
-      world.deployment.deploy({}, { keepsIsolates: random.chance(0.3) });
+      deployEitherWay(
+        world,
+        {},
+        { keepsIsolates: random.chance(0.3), onLateRestart: () => deployedMs.push(world.nowMs) },
+      );
     } else if (event === "cron") {
       this.#cronMs = world.nowMs;
       await runCron(world);

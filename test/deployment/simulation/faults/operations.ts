@@ -3,7 +3,7 @@
 import { regionsIn } from "../../../../routing/regions/jurisdiction.ts";
 import { STANDBY_REGIONS } from "../../../../routing/topology/standby.ts";
 import type { SettingName } from "../../../../settings/read.ts";
-import type { Variables } from "../../../support/platform/deployment.ts";
+import { DEFERRED_MS, type DeployOptions, type Variables } from "../../../support/platform/deployment.ts";
 import { releaseOf } from "../releases.ts";
 import { drawEdit, EDITABLE_SETTINGS } from "../settings.ts";
 import type { World } from "../world.ts";
@@ -32,7 +32,7 @@ export const OPERATIONS = {
       const isCompleted = random.chance(0.7) && isSafe(world, edit);
       deployment.releaseOf = () => (isCompleted ? next : before);
       deployment.variablesOf = () => undefined;
-      deployment.deploy(isCompleted ? edit : {});
+      deployEitherWay(world, isCompleted ? edit : {});
       record("all", "outage", isCompleted ? "completed" : "rolled back");
     });
   },
@@ -79,8 +79,26 @@ export async function runCron(world: World): Promise<void> {
   });
 }
 
+/**
+ * Deploys with an immediate or a deferred restart. Few objects stay busy for the default delay, so it also draws shorter
+ * ones. Only the restart at the end of the delay is a disturbance: the time with two versions excuses nothing.
+ */
+export function deployEitherWay(world: World, edit: Variables, options: DeployOptions = {}): void {
+  const random = world.random.fork(`deployment ${world.nowMs}`);
+  const deferredMs = random.chance(0.5) ? undefined : random.pick([3_000, 20_000, DEFERRED_MS, DEFERRED_MS]);
+  world.count(deferredMs === undefined ? "immediate deployment" : "deferred deployment");
+  if (deferredMs !== undefined) world.note("operator", `defers the restart for up to ${deferredMs} ms`);
+  const onLateRestart = () => {
+    world.count("late restart");
+    world.note("event", "the objects that still run the old version restart");
+    if (options.onLateRestart) options.onLateRestart();
+    else world.disturb({ kind: "deploy", machines: "all", effect: "outage" }, 0);
+  };
+  world.deployment.deploy(edit, { ...options, deferredMs, onLateRestart });
+}
+
 function deploy({ world, record }: Strike, edit: Variables, keepsIsolates = false): void {
-  world.deployment.deploy(edit, { keepsIsolates });
+  deployEitherWay(world, edit, { keepsIsolates });
   record("all", "outage", JSON.stringify(edit));
 }
 

@@ -9,6 +9,7 @@ import type { Variables } from "../../../support/platform/deployment.ts";
 import type { SeededRandom } from "../../../support/random.ts";
 import type { Space } from "../call.ts";
 import { drawOptions } from "../draw.ts";
+import { deployEitherWay } from "../faults/operations.ts";
 import type { Visit } from "../visit.ts";
 import type { World } from "../world.ts";
 import { type AccessRequest, drawAccessRequest } from "./access-requests.ts";
@@ -117,7 +118,7 @@ class Access implements Workload {
     const keepsIsolates = random.chance(0.4);
     this.#tokens = drawTokens(world, random);
     world.note("operator", `replaces the tokens${keepsIsolates ? ", and the isolates survive" : ""}`);
-    world.deployment.deploy(variablesOf(this.#tokens), { keepsIsolates });
+    deployEitherWay(world, variablesOf(this.#tokens), { keepsIsolates });
     world.disturb({ kind: keepsIsolates ? "kept_isolates" : "deploy", machines: "all", effect: "outage" }, 0);
   }
 }
