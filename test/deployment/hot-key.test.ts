@@ -2,6 +2,7 @@
 
 import { expect, test } from "vitest";
 import type { Halo } from "../../client/index.ts";
+import type { Region } from "../../routing/regions/region.ts";
 import { scaled, sweep } from "../support/effort.ts";
 import { limitCapacity, OBJECT_CALLS_PER_SECOND } from "../support/platform/capacity.ts";
 import { withCluster } from "../support/platform/fixture.ts";
@@ -68,3 +69,24 @@ test.for(sweep(WRITES))("with %s, other keys are served by at most %d shards", (
     expect((await operator.published()).shards.length).toBeLessThanOrEqual(shardsMax);
   }),
 );
+
+test("an isolate whose route is 300 ms slower than its region suggests does not take that for a queue", () =>
+  withCluster({ HALO_SHARDS: "1" }, async ({ deployment, time }) => {
+    const count = (region: Region, extraMs: number) => {
+      const edge = deployment.edge(region);
+      const { application, embedded } = edge.worker;
+      const counted = edge.invoke((invocation) => {
+        invocation.replyDelayMs = extraMs;
+        return new application.Halo({ binding: embedded }).increment("hot");
+      });
+      return time.until(counted);
+    };
+    const [near, far] = [() => count("weur", 0), () => count("enam", 300)];
+    for (const send of [near, far, far]) await send();
+    const times: number[] = [];
+    const timed = (startMs = time.nowMs) => far().finally(() => times.push(time.nowMs - startMs));
+    // The rates are not scaled, and the objects have no queue.
+    const [, counts] = await Promise.all([runTraffic(time, 4, () => 160, near), runTraffic(time, 4, () => 10, timed)]);
+    expect(failedShare(counts)).toBe(0);
+    expect(Math.max(...times)).toBeLessThan(1_500);
+  }));

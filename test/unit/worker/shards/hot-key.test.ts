@@ -11,14 +11,16 @@ import { createWorld, from, readOk } from "../fake-world.ts";
 const BURST = 10;
 const SLOW_MS = 700;
 
-/** Reads the key `hot` once. The leader answers after `ms`. */
-async function afterReply(ms: number, hotHeldMs: number | undefined) {
+/** Reads the key `hot` once. The leader answers after `ms`, and has answered an earlier read after `routeMs`. */
+async function afterReply(ms: number, hotHeldMs: number | undefined, routeMs = 10) {
   const world = createWorld();
   const { clock, port } = world;
   const keptAlive: unknown[] = [];
   const health = { ping: async () => {}, background: (work: unknown) => keptAlive.push(work) };
   const client = createShardClient({ ...world, health, random: () => 0.5, options: { silenceMsMin: 2 * SLOW_MS } });
   const read = (key: string) => client.read({ ...target(key), level: "strong" });
+  port.onRead = () => new Promise((resolve) => clock.after(routeMs, () => resolve(readOk(from(0)))));
+  await clock.until(read("earlier"));
   const reply = { ...readOk(from(0)), hotHeldMs };
   port.onRead = () => new Promise((resolve) => clock.after(ms, () => resolve(reply)));
   await clock.until(read("hot"));
@@ -36,8 +38,12 @@ it.for([
   { why: "a hot key is served promptly", ms: 10, heldMs: 0, sent: BURST },
   { why: "a hot key has waited inside the replica", ms: SLOW_MS, heldMs: SLOW_MS, sent: BURST },
   { why: "an ordinary key has met a queue", ms: SLOW_MS, heldMs: undefined, sent: BURST },
-])("sends $sent calls at once after $why", async ({ ms, heldMs, sent }) => {
-  const { sentOfBurst } = await afterReply(ms, heldMs);
+  { why: "a hot key has taken a route that was always slow", routeMs: 490, ms: 490, heldMs: 0, sent: BURST },
+  { why: "a hot key has met a queue behind a slow route", routeMs: 490, ms: SLOW_MS, heldMs: 0, sent: 1 },
+  { why: "the route of a hot key has become slow", ms: 490, heldMs: 0, sent: 1 },
+  { why: "every call has taken longer than any route", routeMs: 710, ms: 710, heldMs: 0, sent: 1 },
+])("sends $sent calls at once after $why", async ({ ms, heldMs, routeMs, sent }) => {
+  const { sentOfBurst } = await afterReply(ms, heldMs, routeMs);
   expect(await sentOfBurst("hot")).toBe(sent);
   expect(await sentOfBurst("other")).toBe(BURST);
 });
