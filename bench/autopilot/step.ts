@@ -7,6 +7,8 @@ import { Application } from "./application.ts";
 import { onPlatform, type Scenario, type Stage, sizeOf } from "./scenario.ts";
 
 const SECONDS = 600;
+/** The default maximum of 64 would hide a step that is too large. */
+const WIDE_RANGE = { HALO_SHARDS: "1-256" };
 
 export const step3: Scenario = {
   targets: [target("step3.recovered_s", "step to 3 × capacity: seconds until under 1% fail", { most: 20 }, "")].map(
@@ -18,14 +20,14 @@ export const step3: Scenario = {
 export const step10: Scenario = {
   targets: [
     target("step10.recovered_s", "step to 10 × capacity: seconds until under 1% fail", { most: 30 }, ""),
-    target("step10.shards", "step to 10 × capacity: shards once the cluster is steady", { most: 64 }, ""),
+    target("step10.shards", "step to 10 × capacity: shards once the cluster is steady", { most: 100 }, ""),
   ].map(noisy),
   run: step(10),
 };
 
 function step(factor: number): Scenario["run"] {
   return ({ seed, scale, steadySeconds }) =>
-    onPlatform(seed, {}, async (stage) => {
+    onPlatform(seed, WIDE_RANGE, async (stage) => {
       const application = await Application.start(stage, scale);
       return measureStep(stage, application, factor, steadySeconds);
     });

@@ -146,13 +146,13 @@ export function saturationFinding(bound: Bound): Finding {
 }
 
 function consequenceOfCapacity(callsPerSecond: number): string {
-  const { growCallsPerSecond: grow, saturatedCallsPerSecond: saturated, saturatedStep: step } = THRESHOLDS;
+  const { growCallsPerSecond: grow, saturatedCallsPerSecond: saturated, saturatedShards: shards } = THRESHOLDS;
   const advice = "Raise the minimum of HALO_SHARDS before a peak.";
   if (callsPerSecond <= grow) {
     return `A shard saturates before the autopilot's threshold of ${grow}, so only refused requests cause growth. ${advice}`;
   }
   if (callsPerSecond < saturated) {
-    return `The autopilot grows at ${grow}, but a shard never reaches the ${saturated} at which it grows ${step} times. ${advice}`;
+    return `The autopilot grows at ${grow}, but a shard never reaches the ${saturated} at which it grows to at least ${shards} shards. ${advice}`;
   }
   return (
     `An object can reach the autopilot's thresholds of ${grow} and ${saturated}. ` +

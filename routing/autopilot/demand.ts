@@ -72,15 +72,15 @@ function needOfLoad(demand: LoadDemand, thresholds: Thresholds): Need {
   const { growCallsPerSecond, targetCallsPerSecond, overloadStepMin, overloadStepMax, hotShardsMax } = thresholds;
   const isRefusing = calls >= thresholds.refusingCallsPerSecondMin && refused > thresholds.refusedShare * calls;
   const isHotKey = busiest + hot > calls / 2;
-  const stepMin = latest >= thresholds.saturatedCallsPerSecond ? thresholds.saturatedStep : 0;
+  const shardsMin = latest >= thresholds.saturatedCallsPerSecond ? thresholds.saturatedShards : 1;
   if (isRefusing && !isHotKey) {
     // The replica serves no more than `calls`, even if that is below the guidance.
     const target = Math.min(targetCallsPerSecond, calls / overloadStepMin);
     const step = Math.min((calls + refused) / target, overloadStepMax);
-    return { shards: shardsAt(demand, Math.max(stepMin, step)), cause: "overload" };
+    return { shards: Math.max(shardsMin, shardsAt(demand, step)), cause: "overload" };
   }
   if (divisible > growCallsPerSecond) {
-    return { shards: shardsAt(demand, Math.max(stepMin, latest / targetCallsPerSecond)), cause: "load" };
+    return { shards: Math.max(shardsMin, shardsAt(demand, latest / targetCallsPerSecond)), cause: "load" };
   }
   if (divisible + hot > growCallsPerSecond && shardsAt(demand, 2) <= hotShardsMax) {
     const apart = shardsAt(demand, (divisible + hot) / targetCallsPerSecond);

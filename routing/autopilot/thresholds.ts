@@ -12,10 +12,13 @@ export const THRESHOLDS = {
   growCallsPerSecond: 0.4 * OBJECT_CALLS_PER_SECOND,
   /** The load of each shard that a resize aims for. */
   targetCallsPerSecond: 0.2 * OBJECT_CALLS_PER_SECOND,
-  /** A replica that gets this many calls may be at its capacity. The demand is then unknown, and the step is fixed. */
+  /** A replica that gets this many calls may be at its capacity. The demand is then unknown. */
   saturatedCallsPerSecond: 0.8 * OBJECT_CALLS_PER_SECOND,
-  /** It must leave the new shards below their capacity: overloaded ones take slots slowly, which delays the next resize. */
-  saturatedStep: 16,
+  /**
+   * The cluster then grows to at least this many shards, because overloaded ones take slots slowly, which delays the next
+   * resize. It is not a factor: one saturated shard among many may only be working off the backlog of the last step.
+   */
+  saturatedShards: 16,
   /** A replica is overloaded if more than this share of its calls is refused, by itself or by the platform. */
   refusedShare: 0.01,
   /** Refusals at a lower rate than this come from an incident of the platform, which more shards would not end. */

@@ -47,7 +47,7 @@ describe("growth", () => {
     ["a need just above a power of two", 16, load(16, 500), 40],
     ["a rise within the first window", 1, load(1, 410, { latest: 790 }), 4],
     ["a burst in the last window", 1, load(1, 100, { latest: 1_000 }), undefined],
-    ["a saturated shard", 2, load(2, 1_000), 32],
+    ["a saturated shard", 2, load(2, 1_000), 16],
     ["refusals at a substantial rate", 2, load(2, 150, { refused: 2 }), 8],
     ["refusals at a low rate", 2, load(2, 149, { refused: 50 }), undefined],
     ["five hot keys", 1, load(1, 1_000, { divisible: 0, busiest: 200, hot: 800, refused: 500 }), 4],
@@ -76,6 +76,13 @@ describe("growth", () => {
 
   test("one step takes a saturated shard to ten times its capacity, although no refusal has reached it yet", () => {
     expect(decided(1, { demand: load(1, 1_000) })?.count).toBeGreaterThan(10);
+  });
+
+  test("race: one of 16 shards is saturated by the backlog of the last step, and asks only for what it has measured", () => {
+    const counts = [0, 20].map(
+      (refused) => decided(16, { demand: load(16, 1_000, { refused }) }, { ...DEFAULT, max: 256 })?.count,
+    );
+    expect(counts).toEqual([80, 82]);
   });
 
   test("the plan's storage limits growth while there are surplus replicas", () => {
