@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from "vitest";
 import { httpCache } from "../../client/adapters/http.ts";
+import { op } from "../../client/index.ts";
 import { type Deployment, ORIGIN } from "../support/platform/deployment.ts";
 import { withCluster } from "../support/platform/fixture.ts";
 
@@ -127,6 +128,38 @@ describe("the stale windows count from a soft purge", () => {
       expect(await visit("/early")).toBe(200);
       await time.pass(10_000);
       expect([await visit("/early"), await visit("/late")]).toEqual([503, 503]);
+    }),
+  );
+});
+
+describe.each(["1", "3"])("a transaction on %s shards extends the sliding lifetimes that it reads", (HALO_SHARDS) => {
+  const keys = Array.from({ length: 12 }, (_, at) => `session:${at}`);
+  const gets = keys.map((key) => op.get(key));
+  const unread = [op.get("unread")];
+  const fails = [{ key: "unread", ifVersion: 999_999 }];
+
+  test.for([
+    { name: "beside a write", onSuccess: [op.increment("views"), ...gets], onFailure: unread },
+    { name: "if it only reads", onSuccess: gets, onFailure: unread },
+    {
+      name: "after a failed comparison",
+      compare: fails,
+      onSuccess: [op.increment("views"), ...unread],
+      onFailure: gets,
+    },
+  ])("$name, and no others", ({ name: _, ...transaction }) =>
+    withCluster({ HALO_SHARDS, HALO_REPLICAS: "1", HALO_STANDBY: "off" }, async ({ halo, time }) => {
+      await halo.setMany(
+        [...keys, "unread"].map((key) => [key, key]),
+        { slidingMs: 30 * MINUTE },
+      );
+      for (let visit = 0; visit < 3; visit++) {
+        await time.pass(20 * MINUTE);
+        expect((await halo.transaction(transaction)).results.slice(-keys.length)).toEqual(keys);
+      }
+      expect(await halo.get("unread")).toBeUndefined();
+      await time.pass(34 * MINUTE);
+      expect(await halo.count({ prefix: "session:" })).toBe(0);
     }),
   );
 });

@@ -4,14 +4,13 @@
 import * as z from "zod/mini";
 import type { Problem } from "../../common/http/problem.ts";
 import { BATCH_OPERATIONS_MAX } from "../../durable/wire/protocol.ts";
-import type { KvDeps, WaitUntil } from "../router/context.ts";
 import { jsonListReply } from "../router/replies.ts";
 import { route } from "../router/route.ts";
 import { MANY } from "../router/route-headers.ts";
 import { SHARD_PROBLEMS } from "../router/route-problems.ts";
-import type { BatchOperation, BatchResultItem } from "../shards/operations.ts";
+import type { BatchResultItem } from "../shards/operations.ts";
 import { endingFillsIn, isRefused } from "./kv/refused-fill.ts";
-import { manyHeaders, readMany } from "./many.ts";
+import { extendAccessed, manyHeaders, readMany } from "./many.ts";
 import { batchOperationOf } from "./schemas/mutations.ts";
 import { operationSchema } from "./schemas/operations.ts";
 import { JSON_BODY_BYTES_MAX } from "./schemas/request-body.ts";
@@ -57,7 +56,8 @@ export const batchRoutes = [
       const batch = deps.client.batch(operations, options);
       waitUntil(batch);
       const { items, level } = await batch;
-      extendAccessed(deps, operations, items, waitUntil);
+      const areDue = items.map((item) => "kind" in item && item.kind === "entry" && item.entry?.isAccessDue);
+      extendAccessed(deps, operations, areDue, waitUntil);
       let at = 0;
       const list = read.map((one) => {
         const item = one.ok ? items[at++] : one.problem;
@@ -77,19 +77,4 @@ export const batchRoutes = [
 
 function resultOf(item: BatchResultItem | Problem): ApiResult {
   return "slug" in item ? resultOfProblem(item) : resultOfItem(item);
-}
-
-/** Renews the sliding lifetimes of the values that were read. The reply does not wait for that. */
-function extendAccessed(
-  { client }: KvDeps,
-  operations: readonly BatchOperation[],
-  items: readonly BatchResultItem[],
-  waitUntil: WaitUntil,
-): void {
-  const accesses = operations.flatMap(({ slot, key }, at): BatchOperation[] => {
-    const item = items[at];
-    const isDue = item !== undefined && "kind" in item && item.kind === "entry" && item.entry?.isAccessDue === true;
-    return isDue ? [{ kind: "touch", slot, key, isAccess: true }] : [];
-  });
-  if (accesses.length > 0) waitUntil(client.batch(accesses, { level: "strong" }));
 }

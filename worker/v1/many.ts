@@ -1,13 +1,13 @@
-// What requests on many keys have in common: their namespace, how fresh their reads must be, and the headers that sum
-// up the answers of several shards.
+// What requests on many keys have in common: their namespace, how fresh their reads must be, the lifetimes that those
+// extend, and the headers that sum up the answers of several shards.
 
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import { parseBalance } from "../http/balance.ts";
 import { parseNamespace } from "../http/namespace.ts";
 import { parseUrgency } from "../http/priority.ts";
-import type { KvDeps } from "../router/context.ts";
+import type { KvDeps, WaitUntil } from "../router/context.ts";
 import { orThrow, type ReplyHeaders } from "../router/replies.ts";
-import type { ShardCallOptions } from "../shards/operations.ts";
+import type { BatchOperation, ShardCallOptions } from "../shards/operations.ts";
 import { readConsistency, readHeader } from "./kv/key-request.ts";
 
 export interface ManyRequest {
@@ -27,4 +27,17 @@ export function readMany(deps: KvDeps, headers: Headers): ManyRequest {
 /** States the weakest consistency level that the shards have met. `level` undefined: no shard has answered. */
 export function manyHeaders(level: ConsistencyLevel | undefined): ReplyHeaders {
   return level === undefined ? {} : { "Halo-Consistency": level };
+}
+
+/** Renews the sliding lifetimes that `operations` have read and found due. The reply does not wait for that. */
+export function extendAccessed(
+  { client }: KvDeps,
+  operations: readonly BatchOperation[],
+  areDue: readonly (boolean | undefined)[],
+  waitUntil: WaitUntil,
+): void {
+  const accesses = operations
+    .filter((_, at) => areDue[at])
+    .map(({ slot, key }): BatchOperation => ({ kind: "touch", slot, key, isAccess: true }));
+  if (accesses.length > 0) waitUntil(client.batch(accesses, { level: "strong" }));
 }

@@ -26,6 +26,7 @@ import { SERVED_BY_HEADERS, WRITE } from "../router/route-headers.ts";
 import { WRITE_PROBLEMS } from "../router/route-problems.ts";
 import { problemOfFailure } from "./kv/outcomes.ts";
 import { change, failureReply, type WriteOk } from "./kv/write-reply.ts";
+import { extendAccessed } from "./many.ts";
 import { comparisonOf, mutationProblem, operationOf } from "./schemas/mutations.ts";
 import { transactionOperationSchema } from "./schemas/operations.ts";
 import { JSON_BODY_BYTES_MAX } from "./schemas/request-body.ts";
@@ -75,7 +76,7 @@ export const transactionRoutes = [
       "transaction-failed",
     ],
     handler(c) {
-      const { deps } = c.var;
+      const { deps, waitUntil } = c.var;
       const namespace = orThrow(parseNamespace(c.req.raw.headers.get("Halo-Namespace")));
       const { compare = [], then: onSuccess = [], else: onFailure = [] } = c.req.valid("json");
       const mutation = transactionOf(
@@ -84,6 +85,8 @@ export const transactionRoutes = [
         all("else", onFailure, (one) => operationOf(namespace, one)),
       );
       const committedReply = ({ outcome }: WriteOk<TransactionMutation>, headers: ReplyHeaders) => {
+        const areDue = outcome.results.map((one) => one.kind === "value" && one.isAccessDue);
+        extendAccessed(deps, outcome.succeeded ? mutation.onSuccess : mutation.onFailure, areDue, waitUntil);
         const results = { name: "results", list: [...outcome.results], jsonOf: resultOfOutcome };
         return jsonListReply(deps.memory, results, { succeeded: outcome.succeeded }, headers);
       };

@@ -3,7 +3,7 @@
 
 import { VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
 import type { Outcome, TransactionMutation } from "../../store/command.ts";
-import { returnedValue } from "../../store/commands/target.ts";
+import { readOutcome } from "../../store/commands/target.ts";
 import { keysOf, targetsOf } from "../../store/commands/transaction.ts";
 import type { RowPosition } from "../../store/model/entry.ts";
 import { visibleAt } from "../../store/model/lifetime.ts";
@@ -67,7 +67,7 @@ export class PartReader {
       bytes += entry?.value.byteLength ?? 0;
       const tooLarge = entry?.extras?.parts?.bytes ?? (bytes > VALUE_BYTES_MAX ? bytes : undefined);
       if (tooLarge !== undefined) return [...results, { kind: "too_large", bytes: tooLarge }];
-      results.push({ kind: "value", found: entry && returnedValue(entry) });
+      results.push(readOutcome(entry, clockMs));
     }
     return results;
   }

@@ -4,7 +4,7 @@ import type { Conditions } from "../../../common/keys/conditions.ts";
 import type { Lifetime } from "../../../common/keys/lifetime.ts";
 import { conditionsHold } from "../model/conditions.ts";
 import type { Entry, StoredRow } from "../model/entry.ts";
-import { exists, extrasOf, timesFrom, visibleAt, withoutPurgeRevision } from "../model/lifetime.ts";
+import { exists, extrasOf, isAccessDue, timesFrom, visibleAt, withoutPurgeRevision } from "../model/lifetime.ts";
 import type { MutationHeader } from "../model/mutation.ts";
 import type { Failure, Outcome, ReturnedValue } from "../model/outcomes.ts";
 import { valueSize } from "../model/sizes.ts";
@@ -86,7 +86,13 @@ export function bytesOf(row: StoredRow | undefined): number {
   return row === undefined ? 0 : (row.extras?.parts?.bytes ?? valueSize(row));
 }
 
-export function returnedValue({ version, value, contentType }: Entry): ReturnedValue {
+/** The outcome of a transaction's `get`. */
+export function readOutcome(entry: Entry | undefined, nowMs: number): Outcome {
+  const outcome = { kind: "value", found: entry && returnedValue(entry) } as const;
+  return entry !== undefined && isAccessDue(entry, nowMs) ? { ...outcome, isAccessDue: true } : outcome;
+}
+
+function returnedValue({ version, value, contentType }: Entry): ReturnedValue {
   return { version, value, contentType };
 }
 

@@ -17,7 +17,7 @@ import { flag, listOf, Row, Union, variant } from "../schema/fields.ts";
 import { Draft, type Workspace } from "../state/workspace.ts";
 import { type Command, type Growth, type KeyedMutation, type Result, variantOf } from "./command.ts";
 import { byKind, numbered, OPERATIONS, type OperationMutation } from "./registry.ts";
-import { refusalOf, returnedValue, targetOf } from "./target.ts";
+import { readOutcome, refusalOf, targetOf } from "./target.ts";
 
 export type TransactionOperation = GetOperation | OperationMutation;
 
@@ -173,5 +173,5 @@ function perform(work: Workspace, one: TransactionOperation): Outcome {
 function find(work: Workspace, target: { readonly slot: number; readonly key: string }): Outcome {
   const { current } = targetOf(work, target);
   if (current?.extras?.parts !== undefined) return { kind: "too_large", bytes: current.extras.parts.bytes };
-  return { kind: "value", found: current === undefined ? undefined : returnedValue(work.load(current)) };
+  return readOutcome(current && work.load(current), work.clockMs);
 }

@@ -7,6 +7,7 @@ import {
   count,
   type Field,
   type Fields,
+  flag,
   type Layout,
   listOf,
   optional,
@@ -64,7 +65,8 @@ const OUTCOMES = {
   10: success("staged", {}),
   // `rows`: the number of rows that were deleted or marked stale.
   11: success("reclaimed", { rows: count() }),
-  12: success("value", { found: optional(returnedValue) }),
+  // `isAccessDue`: the edge should record this read with a `touch`, to extend a sliding lifetime.
+  12: success("value", { found: optional(returnedValue), isAccessDue: flag }),
   13: failure("not_found", {}),
   14: failure("not_a_number", { version: count() }),
   // The result would be outside `min` and `max`, or exceed 64 bits. `value`: the unchanged number.

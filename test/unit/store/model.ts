@@ -236,7 +236,9 @@ export class StoreModel {
       case "get": {
         const found = this.#visible(mutation.key);
         if (found?.extras?.parts !== undefined) return { kind: "too_large", bytes: found.extras.parts.bytes };
-        return { kind: "value", found: found && returned(found) };
+        const slidingMs = found?.extras?.slidingMs;
+        const isDue = slidingMs !== undefined && this.clockMs >= (found?.expiresMs ?? 0) - slidingMs;
+        return { kind: "value", found: found && returned(found), ...(isDue && { isAccessDue: true }) };
       }
       case "stage": {
         const key = partKey(mutation.key, mutation.upload, mutation.part);

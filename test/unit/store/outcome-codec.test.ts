@@ -44,6 +44,7 @@ const GOLDEN: readonly (readonly [Outcome, readonly unknown[]])[] = [
   [{ kind: "purged", revision: 1 }, [9, 1]],
   [{ kind: "staged" }, [10]],
   [{ kind: "reclaimed", rows: 1 }, [11, 1]],
+  [{ kind: "value", found: VALUE, isAccessDue: true }, [12, VALUE_WIRE, true]],
   [{ kind: "value", found: VALUE }, [12, VALUE_WIRE]],
   [{ kind: "value" }, [12]],
   [{ kind: "not_found" }, [13]],

@@ -198,3 +198,15 @@ test("advancing the clock ends the pause after a failed refresh of a weaker getO
   halo.clock.advance(5_000);
   expect(await halo.getOrSet("k", () => "new")).toBe("new");
 });
+
+test.for([
+  { name: "only reads", onSuccess: [op.get("session")] },
+  { name: "also writes", onSuccess: [op.get("session"), op.increment("views")] },
+])("a transaction that $name extends a sliding lifetime", async ({ onSuccess }) => {
+  const halo = createTestHalo();
+  await halo.set("session", "Ada", { slidingMs: 60_000 });
+  for (let visit = 0; visit < 3; visit++) {
+    halo.clock.advance(40_000);
+    expect((await halo.transaction({ onSuccess })).results[0]).toBe("Ada");
+  }
+});
