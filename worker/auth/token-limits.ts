@@ -4,6 +4,9 @@
 import { type Problem, problem } from "../../common/http/problem.ts";
 import type { ScopedToken } from "./scoped-tokens.ts";
 
+/** Fractions of a token may add up to slightly less than 1, which would refuse a caller that has waited for Retry-After. */
+const ROUNDING_ERROR = 1e-9;
+
 interface Limited {
   readonly problem: Problem;
   /** Retry-After, and the fields of draft-ietf-httpapi-ratelimit-headers-11. */
@@ -29,7 +32,7 @@ export class TokenLimits {
     const passedMs = Math.max(0, nowMs - bucket.atMs);
     bucket.tokens = Math.min(burst, bucket.tokens + (passedMs / 1_000) * ratePerSecond);
     bucket.atMs = nowMs;
-    if (bucket.tokens >= 1) {
+    if (bucket.tokens >= 1 - ROUNDING_ERROR) {
       bucket.tokens -= 1;
       return undefined;
     }

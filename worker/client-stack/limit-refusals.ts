@@ -18,6 +18,11 @@ interface Refusal {
   readonly cost: number;
   /** When the request was sent, on this isolate's clock. The shard decided later, so the refusal never lasts too long. */
   readonly sentMs: number;
+  /**
+   * When the reply arrived. A repetition counts the shard's time from here, so that its retry time is never too short. Race:
+   * after a cold start, the shard has decided long after `sentMs`.
+   */
+  readonly receivedMs: number;
   readonly forMs: number;
   /** The value of `resets` when the request was sent. */
   readonly resetsBefore: number;
@@ -43,15 +48,17 @@ export function withLimitRefusals(client: ShardClient, now: () => number, pool: 
     const known = entries.get(key);
     if (typeof known === "object" && known.cost === cost) {
       const ageMs = sentMs - known.sentMs;
-      if (ageMs >= 0 && ageMs < known.forMs) return { ...known.result, clockMs: known.result.clockMs + ageMs };
+      const clockMs = known.result.clockMs + sentMs - known.receivedMs;
+      if (ageMs >= 0 && ageMs < known.forMs) return { ...known.result, clockMs };
     }
     const resetsBefore = resets;
     const result = await client.write(mutation, options);
     if (result.status !== "ok" || result.outcome.kind !== "limited" || result.outcome.isAllowed) return result;
+    const forMs = result.outcome.resetMs - result.clockMs;
     // Race: a reset has ended while this refusal was on its way. The refusal may be older than the reset.
     const last = entries.peek(key) ?? 0;
     if (Math.max(purged, typeof last === "number" ? last : last.resetsBefore) <= resetsBefore)
-      entries.set(key, { result, cost, sentMs, resetsBefore, forMs: result.outcome.resetMs - result.clockMs });
+      entries.set(key, { result, cost, sentMs, receivedMs: now(), forMs, resetsBefore });
     return result;
   }
 

@@ -43,10 +43,15 @@ function begin(): void {
   edge = withLimitRefusals(shards, () => nowMs, new CachePool(100 * 2_048));
 }
 
-async function take(more: Partial<LimitMutation> = {}, name = "l", through = edge) {
+async function decide(more: Partial<LimitMutation> = {}, name = "l", through = edge) {
   const result = await through.write(limit(name, { limit: 2, cost: 2, ...more }));
   if (result.status !== "ok" || result.outcome.kind !== "limited") throw new Error("expected a decision");
-  return result.outcome.isAllowed ? "allowed" : result.outcome.resetMs - result.clockMs;
+  return { ...result.outcome, clockMs: result.clockMs };
+}
+
+async function take(...request: Parameters<typeof decide>) {
+  const { isAllowed, resetMs, clockMs } = await decide(...request);
+  return isAllowed ? "allowed" : resetMs - clockMs;
 }
 
 test("a flood costs one call until the retry time, which counts down", async () => {
@@ -54,6 +59,16 @@ test("a flood costs one call until the retry time, which counts down", async () 
   for (nowMs = 0; nowMs < 1_000; nowMs++) expect(await take()).toBe(1_000 - nowMs);
   expect(calls).toBe(2);
   expect(await take()).toBe("allowed");
+});
+
+test("race: a request is slow to reach the shard, and its repeated refusal still has the true retry time", async () => {
+  await take();
+  const { write } = shards;
+  shards.write = (...request) => {
+    nowMs += 400;
+    return write(...request);
+  };
+  expect([await take(), await take(), calls]).toEqual([600, 600, 2]);
 });
 
 test("a smaller cost, another name and another limit are still decided by the shard", async () => {
@@ -92,11 +107,14 @@ test("in any order of replies, the edge refuses by itself only what the shard wo
         if (action === "deliver") (isLate ? late.pop() : late.shift())?.();
         else if (action === "take") {
           const callsBefore = calls;
-          const answer = take({ algorithm, cost }, name);
+          const answer = decide({ algorithm, cost }, name);
           if (calls === callsBefore && resetting === 0) {
             repeated++;
             gate = undefined;
-            expect(await answer).toBeLessThanOrEqual(Number(await take({ algorithm, cost }, name, shards)));
+            const [own, real] = [await answer, await decide({ algorithm, cost }, name, shards)];
+            expect(real.isAllowed).toBe(false);
+            expect(own.resetMs).toBeLessThanOrEqual(real.resetMs);
+            expect(own.clockMs).toBeLessThanOrEqual(real.clockMs);
           }
         } else {
           resetting++;

@@ -26,6 +26,17 @@ describe("a rate", () => {
     expect(passing(0.5, [0, 1_999, 2_000])).toEqual([1, 0, 1]);
   });
 
+  test("allows a request that has waited exactly for Retry-After", () => {
+    const principal = principalWith({ id: "token:t", kind: "token", scopes: ["read"] }, NO_NAMESPACES);
+    for (let seconds = 2; seconds <= 120; seconds++) {
+      const limits = new TokenLimits();
+      const take = (nowMs: number) => limits.take({ principal, sha256: "", ratePerSecond: 1 / seconds }, nowMs);
+      take(0);
+      const waitMs = 1_000 * Number(take(1_000)?.headers["Retry-After"]);
+      expect(take(1_000 + waitMs), `one in ${seconds} s`).toBeUndefined();
+    }
+  });
+
   test("is not reduced by a clock that is set back", () => {
     expect(passing(1, [60_000, 0, 1_000])).toEqual([1, 0, 1]);
   });
