@@ -1,8 +1,8 @@
 // A driver for unstorage: `createStorage({ driver: haloDriver({ halo }) })`.
 
-import { bytes, type Halo, text } from "../index.ts";
+import { bytes, type Halo, type Lifetime, text } from "../index.ts";
 import { KeyValueStore } from "./key-value-store.ts";
-import { lifetimeOf } from "./lifetime.ts";
+import { lifetimeOf, lifetimeUntil } from "./lifetime.ts";
 import { coreOf, requireFixedHome } from "./roles.ts";
 
 /** The options of the driver for unstorage. */
@@ -20,6 +20,12 @@ export interface HaloDriverOptions {
 /** Options of one call. `ttl`: lifetime in seconds. */
 interface CallOptions {
   readonly ttl?: number | undefined;
+}
+
+/** unstorage's driver for Workers KV also passes on KV's own options: seconds from now, and since the Unix epoch. */
+interface KVCallOptions extends CallOptions {
+  readonly expirationTtl?: number | null | undefined;
+  readonly expiration?: number | null | undefined;
 }
 
 /**
@@ -45,7 +51,7 @@ export default function haloDriver(options: HaloDriverOptions) {
   if (!options.cache) requireFixedHome(halo, "haloDriver without `cache`");
   const store = new KeyValueStore(halo, options.cache ? "cache" : "store");
   const prefix = base.replace(/:*$/, base === "" ? "" : ":");
-  const lifetimeFor = ({ ttl = options.ttl ?? 0 }: CallOptions = {}) => lifetimeOf(ttl * 1_000);
+  const lifetimeFor = (call: CallOptions = {}) => lifetimeOfCall(call, options.ttl);
   return {
     name: "halo",
     options,
@@ -84,6 +90,14 @@ export default function haloDriver(options: HaloDriverOptions) {
     },
     clear: (below = "") => store.clear(prefix + below),
   };
+}
+
+/** The options have the same precedence as in unstorage's driver for Workers KV. */
+function lifetimeOfCall(call: KVCallOptions, defaultTtl = 0): Lifetime {
+  const { expirationTtl = null, ttl = defaultTtl, expiration = null } = call;
+  // KV refuses 0, so it must not mean "for ever".
+  if (expirationTtl !== null) return lifetimeOf(expirationTtl * 1_000 || -1);
+  return expiration === null || call.ttl ? lifetimeOf(ttl * 1_000) : lifetimeUntil(expiration * 1_000 || 0);
 }
 
 /** Returns the bytes without copying them. Other values stay as they are, so that the client refuses them. */

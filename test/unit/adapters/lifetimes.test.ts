@@ -1,5 +1,6 @@
 // The lifetimes that libraries give in their own units.
 
+import { createStorage } from "unstorage";
 import { expect, test } from "vitest";
 import { haloSessionDriver } from "../../../client/adapters/astro.ts";
 import { HaloDriver } from "../../../client/adapters/bentocache.ts";
@@ -17,9 +18,17 @@ function sessions(halo: Halo, ttlMs?: number) {
   return haloSessionStorage(create, { halo, cookie: {}, ttlMs });
 }
 
+const storage = (halo: Halo, ttl?: number) => createStorage({ driver: unstorage({ halo, ttl }) });
+
 /** Each stores one value with a lifetime in seconds. */
 const WRITERS: Record<string, (halo: Halo, seconds: number) => Promise<unknown>> = {
   unstorage: (halo, ttl) => unstorage({ halo }).setItem("k", "v", { ttl }),
+  "unstorage's expirationTtl": (halo, expirationTtl) => storage(halo).setItem("k", "v", { expirationTtl }),
+  "unstorage's expiration": (halo, ttl) => storage(halo).setItem("k", "v", { expiration: Date.now() / 1_000 + ttl }),
+  "unstorage's setItemRaw": (halo, expirationTtl) =>
+    storage(halo).setItemRaw("k", new Uint8Array(1), { expirationTtl }),
+  "unstorage's setItems": (halo, expirationTtl) =>
+    storage(halo).setItems([{ key: "k", value: "v" }], { expirationTtl }),
   Keyv: (halo, ttl) => new KeyvHalo(halo).set("k", "v", ttl * 1_000),
   BentoCache: (halo, ttl) => new HaloDriver({ halo }).set("k", "v", ttl * 1_000),
   cachified: (halo, ttl) =>
@@ -70,4 +79,17 @@ test.each([undefined, 0])("a lifetime of %s is none", async (ttl) => {
   await unstorage({ halo }).setItem("unstorage", "v", { ttl });
   await new KeyvHalo(halo).set("keyv", "v", ttl);
   expect((await halo.scanPage()).items.map(({ expiresAt }) => expiresAt)).toEqual([undefined, undefined]);
+});
+
+test.for([
+  { options: { expirationTtl: 60, ttl: 120, expiration: 1 }, seconds: [60] },
+  { options: { ttl: 120, expiration: 1 }, seconds: [120] },
+  { options: { ttl: 0, expiration: 1 }, seconds: [] },
+  { options: { expirationTtl: 0 }, seconds: [] },
+  { options: { expirationTtl: null, expiration: null }, seconds: [600] },
+])("unstorage ranks the lifetimes in $options as its driver for KV does", async ({ options, seconds }) => {
+  const halo = createTestHalo();
+  await storage(halo, 600).setItem("k", "v", options);
+  const { items } = await halo.scanPage();
+  expect(items.map(({ expiresAt, modifiedAt }) => (Number(expiresAt) - Number(modifiedAt)) / 1_000)).toEqual(seconds);
 });
