@@ -76,6 +76,7 @@ export function assembleReplica(
   const driver = new Driver(core, isReadReplica(options.replica) ? NO_LOG : storage, transport, timers, {
     stored: (entries) => parts.standby.noteStored(entries),
     apply: (entry) => {
+      const bytesBefore = store.usage.bytes;
       const unreadable = tryRead(() => parts.commits.apply(entry));
       if (unreadable !== undefined) {
         // A committed entry cannot be skipped, so the replica cannot serve around this block.
@@ -84,6 +85,7 @@ export function assembleReplica(
       }
       if (entry.kind === "batch") ports.inspector?.batchApplied(store);
       parts.journal.applied(entry.index, entry.kind === "batch");
+      if (store.usage.bytes > bytesBefore) parts.collector.grew(entry.term, bytesBefore);
       parts.states.applied(entry.index);
       parts.checkpoints.applied(entry.index, parts.memory?.update());
     },
@@ -104,7 +106,7 @@ export function assembleReplica(
       const { barrier, commits, leadership, limits } = parts;
       return barrier.waiting + leadership.waiting > 0 || commits.isBusy || limits.isBusy;
     },
-    dueMs: () => parts.locks.nextDeadlineMs,
+    dueMs: () => Math.min(parts.locks.nextDeadlineMs, parts.collector.dueMs),
     limitReached: (limit) => {
       parts.commits.limitReached(limit);
       // A sole member has dropped its unstored entries, and with them what they allowed.

@@ -2,10 +2,10 @@
 // ones, and parts without a value. If the shard is above its budget, it also finds the rows that are least worth
 // keeping. It proposes their removal in the log. Platform-free.
 //
-// The collector has no timer: slices run at the end of turns that have other causes. It keeps a group awake only to
-// free space, because hibernation discards an unfinished pass. A pass begins only if it could find something. The
-// platform's clock stands still within a turn, so the number of rows limits a slice. SLICE_INTERVAL_MS limits the share
-// of time that slices take.
+// Slices run at the end of turns that have other causes. Hibernation discards an unfinished pass, so the collector asks
+// for turns of its own while a pass must end: when space is awaited, or writes have made the shard grow (growth.ts). A pass
+// begins only if it could find something. The platform's clock stands still within a turn, so the number of rows limits a
+// slice. SLICE_INTERVAL_MS limits the share of time that slices take.
 
 import { isAnonymousNamespace } from "../../../common/keys/anonymous-namespace.ts";
 import { ALL_NAMESPACES, isSystemKey, namespaceOf } from "../../../common/keys/keyspace.ts";
@@ -18,6 +18,7 @@ import { revisionOf } from "../../store/state/slots.ts";
 import type { Excess } from "../admission/admission.ts";
 import type { Ports } from "../host/replica-options.ts";
 import type { Services } from "../mechanisms/services.ts";
+import { reachesNextStep } from "./growth.ts";
 import { ORPHAN_GRACE_FULL_MS, Orphans } from "./orphans.ts";
 import { nameOf, Removals } from "./removals.ts";
 import { deadOfSample, isSampleDue } from "./sample.ts";
@@ -38,6 +39,8 @@ export const SOFTEN_BYTES_MAX = 1024 * 1024;
 export const SLICE_INTERVAL_MS = 80;
 /** The same while slots move. The moves need the time, and a pass must follow the last of them in any case. */
 const RESIZE_INTERVAL_MS = 1_000;
+/** The same while writes wait to learn whether the shard is full (collection-wait.ts). */
+const WAIT_INTERVAL_MS = 5;
 /** Pause between two passes. While the group is awake, dead rows stay at most for this pause and one pass. */
 export const PASS_PAUSE_MS = 60_000;
 /**
@@ -57,6 +60,8 @@ interface Pass {
   /** The part of `#overLimit` for which every slice has looked for victims. */
   searched: readonly string[];
   readonly slotChanges: number;
+  /** Whether it began while writes were waiting to learn whether the shard is full. */
+  readonly isForWait: boolean;
 }
 
 /** The result of the last whole pass. It describes replicated state, so it stays valid when the leader changes. */
@@ -70,7 +75,7 @@ interface PassResult {
   readonly hasOrphans: boolean;
 }
 
-type GarbageCollectorDeps = Ports<"ownership" | "storage" | "evictionStarted"> &
+type GarbageCollectorDeps = Ports<"ownership" | "storage" | "timers" | "evictionStarted"> &
   Services<"damage" | "core" | "store" | "telemetry" | "admission" | "eviction" | "fills" | "locks" | "background">;
 
 export class GarbageCollector {
@@ -95,6 +100,10 @@ export class GarbageCollector {
    */
   #collectedSlotChanges = 0;
   readonly #removals: Removals;
+  /** Whether growth requires the end of the pass that is under way or due. */
+  #hasGrown = false;
+  /** When the collector needs its next turn. Infinite: it needs none. */
+  dueMs = Number.POSITIVE_INFINITY;
 
   /** `onProposed` is called with every batch that the collector proposes. */
   constructor(deps: GarbageCollectorDeps, onProposed: (index: number, term: number, batch: Batch) => void) {
@@ -116,6 +125,18 @@ export class GarbageCollector {
     this.#collectedSlotChanges = this.#deps.store.shardMetadata.slots.isBootstrapped ? -1 : 0;
     this.#deps.admission.mayHaveParts = true;
     this.#deps.admission.slotSizes.leadershipChanged();
+    this.#deps.admission.collection.leadershipChanged();
+    this.#hasGrown = false;
+  }
+
+  /** Called when an entry of `term` has added data to the shard. */
+  grew(term: number, bytesBefore: number): void {
+    const { core, ports, store } = this.#deps;
+    // Race: each start applies entries of earlier terms again. If they counted, an idle shard would make passes.
+    if (core.status.role !== "leader" || term !== core.status.term) return;
+    if (!reachesNextStep(bytesBefore, store.usage.bytes)) return;
+    this.#hasGrown = true;
+    this.dueMs = Math.min(this.dueMs, ports.timers.now() + SLICE_INTERVAL_MS);
   }
 
   /** Whether the shard's usage may still count rows of slots that have left. Only a leader knows. */
@@ -125,30 +146,55 @@ export class GarbageCollector {
 
   /** Called at the end of a turn. Checks the next slice of rows if it is time for that. */
   turnEnded(nowMs: number): void {
-    this.#maybeSlice(nowMs);
-    this.#removals.turnEnded(nowMs);
+    const { admission, background, core } = this.#deps;
+    const { appliedIndex, canPropose, lastActivityMs, quiescent, role } = core.status;
+    this.dueMs = Number.POSITIVE_INFINITY;
+    // Waits until the last removal is applied, so that the next slice does not find the same rows again.
+    if (role === "leader" && canPropose && appliedIndex >= this.#removals.proposedIndex) {
+      // Unless a pass must end, a quiescent leader does this work only in the turn of a client's request.
+      if (!quiescent || lastActivityMs >= nowMs || this.#mustEndPass) this.#maybeSlice(nowMs);
+      if (this.#mustEndPass && (admission.collection.isWaiting || !background.isPaused(nowMs))) {
+        const nextMs = this.#lastSliceMs + this.#sliceIntervalMs;
+        this.dueMs = nextMs > nowMs ? nextMs : nowMs + this.#sliceIntervalMs;
+      }
+    }
+    this.#removals.turnEnded(nowMs, this.#hasGrown || admission.isCapacityAwaited);
+  }
+
+  get #mustEndPass(): boolean {
+    const { admission } = this.#deps;
+    return (
+      this.#hasGrown || (admission.isCapacityAwaited && (this.#pass !== undefined || admission.collection.isWaiting))
+    );
   }
 
   #maybeSlice(nowMs: number): void {
-    const { core } = this.#deps;
-    // A quiescent leader does this work in the turn of a client's request.
-    if (core.status.quiescent && core.status.lastActivityMs < nowMs) return;
-    // Waits until the last removal is applied, so that the next slice does not find the same rows again.
-    const { appliedIndex, canPropose, role } = core.status;
-    if (role !== "leader" || appliedIndex < this.#removals.proposedIndex || !canPropose) return;
-    const forgetting = this.#deps.admission.outcomeExcesses();
+    const { admission, core } = this.#deps;
+    const forgetting = admission.outcomeExcesses();
     if (forgetting.length > 0) this.#removals.propose(forgetting, nowMs);
     if (!core.status.canPropose) return;
     const mustEvict = this.#mustEvict(nowMs);
     if (this.#maybeRemoveEvictedParts(nowMs)) return;
-    const wantsCapacity = mustEvict || this.#mayOrphansHoldSpace(nowMs);
+    const { isWaiting, sinceMs = nowMs } = admission.collection;
+    // Race: while an entry is in flight at a woken leader, its clock is that of the last write, when nothing had expired.
+    // A pass that began before the wait may have used that clock, and the long grace time for parts.
+    if (isWaiting && this.#pass?.isForWait === false) this.#pass = undefined;
+    if (isWaiting && this.#clockMs(nowMs) < sinceMs) {
+      core.wake(nowMs);
+      return;
+    }
+    const wantsCapacity = mustEvict || isWaiting || this.#mayOrphansHoldSpace(nowMs);
     if (!wantsCapacity && this.#deps.background.isPaused(nowMs)) return;
     if (!wantsCapacity && this.#maybeSample(nowMs)) return;
-    if (!mustEvict && nowMs - this.#lastSliceMs < this.#sliceIntervalMs) return;
-    if (this.#pass === undefined && !wantsCapacity && !this.#isPassDue(nowMs)) return;
-    if (mustEvict || this.#deps.admission.isCapacityAwaited) core.wake(nowMs);
-    this.#lastSliceMs = nowMs;
-    this.#slice(nowMs);
+    if (!mustEvict && nowMs < this.#lastSliceMs + this.#sliceIntervalMs) return;
+    if (this.#pass !== undefined || wantsCapacity || this.#isPassDue(nowMs)) {
+      this.#lastSliceMs = nowMs;
+      const mustWake = mustEvict || admission.isCapacityAwaited;
+      // Waking may append an entry, which makes the leader's clock unusable until it is applied.
+      if (mustWake && !isWaiting) core.wake(nowMs);
+      this.#slice(nowMs);
+    }
+    this.#hasGrown &&= this.#pass !== undefined;
   }
 
   /**
@@ -177,6 +223,7 @@ export class GarbageCollector {
 
   get #sliceIntervalMs(): number {
     const { admission, ports, store } = this.#deps;
+    if (admission.collection.isWaiting) return WAIT_INTERVAL_MS;
     const isAwaited =
       admission.isCapacityAwaited || admission.hasRefusedForSpace || store.shardMetadata.isHalfFullOfPurges;
     return ports.ownership.view.topology.moves === undefined || isAwaited ? SLICE_INTERVAL_MS : RESIZE_INTERVAL_MS;
@@ -216,6 +263,7 @@ export class GarbageCollector {
   #mayOrphansHoldSpace(nowMs: number): boolean {
     const { admission } = this.#deps;
     if (!admission.mayHaveParts || !admission.hasRefusedForSpace) return false;
+    if (this.#orphans.hasAnySince(this.#clockMs(nowMs) - ORPHAN_GRACE_FULL_MS)) return true;
     return this.#lastPass === undefined || nowMs >= this.#lastPass.endedMs + ORPHAN_GRACE_FULL_MS;
   }
 
@@ -277,6 +325,7 @@ export class GarbageCollector {
       victims: 0,
       searched: this.#overLimit,
       slotChanges: store.shardMetadata.slots.changes,
+      isForWait: admission.collection.isWaiting,
     };
     const pass = this.#pass;
     // Race: a limit may be reached in the middle of a pass. The rows before were not considered for eviction.
@@ -300,7 +349,7 @@ export class GarbageCollector {
     telemetry.count("rows_reclaimed", dead.length);
     telemetry.count("rows_evicted", victims.length);
     if (victims.length > 0) this.#reportEviction();
-    const mutations: Mutation[] = [];
+    const mutations: Mutation[] = this.#orphans.takeMarkers();
     const mayWait = !this.#isEvicting && !admission.hasRefusedForSpace && dead.every((row) => !exists(row, clockMs));
     const isHeld = mayWait && this.#removals.maybeHold(dead);
     if (dead.length > 0 && !isHeld) mutations.push({ kind: "reclaim", rows: dead.map(nameOf) });
@@ -336,9 +385,8 @@ export class GarbageCollector {
       if (stays) return false;
       if (!shardMetadata.slots.owns(row.slot)) return true;
     }
-    if (!exists(row, clockMs)) return true;
+    if (!exists(row, clockMs) || shardMetadata.survivor(row) === undefined) return true;
     if (this.#orphans.isExpired(row, clockMs, this.#hasSeenAll)) return true;
-    if (shardMetadata.survivor(row) === undefined) return true;
     if (row.expiresMs !== undefined) pass.nextExpiryMs = Math.min(pass.nextExpiryMs, row.expiresMs);
     return false;
   }
@@ -400,6 +448,7 @@ export class GarbageCollector {
     this.#orphans.passEnded();
     this.#collectedSlotChanges = pass.slotChanges;
     admission.passEnded(exhausted.includes(ALL_NAMESPACES), pass.slotChanges);
+    admission.collection.passEnded(this.#orphans.bytes > 0 || pass.nextExpiryMs <= nowMs);
     this.#lastPass = {
       endedMs: nowMs,
       revision: pass.startRevision,

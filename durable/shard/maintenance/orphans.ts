@@ -1,10 +1,18 @@
 // Orphans are parts of large values that no value names: after a replacement, an eviction or an abandoned upload. The
 // garbage collector watches them here until their grace time is over. Platform-free.
+//
+// No row says when a value was deleted, or when the one before the last was replaced, and a leader forgets what it has watched
+// when it hibernates. So its first pass stores a marker for each old orphan that it must keep: an empty part, whose upload ID is
+// that of the orphan reversed. Later leaders count the grace time from the marker. To all other code, a marker is an
+// abandoned upload. A wrong marker cannot destroy a value, because the store removes no part that a live value names.
 
-import { chargedNamespaceOf, parsePartKey, partKey } from "../../../common/keys/keyspace.ts";
+import { chargedNamespaceOf, type PartName, parsePartKey, partKey } from "../../../common/keys/keyspace.ts";
 import { tryRead, UnreadableError } from "../../persistence/port/damage.ts";
-import type { EntryHead } from "../../store/model/entry.ts";
-import { accountedBytes } from "../../store/model/sizes.ts";
+import type { Mutation } from "../../store/command.ts";
+import { aliveAt } from "../../store/commands/target.ts";
+import type { EntryHead, StoredRow } from "../../store/model/entry.ts";
+import { accountedBytes, valueSize } from "../../store/model/sizes.ts";
+import { revisionOf } from "../../store/state/slots.ts";
 import type { Services } from "../mechanisms/services.ts";
 import type { nameOf } from "./removals.ts";
 
@@ -21,6 +29,9 @@ export const ORPHAN_GRACE_FULL_MS = 30_000;
  * are deleted.
  */
 export const ORPHANS_MAX = 1_024;
+
+/** Stands for a time that no row has. */
+const UNKNOWN = Number.POSITIVE_INFINITY;
 
 interface Orphan {
   readonly sinceMs: number;
@@ -39,6 +50,8 @@ export class Orphans {
   readonly #bytesIn = new Map<string, number>();
   /** Slots by key of the parts in `#orphans` whose value was evicted. No upload needs these. */
   readonly #evictedParts = new Map<string, number>();
+  /** The markers that the current slice must store. */
+  readonly #markers: Mutation[] = [];
   #passes = 0;
 
   constructor(deps: OrphansDeps) {
@@ -56,6 +69,16 @@ export class Orphans {
 
   bytesIn(namespace: string): number {
     return this.#bytesIn.get(namespace) ?? 0;
+  }
+
+  /** Whether a watched part that is not being uploaded has been without a value since `sinceMs`, or longer. */
+  hasAnySince(sinceMs: number): boolean {
+    for (const orphan of this.#orphans.values()) if (orphan.bytes > 0 && orphan.sinceMs <= sinceMs) return true;
+    return false;
+  }
+
+  takeMarkers(): Mutation[] {
+    return this.#markers.splice(0);
   }
 
   clear(): void {
@@ -76,33 +99,56 @@ export class Orphans {
   }
 
   /**
-   * Whether the row is a part that no value has named for long enough. `hasSeenAll`: a whole pass has ended in this
-   * leadership.
+   * Whether the row is a part that no value has named for long enough, or a marker that is no longer needed.
+   * `hasSeenAll`: a whole pass has ended in this leadership.
    */
   isExpired(row: EntryHead, clockMs: number, hasSeenAll: boolean): boolean {
     const part = parsePartKey(row.key);
     if (part === undefined) return false;
-    this.#deps.admission.mayHaveParts = true;
-    const owner = tryRead(() => this.#deps.store.peek(row.slot, part.key));
+    const { admission, store } = this.#deps;
+    admission.mayHaveParts = true;
+    const owner = tryRead(() => store.peek(row.slot, part.key));
     if (owner instanceof UnreadableError) return false;
-    if (owner?.extras?.parts?.upload === part.upload) {
-      this.#forget(row.key);
-      return false;
-    }
-    // Estimates since when no value names the part. Uses the log's times, so that parts age even if the group is
-    // quiescent after every few requests. If another value has replaced the part's value, the time of the other value
-    // counts. If the part's value was deleted, no row says when. But if a whole pass has ended in this leadership, the
-    // value was deleted after that pass, so the part counts from now.
-    const isNewOrphan = owner === undefined && hasSeenAll;
-    const loggedMs = isNewOrphan ? clockMs : Math.max(row.modifiedMs, owner?.modifiedMs ?? 0);
-    const sinceMs = this.#orphans.get(row.key)?.sinceMs ?? loggedMs;
+    const watchedMs = this.#orphans.get(row.key)?.sinceMs;
     this.#forget(row.key);
-    const { hasRefusedForSpace, uploads } = this.#deps.admission;
-    const isUploading = uploads.has(part.upload);
-    if (!isUploading && clockMs - sinceMs >= (hasRefusedForSpace ? ORPHAN_GRACE_FULL_MS : ORPHAN_GRACE_MS)) return true;
+    const liveUpload = owner && aliveAt(store, owner, clockMs)?.extras?.parts?.upload;
+    if (liveUpload === part.upload) return false;
+    // The twin of a part is its marker, and the twin of a marker is its part.
+    const upload = [...part.upload].reverse().join("");
+    const twin = tryRead(() => store.peek(row.slot, partKey(part.key, upload, part.part)));
+    if (twin instanceof UnreadableError) return false;
+    // Race: an import that is resumed may name a marked part, or store a removed one again.
+    if (row.size === 0) return twin === undefined || twin.modifiedMs >= row.modifiedMs || liveUpload === upload;
+    const isMarked = twin !== undefined && valueSize(twin) === 0 && twin.modifiedMs > row.modifiedMs;
+    const markedMs = isMarked ? twin.modifiedMs : UNKNOWN;
+    const loggedMs = Math.max(row.modifiedMs, Math.min(markedMs, this.#unnamedMs(row, part, owner, clockMs)));
+    // If no row has the time, the value has ended since the last whole pass. Before the first pass, the age of the part is
+    // only a guess, which is used if writes find no space.
+    const isGuess = loggedMs === UNKNOWN && !hasSeenAll;
+    const sinceMs = watchedMs ?? (isGuess ? row.modifiedMs : Math.min(loggedMs, clockMs));
+    const isOver = admission.hasRefusedForSpace
+      ? clockMs - sinceMs >= ORPHAN_GRACE_FULL_MS
+      : !isGuess && clockMs - (isMarked ? loggedMs : sinceMs) >= ORPHAN_GRACE_MS;
+    const isUploading = admission.uploads.has(part.upload);
+    if (!isUploading && isOver) return true;
+    // Race: a younger part may belong to an upload that began at another leader.
+    const isOld = !isUploading && clockMs - row.modifiedMs >= ORPHAN_GRACE_MS;
+    if (isOld && !hasSeenAll && twin === undefined && !admission.space.isFull())
+      this.#markers.push({ kind: "stage", slot: row.slot, ...part, upload, value: new Uint8Array(0) });
     // The parts of an open upload will free nothing. If they counted as removed, nothing would be evicted for the rest.
     this.#watch(row.key, sinceMs, isUploading ? 0 : accountedBytes(row));
     return false;
+  }
+
+  /** A time by which the orphan had no value, as far as `owner`, the row of its key, shows one. */
+  #unnamedMs(row: EntryHead, { key, upload }: PartName, owner: StoredRow | undefined, clockMs: number): number {
+    if (owner === undefined) {
+      // If the part was uploaded to this shard, and its key has not changed since, no value has ever named it.
+      const hasChanged = this.#deps.store.shardMetadata.changes.mayHaveChangedSince(key, row.version);
+      return hasChanged || revisionOf(row) !== row.version ? UNKNOWN : row.modifiedMs;
+    }
+    if (owner.extras?.parts?.upload !== upload) return owner.modifiedMs;
+    return owner.expiresMs !== undefined && owner.expiresMs <= clockMs ? owner.expiresMs : UNKNOWN;
   }
 
   /** Watches the parts of an evicted value from now on. */

@@ -33,11 +33,11 @@ export class Removals {
     return true;
   }
 
-  /** Proposes the held removals if another entry is about to be stored, or the group is awake. */
-  turnEnded(nowMs: number): void {
+  /** Proposes the held removals if another entry is about to be stored, the group is awake, or `isUrgent`. */
+  turnEnded(nowMs: number, isUrgent: boolean): void {
     const { core } = this.#deps;
     if (this.#held.size === 0 || !core.status.canPropose) return;
-    if (!core.status.quiescent || core.status.stableIndex < core.status.lastIndex) this.propose([], nowMs);
+    if (isUrgent || !core.status.quiescent || core.status.stableIndex < core.status.lastIndex) this.propose([], nowMs);
   }
 
   /** Proposes the deferred removals and then `mutations` as one entry, in the order in which they were decided. */

@@ -33,8 +33,8 @@ export function createServices(options: ShardReplicaOptions, ports: ShardReplica
   const seed = hash32(`${options.name} ${ports.timers.now()}`);
   const eviction = new EvictionPolicy(seed);
   // Garbage collection runs at the end of turns, and a quiescent leader has none.
-  const onShortage = (): void => {
-    if (core.status.quiescent) driver.turn((nowMs) => core.noteActivity(nowMs));
+  const onShortage = (isUrgent: boolean): void => {
+    if (core.status.quiescent || isUrgent) driver.turn((nowMs) => core.noteActivity(nowMs));
   };
   return {
     ...base,

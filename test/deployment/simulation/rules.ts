@@ -23,6 +23,7 @@ export const RULES = [
   "calm: a soft purge leaves each variant its windows",
   "calm: a variant is stored unless the origin has failed",
   "calm: a restored value is equal",
+  "calm: dead data stays bounded",
   "a call succeeds without a disturbance",
   "a call succeeds with a disturbance",
   "a lock call survives a failover",

@@ -3,6 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { partKey, storedKey } from "../../../common/keys/keyspace.ts";
 import { PART_BYTES_MAX } from "../../../common/keys/limits.ts";
+import { COLLECTION_WAIT_MS } from "../../../durable/shard/admission/collection-wait.ts";
 import {
   PASS_PAUSE_MS,
   PURGES_PASS_PAUSE_MS,
@@ -493,8 +494,11 @@ describe("eviction", () => {
       ["nothing", undefined, "full"],
       ["less than the write", 10, "full"],
       ["enough", 2_000, "overloaded"],
-    ])("and may evict %s answers from its counters, before any pass", (_, cachedBytes, status) => {
-      expect(filled({ ttlMs: 3_600_000 }, cachedBytes).write(large)).toMatchObject({ status });
+    ])("and may evict %s answers from its counters, if no pass ends in time", (_, cachedBytes, status) => {
+      const shard = filled({ ttlMs: 3_600_000 }, cachedBytes);
+      shard.write(large);
+      shard.nowMs += COLLECTION_WAIT_MS;
+      expect(shard.write(large)).toMatchObject({ status });
     });
 
     test("does not search its rows again and again", () => {
@@ -590,7 +594,9 @@ describe("eviction", () => {
     expect(keeping.write(put(key(0), { ttlMs: 5 }))).toMatchObject({ expiresMs: START_MS + 5 });
     expect(keeping.write(put(key(1), { value: new Uint8Array(201) }))).toMatchObject({ status: "invalid" });
     const replies = range(10).map((number) => keeping.write(put(key(number))));
-    expect(replies.at(-1)).toMatchObject({ status: "full" });
+    expect(replies.at(-1)).toMatchObject({ status: "overloaded" });
+    keeping.settle();
+    expect(keeping.write(put(key(9)))).toMatchObject({ status: "full" });
     expect(keeping.store.usage.of("q").bytes).toBeLessThanOrEqual(1_000);
     expect(keeping.write(put("elsewhere"))).toMatchObject({ kind: "stored" });
   });

@@ -40,3 +40,7 @@ export const IF_DOWN_MS = 3_600_000;
 export const INDEX_MS = 3_600_000;
 /** docs/use/http/purge.md: after more soft purges of one scope, a stale window may end early. */
 export const SOFT_PURGES_MAX = 4;
+/** docs/reference/times.md: how long the parts of a large value stay for its readers. */
+export const PARTS_GRACE_MS = 600_000;
+/** docs/reference/times.md: a quiet shard counts up to `factor` times its live and recent data, and `bytes` more. */
+export const DEAD_DATA = { factor: 2, bytes: 1024 * 1024 };

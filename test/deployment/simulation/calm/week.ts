@@ -5,6 +5,7 @@ import { CRON_MS, HOUR_MS } from "../checkers/convergence.ts";
 import { drawVariant } from "../draw.ts";
 import { deployEitherWay, runCron } from "../faults/operations.ts";
 import type { World } from "../world.ts";
+import { runJob } from "./job.ts";
 import { LoadRules } from "./load-rules.ts";
 import { fill, readStored, SLOW_LOAD_MS } from "./loads.ts";
 import { read } from "./reads.ts";
@@ -47,6 +48,7 @@ export class Week {
       }
       if (phase % 3 === 0) await this.#browse(phase);
     }
+    await runJob(this.#site);
   }
 
   async #phase(): Promise<void> {
