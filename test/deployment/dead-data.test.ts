@@ -103,9 +103,9 @@ describe("a woken shard", () => {
 
 describe("a woken shard that really is full", () => {
   /** Lowers the quota of the namespace below its size. */
-  function whenFull(namespace: string, work: (cluster: Cluster) => Promise<void>): Promise<void> {
+  function whenFull(namespace: string, work: (cluster: Cluster) => Promise<void>, rows = 20): Promise<void> {
     return withCluster({ HALO_SHARDS: "1" }, async (cluster) => {
-      await cluster.halo.namespace(namespace).setMany(entriesOf("live", 20, 1_000), { ttlMs: 9 * HOUR_MS });
+      await cluster.halo.namespace(namespace).setMany(entriesOf("live", rows, 20_000 / rows), { ttlMs: 9 * HOUR_MS });
       cluster.deployment.deploy({ HALO_NAMESPACES: withQuota(namespace, 10_000).HALO_NAMESPACES });
       await cluster.time.pass(HOUR_MS);
       await work(cluster);
@@ -117,6 +117,18 @@ describe("a woken shard that really is full", () => {
       await expect(halo.namespace("kv").set("more", 1, { deadlineMs: 4_000 })).rejects.toThrow(HaloFullError);
       expect(await operator.send("GET", "/metrics")).toMatch(/^halo_replica_writes_refused_total\{.*\} 1$/m);
     }));
+
+  test("answers the client's retry with 507, if the write cannot wait for the pass", () =>
+    whenFull(
+      "kv",
+      async ({ deployment, halo }) => {
+        const statuses: number[] = [];
+        deployment.onResponse = ({ status }) => statuses.push(status);
+        await expect(halo.namespace("kv").set("more", 1, { deadlineMs: 4_000 })).rejects.toThrow(HaloFullError);
+        expect(statuses).toEqual([503, 507]);
+      },
+      10_000,
+    ));
 
   test("lets Better Auth revoke sessions", () =>
     whenFull("kv.better-auth", async ({ halo }) => {

@@ -34,7 +34,11 @@ export const ORPHANS_MAX = 1_024;
 const UNKNOWN = Number.POSITIVE_INFINITY;
 
 interface Orphan {
+  /** A time by which no value named the part. */
+  readonly unnamedMs: number;
+  /** The same, or an earlier guess. It counts while writes find no space. */
   readonly sinceMs: number;
+  /** 0 while its upload is open. */
   readonly bytes: number;
   /** Number of the last pass that has seen the part. */
   readonly pass: number;
@@ -109,7 +113,9 @@ export class Orphans {
     admission.mayHaveParts = true;
     const owner = tryRead(() => store.peek(row.slot, part.key));
     if (owner instanceof UnreadableError) return false;
-    const watchedMs = this.#orphans.get(row.key)?.sinceMs;
+    const known = this.#orphans.get(row.key);
+    // Race: the last pass saw the part during its upload. A value may have named it from then until now.
+    const watched = known?.bytes === 0 ? undefined : known;
     this.#forget(row.key);
     const liveUpload = owner && aliveAt(store, owner, clockMs)?.extras?.parts?.upload;
     if (liveUpload === part.upload) return false;
@@ -125,10 +131,11 @@ export class Orphans {
     // If no row has the time, the value has ended since the last whole pass. Before the first pass, the age of the part is
     // only a guess, which is used if writes find no space.
     const isGuess = loggedMs === UNKNOWN && !hasSeenAll;
-    const sinceMs = watchedMs ?? (isGuess ? row.modifiedMs : Math.min(loggedMs, clockMs));
+    const unnamedMs = watched?.unnamedMs ?? Math.min(loggedMs, clockMs);
+    const sinceMs = watched?.sinceMs ?? (isGuess ? row.modifiedMs : unnamedMs);
     const isOver = admission.hasRefusedForSpace
       ? clockMs - sinceMs >= ORPHAN_GRACE_FULL_MS
-      : !isGuess && clockMs - (isMarked ? loggedMs : sinceMs) >= ORPHAN_GRACE_MS;
+      : clockMs - unnamedMs >= ORPHAN_GRACE_MS;
     const isUploading = admission.uploads.has(part.upload);
     if (!isUploading && isOver) return true;
     // Race: a younger part may belong to an upload that began at another leader.
@@ -136,7 +143,7 @@ export class Orphans {
     if (isOld && !hasSeenAll && twin === undefined && !admission.space.isFull())
       this.#markers.push({ kind: "stage", slot: row.slot, ...part, upload, value: new Uint8Array(0) });
     // The parts of an open upload will free nothing. If they counted as removed, nothing would be evicted for the rest.
-    this.#watch(row.key, sinceMs, isUploading ? 0 : accountedBytes(row));
+    this.#watch(row.key, { unnamedMs, sinceMs, bytes: isUploading ? 0 : accountedBytes(row) });
     return false;
   }
 
@@ -159,7 +166,7 @@ export class Orphans {
     for (let part = 0; part < parts.count; part++) {
       const name = partKey(key, parts.upload, part);
       this.#forget(name);
-      this.#watch(name, clockMs, Math.ceil(parts.bytes / parts.count));
+      this.#watch(name, { unnamedMs: clockMs, sinceMs: clockMs, bytes: Math.ceil(parts.bytes / parts.count) });
       if (this.#orphans.has(name)) this.#evictedParts.set(name, slot);
     }
   }
@@ -184,10 +191,10 @@ export class Orphans {
     return rows;
   }
 
-  #watch(key: string, sinceMs: number, bytes: number): void {
+  #watch(key: string, orphan: Omit<Orphan, "pass">): void {
     if (this.#orphans.size >= ORPHANS_MAX) return;
-    this.#orphans.set(key, { sinceMs, bytes, pass: this.#passes });
-    this.#count(key, bytes);
+    this.#orphans.set(key, { ...orphan, pass: this.#passes });
+    this.#count(key, orphan.bytes);
   }
 
   #forget(key: string): void {

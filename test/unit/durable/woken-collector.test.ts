@@ -55,6 +55,29 @@ describe("the parts of a large value", () => {
     expect([hasPart(shard, "u1"), hasPart(shard, "u2")]).toEqual([false, false]);
   });
 
+  test("stay for the grace time after a delete, although the first pass has only guessed its time", () => {
+    const shard = new CollectedShard();
+    wake(shard, 0, stage("u1"), named("u1"));
+    wake(shard, 0.8 * ORPHAN_GRACE_MS, { kind: "delete", ...BIG });
+    for (const isKept of [true, false]) {
+      shard.nowMs += 0.6 * ORPHAN_GRACE_MS;
+      shard.settle();
+      expect(hasPart(shard, "u1")).toBe(isKept);
+    }
+  });
+
+  test("race: stay for the grace time after a replacement, although the last pass saw them during their upload", () => {
+    const shard = new CollectedShard();
+    shard.write(stage("u1"));
+    shard.checkpoint();
+    shard.settle();
+    shard.write(named("u1"));
+    shard.nowMs += 6 * ORPHAN_GRACE_MS;
+    shard.apply(put("big"));
+    shard.settle();
+    expect(hasPart(shard, "u1")).toBe(true);
+  });
+
   test("race: stay if a resumed import names them after they were marked, and get a new grace time", () => {
     const shard = new CollectedShard();
     wake(shard, 0, stage("u1"));
