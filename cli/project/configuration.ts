@@ -67,7 +67,7 @@ export async function configurationsIn(directory: string): Promise<readonly Conf
   return (await Promise.all(found)).filter((each) => each !== undefined);
 }
 
-function isToml(file: string): boolean {
+export function isToml(file: string): boolean {
   return file.endsWith(".toml");
 }
 

@@ -78,6 +78,12 @@ test.each([{ env: { staging: {} } }, `${TOML}[env.staging]\n`])("each environmen
   expect(await checkOf(project, "--env", "staging")).toBeUndefined();
 });
 
+test("the advice keeps the user's bindings, which a second key would replace", async () => {
+  const project = await createProject({ durable_objects: { bindings: [{ name: "ROOM", class_name: "Room" }] } });
+  await project.init();
+  expect((await checkOf(project)).advice).toMatch(/^merge .* into the existing "durable_objects"/);
+});
+
 test("an environment that inherits the user's classes does not get it", async () => {
   const project = await createProject({ migrations: [CREATED], env: { staging: {} } });
   expect((await project.init("--env", "staging")).stdout).toContain(DELAY);
