@@ -4,7 +4,7 @@
 import { ExpectedError } from "./expected-error.ts";
 
 /** The oldest and the newest format that this release reads and writes. New objects get the oldest. */
-export const FORMATS = { min: 3, max: 3 } as const;
+export const FORMATS = { min: 4, max: 4 } as const;
 
 /** Thrown for stored data, or a message, that another release has written and this one cannot interpret. */
 export class UnsupportedFormatError extends ExpectedError {

@@ -11,8 +11,8 @@ import { projectRoot } from "../../tools/local/project.ts";
 /** The SHA-256 hash of each file. */
 const FROZEN = {
   "test/deployment/golden/export-1.ndjson": "a76b77602e9b0fe14cf89567a0d78c075103ab635d77c177b04098a485865b7d",
-  "test/deployment/golden/format-3.json.br": "7da9bff41f0645942a099e75121964df8a6aa4d903451f54fa6cc3483cf564f1",
-  "test/deployment/golden/format-3.measured.json": "82432f4d5474b01fc4925472e1fa226128477d22ee873849b9068347b9c72088",
+  "test/deployment/golden/format-4.json.br": "9bba42f62998fa107a120d6a57dd1d7c6811242861cfdeee8469673fb4578b1f",
+  "test/deployment/golden/format-4.measured.json": "a5c8c9a201d794e82300938fc7387ebcd08fbc8ef7e780cba940e9ed82b992dd",
   // Remove this line after the release of 0.1.0. From then on, the compatibility policy allows additions.
   "api-report.txt": "5af1368e099214978ff278efccec9a3b33d27d675bfb2ae078b8ce808d1b5ff4",
 };
@@ -23,5 +23,5 @@ test.each(Object.entries(FROZEN))("%s is frozen", (file, hash) => {
 });
 
 test("the format of 0.1.0 stays supported, so that the golden test keeps reading its files", () => {
-  expect(FORMATS.min).toBe(3);
+  expect(FORMATS.min).toBe(4);
 });

@@ -79,6 +79,7 @@ export async function valuesIn(halo: Halo): Promise<Record<string, string | null
 export async function recordCluster(cluster: Cluster): Promise<Golden> {
   const { deployment, halo, operator, time } = cluster;
   await operator.import(await operator.export());
+  await readSlidingValue(cluster);
   await leaveGarbage(cluster);
   const features = Object.entries({ ...FEATURES, lifetimes, "many keys": manyKeys, "deleted namespace": purgeAll });
   const namespaces = features.map(([name]) => name.replaceAll(" ", "-"));
@@ -122,6 +123,13 @@ async function purgeAll(halo: Halo): Promise<void> {
   for (const key of KEYS) await halo.set(key, key, text, { tags: ["tag"] });
   await halo.purge({ tags: ["tag"], prefixes: ["a"] });
   await halo.purge({ all: true });
+}
+
+/** The remembered outcome of this transaction says that an extension of the lifetime is due. */
+async function readSlidingValue({ halo, time }: Cluster): Promise<void> {
+  await halo.set("{sliding}", 1, { slidingMs: 5_000 });
+  await time.pass(2_000);
+  await halo.transaction({ onSuccess: [op.get("{sliding}"), op.delete("{sliding}:other")] });
 }
 
 /** Writes what the garbage collector deletes, and lets it run. */

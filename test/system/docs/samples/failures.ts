@@ -253,7 +253,7 @@ export const CONFIGURATION_FAILURES: Readonly<Record<string, Scenario>> = {
   format: {
     variables: ONE_SHARD,
     async run(cluster, recorder) {
-      const later = releaseWith(["FORMATS = { min: 3, max: 3 }", "FORMATS = { min: 4, max: 4 }"]);
+      const later = releaseWith(["FORMATS = { min: 4, max: 4 }", "FORMATS = { min: 5, max: 5 }"]);
       cluster.deployment.releaseOf = () => later;
       await start(cluster);
       cluster.deployment.releaseOf = () => THIS_RELEASE;
