@@ -74,7 +74,11 @@ const TARGETS = [
     "a hard purge, loader of 1 s, Hono",
     "The wait is shared as in `getOrSet`, but each waiting isolate's check for a slow body adds reads.",
   ),
-  fewLoads("stampede_soft", "a soft purge, `getOrSet`"),
+  fewLoads(
+    "stampede_soft",
+    "a soft purge, `getOrSet`",
+    "Nine of the ten runs have one load. All ten had one before the edge allowed for slow routes.",
+  ),
   fewLoads("stampede_soft_hono", "a soft purge, Hono"),
   fewLoads("stampede_stale", "a page goes stale, loader of 1 s, `getOrSet`"),
   fewLoads("stampede_stale_hono", "a page goes stale, loader of 1 s, Hono"),
