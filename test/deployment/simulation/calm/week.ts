@@ -48,7 +48,8 @@ export class Week {
       }
       if (phase % 3 === 0) await this.#browse(phase);
     }
-    await runJob(this.#site);
+    // Megabytes are slow to simulate, so only some weeks have the job.
+    if (this.#site.random.chance(1 / 3)) await runJob(this.#site);
   }
 
   async #phase(): Promise<void> {
