@@ -38,7 +38,7 @@ interface Orphan {
   readonly unnamedMs: number;
   /** The same, or an earlier guess. It counts while writes find no space. */
   readonly sinceMs: number;
-  /** 0 while its upload is open. */
+  /** 0 for a marker, and for a part of an open upload. */
   readonly bytes: number;
   /** Number of the last pass that has seen the part. */
   readonly pass: number;
@@ -123,8 +123,13 @@ export class Orphans {
     const upload = [...part.upload].reverse().join("");
     const twin = tryRead(() => store.peek(row.slot, partKey(part.key, upload, part.part)));
     if (twin instanceof UnreadableError) return false;
-    // Race: an import that is resumed may name a marked part, or store a removed one again.
-    if (row.size === 0) return twin === undefined || twin.modifiedMs >= row.modifiedMs || liveUpload === upload;
+    if (row.size === 0) {
+      // Race: an import that is resumed may name a marked part, or store a removed one again.
+      if (twin === undefined || twin.modifiedMs >= row.modifiedMs || liveUpload === upload) return true;
+      // Race: this pass removes the last orphan. Unless its marker is watched, no further pass is due.
+      this.#watch(row.key, { unnamedMs: clockMs, sinceMs: clockMs, bytes: 0 });
+      return false;
+    }
     const isMarked = twin !== undefined && valueSize(twin) === 0 && twin.modifiedMs > row.modifiedMs;
     const markedMs = isMarked ? twin.modifiedMs : UNKNOWN;
     const loggedMs = Math.max(row.modifiedMs, Math.min(markedMs, this.#unnamedMs(row, part, owner, clockMs)));

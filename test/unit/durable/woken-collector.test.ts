@@ -78,6 +78,18 @@ describe("the parts of a large value", () => {
     expect(hasPart(shard, "u1")).toBe(true);
   });
 
+  test("race: leave no marker behind, although no write follows their removal", () => {
+    const shard = new CollectedShard();
+    wake(shard, 0, stage("u1"), named("u1"));
+    wake(shard, ORPHAN_GRACE_MS, put("big"));
+    expect(hasPart(shard, "1u")).toBe(true);
+    for (const _ of range(2)) {
+      shard.nowMs += ORPHAN_GRACE_MS;
+      shard.settle();
+    }
+    expect([hasPart(shard, "u1"), hasPart(shard, "1u")]).toEqual([false, false]);
+  });
+
   test("race: stay if a resumed import names them after they were marked, and get a new grace time", () => {
     const shard = new CollectedShard();
     wake(shard, 0, stage("u1"));
