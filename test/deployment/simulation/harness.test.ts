@@ -57,6 +57,26 @@ test.each([
   }),
 );
 
+test.each([
+  { hits: 7, gapMs: 100, ttlMs: 7_000, isRight: true },
+  { hits: 6, gapMs: 100, ttlMs: 7_000, isRight: false },
+  { hits: 7, gapMs: 50, ttlMs: 7_000, isRight: false },
+  { hits: 7, gapMs: 100, ttlMs: 10_000, isRight: false },
+])("a calm seed lets the last of $hits calls, $gapMs ms apart, refresh a value of $ttlMs ms: $isRight", (one) =>
+  withWorld(async (world) => {
+    const [site, isolate, { nowMs }] = [new Site(world, world.random), {}, world];
+    const key = { ...site.page, name: "value" };
+    const written = { startMs: nowMs - 5_000, endMs: nowMs - 5_000 };
+    key.model.write(written, [site.written("own", { ttlMs: one.ttlMs, tags: [] }, written)]);
+    const rules = new LoadRules(site, key);
+    for (let hit = 1; hit <= one.hits; hit++) {
+      const fill = fallback(site, isolate, nowMs + hit * one.gapMs, 0);
+      rules.judge([{ ...fill, consistency: "eventual", loads: hit === one.hits ? fill.loads : [] }], false);
+    }
+    expect(world.violations[0]?.kind).toBe(one.isRight ? undefined : "calm: a fresh value runs no loader");
+  }),
+);
+
 test.runIf(IS_FULL_EFFORT)("idle days are cut short only while a voter repeats a failed sync", () =>
   withWorld(async (world) => {
     const { deployment } = world;

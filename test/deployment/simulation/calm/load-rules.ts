@@ -11,6 +11,7 @@ import {
   LOAD_PASS_MS,
   MARKER_MS,
   PASS_MS,
+  POPULAR,
   REFRESH_PAUSE_MS,
   STALE_WAIT_MS,
 } from "./tolerances.ts";
@@ -29,6 +30,7 @@ export class LoadRules {
   #hasLastLoadFailed = false;
   /** The earlier weaker calls that have returned a stale value. */
   readonly #staleHits: Fill[] = [];
+  readonly #weakerFills: Fill[] = [];
 
   constructor(site: Site, key: Key) {
     this.#site = site;
@@ -50,6 +52,7 @@ export class LoadRules {
         fill.loads.map((load) => ({ fill, load, hasLease: keepsLease && !this.#mayFallBack(fill, load) })),
       )
       .sort((left, right) => left.load.startMs - right.load.startMs);
+    this.#weakerFills.push(...fills.filter((fill) => this.#isWeaker(fill)));
     this.#judgeStarts(fills);
     this.#judgeNeed(fills, span, hadFailed);
     if (fills.length > 1) this.#judgeLeases(runs, isFailing);
@@ -119,6 +122,23 @@ export class LoadRules {
     return this.#isWeaker(fill) && hits.some((hit) => isSame(hit) && fill.startMs - hit.endMs < REFRESH_PAUSE_MS);
   }
 
+  /** Whether the call may refresh a popular value shortly before its end. */
+  #mayRefreshEarly(fill: Fill, value: Value | undefined): boolean {
+    if (this.#isPage || !this.#isWeaker(fill) || value === undefined || value.lifetime.slidingMs !== undefined)
+      return false;
+    const { ttlMs = Number.POSITIVE_INFINITY } = value.lifetime;
+    if (ttlMs <= POPULAR.ms || !mayHide(value, -Math.min(POPULAR.ms, POPULAR.lifetimeShare * ttlMs), fill))
+      return false;
+    const times = this.#weakerFills
+      .filter(({ call }) => call.isolate === fill.call.isolate)
+      .map(({ startMs }) => startMs)
+      .filter((atMs) => atMs <= fill.startMs && atMs > fill.startMs - POPULAR.ms)
+      .sort((left, right) => left - right);
+    const hits: number[] = [];
+    for (const atMs of times) if (Math.ceil(atMs - (hits.at(-1) ?? 0)) >= POPULAR.gapMs) hits.push(atMs);
+    return hits.length >= POPULAR.hits;
+  }
+
   get #isPage(): boolean {
     return this.#key === this.#site.page;
   }
@@ -129,6 +149,7 @@ export class LoadRules {
     for (const fill of fills) {
       const { clock, ...read } = readOf(fill, fill.consistency);
       const [latest, values] = [model.at(span.startMs), model.candidates(read)];
+      if (latest.some((value) => !mayHide(value, 0, fill) && this.#mayRefreshEarly(fill, value))) continue;
       if (!latest.some((value) => mayHide(value, 0, fill))) {
         const isHit = fill.loads.every((load) => this.#mayFallBack(fill, load));
         const rule = this.#isPage ? "calm: a fresh response is a hit" : "calm: a fresh value runs no loader";
@@ -152,7 +173,11 @@ export class LoadRules {
       const revalidates = fill.hasWaitUntil || (text === undefined && !this.#isPage);
       const windowMs = (value: Value | undefined) =>
         Math.max(revalidates ? revalidateMs(value) : 0, text === undefined ? (value?.lifetime.staleIfErrorMs ?? 0) : 0);
-      const isNeeded = this.#mayFallBack(fill, own) || values.some((value) => mayHide(value, windowMs(value), clock));
+      const isNeeded =
+        this.#mayFallBack(fill, own) ||
+        values.some(
+          (value) => mayHide(value, windowMs(value), clock) || (!revalidates && this.#mayRefreshEarly(fill, value)),
+        );
       this.#site.check("calm: a stale window is used", isNeeded, call, values);
       return;
     }

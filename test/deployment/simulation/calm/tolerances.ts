@@ -26,6 +26,8 @@ export const STALE_WAIT_MS = 1_000;
 export const BACKOFF_MS = 10_000;
 /** docs/reference/get-or-set.md: the longest pause between two requests of an isolate for a stale value's lease. */
 export const REFRESH_PAUSE_MS = 4_000;
+/** docs/reference/get-or-set.md: after this many spaced hits within `ms`, a value may be refreshed in its last `ms`. */
+export const POPULAR = { hits: 7, gapMs: 100, ms: 3_000, lifetimeShare: 1 / 3 };
 /** docs/use/http/fills.md: for this long after failed loads, callers may load without a lease. */
 export const LOAD_PASS_MS = 2_000;
 /** docs/reference/http-cache.md: how long requests are not collapsed after a failure of the origin. */
