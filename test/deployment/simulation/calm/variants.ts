@@ -154,7 +154,7 @@ export class VariedPage {
       for (const one of peers) one.model.write(load, [load.value], isStored && one === visitor);
       if (first === undefined) return;
       for (const tag of load.value.tags) first.tags.add(tag);
-      if (!note.includes("fwd=vary-miss")) first.value = load.value;
+      if (!/fwd=(vary-miss|bypass)/.test(note)) first.value = load.value;
       return;
     }
     this.#failures.push(view);
