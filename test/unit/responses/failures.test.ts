@@ -74,6 +74,20 @@ test.each([429, 503])("a cacheable %i with a Vary of its own leaves the other va
   expect([(await visit("en")).body, (await visit("de")).body]).toEqual(["1", "2"]);
 });
 
+test("an error that cannot be stored beside the other variants keeps its marker until the origin recovers", async () => {
+  const site = new Site(COVERED);
+  const healthy = site.origin;
+  const visit = (language: string) => site.visit({ headers: { "Accept-Language": language } });
+  await visit("en");
+  site.origin = () => new Response("down", { status: 503, headers: { "Cache-Control": "max-age=60", Vary: "Accept" } });
+  await visit("fr");
+  for (let visits = 0; visits < 3; visits++) expect((await visit("fr")).note).toBe("Halo; fwd=bypass; detail=status");
+  site.origin = healthy;
+  await visit("fr");
+  await visit("fr");
+  expect((await visit("fr")).note).toMatch(/^Halo; hit/);
+});
+
 describe.each([{ tags: ["pages"] }, { all: true }] as const)("after a soft purge of %j", (scope) => {
   const CHROME = { "Accept-Language": "en", "Sec-CH-UA": "Chromium" };
   const FIREFOX = { "Accept-Language": "de", DNT: "1" };
