@@ -6,7 +6,6 @@
 import { CF_NAME, isCf } from "../project/cf-lines.ts";
 import { type Config, fieldAt } from "../project/change.ts";
 import { isToml, lineFor } from "../project/configuration.ts";
-import { ownPlaceOf } from "../project/environments.ts";
 import { WRANGLER_IMMEDIATE_MIN } from "../project/wrangler.ts";
 import { toolWithoutStrategy } from "./old-tools.ts";
 import { hasOwnObjects, immediateStrategy, strategyOf } from "./requirements.ts";
@@ -39,10 +38,9 @@ export function codeUpdates(file: string, config: Config, environment: string | 
     return isShared ? { text: `code_update_strategy is immediate, so ${OWN_OBJECTS}` } : undefined;
   if (strategy !== undefined)
     return { text: deferred("code_update_strategy is deferred", fieldAt(strategy, ["max_delay"])) };
-  // A second key `durable_objects` would silently replace the first, and with it the user's bindings.
-  const isMerged = !isToml(file) && fieldAt(config, ownPlaceOf(environment, "durable_objects")) !== undefined;
   const line = lineFor(file, [immediateStrategy(environment)]);
-  const set = isMerged ? `merge ${line} into the existing "durable_objects"` : `set ${line}`;
+  // In JSON, a repeated key would silently replace the first, and with it the user's bindings or environments.
+  const set = isToml(file) ? `set ${line}` : `merge ${line} into your configuration without repeating a key`;
   return {
     text: deferred("code_update_strategy is not set"),
     advice: isShared ? `${set} if you accept that ${OWN_OBJECTS}; otherwise set the mode "deferred"` : set,

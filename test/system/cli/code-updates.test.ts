@@ -81,7 +81,13 @@ test.each([{ env: { staging: {} } }, `${TOML}[env.staging]\n`])("each environmen
 test("the advice keeps the user's bindings, which a second key would replace", async () => {
   const project = await createProject({ durable_objects: { bindings: [{ name: "ROOM", class_name: "Room" }] } });
   await project.init();
-  expect((await checkOf(project)).advice).toMatch(/^merge .* into the existing "durable_objects"/);
+  expect((await checkOf(project)).advice).toMatch(/^merge .* into your configuration without repeating a key/);
+});
+
+test("the advice keeps the user's environments, which a second key would replace", async () => {
+  const project = await createProject({ migrations: [CREATED], env: { staging: {} } });
+  await project.init("--env", "staging");
+  expect((await checkOf(project, "--env", "staging")).advice).toMatch(/^merge "env": .* without repeating a key/);
 });
 
 test("an environment that inherits the user's classes does not get it", async () => {
