@@ -130,7 +130,9 @@ export class LoadRules {
     if (ttlMs <= POPULAR.ms || !mayHide(value, -Math.min(POPULAR.ms, POPULAR.lifetimeShare * ttlMs), fill))
       return false;
     const times = this.#weakerFills
-      .filter(({ call }) => call.isolate === fill.call.isolate)
+      .filter(
+        ({ call }) => call.isolate === fill.call.isolate && (call === fill.call || call.value?.text !== undefined),
+      )
       .map(({ startMs }) => startMs)
       .filter((atMs) => atMs <= fill.startMs && atMs > fill.startMs - POPULAR.ms)
       .sort((left, right) => left - right);

@@ -152,9 +152,9 @@ export class VariedPage {
     if (status === 200) {
       const isStored = !note.includes("detail=") && !this.#site.mayLoseLease(view);
       for (const one of peers) one.model.write(load, [load.value], isStored && one === visitor);
-      if (first === undefined) return;
+      if (first === undefined || note.includes("fwd=bypass")) return;
       for (const tag of load.value.tags) first.tags.add(tag);
-      if (!/fwd=(vary-miss|bypass)/.test(note)) first.value = load.value;
+      if (!note.includes("fwd=vary-miss")) first.value = load.value;
       return;
     }
     this.#failures.push(view);
