@@ -1,12 +1,14 @@
 // Tests the simulation's own rules on prepared situations, because a seed's situation changes with every new draw.
 
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { IS_FULL_EFFORT } from "../../support/effort.ts";
 import { VirtualTime } from "../../support/platform/virtual-time.ts";
+import { SeededRandom } from "../../support/random.ts";
 import type { Call } from "./call.ts";
 import { LoadRules } from "./calm/load-rules.ts";
 import type { Fill } from "./calm/loads.ts";
 import { Site } from "./calm/site.ts";
+import { VariedPage } from "./calm/variants.ts";
 import { HOUR_MS } from "./checkers/convergence.ts";
 import { Storm } from "./faults/storm.ts";
 import { INTERLUDES } from "./interludes.ts";
@@ -76,6 +78,34 @@ test.each([
     expect(world.violations[0]?.kind).toBe(one.isRight ? undefined : "calm: a fresh value runs no loader");
   }),
 );
+
+test("a calm seed does not expect a bypassed response to keep the index of its URL", () =>
+  withWorld(async (world) => {
+    const random = new SeededRandom(1);
+    // The origin works, and there are no purges and no stale windows. Each language has one visitor.
+    vi.spyOn(random, "next").mockReturnValue(0);
+    vi.spyOn(random, "chance").mockReturnValue(false);
+    const site = new Site(world, random);
+    const page = new VariedPage(site, "variants");
+    const view = async (visitor: number, ttlMs: number) => {
+      vi.spyOn(random, "shuffled").mockImplementation((visitors) => visitors.slice(visitor, visitor + 1));
+      vi.spyOn(site, "drawDurationMs").mockReturnValue(ttlMs);
+      await page.scene();
+      return Object(world.calls.at(-1)?.value).note;
+    };
+    await world.deployment.client().at(site.space.home).count();
+    expect(await view(0, 10_000)).toContain("fwd=uri-miss");
+    expect(await view(1, 24 * HOUR_MS)).toContain("fwd=vary-miss");
+    await world.sleep(60_000);
+    const delay = () => world.sleep(5_000);
+    world.onCall.add(delay);
+    world.disturb({ kind: "slow_start", machines: [], effect: "delay" }, 5_000);
+    expect(await view(0, 24 * HOUR_MS)).toContain("fwd=bypass");
+    world.onCall.delete(delay);
+    await world.sleep(3 * HOUR_MS);
+    expect(await view(1, 24 * HOUR_MS)).toContain("fwd=uri-miss");
+    expect(world.violations).toEqual([]);
+  }));
 
 test.runIf(IS_FULL_EFFORT)("idle days are cut short only while a voter repeats a failed sync", () =>
   withWorld(async (world) => {
