@@ -52,11 +52,12 @@ export class PurgePath {
     if (elsewhere !== undefined) return elsewhere;
     // Checks the epoch in the turn in which the purge is proposed. Race: a caller that does not know of a move purges
     // the source, but not the target. If the slot has already left the source, the purge would miss its rows. If the
-    // move begins after this purge, it comes later in the log and finds the rows purged.
+    // move begins after this purge, it comes later in the log and finds the rows purged. A caller with a newer topology
+    // knows every move that this shard does, so its purge does not depend on the Directory.
     const { ownership } = ports;
     const { shardMetadata } = this.#deps.store;
     const { slots } = shardMetadata;
-    const isOutdated = slots.isBootstrapped ? request.epoch < slots.newestMove : request.epoch !== ownership.epoch;
+    const isOutdated = request.epoch < (slots.isBootstrapped ? slots.newestMove : ownership.epoch);
     if (isOutdated) return ownership.wrongOwner();
     // Checks the space for all scopes before any is proposed, so that all of them are purged or none. Writes in flight
     // may still use up the space. A refusal here needs no log entry.

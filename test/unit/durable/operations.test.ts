@@ -560,9 +560,11 @@ describe("a purge", () => {
     expect(found(reply)).toEqual([false, true]);
   });
 
-  test("by another topology is refused, so that no shard is left out", async () => {
+  test("by an older topology is refused, so that no shard is left out, but not by a newer one", async () => {
     const group = new ShardGroup();
     const leader = await group.lead(0);
+    expect(await group.clock.until(purge(leader, [scope], { epoch: 7 }))).toMatchObject({ status: "ok" });
+    leader.ownership.install({ ...group.topology, epoch: 8 });
     const before = batches(leader);
     expect(await group.clock.until(purge(leader, [scope], { epoch: 7 }))).toMatchObject({ status: "wrong_owner" });
     expect(batches(leader)).toBe(before);
