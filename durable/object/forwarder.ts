@@ -1,5 +1,5 @@
-// Limits the calls that a follower forwards from edges to its leader, so that they cannot exhaust its memory. The follower
-// never reads or repeats them: the edge decides on retries, as it does for a direct call. Platform-free.
+// Limits the calls that a follower forwards to its leader, so that they cannot exhaust its memory. The follower
+// never reads or repeats them: the caller decides on retries, as it does for a direct call. Platform-free.
 
 import { ExpectedError } from "../../common/expected-error.ts";
 import type { MemoryBudget } from "../../common/memory-budget.ts";

@@ -60,8 +60,11 @@ export interface MovePort extends MoveRecord {
 
 /** What the leader of a shard needs for transactions with other shards. */
 export interface ShardPort {
-  /** Calls one replica of another shard. Rejects if the connection breaks or is refused. May also never settle. */
-  send(to: ReplicaView, request: StepRequest): Promise<WriteReply>;
+  /**
+   * Calls one replica of another shard, directly or through its follower `via`. Rejects if the connection breaks or is
+   * refused. May also never settle.
+   */
+  send(to: ReplicaView, request: StepRequest, via?: ReplicaView): Promise<WriteReply>;
   /** Called with a newer topology from a reply. */
   learned(topology: Topology): void;
 }

@@ -1,4 +1,5 @@
 // Sends steps of transactions to the leader of the shard that owns a slot. A step may arrive twice. Platform-free.
+// If calls do not reach a leader that its followers still name, one of those followers forwards the step.
 
 import { inTime, pause } from "../../../common/time/in-time.ts";
 import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
@@ -6,6 +7,7 @@ import { laterTerm, type MovedSlot, PROTOCOL_VERSION, type WriteReply } from "..
 import { type StepRequest, slotOfStep } from "../../wire/transaction-step.ts";
 import type { Options, Ports } from "../host/replica-options.ts";
 import type { Services } from "../mechanisms/services.ts";
+import { type Detour, StepRoutes } from "./step-routes.ts";
 
 /** Longest time for one step. It may have to wait for an abandoned intent. */
 export const STEP_MS_MAX = 2_500;
@@ -21,8 +23,15 @@ export type StepAnswer = Extract<WriteReply, { status: "ok" | "overloaded" | "fu
 
 type Asked = Pick<StepRequest, "step" | "mayWait" | "voteBytesMax" | "urgency">;
 
+interface Leader {
+  readonly name: string;
+  readonly term: number | undefined;
+  readonly detour: Detour | undefined;
+}
+
 interface Heard {
   readonly from: ReplicaView;
+  readonly detour: Detour | undefined;
   /** Undefined: the call has failed. */
   readonly reply: WriteReply | undefined;
 }
@@ -34,7 +43,7 @@ export type ShardCallsDeps = Options<"shard"> &
 export class ShardCalls {
   readonly #deps: ShardCallsDeps;
   /** By shard: the replica that led when it last answered, and its term if the answer had one. */
-  readonly #leaders = new Map<number, { readonly name: string; readonly term: number | undefined }>();
+  readonly #leaders = new Map<number, Leader>();
   /** By slot: where its former owner says that it went. The topology records a move some time later. */
   readonly #moved = new Map<number, MovedSlot>();
 
@@ -84,9 +93,11 @@ export class ShardCalls {
     moveToFront(idle, ({ name }) => name === known?.name);
     // The leader of this term is asked first. So if a call reaches a follower, that leader was tried in vain.
     let suspectedTerm = known?.term;
+    const send = (to: ReplicaView, detour?: Detour) => this.#call(to, { ...asked, suspectedTerm }, untilMs, detour);
+    const routes = new StepRoutes(known, timers);
     for (let calls = 0; calls < CALLS_MAX && timers.now() < untilMs && lost.size < replicas; calls++) {
       const to = idle.shift();
-      if (to !== undefined) open.set(to, this.#call(to, { ...asked, suspectedTerm }, untilMs));
+      if (to !== undefined) open.set(to, send(to, routes.next(to)));
       const listen = () => inTime(Promise.race(open.values()), Math.min(timeoutMs, untilMs - timers.now()), timers);
       let heard = await listen();
       // The silent replica may still lead, and only wait for a lock.
@@ -94,10 +105,15 @@ export class ShardCalls {
         suspectedTerm = laterTerm(suspectedTerm, heard.reply);
         open.delete(heard.from);
         idle.push(heard.from);
+        for (const [leader, first] of open) {
+          const detour = namesOneOf(heard, [leader]) ? routes.aroundSilence(heard.from) : undefined;
+          if (detour !== undefined) open.set(leader, firstAnswer(first, send(leader, detour)));
+        }
         heard = await listen();
       }
       if (heard === undefined) continue;
-      const { from, reply } = heard;
+      const { from, reply, detour } = heard;
+      routes.note(from, reply);
       open.delete(from);
       suspectedTerm = laterTerm(suspectedTerm, reply);
       if (reply?.status === "unavailable" && reply.isLost) lost.set(from, reply);
@@ -105,7 +121,11 @@ export class ShardCalls {
         if (this.#maybeLearn(reply)) return undefined;
       } else if (reply !== undefined && "term" in reply) moveToFront(idle, ({ replica }) => replica === reply.leader);
       else if (reply !== undefined) {
-        this.#leaders.set(shard, { name: from.name, term: reply.status === "ok" ? reply.from.term : undefined });
+        this.#leaders.set(shard, {
+          name: from.name,
+          term: reply.status === "ok" ? reply.from.term : undefined,
+          detour,
+        });
         return reply;
       }
       idle.push(from);
@@ -117,12 +137,17 @@ export class ShardCalls {
     return lost.size > replicas / 2 ? [...lost.values()][0] : undefined;
   }
 
-  async #call(to: ReplicaView, asked: Asked & Pick<StepRequest, "suspectedTerm">, untilMs: number): Promise<Heard> {
+  async #call(
+    to: ReplicaView,
+    asked: Asked & Pick<StepRequest, "suspectedTerm">,
+    untilMs: number,
+    detour: Detour | undefined,
+  ): Promise<Heard> {
     const { driver, ports } = this.#deps;
     const header = { v: PROTOCOL_VERSION, to: to.name, epoch: ports.ownership.epoch };
     driver.callsSent++;
-    const sent = ports.shards?.send(to, { ...header, ...asked, deadlineMs: untilMs - ports.timers.now() });
-    return { from: to, reply: await sent?.catch(() => undefined) };
+    const sent = ports.shards?.send(to, { ...header, ...asked, deadlineMs: untilMs - ports.timers.now() }, detour?.via);
+    return { from: to, detour, reply: await sent?.catch(() => undefined) };
   }
 
   /** Learns from a `wrong_owner` reply. Returns whether it contained a newer topology or a slot move. */
@@ -133,6 +158,14 @@ export class ShardCalls {
     for (const one of moved) if (one.epoch > (this.#moved.get(one.slot)?.epoch ?? 0)) this.#moved.set(one.slot, one);
     return isNewer || moved.length > 0;
   }
+}
+
+/** The first call may only be waiting for a lock, so a forwarded copy that fails or is refused does not end it. */
+function firstAnswer(first: Promise<Heard>, copy: Promise<Heard>): Promise<Heard> {
+  return Promise.race([
+    first,
+    copy.then((heard) => (heard.reply && heard.reply.status !== "overloaded" ? heard : first)),
+  ]);
 }
 
 /** Whether the reply names another one of these replicas as the leader. */

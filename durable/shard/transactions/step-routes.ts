@@ -1,0 +1,60 @@
+// Decides which calls of one step of a transaction a follower forwards to its leader. Platform-free.
+
+import type { ReplicaTimers } from "../../../common/time/port.ts";
+import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
+import type { WriteReply } from "../../wire/protocol.ts";
+
+/** A step is forwarded after this many failed calls to the leader. If only some calls are lost, a second hop loses more. */
+const FAILURES_BEFORE_DETOUR = 2;
+/** How long later steps go through the same follower, before the direct route is tried again. */
+const DETOUR_MS = 5_000;
+
+/** The route to a leader through one of its followers. */
+export interface Detour {
+  readonly via: ReplicaView;
+  readonly untilMs: number;
+}
+
+export class StepRoutes {
+  readonly #timers: Pick<ReplicaTimers, "now">;
+  /** By name: the route of the next call to that replica. */
+  readonly #planned = new Map<string, Detour>();
+  readonly #failed: ReplicaView[] = [];
+  #hasSentCopy = false;
+
+  /**
+   * `known`: the leader that has answered the last step, and by which route. Race: if only its replies are lost, a direct
+   * `prepare` locks the keys, and its forwarded copy is a conflict. So the next attempt must begin with the detour.
+   */
+  constructor(known: { name: string; detour: Detour | undefined } | undefined, timers: Pick<ReplicaTimers, "now">) {
+    this.#timers = timers;
+    if (known?.detour && timers.now() < known.detour.untilMs) this.#planned.set(known.name, known.detour);
+  }
+
+  /** The route of the next call. Undefined: it goes directly. */
+  next({ name }: ReplicaView): Detour | undefined {
+    const detour = this.#planned.get(name);
+    this.#planned.delete(name);
+    return detour;
+  }
+
+  /** `reply` is undefined if the call has failed. */
+  note(from: ReplicaView, reply: WriteReply | undefined): void {
+    if (reply === undefined) this.#failed.push(from);
+    if (reply?.status !== "not_leader") return;
+    const failures = this.#failed.filter((one) => one !== from && one.replica === reply.leader);
+    const leader = failures[FAILURES_BEFORE_DETOUR - 1];
+    if (leader !== undefined) this.#planned.set(leader.name, this.#through(from));
+  }
+
+  /** The route for a copy of a call that the leader has not answered. A step has one copy, because the leader may be busy. */
+  aroundSilence(follower: ReplicaView): Detour | undefined {
+    if (this.#hasSentCopy) return undefined;
+    this.#hasSentCopy = true;
+    return this.#through(follower);
+  }
+
+  #through(via: ReplicaView): Detour {
+    return { via, untilMs: this.#timers.now() + DETOUR_MS };
+  }
+}
