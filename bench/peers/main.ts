@@ -1,16 +1,18 @@
 // `npm run bench -- peers`: runs Halo, a plain Durable Object and the installed peers in turns on loopback, at saturation
 // and at fixed rates. Only ratios within a run are meaningful: absolute figures vary with the machine and its load.
+// failover/ has the other part of the command.
 
-import { amount, command, DIR, JSON_FILE, whole, writeJson } from "../harness/command.ts";
+import { amount, command, DIR, flag, JSON_FILE, someOf, type Values, whole, writeJson } from "../harness/command.ts";
 import { type Contender, cpuUs, interleave, type Laps, p99, rps } from "../harness/contender.ts";
 import { assertRealDisk, factsOf } from "../harness/environment.ts";
 import type { PathName } from "../harness/paths.ts";
-import { RECORD, report } from "../harness/report.ts";
+import { report } from "../harness/report.ts";
 import { onStage, type Stage } from "../harness/stage.ts";
 import { align, ratioSpread } from "../harness/statistics.ts";
 import { type Findings, figure, judge } from "../harness/targets.ts";
 import { BATCH_GET, BATCH_KEYS, MIX_95_5, ZIPF_GET, ZIPF_PUT } from "../mixes/catalogue.ts";
 import { startEtcd } from "./etcd.ts";
+import { compareFailover } from "./failover/run.ts";
 import { startNginx, startVarnish } from "./http-caches.ts";
 import type { Peer } from "./peer.ts";
 import { startRedis } from "./redis.ts";
@@ -38,31 +40,44 @@ const TARGETS = [
   figure("put_p99_vs_etcd_at_rate", `PUT p99 ÷ etcd, ${RATES.put}/s`),
 ];
 
+const PARTS = ["failover", "rates"] as const;
+
 const OPTIONS = {
+  only: someOf(PARTS, "run only these parts"),
+  faults: whole(5, "how often each store's leader is killed, and how often it is frozen"),
   rounds: whole(3, "rounds in which every path runs once"),
   seconds: amount(2.5, "measured seconds of each run"),
   dir: DIR,
   json: JSON_FILE,
-  record: RECORD,
+  record: flag("write the rates into bench/README.md, and the failover into docs/understand/benchmarks.md"),
 };
 
-export const peers = command("peers", OPTIONS, ({ rounds, seconds, dir, json, record }) =>
-  onStage(dir, async (stage) => {
+export const peers = command("peers", OPTIONS, (options) =>
+  onStage(options.dir, async (stage) => {
     const facts = factsOf(stage.directory);
     assertRealDisk(facts.machine);
-    const started = await startPeers(stage);
-    const contenders = await contendersOf(stage, started);
-    const laps = await interleave(contenders, { rounds, seconds, warmupSeconds: WARMUP_SECONDS }, stage);
-    const halo = await stage.system("halo");
-    await halo.data.readBack(halo);
-    const verdicts = judge(TARGETS, findingsOf(laps));
-    const peers = Object.fromEntries(started.map(({ name, version }) => [name, version]));
-    writeJson(json, { targets: verdicts, paths: laps.summary(), peers, errors: stage.errors, ...facts });
-    console.log(tableOf(contenders, laps));
-    for (const sample of stage.errorSamples) console.error(`wrong reply: ${sample}`);
-    return Math.max(report("peers", verdicts, record), stage.errors > 0 ? 1 : 0);
+    const { only = PARTS, json } = options;
+    // Failover is first, because the systems of the other part run until the command ends.
+    const failover = only.includes("failover") ? await compareFailover(stage, options) : undefined;
+    const rates = only.includes("rates") ? await compareRates(stage, options) : undefined;
+    writeJson(json, { ...rates?.figures, failover: failover?.figures, ...facts });
+    return Math.max(failover?.status ?? 0, rates?.status ?? 0);
   }),
 );
+
+async function compareRates(stage: Stage, { rounds, seconds, record }: Values<typeof OPTIONS>) {
+  const started = await startPeers(stage);
+  const contenders = await contendersOf(stage, started);
+  const laps = await interleave(contenders, { rounds, seconds, warmupSeconds: WARMUP_SECONDS }, stage);
+  const halo = await stage.system("halo");
+  await halo.data.readBack(halo);
+  const verdicts = judge(TARGETS, findingsOf(laps));
+  const peers = Object.fromEntries(started.map(({ name, version }) => [name, version]));
+  const figures = { targets: verdicts, paths: laps.summary(), peers, errors: stage.errors };
+  console.log(tableOf(contenders, laps));
+  for (const sample of stage.errorSamples) console.error(`wrong reply: ${sample}`);
+  return { status: Math.max(report("peers", verdicts, record), stage.errors > 0 ? 1 : 0), figures };
+}
 
 async function startPeers(stage: Stage): Promise<readonly Peer[]> {
   const origin = await stage.system("constant");

@@ -59,11 +59,16 @@ export async function startPeer(directory: string, plan: PeerPlan): Promise<Peer
     // Detached, so that signals of the terminal do not reach it.
     const child = spawn(program, args, { env: ENVIRONMENT, stdio: ["ignore", log, log], detached: true });
     closeSync(log);
-    if (child.pid === undefined) throw new Error(`${program} did not start`);
-    started.push(child.pid);
-    return child;
+    const { pid } = child;
+    if (pid === undefined) throw new Error(`${program} did not start`);
+    started.push(pid);
+    // The system may give the id of an ended process to another one, which `stop` must not end.
+    return child.once("exit", () => started.splice(started.indexOf(pid), 1));
   };
-  const stop = () => stopAll(started);
+  // Race: Ctrl-C may end the command while the peer starts, before the caller can stop it.
+  const killAll = () => started.forEach(killNow);
+  process.once("exit", killAll);
+  const stop = () => stopAll(started).finally(() => process.off("exit", killAll));
   try {
     const url = await plan.start(run, data);
     const target = { url };
@@ -82,7 +87,7 @@ export async function startPeer(directory: string, plan: PeerPlan): Promise<Peer
 }
 
 /** Returns the version of the program, or undefined if it is not installed. */
-function versionOf(program: string, flag: string): string | undefined {
+export function versionOf(program: string, flag: string): string | undefined {
   const { error, stdout, stderr } = spawnSync(program, [flag], { env: ENVIRONMENT, encoding: "utf8" });
   // Some programs print their version to standard error.
   return error === undefined ? `${stdout}${stderr}`.trim().split("\n")[0] : undefined;

@@ -38,7 +38,7 @@ test("the rows of every command are counted: those of a majority for a PUT alone
 
 test("the comparison with peers runs to its end, and finds every reply right", async () => {
   const file = path.join(directory, "peers.json");
-  const options = ["--rounds", "1", "--seconds", "0.2", "--dir", directory, "--json", file];
+  const options = ["--only", "rates", "--rounds", "1", "--seconds", "0.2", "--dir", directory, "--json", file];
   command = new Command("npm", ["run", "bench", "--", "peers", ...options]);
   // Status 1 means that a figure is missing, as those that need etcd are if it is not installed.
   expect([0, 1], command.output).toContain(await command.untilEnd());

@@ -87,7 +87,7 @@ export async function runRound(cluster: RegionCluster, history: History, failure
   };
 }
 
-async function strike(cluster: RegionCluster, machine: Machine, failure: Failure): Promise<void> {
+export async function strike(cluster: RegionCluster, machine: Machine, failure: Failure): Promise<void> {
   switch (failure) {
     case "kill":
       return await cluster.kill(machine);
