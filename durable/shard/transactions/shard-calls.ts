@@ -7,7 +7,7 @@ import { laterTerm, type MovedSlot, PROTOCOL_VERSION, type WriteReply } from "..
 import { type StepRequest, slotOfStep } from "../../wire/transaction-step.ts";
 import type { Options, Ports } from "../host/replica-options.ts";
 import type { Services } from "../mechanisms/services.ts";
-import { type Detour, StepRoutes } from "./step-routes.ts";
+import { type Detour, type Heard, StepRoutes } from "./step-routes.ts";
 
 /** Longest time for one step. It may have to wait for an abandoned intent. */
 export const STEP_MS_MAX = 2_500;
@@ -27,13 +27,6 @@ interface Leader {
   readonly name: string;
   readonly term: number | undefined;
   readonly detour: Detour | undefined;
-}
-
-interface Heard {
-  readonly from: ReplicaView;
-  readonly detour: Detour | undefined;
-  /** Undefined: the call has failed. */
-  readonly reply: WriteReply | undefined;
 }
 
 export type ShardCallsDeps = Options<"shard"> &
@@ -106,8 +99,8 @@ export class ShardCalls {
         open.delete(heard.from);
         idle.push(heard.from);
         for (const [leader, first] of open) {
-          const detour = namesOneOf(heard, [leader]) ? routes.aroundSilence(heard.from) : undefined;
-          if (detour !== undefined) open.set(leader, firstAnswer(first, send(leader, detour)));
+          const sendCopy = (detour: Detour) => send(leader, detour);
+          if (namesOneOf(heard, [leader])) open.set(leader, routes.hedge(first, heard.from, sendCopy));
         }
         heard = await listen();
       }
@@ -147,7 +140,10 @@ export class ShardCalls {
     const header = { v: PROTOCOL_VERSION, to: to.name, epoch: ports.ownership.epoch };
     driver.callsSent++;
     const sent = ports.shards?.send(to, { ...header, ...asked, deadlineMs: untilMs - ports.timers.now() }, detour?.via);
-    return { from: to, detour, reply: await sent?.catch(() => undefined) };
+    const reply = await sent?.catch(() => undefined);
+    // A busy or older follower answers like this without asking the leader, so another route may still work.
+    const isRefused = detour !== undefined && (reply?.status === "overloaded" || reply?.status === "unavailable");
+    return { from: to, detour, reply: isRefused ? undefined : reply };
   }
 
   /** Learns from a `wrong_owner` reply. Returns whether it contained a newer topology or a slot move. */
@@ -158,14 +154,6 @@ export class ShardCalls {
     for (const one of moved) if (one.epoch > (this.#moved.get(one.slot)?.epoch ?? 0)) this.#moved.set(one.slot, one);
     return isNewer || moved.length > 0;
   }
-}
-
-/** The first call may only be waiting for a lock, so a forwarded copy that fails or is refused does not end it. */
-function firstAnswer(first: Promise<Heard>, copy: Promise<Heard>): Promise<Heard> {
-  return Promise.race([
-    first,
-    copy.then((heard) => (heard.reply && heard.reply.status !== "overloaded" ? heard : first)),
-  ]);
 }
 
 /** Whether the reply names another one of these replicas as the leader. */

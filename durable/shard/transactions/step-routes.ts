@@ -12,7 +12,15 @@ const DETOUR_MS = 5_000;
 /** The route to a leader through one of its followers. */
 export interface Detour {
   readonly via: ReplicaView;
-  readonly untilMs: number;
+  /** Until this time, later steps take it too. */
+  untilMs: number;
+}
+
+export interface Heard {
+  readonly from: ReplicaView;
+  readonly detour: Detour | undefined;
+  /** Undefined: the call has failed. */
+  readonly reply: WriteReply | undefined;
 }
 
 export class StepRoutes {
@@ -20,7 +28,9 @@ export class StepRoutes {
   /** By name: the route of the next call to that replica. */
   readonly #planned = new Map<string, Detour>();
   readonly #failed: ReplicaView[] = [];
-  #hasSentCopy = false;
+  /** The names of the followers that have been asked to forward this step. */
+  readonly #forwarders = new Set<string>();
+  #hasCopy = false;
 
   /**
    * `known`: the leader that has answered the last step, and by which route. Race: if only its replies are lost, a direct
@@ -35,6 +45,7 @@ export class StepRoutes {
   next({ name }: ReplicaView): Detour | undefined {
     const detour = this.#planned.get(name);
     this.#planned.delete(name);
+    if (detour !== undefined) this.#forwarders.add(detour.via.name);
     return detour;
   }
 
@@ -47,11 +58,28 @@ export class StepRoutes {
     if (leader !== undefined) this.#planned.set(leader.name, this.#through(from));
   }
 
-  /** The route for a copy of a call that the leader has not answered. A step has one copy, because the leader may be busy. */
-  aroundSilence(follower: ReplicaView): Detour | undefined {
-    if (this.#hasSentCopy) return undefined;
-    this.#hasSentCopy = true;
-    return this.#through(follower);
+  /**
+   * Sends a copy of an unanswered call through a follower. Resolves with the first reply, or once both calls have failed.
+   * A step has one copy at a time, because the leader may only be waiting for a lock.
+   */
+  hedge(first: Promise<Heard>, follower: ReplicaView, send: (detour: Detour) => Promise<Heard>): Promise<Heard> {
+    if (this.#hasCopy || this.#forwarders.has(follower.name)) return first;
+    this.#hasCopy = true;
+    this.#forwarders.add(follower.name);
+    const detour = this.#through(follower);
+    const copy = send(detour);
+    return Promise.race([
+      first.then((heard) => {
+        if (heard.reply === undefined) return copy;
+        // Race: a slow leader answers both calls, and the copy's reply arrives first. Later steps need no detour.
+        detour.untilMs = this.#timers.now();
+        return heard;
+      }),
+      copy.then((heard) => {
+        this.#hasCopy = heard.reply !== undefined;
+        return this.#hasCopy ? heard : first;
+      }),
+    ]);
   }
 
   #through(via: ReplicaView): Detour {
