@@ -94,6 +94,32 @@ describe("a woken shard", () => {
     }),
   );
 
+  test.for(sweep([0, 20_000]))("keeps the parts of a value that was purged %i ms ago, even without space", (pauseMs) =>
+    withCluster(withQuota("", 1_500_000), async ({ halo, time }) => {
+      await halo.set("old", FEED, bytes);
+      await time.pass(HOUR_MS);
+      await halo.purge({ all: true });
+      await time.pass(pauseMs);
+      await expect(halo.set("new", FEED, bytes)).rejects.toThrow(HaloFullError);
+      await time.pass(30_000);
+      await halo.set("new", FEED, bytes);
+    }),
+  );
+
+  // With a pause between these two, the shard may hibernate and take all purges for recent ones (docs/reference/times.md).
+  test.for(sweep([0, 30_000]))("takes a large value %i ms after each hourly purge, under a quota for two", (pauseMs) =>
+    withCluster(withQuota("", 2_500_000), async (cluster) => {
+      const { halo, time } = cluster;
+      // Beside this value, the job does not make the shard grow enough for a pass.
+      await halo.namespace("other").set("large", new Uint8Array(12_300_000), bytes);
+      await hourly(cluster, 5, async (run) => {
+        await halo.purge({ tags: ["job"] });
+        await time.pass(pauseMs);
+        await halo.set(`${run}`, FEED, bytes, { tags: ["job"] });
+      });
+    }),
+  );
+
   test.for(sweep(["3", "1"]))("of %s replicas takes new sessions once the old ones have expired", (HALO_REPLICAS) =>
     withCluster({ ...withQuota("", 300_000), HALO_REPLICAS }, (cluster) =>
       hourly(cluster, 2, (run) => cluster.halo.setMany(entriesOf(`${run}`, 700, 250), SHORT)),
@@ -129,6 +155,13 @@ describe("a woken shard that really is full", () => {
       },
       10_000,
     ));
+
+  test("answers a burst beyond the client's retry budget with 507", () =>
+    whenFull("kv", async ({ halo }) => {
+      const calls = entriesOf("more", 100, 1).map(([key, value]) => halo.namespace("kv").set(key, value));
+      const statuses = await Promise.all(calls.map((call) => call.catch((error) => error.status)));
+      expect(statuses.filter((status) => status !== 507)).toEqual([]);
+    }));
 
   test("lets Better Auth revoke sessions", () =>
     whenFull("kv.better-auth", async ({ halo }) => {

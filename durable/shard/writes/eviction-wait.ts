@@ -15,6 +15,11 @@ const CHECK_INTERVAL_MS = 25;
 /** Maximum number of waiting writes and batches, and of their bytes. Further writes are refused at once. */
 export const EVICTION_WAITERS_MAX = 16;
 const WAITING_BYTES_MAX = 2 * VALUE_BYTES_MAX;
+/**
+ * Replaces EVICTION_WAITERS_MAX while a woken leader collects (collection-wait.ts). The burst that has woken it may exceed
+ * the client's retry budget, so a refused write might never learn whether the shard is full.
+ */
+const COLLECTION_WAITERS_MAX = 1_024;
 
 type EvictionWaitDeps = Ports<"timers"> & Services<"core" | "driver" | "admission">;
 
@@ -41,14 +46,16 @@ export class EvictionWait {
    */
   async wait(mutations: readonly KeyMutation[], bytes: number, deadlineMs: number): Promise<boolean> {
     const { admission, core, driver, ports } = this.#deps;
-    if (this.#waiting >= EVICTION_WAITERS_MAX || this.#bytes + bytes > WAITING_BYTES_MAX) return false;
+    const waitersMax = admission.collection.isWaiting ? COLLECTION_WAITERS_MAX : EVICTION_WAITERS_MAX;
+    if (this.#waiting >= waitersMax || this.#bytes + bytes > WAITING_BYTES_MAX) return false;
     const endMs = Math.min(deadlineMs, ports.timers.now() + EVICTION_WAIT_MS);
+    const givesTurns = this.#waiting < EVICTION_WAITERS_MAX;
     this.#waiting += 1;
     this.#bytes += bytes;
     try {
       while (ports.timers.now() + CHECK_INTERVAL_MS < endMs) {
-        // Garbage collection runs at the end of turns, and has no timer of its own.
-        driver.backgroundTurn();
+        // Garbage collection runs at the end of turns. Those of the first waiters are enough.
+        if (givesTurns) driver.backgroundTurn();
         await pause(CHECK_INTERVAL_MS, ports.timers);
         if (core.status.role !== "leader" || !mutations.some((one) => admission.awaitsEviction(one))) return true;
       }

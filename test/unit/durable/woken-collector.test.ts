@@ -3,7 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { partKey, systemKey } from "../../../common/keys/keyspace.ts";
 import { COLLECTION_WAIT_MS } from "../../../durable/shard/admission/collection-wait.ts";
-import { ORPHAN_GRACE_MS } from "../../../durable/shard/maintenance/orphans.ts";
+import { ORPHAN_GRACE_FULL_MS, ORPHAN_GRACE_MS } from "../../../durable/shard/maintenance/orphans.ts";
 import type { Mutation } from "../../../durable/store/command.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { CollectedShard, put, range } from "./collected-shard.ts";
@@ -98,6 +98,25 @@ describe("the parts of a large value", () => {
     wake(shard, ORPHAN_GRACE_MS, named("u1"));
     wake(shard, ORPHAN_GRACE_MS, put("big"));
     expect(hasPart(shard, "u1")).toBe(true);
+  });
+
+  test.each<[string, Mutation]>([
+    ["expiry", { kind: "touch", ...BIG, ttlMs: 1 }],
+    ["purge", { kind: "purge", scope: { kind: "prefix", namespace: "", prefix: "big" }, isSoft: false }],
+  ])("race: stay for the short grace time after its %s, although each leader finds no space", (_, ending) => {
+    const shard = new CollectedShard({ storageBytesMax: 1.5 * PART_BYTES, namespaces: new Map([["", {}]]) });
+    shard.apply(stage("u1"), named("u1"), put("other", { ttlMs: ORPHAN_GRACE_MS }));
+    shard.nowMs += ORPHAN_GRACE_MS / 2;
+    shard.apply(ending);
+    for (const isKept of [true, true, false]) {
+      shard.collector.leadershipChanged();
+      shard.write(stage("u2"));
+      shard.settle();
+      expect(hasPart(shard, "u1")).toBe(isKept);
+      expect(shard.store.read(BIG.slot, BIG.key, shard.nowMs)).toBeUndefined();
+      shard.nowMs += 0.6 * ORPHAN_GRACE_FULL_MS;
+    }
+    expect([shard.has("big"), shard.store.shardMetadata.purges]).toEqual([false, 0]);
   });
 
   test("race: give way to a write that is refused just after they were marked", () => {
