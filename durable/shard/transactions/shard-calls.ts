@@ -86,8 +86,9 @@ export class ShardCalls {
     moveToFront(idle, ({ name }) => name === known?.name);
     // The leader of this term is asked first. So if a call reaches a follower, that leader was tried in vain.
     let suspectedTerm = known?.term;
-    const send = (to: ReplicaView, detour?: Detour) => this.#call(to, { ...asked, suspectedTerm }, untilMs, detour);
-    const routes = new StepRoutes(known, timers);
+    const routes = new StepRoutes(known, timers, timeoutMs);
+    const send = async (to: ReplicaView, detour?: Detour) =>
+      routes.filter(await this.#call(to, { ...asked, suspectedTerm }, untilMs, detour));
     for (let calls = 0; calls < CALLS_MAX && timers.now() < untilMs && lost.size < replicas; calls++) {
       const to = idle.shift();
       if (to !== undefined) open.set(to, send(to, routes.next(to)));
@@ -140,10 +141,7 @@ export class ShardCalls {
     const header = { v: PROTOCOL_VERSION, to: to.name, epoch: ports.ownership.epoch };
     driver.callsSent++;
     const sent = ports.shards?.send(to, { ...header, ...asked, deadlineMs: untilMs - ports.timers.now() }, detour?.via);
-    const reply = await sent?.catch(() => undefined);
-    // A busy or older follower answers like this without asking the leader, so another route may still work.
-    const isRefused = detour !== undefined && (reply?.status === "overloaded" || reply?.status === "unavailable");
-    return { from: to, detour, reply: isRefused ? undefined : reply };
+    return { from: to, detour, reply: await sent?.catch(() => undefined) };
   }
 
   /** Learns from a `wrong_owner` reply. Returns whether it contained a newer topology or a slot move. */

@@ -1,5 +1,6 @@
 // Decides which calls of one step of a transaction a follower forwards to its leader. Platform-free.
 
+import { inTime } from "../../../common/time/in-time.ts";
 import type { ReplicaTimers } from "../../../common/time/port.ts";
 import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
 import type { WriteReply } from "../../wire/protocol.ts";
@@ -24,20 +25,27 @@ export interface Heard {
 }
 
 export class StepRoutes {
-  readonly #timers: Pick<ReplicaTimers, "now">;
+  readonly #timers: ReplicaTimers;
+  readonly #timeoutMs: number;
   /** By name: the route of the next call to that replica. */
   readonly #planned = new Map<string, Detour>();
   readonly #failed: ReplicaView[] = [];
   /** The names of the followers that have been asked to forward this step. */
   readonly #forwarders = new Set<string>();
   #hasCopy = false;
+  #overloads = 0;
 
   /**
    * `known`: the leader that has answered the last step, and by which route. Race: if only its replies are lost, a direct
    * `prepare` locks the keys, and its forwarded copy is a conflict. So the next attempt must begin with the detour.
    */
-  constructor(known: { name: string; detour: Detour | undefined } | undefined, timers: Pick<ReplicaTimers, "now">) {
+  constructor(
+    known: { name: string; detour: Detour | undefined } | undefined,
+    timers: ReplicaTimers,
+    timeoutMs: number,
+  ) {
     this.#timers = timers;
+    this.#timeoutMs = timeoutMs;
     if (known?.detour && timers.now() < known.detour.untilMs) this.#planned.set(known.name, known.detour);
   }
 
@@ -47,6 +55,16 @@ export class StepRoutes {
     this.#planned.delete(name);
     if (detour !== undefined) this.#forwarders.add(detour.via.name);
     return detour;
+  }
+
+  /**
+   * Turns a refusal that may be the follower's own into a failed call, because another route may still work. A follower
+   * refuses if it is busy or has an older release. A second `overloaded` counts as the leader's.
+   */
+  filter(heard: Heard): Heard {
+    const status = heard.detour && heard.reply?.status;
+    const isFollowers = status === "unavailable" || (status === "overloaded" && this.#overloads++ === 0);
+    return isFollowers ? { ...heard, reply: undefined } : heard;
   }
 
   /** `reply` is undefined if the call has failed. */
@@ -59,8 +77,8 @@ export class StepRoutes {
   }
 
   /**
-   * Sends a copy of an unanswered call through a follower. Resolves with the first reply, or once both calls have failed.
-   * A step has one copy at a time, because the leader may only be waiting for a lock.
+   * Sends a copy of an unanswered call through a follower. Resolves with the first reply. If the call fails, its copy has
+   * one more timeout. A step has one copy at a time, because the leader may only be waiting for a lock.
    */
   hedge(first: Promise<Heard>, follower: ReplicaView, send: (detour: Detour) => Promise<Heard>): Promise<Heard> {
     if (this.#hasCopy || this.#forwarders.has(follower.name)) return first;
@@ -70,7 +88,7 @@ export class StepRoutes {
     const copy = send(detour);
     return Promise.race([
       first.then((heard) => {
-        if (heard.reply === undefined) return copy;
+        if (heard.reply === undefined) return inTime(copy, this.#timeoutMs, this.#timers, () => heard);
         // Race: a slow leader answers both calls, and the copy's reply arrives first. Later steps need no detour.
         detour.untilMs = this.#timers.now();
         return heard;

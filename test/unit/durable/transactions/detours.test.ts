@@ -69,6 +69,17 @@ test("a direct call that breaks late does not discard its copy", async () => {
   expect(await shardWith([after(300, broken), after(100, working), working]).step()).toEqual(["ok", [0, 1]]);
 });
 
+test("a direct call that breaks late is repeated if its copy is lost", async () => {
+  const { routes, step } = shardWith([after(300, broken), silent, silent]);
+  const answer = step();
+  routes[0] = working;
+  expect(await answer).toEqual(["ok", [0, 1, 0]]);
+});
+
+test("an overload that two followers report is the leader's answer", async () => {
+  expect(await shardWith([silent, busy, busy]).step()).toEqual(["overloaded", [0, 1, 2]]);
+});
+
 test("a slow leader gets one copy, and no detour although that copy was answered first", async () => {
   const { routes, step } = shardWith([after(1_000, working), after(740, working), working]);
   expect(await step()).toEqual(["ok", [0, 1]]);
