@@ -119,6 +119,17 @@ describe("the parts of a large value", () => {
     expect([shard.has("big"), shard.store.shardMetadata.purges]).toEqual([false, 0]);
   });
 
+  test("keep no purge of other keys in memory while they outlive its expiry", () => {
+    const shard = new CollectedShard({ storageBytesMax: 1.5 * PART_BYTES, namespaces: new Map([["", {}]]) });
+    shard.apply(stage("u1"), named("u1"), { kind: "touch", ...BIG, ttlMs: 1 });
+    shard.apply({ kind: "purge", scope: { kind: "prefix", namespace: "", prefix: "other" }, isSoft: false });
+    shard.nowMs += 1_000;
+    shard.collector.leadershipChanged();
+    shard.write(stage("u2"));
+    shard.settle();
+    expect([hasPart(shard, "u1"), shard.store.shardMetadata.purges]).toEqual([true, 0]);
+  });
+
   test("race: give way to a write that is refused just after they were marked", () => {
     const shard = new CollectedShard({ storageBytesMax: 1.5 * PART_BYTES, namespaces: new Map([["", {}]]) });
     shard.apply(stage("u1"), named("u1"), { kind: "delete", ...BIG });
