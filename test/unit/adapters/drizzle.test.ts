@@ -147,6 +147,20 @@ test.each([
   expect(tablesIn(text)).toEqual(tables);
 });
 
+test.each([
+  ["never settles", () => new Promise<never>(() => undefined)],
+  ["rejects", () => Promise.reject(new Error("the request has ended"))],
+])("race: a request ends while it hashes its query, and the hash %s", async (_name, digest) => {
+  const { db, ask, errors } = database();
+  vi.spyOn(crypto.subtle, "digest").mockImplementationOnce(digest);
+  await db.select().from(posts);
+  // The cache must also learn the tables of a query whose own hash is late.
+  vi.spyOn(crypto.subtle, "digest").mockImplementationOnce(digest);
+  expect(await ask()).toBe("0 loaded");
+  await db.update(posts).set({ m: 1 });
+  expect([await ask(), errors]).toEqual(["0 cached", []]);
+});
+
 test("only queries that ask for it are cached, unless the cache is global", async () => {
   for (const global of [false, true]) {
     const { db, ask } = database({ global });
