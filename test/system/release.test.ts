@@ -1,13 +1,19 @@
 // What the release workflow checks and changes before it packs.
 
 import { spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { VERSION } from "../../common/version.ts";
 import { projectRoot } from "../../tools/local/project.ts";
-import { releaseOf, releaseProblems, withAbsoluteLinks } from "../../tools/scripts/release.ts";
+import {
+  PACKAGED_SOURCES,
+  releaseOf,
+  releaseProblems,
+  withAbsoluteLinks,
+  withPageAddresses,
+} from "../../tools/scripts/release.ts";
 
 const ENVIRONMENT = { GITHUB_SERVER_URL: "https://git.test", GITHUB_REPOSITORY: "a/b", GITHUB_REF_NAME: "v1.2.3" };
 const RELEASE = releaseOf(ENVIRONMENT);
@@ -21,7 +27,7 @@ const VERSIONED = {
   "examples/template/package.json": '{ "dependencies": { "halo-cache": "^1.2.3" } }',
   "CHANGELOG.md": "# Changelog\n\n## 1.2.3 (2027-01-31)\n\n## 1.2.2 (2027-01-01)\n",
 };
-const READY = { ...VERSIONED, "README.md": "[Licence](LICENSE)\n" };
+const READY = { ...VERSIONED, "README.md": "[Licence](LICENSE)\n", "cli/a/b.ts": 'fail("see docs/a.md");' };
 
 const problemsWith = (changed: Readonly<Record<string, string>>) =>
   releaseProblems("v1.2.3", new Map(Object.entries({ ...READY, ...changed })));
@@ -88,6 +94,22 @@ describe("the published README", () => {
   });
 });
 
+describe("the published sources", () => {
+  test.each([`${BLOB}/docs/a.md`, "../docs/a.md", "my-docs/a.md"])("keep %j", (text) =>
+    expect(withPageAddresses(text, RELEASE)).toBe(text),
+  );
+
+  test("of this project cite pages only by address, and each of those pages exists", () => {
+    const text = globSync(PACKAGED_SOURCES, { cwd: projectRoot })
+      .map((file) => withPageAddresses(read(file), RELEASE))
+      .join("\n");
+    expect(text.match(/(?<!\/)docs\/.*/g)).toBeNull();
+    const pages = text.match(/(?<=v1\.2\.3\/)docs\/.*?\.md/g) ?? [];
+    expect(pages).toContain("docs/operate/runbooks/repair.md");
+    expect(pages.filter((page) => !existsSync(path.join(projectRoot, page)))).toEqual([]);
+  });
+});
+
 describe("the script", () => {
   function runIn(files: Readonly<Record<string, string>>, ...args: readonly string[]) {
     const directory = mkdtempSync(path.join(tmpdir(), "halo-release-"));
@@ -100,9 +122,9 @@ describe("the script", () => {
     const options = { cwd: directory, env: ENVIRONMENT, encoding: "utf8" } as const;
     const { status, stderr } = spawnSync(process.execPath, [script, ...args], options);
     const manifest: unknown = JSON.parse(read("package.json", directory));
-    return { status, stderr, manifest, readme: read("README.md", directory) };
+    return { status, stderr, manifest, readme: read("README.md", directory), source: read("cli/a/b.ts", directory) };
   }
-  const unchanged = { manifest: { version: "1.2.3" }, readme: READY["README.md"] };
+  const unchanged = { manifest: { version: "1.2.3" }, readme: READY["README.md"], source: READY["cli/a/b.ts"] };
 
   test("writes the addresses of the workflow's repository", () => {
     expect(runIn({ ...READY, "examples/node_modules/a/README.md": "Not on npm." })).toEqual({
@@ -115,6 +137,7 @@ describe("the script", () => {
         repository: { type: "git", url: "git+https://git.test/a/b.git" },
       },
       readme: `[Licence](${BLOB}/LICENSE)\n`,
+      source: `fail("see ${BLOB}/docs/a.md");`,
     });
   });
 

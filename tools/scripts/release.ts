@@ -91,3 +91,13 @@ export function withAbsoluteLinks(readme: string, { repositoryUrl, tag }: Releas
     return `${repositoryUrl}/${IMAGE.test(target) ? "raw" : "blob"}/${tag}${path.posix.join("/", target)}`;
   });
 }
+
+/** The glob pattern of the sources from which the package is built. */
+export const PACKAGED_SOURCES = "{cli,client,common,console,durable,routing,settings,testing,worker}/**/*.{ts,tsx}";
+
+const CITED_PAGE = /(?<![\w/.-])docs\/[\w/-]+\.md\b/g;
+
+/** Replaces each path of a page in a source's messages and comments by its address, because the package has no pages. */
+export function withPageAddresses(source: string, { repositoryUrl, tag }: Release): string {
+  return source.replaceAll(CITED_PAGE, (page) => `${repositoryUrl}/blob/${tag}/${page}`);
+}
