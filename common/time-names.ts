@@ -5,6 +5,8 @@ const stemOf = (name: string) => name.replace(/(?:At)?(?:Ms|Millis|Milliseconds|
 
 /** Says which of `names` is meant by the unknown `name`, and its unit. Undefined: it resembles no time in `names`. */
 export function timeHint(name: string, names: readonly string[]): string | undefined {
-  const meant = names.find((other) => /(?:Ms|At)$/.test(other) && stemOf(other) === stemOf(name));
+  // These are the names of a lifetime in Redis and in Workers KV.
+  const stem = /^(?:[ep]x|expirationTtl)$/i.test(name) ? "ttl" : stemOf(name);
+  const meant = names.find((other) => /(?:Ms|At)$/.test(other) && stemOf(other) === stem);
   return meant && `use ${meant}, in milliseconds${meant.endsWith("At") ? " since the Unix epoch" : ""}`;
 }
