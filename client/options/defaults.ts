@@ -24,7 +24,10 @@ export interface Defaults
     | "onUnavailable"
     | "onError"
   > {
-  /** How values are stored. Default: JSON. Operations of `op` use JSON unless they have their own codec. */
+  /**
+   * How values are stored. Default: JSON. Operations of `op` use JSON unless they have their own codec. The type of a
+   * read assumes JSON unless the call itself has a codec.
+   */
   readonly codec?: Codec<Json> | undefined;
   /** The consistency level of reads. Default: that of the deployment. */
   readonly consistency?: Consistency | undefined;

@@ -40,7 +40,7 @@ const resets = halo.namespace("anon.resets");
 
 function refuse(
   c: Context,
-  { retryAfterMs = 1_000, error }: RateLimitResult,
+  { retryAfterMs, error }: RateLimitResult & { allowed: false },
 ): Response {
   c.header("Retry-After", String(Math.ceil(retryAfterMs / 1_000)));
   // With an `error`, Halo could not count the request. The caller has then done

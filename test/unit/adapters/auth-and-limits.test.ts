@@ -176,7 +176,7 @@ describe("the store of hono-rate-limiter", () => {
   });
 
   test("remembers the refusals of a bounded number of callers", async () => {
-    const refusal = { allowed: false, remaining: 0, resetAt: Date.now() + 60_000, retryAfterMs: 60_000 };
+    const refusal = { allowed: false, remaining: 0, resetAt: Date.now() + 60_000, retryAfterMs: 60_000 } as const;
     const rateLimit = vi.spyOn(Halo.prototype, "rateLimit").mockResolvedValue(refusal);
     onTestFinished(() => rateLimit.mockRestore());
     const store = storeOf({ skipSuccessfulRequests: true });

@@ -346,6 +346,14 @@ test("a rate limit returns what is left and when to retry", async () => {
   expect(await halo.rateLimit("ip", limit)).toMatchObject({ allowed: true });
 });
 
+test.each(["fixed_window", "sliding_window", "token_bucket"] as const)(
+  "a cost above the limit of a %s has the window as its retry time",
+  async (algorithm) => {
+    const result = await connect().halo.rateLimit("ip", { limit: 2, windowMs: 60_500, cost: 3, algorithm });
+    expect(result).toMatchObject({ allowed: false, retryAfterMs: 60_500 });
+  },
+);
+
 test("a rate limit has an idempotency key only if the caller gives one, because the key costs a write", async () => {
   const { edge, halo } = connect();
   const limit = { limit: 2, windowMs: 60_000 } as const;

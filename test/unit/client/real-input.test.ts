@@ -105,6 +105,11 @@ describe("a mistake that only types would catch", () => {
     ['there is no option "window"', () => halo.rateLimit("k", { limit: 1, window: 60 } as never)],
     ['windowMs is "1m"', () => halo.rateLimit("k", { limit: 1, windowMs: "1m" as never })],
     ["the loader: expected a function", () => halo.getOrSet("k", Promise.resolve(1) as never)],
+    ["await it first", () => halo.set("k", Promise.resolve(1))],
+    ["await it first", () => halo.set("k", { users: [Promise.resolve(1)] })],
+    ["await it first", () => halo.set("k", Promise.resolve("v") as never, text)],
+    // biome-ignore lint/suspicious/noThenProperty: like the query builder of an ORM
+    ["await it first", () => halo.set("k", { table: "users", then() {} })],
     ["does not lead to Halo", async () => new Halo({ binding: { get() {}, put() {} } as never })],
   ])("is refused with %s (%#)", async (detail, call) => {
     await expect(call()).rejects.toMatchObject({

@@ -1,0 +1,88 @@
+// The types of results agree with their values. `npm run check` checks the types, and a run checks the values.
+
+import { expect, expectTypeOf, test } from "vitest";
+import { type Codec, type Entry, type ItemResult, json, op } from "../../../client/index.ts";
+import { createTestHalo } from "../../../testing/index.ts";
+
+interface Session {
+  since: Date;
+}
+interface JsonSession {
+  since: string;
+}
+const SESSION: Session = { since: new Date(0) };
+const OPTIONS = { deadlineMs: 5_000 };
+
+const found = <R>([item]: readonly [ItemResult<R>]) => (item.ok ? item.value : undefined);
+
+test("each read without a codec has the type that JSON returns", async () => {
+  const halo = createTestHalo();
+  await halo.set("k", SESSION);
+  const committed = await halo.transaction({ onSuccess: [op.getEntry<Session>("k")] });
+  const values = [
+    await halo.get<Session>("k"),
+    await halo.get<Session>("k", OPTIONS),
+    await halo.get<Session>("k", undefined, OPTIONS),
+    (await halo.getEntry<Session>("k"))?.value,
+    (await halo.getMany<Session>(["k"]))[0],
+    (await halo.getEntries<Session>(["k"]))[0]?.value,
+    found(await halo.batch([op.get<Session>("k")])),
+    found(await halo.batch([op.getEntry<Session>("k")]))?.value,
+    committed.results[0]?.value,
+    await halo.transaction((tx) => tx.get<Session>("k")),
+    (await halo.transaction((tx) => tx.getMany<Session>(["k"])))[0],
+    await halo.getOrSet("k", () => SESSION, undefined, OPTIONS),
+    (await halo.getOrSetEntry("k", () => SESSION)).value,
+    await halo.getAndSet("k", SESSION),
+    await halo.getAndDelete<Session>("k"),
+  ];
+  expectTypeOf(values).toEqualTypeOf<(JsonSession | undefined)[]>();
+  expect(values).toEqual(values.map(() => ({ since: SESSION.since.toJSON() })));
+});
+
+test("each read with a codec has the type of that codec", async () => {
+  const halo = createTestHalo();
+  const codec: Codec<Session> = json((parsed) => ({ since: new Date((parsed as JsonSession).since) }));
+  await halo.set("k", SESSION);
+  const values = [
+    await halo.get("k", codec),
+    await halo.get<Session>("k", codec, OPTIONS),
+    (await halo.getEntry("k", codec))?.value,
+    (await halo.getMany(["k"], codec))[0],
+    (await halo.getEntries(["k"], codec))[0]?.value,
+    found(await halo.batch([op.get("k", codec)])),
+    found(await halo.batch([op.getEntry("k", codec)]))?.value,
+    await halo.transaction((tx) => tx.get("k", codec)),
+    (await halo.transaction((tx) => tx.getMany(["k"], codec)))[0],
+    await halo.getOrSet("k", () => SESSION, codec),
+    await halo.getAndSet("k", SESSION, codec),
+    await halo.getAndDelete("k", codec),
+  ];
+  expectTypeOf(values).toEqualTypeOf<(Session | undefined)[]>();
+  expect(values).toEqual(values.map(() => SESSION));
+});
+
+test("a type that JSON keeps comes back as it is", async () => {
+  interface Tree {
+    id: string & { readonly brand: "id" };
+    label?: "a" | "b";
+    at: [number, number] | null;
+    more: Record<string, unknown>;
+    children: Tree[];
+  }
+  const halo = createTestHalo();
+  const entry: Entry<Tree> | undefined = await halo.getEntry<Tree>("k");
+  expect(entry).toBeUndefined();
+  expectTypeOf(await halo.get("k")).toBeAny();
+  expectTypeOf(await halo.get<unknown>("k")).toBeUnknown();
+});
+
+test("`allowed` tells whether there is a retry time", async () => {
+  const halo = createTestHalo();
+  for (const type of ["undefined", "number"]) {
+    const { allowed, retryAfterMs } = await halo.rateLimit("ip", { limit: 1, windowMs: 60_000 });
+    if (allowed) expectTypeOf(retryAfterMs).toBeUndefined();
+    else expectTypeOf(retryAfterMs).toBeNumber();
+    expect(typeof retryAfterMs).toBe(type);
+  }
+});
