@@ -356,6 +356,18 @@ describe("callers that wait for a key", () => {
     expect(watch.size).toBe(0);
   });
 
+  test("are woken by a transaction across shards, on its coordinator and on a participant", () => {
+    const watch = new KeyWatch();
+    for (const key of ["decided", "finished"]) void watch.wait(key, watch.seen, 1_000, never);
+    const header = { slot: 0, key: "decided" };
+    const onSuccess = [{ kind: "delete", ...header }] as const;
+    const transaction = { kind: "transaction", ...header, compare: [], onSuccess, onFailure: [] } as const;
+    watch.applied([{ kind: "decide", attempt: { id: "1.1.1", slot: 0, since: 0 }, transaction }]);
+    expect(watch.size).toBe(1);
+    watch.applied([{ kind: "finish", id: "2.1.1", slot: 0 }], [{ kind: "finished", keys: ["finished"] }]);
+    expect(watch.size).toBe(0);
+  });
+
   test("are woken by a transaction or a purge that may cover the key, not by a change of another key", async () => {
     const watch = new KeyWatch();
     let woken = 0;

@@ -112,6 +112,23 @@ test("an import keeps existing keys unless it overwrites, and leaves out expired
 });
 
 test.each([
+  ["in a batch", 10],
+  ["alone", 10_000],
+  ["as a stream", 1_100_000],
+])("a value that is sent %s obeys the mode, and keeps its expiry and metadata", async (_, length) => {
+  const { kv, load } = await setUp();
+  await kv.put("a", "kept");
+  const rest = { expiration: now() + 600, metadata: { by: "Ada" } };
+  const items = ["a", "b"].map((key) => ({ key, value: "x".repeat(length), ...rest }));
+  const lengths = () => Promise.all(items.map(async ({ key }) => (await kv.get(key))?.length));
+  expect((await load(items)).stdout).toContain("1 stored, 1 skipped");
+  expect(await lengths()).toEqual(["kept".length, length]);
+  expect((await load(items, "--mode", "overwrite")).stdout).toContain("2 stored, 0 skipped");
+  expect(await lengths()).toEqual([length, length]);
+  expect((await kv.list()).keys).toEqual(items.map(({ key }) => ({ name: key, ...rest })));
+});
+
+test.each([
   [[{ key: "b" }], "item 1: expected { key, value"],
   [[{ key: "b", value: "", expiration: Date.now() }], "positive times in seconds"],
   [[{ key: "b", value: "?", base64: true }], "item 1: expected a value in base64"],

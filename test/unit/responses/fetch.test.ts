@@ -163,6 +163,25 @@ describe("invalidation", () => {
     expect((await site.visit()).note).toContain("uri-miss");
   });
 
+  describe.each([
+    ["a 304", "GET", 304],
+    ["a HEAD", "HEAD", 200],
+  ])("a response that %s has freshened", (_, method, status) => {
+    test.for(["first-caller", "tea", "second-caller", "milk"])("is purged by the tag %s", async (tag) => {
+      for (const isFirstVariant of [true, false]) {
+        const site = new Site(TAGGED);
+        if (!isFirstVariant) await site.visit(CSV);
+        const { body } = await site.visit({ tags: ["first-caller"] });
+        site.skip(60);
+        const fetch = () => new Response(null, { status, headers: { ...TAGGED, "Cache-Tag": "milk" } });
+        await site.visit({ method, fetch, tags: ["second-caller"] });
+        expect(await site.visit()).toMatchObject({ body, note: "Halo; hit; ttl=60" });
+        await site.halo.purge({ tags: [tag] });
+        expect((await site.visit()).body).not.toBe(body);
+      }
+    });
+  });
+
   test("race: a first variant that moves to a shard which a purge has already reached is purged too", async () => {
     const site = new Site({ ...TAGGED, "Cache-Control": "max-age=60, stale-while-revalidate=60" });
     await site.visit();
@@ -199,7 +218,7 @@ describe("attacks", () => {
       const alone = async (own: typeof headers) => (await site.visit({ headers: own }, `${PAGE}/${runs++}`)).body;
       expect([await alone(headers), await alone(shared)]).toContain((await site.visit({ headers })).body);
     });
-    await fc.assert(property, { numRuns: scaled(60) });
+    await fc.assert(property, { numRuns: scaled(60, 15) });
   });
 
   test("a trusted header selects as soon as one response varies by it", async () => {

@@ -2,6 +2,7 @@
 
 import { expect, test } from "vitest";
 import { INTENTS_MAX, VALUE_BYTES_MAX } from "../../../../common/keys/limits.ts";
+import { SlotTransfer } from "../../../../durable/shard/moves/slot-transfer.ts";
 import { decodeBatch, encodeBatch } from "../../../../durable/store/batch-codec.ts";
 import { decodeMetadataRecord, encodeMetadataRecord } from "../../../../durable/store/codec/entry-codec.ts";
 import type { Mutation, TransactionMutation } from "../../../../durable/store/command.ts";
@@ -170,4 +171,35 @@ test("one caller cannot use up the capacity for intents", () => {
   const by = (owner: string, key: string) => shard.do(prepare({ key, onSuccess: [], owner }, key)).kind;
   expect(Array.from({ length: INTENTS_MAX / 2 }, (_, at) => by("greedy", `${at}`)).at(-1)).toBe("conflict");
   expect(by("modest", "other")).toBe("vote");
+});
+
+const idempotency = { id: "once", fingerprint: "f" };
+
+test.each<[string, Mutation, string[]]>([
+  ["a single write", increment(KEY, "1", { idempotency }), [KEY]],
+  ["a transaction in one shard", { ...part, idempotency }, [KEY]],
+  ["a transaction across shards", { ...decide, transaction: { ...part, idempotency } }, [KEY]],
+  [
+    "a decision that changes only other shards",
+    { ...decide, transaction: { ...part, onSuccess: [], idempotency } },
+    [],
+  ],
+])("race: a move that has read its slot still sends the rows and the idempotency record of %s", (_, mutation, keys) => {
+  const shard = new OneShard();
+  const transfer = new SlotTransfer(shard.store, shard.table, SLOT);
+  transfer.next();
+  expect(transfer.hasWalked).toBe(true);
+  shard.do(mutation);
+  transfer.applied([mutation]);
+  expect(transfer.next()).toMatchObject({ rows: keys.map((key) => ({ key })), records: [{ key: KEY, id: "once" }] });
+});
+
+test("race: a move that has read its slot still sends the rows of an intent that commits", () => {
+  const shard = new OneShard();
+  const finish = prepared(shard);
+  const transfer = new SlotTransfer(shard.store, shard.table, SLOT);
+  expect(transfer.next()?.rows).toEqual([]);
+  shard.do(finish);
+  transfer.applied([finish]);
+  expect(transfer.next()?.rows).toMatchObject([{ key: KEY }]);
 });

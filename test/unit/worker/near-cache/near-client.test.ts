@@ -1,6 +1,7 @@
 // What the near cache serves, and which calls that takes. invalidation.test.ts checks the bounds under races.
 
 import { beforeEach, describe, expect, test } from "vitest";
+import type { OperationMutation } from "../../../../durable/store/commands/registry.ts";
 import { LEADER_PATIENCE_MS } from "../../../../worker/near-cache/leader-wait.ts";
 import { SHARED_VALUE_BYTES_MAX } from "../../../../worker/near-cache/near-store.ts";
 import { OwnWrites, SILENT_WRITE_MS } from "../../../../worker/near-cache/own-writes.ts";
@@ -313,9 +314,34 @@ describe("an own write", () => {
     expect(await world.read("a", EVENTUAL)).toMatch(/^own/);
   });
 
+  const content = { ...target("a"), value: new Uint8Array(1), contentType: "" };
+  const CHANGES: Record<OperationMutation["kind"] | "soft purge", OperationMutation> = {
+    put: { kind: "put", ...content },
+    delete: removal("a"),
+    touch: { kind: "touch", ...target("a"), ttlMs: 1 },
+    "soft purge": { kind: "touch", ...target("a"), softens: true },
+    increment: { kind: "increment", ...target("a"), by: "1" },
+    append: { kind: "append", ...content },
+  };
+
+  describe.each(Object.entries(CHANGES))("of the kind %s is read", (_, change) => {
+    const empty = { kind: "transaction", ...target("b"), compare: [], onSuccess: [], onFailure: [] } as const;
+    test.each<[string, () => Promise<unknown>]>([
+      ["alone", () => world.near.write(change)],
+      ["in a batch", () => world.near.batch([change], { level: "strong" })],
+      ["in `onSuccess`", () => world.near.write({ ...empty, onSuccess: [change] })],
+      ["in `onFailure`", () => world.near.write({ ...empty, onFailure: [change] })],
+    ])("if it was sent %s", async (_way, send) => {
+      await send();
+      expect(await world.read("a")).toBe("own from leader");
+    });
+  });
+
   test("that changes no value leaves the key's reads local", async () => {
     await world.near.batch(gets("a"), { level: "strong" });
     await world.near.write({ kind: "stage", ...target("a"), upload: "u", part: 0, value: new Uint8Array(1) });
+    await world.near.write({ kind: "touch", ...target("a"), isAccess: true });
+    await world.near.write({ kind: "release_fill", ...target("a"), token: 1 });
     expect(await world.read("a")).toBe("old from isolate");
   });
 
