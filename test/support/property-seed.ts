@@ -7,4 +7,5 @@ import { scaled } from "./effort.ts";
 const { FC_SEED = "1" } = process.env;
 if (!/^(-?\d+|random)$/.test(FC_SEED)) throw new Error(`FC_SEED is "${FC_SEED}": expected a whole number or random`);
 
-fc.configureGlobal({ numRuns: scaled(100), ...(FC_SEED === "random" ? {} : { seed: Number(FC_SEED) }) });
+// Most properties take milliseconds, so a low effort leaves them all their inputs. An expensive one sets `numRuns`.
+fc.configureGlobal({ numRuns: scaled(100, 100), ...(FC_SEED === "random" ? {} : { seed: Number(FC_SEED) }) });

@@ -116,7 +116,7 @@ test.for(Object.entries(LIBRARIES))(
         if (instance.keys !== undefined) expect((await instance.keys()).sort()).toEqual([...model.keys()].sort());
       }
     });
-    await fc.assert(property, { numRuns: scaled(20) });
+    await fc.assert(property, { numRuns: scaled(20, 15) });
   },
 );
 

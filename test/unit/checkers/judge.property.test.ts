@@ -69,6 +69,6 @@ test("a strong read that shows an older value than an acknowledged write before 
       );
       expect(judge(history).isGood).toBe(false);
     }),
-    { numRuns: scaled(200) },
+    { numRuns: scaled(200, 15) },
   );
 });

@@ -93,7 +93,7 @@ describe("without a codec", () => {
     }
   });
 
-  test("types come from the type argument, the value or the loader", () => {
+  test("types come from the type argument, the value or the loader", async () => {
     const { halo } = connect();
     expectTypeOf(halo.getEntry<User>("k")).resolves.toEqualTypeOf<Entry<User> | undefined>();
     expectTypeOf(halo.getAndDelete<User>("k")).resolves.toEqualTypeOf<User | undefined>();
@@ -104,6 +104,7 @@ describe("without a codec", () => {
     void (() => halo.get("k", { ttlMs: 5_000 }));
     // @ts-expect-error there is no such option
     void (() => halo.set("k", "v", { ttl: 5 }));
+    expect((await halo.getOrSet("user", () => ADA)).name).toBe(ADA.name);
   });
 });
 

@@ -8,7 +8,7 @@ import {
   HaloUnknownOutcomeError,
   type LockLease,
 } from "../../../client/index.ts";
-import { scaled } from "../../support/effort.ts";
+import { coverageBound, scaled } from "../../support/effort.ts";
 import { later } from "../../support/fake-time.ts";
 import { clientOf, connect } from "./connect.ts";
 import { TestEdge } from "./test-edge.ts";
@@ -179,9 +179,13 @@ describe("the holder of a lock", () => {
   const STEP_MS = 25;
   /** After the last renewal, until its answer and the whole lease are over. */
   const WATCHED_MS = 4_500;
-  const way = fc.record({ thereMs: fc.nat(1_500), backMs: fc.nat(1_500), isLost: fc.boolean() });
+  const anyWay = fc.record({ thereMs: fc.nat(1_500), backMs: fc.nat(1_500), isLost: fc.boolean() });
+  /** Only a reply that arrives within the lease lets the holder count on the lock. */
+  const timelyWay = fc.record({ thereMs: fc.nat(400), backMs: fc.nat(400), isLost: fc.constant(false) });
+  const way = fc.oneof(anyWay, timelyWay);
 
   test("never counts on the lock after the shard may have released it, however slow the replies are", async () => {
+    let held = 0;
     await fc.assert(
       fc.asyncProperty(
         fc.array(way, { minLength: 1, maxLength: 6 }),
@@ -202,6 +206,7 @@ describe("the holder of a lock", () => {
             );
           while (lease === undefined) await vi.advanceTimersByTimeAsync(STEP_MS);
           if (lease instanceof Error) return;
+          if (lease.leftMs > 0) held++;
           for (const pauseMs of [...pauses, WATCHED_MS]) {
             lease.renew().catch(() => undefined);
             for (let ms = 0; ms <= pauseMs; ms += STEP_MS) {
@@ -211,8 +216,9 @@ describe("the holder of a lock", () => {
           }
         },
       ),
-      { numRuns: scaled(200) },
+      { numRuns: scaled(200, 30) },
     );
+    expect(held).toBeGreaterThan(coverageBound(50));
   });
 
   test("counts the lease from its request, not from the reply", async () => {

@@ -96,7 +96,7 @@ test("a caller gets a load of its key that overlaps its call and began after the
     await timed(Promise.all(started));
     expect(problems).toEqual([]);
   });
-  await fc.assert(property, { numRuns: scaled(100) });
+  await fc.assert(property, { numRuns: scaled(100, 15) });
   expect(shared).toBeGreaterThan(coverageBound(30));
 });
 

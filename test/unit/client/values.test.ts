@@ -430,7 +430,7 @@ test("each kind of read says that a value is stale", async () => {
   expect(entries.map((entry) => entry?.isStale)).toEqual([true, true, true, true]);
 });
 
-test("types follow the codec", () => {
+test("types follow the codec", async () => {
   const { halo } = connect();
   expectTypeOf(halo.getEntry("k", user)).resolves.toEqualTypeOf<Entry<User> | undefined>();
   expectTypeOf(halo.getEntry("k", text)).resolves.toEqualTypeOf<Entry<string> | undefined>();
@@ -444,6 +444,8 @@ test("types follow the codec", () => {
   void (() => halo.get("k", text, { consistency: "weak" }));
   // @ts-expect-error a client needs a token, a binding or a transport
   void (() => new Halo({ url: "https://halo.test" }));
+  await halo.set("user", { name: "Ada" }, user);
+  expect((await halo.get("user", user))?.name).toBe("Ada");
 });
 
 describe("a reply of the platform or of a proxy", () => {

@@ -111,7 +111,7 @@ test("the only voter reads the newest value or fails, and a repair keeps every r
     expect(listed.sort()).toEqual(kept.map((key) => `${key} ${storage.peek(slotOf(key), key)?.version}`).sort());
     disk.close();
   });
-  await fc.assert(property, { numRuns: scaled(20), endOnFailure: true });
+  await fc.assert(property, { numRuns: scaled(20, 15), endOnFailure: true });
   expect(Math.min(failedReads, frozen)).toBeGreaterThan(0);
 });
 

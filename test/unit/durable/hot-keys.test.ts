@@ -67,7 +67,7 @@ describe("a hot key", () => {
         const nowMs = readFor(hot, START, 2 * SECOND, perSecond, (at) => `k${(at * 7_919) % keys}`);
         expect(hot.list(nowMs)).toEqual([]);
       }),
-      { numRuns: scaled(30) },
+      { numRuns: scaled(30, 15) },
     );
   });
 

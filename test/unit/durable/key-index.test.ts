@@ -80,7 +80,7 @@ test("a range of the index has the model's keys in order, each with the head of 
       }
     }
   });
-  fc.assert(property, { numRuns: scaled(40) });
+  fc.assert(property, { numRuns: scaled(40, 15) });
 });
 
 test("a range costs a block of each run, however many other keys there are", () => {

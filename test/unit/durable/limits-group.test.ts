@@ -204,6 +204,6 @@ describe("a rate limit is exact", () => {
       const sum = [...taken.values()].reduce((total, cost) => total + cost, 0);
       expect(await remainingAt(leader, hour)).toBe(hour.limit - sum);
     });
-    await fc.assert(property, { numRuns: scaled(60) });
+    await fc.assert(property, { numRuns: scaled(60, 15) });
   });
 });

@@ -64,7 +64,7 @@ test("the log is a list, also if it is cut or compacted inside a row", () => {
       }
       disk.close();
     }),
-    { numRuns: scaled(40) },
+    { numRuns: scaled(40, 15) },
   );
 });
 

@@ -10,7 +10,7 @@ import { put, SqlReplica } from "./sql-replica.ts";
 
 /** The slot of `put`. */
 const SLOT = 3;
-const RUNS = { numRuns: scaled(60) };
+const RUNS = { numRuns: scaled(60, 15) };
 
 /** Names are prefixes of each other, so that different pairs have the same concatenation. */
 const names = fc.constantFrom("a", "aa", "ab", "b", "1:a", "é", "\uffff", "😀");

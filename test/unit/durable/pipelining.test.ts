@@ -153,7 +153,7 @@ test("any overlapping writes act as if each had waited for the one before, for r
     const next = await group.newLeader(group.hosts.slice(1));
     for (const key of KEYS) expect(textIn(await clock.until(next.read(key)))).toBe(states.at(-1)?.get(key));
   });
-  await fc.assert(property, { numRuns: scaled(60) });
+  await fc.assert(property, { numRuns: scaled(60, 15) });
   expect(overlaps).toBeGreaterThan(coverageBound(60));
 });
 
@@ -181,7 +181,7 @@ test("any overlapping writes together stay within a quota, and leave its space t
     for (const key of KEYS) await clock.until(leader.put(key, ""));
     expect(kindOf(await clock.until(leader.put("a", "x".repeat(0.9 * QUOTA_BYTES))))).toBe("stored");
   });
-  await fc.assert(property, { numRuns: scaled(60) });
+  await fc.assert(property, { numRuns: scaled(60, 15) });
 });
 
 test("a voter sends its waiting writes to the candidate before that has won", async () => {

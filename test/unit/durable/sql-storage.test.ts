@@ -177,7 +177,7 @@ describe("a replica whose instance ends at any statement of any log", () => {
         expect(new SqlReplica(disk).store.stateHash()).toBe(reference.stateHash());
         disk.close();
       }),
-      { numRuns: scaled(150) },
+      { numRuns: scaled(150, 15) },
     );
     expect(ended).toBeGreaterThan(coverageBound(50));
   });
@@ -256,7 +256,7 @@ describe("a snapshot that breaks off", () => {
         expect(new SqlReplica(disk).store.stateHash()).toBe(hash);
         disk.close();
       }),
-      { numRuns: scaled(100) },
+      { numRuns: scaled(100, 15) },
     );
   });
 });

@@ -156,7 +156,7 @@ test.for(Object.entries({ "one row": SMALL_STORAGE, "several rows": SEVERAL_OF_E
         expect(life.read()).toEqual(life.values);
         expect(life.rowsWhenEmptied()).toBe(rowsOfNew);
       }),
-      { numRuns: scaled(40) },
+      { numRuns: scaled(40, 15) },
     );
   },
 );

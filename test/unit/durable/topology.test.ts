@@ -155,7 +155,8 @@ describe("the topology watch", () => {
   test("learns of a newer epoch from a peer", async () => {
     const { clock, watch } = watchOf([FIVE]);
     watch.heardFromPeer(1, () => undefined);
-    await clock.when(() => watch.epoch === 1);
+    await clock.when(() => watch.epoch > 0);
+    expect(watch.epoch).toBe(1);
   });
 
   test("asks without a newer epoch only now and then", async () => {

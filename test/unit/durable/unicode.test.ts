@@ -34,5 +34,5 @@ test("all replicas have the same keys and metadata, whatever their characters", 
     await group.clock.pass(T.heartbeatMs);
     expect(await metadataAt(restarted(leader))).toEqual(expected);
   });
-  await fc.assert(property, { numRuns: scaled(15) });
+  await fc.assert(property, { numRuns: scaled(15, 15) });
 });

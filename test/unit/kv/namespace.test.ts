@@ -81,6 +81,8 @@ test("fits a KVNamespace with typed keys", async () => {
   expectTypeOf((await kv.list()).keys)
     .items.toHaveProperty("name")
     .toEqualTypeOf<"theme" | "units">();
+  await kv.put("theme", "dark");
+  expect(await kv.get("theme")).toBe("dark");
 });
 
 test("a stream that fails stores nothing, and an endless one is refused", async () => {

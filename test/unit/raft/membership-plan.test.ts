@@ -252,7 +252,7 @@ describe("the plan as a whole", () => {
         const { voters } = changed.membership;
         expect(livingVoters(changed.membership, gone)).toBeGreaterThanOrEqual(quorumSize(voters.length));
       }),
-      { numRuns: scaled(100) },
+      { numRuns: scaled(100, 15) },
     );
   });
 

@@ -71,7 +71,7 @@ describe("the plan of a resize", () => {
           expect(Math.min(...loads)).toBeGreaterThanOrEqual(SLOT_COUNT / Math.max(first, count) / 2);
         }
       }),
-      { numRuns: scaled(15) },
+      { numRuns: scaled(15, 15) },
     );
   });
 });

@@ -8,7 +8,7 @@ import { HashRing, type RingNode } from "../../../routing/ring.ts";
 import { scaled } from "../../support/effort.ts";
 
 /** Every example builds one or two rings. */
-const RUNS = { numRuns: scaled(60) };
+const RUNS = { numRuns: scaled(60, 15) };
 
 const POSITIONS_MAX = 2 ** 32;
 
@@ -126,7 +126,7 @@ describe("on any ring", () => {
 describe("with the real hash and the real number of virtual nodes", () => {
   const SAMPLES = 4_096;
   const samples = Array.from({ length: SAMPLES }, (_, at) => Math.floor(((at + 0.5) * POSITIONS_MAX) / SAMPLES));
-  const FEW_RUNS = { numRuns: scaled(15) };
+  const FEW_RUNS = { numRuns: scaled(15, 15) };
 
   test("a node owns its share of the circle by weight, within the spread of its points", () => {
     const weighted = fc

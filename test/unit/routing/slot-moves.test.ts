@@ -160,31 +160,35 @@ describe("over any series of changes and reports", () => {
     (report: (topology: Topology) => Topology): Step =>
     (topology) => ({ next: report(topology), isReport: true });
 
+  const resize = (shards: number) => changing(() => ({ kind: "resize", shards }));
+  const cancel = (count: number) => reporting((topology) => cancelledIn(topology, topology.moves?.slice(0, count)));
+  const complete = (count: number) =>
+    reporting((topology) => recorded(withCompleted(topology, (topology.moves ?? []).slice(0, count))));
+  /** Some cancelled moves were completed anyway; the others are confirmed as cancelled. */
+  const settle = (made: number) =>
+    reporting((topology) => {
+      const cancelled = topology.cancelled ?? [];
+      const isMade = ({ slot }: SlotMove) => slot % 3 === made;
+      return recorded(withSettled(recorded(withCompleted(topology, cancelled.filter(isMade))), cancelled));
+    });
+
   const someStep: fc.Arbitrary<Step> = fc.oneof(
-    fc.integer({ min: 1, max: 8 }).map((shards) => changing(() => ({ kind: "resize", shards }))),
-    fc.nat(600).map((count) => reporting((topology) => cancelledIn(topology, topology.moves?.slice(0, count)))),
+    fc.integer({ min: 1, max: 8 }).map(resize),
+    fc.nat(600).map(cancel),
     fc.nat().map((at) =>
       changing((topology) => {
         const shard = shardAt(topology, at);
         return { kind: "replace_replica", shard, replica: 0, region: "oc" };
       }),
     ),
-    fc
-      .nat(SLOT_COUNT)
-      .map((count) =>
-        reporting((topology) => recorded(withCompleted(topology, (topology.moves ?? []).slice(0, count)))),
-      ),
-    // Some cancelled moves were completed anyway; the others are confirmed as cancelled.
-    fc.nat(2).map((made) =>
-      reporting((topology) => {
-        const cancelled = topology.cancelled ?? [];
-        const isMade = ({ slot }: SlotMove) => slot % 3 === made;
-        return recorded(withSettled(recorded(withCompleted(topology, cancelled.filter(isMade))), cancelled));
-      }),
-    ),
+    fc.nat(SLOT_COUNT).map(complete),
+    fc.nat(2).map(settle),
   );
+  /** Few random series have these steps in this order, so it runs with every seed. */
+  const everyStage = [resize(5), complete(10), cancel(SLOT_COUNT), settle(0), resize(4), complete(SLOT_COUNT)];
 
   test("every document can be parsed, only reports change owners, and a slot's epoch never falls", () => {
+    const reached = new Set<string>();
     fc.assert(
       fc.property(fc.array(someStep, { maxLength: 14 }), (steps) => {
         let topology = SEED;
@@ -194,18 +198,23 @@ describe("over any series of changes and reports", () => {
           const [before, after] = [new TopologyView(topology), new TopologyView(next)];
           for (let slot = 0; slot < SLOT_COUNT; slot++) {
             const hasMoved = next.slots[slot] !== topology.slots[slot];
-            if (hasMoved) expect(isReport).toBe(true);
+            if (hasMoved) {
+              expect(isReport).toBe(true);
+              reached.add(topology.cancelled?.some((move) => move.slot === slot) ? "cancelled move" : "pending move");
+            }
             if (hasMoved !== after.movedAt(slot) > before.movedAt(slot))
               expect.fail(`slot ${slot} of epoch ${next.epoch}`);
           }
           const needed = [...next.slots, ...[...(next.moves ?? []), ...(next.cancelled ?? [])].map(({ to }) => to)];
           expect(new Set(numbersOf(next))).toEqual(new Set(needed));
           expect(next.epoch - topology.epoch).toBeLessThanOrEqual(2);
+          if (next.shards.length < topology.shards.length) reached.add("removed shard");
           topology = next;
         }
       }),
-      { numRuns: scaled(40) },
+      { numRuns: scaled(40, 15), examples: [[everyStage]] },
     );
+    expect(reached).toEqual(new Set(["pending move", "cancelled move", "removed shard"]));
   });
 });
 

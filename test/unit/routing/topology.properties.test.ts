@@ -14,7 +14,7 @@ import { TopologyView } from "../../../routing/topology/topology-view.ts";
 import { TopologyHolder } from "../../../worker/shards/topology-holder.ts";
 import { scaled } from "../../support/effort.ts";
 
-const RUNS = { numRuns: scaled(60) };
+const RUNS = { numRuns: scaled(60, 15) };
 
 const someClusterName = fc.stringMatching(/^[a-z0-9-]{1,32}$/);
 const someGeneration = fc.integer({ min: 1, max: 999_999_999 });
@@ -136,7 +136,7 @@ describe("every slot has exactly one owner", () => {
         const view = new TopologyView(topology);
         for (let slot = 0; slot < SLOT_COUNT; slot++) expect(view.ownerOf(slot).shard).toBeLessThan(config.shards);
       }),
-      { numRuns: scaled(20) },
+      { numRuns: scaled(20, 15) },
     );
   });
 
@@ -176,7 +176,7 @@ describe("epochs only rise", () => {
           expect(holder.view.topology.cluster).toBe(topology.cluster);
         }
       }),
-      { numRuns: scaled(30) },
+      { numRuns: scaled(30, 15) },
     );
   });
 
@@ -190,7 +190,7 @@ describe("epochs only rise", () => {
         }
         expect(ownership.epoch).toBe(Math.max(3, ...epochs));
       }),
-      { numRuns: scaled(30) },
+      { numRuns: scaled(30, 15) },
     );
   });
 });

@@ -162,9 +162,10 @@ describe("settings", () => {
     };
     fc.assert(
       fc.property(fc.record(texts), (variables) => {
-        if (!readSettings(variables).ok) return;
+        fc.pre(readSettings(variables).ok);
         const { timing } = replicaSettings(objectSettings(variables));
-        checkConfig({ ...timing, ...DEFAULT_LIMITS, roundTripMsMax: 0, id: "a", random: () => 0 });
+        const config = { ...timing, ...DEFAULT_LIMITS, roundTripMsMax: 0, id: "a", random: () => 0 };
+        expect(() => checkConfig(config)).not.toThrow();
       }),
       { numRuns: scaled(2_000) },
     );

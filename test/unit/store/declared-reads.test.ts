@@ -53,7 +53,7 @@ it("every command reads and copies no more stored bytes than it declares", () =>
         }
       }
     }),
-    { numRuns: scaled(60) },
+    { numRuns: scaled(60, 15) },
   );
   if (IS_FULL_EFFORT) expect([...seen]).toEqual(expect.arrayContaining(COMMANDS.map(({ kind }) => kind)));
 });

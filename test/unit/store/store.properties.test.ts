@@ -161,7 +161,7 @@ describe("determinism", () => {
           [...store.shardMetadata.all()].sort((a, b) => (a.kind + a.name < b.kind + b.name ? -1 : 1));
         expect(byName(follower.store)).toEqual(byName(leader));
       }),
-      { numRuns: scaled(RUNS) },
+      { numRuns: scaled(RUNS, 15) },
     );
   });
 
@@ -178,7 +178,7 @@ describe("determinism", () => {
           expect(store.revision).toBe(reference.revision);
         }
       }),
-      { numRuns: scaled(RUNS) },
+      { numRuns: scaled(RUNS, 15) },
     );
   });
 });
@@ -222,7 +222,7 @@ describe("expiry", () => {
         expect(store.read(1, "a", expiresMs - 1) !== undefined).toBe(isEverAlive);
         expect(store.read(1, "a", Math.max(0, expiresMs - 1 - offsetMs)) !== undefined).toBe(isEverAlive);
       }),
-      { numRuns: scaled(RUNS) },
+      { numRuns: scaled(RUNS, 15) },
     );
   });
 
@@ -253,7 +253,7 @@ describe("expiry", () => {
         }
         expect(expiries.size).toBeLessThanOrEqual(1 + (nowMs - 1_000) / step);
       }),
-      { numRuns: scaled(RUNS) },
+      { numRuns: scaled(RUNS, 15) },
     );
   });
 });
@@ -283,7 +283,7 @@ describe("idempotent retries", () => {
         expect(visibleEntries(often.store)).toEqual(visibleEntries(once.store));
         expect(often.store.state).toEqual(once.store.state);
       }),
-      { numRuns: scaled(RUNS) },
+      { numRuns: scaled(RUNS, 15) },
     );
   });
 });
@@ -355,7 +355,7 @@ describe("purges", () => {
           }
         }
       }),
-      { numRuns: scaled(RUNS) },
+      { numRuns: scaled(RUNS, 15) },
     );
     // Both cases must occur often, or the test would prove nothing.
     expect(Math.min(accepted, refusedForPurge)).toBeGreaterThan(coverageBound(RUNS / 10));
@@ -382,7 +382,7 @@ describe("purges", () => {
           expect([0, store.clockMs + laterMs].map((nowMs) => visibleEntries(store, nowMs))).toEqual(before);
         },
       ),
-      { numRuns: scaled(RUNS) },
+      { numRuns: scaled(RUNS, 15) },
     );
   });
 });

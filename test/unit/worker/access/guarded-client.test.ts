@@ -9,6 +9,7 @@ import { principalOfKey, principalWith, type Scope } from "../../../../settings/
 import { guardedClient, keyRefusal, purgeRefusal } from "../../../../worker/auth/guarded-client.ts";
 import { targetIn } from "../../../../worker/http/key-target.ts";
 import type { BatchOperation, ShardClient } from "../../../../worker/shards/operations.ts";
+import { scaled } from "../../../support/effort.ts";
 
 /** Records the keys of the requests that it gets. Its answers have no content. */
 function recorder() {
@@ -280,11 +281,17 @@ test("a signed URL's principal has one key, and no prefix", () => {
 test("no request for several keys reaches a key outside of the token's permissions", async () => {
   const text = fc.string({ unit: fc.constantFrom("a", "b", "/", "\u0001", "\u0002"), minLength: 1, maxLength: 5 });
   const namespace = fc.constantFrom("", "a", "b");
+  // A random key rarely starts with a longer prefix.
+  const somePrefix = fc.oneof(
+    text,
+    text.map((long) => long.slice(0, 1)),
+  );
   const rights = fc.record({
-    prefixes: fc.option(fc.array(text, { minLength: 1, maxLength: 2 }), { nil: undefined }),
+    prefixes: fc.option(fc.array(somePrefix, { minLength: 1, maxLength: 2 }), { nil: undefined }),
     namespaces: fc.option(fc.uniqueArray(namespace, { minLength: 1 }), { nil: undefined }),
   });
   const keys = fc.array(fc.tuple(namespace, text), { minLength: 1, maxLength: 6 });
+  const cases = new Set<string>();
   await fc.assert(
     fc.asyncProperty(rights, keys, async ({ prefixes, namespaces }, asked) => {
       const { asked: reached, client } = recorder();
@@ -293,11 +300,16 @@ test("no request for several keys reaches a key outside of the token's permissio
         asked.map(([ns, key]) => put(key, ns)),
         STRONG,
       );
-      const mayTouch = asked.filter(
-        ([ns, key]) =>
-          (namespaces?.includes(ns) ?? true) && (prefixes?.some((prefix) => key.startsWith(prefix)) ?? true),
-      );
+      const mayTouch = asked.filter(([ns, key]) => {
+        const hasNamespace = namespaces?.includes(ns) ?? true;
+        const hasPrefix = prefixes?.some((prefix) => key.startsWith(prefix)) ?? true;
+        if (hasPrefix && !hasNamespace) cases.add("refused for its namespace");
+        if (hasNamespace && prefixes !== undefined) cases.add(`${hasPrefix ? "allowed" : "refused"} for its prefix`);
+        return hasNamespace && hasPrefix;
+      });
       expect(reached).toEqual(mayTouch.map(([ns, key]) => targetIn(ns, key).key));
     }),
+    { numRuns: scaled(300, 300) },
   );
+  expect(cases).toEqual(new Set(["refused for its namespace", "refused for its prefix", "allowed for its prefix"]));
 });

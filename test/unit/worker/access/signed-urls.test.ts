@@ -160,7 +160,7 @@ describe("a signed URL", () => {
         const asked = port.calls.map(({ request }) => (request as { key: string }).key);
         expect(asked).toEqual([targetIn("", key).key]);
       }),
-      { numRuns: scaled(200) },
+      { numRuns: scaled(200, 15) },
     );
   });
 });

@@ -97,7 +97,8 @@ describe("any list of entity tags", () => {
           else for (const version of read.value) expect(header).toContain(entityTag(version));
         }
       }),
-      { numRuns: scaled(500) },
+      // Few random headers are valid.
+      { numRuns: scaled(500), examples: [[" * "], ['"1", W/"10", "01", "x"']] },
     );
   });
 });

@@ -154,6 +154,6 @@ test("NearCache answers as the replica would, for any conditions, ranges and ear
         }
       }
     }),
-    { numRuns: scaled(100), examples: [[WITHOUT_VALUE]] },
+    { numRuns: scaled(100, 15), examples: [[WITHOUT_VALUE]] },
   );
 });

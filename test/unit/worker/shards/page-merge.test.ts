@@ -101,7 +101,7 @@ test("the pages have every live key once, in order, within their limits of items
     const live = rows.flatMap(({ isDead }, at) => (isDead ? [] : keyAt(at)));
     expect(seen).toEqual(query.reverse ? live.reverse() : live);
   });
-  fc.assert(property, { numRuns: scaled(200) });
+  fc.assert(property, { numRuns: scaled(200, 15) });
 });
 
 test.each([2, 16, 256])(

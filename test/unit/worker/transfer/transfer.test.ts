@@ -141,7 +141,7 @@ describe("what is exported", () => {
         });
         expect(contentOf(target)).toEqual(contentOf(client));
       }),
-      { numRuns: scaled(60) },
+      { numRuns: scaled(60, 15) },
     );
   });
 
