@@ -1,5 +1,5 @@
-// `npm test`: the tests in virtual time, and one smoke test. CONTRIBUTING.md describes the projects. The tests that need
-// real time are in vitest.integration.config.ts.
+// `npm test` and `npm run test:deployment`: the tests in virtual time, and one smoke test. CONTRIBUTING.md describes the
+// projects. The tests that need real time are in vitest.integration.config.ts.
 
 import { defineConfig } from "vitest/config";
 
@@ -12,6 +12,8 @@ function project(name: string, setupFiles: string[] = []) {
       name,
       include: [`test/${name}/**/*.test.ts`],
       setupFiles,
+      // Fails a test that asserts nothing, such as a property whose inputs never reach its case.
+      expect: { requireAssertions: name !== "deployment" },
       // The files of a worker share their modules. Loading them anew for each file takes longer than most tests.
       isolate: false,
       // Node runs the sources directly. Vite's module runner would make every use of an import a call of a getter.

@@ -44,6 +44,7 @@ jobs:
           node-version: 24
       - run: npm ci
       - run: npm test
+      - run: npm run test:deployment
 
   # The package tests install without a network, on the Node that `npm ci` installs. This job installs as a user does:
   # with the newest dependencies that the ranges allow, on the oldest Node that `engines` allows.

@@ -1,5 +1,5 @@
 // The one setting that scales all property runs and sweeps. A test states its full size, and TEST_EFFORT is the share of
-// that size that runs: a little in `npm test`, and 1 in the gate. Values above 1 search further.
+// that size that runs: a little by default, and 1 in the gate. Values above 1 search further.
 
 const { TEST_EFFORT = "0.05" } = process.env;
 

@@ -1,9 +1,11 @@
 // The last line and the exit status of `.ci/run`, with a stand-in for npm.
 
 import { spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
 import { projectRoot } from "../../tools/local/project.ts";
+import config from "../../vitest.config.ts";
 
 /** `npm test` runs the commands in PLAIN or FULL. Each of the four other steps passes, and counts as one test. */
 const GATE = `
@@ -37,6 +39,16 @@ test.for([
     encoding: "utf8",
   });
   expect([stdout.trimEnd().split("\n").at(-1), status]).toEqual([line, exitStatus]);
+});
+
+test("the full run has every project of vitest.config.ts", () => {
+  const { scripts } = JSON.parse(readFileSync(path.join(projectRoot, "package.json"), "utf8"));
+  const { stderr } = spawnSync("bash", ["-c", GATE, path.join(projectRoot, ".ci/run")], {
+    env: { PATH: process.env.PATH, PLAIN: RUNS.passes, FULL: `echo ${scripts.test} "$@" >&2` },
+    encoding: "utf8",
+  });
+  const projects = config.test?.projects as { test: { name: string } }[];
+  expect(new Set(stderr.match(/(?<=--project )\w+/g))).toEqual(new Set(projects.map((project) => project.test.name)));
 });
 
 test("the gate fails before its first step if promtool is missing and cannot be downloaded", () => {

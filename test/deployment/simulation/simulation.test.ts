@@ -1,4 +1,4 @@
-// A fixed batch of whole deployments: a few in `npm test`, and all in the gate. The nightly workflow tries fresh seeds.
+// A fixed batch of whole deployments: a few by default, and all in the gate. The search workflow tries fresh seeds.
 
 import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
