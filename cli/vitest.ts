@@ -1,11 +1,12 @@
 // The entry point `halo-cache/vitest`: runs the Worker of `init --beside` in the tests of the application. Cloudflare's
 // Vitest plugin reads only one Wrangler configuration, and does not start if a service binding leads nowhere.
 
-import { existsSync, readdirSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
 import { unstable_getMiniflareWorkerOptions, unstable_readConfig } from "wrangler";
 import { known } from "../client/options/known.ts";
+import { exportsKV } from "./project/entry.ts";
 
 /** Where {@link haloWorker} finds Halo's configuration. */
 export interface HaloWorkerOptions {
@@ -30,9 +31,9 @@ export interface HaloWorker {
 /**
  * Returns Halo as an auxiliary Worker for Cloudflare's Vitest plugin, so that the application's service binding works
  * in tests. The Worker has the name and the variables of its configuration. It runs the package's code, with `HaloKV`
- * if `main` is `kv-worker.js`.
+ * if the entry file exports it.
  *
- * @throws {Error} If the configuration is missing or invalid.
+ * @throws {Error} If the configuration is missing or invalid, or its entry file is missing.
  * @throws {HaloInvalidRequestError} If an option is unknown.
  * @example
  * ```ts
@@ -53,7 +54,7 @@ export function haloWorker(given: HaloWorkerOptions = {}): HaloWorker {
   const { modulesRules: _, ...options } = unstable_getMiniflareWorkerOptions(config, environment).workerOptions;
   // The build puts this module beside the Worker's entry point. The runtime evaluates only what that imports.
   const modulesRoot = path.dirname(fileURLToPath(import.meta.url));
-  const main = config.main?.endsWith("kv-worker.js") ? "kv-worker.js" : "worker.js";
+  const main = config.main !== undefined && exportsKV(readFileSync(config.main, "utf8")) ? "kv-worker.js" : "worker.js";
   const files = readdirSync(modulesRoot, { recursive: true, encoding: "utf8" });
   const others = files.filter((name) => name.endsWith(".js") && name !== main);
   const modules = [main, ...others].map((name) => ({

@@ -63,6 +63,11 @@ export async function readEntry(
   };
 }
 
+/** Whether the script exports the entrypoint HaloKV, by its name or together with the rest of its module. */
+export function exportsKV(script: string): boolean {
+  return /\bHaloKV\b|\bexport\s*\*\s*from\s*["']halo-cache\/kv\/worker/.test(withoutComments(script));
+}
+
 export function withoutComments(script: string): string {
   return script.replaceAll(STRING_OR_COMMENT, "$1");
 }

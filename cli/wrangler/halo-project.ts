@@ -4,7 +4,7 @@ import { existsSync } from "node:fs";
 import path from "node:path";
 import { usageError } from "../exit.ts";
 import { bindingsIn, KV_ENTRYPOINT } from "../init/replace-kv.ts";
-import { CLASSES, ENTRYPOINT, undeclaredClasses } from "../init/requirements.ts";
+import { CLASSES, ENTRYPOINT, liveHaloClasses } from "../init/requirements.ts";
 import { projectRoot } from "../local/directories.ts";
 import { evaluated, readEnvironment } from "../project/cf.ts";
 import { isCf } from "../project/cf-lines.ts";
@@ -47,9 +47,8 @@ function namesHalo(text: string): boolean {
  * to. `config`: one environment, as Wrangler has read it.
  */
 export function haloWorkerOf(config: Config): string {
-  const { name, exports, migrations } = config;
-  const declared = JSON.stringify([exports, migrations]);
-  if (typeof name === "string" && CLASSES.every((each) => declared.includes(`"${each}"`))) return name;
+  const { name } = config;
+  if (typeof name === "string" && liveHaloClasses(config, undefined).length === CLASSES.length) return name;
   const [worker, ...others] = boundWorkers(config, undefined);
   if (worker === undefined)
     throw usageError(
@@ -96,5 +95,5 @@ function containsHalo(found: Configuration | undefined, environment: string | un
   if (found === undefined) return false;
   const { config, text } = found;
   if (config === undefined) return CLASSES.every((name) => text.includes(name));
-  return undeclaredClasses(config, environment).length === 0;
+  return liveHaloClasses(config, environment).length === CLASSES.length;
 }

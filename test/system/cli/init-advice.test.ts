@@ -1,6 +1,8 @@
 // What `init` prints is true for the project at hand, and the commands that it recommends work there.
 
 import { describe, expect, test } from "vitest";
+import { readWithWrangler } from "../../../cli/project/wrangler.ts";
+import { haloWorkerOf } from "../../../cli/wrangler/halo-project.ts";
 import { halo } from "../../support/cli.ts";
 import { createProject, refusalOf } from "./init-project.ts";
 
@@ -71,6 +73,65 @@ describe("--beside is recommended", () => {
   });
 });
 
+describe("--beside after Halo was installed inside the Worker", () => {
+  const CLASSES = ["HaloReplica", "HaloDirectory"];
+  const CREATED = { tag: "halo-1", new_sqlite_classes: CLASSES };
+  const exported = (fields: object) => ({
+    exports: Object.fromEntries(CLASSES.map((name) => [name, { type: "durable-object", ...fields }])),
+  });
+
+  test("changes nothing, says what to undo, and warns of the loss of data", async () => {
+    const project = await createProject({});
+    await project.init();
+    expect(await refusalOf(project, "--beside")).toMatch(/undo .*cron trigger.*deletes their data.*halo-cache export/s);
+  });
+
+  test.each([
+    ["classes in exports", exported({ storage: "sqlite" }), []],
+    ["inherited classes", { migrations: [CREATED], env: { live: {} } }, ["--env", "live"]],
+    ["one remaining class", { migrations: [CREATED, { tag: "2", deleted_classes: ["HaloReplica"] }] }, []],
+  ])("is refused for %s", async (_what, config, args) => {
+    expect(await refusalOf(await createProject(config), "--beside", ...args)).toContain("already declares");
+  });
+
+  test("is not offered as the remedy for a flag", async () => {
+    const project = await createProject({ migrations: [CREATED], compatibility_flags: ["disable_ctx_exports"] });
+    expect(await refusalOf(project)).not.toContain("--beside");
+  });
+
+  test.each([
+    ["a migration has deleted the classes", { migrations: [CREATED, { tag: "2", deleted_classes: CLASSES }] }],
+    ["exports has deleted them", exported({ state: "deleted" })],
+    ["only another environment has them", { env: { live: { migrations: [CREATED] } } }],
+  ])("works if %s, and commands then reach the new Worker", async (_what, config) => {
+    const project = await createProject(config);
+    expect((await project.init("--beside")).status).toBe(0);
+    expect(haloWorkerOf(await readWithWrangler(project.file, ""))).toBe("app-halo");
+  });
+});
+
+describe("for development, --beside advises", () => {
+  const INSTALLED = { "node_modules/@cloudflare/vite-plugin/package.json": "{}" };
+  const DEPENDENT = '{ "dependencies": { "@cloudflare/vite-plugin": "1" } }';
+  const ASTRO_ADAPTER = "node_modules/@astrojs/cloudflare/package.json";
+  const [PLUGIN, TERMINAL] = ["auxiliaryWorkers", "second terminal"];
+
+  test.each([
+    [PLUGIN, "Astro", { ...INSTALLED, "astro.config.mjs": "" }],
+    [PLUGIN, "Astro under pnpm", { [ASTRO_ADAPTER]: DEPENDENT, "astro.config.mjs": "" }],
+    [PLUGIN, "a project that lists the plugin", { ...INSTALLED, "vite.config.ts": "", "package.json": DEPENDENT }],
+    [PLUGIN, "a workspace that imports it", { ...INSTALLED, "vite.config.ts": 'import "@cloudflare/vite-plugin";' }],
+    [TERMINAL, "SvelteKit, whose adapter installs it", { ...INSTALLED, "vite.config.ts": "", "package.json": "{}" }],
+    [TERMINAL, "SvelteKit under pnpm", { "vite.config.ts": "" }],
+    [TERMINAL, "an Astro from before the plugin", { [ASTRO_ADAPTER]: "{}", "astro.config.mjs": "" }],
+    [TERMINAL, "Nuxt", { "nuxt.config.ts": "" }],
+    [TERMINAL, "Next.js", { "next.config.ts": "" }],
+  ])("%s for %s", async (advice, _what, files) => {
+    const { stdout } = await (await createProject({}, files)).init("--beside");
+    expect([PLUGIN, TERMINAL].filter((each) => stdout.includes(each))).toEqual([advice]);
+  });
+});
+
 test("a Pages project gets `wrangler pages dev`, which has no --env", async () => {
   const project = await createProject({ ...PAGES, env: { preview: {} } });
   const { stdout } = await project.init("--beside", "--env", "preview");
@@ -89,4 +150,28 @@ test.each([["init"], ["doctor", "--offline"]])("%s names a Wrangler 3 without lo
   );
   const { status, stdout, stderr } = await halo([...args, "--config", file]);
   expect([status === 0, stdout + stderr]).toEqual([false, expect.stringContaining("Wrangler 3.60.0 is installed")]);
+});
+
+describe("if Wrangler does not load", () => {
+  const needing = (node: string) => ({
+    "node_modules/wrangler/package.json": JSON.stringify({ version: "4.200.0", engines: { node } }),
+    "node_modules/wrangler/index.js": "throw new TypeError('a function is missing');",
+  });
+
+  test.each([["init"], ["doctor", "--offline"], ["count", "--local"]])(
+    "%s names the Node that it needs",
+    async (...args) => {
+      const { file } = await createProject({}, needing(">=99.1.0"));
+      const { status, stdout, stderr } = await halo([...args, "--config", file]);
+      expect([status === 0, stdout + stderr]).toEqual([
+        false,
+        expect.stringContaining("needs Node.js 99.1.0 or later"),
+      ]);
+    },
+  );
+
+  test("a Node that is new enough is not blamed", async () => {
+    const { file } = await createProject({}, needing(">=20.0.0"));
+    await expect(readWithWrangler(file, "")).rejects.toThrow("a function is missing");
+  });
 });

@@ -118,7 +118,10 @@ test.each([
 ])("with Cloudflare's Vite plugin, init %j suggests Vite instead of `wrangler dev`", async (args, expected) => {
   const { file } = await createProject(
     {},
-    { "vite.config.ts": "", "node_modules/@cloudflare/vite-plugin/package.json": "{}" },
+    {
+      "vite.config.ts": 'import "@cloudflare/vite-plugin";',
+      "node_modules/@cloudflare/vite-plugin/package.json": "{}",
+    },
   );
   const { stdout } = await halo(["init", "--config", file, ...args]);
   expect(stdout).toMatch(expected);

@@ -169,6 +169,7 @@ describe("--beside", () => {
 
   test.each([
     ["halo/wrangler.jsonc", '{ "name": "game", "main": "../src/index.ts" }'],
+    ["halo/index.ts", "export default {};"],
     ["halo/wrangler.toml", 'name = "game"\nmain = "../src/index.ts"\n'],
   ])("leaves another Worker in %s alone", async (name, text) => {
     expect(await refusalOf(await createProject({}, { [name]: text }), "--beside")).toContain("without Halo");

@@ -5,6 +5,7 @@ import { kvBindingOf } from "../../../cli/kv/binding.ts";
 import { type JobOptions, runJob } from "../../../cli/kv/job.ts";
 import { readWithWrangler } from "../../../cli/project/wrangler.ts";
 import { Session, type Surroundings } from "../../../cli/session.ts";
+import { haloWorker } from "../../../cli/vitest.ts";
 import { proxyConfigOf } from "../../../cli/wrangler/binding.ts";
 import { finishKVMigration, type KVJob } from "../../../client/kv/jobs.ts";
 import { createWorld, pass } from "../../unit/kv/world.ts";
@@ -82,9 +83,28 @@ describe("init --replace-kv", () => {
     for (const name of ["SESSIONS", "OTHER"]) await project.init("--beside", "--replace-kv", name);
     expect(JSON.parse(await project.read("wrangler.jsonc")).services).toContainEqual(serviceOf("app-halo"));
     expect(JSON.parse(await project.read("halo/wrangler.jsonc"))).toMatchObject({
-      main: "../node_modules/halo-cache/dist/kv-worker.js",
       kv_namespaces: [RENAMED[1], { binding: "OTHER_KV", id: "1" }],
     });
+    expect((await project.read("halo/index.ts")).match(/export \{ HaloKV \}/g)).toHaveLength(1);
+  });
+
+  test.each([
+    [[], "worker.js"],
+    [REPLACE, "kv-worker.js"],
+  ])("after --beside %j, haloWorker runs %s", async (args, name) => {
+    const project = await createProject({ kv_namespaces: KV });
+    await project.init("--beside", ...args);
+    const { modules, modulesRoot } = haloWorker({ configPath: project.at("halo/wrangler.jsonc") });
+    expect(modules[0]?.path.slice(modulesRoot.length + 1)).toBe(name);
+  });
+
+  test("with --beside, does not edit a main that is a file of the package", async () => {
+    const folder = "../node_modules/halo-cache/dist";
+    const files = { "halo/wrangler.jsonc": JSON.stringify({ name: "app-halo", main: `${folder}/worker.js` }) };
+    const project = await createProject({ kv_namespaces: KV }, files);
+    await project.init("--beside", ...REPLACE);
+    expect(JSON.parse(await project.read("halo/wrangler.jsonc")).main).toBe(`${folder}/kv-worker.js`);
+    expect(project.has("node_modules/halo-cache")).toBe(false);
   });
 
   test.each([
