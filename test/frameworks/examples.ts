@@ -52,6 +52,9 @@ async function develop(reader: Reader, name: string): Promise<void> {
     return await visitCachedPage(await reader.serve(`cd ${name} && npx wrangler dev`));
   }
   const option = /auxiliaryWorkers:.*?\]/s.exec(blockWith("vite", "auxiliaryWorkers").code)?.[0];
-  edit(config, (text) => text.replace("cloudflare({", `cloudflare({ ${option},`));
+  if (name === "astro") reader.write(`${name}/${config}`, blockWith("frameworks/astro", "defineConfig").code);
+  else edit(config, (text) => text.replace("cloudflare({", `cloudflare({ ${option},`));
   await visitLogin(await reader.serve(`cd ${name} && npx ${name} dev`));
+  await reader.stop();
+  await reader.run(`npm run build:worker --workspace ${name}`);
 }

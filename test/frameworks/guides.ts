@@ -24,8 +24,8 @@ export const GUIDES: Readonly<Record<string, (reader: Reader) => Promise<void>>>
   cf: followCf,
 };
 
-const WORKER = { name: "shop", main: "src/index.ts", compatibility_date: "2026-11-01" };
-const NEW_PACKAGE = "npm init --yes && npm pkg set type=module";
+export const WORKER = { name: "shop", main: "src/index.ts", compatibility_date: "2026-11-01" };
+export const NEW_PACKAGE = "npm init --yes && npm pkg set type=module";
 const linesOf = (page: string, text: string) => blockWith(page, text).code.split("\n");
 const [INSTALL = "", INIT = ""] = linesOf("install", "npm install halo-cache");
 const [INIT_BESIDE = "", DEV_BESIDE = ""] = linesOf("beside", "init --beside");
@@ -39,8 +39,8 @@ async function newWorker(reader: Reader, config: object = {}): Promise<void> {
   reader.write(WORKER.main, "export default {};");
 }
 
-async function newWorkerWithHalo(reader: Reader): Promise<void> {
-  await newWorker(reader);
+export async function newWorkerWithHalo(reader: Reader, config: object = {}): Promise<void> {
+  await newWorker(reader, config);
   await reader.run(INIT);
   reader.save(blockWith("install", "halo.embedded"));
 }
@@ -122,7 +122,21 @@ async function followViteBeside(reader: Reader): Promise<void> {
   await checkTypes(reader);
   reader.write(WORKER.main, blockWith("beside", "env.HALO").code);
   await runInVite(reader);
+  reader.write("count-modules.js", COUNT_MODULES);
+  const modules = Number(/(\d+) modules$/m.exec(await reader.run("node count-modules.js"))?.[1]);
+  assert.ok(modules > 0 && modules < VITE_MODULES_LIMIT, `Vite has compiled ${modules} modules of Halo's Worker`);
 }
+
+/** The first call waits while Vite compiles these modules. Hundreds of them make it time out on a busy machine. */
+const VITE_MODULES_LIMIT = 50;
+const COUNT_MODULES = `
+import { createServer } from "vite";
+
+const server = await (await createServer()).listen();
+await (await fetch(server.resolvedUrls.local[0])).text();
+console.log(server.environments.shop_halo.moduleGraph.idToModuleMap.size + " modules");
+await server.close();
+process.exit();`;
 
 /** Runs `npm start` of this checkout in the reader's home folder. */
 export async function startCluster(reader: Reader): Promise<Served> {

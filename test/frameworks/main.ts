@@ -7,12 +7,13 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { packInto } from "../package/project.ts";
+import { ADAPTERS, tryAdapter } from "./adapters.ts";
 import { tryExample } from "./examples.ts";
 import { GUIDES } from "./guides.ts";
 import { newTerminal, Reader } from "./reader.ts";
 import { VISITS } from "./visits.ts";
 
-const NAMES = [...Object.keys(GUIDES), ...Object.keys(VISITS)];
+const NAMES = [...Object.keys(GUIDES), ...ADAPTERS, ...Object.keys(VISITS)];
 
 const asked = process.argv.slice(2);
 for (const name of asked) assert.ok(NAMES.includes(name), `expected ${NAMES.join(", ")}`);
@@ -25,7 +26,8 @@ try {
   for (const name of asked.length > 0 ? asked : NAMES) {
     if (interruption.signal.aborted) break;
     const follow = GUIDES[name];
-    if (follow === undefined) await attempt(name, examples, tryExample);
+    if (ADAPTERS.includes(name)) await attempt(name, guides, tryAdapter);
+    else if (follow === undefined) await attempt(name, examples, tryExample);
     // A project of `cf` needs other packages.
     else await attempt(name, name === "cf" ? readerIn("cf") : guides, follow);
   }

@@ -29,7 +29,8 @@ const unlessExcerpt = (code: string) => (isExcerpt({ code }) ? [] : ["expected T
 /** Returns what is wrong with the code, by its language. Output and diagrams have nothing to parse here. */
 const PROBLEMS: Readonly<Record<string, (code: string) => readonly string[]>> = {
   ts: () => [],
-  js: unlessExcerpt,
+  // The examples bind to `npm start`, so they have no auxiliary Worker. `test:frameworks` runs the block with that line.
+  js: (code) => unlessExcerpt(code.replace('auxiliaryWorkers: [{ configPath: "halo/wrangler.jsonc" }],', "")),
   jsx: unlessExcerpt,
   astro: unlessExcerpt,
   text: () => [],

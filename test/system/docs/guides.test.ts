@@ -57,6 +57,20 @@ test.for(["hono", "hono-4"])("responses.md: with %s, the commands print what the
 
 describe("homes/sessions.md", async () => void (await load("homes/sessions.test.ts")));
 
+test.each(find("docs/use/{adapters/*,frameworks/{astro,nextjs,react-router}}.md"))(
+  "%s names the versions that the tests use",
+  (page) => {
+    const pinned = find("{.,examples/frameworks/*}/package.json").map(read).join();
+    const sentence = /This guide was tested with .*/.exec(read(page))?.[0] ?? "";
+    const named = Array.from(
+      sentence.matchAll(/`(\S+)` ([\d.]*\d)/g),
+      ([, name, version]) => `"${name}": "${version}"`,
+    );
+    expect(named).not.toEqual([]);
+    expect(named.filter((each) => !pinned.includes(each))).toEqual([]);
+  },
+);
+
 describe("adapters/", () => {
   test.each(["keyv", "bentocache", "cachified"])("%s stores the user in Halo", async (name) => {
     const { getUser } = await load(`adapters/${name}.ts`);
