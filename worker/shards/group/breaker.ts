@@ -65,6 +65,11 @@ export class Breaker {
     return this.#tripped === undefined || nowMs >= this.#tripped.nextProbeMs;
   }
 
+  /** Whether the replica has answered since the breaker opened, and no further probe awaits its reply. */
+  get hasPassedProbe(): boolean {
+    return this.#tripped !== undefined && this.#tripped.successes > 0 && !this.#tripped.isProbing;
+  }
+
   /** When a call last failed. Negative infinity: never. */
   get failedMs(): number {
     return this.#failedMs;

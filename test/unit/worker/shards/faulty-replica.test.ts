@@ -4,6 +4,7 @@ import { describe, expect, it, vi } from "vitest";
 import type { KeyMutation } from "../../../../durable/store/command.ts";
 import type { WriteReply } from "../../../../durable/wire/protocol.ts";
 import { createShardClient, SHARD_CLIENT_DEFAULTS } from "../../../../worker/shards/client/shard-client.ts";
+import { COOLDOWN_MS_MAX } from "../../../../worker/shards/group/breaker.ts";
 import { LeaderRoute, UNREACHED_MS } from "../../../../worker/shards/group/leader-route.ts";
 import { SHED_MS } from "../../../../worker/shards/group/shard-group.ts";
 import { target } from "../../../simulation/transactions/requests.ts";
@@ -17,10 +18,10 @@ const notLeader = (leader?: number, term = 1) => ({ status: "not_leader", leader
 const quotaError = (name: string) => new Error(`Exceeded allowed ${name} in Durable Objects free tier.`);
 
 /** `isKnown`: whether replica 0 has answered the edge as the leader of term 1. Otherwise the edge only guesses so. */
-async function setUp(isKnown = true) {
+async function setUp(isKnown = true, ping?: (to: { replica: number }) => Promise<void>) {
   const world = createWorld();
   const { clock, port } = world;
-  const client = createShardClient(world);
+  const client = createShardClient({ ...world, health: ping && { ping, background() {} } });
   port.onWrite = () => stored(from(0));
   if (isKnown) await client.write(ONCE);
   port.calls.length = 0;
@@ -81,6 +82,23 @@ it("redirects in a cycle end with a request that has the leader checked", async 
     suspectedTerm === 4 ? stored(from(replica, "leader", 5)) : notLeader((replica + 1) % 3, 4);
   expect([await write(ONCE), port.asked("write"), port.checks]).toEqual(["ok", [0, 1, 2], [2]]);
 });
+
+it.each([
+  ["answers", "ok"],
+  ["ignores", "unavailable"],
+])(
+  "race: only a cut-off replica is trusted, and the leader %s one ping: a single attempt is %s",
+  async (does, status) => {
+    const { clock, port, write } = await setUp(true, async ({ replica }) => {
+      if (replica === 2 && does === "ignores") await new Promise(() => undefined);
+    });
+    port.onWrite = ({ replica }) => (replica === 2 ? connectionLost() : notLeader());
+    expect(await write()).not.toBe("ok");
+    await clock.pass(COOLDOWN_MS_MAX);
+    port.onWrite = ({ replica }) => (replica === 2 ? stored(from(2, "leader", 2)) : notLeader());
+    expect(await write(ONCE)).toBe(status);
+  },
+);
 
 describe("errors of a healthy leader", () => {
   const failing = async (errors: number) => {
