@@ -88,6 +88,30 @@ test("an error that cannot be stored beside the other variants keeps its marker 
   expect((await visit("fr")).note).toMatch(/^Halo; hit/);
 });
 
+test("failed refreshes do not lengthen stale-if-error, although each stores the age in whole seconds", async () => {
+  const site = await failingWith(503, { "Cache-Control": "max-age=100, stale-if-error=60" });
+  for (let failures = 0; failures < 10; failures++) {
+    expect((await site.visit()).status).toBe(200);
+    site.skip(RETRY_SECONDS + 0.9);
+  }
+  site.skip(3);
+  expect((await site.visit()).status).toBe(503);
+});
+
+test("an old failure does not excuse a stale page again when another variant's request moves that page", async () => {
+  const site = new Site(COVERED);
+  const healthy = site.origin;
+  const visit = (language: string) => site.visit({ headers: { "Accept-Language": language } });
+  await visit("en");
+  site.skip(100);
+  site.origin = () => new Response("down", { status: 503 });
+  expect((await visit("en")).body).toBe("1");
+  site.skip(3_600);
+  site.origin = healthy;
+  await visit("de");
+  expect((await visit("en")).note).toMatch(/^Halo; fwd=stale/);
+});
+
 describe.each([{ tags: ["pages"] }, { all: true }] as const)("after a soft purge of %j", (scope) => {
   const CHROME = { "Accept-Language": "en", "Sec-CH-UA": "Chromium" };
   const FIREFOX = { "Accept-Language": "de", DNT: "1" };
