@@ -98,6 +98,21 @@ test("failed refreshes do not lengthen stale-if-error, although each stores the 
   expect((await site.visit()).status).toBe(503);
 });
 
+test("a caller whose clock is ten minutes ahead does not end the stale-if-error of a failing page", async () => {
+  const site = await failingWith(503, { "Cache-Control": "max-age=100, stale-if-error=60" });
+  await site.visit();
+  site.skip(RETRY_SECONDS + 1 + 600);
+  // The shard keeps the right time.
+  const request = site.halo.binding.request.bind(site.halo.binding);
+  site.halo.binding.request = async (...call) => {
+    site.skip(-600);
+    const reply = await request(...call);
+    site.skip(600);
+    return reply;
+  };
+  expect(await site.visit({ waitUntil: undefined })).toMatchObject({ status: 200, body: "1" });
+});
+
 test("an old failure does not excuse a stale page again when another variant's request moves that page", async () => {
   const site = new Site(COVERED);
   const healthy = site.origin;
