@@ -80,7 +80,7 @@ test("an error that cannot be stored beside the other variants keeps its marker 
   const visit = (language: string) => site.visit({ headers: { "Accept-Language": language } });
   await visit("en");
   site.origin = () => new Response("down", { status: 503, headers: { "Cache-Control": "max-age=60", Vary: "Accept" } });
-  await visit("fr");
+  expect((await visit("fr")).note).toMatch(/fwd-status=503; detail=status$/);
   for (let visits = 0; visits < 3; visits++) expect((await visit("fr")).note).toBe("Halo; fwd=bypass; detail=status");
   site.origin = healthy;
   await visit("fr");
@@ -126,6 +126,19 @@ test("an old failure does not excuse a stale page again when another variant's r
   await visit("de");
   expect((await visit("en")).note).toMatch(/^Halo; fwd=stale/);
 });
+
+test.each(["", "Accept"])(
+  "another browser's 503 with Vary %j keeps a page that is validated at each use",
+  async (Vary) => {
+    const site = new Site({ "Cache-Control": "no-cache", ETag: '"a"' });
+    const chrome = { headers: { "Sec-CH-UA": "Chromium" } };
+    await site.visit(chrome);
+    site.origin = () => new Response("down", { status: 503, headers: { "Cache-Control": "max-age=60", Vary } });
+    await site.visit({ headers: { DNT: "1" } });
+    site.origin = () => new Response(null, { status: 304, headers: { ETag: '"a"' } });
+    expect((await site.visit(chrome)).body).toBe("1");
+  },
+);
 
 describe.each([{ tags: ["pages"] }, { all: true }] as const)("after a soft purge of %j", (scope) => {
   const CHROME = { "Accept-Language": "en", "Sec-CH-UA": "Chromium" };
