@@ -176,17 +176,21 @@ export class PageHistory {
         this.#report(fetch, "invalidated response", `after ${call.label}`);
     }
     const { freshMs, revalidateMs, errorMs, downMs } = this.#times;
-    const windows = failures.map((one) => (one.result === "error" && !this.#timesOut(one) ? errorMs : downMs));
+    const clockMs = startMs - clockLagMs(this.#world, fetch.call, fetch.boundMs);
+    // A failure excuses a stale response for two minutes after its write.
+    const recent = failures.filter((one) => one.endMs + LEASE_MS + PASS_MS >= clockMs);
+    const windows = recent.map((one) => (one.result === "error" && !this.#timesOut(one) ? errorMs : downMs));
     // The window for errors also covers a load that has taken a second, and the backoff after lost leases.
     if (
       noteOf(fetch).includes("origin-slow") &&
       (endMs - startMs >= 990 || this.#rivals(fetch, startMs - 3 * LEASE_MS).length > 2)
     )
       windows.push(errorMs);
-    // The age counts from the write, and each further write rounds it down to whole seconds.
-    const writeMs = isCalm(this.#world, fetch.call, answer.startMs) ? SLACK_MS : LEASE_MS;
-    const clockMs = startMs - clockLagMs(this.#world, fetch.call, fetch.boundMs);
-    if (clockMs > answer.endMs + freshMs + Math.max(revalidateMs, ...windows) + writeMs * (1 + failures.length))
+    // The age counts from the write, and each failure writes it again. Only the delays of slow writes add up.
+    const writeMs = isCalm(this.#world, fetch.call, answer.startMs)
+      ? SLACK_MS * (failures.length > 0 ? 2 : 1)
+      : LEASE_MS * (1 + failures.length);
+    if (clockMs > answer.endMs + freshMs + Math.max(revalidateMs, ...windows) + writeMs)
       this.#report(fetch, "expired response");
   }
 
