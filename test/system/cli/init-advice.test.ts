@@ -83,7 +83,9 @@ describe("--beside after Halo was installed inside the Worker", () => {
   test("changes nothing, says what to undo, and warns of the loss of data", async () => {
     const project = await createProject({});
     await project.init();
-    expect(await refusalOf(project, "--beside")).toMatch(/undo .*cron trigger.*deletes their data.*halo-cache export/s);
+    expect(await refusalOf(project, "--beside")).toMatch(
+      /undo .*cron trigger.*Keep the HALO_ .*HALO_KV.*deletes their data.*halo-cache export/s,
+    );
   });
 
   test.each([
