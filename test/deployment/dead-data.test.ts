@@ -5,6 +5,7 @@ import { haloStorage } from "../../client/adapters/better-auth.ts";
 import { HaloStore } from "../../client/adapters/hono-rate-limiter.ts";
 import { bytes, type Halo, HaloFullError, HaloPreconditionFailedError } from "../../client/index.ts";
 import { haloKV } from "../../client/kv/index.ts";
+import { ORPHAN_GRACE_MS } from "../../durable/shard/maintenance/orphans.ts";
 import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
@@ -119,6 +120,23 @@ describe("a woken shard", () => {
       });
     }),
   );
+
+  test("takes a large value within the full grace time after a purge, although it hibernates between the attempts", () =>
+    withCluster(withQuota("", 2_500_000), async (cluster) => {
+      const { halo, time } = cluster;
+      const pauseMs = 20_000;
+      await halo.namespace("other").set("large", new Uint8Array(12_300_000), bytes);
+      await hourly(cluster, 4, async (run) => {
+        await halo.purge({ tags: ["job"] });
+        let outcome: unknown;
+        for (let waitedMs = 0; waitedMs <= ORPHAN_GRACE_MS; waitedMs += pauseMs) {
+          await time.pass(pauseMs);
+          outcome = await halo.set(`${run}`, FEED, bytes, { tags: ["job"] }).catch((error) => error);
+          if (!(outcome instanceof HaloFullError)) break;
+        }
+        expect(outcome).not.toBeInstanceOf(Error);
+      });
+    }));
 
   test.for(sweep(["3", "1"]))("of %s replicas takes new sessions once the old ones have expired", (HALO_REPLICAS) =>
     withCluster({ ...withQuota("", 300_000), HALO_REPLICAS }, (cluster) =>

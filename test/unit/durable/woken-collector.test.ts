@@ -130,6 +130,25 @@ describe("the parts of a large value", () => {
     expect([hasPart(shard, "u1"), shard.store.shardMetadata.purges]).toEqual([true, 0]);
   });
 
+  test("race: stay for the short grace time after its expiry, although many purges hurry the former leader", () => {
+    const shard = new CollectedShard({ storageBytesMax: 1.5 * PART_BYTES, namespaces: new Map([["", {}]]) });
+    shard.apply(stage("u1"), named("u1"), put("other", { ttlMs: ORPHAN_GRACE_MS }));
+    shard.write(stage("u2"));
+    shard.settle();
+    shard.nowMs += ORPHAN_GRACE_MS / 2;
+    shard.apply({ kind: "touch", ...BIG, ttlMs: 1 });
+    for (let tag = 0; !shard.store.shardMetadata.isHalfFullOfPurges; tag++)
+      shard.apply({ kind: "purge", scope: { kind: "tag", namespace: "", tag: `${tag}` }, isSoft: false });
+    shard.nowMs += 1_000;
+    shard.settle();
+    expect(shard.store.shardMetadata.purges).toBe(0);
+    shard.nowMs += ORPHAN_GRACE_FULL_MS / 2;
+    shard.collector.leadershipChanged();
+    shard.write(stage("u2"));
+    shard.settle();
+    expect(hasPart(shard, "u1")).toBe(true);
+  });
+
   test("race: give way to a write that is refused just after they were marked", () => {
     const shard = new CollectedShard({ storageBytesMax: 1.5 * PART_BYTES, namespaces: new Map([["", {}]]) });
     shard.apply(stage("u1"), named("u1"), { kind: "delete", ...BIG });
