@@ -60,6 +60,8 @@ export class ReplicaHost {
   unpublished: Instance["unpublished"] = [];
   /** Number of alarms that were set. */
   alarms = 0;
+  /** When its alarm last came. */
+  lastAlarmMs = 0;
   readonly residence: Residence;
   /** Whether instances that start from now on run the newer of two versions. */
   hasNewCode = false;
@@ -112,6 +114,7 @@ export class ReplicaHost {
       this.#alarm = undefined;
       const instance = this.current ?? this.#start();
       if (instance !== undefined) instance.depth = FIRST_DEPTH;
+      this.lastAlarmMs = this.world.loop.nowMs;
       this.world.coverage.count("standby visited");
       instance?.enter(() => void instance.replica.syncStandby(debt).catch(() => undefined));
     };

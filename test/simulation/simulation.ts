@@ -406,6 +406,9 @@ class SimulationRun {
     rpc.breakHung();
     // The standby's alarm may start new work up to `seconds` after the last request.
     await loop.run(loop.nowMs + REST_MS_MAX + 1_000 * (this.#config.standby?.seconds ?? 0));
+    // Race: a sync that had no majority is repeated up to ten minutes later (docs/operate/standby.md), and has just begun.
+    const restMs = Math.max(...hosts.map(({ lastAlarmMs }) => lastAlarmMs)) + REST_MS_MAX;
+    if (!this.#hasFailed && restMs > loop.nowMs) await loop.run(restMs);
     if (this.#hasFailed) return;
     loop.skip(120_000);
     const running = [...hosts.flatMap(({ current }) => current ?? []), ...this.#edges];
