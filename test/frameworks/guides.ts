@@ -16,6 +16,7 @@ import { TIMEOUT } from "./visits.ts";
 export const GUIDES: Readonly<Record<string, (reader: Reader) => Promise<void>>> = {
   install: followInstall,
   hono: followHono,
+  "hono-beside": followHonoBeside,
   vite: followVite,
   "vite-beside": followViteBeside,
   "npm-start": bindToLocalCluster,
@@ -80,6 +81,17 @@ async function followInstall(reader: Reader): Promise<void> {
 }
 
 async function followHono(reader: Reader): Promise<void> {
+  await newWorkerWithHalo(reader);
+  await reader.once("npm install hono");
+  reader.save(blockWith("responses", "// src/index.ts"));
+  await checkTypes(reader);
+  const server = await reader.serve(commandWith("responses", "wrangler dev"));
+  await untilStarted(server);
+  const output = await reader.run(blockWith("responses", "curl -s localhost:8787 -w").code, server);
+  assert.match(output, /^(rendered at \d+) .*\n\1 Halo; hit/);
+}
+
+async function followHonoBeside(reader: Reader): Promise<void> {
   await newWorker(reader, { main: "src/shop.ts" });
   await reader.once("npm install hono");
   reader.save(blockWith("responses", "// src/shop.ts"));
@@ -89,7 +101,7 @@ async function followHono(reader: Reader): Promise<void> {
   // See `untilStarted` for the race.
   const status = async () => (await fetch(`${server.url}/products/coffee`)).headers.get("Cache-Status") ?? "";
   await until("another product is cached", async () => (await status()).includes("hit"), TIMEOUT);
-  const { code, output = "" } = blockWith("responses", "curl");
+  const { code, output = "" } = blockWith("responses", "curl -s localhost:8787/products");
   const withoutAge = (text: string) => text.replaceAll(/ttl=\d+/g, "ttl");
   assert.match(output, /250.*hit.*\n.*"price":200/, "the page shows a hit, and the new price after the purge");
   assert.equal(withoutAge(await reader.run(code, server)), withoutAge(output));
