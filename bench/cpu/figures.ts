@@ -38,6 +38,9 @@ export interface Figures {
 }
 
 const RATIO_MAX: Partial<Record<Call, number>> = { local: 0.2, localHit: 0.15, manyBytes: 3, manyMiss: 3 };
+const TRIED: Partial<Record<Call, string>> = {
+  localHit: "The ratio depends on the processor: commit c4ced995 had 0.14 on a faster one, and 0.21 on this one.",
+};
 const BENTO_RATIO_MAX = 7;
 
 export function verdictsOf({ total_ms: { halo, plain, bento }, cold_ms }: Figures): Verdict[] {
@@ -46,7 +49,7 @@ export function verdictsOf({ total_ms: { halo, plain, bento }, cold_ms }: Figure
   const calls = ALL_CALLS.flatMap((call) => {
     const [isLocal, most] = [LOCAL_CALLS.includes(call), RATIO_MAX[call]];
     const title = `${CALLS[call].title} ÷ ${isLocal ? "read of a " : ""}plain object`;
-    const goal = most === undefined ? figure(call, title) : target(call, title, { most });
+    const goal = most === undefined ? figure(call, title) : target(call, title, { most }, "×", TRIED[call]);
     return ratio(goal, halo?.[call], plain?.[isLocal ? "get" : call]);
   });
   const stages = (Object.keys(STAGES) as Stage[]).flatMap((stage) =>
