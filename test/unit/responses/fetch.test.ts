@@ -563,6 +563,12 @@ test("a request to the origin bypasses the runtime's own cache, which a purge wo
   ]);
 });
 
+test.for(["GET", "POST"])("the option fetch gets only the request of a %s, so a bound fetch fits", async (method) => {
+  const fetch = vi.fn((request: Request, init?: RequestInit) => new Response(new Request(request, init).method));
+  expect((await new Site().visit({ method, fetch })).body).toBe(method);
+  expect(fetch.mock.calls).toEqual([[expect.any(Request)]]);
+});
+
 test("a stale response ages while its origin is silent", async () => {
   const site = new Site({ "Cache-Control": "max-age=60, stale-if-error=30" });
   await site.visit();

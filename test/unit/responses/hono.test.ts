@@ -65,6 +65,22 @@ describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, cors, stream }) => {
     expect(await secondStatus(["Cookie"])).toContain("hit");
   });
 
+  test("the handler gets an ignored cookie only with a request whose response is not stored", async () => {
+    const app = new Hono().use(cache({ halo: createTestHalo(), ttlMs: 60_000, ignoreHeaders: ["Cookie"] }));
+    app.all("/", (c) => c.text(c.req.header("Cookie") ?? "anonymous"));
+    const text = async (method: string) => (await app.request("/", { method, headers: { Cookie: "user=ada" } })).text();
+    expect([await text("GET"), await text("POST")]).toEqual(["anonymous", "user=ada"]);
+  });
+
+  test("the handler has the Host of the URL, which is in the key, and never another that the visitor names", async () => {
+    const app = new Hono().use(cache({ halo: createTestHalo(), ttlMs: 60_000 }));
+    app.get("/", (c) => c.text(c.req.header("Host") ?? "no host"));
+    const text = async (url: string, headers = {}) => (await app.request(url, { headers })).text();
+    expect(await text("https://tea.test/", { Host: "tea.test" })).toBe("tea.test");
+    expect(await text("https://milk.test:8443/")).toBe("milk.test:8443");
+    expect(await text("https://rum.test/", { Host: "evil.test" })).toBe("rum.test");
+  });
+
   test("a HEAD request that misses leaves a whole page for the next GET", async () => {
     const { text } = shop();
     expect(await text({ method: "HEAD" })).toBe("");
