@@ -130,7 +130,10 @@ export class AppendLists implements WorkloadObject {
     actor.world.checks.report("read your writes", message);
   }
 
-  /** Reads all lists of the key's shard in one batch. */
+  /**
+   * Reads all lists of the key's shard in one batch. Batches are not atomic: the near cache may answer some keys with older
+   * or newer lists. So only the keys that a replica has answered count as one read.
+   */
   async #readOneShard(actor: Actor, key: string): Promise<void> {
     const { slots } = actor.world.directory;
     const keys = this.keys.filter((other) => slots[slotOf(other)] === slots[slotOf(key)]);
@@ -141,7 +144,7 @@ export class AppendLists implements WorkloadObject {
     // If a slot has moved in the meantime, several shards answer.
     if (!("items" in answer) || answer.from.length !== 1) return;
     const lists = answer.items.flatMap((item, at) =>
-      "kind" in item && item.kind === "entry" ? [[keys[at], listOf(item.entry?.value)]] : [],
+      "kind" in item && item.kind === "entry" && item.hit === undefined ? [[keys[at], listOf(item.entry?.value)]] : [],
     );
     if (level !== "strong" && lists.length > 1) actor.world.coverage.count("weak read of several keys of transactions");
     const read = { ...doneSince(actor, callMs), reads: Object.fromEntries(lists), appends: {} };
