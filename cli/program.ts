@@ -1,6 +1,6 @@
 // Creates the program with all commands and their common options.
 
-import { Command, Help, InvalidArgumentError, Option } from "commander";
+import { Command, Help, Option } from "commander";
 import { VERSION } from "../common/version.ts";
 import { addBackgroundCommands } from "./commands/background.ts";
 import { addCompletion } from "./commands/completion.ts";
@@ -21,6 +21,7 @@ import { addTransferCommands } from "./commands/transfer.ts";
 import { addValueCommands } from "./commands/values.ts";
 import { addVerify } from "./commands/verify.ts";
 import { checkGlobalOptions, usesOption } from "./global-options.ts";
+import { refuseRepeatedOptions } from "./repeated-options.ts";
 import { type Start, starter, usageLine } from "./run.ts";
 import type { Surroundings } from "./session.ts";
 
@@ -51,12 +52,6 @@ const MORE = `
 In a project's folder, commands reach its deployment through Wrangler, or \`wrangler dev\` with --local. Select another cluster with HALO_URL and HALO_TOKEN.
 Exit codes: 0 ok, 1 failed, 2 usage, 3 not reachable, 4 not authorized, 5 not found, 6 conflict, 7 outcome unknown, 8 unavailable.`;
 
-/** By default the last of several would win, and `init` would make it the main home. */
-function onlyOneHome(home: string, earlier: string | undefined): string {
-  if (earlier === undefined) return home;
-  throw new InvalidArgumentError(`Expected --home once. For init, write a list: --home ${earlier},${home}.`);
-}
-
 function visibleGlobalOptions(this: Help, command: Command): Option[] {
   return Help.prototype.visibleGlobalOptions.call(this, command).filter((option) => usesOption(command, option.name()));
 }
@@ -72,11 +67,7 @@ export function createProgram(surroundings: Surroundings): Command {
     .option("-e, --env <name>", "Wrangler environment")
     .option("--config <file>", "Wrangler configuration; default: the one in this folder")
     .option("--url <url>", "use the cluster at this URL; default: HALO_URL")
-    .option(
-      "--home <home>",
-      "use only this home; default: the main home, or all for status, doctor, purge and backups",
-      onlyOneHome,
-    )
+    .option("--home <home>", "use only this home; default: the main home, or all for status, doctor, purge and backups")
     .option("-n, --namespace <name>", "namespace of keys and tags")
     .option("-y, --yes", "skip the confirmation of irreversible changes")
     .hook("preAction", (root, command) => checkGlobalOptions(command, root.opts(), surroundings.environment))
@@ -91,5 +82,6 @@ export function createProgram(surroundings: Surroundings): Command {
     });
   const start = starter(surroundings);
   for (const add of COMMANDS) add(program, start);
+  refuseRepeatedOptions(program);
   return program;
 }

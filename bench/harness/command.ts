@@ -2,6 +2,7 @@
 
 import { writeFileSync } from "node:fs";
 import { InvalidArgumentError, Command as Program, Option as ProgramOption } from "commander";
+import { refuseRepeatedOptions } from "../../cli/repeated-options.ts";
 
 /** An invalid command line. The message is for the user. */
 export class UsageError extends InvalidArgumentError {}
@@ -89,6 +90,7 @@ export function parse<O extends Options>(name: string, options: O, argv: readonl
     if (read !== undefined) option.argParser(read);
     program.addOption(option);
   }
+  refuseRepeatedOptions(program);
   const unset = Object.fromEntries(Object.entries(options).map(([name, { fallback }]) => [name, fallback]));
   return { ...unset, ...program.parse(argv, { from: "user" }).opts() } as Values<O>;
 }

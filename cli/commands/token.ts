@@ -35,7 +35,7 @@ export function addTokenCommands(program: Command, start: Start): void {
     .command("new <id>")
     .description("generate a scoped token and its HALO_TOKENS entry")
     .addOption(
-      new Option("-s, --scope <scope>", "scope to grant; may be repeated").choices(SCOPES).argParser(parseScope),
+      new Option("-s, --scope <scope>", "scope to grant; may be repeated").choices(SCOPES).argParser(collected),
     )
     .option("--for-namespace <name>", "allow only this namespace; may be repeated", collected)
     .option("--for-home <home>", "allow only this home; may be repeated", collected)
@@ -59,7 +59,8 @@ interface NewOptions {
 }
 
 async function newToken({ out }: Session, id: string, options: NewOptions): Promise<void> {
-  const { scope: scopes, forNamespace: namespaces, prefix: prefixes, expires, rate, list } = options;
+  const { forNamespace: namespaces, prefix: prefixes, expires, rate, list } = options;
+  const scopes = options.scope?.flatMap(parseScopes);
   if (scopes === undefined) throw usageError(`expected --scope, one or more of ${SCOPES.join(", ")}`);
   const token = `halo_${id}_${newSecret()}`;
   const sha256 = createHash("sha256").update(token).digest("hex");
@@ -113,10 +114,10 @@ async function listed(file: string): Promise<unknown[]> {
   return text.trim() === "" ? [] : JSON.parse(text);
 }
 
-function parseScope(text: string, before: readonly string[] = []): readonly string[] {
+function parseScopes(text: string): readonly string[] {
   const unknown = text.split(",").find((scope) => !SCOPES.some((known) => known === scope));
   if (unknown !== undefined) throw usageError(`"${unknown}" is not a scope: expected ${SCOPES.join(", ")}`);
-  return [...before, ...text.split(",")];
+  return text.split(",");
 }
 
 function parseExpiry(text: string): string {

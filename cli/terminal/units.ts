@@ -61,8 +61,8 @@ export function parseInteger(text: string, { min, max }: { readonly min: number;
 }
 
 /**
- * Collects the values of an option that may be repeated. An option that takes a list would also consume the arguments
- * after it.
+ * Collects the values of an option that may be repeated. An option with any other parser is refused if it is repeated.
+ * An option that takes a list would also consume the arguments after it.
  */
 export function collected(value: string, before: readonly string[] = []): readonly string[] {
   return [...before, value];

@@ -3,8 +3,7 @@
 
 import { randomInt } from "node:crypto";
 import { writeFile } from "node:fs/promises";
-import { parseArgs } from "node:util";
-import { parseCount, runCommand, UsageError } from "../../tools/local/command.ts";
+import { parseCount, parseOptions, runCommand, UsageError } from "../../tools/local/command.ts";
 import { describeCluster } from "../../tools/local/status.ts";
 import { checkHistoryFile } from "./check-history.ts";
 import { parsePlacement } from "./distant-cluster.ts";
@@ -50,7 +49,7 @@ function parseCommandLine() {
   const namespaces = { type: "boolean" } as const;
   const ofRandom = { minutes: text, seed: text, clients: text, workload: text, history: text };
   const others = { shards: text, placement: text, namespaces, kills: text, sample: text };
-  return parseArgs({ options: { schedule: text, check: text, json: text, ...ofRandom, ...others } }).values;
+  return parseOptions({ schedule: text, check: text, json: text, ...ofRandom, ...others });
 }
 
 function optionsOf(given: ReturnType<typeof parseCommandLine>): Options {

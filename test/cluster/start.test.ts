@@ -209,6 +209,7 @@ describe("npm start", () => {
     { options: ["--shards", "0"], problem: /HALO_SHARDS is "0": expected a whole number/ },
     { options: ["--replicas", "2"], problem: /HALO_REPLICAS is "2": expected one of/ },
     { options: ["--port", "http"], problem: /--port is "http": expected a whole number/ },
+    { options: ["--shards", "1", "--shards=2"], problem: /^halo: --shards is repeated, but takes one value/ },
     { options: ["--shrads", "4"], problem: /Unknown option '--shrads'/ },
     { options: [], problem: /^halo: HALO_NAMESPACES: it is not JSON/, variables: { HALO_NAMESPACES: "{" } },
     {

@@ -1,10 +1,20 @@
 // What the commands of this folder share: they parse arguments, end by a signal, and print a user's errors as one line.
 
+import { type ParseArgsOptionsConfig, parseArgs } from "node:util";
 import { ConfigError } from "./config-error.ts";
 
 /** An invalid option. The message is one line for the user. */
 export class UsageError extends Error {
   override readonly name = "UsageError";
+}
+
+/** Returns the options of the command line. Refuses a repeated one that takes a value, because only the last would count. */
+export function parseOptions<const Options extends ParseArgsOptionsConfig>(options: Options) {
+  const { values, tokens } = parseArgs({ options, tokens: true });
+  const names = tokens.flatMap((token) => (token.kind === "option" && token.value !== undefined ? [token.name] : []));
+  const repeated = names.find((name, at) => names.indexOf(name) !== at);
+  if (repeated !== undefined) throw new UsageError(`--${repeated} is repeated, but takes one value: pass it once`);
+  return values;
 }
 
 export function parsePort(text: string | undefined): number | undefined {

@@ -1,22 +1,19 @@
 // `npm run cluster`: starts a cluster with one process for each replica of a shard, and prints the ids of the processes,
 // so that you can kill them by hand.
 
-import { parseArgs } from "node:util";
 import { announce } from "../../cli/local/running.ts";
 import { variablesFrom } from "./cluster-options.ts";
-import { parsePort, runCommand, untilAskedToEnd } from "./command.ts";
+import { parseOptions, parsePort, runCommand, untilAskedToEnd } from "./command.ts";
 import { lockDataFolder } from "./lock.ts";
 import { untilStarted } from "./startup.ts";
 import { startRegionCluster } from "./supervisor.ts";
 import { keptToken, newToken } from "./token.ts";
 
 async function main(): Promise<number> {
-  const { values } = parseArgs({
-    options: {
-      shards: { type: "string" },
-      port: { type: "string" },
-      data: { type: "string" },
-    },
+  const values = parseOptions({
+    shards: { type: "string" },
+    port: { type: "string" },
+    data: { type: "string" },
   });
   const asked = untilAskedToEnd();
   const token = values.data === undefined ? newToken() : await keptToken(values.data);

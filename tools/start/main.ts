@@ -2,13 +2,12 @@
 // traffic and another kills the leader. Without a terminal, the command only serves.
 
 import path from "node:path";
-import { parseArgs } from "node:util";
 import { EXIT } from "../../cli/exit.ts";
 import { announce } from "../../cli/local/running.ts";
 import { Halo } from "../../client/halo.ts";
 import { plural } from "../../common/plural.ts";
 import { variablesFrom } from "../local/cluster-options.ts";
-import { parsePort, runCommand, UsageError, untilAskedToEnd } from "../local/command.ts";
+import { parseOptions, parsePort, runCommand, UsageError, untilAskedToEnd } from "../local/command.ts";
 import { lockDataFolder } from "../local/lock.ts";
 import { parsePlatform } from "../local/platform.ts";
 import { freePortFrom, isFree } from "../local/ports.ts";
@@ -23,14 +22,12 @@ import { figuresText, isInteractive, Terminal } from "./terminal.ts";
 const PORT_DEFAULT = 8787;
 
 async function main(): Promise<number> {
-  const { values } = parseArgs({
-    options: {
-      port: { type: "string" },
-      shards: { type: "string" },
-      replicas: { type: "string" },
-      platform: { type: "string" },
-      data: { type: "string", default: stateDir },
-    },
+  const values = parseOptions({
+    port: { type: "string" },
+    shards: { type: "string" },
+    replicas: { type: "string" },
+    platform: { type: "string" },
+    data: { type: "string", default: stateDir },
   });
   const asked = untilAskedToEnd();
   const options = {

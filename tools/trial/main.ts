@@ -1,9 +1,8 @@
 // `npm run trial`: tries Halo on Cloudflare. docs/operate/first-deployment.md describes it.
 
 import path from "node:path";
-import { parseArgs } from "node:util";
 import { endSignalOf } from "../../cli/exit.ts";
-import { runCommand } from "../local/command.ts";
+import { parseOptions, runCommand } from "../local/command.ts";
 import { stateDir } from "../local/project.ts";
 import { runTrial } from "./trial.ts";
 import { runWrangler } from "./wrangler.ts";
@@ -17,7 +16,7 @@ Worker. By default it uses a temporary account, which lasts 60 minutes and needs
   --quick    skip the measurements after idle time, which take three minutes`;
 
 await runCommand(USAGE, () => {
-  const { values } = parseArgs({ options: { account: { type: "boolean" }, quick: { type: "boolean" } } });
+  const values = parseOptions({ account: { type: "boolean" }, quick: { type: "boolean" } });
   return runTrial(values, {
     stdin: process.stdin,
     stdout: process.stdout,
