@@ -2,8 +2,11 @@
 // and the content codings that the client accepts.
 //
 // Invariant: the origin gets no forwarding header that the client has written, except from a trusted proxy.
+//
+// Invariant: every request names an address. The origin would otherwise take the visitor for the proxy, which is usually
+// on the origin's own network.
 
-import { namesIn } from "../../client/responses/rules/fields.ts";
+import { type Fields, namesIn } from "../../client/responses/rules/fields.ts";
 import { type AddressRange, isInRanges, parseAddress } from "../../settings/address-range.ts";
 
 /**
@@ -20,6 +23,13 @@ const FORGEABLE = new RegExp(
 const FROM_GATEWAY = /^x-forwarded-(?!for$|host$|port$|proto$)[a-z-]+$/;
 /** A host and port that need no escaping in a header or URL. */
 const HOST = /^(?:[\w.-]+|\[[\da-f:.]+\])(?::\d+)?$/i;
+
+/**
+ * The address that stands in for the client's. It is the DNS sink of AS112 (RFC 7535), so no visitor has it, and
+ * libraries count it as public. The ranges for documentation would not do: Python's `ipaddress` and Symfony count them as
+ * private.
+ */
+export const FIXED_ADDRESS = "192.31.196.1";
 
 /** What the runtime says about a connection, in `request.cf`. `clientIp`: address and port, only outside Cloudflare. */
 export interface Peer {
@@ -72,6 +82,17 @@ export function setForwarded(
     fields.set("x-real-ip", address);
   }
   return site;
+}
+
+/**
+ * Returns `sent` with the fixed address in each forwarding header that lacks the client's: because the response may be
+ * stored, or because the client's address is unknown. It is the same for all requests, so it is in no cache key.
+ */
+export function withAddress(sent: Fields): Map<string, string> {
+  const fields = new Map([["x-forwarded-for", FIXED_ADDRESS], ["x-real-ip", FIXED_ADDRESS], ...sent]);
+  const forwarded = sent.get("forwarded");
+  if (forwarded?.startsWith("for=")) return fields;
+  return fields.set("forwarded", [`for=${FIXED_ADDRESS}`, forwarded].filter(Boolean).join(";"));
 }
 
 /** Cloudflare overwrites CF-Connecting-IP. The bare runtime passes it on from the client, and sets `clientIp`. */

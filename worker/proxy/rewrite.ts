@@ -29,6 +29,11 @@ export const REWRITES: Readonly<Record<string, (value: string, addresses: Addres
     value.replace(COOKIE_DOMAIN, (attribute, domain) => (isOriginOnly(domain, addresses) ? "" : attribute)),
 };
 
+/** Whether a client that is sent to this URL gets the origin's page with the same path and query. */
+export function isOfSite(url: URL, { origin, site }: Addresses): boolean {
+  return /^https?:$/.test(url.protocol) && (isSameServer(url, site) || isSameServer(url, origin));
+}
+
 function publicReference(reference: string, { origin, site, target }: Addresses): string {
   const url = WITH_HOST.test(reference) ? URL.parse(reference, origin.href) : null;
   // The origin builds `http` URLs of the site if Halo does not know that the client uses TLS.

@@ -66,6 +66,15 @@ describe("a response that is not stored answers the visitor's own request", () =
     expect([(await site.visit(browser("a", ADDRESS))).status, site.asked.length]).toEqual([200, 3]);
   });
 
+  test("but a 429 is not repeated with the address, because only the proxy sends a fixed one", async () => {
+    const site = new Site();
+    await site.visit(browser("a", ADDRESS));
+    site.skip(60);
+    site.origin = () => new Response("", { status: 429 });
+    for (const url of [PAGE, `${PAGE}/new`]) expect((await site.visit(browser("a", ADDRESS), url)).status).toBe(429);
+    expect(site.asked.map(({ headers }) => headers.has("X-Forwarded-For"))).toEqual([false, false, false]);
+  });
+
   test("if it varies by the address, unless the policy ignores that header", async () => {
     const varying = () => echoing("X-Forwarded-For", { ...FRESH, Vary: "X-Forwarded-For" });
     const [site, ignoring] = [varying(), varying()];
