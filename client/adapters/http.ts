@@ -19,7 +19,8 @@ export interface HttpCache {
    * The `Cache-Status` header reports the result.
    *
    * @throws The error of the origin request.
-   * @throws {HaloInvalidRequestError} If an option is unknown or invalid.
+   * @throws {HaloInvalidRequestError} If an option is unknown or invalid, or if a GET or HEAD has the option `cf`,
+   *   `fetcher`, `encodeResponseBody` or `dispatcher`, which the cache key does not cover.
    * @throws {TypeError} If the URL is not an http or https URL without credentials.
    * @example
    * ```ts

@@ -38,6 +38,8 @@ const PROBLEMS: Readonly<Record<string, (code: string) => readonly string[]>> = 
   diff: () => [],
   mermaid: () => [],
   yaml: () => [],
+  python: () => [],
+  php: () => [],
   sh: (code) =>
     spawnSync("bash", ["-n"], { input: withoutPlaceholders(code), encoding: "utf8" }).stderr.match(/.+/g) ?? [],
   toml: (code) => wrongSettings(getStaticTOMLValue(parseTOML(code))),

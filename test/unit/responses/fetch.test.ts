@@ -569,6 +569,29 @@ test.for(["GET", "POST"])("the option fetch gets only the request of a %s, so a 
   expect(fetch.mock.calls).toEqual([[expect.any(Request)]]);
 });
 
+test.for(["cf", "fetcher", "encodeResponseBody", "dispatcher"])(
+  "a GET or HEAD refuses the option %s, which is in no key, even if it would hit or bypass the cache",
+  async (name) => {
+    const site = new Site();
+    await site.visit({ [name]: undefined });
+    for (const init of [{}, { method: "head" }, { headers: { Cookie: "a=b" } }])
+      await expect(site.fetch({ ...init, [name]: {} })).rejects.toMatchObject({
+        name: "HaloInvalidRequestError",
+        message: expect.stringContaining(`no option "${name}"`),
+      });
+    expect(site.asked).toHaveLength(1);
+  },
+);
+
+test("a POST is sent through its dispatcher", async () => {
+  const dispatch = vi.fn(() => {
+    throw new Error("not connected");
+  });
+  const init = { method: "POST", dispatcher: { dispatch } } as unknown as RequestInit;
+  await expect(httpCache(new Site().halo).fetch(PAGE, init)).rejects.toThrow("fetch failed");
+  expect(dispatch).toHaveBeenCalledOnce();
+});
+
 test("a stale response ages while its origin is silent", async () => {
   const site = new Site({ "Cache-Control": "max-age=60, stale-if-error=30" });
   await site.visit();
