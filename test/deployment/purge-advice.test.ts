@@ -63,15 +63,6 @@ test.each(CASES)("the advice for $name purges all variants that $through has cac
   }),
 );
 
-test("the advice for a soft purge of a page's key purges its other variants", () =>
-  withCluster(SMALL, async (cluster) => {
-    const loads = () => loadsOf(cluster, "the client", "/tea");
-    await loads();
-    const { stderr } = await runCli(cluster, ["purge", "--key", `halo:response:${SITE}/tea`, "--soft"]);
-    await runCli(cluster, ["purge", ...wordsOf(/^ {2}(--.*)/m.exec(stderr)?.[1] ?? ""), "--soft"]);
-    expect(await loads()).toBe(3);
-  }));
-
 test("a value whose key is a URL is purged, and other keys get no advice", () =>
   withCluster(SMALL, async (cluster) => {
     await cluster.halo.set(SITE, 1);

@@ -171,8 +171,10 @@ class Responses implements Workload {
       delete: this.#front === "proxy" ? 0 : 2,
     });
     const [key, tag] = [`halo:response:${SITE}${page.path}`, random.pick([page.tag, page.tag, "site"])];
-    const isSoft = (kind === "tags" || kind === "all") && random.chance(0.3);
-    const scope = { [kind]: kind === "all" || [kind === "tags" ? tag : key], soft: isSoft };
+    const soft = kind !== "delete" && random.chance(0.3);
+    const scope = { [kind]: kind === "all" || [kind === "tags" ? tag : key], soft };
+    // A purge of a page's key is always hard.
+    const isSoft = soft && kind !== "keys";
     const covers = (one: Page) =>
       one === page || kind === "all" || (kind === "tags" && [one.tag, "site"].includes(tag));
     const keys = this.#origin.pages.filter(covers).map(({ path }) => path);
