@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from "vitest";
 import { RETRY_SECONDS } from "../../../client/responses/entry.ts";
+import { BODY_BYTES_MAX } from "../../../client/responses/rules/storing.ts";
 import { Site, stopDate } from "./site.ts";
 
 stopDate();
@@ -189,5 +190,35 @@ describe.each([{ tags: ["pages"] }, { all: true }] as const)("after a soft purge
     }
     await site.halo.purge({ tags: ["pages"] });
     expect(await site.halo.count()).toBe(0);
+  });
+});
+
+describe("a video, which a browser requests only in ranges", () => {
+  const PLAY = { headers: { Range: "bytes=0-" } };
+
+  /** Returns a site whose origin has answered once with `status`, and then serves a file of `size` bytes. */
+  async function videoAfter(status: number, size: number, caching = "max-age=60") {
+    const site = new Site();
+    site.origin = () => new Response(null, { status });
+    await site.visit(PLAY);
+    const whole = { "Cache-Control": caching };
+    const part = { status: 206, headers: { ...whole, "Content-Range": `bytes 0-3/${size}` } };
+    site.origin = ({ headers }) => new Response("film", headers.has("Range") ? part : { headers: whole });
+    return site;
+  }
+
+  test.each([503, 404, 416])("is cached again after one %i", async (status) => {
+    const site = await videoAfter(status, 4);
+    for (let viewers = 0; viewers < 3; viewers++) await site.visit(PLAY);
+    expect(await site.visit(PLAY)).toMatchObject({ status: 206, body: "film", note: "Halo; hit; ttl=60" });
+  });
+
+  test.each([
+    [BODY_BYTES_MAX + 1, "max-age=60"],
+    [4, "private"],
+  ])("keeps its marker if it cannot be stored: %i bytes with %s", async (size, caching) => {
+    const site = await videoAfter(503, size, caching);
+    await site.visit(PLAY);
+    expect((await site.visit(PLAY)).note).toBe("Halo; fwd=bypass; detail=status");
   });
 });
