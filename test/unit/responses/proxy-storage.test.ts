@@ -47,3 +47,17 @@ test.for([true, false])("a large body is stored only at its second request; leng
   expect(await visit()).toBe(2 * MIB);
   await passUntil(() => written.includes("stage"));
 });
+
+test("race: the marker after a refused write asks for an absent key, because the next holder may have stored a page", async () => {
+  vi.stubGlobal("fetch", async () => new Response("page", { headers: { "Cache-Control": "max-age=60" } }));
+  const { app, port } = setUp({ HALO_ORIGIN });
+  const conditions: unknown[] = [];
+  port.onFill = () => ({ ...readOk(from(0)), fill: { state: "granted", token: 1, untilMs: 35_000 } }) as never;
+  port.onWrite = (_, { mutation }) => {
+    if (mutation.kind === "put") conditions.push(mutation.fillToken ?? mutation.ifNoneMatch);
+    return conditions.length === 1 ? { status: "full", reason: "the shard is full" } : stored(from(0));
+  };
+  await (await app.request("/page")).text();
+  await passUntil(() => conditions.length === 2);
+  expect(conditions).toEqual([1, "any"]);
+});
