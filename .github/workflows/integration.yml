@@ -35,5 +35,6 @@ jobs:
       - uses: actions/setup-node@v7
         with:
           node-version: 24
+      - run: sudo apt-get update && sudo apt-get install --yes python3-django
       - run: npm ci
       - run: npm run test:frameworks

@@ -1,10 +1,10 @@
-// The Next.js example behind Halo's proxy, visited by a real browser.
+// Puts an application behind Halo's proxy, where a real browser visits it. The visit here is that of the Next.js example.
 
 import { strict as assert } from "node:assert";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import type { Browser } from "playwright-core";
+import type { Browser, Page } from "playwright-core";
 import { type LocalCluster, startLocal } from "../../tools/local/local.ts";
 import { untilAllAnswer } from "../../tools/local/status.ts";
 import { newToken } from "../../tools/local/token.ts";
@@ -14,8 +14,15 @@ const TIMEOUT_MS = 60_000;
 /** React marks the elements that it has hydrated. Before that, a click submits the form as plain HTML. */
 const IS_HYDRATED = 'Object.keys(document.querySelector("form")).some((key) => key.startsWith("__react"))';
 
-/** Starts a proxy in front of `origin`, and checks that the Server Action works through it. */
-export async function visitBehindProxy(origin: string): Promise<void> {
+export interface Proxied {
+  readonly browser: Browser;
+  readonly cluster: LocalCluster;
+  /** The public URL, without a path. */
+  readonly site: string;
+}
+
+/** Runs `visit` with a browser, and with a proxy in front of `origin`. */
+export async function withProxy(origin: string, visit: (proxied: Proxied) => Promise<void>): Promise<void> {
   const persistTo = await mkdtemp(path.join(tmpdir(), "halo-proxy-"));
   let proxy: LocalCluster | undefined;
   let browser: Browser | undefined;
@@ -24,9 +31,7 @@ export async function visitBehindProxy(origin: string): Promise<void> {
     await untilAllAnswer(proxy, TIMEOUT_MS);
     browser = await launchChromium();
     // Another host name than the origin's, as in production.
-    const site = proxy.url.replace("127.0.0.1", "localhost");
-    await submitName(browser, site, "Ada", true);
-    await submitName(browser, site, "Bob", false);
+    await visit({ browser, cluster: proxy, site: proxy.url.replace("127.0.0.1", "localhost") });
   } finally {
     await browser?.close();
     await proxy?.stop();
@@ -34,10 +39,25 @@ export async function visitBehindProxy(origin: string): Promise<void> {
   }
 }
 
-/** Each call is a new visitor, who must not get the page of an earlier one. */
-async function submitName(browser: Browser, site: string, name: string, javaScriptEnabled: boolean): Promise<void> {
+/** Returns a page that shares neither cookies nor the browser's cache with any other. */
+export async function newVisitor({ browser }: Proxied, javaScriptEnabled = true): Promise<Page> {
   const page = await (await browser.newContext({ javaScriptEnabled })).newPage();
   page.setDefaultTimeout(TIMEOUT_MS);
+  return page;
+}
+
+/** Checks that the Server Action of the Next.js example at `origin` works through the proxy. */
+export async function visitBehindProxy(origin: string): Promise<void> {
+  await withProxy(origin, async (proxied) => {
+    await submitName(proxied, "Ada", true);
+    await submitName(proxied, "Bob", false);
+  });
+}
+
+/** Each call is a new visitor, who must not get the page of an earlier one. */
+async function submitName(proxied: Proxied, name: string, javaScriptEnabled: boolean): Promise<void> {
+  const { site } = proxied;
+  const page = await newVisitor(proxied, javaScriptEnabled);
   const first = await page.goto(`${site}/greeting`);
   assert.match(first?.headers()["cache-status"] ?? "", /halo/i);
   assert.equal(await page.textContent("output"), "Hello, guest");

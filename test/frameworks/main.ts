@@ -1,6 +1,6 @@
 // `npm run test:frameworks [-- NAME…]`: tries the packed package with other people's tools. It follows the guides with the
-// newest packages, and builds the examples of the frameworks. Needs the npm registry and takes minutes, so the gate does
-// not run it. A part that fails does not stop the others.
+// newest packages, builds the examples of the frameworks, and puts the system's Django behind the proxy. Needs the npm
+// registry and takes minutes, so the gate does not run it. A part that fails does not stop the others.
 
 import { strict as assert } from "node:assert";
 import { mkdtemp, rm } from "node:fs/promises";
@@ -8,12 +8,13 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { packInto } from "../package/project.ts";
 import { ADAPTERS, tryAdapter } from "./adapters.ts";
+import { tryDjango } from "./django.ts";
 import { tryExample } from "./examples.ts";
 import { GUIDES } from "./guides.ts";
 import { newTerminal, Reader } from "./reader.ts";
 import { VISITS } from "./visits.ts";
 
-const NAMES = [...Object.keys(GUIDES), ...ADAPTERS, ...Object.keys(VISITS)];
+const NAMES = [...Object.keys(GUIDES), ...ADAPTERS, ...Object.keys(VISITS), "django"];
 
 const asked = process.argv.slice(2);
 for (const name of asked) assert.ok(NAMES.includes(name), `expected ${NAMES.join(", ")}`);
@@ -27,6 +28,7 @@ try {
     if (interruption.signal.aborted) break;
     const follow = GUIDES[name];
     if (ADAPTERS.includes(name)) await attempt(name, guides, tryAdapter);
+    else if (name === "django") await attempt(name, readerIn(name), tryDjango);
     else if (follow === undefined) await attempt(name, examples, tryExample);
     // A project of `cf` needs other packages.
     else await attempt(name, name === "cf" ? readerIn("cf") : guides, follow);
@@ -50,5 +52,6 @@ async function attempt(name: string, reader: Reader, part: (reader: Reader, name
     process.exitCode = 1;
     console.error(`${name} fails:`, error, await reader.stop());
   }
-  console.log(`  with ${reader.versions().join(", ")}`);
+  const versions = reader.versions();
+  if (versions.length > 0) console.log(`  with ${versions.join(", ")}`);
 }
