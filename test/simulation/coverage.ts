@@ -162,6 +162,7 @@ export const COUNTED = [
   "fill granted",
   "fill held by another",
   "fill stored",
+  "fill stored after a collision",
   "fill given back",
   "fill refused",
   "hard purge done",

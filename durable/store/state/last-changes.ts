@@ -4,13 +4,16 @@
 // This is a Bloom filter with revisions in place of bits. Each key has two cells, and a change writes its revision into
 // both. So the lower of the two is never below the revision of the key's last change. It may be above it, if other keys
 // have changed that share these cells. A loaded value is then refused without need, and the next caller loads it again.
+//
+// The leader that has granted a lease checks the changes that it has applied exactly (fill-leases.ts). So the filter judges
+// only the entries that the leader applies after it has admitted the value, or the whole load if the leader has changed.
 
 import { invariant } from "../../../common/invariant.ts";
 import { hash32 } from "../../../routing/hash.ts";
 
 /**
- * Number of cells. If 100 keys of the shard change while a value is loaded, one such value in 400 is refused without
- * need.
+ * Number of cells. If 100 keys of the shard change in the time that the filter judges, one loaded value in 400 is refused
+ * without need.
  */
 export const CHANGE_CELLS = 4_096;
 const CELL_BITS = 12;
@@ -62,7 +65,8 @@ function hashOf(cell: number, revision: number): number {
   return Math.imul(revision, Math.imul(2 * cell + 1, 0x9e3779b1));
 }
 
-function cellsOf(key: string): readonly [number, number] {
+/** The two cells of a key. */
+export function cellsOf(key: string): readonly [number, number] {
   const hash = hash32(key);
   return [hash % CHANGE_CELLS, (hash >>> CELL_BITS) % CHANGE_CELLS];
 }

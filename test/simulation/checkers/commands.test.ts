@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 import type { KeyMutation, Mutation, Outcome, PurgeScope } from "../../../durable/store/command.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { checkLinearizability } from "../../../verification/checkers/wing-gong-lowe.ts";
+import { collidingKeys } from "../../support/colliding-keys.ts";
 import { bytesOf } from "../values.ts";
 import type { CommandOperation, FillGrant, PurgeOperation } from "../workload/history.ts";
 import { CELLS_MODEL, type CellCommand, type CellOperation, type Cells, EVICTABLE_CELL_MODEL } from "./cells-model.ts";
@@ -377,8 +378,17 @@ const get = (invokedMs: number, value: string, more: Partial<CommandOperation> =
     ...more,
   });
 
+const refused = (clockMs: number) =>
+  operation(30, 31, put("v", { key: KEY, fillToken: 1 }), { kind: "fill_refused" }, { ...from(31), clockMs });
+const collisions = (invokedMs: number, returnedMs: number) =>
+  collidingKeys(KEY).map((key) => write(invokedMs, returnedMs, key, { key }));
+
 describe("fills and purges", () => {
   it.each<[string, readonly string[]]>([
+    ["a refusal after a write", fills([write(5, 6, "w"), refused(31)], [grant(0, 1, 1, 100)])],
+    ["a refusal after the lease has expired", fills([refused(100)], [grant(0, 1, 1, 100)])],
+    ["a refusal by another leader", fills([...collisions(5, 6), refused(31)], [grant(0, 1, 1, 100, "0 0")])],
+    ["a refusal while colliding keys are written", fills([...collisions(29, 31), refused(31)], [grant(0, 1, 1, 100)])],
     [
       "a fill that is stored and read",
       fills([write(10, 11, "v", { fillToken: 1 }), get(20, "v")], [grant(0, 1, 1, 100)]),
@@ -417,6 +427,7 @@ describe("fills and purges", () => {
   ])("accept %s", (_name, reports) => expect(reports).toEqual([]));
 
   it.each<[string, readonly string[]]>([
+    ["a refusal after colliding keys were written", fills([...collisions(5, 6), refused(31)], [grant(0, 1, 1, 100)])],
     ["two rights at a time", fills([], [grant(0, 1, 1, 100), grant(50, 51, 2, 150)])],
     [
       "a fill that is stored after a purge",

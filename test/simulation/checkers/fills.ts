@@ -1,9 +1,10 @@
 // Fills: a leader grants one right to load a key at a time, and what began to be loaded before a purge, a deletion or another write was
 // acknowledged never shows after it. Judged by what clients were told and when; a value that was loaded counts as old as the
-// moment at which its loader was told to begin.
+// moment at which its loader was told to begin. The leader that granted a lease refuses its value only for a documented cause.
 
 import { userKey } from "../../../common/keys/keyspace.ts";
 import type { PurgeScope, PutMutation } from "../../../durable/store/command.ts";
+import { cellsOf } from "../../../durable/store/state/last-changes.ts";
 import { textOf } from "../values.ts";
 import type { CommandOperation, FillGrant, PurgeOperation } from "../workload/history.ts";
 import type { Report } from "./report.ts";
@@ -32,7 +33,10 @@ export function checkFills(history: FillHistory, report: Report): void {
   const byValue = new Map(puts.map((put) => [textOf((put.command as PutMutation).value), put]));
   const byKey = Map.groupBy(history.grants, ({ key }) => key);
   for (const [key, grants] of byKey) checkGrants(key, grants, history, report);
-  for (const put of puts) checkStored(put, history, report);
+  for (const put of puts) {
+    checkStored(put, history, report);
+    checkRefused(put, history, report);
+  }
   for (const read of history.commands) {
     if (read.command.kind !== "get" || read.told?.kind !== "value" || read.told.found === undefined) continue;
     const put = byValue.get(textOf(read.told.found.value));
@@ -69,6 +73,24 @@ function checkStored(put: CommandOperation, history: FillHistory, report: Report
     ({ invokedMs, returnedMs }) => invokedMs > grant.returnedMs && returnedMs < put.invokedMs,
   );
   if (ender !== undefined) report(`fill ${fillToken} of ${key} was stored after ${ender.what}`);
+}
+
+/** The causes of a refusal are those of docs/reference/get-or-set.md. */
+function checkRefused(put: CommandOperation, history: FillHistory, report: Report): void {
+  const { command, told, from, clockMs } = put;
+  const grant = grantOf(put, history);
+  if (grant === undefined || told?.kind !== "fill_refused" || from === undefined || clockMs === undefined) return;
+  if (grant.leader !== `${from.shard} ${from.term}` || clockMs >= grant.untilMs) return;
+  const mayHaveEnded = endersOf(command.key, undefined, history, true).some(
+    ({ invokedMs, returnedMs }) => invokedMs <= put.returnedMs && returnedMs >= grant.invokedMs,
+  );
+  // Other keys count only if the leader may have applied their changes after it had admitted the value.
+  const inFlight = history.commands
+    .filter((other) => other !== put && (other.command.kind === "put" || other.command.kind === "delete"))
+    .filter(({ invokedMs, returnedMs }) => invokedMs <= put.returnedMs && returnedMs >= put.invokedMs)
+    .flatMap((other) => cellsOf(other.command.key));
+  if (mayHaveEnded || cellsOf(command.key).every((cell) => inFlight.includes(cell))) return;
+  report(`fill ${grant.token} of ${command.key} was refused, although its lease was in force`);
 }
 
 function checkShown(read: CommandOperation, put: CommandOperation, history: FillHistory, report: Report): void {

@@ -5,7 +5,23 @@ import {
   type FillLease,
   FillLeases,
 } from "../../../durable/shard/mechanisms/fill-leases.ts";
-import { OneShard, prefix, purge, put, releaseFill, SLOT, START_MS, tag } from "../store/one-shard.ts";
+import type { KeyMutation, Mutation, Outcome } from "../../../durable/store/command.ts";
+import { collidingKeys } from "../../support/colliding-keys.ts";
+import {
+  append,
+  increment,
+  OneShard,
+  prefix,
+  purge,
+  put,
+  releaseFill,
+  remove,
+  SLOT,
+  START_MS,
+  tag,
+  touch,
+  transaction,
+} from "../store/one-shard.ts";
 
 const UNTIL_MS = START_MS + 100;
 
@@ -18,6 +34,13 @@ beforeEach(() => {
   core = { status: { term: 1 } };
   rights = new FillLeases({ core, store: shard.store });
 });
+
+/** Applies a mutation as the commit pipeline does. */
+function apply(mutation: Mutation): Outcome {
+  const outcome = shard.do(mutation);
+  rights.applied();
+  return outcome;
+}
 
 function grant(key: string, more: Partial<FillLease> = {}): FillLease | undefined {
   return rights.grant({ slot: SLOT, key, holder: "h", tags: [], untilMs: UNTIL_MS, ...more }, START_MS);
@@ -35,9 +58,9 @@ describe("a right", () => {
     );
     for (const end of [put("a", "1"), purge(prefix("a")), purge(tag("t"), true)]) {
       tokenOf("a", { tags: ["t"] });
-      shard.do(put("b", "1"));
+      apply(put("b", "1"));
       expect(rights.find("a", START_MS)).toBeDefined();
-      shard.do(end);
+      apply(end);
       expect(rights.find("a", START_MS)).toBeUndefined();
     }
   });
@@ -65,6 +88,13 @@ describe("a loaded value", () => {
     expect(load(tokenOf("a", { tags: ["t"] }))).toMatchObject({ mutation: { replacedTags: ["t"] } });
   });
 
+  test.each([false, true])("is refused after a purge of a tag that the old value lacks, soft: %s", (isSoft) => {
+    const mutation = put("a", "new", { fillToken: tokenOf("a"), tags: ["new"] });
+    apply(purge(tag("new"), isSoft));
+    const admitted = rights.admit(mutation, START_MS);
+    expect("mutation" in admitted && apply(admitted.mutation)).toEqual(refused.outcome);
+  });
+
   test("is refused under the right of another key, and if another caller has the right by now", () => {
     const late = tokenOf("a");
     expect(load(tokenOf("b"))).toEqual(refused);
@@ -86,7 +116,7 @@ describe("a loaded value", () => {
     const mutation = put("a", "new", { fillToken: tokenOf("a"), idempotency });
     const store = () => {
       const admitted = rights.admit(mutation, START_MS);
-      return "mutation" in admitted ? shard.do(admitted.mutation) : admitted;
+      return "mutation" in admitted ? apply(admitted.mutation) : admitted;
     };
     const first = store();
     expect(first).toMatchObject({ kind: "stored" });
@@ -94,11 +124,110 @@ describe("a loaded value", () => {
   });
 });
 
+describe.each<[string, (fillToken: number) => KeyMutation]>([
+  ["stored", (fillToken) => put("a", "loaded", { fillToken })],
+  ["deleted", (fillToken) => remove("a", { fillToken })],
+])("a load that ends as %s", (done, ending) => {
+  const COLLISIONS = collidingKeys("a").map((key) => put(key, "1"));
+  const MOVE = { kind: "move", slot: SLOT, move: 1, attempt: 1 } as const;
+  const ATTEMPT = { id: "attempt", slot: SLOT + 1, since: 0 };
+  const PREPARE: Mutation = {
+    kind: "prepare",
+    attempt: ATTEMPT,
+    hasElse: false,
+    transaction: transaction({ onSuccess: [put("a", "2")] }),
+  };
+  const EVICTION: Mutation = { kind: "reclaim", rows: [{ slot: SLOT, key: "a", version: 1 }], evicts: true };
+  const CHANGES: [string, Mutation[]][] = [
+    ["a put", [put("a", "2")]],
+    ["a delete", [remove("a")]],
+    ["a delete of nothing", [EVICTION, remove("a")]],
+    ["a put that was evicted since", [put("a", "2"), { ...EVICTION, rows: [{ slot: SLOT, key: "a", version: 2 }] }]],
+    ["an increment", [increment("a", "1")]],
+    ["an append", [append("a", "2")]],
+    ["a soft purge of the key", [touch("a", { softens: true })]],
+    ["a transaction", [transaction({ onSuccess: [put("a", "2")] })]],
+    ["a soft purge of the old tag", [purge(tag("old"), true)]],
+    ["a purge of a prefix", [purge(prefix("a"))]],
+    ["a purge that was forgotten", [purge(prefix("a")), { kind: "forget_purges", revision: 99 }]],
+    ["a jump of the revision", [{ kind: "raise_revision", revision: 1_000 }]],
+    [
+      "the arrival of the slot",
+      [
+        { kind: "bootstrap_slots", slots: new Uint8Array(128) },
+        { ...MOVE, step: "import", from: 1 },
+        { ...MOVE, step: "seal", chunks: 0, rows: 0, digest: 0 },
+        { ...MOVE, step: "own", revision: 0 },
+      ],
+    ],
+  ];
+  let token: number;
+
+  beforeEach(() => {
+    apply(put("a", "1", { tags: ["old"] }));
+    token = tokenOf("a", { tags: ["old"] });
+  });
+
+  /** Ends the load. `proposed`: the entries that the leader applies between its own check and the load's entry. */
+  function end(proposed: readonly Mutation[] = []): string {
+    const admitted = rights.admit(ending(token), START_MS);
+    proposed.forEach(apply);
+    return ("mutation" in admitted ? apply(admitted.mutation) : admitted.outcome).kind;
+  }
+
+  test.each<[string, Mutation[]]>([
+    ["nothing else", []],
+    ["a touch", [touch("a", { ttlMs: 5 })]],
+    ["the eviction of the old value", [EVICTION]],
+    ["a put that was refused", [put("a", "2", { ifMatch: [99] })]],
+    ["a transaction that failed", [transaction({ onSuccess: [put("a", "2"), remove("a", { ifMatch: [99] })] })]],
+    ["a purge of another tag", [purge(tag("other"))]],
+  ])("succeeds after applied writes of colliding keys and %s", (_what, mutations) => {
+    [...COLLISIONS, ...mutations].forEach(apply);
+    expect(rights.find("a", START_MS)).toBeDefined();
+    expect(end()).toBe(done);
+  });
+
+  test.each(CHANGES)("is refused after %s, which the leader has applied", (_what, mutations) => {
+    [...mutations, put("b", "1")].forEach(apply);
+    expect(end()).toBe("fill_refused");
+  });
+
+  test.each(CHANGES)("is refused after %s, which the leader has only proposed", (_what, mutations) => {
+    expect(end(mutations)).toBe("fill_refused");
+  });
+
+  test("is refused after the commit of a transaction across shards", () => {
+    const vote = apply(PREPARE);
+    const commit = { stamp: vote.kind === "vote" ? (vote.stamp ?? 0) : 0, succeeded: true };
+    apply({ kind: "finish", id: ATTEMPT.id, slot: SLOT, commit });
+    expect([shard.text("a"), end()]).toEqual(["2", "fill_refused"]);
+  });
+
+  test("is refused after a write that reached this replica in a snapshot, while another one led", () => {
+    core.status.term += 1;
+    shard.do(put("a", "2"));
+    core.status.term += 1;
+    expect(end()).toBe("fill_refused");
+  });
+
+  test("may be refused for colliding keys whose writes the leader has only proposed", () => {
+    expect(end(COLLISIONS)).toBe("fill_refused");
+  });
+});
+
+test("the remembered outcome of a release says that the lease existed, after writes of colliding keys too", () => {
+  const release = { ...releaseFill("a", tokenOf("a")), idempotency: { id: "i", fingerprint: "f" } };
+  for (const key of collidingKeys("a")) apply(put(key, "1"));
+  const admitted = rights.admit(release, START_MS);
+  expect("mutation" in admitted && apply(admitted.mutation)).toEqual({ kind: "fill_released", existed: true });
+});
+
 describe("capacity", () => {
   test("is limited, and leases that are not in force free capacity", () => {
     for (let index = 0; index < FILL_LEASES_MAX; index++) expect(grant(`k${index}`)).toBeDefined();
     expect(grant("one more")).toBeUndefined();
-    shard.do(put("k0", "1"));
+    apply(put("k0", "1"));
     expect(grant("one more")).toBeDefined();
   });
 

@@ -19,6 +19,7 @@ import type {
 import type { Entry, EntryExtras, StoreState, Usage } from "../../../durable/store/model/entry.ts";
 import { fillRevision } from "../../../durable/store/model/fill-token.ts";
 import { accountedBytes, accountedRecordBytes } from "../../../durable/store/model/sizes.ts";
+import { cellsOf } from "../../../durable/store/state/last-changes.ts";
 import { groupOfOwner } from "../../../durable/store/state/outcome-queues.ts";
 import { TransactionModel } from "./transaction-model.ts";
 
@@ -400,7 +401,9 @@ export class StoreModel {
   /** Whether a value may be stored that was loaded under a right. `tags`: absent if those of the old value are unknown. */
   #isInTime(key: string, token: number, tags: readonly string[] | undefined): boolean {
     const since = fillRevision(token, this.revision);
-    if ((this.changes.get(key) ?? 0) > since || this.forgottenPurge > since) return false;
+    // The log cannot tell a change of the key from changes of other keys that cover both of its cells.
+    const changed = [...this.changes].flatMap(([other, revision]) => (revision > since ? cellsOf(other) : []));
+    if (cellsOf(key).every((cell) => changed.includes(cell)) || this.forgottenPurge > since) return false;
     return !this.purges.some(
       ({ scope, revision }) => revision > since && (tags === undefined || concerns(scope, { key, extras: { tags } })),
     );

@@ -68,6 +68,8 @@ interface Records {
   readonly loads: readonly Load[];
   /** Those of all keys and homes. */
   readonly changes: readonly Change[];
+  /** Deletes of other keys, which collide with their `keys` in the filter of last changes. */
+  readonly collisions: readonly Change[];
 }
 
 const msOf = ({ options }: Read, name: keyof typeof DEFAULTS) => options[name] ?? DEFAULTS[name];
@@ -92,17 +94,20 @@ export class KeyHistory {
   readonly #reads: readonly Read[];
   readonly #loads: readonly Load[];
   readonly #changes: readonly Change[];
+  readonly #collisions: readonly Change[];
   readonly #allLoads: readonly Load[];
   readonly #allChanges: readonly Change[];
   readonly #storedTimes = new Map<Load, number>();
 
-  constructor(world: World, key: string, home: Region, { reads, loads, changes }: Records) {
+  constructor(world: World, key: string, home: Region, { reads, loads, changes, collisions }: Records) {
     this.#world = world;
     this.#reads = reads.filter(({ call }) => call.space.home === home);
     this.#loads = loads.filter(({ call }) => call.space.home === home);
     this.#allLoads = loads;
-    this.#changes = changes.filter(({ keys, homes }) => keys.includes(key) && homes.includes(home));
-    this.#allChanges = changes;
+    const isOwn = ({ keys, homes }: Change) => keys.includes(key) && homes.includes(home);
+    this.#changes = changes.filter(isOwn);
+    this.#collisions = collisions.filter(isOwn);
+    this.#allChanges = [...changes, ...collisions];
   }
 
   check(): void {
@@ -381,6 +386,8 @@ export class KeyHistory {
     const { read, call, result } = load;
     const [confirmedMs, dueMs] = [this.#confirmedMs(load), load.endMs + SLACK_MS];
     if (read === undefined || result !== "value" || confirmedMs <= dueMs || !this.#isLeading(load)) return confirmedMs;
+    // Other keys may refuse the value only if they change while it is being stored.
+    if (this.#collisions.some((other) => mayApply(other.call, load.endMs, dueMs))) return confirmedMs;
     const hasLease = call.outcome === "ok" && dueMs < call.startMs + msOf(read, "leaseMs");
     return hasLease && !this.#mayChange(call.startMs, dueMs) && this.#isOrderly(read, dueMs) ? dueMs : confirmedMs;
   }

@@ -1,7 +1,9 @@
 // `getOrSet` in front of an origin that numbers its answers, with every kind of invalidation. load-rules.ts judges it.
 
 import type { GetOrSetOptions, LoadContext, PurgeScope, StoreOptions } from "../../../../client/index.ts";
+import { storedKey, userKey } from "../../../../common/keys/keyspace.ts";
 import { locationOf } from "../../../../routing/regions/region-distance.ts";
+import { collidingKeys } from "../../../support/colliding-keys.ts";
 import type { SeededRandom } from "../../../support/random.ts";
 import { type Call, type CallError, type CallSpec, failureOf, type Space } from "../call.ts";
 import { drawConsistency, drawOptions, drawVariant, type OptionTable } from "../draw.ts";
@@ -42,12 +44,18 @@ class Loads implements Workload {
   readonly #reads: Read[] = [];
   readonly #loads: Load[] = [];
   readonly #changes: Change[] = [];
+  readonly #collisions: Change[] = [];
+  /** By key: the other keys that collide with it in the filter of last changes. */
+  readonly #colliding: ReadonlyMap<string, readonly string[]>;
 
   constructor(world: World, random: SeededRandom) {
     const rare = () => random.pick([0, 1, 3]);
     this.#world = world;
     this.#space = world.addSpace("loads");
     this.#keys = random.shuffled(["a/1", "a/é 2", "b/{t}3", "b/4?", "c/5"]).slice(0, 2 + random.below(3));
+    const collidingWith = (key: string) =>
+      collidingKeys(storedKey(this.#space.namespace, key)).map((stored) => userKey(stored).key);
+    this.#colliding = new Map(this.#keys.map((key) => [key, collidingWith(key)]));
     this.#routes = { main: rare(), at: 1, near: rare() };
     this.#results = { value: 6, error: 1 + rare(), skip: rare(), nothing: rare() };
     this.#impatientShare = random.pick([0, 0, 0.03]);
@@ -61,6 +69,8 @@ class Loads implements Workload {
     const home = route === "main" ? homes[0] : random.pick([this.#space.home, ...homes]);
     const space = { ...this.#space, home };
     if (random.chance(this.#changeShare)) return this.#change(visit, key, space, route);
+    const running = this.#loads.findLast(({ endMs }) => endMs > this.#world.nowMs);
+    if (running !== undefined && random.chance(0.2)) return this.#collide(visit, running);
     const read = (one: Visit) => this.#read(one, key, space, route);
     return random.chance(0.15) ? stampede(this.#world, visit, read) : read(visit);
   }
@@ -73,7 +83,8 @@ class Loads implements Workload {
     for (const home of this.#world.homes) {
       for (const key of this.#keys) {
         const isOwn = (one: Read | Load) => one.key === key;
-        const records = { reads: this.#reads.filter(isOwn), loads: this.#loads.filter(isOwn), changes: this.#changes };
+        const [reads, loads] = [this.#reads.filter(isOwn), this.#loads.filter(isOwn)];
+        const records = { reads, loads, changes: this.#changes, collisions: this.#collisions };
         new KeyHistory(this.#world, key, home, records).check();
       }
     }
@@ -185,6 +196,17 @@ class Loads implements Workload {
     if (changed !== undefined) setOptions(changed);
     if (load.result === "skip") skip();
     return load.result === "nothing" ? undefined : load.id;
+  }
+
+  /** Deletes the keys that collide with the key of a running load. Its value must be stored all the same. */
+  #collide(visit: Visit, { key, call: { space } }: Load): Promise<unknown> {
+    const others = this.#colliding.get(key) ?? [];
+    const halo = this.#client(visit, space, "at");
+    return visit.call(
+      { label: `delete the keys that collide with ${key}`, space, needs: "home", kind: "write" },
+      () => halo.purge({ keys: others }),
+      (call) => this.#collisions.push({ call, visit, homes: [space.home], keys: [key] }),
+    );
   }
 
   #change(visit: Visit, key: string, space: Space, route: Route): Promise<unknown> {
