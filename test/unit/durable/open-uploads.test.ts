@@ -2,8 +2,8 @@
 
 import { expect, test } from "vitest";
 import { partKey, storedKey } from "../../../common/keys/keyspace.ts";
-import { UPLOAD_IDLE_MS } from "../../../durable/shard/admission/open-uploads.ts";
-import { ORPHAN_GRACE_FULL_MS } from "../../../durable/shard/maintenance/orphans.ts";
+import { PART_BYTES_MAX } from "../../../common/keys/limits.ts";
+import { ORPHAN_GRACE_FULL_MS, ORPHAN_GRACE_MS } from "../../../durable/shard/maintenance/orphans.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { CollectedShard, put, range } from "./collected-shard.ts";
 
@@ -11,6 +11,8 @@ const BUDGET_BYTES = 200_000;
 /** Each part takes 1 % of the budget. Eviction keeps at most 4 % free. */
 const PART_BYTES = 2_000;
 const PARTS = 25;
+/** How long a real part takes at 20 kB a second, the speed that docs/reference/limits.md promises. */
+const SLOWEST_PART_MS = Math.ceil(PART_BYTES_MAX / 20);
 const KEY = storedKey("kv", "big");
 const STAGED = { kind: "staged" };
 
@@ -62,9 +64,9 @@ test("while writes find no space, a slow upload keeps its parts, and an abandone
     shard.settle();
   };
   const hasFirstPart = () => shard.has(partKey(KEY, "u", 0));
-  for (let waitedMs = 0; waitedMs < 3 * ORPHAN_GRACE_FULL_MS; waitedMs += UPLOAD_IDLE_MS / 2) {
+  for (let waitedMs = 0; waitedMs < 2 * ORPHAN_GRACE_MS; waitedMs += SLOWEST_PART_MS) {
     expect(stage(shard, "u", waitedMs === 0 ? 0 : 1)).toEqual(STAGED);
-    shard.nowMs += UPLOAD_IDLE_MS / 2;
+    shard.nowMs += SLOWEST_PART_MS;
     refuseAWrite();
     expect(hasFirstPart()).toBe(true);
   }
