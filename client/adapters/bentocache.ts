@@ -1,9 +1,10 @@
 // An L2 driver for BentoCache: `bentostore().useL2Layer(haloDriver({ halo }))`.
 
 import { type Halo, text } from "../index.ts";
+import { known } from "../options/known.ts";
 import { KeyValueStore } from "./key-value-store.ts";
 import { lifetimeOf } from "./lifetime.ts";
-import { coreOf } from "./roles.ts";
+import { requireClient } from "./roles.ts";
 
 /** The options of the driver for BentoCache. */
 export interface HaloDriverOptions {
@@ -31,7 +32,8 @@ export interface HaloDriverOptions {
  * ```
  */
 export function haloDriver(options: HaloDriverOptions) {
-  coreOf(options.halo).known(options, { halo: true, prefix: true });
+  requireClient(options.halo);
+  known(options, { halo: true, prefix: true });
   return { options, factory: (config: HaloDriverOptions) => new HaloDriver(config) };
 }
 

@@ -2,6 +2,7 @@
 // applications that use it bundle it.
 
 import type { Halo } from "../halo.ts";
+import { refuseOptions } from "../options/known.ts";
 import { cachedFetch, match, put, remove } from "../responses/client.ts";
 import type { FetchOptions, MatchOptions, RequestLike } from "../responses/options.ts";
 import { coreOf } from "./roles.ts";
@@ -108,12 +109,12 @@ export interface HttpCache {
  */
 export function httpCache(halo: Halo, ...none: never[]): HttpCache {
   const core = coreOf(halo);
-  core.refuseOptions("httpCache", none, "pass them to each call, as in cache.fetch(url, { ttlMs })");
+  refuseOptions("httpCache", none, "pass them to each call, as in cache.fetch(url, { ttlMs })");
   return {
     fetch: (request, init) => cachedFetch(core, request, init),
     match: (request, options) => match(core, request, options),
     put: async (request, response, ...extra) => {
-      core.refuseOptions("cache.put", extra, "set the response's Cache-Control and Cache-Tag headers");
+      refuseOptions("cache.put", extra, "set the response's Cache-Control and Cache-Tag headers");
       await put(core, request, response);
     },
     delete: (request, options) => remove(core, request, options),

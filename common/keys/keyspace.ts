@@ -20,6 +20,12 @@ export const NAMESPACE_CHARS_MAX = 64;
 
 export type SystemKind = "lock" | "limit" | "part";
 
+/**
+ * Maximum number of bytes that a stored key has beyond the user's key: three separators, the longest kind of Halo's own
+ * keys, and the namespace.
+ */
+export const KEY_OVERHEAD_BYTES_MAX = 3 + "limit".length + NAMESPACE_CHARS_MAX;
+
 export function storedKey(namespace: string, key: string): string {
   if (namespace === DEFAULT_NAMESPACE && !startsWithMark(key)) return key;
   return `${NAMESPACE_SEPARATOR}${namespace}${NAMESPACE_SEPARATOR}${key}`;
@@ -76,9 +82,7 @@ export function isSystemKey(stored: string): boolean {
   return stored.charCodeAt(0) === 2;
 }
 
-const PINNED_PREFIXES = /* @__PURE__ */ ["lock", "limit"].map(
-  (kind) => `${SYSTEM_PREFIX}${kind}${NAMESPACE_SEPARATOR}`,
-);
+const PINNED_PREFIXES = ["lock", "limit"].map((kind) => `${SYSTEM_PREFIX}${kind}${NAMESPACE_SEPARATOR}`);
 
 /** Whether the key is that of a lock or a rate limit. Their rows are never evicted: a new one is refused instead. */
 export function isPinnedKey(stored: string): boolean {

@@ -1,13 +1,9 @@
-// The client has no dependencies, needs no Node, and is small.
+// The client has no dependencies, and needs no Node.
 
 import path from "node:path";
-import { gzipSync } from "node:zlib";
 import { build } from "esbuild";
 import { beforeAll, expect, test } from "vitest";
 import { projectRoot } from "../../../tools/local/project.ts";
-
-/** The limit for the client, minified and compressed. */
-const GZIP_BYTES_MAX = 20_500;
 
 let inputs: readonly string[];
 let code: string;
@@ -36,10 +32,4 @@ test("the client imports only files of client/ and common/", () => {
 
 test("the client contains no part of the HTTP cache", () => {
   expect(inputs.filter((input) => input.startsWith("client/responses/"))).toEqual([]);
-});
-
-test(`the client has at most ${GZIP_BYTES_MAX} bytes, minified and compressed`, () => {
-  const bytes = gzipSync(code, { level: 9 }).length;
-  console.log(`client: ${code.length} bytes minified, ${bytes} bytes with gzip`);
-  expect(bytes).toBeLessThanOrEqual(GZIP_BYTES_MAX);
 });

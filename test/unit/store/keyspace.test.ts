@@ -4,6 +4,7 @@ import {
   ALL_NAMESPACES,
   compareKeys,
   isSystemKey,
+  KEY_OVERHEAD_BYTES_MAX,
   NAMESPACE_CHARS_MAX,
   NAMESPACE_PATTERN,
   namespaceOf,
@@ -14,7 +15,6 @@ import {
   systemKey,
   userKey,
 } from "../../../common/keys/keyspace.ts";
-import { KEY_OVERHEAD_BYTES_MAX } from "../../../common/keys/limits.ts";
 import { indexKeyOf, isInRange, rangeOf, storedKeyOf } from "../../../common/keys/listing.ts";
 import { scaled } from "../../support/effort.ts";
 
