@@ -19,6 +19,8 @@ export class OwnClient extends Halo {
       core.with({
         ttlMs: undefined,
         earlyRefresh: undefined,
+        // Its fills only store a value under a lease, so the rules for nested loads do not apply to them.
+        loads: undefined,
         ...(own && { namespace: own, consistency: "strong" }),
       }),
     );

@@ -27,7 +27,9 @@ beforeAll(async () => {
 
 test("the client imports only files of client/ and common/", () => {
   expect(inputs.filter((input) => !/^(client|common)\//.test(input))).toEqual([]);
-  expect(code).not.toMatch(/\bimport\b|\brequire\(|node:|\bprocess\.|\bBuffer\b/);
+  // The client asks for this one module at run time, and works without it.
+  const required = code.replace('.process?.getBuiltinModule?.("node:async_hooks")', "");
+  expect(required).not.toMatch(/\bimport\b|\brequire\(|node:|\bprocess\.|\bBuffer\b/);
 });
 
 test("the client contains no part of the HTTP cache", () => {

@@ -1,0 +1,367 @@
+// A cached page shows a cached menu. While the page is loaded with its lease, the call for the menu reads at `strong` and
+// waits for a fresh value (docs/reference/get-or-set.md, "Nested loads").
+
+import { Hono } from "hono";
+import { describe, expect, test } from "vitest";
+import { cache } from "../../client/adapters/hono.ts";
+import { httpCache } from "../../client/adapters/http.ts";
+import { OwnClient } from "../../client/adapters/own-client.ts";
+import { type GetOrSetOptions, Halo } from "../../client/index.ts";
+import { LOAD_MS } from "../../client/responses/load.ts";
+import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
+import { type Cluster, withCluster } from "../support/platform/fixture.ts";
+
+const SETTINGS = { HALO_SHARDS: "1", HALO_STANDBY: "off" };
+const LIFETIME = { ttlMs: 3_600_000, staleWhileRevalidateMs: 600_000, tags: ["menu"] };
+const LEASE_MS = 10_000;
+const OUTERS = ["getOrSet", "the middleware", "cache.fetch"] as const;
+const INNERS = ["getOrSet", "cache.fetch"] as const;
+type Through = (typeof OUTERS)[number];
+
+/** The application. Its clients have the bound that the caching guide recommends. */
+class Site {
+  dish = "soup";
+  menuLoads = 0;
+  /** Runs in each load of the menu, after that has read the dish. */
+  duringLoad: () => Promise<unknown> = () => this.cluster.time.pass(30);
+  hasWaitUntil = true;
+  readonly cluster: Cluster;
+  readonly #inner: Through;
+  readonly #clients = new Map<number, Halo>();
+  readonly #background: Promise<unknown>[] = [];
+
+  constructor(cluster: Cluster, inner: Through) {
+    this.cluster = cluster;
+    this.#inner = inner;
+  }
+
+  client(isolate = 0): Halo {
+    const options = { consistency: { boundedMs: 5_000 }, onRefreshError() {} };
+    const halo = this.#clients.get(isolate) ?? this.cluster.deployment.client(options, undefined, isolate);
+    this.#clients.set(isolate, halo);
+    return halo;
+  }
+
+  readonly waitUntil = (work: Promise<unknown>) => void this.#background.push(work);
+
+  menu(isolate = 0): Promise<string> {
+    return this.cached(this.#inner, "menu", isolate, async () => {
+      const { dish } = this;
+      this.menuLoads++;
+      await this.duringLoad();
+      return dish;
+    });
+  }
+
+  /** Loads and stores a page that has never been stored, so the caller gets what its loader makes. */
+  page(through: Through, name: string, isolate = 0): Promise<string> {
+    return this.cached(through, name, isolate, () => this.menu(isolate));
+  }
+
+  async cached(through: Through, name: string, isolate: number, load: () => Promise<string>): Promise<string> {
+    const [halo, url] = [this.client(isolate), `https://site.test/${name}`];
+    const options = { ...LIFETIME, waitUntil: this.hasWaitUntil ? this.waitUntil : undefined };
+    if (through === "getOrSet") return await halo.getOrSet(name, load, options);
+    const fetch = async () => new Response(await load());
+    if (through === "cache.fetch") return await (await httpCache(halo).fetch(url, { ...options, fetch })).text();
+    return await (await new Hono().get("*", cache({ halo, ...LIFETIME }), fetch).request(url)).text();
+  }
+
+  async settle(): Promise<void> {
+    while (this.#background.length > 0) await this.cluster.time.until(Promise.all(this.#background.splice(0)));
+  }
+
+  /** Stores the menu and reads it into the near cache. Then changes the dish, and purges from another isolate. */
+  async changeDish(soft = true): Promise<void> {
+    for (let call = 0; call < 2; call++) await this.menu().then(() => this.settle());
+    this.dish = "salad";
+    this.menuLoads = 0;
+    await this.client(99).purge({ tags: ["menu"], soft });
+  }
+
+  async timed<T>(work: () => Promise<T>): Promise<{ value: T; ms: number }> {
+    const startMs = this.cluster.time.nowMs;
+    return { value: await work(), ms: this.cluster.time.nowMs - startMs };
+  }
+}
+
+function withSite(inner: Through, work: (site: Site) => Promise<void>): Promise<void> {
+  return withCluster(SETTINGS, (cluster) => work(new Site(cluster, inner)));
+}
+
+describe.each(OUTERS.flatMap((outer) => INNERS.map((inner) => [inner, outer] as const)))(
+  "%s inside %s",
+  (inner, outer) => {
+    const halfMs = (outer === "getOrSet" ? LEASE_MS : LOAD_MS) / 2;
+
+    test.each(["soft", "hard"])("a stored page shows the new menu after a %s purge", (kind) =>
+      withSite(inner, async (site) => {
+        await site.page(outer, "home").then(() => site.settle());
+        await site.changeDish(kind === "soft");
+        // The near cache still has the old menu, within its bound.
+        expect(await site.page(outer, "other")).toBe("salad");
+        await site.cluster.time.pass(5_500);
+        await site.page(outer, "home").then(() => site.settle());
+        expect([await site.page(outer, "home"), site.menuLoads]).toEqual(["salad", 1]);
+      }),
+    );
+
+    test("pages that are rendered together wait for one load of the menu", () =>
+      withSite(inner, async (site) => {
+        await site.changeDish();
+        site.duringLoad = () => site.cluster.time.pass(2_000);
+        const pages = await Promise.all(Array.from({ length: 30 }, (_, at) => site.page(outer, `page-${at}`, at % 5)));
+        expect([new Set(pages), site.menuLoads]).toEqual([new Set(["salad"]), 1]);
+      }));
+
+    test.each([true, false])(
+      "a hanging loader costs each page half of its time, and fails none (waitUntil: %s)",
+      (hasWaitUntil) =>
+        withSite(inner, async (site) => {
+          await site.changeDish();
+          site.hasWaitUntil = hasWaitUntil;
+          site.duringLoad = () => new Promise(() => {});
+          const pages = await Promise.all([0, 1].map((at) => site.timed(() => site.page(outer, `page-${at}`, at))));
+          // The menu's own lease may end before that, and its holder then has the stale value.
+          const holderMs = inner === "getOrSet" ? Math.min(halfMs, LEASE_MS) : halfMs;
+          for (const { value, ms } of pages) {
+            expect(value).toBe("soup");
+            expect(ms).toBeGreaterThanOrEqual(holderMs);
+            expect(ms).toBeLessThan(halfMs + 500);
+          }
+        }),
+    );
+
+    test("a failed loader leaves the stale value, and during the backoff no page waits", () =>
+      withSite(inner, async (site) => {
+        await site.changeDish();
+        site.duringLoad = () => Promise.reject(new Error("the database is down"));
+        for (const name of ["a", "b", "c"]) {
+          const { value, ms } = await site.timed(() => site.page(outer, name));
+          expect([value, ms < 500]).toEqual(["soup", true]);
+          await site.settle();
+        }
+        expect(site.menuLoads).toBe(inner === "getOrSet" ? 2 : 1);
+      }));
+  },
+);
+
+describe.each(INNERS)("%s", (inner) => {
+  test("outside a load still returns the stale value at once, and from the near cache", () =>
+    withSite(inner, async (site) => {
+      await site.changeDish();
+      expect([await site.menu(), site.menuLoads]).toEqual(["soup", 0]);
+      await site.cluster.time.pass(5_500);
+      expect([await site.menu(), site.menuLoads]).toEqual(["soup", 1]);
+    }));
+
+  test("inside a load waits for a refresh that an ordinary caller has begun, and counts as one read", () =>
+    withSite(inner, async (site) => {
+      await site.changeDish();
+      site.duringLoad = () => site.cluster.time.pass(3_000);
+      expect(await site.menu(1)).toBe("soup");
+      const counted: (string | null)[] = [];
+      const fetch = (url: string, init: RequestInit) => {
+        counted.push(new Headers(init.headers).get("Halo-Count"));
+        return site.cluster.deployment.fetch(url, init);
+      };
+      const halo = new Halo({ url: ORIGIN, token: TOKEN, fetch });
+      const menu = async () =>
+        inner === "getOrSet"
+          ? await halo.getOrSet("menu", () => "own load")
+          : await (await httpCache(halo).fetch("https://site.test/menu")).text();
+      expect([await site.cached("getOrSet", "home", 0, menu), site.menuLoads]).toEqual(["salad", 1]);
+      expect(counted.length).toBeGreaterThan(3);
+      expect(counted.filter((label) => label !== "none")).toHaveLength(1);
+    }));
+
+  test("inside a load waits for a value that is only within stale-if-error", () =>
+    withSite(inner, async (site) => {
+      const [halo, { time }] = [site.client(), site.cluster];
+      const options = { ttlMs: 1_000, staleIfErrorMs: 600_000, waitUntil: site.waitUntil };
+      const load = () => time.pass(++site.menuLoads > 1 ? 3_000 : 0).then(() => site.dish);
+      const fetch = async () => new Response(await load());
+      const menu = async () =>
+        inner === "getOrSet"
+          ? await halo.getOrSet("menu", load, { ...options, ttlMs: site.menuLoads > 0 ? 60_000 : 1_000 })
+          : await (
+              await httpCache(halo).fetch("https://site.test/menu", {
+                ...options,
+                ttlMs: site.menuLoads > 0 ? 60_000 : 1_000,
+                fetch,
+              })
+            ).text();
+      await menu().then(() => site.settle());
+      await time.pass(3_000);
+      site.dish = "salad";
+      const pages = await Promise.all(["a", "b"].map((name) => site.cached("getOrSet", name, 0, menu)));
+      expect([pages, site.menuLoads]).toEqual([["salad", "salad"], 2]);
+    }));
+
+  test.each(["missing", "stale"])("never waits for the lease of a load that encloses it, if the value is %s", (state) =>
+    withSite(inner, async (site) => {
+      if (state === "stale") await site.changeDish();
+      site.hasWaitUntil = false;
+      // Another load lies between the two, and the inner call has another client.
+      const load = () => site.cached("getOrSet", "between", 1, () => site.menu(2));
+      const { value, ms } = await site.timed(() => site.cached(inner, "menu", 1, load));
+      expect([value, ms < 2_000]).toEqual([site.dish, true]);
+      // The inner call has not revoked the lease, so the outer value is stored.
+      expect([await site.menu(3), site.menuLoads]).toEqual([site.dish, 1]);
+    }),
+  );
+
+  test("waits for the holder of the enclosing key in another namespace", () =>
+    withSite(inner, async (site) => {
+      await site.changeDish();
+      site.duringLoad = () => site.cluster.time.pass(2_000);
+      await site.menu(1);
+      const [other, options] = [site.cluster.deployment.client({ namespace: "pages" }), { ttlMs: 60_000 }];
+      const fetch = async () => new Response(await site.menu());
+      const page =
+        inner === "getOrSet"
+          ? await other.getOrSet("menu", () => site.menu(), options)
+          : await (await httpCache(other).fetch("https://site.test/menu", { ...options, fetch })).text();
+      expect([page, site.menuLoads]).toEqual(["salad", 1]);
+    }));
+});
+
+describe("the context of a load", () => {
+  const withStaleMenu = (work: (site: Site) => Promise<void>) =>
+    withSite("getOrSet", async (site) => {
+      await site.changeDish();
+      await work(site);
+    });
+  const app = (site: Site) => new Hono().use(cache({ halo: site.client(), ...LIFETIME }));
+  const textOf = async (response: Response | Promise<Response>) => await (await response).text();
+
+  test.each(OUTERS)("ends when the load of %s has ended", (outer) =>
+    withStaleMenu(async (site) => {
+      const gate = Promise.withResolvers<void>();
+      let later: Promise<string> | undefined;
+      await site.cached(outer, "home", 0, async () => {
+        later = gate.promise.then(() => site.menu());
+        return "page";
+      });
+      gate.resolve();
+      expect(await later).toBe("soup");
+    }),
+  );
+
+  test("lasts until a streamed body is recorded", () =>
+    withStaleMenu(async (site) => {
+      const parts = [async () => "today: ", () => site.cluster.time.pass(500).then(() => ""), () => site.menu()];
+      const pull = async (controller: ReadableStreamDefaultController<Uint8Array>) => {
+        const part = parts.shift();
+        if (part === undefined) controller.close();
+        else controller.enqueue(new TextEncoder().encode(await part()));
+      };
+      const streaming = app(site).get("*", () => new Response(new ReadableStream({ pull }, { highWaterMark: 0 })));
+      expect(await textOf(streaming.request("https://site.test/"))).toBe("today: salad");
+    }));
+
+  test("is not started by a request that bypasses the cache", () =>
+    withStaleMenu(async (site) => {
+      const page = app(site).get("*", async (c) => c.text(await site.menu()));
+      expect(await textOf(page.request("https://site.test/", { headers: { Cookie: "user=7" } }))).toBe("soup");
+    }));
+
+  test.each([
+    ["starts none", false, "soup"],
+    ["inherits one", true, "salad"],
+  ])("a load without a lease %s", (_, isEnclosed, expected) =>
+    withStaleMenu(async (site) => {
+      const started = Promise.withResolvers<void>();
+      const holder = site.client(1).getOrSet("held", () => {
+        started.resolve();
+        return site.cluster.time.pass(5_000);
+      });
+      await site.cluster.time.until(started.promise);
+      const unleased = () => site.client().getOrSet("held", () => site.menu(), { waitMs: 0 });
+      expect(await (isEnclosed ? site.cached("getOrSet", "home", 0, unleased) : unleased())).toBe(expected);
+      await holder;
+    }),
+  );
+
+  test("limits a call by the enclosing load that has the least time left", () =>
+    withStaleMenu(async (site) => {
+      site.duringLoad = () => new Promise(() => {});
+      const [halo, long] = [site.client(), { leaseMs: 60_000 }];
+      const page = () =>
+        halo.getOrSet("home", () => halo.getOrSet("header", () => site.menu(), long), { leaseMs: 2_000 });
+      expect(await page()).toBe("soup");
+    }));
+
+  test("changes neither plain reads nor the fills of adapters", () =>
+    withStaleMenu(async (site) => {
+      const halo = site.client();
+      const reads = async () => {
+        const options: GetOrSetOptions = { waitUntil: site.waitUntil };
+        return [await halo.get("menu"), await new OwnClient(halo).getOrSet("menu", () => "salad", options)];
+      };
+      expect(await halo.getOrSet("home", reads)).toEqual(["soup", "soup"]);
+    }));
+
+  test("leaves the stale value to an inner loader that skips, as a refresh in the background would", () =>
+    withStaleMenu(async (site) => {
+      const menu = () => site.client().getOrSet("menu", ({ skip }) => skip(), { waitUntil: site.waitUntil });
+      expect(await site.client().getOrSet("home", menu)).toBe("soup");
+    }));
+});
+
+test.each([
+  ["an error", () => new Response("down", { status: 503 }), "origin-error"],
+  [
+    "a broken body",
+    () => new Response(new ReadableStream({ pull: (body) => body.error(new Error("reset")) })),
+    "origin-error",
+  ],
+  ["a body that never ends", () => new Response(new ReadableStream()), "origin-slow"],
+])("an inner cache.fetch gets the stale response in place of %s", (_, fetch, detail) =>
+  withSite("cache.fetch", async (site) => {
+    await site.changeDish();
+    const menu = async () => {
+      const options = { ...LIFETIME, waitUntil: site.waitUntil, fetch };
+      const response = await httpCache(site.client()).fetch("https://site.test/menu", options);
+      return `${await response.text()}, ${response.headers.get("Cache-Status")?.replace(/.*detail=/, "")}`;
+    };
+    expect(await site.cached("getOrSet", "home", 0, menu)).toBe(`soup, ${detail}`);
+  }),
+);
+
+describe("a refresh stores the options that its call was given", () => {
+  test.each(INNERS)("the tags of %s", (through) =>
+    withSite(through, async (site) => {
+      await site.changeDish();
+      const [halo, tags] = [site.client(1), ["first"]];
+      const options = { ...LIFETIME, tags, waitUntil: site.waitUntil };
+      const load = () => site.cluster.time.pass(200).then(() => "salad");
+      const fetch = async () => new Response(await load());
+      if (through === "getOrSet") await halo.getOrSet("menu", load, options);
+      else await httpCache(halo).fetch("https://site.test/menu", { ...options, fetch });
+      tags[0] = "second";
+      await site.settle();
+      expect(await halo.count()).toBe(1);
+      await halo.purge({ tags: ["first"] });
+      expect(await halo.count()).toBe(0);
+    }),
+  );
+
+  test("a date, and the tags of setOptions", () =>
+    withSite("getOrSet", async (site) => {
+      await site.changeDish();
+      const [halo, tags, expiresAt] = [site.client(1), ["first"], new Date(Date.now() + 60_000)];
+      await halo.getOrSet(
+        "menu",
+        ({ setOptions }) => {
+          setOptions({ tags });
+          return site.cluster.time.pass(200).then(() => "salad");
+        },
+        { expiresAt, waitUntil: site.waitUntil },
+      );
+      tags[0] = "second";
+      expiresAt.setTime(0);
+      await site.settle();
+      expect(await halo.getEntry("menu", { consistency: "strong" })).toMatchObject({ value: "salad", tags: ["first"] });
+    }));
+});
