@@ -30,6 +30,23 @@ export function neededFlags(date: unknown): readonly string[] | undefined {
   return NEEDED_FLAGS.filter(([, since]) => date < since).map(([flag]) => flag);
 }
 
+/** From this date on, `process.getBuiltinModule` needs no flag. The client gets `AsyncLocalStorage` from it. */
+const NODE_DEFAULT_SINCE = "2026-08-04";
+/** From this date on, `nodejs_compat` includes `nodejs_compat_v2`, which provides that function. */
+const NODE_V2_SINCE = "2024-09-23";
+
+/** Returns the flags with which the client has `AsyncLocalStorage`. Undefined: it has that with the given ones. */
+export function flagsForNestedLoads(date: string, flags: readonly string[]): readonly string[] | undefined {
+  const hasModules = (given: readonly string[]) =>
+    given.includes("nodejs_compat_v2") ||
+    (!given.includes("no_nodejs_compat_v2") &&
+      (date >= NODE_DEFAULT_SINCE || (date >= NODE_V2_SINCE && given.includes("nodejs_compat"))));
+  if (hasModules(flags)) return undefined;
+  const kept = flags.filter((flag) => flag !== "no_nodejs_compat" && flag !== "no_nodejs_compat_v2");
+  const added = date >= NODE_V2_SINCE ? ["nodejs_compat"] : ["nodejs_compat", "nodejs_compat_v2"];
+  return hasModules(kept) ? kept : [...new Set([...kept, ...added])];
+}
+
 /** The ways to correct a compatibility date that is too early. Each changes only the given environment. */
 export interface DateRemedies {
   /** What is wrong: a sentence without its full stop. */
