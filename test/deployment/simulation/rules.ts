@@ -22,6 +22,7 @@ export const RULES = [
   "calm: a failure never replaces a usable page",
   "calm: a soft purge leaves each variant its windows",
   "calm: a variant is stored unless the origin has failed",
+  "calm: a stored page has the data of its last purge",
   "calm: a restored value is equal",
   "calm: dead data stays bounded",
   "a call succeeds without a disturbance",

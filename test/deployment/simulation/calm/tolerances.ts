@@ -22,6 +22,8 @@ export const SILENCE_MS = 1_500;
 export const IDLE_MS = 10_000;
 /** docs/use/caching.md: after this wait for a loader, a call returns the value within `staleIfErrorMs`. */
 export const STALE_WAIT_MS = 1_000;
+/** docs/reference/get-or-set.md: an inner call may use a stale value after half of the default `leaseMs`. */
+export const INNER_WAIT_MS = 5_000;
 /** docs/reference/get-or-set.md: the longest pause after failed loads. */
 export const BACKOFF_MS = 10_000;
 /** docs/reference/get-or-set.md: the longest pause between two requests of an isolate for a stale value's lease. */

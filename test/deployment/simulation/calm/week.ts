@@ -8,6 +8,7 @@ import type { World } from "../world.ts";
 import { runJob } from "./job.ts";
 import { LoadRules } from "./load-rules.ts";
 import { fill, readStored, SLOW_LOAD_MS } from "./loads.ts";
+import { NestedPage } from "./nested.ts";
 import { read } from "./reads.ts";
 import { exportAndRestore } from "./restore.ts";
 import { type Key, LEVELS, Site } from "./site.ts";
@@ -17,6 +18,7 @@ import { purge, remove, set, touch } from "./writes.ts";
 const PHASES = 9;
 const SCENES = 12;
 const VARIANT_SCENES = 8;
+const NESTED_SCENES = 3;
 /** Groups stay awake, become quiescent, hibernate, or start cold. */
 const PAUSES_MS = [300, 1_000, 6_000, 6_000, 40_000, 240_000, HOUR_MS, 36 * HOUR_MS];
 /** When the later calls of a scene with slow loads start: after a hibernation, and before the first load ends. */
@@ -47,6 +49,7 @@ export class Week {
         await exportAndRestore(this.#site, () => (random.chance(0.5) ? this.#phase() : this.#pause()));
       }
       if (phase % 3 === 0) await this.#browse(phase);
+      if (phase % 4 === 1) await this.#nest(phase);
     }
     // Megabytes are slow to simulate, so only some weeks have the job.
     if (this.#site.random.chance(1 / 3)) await runJob(this.#site);
@@ -79,6 +82,15 @@ export class Week {
   async #browse(phase: number): Promise<void> {
     const page = new VariedPage(this.#site, `variants-${phase}`);
     for (let scene = 0; scene < VARIANT_SCENES; scene++) {
+      await page.scene();
+      await this.#pause();
+    }
+  }
+
+  /** Visitors request a new page that is built from other cached values. */
+  async #nest(phase: number): Promise<void> {
+    const page = new NestedPage(this.#site, `nested-${phase}`);
+    for (let scene = 0; scene < NESTED_SCENES; scene++) {
       await page.scene();
       await this.#pause();
     }
