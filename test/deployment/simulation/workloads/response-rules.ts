@@ -1,6 +1,7 @@
 // The rules of the response cache for one page (docs/use/responses.md).
 
 import type { ResponsePolicy } from "../../../../common/http/response-policy.ts";
+import { FIXED_ADDRESS } from "../../../../worker/proxy/forwarded.ts";
 import { type Call, failureOf } from "../call.ts";
 import type { Visit } from "../visit.ts";
 import type { World } from "../world.ts";
@@ -148,6 +149,8 @@ export class PageHistory {
     const isPersonal = (fetch.headers.cookie && !ignoreHeaders) || (request.headers.has("authorization") && !isPublic);
     if (this.#isPrivate || isPersonal || forbidsReuse(fetch)) this.#report(fetch, "response was not to be reused");
     if (fetch.headers["cache-control"] === "max-age=0" && isHit(fetch)) this.#report(fetch, "reload is a hit");
+    if (this.#front === "proxy" && request.headers.get("x-forwarded-for") !== FIXED_ADDRESS)
+      this.#report(fetch, "response to a visitor's own address is reused");
     // The origin has seen either this visitor's value or, of an ignored header or parameter, none.
     const isIgnored = {
       cookie: true,

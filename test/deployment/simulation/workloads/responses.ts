@@ -17,6 +17,8 @@ import { type Fetch, type Front, PageHistory, PROXY_BOUND_MS, type Reply, type S
 import type { Workload } from "./workload.ts";
 
 const PROXY_HOST = "www.test";
+/** With an address of the visitor's own, the proxy repeats a request that gets 429. */
+const VISITOR_ADDRESS = "203.0.113.9";
 const POLICY: OptionTable<ResponsePolicy> = {
   ttlMs: [3_000, 60_000],
   staleWhileRevalidateMs: [20_000],
@@ -206,6 +208,7 @@ class Responses implements Workload {
   ): Promise<Reply> {
     const site = this.#front === "proxy" ? `https://${PROXY_HOST}` : SITE;
     const request = Object.assign(new Request(site + path, init), { cf: locationOf(home) });
+    if (this.#front === "proxy") request.headers.set("cf-connecting-ip", VISITOR_ADDRESS);
     const response = await this.#respond(visit, request, hasWaitUntil).finally(() => {
       if (sent !== undefined) sent.hasReturned = true;
     });
