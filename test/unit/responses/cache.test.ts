@@ -2,6 +2,8 @@
 
 import { expect, test } from "vitest";
 import { httpCache } from "../../../client/adapters/http.ts";
+import { Halo } from "../../../client/index.ts";
+import type { HaloRequest } from "../../../client/wire/transport.ts";
 import { createTestHalo } from "../../../testing/index.ts";
 import { connect } from "../client/connect.ts";
 import { PAGE, stopDate } from "./site.ts";
@@ -68,4 +70,22 @@ test("what is private or invalid is not stored", async () => {
   await expect(cache.put(new Request(PAGE, { method: "POST" }), new Response())).rejects.toThrow(TypeError);
   await expect(cache.put("ftp://site.test/", new Response())).rejects.toThrow(TypeError);
   expect(await cache.match(PAGE)).toBeUndefined();
+});
+
+test("race: a put of the first variant does not bring back the variants that a delete has just removed", async () => {
+  const halo = createTestHalo();
+  const inLanguage = (language: string) => new Request(PAGE, { headers: { "Accept-Language": language } });
+  const put = (client: Halo, language: string) =>
+    httpCache(client).put(inLanguage(language), new Response(language, { headers: { Vary: "Accept-Language" } }));
+  await put(halo, "en");
+  await put(halo, "de");
+  const deleted: boolean[] = [];
+  async function request(sent: HaloRequest) {
+    if (sent.method === "PUT" && deleted.length === 0)
+      deleted.push(await httpCache(halo).delete(PAGE, { ignoreVary: true }));
+    return await halo.binding.request(sent);
+  }
+  await put(new Halo({ binding: { request } }), "en");
+  expect([deleted, await httpCache(halo).match(inLanguage("de"))]).toEqual([[true], undefined]);
+  expect(await (await httpCache(halo).match(inLanguage("en")))?.text()).toBe("en");
 });
