@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import { Deployment, ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { withCluster } from "../support/platform/fixture.ts";
 import { Infrastructure } from "../support/platform/infrastructure.ts";
+import { bearer, OTHER_SIGNING_KEY, SIGNING_KEY, signed } from "../unit/worker/access/tokens.ts";
 
 const ONE = { HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_STANDBY: "off" };
 const KEEP = { keepsIsolates: true };
@@ -19,6 +20,16 @@ test("a replaced token is refused, and a corrected setting opens the edge again"
     expect(deployment.log.splice(0)).toContainEqual(expect.stringContaining("invalid_configuration"));
     deployment.deploy({ HALO_PLAN: "paid" }, KEEP);
     expect([await statusOf(TOKEN), await statusOf(next)]).toEqual([401, 200]);
+  }));
+
+test("a signed token ends with its key, also in an isolate that has verified it before", () =>
+  withCluster({ ...ONE, HALO_SIGNING_KEY: SIGNING_KEY }, async ({ deployment }) => {
+    const expirySeconds = Math.floor(Date.now() / 1_000) + 3_600;
+    const headers = bearer(await signed({ scope: "read" }, expirySeconds));
+    const status = async () => (await deployment.fetch(`${ORIGIN}/v1/whoami`, { headers })).status;
+    expect(await status()).toBe(200);
+    deployment.deploy({ HALO_SIGNING_KEY: OTHER_SIGNING_KEY }, KEEP);
+    expect(await status()).toBe(401);
   }));
 
 test.for(["embedded", "entrypoint"])("a client at module scope follows a recovery (%s)", (kind) =>

@@ -152,14 +152,25 @@ describe("a late peer", () => {
     expect([prompt.started.length, prompt.results, late.results]).toEqual([OPEN_CALLS_MAX, ["failed"], ["failed"]]);
   });
 
-  test("is not one that is far away, nor one that has answered after lost calls", async () => {
+  test("is not one that is far away", async () => {
     const { clock, started, call } = peers();
-    call(3);
+    call(1);
     clock.nowMs = 3 * LATE_MS;
-    started[2]?.answer();
+    started[0]?.answer();
     await settle();
     for (let at = 0; at < 3; at++, clock.nowMs += LATE_MS) call(2);
-    expect(started).toHaveLength(9);
+    expect(started).toHaveLength(7);
+  });
+
+  test("is not one that has answered after lost calls", async () => {
+    const { clock, started, call } = peers();
+    call(LATE_CALLS_MAX + 1);
+    started.at(-1)?.answer();
+    await settle();
+    // If the lost calls still counted, the peer would be late by now.
+    clock.nowMs = LATE_MS;
+    call(3);
+    expect(started).toHaveLength(LATE_CALLS_MAX + 4);
   });
 });
 
