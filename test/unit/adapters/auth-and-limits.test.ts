@@ -148,6 +148,15 @@ describe("the store of hono-rate-limiter", () => {
     expect(await store.increment("ada")).toMatchObject({ totalHits: 1 });
   });
 
+  test("race: refunds that arrive in the next window do not take its counter below zero", async () => {
+    const store = storeOf({ windowMs: 365 * DAY_MS });
+    await Promise.all([store.increment("ada"), store.increment("ada")]);
+    pass(365 * DAY_MS);
+    await store.increment("ada");
+    await Promise.all([store.decrement("ada"), store.decrement("ada")]);
+    expect(await store.increment("ada")).toMatchObject({ totalHits: 1 });
+  });
+
   test("separates prefixes, and sends no key", async () => {
     await storeOf({}, "a").increment("secret");
     expect(await storeOf({}, "b").get("secret")).toBeUndefined();

@@ -34,9 +34,10 @@ test.for([true, false])("a large body is stored only at its second request; leng
   const { app, port } = setUp({ HALO_ORIGIN });
   const written: string[] = [];
   port.onFill = () => ({ ...readOk(from(0)), fill: { state: "granted", token: 1, untilMs: 35_000 } }) as never;
-  port.onWrite = (_, { mutation: { kind, key } }) => {
-    const isRepeated = key.endsWith(" requested") && written.includes("put");
-    written.push(kind);
+  port.onWrite = (_, { mutation }) => {
+    const isMarker = mutation.kind === "put" && mutation.key.endsWith(" requested") && mutation.ifNoneMatch === "any";
+    const isRepeated = isMarker && written.includes("put");
+    written.push(mutation.kind);
     if (!isRepeated) return stored(from(0));
     return { status: "ok", outcome: { kind: "precondition_failed", version: 1 }, from: from(0), clockMs: 5_000 };
   };

@@ -1,7 +1,7 @@
 // The sweep over a scripted cluster: what it records, and when it replaces a replica.
 
 import fc from "fast-check";
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import type { Decision } from "../../../durable/wire/decision-log.ts";
 import type { HealthCheckRecord } from "../../../durable/wire/health-protocol.ts";
 import type { ReplicaStatus } from "../../../durable/wire/protocol.ts";
@@ -319,6 +319,13 @@ describe("replacement", () => {
       return replace(...args);
     };
     expect((await cluster.healthCheck()).replaced).toHaveLength(1);
+  });
+
+  test("race: of an unreachable replica is conditional on its silence, because it may answer again", async () => {
+    const cluster = await withLosses(1);
+    const replace = vi.spyOn(cluster, "replace");
+    await cluster.healthCheck();
+    expect(replace).toHaveBeenCalledExactlyOnceWith(expect.anything(), 0, { onlyIfUnreachable: true });
   });
 
   test("does not happen if the health check's own calls to the witnesses fail, and these are not blamed", async () => {
