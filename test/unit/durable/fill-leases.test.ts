@@ -213,6 +213,9 @@ describe.each<[string, (fillToken: number) => KeyMutation]>([
 
   test("may be refused for colliding keys whose writes the leader has only proposed", () => {
     expect(end(COLLISIONS)).toBe("fill_refused");
+    // The edge then releases the lease. After an `unstored` load, the waiting callers would all load together.
+    rights.admit({ ...releaseFill("a", token), result: "unstored" }, START_MS);
+    expect(rights.streakOf("a", START_MS)?.result).not.toBe("unstored");
   });
 });
 
