@@ -198,6 +198,75 @@ describe.each(INNERS)("%s", (inner) => {
       expect([pages, site.menuLoads]).toEqual([["salad", "salad"], 2]);
     }));
 
+  test("inside a load keeps to half of its time with such a value too, whatever waitMs says", () =>
+    withSite(inner, async (site) => {
+      const [halo, { time }] = [site.client(), site.cluster];
+      const options = { ttlMs: 1_000, staleIfErrorMs: 600_000, waitUntil: site.waitUntil };
+      const load = () => time.pass(++site.menuLoads > 1 ? 5_000 : 0).then(() => site.dish);
+      const fetch = async () => new Response(await load());
+      const menu = async () =>
+        inner === "getOrSet"
+          ? await halo.getOrSet("menu", load, { ...options, waitMs: 60_000 })
+          : await (await httpCache(halo).fetch("https://site.test/menu", { ...options, fetch })).text();
+      await menu().then(() => site.settle());
+      await time.pass(3_000);
+      const pages = await Promise.all(["a", "b"].map((name) => halo.getOrSet(name, menu, { leaseMs: 900 })));
+      expect([pages, site.menuLoads]).toEqual([["soup", "soup"], 2]);
+    }));
+
+  /** Reads the stored menu with other options. Its source takes `ms`. */
+  const slowMenu = async (site: Site, ms: number, options: { signal?: AbortSignal; leaseMs?: number }, isolate = 0) => {
+    const [halo, { waitUntil }, { signal }] = [site.client(isolate), site, options];
+    const load = () => site.cluster.time.pass(ms).then(() => site.dish);
+    if (inner === "getOrSet") return await halo.getOrSet("menu", load, { ...LIFETIME, ...options, waitUntil });
+    const init = { ...LIFETIME, waitUntil, ...(signal && { signal }), fetch: async () => new Response(await load()) };
+    return await (await httpCache(halo).fetch("https://site.test/menu", init)).text();
+  };
+
+  test.each(["TimeoutError", "AbortError"])(
+    "inside a load returns the stale value after a signal's %s only if that is a timeout",
+    (name) =>
+      withSite(inner, async (site) => {
+        await site.changeDish();
+        const controller = new AbortController();
+        site.cluster.time.after(2_000, () => controller.abort(new DOMException("ended", name)));
+        // One call refreshes, and the other waits for it.
+        const menu = () => slowMenu(site, 4_000, { signal: controller.signal });
+        const pages = ["a", "b"].map((page) => site.cached("getOrSet", page, 0, menu).catch((error) => error.name));
+        const expected = name === "TimeoutError" ? "soup" : name;
+        expect(await Promise.all(pages)).toEqual([expected, expected]);
+      }),
+  );
+
+  test("race: the stale window ends while an inner call waits for a slow holder", () =>
+    withSite(inner, async (site) => {
+      await site.changeDish();
+      await site.cluster.time.pass(LIFETIME.staleWhileRevalidateMs - 3_000);
+      expect(await slowMenu(site, 15_000, { leaseMs: 30_000 }, 1)).toBe("soup");
+      expect(await site.page("getOrSet", "home")).toBe("soup");
+    }));
+
+  test("race: a hard purge removes the value while an inner call waits for a slow holder", () =>
+    withSite(inner, async (site) => {
+      await site.changeDish();
+      expect(await slowMenu(site, 9_000, {}, 1)).toBe("soup");
+      const purged = site.cluster.time.pass(1_000).then(() => site.client(99).purge({ tags: ["menu"] }));
+      site.duringLoad = () => site.cluster.time.pass(2_000);
+      const [pages] = await Promise.all([Promise.all(["a", "b"].map((name) => site.page("getOrSet", name))), purged]);
+      expect([pages, site.menuLoads]).toEqual([["salad", "salad"], 1]);
+    }));
+
+  test("gives the calls of its own refresh their full time, however little the page has left", () =>
+    withSite("getOrSet", async (site) => {
+      const header = () => site.cached(inner, "header", 0, () => site.menu());
+      await header().then(() => site.settle());
+      await site.changeDish();
+      site.duringLoad = () => site.cluster.time.pass(1_500);
+      expect(await site.client().getOrSet("home", header, { leaseMs: 2_000 })).toBe("soup");
+      await site.settle();
+      expect(await site.cached(inner, "header", 1, async () => "another load")).toBe("salad");
+    }));
+
   test.each(["missing", "stale"])("never waits for the lease of a load that encloses it, if the value is %s", (state) =>
     withSite(inner, async (site) => {
       if (state === "stale") await site.changeDish();
@@ -290,6 +359,21 @@ describe("the context of a load", () => {
       const page = () =>
         halo.getOrSet("home", () => halo.getOrSet("header", () => site.menu(), long), { leaseMs: 2_000 });
       expect(await page()).toBe("soup");
+    }));
+
+  test("limits a call by the deadline of an enclosing load without a lease", () =>
+    withStaleMenu(async (site) => {
+      site.duringLoad = () => new Promise(() => {});
+      const started = Promise.withResolvers<void>();
+      const hold = () => {
+        started.resolve();
+        return site.cluster.time.pass(9_000);
+      };
+      const holder = site.client(1).getOrSet("header", hold);
+      await site.cluster.time.until(started.promise);
+      const header = () => site.client().getOrSet("header", () => site.menu(), { waitMs: 0, leaseMs: 2_000 });
+      expect(await site.cached("the middleware", "home", 0, header)).toBe("soup");
+      await holder;
     }));
 
   test("changes neither plain reads nor the fills of adapters", () =>
