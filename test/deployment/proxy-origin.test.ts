@@ -69,6 +69,21 @@ describe("the address that the origin gets", () => {
       for (const address of [ADA, BOB, ADA]) expect((await visit("/", address)).body).toBe(address);
     }));
 
+  test("spares an office the login that the origin asks of outsiders", () =>
+    withCluster(PROXY, async (cluster) => {
+      const { visit } = await proxyTo(cluster, (request) =>
+        addressOf(request) === ADA ? new Response("plans", { headers: FRESH }) : new Response("", { status: 401 }),
+      );
+      for (const address of [ADA, ADA, ADA, BOB, BOB])
+        expect((await visit("/", address)).status).toBe(address === ADA ? 200 : 401);
+    }));
+
+  test("is not asked again after a 429 if it was the visitor's", () =>
+    withCluster(withRule({ trustHeaders: ["X-Forwarded-For", "X-Real-IP"] }), async (cluster) => {
+      const { visit, addresses } = await proxyTo(cluster, () => new Response("", { status: 429 }));
+      expect([(await visit("/", ADA, { "CF-Ray": "1" })).status, addresses()]).toEqual([429, [ADA]]);
+    }));
+
   test("lets no outsider get a file for an office, even after visits from there", () =>
     withCluster(PROXY, async (cluster) => {
       const { visit } = await proxyTo(cluster, (request) =>

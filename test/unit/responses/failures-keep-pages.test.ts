@@ -66,6 +66,16 @@ test.for([...FAILURES, ["no answer", () => down], ["a 521", () => answer(521)]] 
   },
 );
 
+test.for<[string, (site: Site) => Response]>([
+  ["its body breaks", () => new Response(new ReadableStream({ pull: down }), { headers: FRESH })],
+  ["Halo refuses it", refusedBy],
+])("a cacheable 410 withdraws the page even if %s", async ([, responseOf]) => {
+  const site = await staleSite();
+  await visitWith(site, () => new Response(responseOf(site).body, { status: 410, headers: FRESH }));
+  site.halo.faults.clear();
+  expect((await visitWith(site, answer(521)))?.status).toBe(521);
+});
+
 test("a later variant covers an outage after a 502 too", async () => {
   const site = await staleSite();
   site.skip(3_000);
