@@ -22,9 +22,9 @@ test("race: a value of a batch is refused if its key was deleted after its fill 
   expect(await halo.get("k", text)).toBeUndefined();
 });
 
-test("race: a late duplicate of a purge of keys leaves a later value alone", async () => {
+test.for(["keys", "prefixes"])("race: a late duplicate of a purge of %s leaves a later value alone", async (kind) => {
   const halo = createTestHalo();
-  const [headers, body] = [{ ...JSON_TYPE, "Idempotency-Key": "once" }, JSON.stringify({ keys: ["k"] })];
+  const [headers, body] = [{ ...JSON_TYPE, "Idempotency-Key": "once" }, JSON.stringify({ [kind]: ["k"] })];
   const purge = () => halo.binding.request({ method: "POST", path: "/v1/purge", headers, body: utf8(body) });
   await halo.set("k", "old");
   await purge();
