@@ -23,6 +23,8 @@ export const RULES = [
   "calm: a soft purge leaves each variant its windows",
   "calm: a variant is stored unless the origin has failed",
   "calm: a stored page has the data of its last purge",
+  "calm: a page is not older than its last edit",
+  "calm: a video is cached again after an error",
   "calm: a restored value is equal",
   "calm: dead data stays bounded",
   "a call succeeds without a disturbance",

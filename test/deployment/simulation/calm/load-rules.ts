@@ -8,11 +8,14 @@ import {
   BACKOFF_MS,
   HTTP_ROUNDING_MS,
   IDLE_MS,
+  INDEX_MS,
+  LATE_EXPIRY_MS,
   LOAD_PASS_MS,
   MARKER_MS,
   PASS_MS,
   POPULAR,
   REFRESH_PAUSE_MS,
+  RETRY_MS,
   STALE_WAIT_MS,
 } from "./tolerances.ts";
 
@@ -27,6 +30,8 @@ export class LoadRules {
   readonly #site: Site;
   readonly #key: Key;
   #failedMs = 0;
+  /** The last failure that may have left a hit-for-pass marker. */
+  #markedMs = 0;
   #hasLastLoadFailed = false;
   /** The earlier weaker calls that have returned a stale value. */
   readonly #staleHits: Fill[] = [];
@@ -45,8 +50,9 @@ export class LoadRules {
     };
     const sinceFailureMs = span.startMs - this.#failedMs;
     const hadFailed = sinceFailureMs < BACKOFF_MS;
-    const passMs = this.#isPage ? PASS_MS + (this.#hasLastLoadFailed ? MARKER_MS : 0) : LOAD_PASS_MS;
-    const keepsLease = sinceFailureMs >= passMs && !this.#site.mayLoseLease(span);
+    const pauseMs = this.#isPage ? RETRY_MS + LATE_EXPIRY_MS : LOAD_PASS_MS;
+    const isMarked = span.startMs - this.#markedMs < PASS_MS + (this.#hasLastLoadFailed ? MARKER_MS : 0);
+    const keepsLease = sinceFailureMs >= pauseMs && !isMarked && !this.#site.mayLoseLease(span);
     const runs = fills
       .flatMap((fill) =>
         fill.loads.map((load) => ({ fill, load, hasLease: keepsLease && !this.#mayFallBack(fill, load) })),
@@ -58,10 +64,17 @@ export class LoadRules {
     if (fills.length > 1) this.#judgeLeases(runs, isFailing);
     if (!isFailing) this.#store(runs, stored);
     if (runs.length > 0) this.#hasLastLoadFailed = isFailing;
-    if (isFailing && runs.length > 0) this.#failedMs = span.endMs;
+    if (isFailing && runs.length > 0) this.#noteFailure(span);
     const hasFailed = isFailing || hadFailed || (this.#isPage && sinceFailureMs < PASS_MS);
     for (const fill of fills) this.#judgeResult(fill, hasFailed);
     this.#staleHits.push(...fills.filter((fill) => this.#isWeaker(fill) && fill.call.value?.isStale));
+  }
+
+  /** A failure leaves a marker only if no response is stored. */
+  #noteFailure(span: Span): void {
+    this.#failedMs = span.endMs;
+    const mayBeGone = (value: Value | undefined) => mayHide(value, Math.max(keptMs(value), INDEX_MS), span);
+    if (this.#isPage && this.#key.model.at(span.startMs).some(mayBeGone)) this.#markedMs = span.endMs;
   }
 
   /** This origin gives a response's load no reason for a second request. */

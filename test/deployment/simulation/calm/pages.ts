@@ -6,6 +6,11 @@ import { RELOADS } from "../http.ts";
 import type { Visit } from "../visit.ts";
 import type { Value } from "./model.ts";
 
+export const PAGE = "https://site.test/";
+export const PAGE_KEY = `halo:response:${PAGE}`;
+/** Headers that do not select a variant, except for the URL's first response. */
+export const BROWSERS: readonly Readonly<Record<string, string>>[] = [{}, { "sec-ch-ua": "Chromium" }, { dnt: "1" }];
+
 export interface Front {
   readonly isMiddleware: boolean;
   /** The visitor's `Cache-Control` and `Pragma`. They must change nothing, so no rule looks at them. */
@@ -14,10 +19,11 @@ export interface Front {
 
 interface PageRequest extends Front {
   readonly url: string;
+  readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly options: Lifetime & Pick<Value, "tags">;
   readonly passesWaitUntil: boolean;
-  origin(): Promise<Response>;
+  origin(request: Request): Promise<Response>;
 }
 
 export function drawFront(random: SeededRandom): Front {
@@ -26,16 +32,16 @@ export function drawFront(random: SeededRandom): Front {
 }
 
 export async function requestPage({ app, invocation }: Visit, halo: Halo, page: PageRequest): Promise<Response> {
-  const { url, headers, directives, options, origin } = page;
+  const { url, method = "GET", headers, directives, options, origin } = page;
   const { waitUntil } = invocation;
-  const request = new Request(url, { headers: { ...headers, ...directives } });
+  const request = new Request(url, { method, headers: { ...headers, ...directives } });
   if (!page.isMiddleware)
     return app
       .httpCache(halo)
       .fetch(request, { ...options, ...(page.passesWaitUntil && { waitUntil }), fetch: origin });
   return await new app.Hono()
     .use(app.honoCache({ ...options, halo }))
-    .get("*", origin)
+    .all("*", ({ req }) => origin(req.raw))
     .fetch(request, {}, page.passesWaitUntil ? { waitUntil, passThroughOnException() {}, props: {} } : undefined);
 }
 

@@ -42,6 +42,8 @@ export const RETRY_MS = 5_000;
 export const IF_DOWN_MS = 3_600_000;
 /** docs/reference/http-cache.md: the first variant keeps the index of its URL for at least this long after it has become stale. */
 export const INDEX_MS = 3_600_000;
+/** docs/reference/http-cache.md: after an error, this many range requests reach the origin before one is a hit. */
+export const RANGE_LOADS_MAX = 3;
 /** docs/use/http/purge.md: after more soft purges of one scope, a stale window may end early. */
 export const SOFT_PURGES_MAX = 4;
 /** docs/reference/times.md: how long the parts of a large value stay for its readers. */

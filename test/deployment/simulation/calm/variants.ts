@@ -1,18 +1,15 @@
 // A page in two languages, judged by docs/reference/http-cache.md. Its visitors come one after another, and each has a
-// model of the response that the cache holds for it. Concurrent requests for one variant are left to load-rules.ts.
+// model of the response that the cache holds for it. Concurrent requests are left to load-rules.ts and edits.ts.
 
 import type { Space } from "../call.ts";
 import { drawVariant } from "../draw.ts";
 import { ERROR_STATUSES, NO_ANSWER_STATUSES } from "../http.ts";
 import { KeyModel, keptMs, mayHide, mayShow, revalidateMs, type Span, softened, type Value } from "./model.ts";
-import { drawFront, requestPage, resultOf } from "./pages.ts";
+import { BROWSERS, drawFront, PAGE, PAGE_KEY, requestPage, resultOf } from "./pages.ts";
 import { readOf, type Settled, type Site, TAGS } from "./site.ts";
-import { HTTP_ROUNDING_MS, IF_DOWN_MS, INDEX_MS, PASS_MS, RETRY_MS, SOFT_PURGES_MAX } from "./tolerances.ts";
+import { HTTP_ROUNDING_MS, IF_DOWN_MS, INDEX_MS, PASS_MS, RETRY_MS, SKEW_MS, SOFT_PURGES_MAX } from "./tolerances.ts";
 
-const PAGE = "https://site.test/";
 const LANGUAGES = ["en", "de"];
-/** Headers that do not select a variant, except for the URL's first response. */
-const BROWSERS: readonly Readonly<Record<string, string>>[] = [{}, { "sec-ch-ua": "Chromium" }, { dnt: "1" }];
 const LOAD_MS = 100;
 
 interface Visitor {
@@ -42,6 +39,12 @@ const rounded = ({ startMs, endMs }: Span) => ({
 function windowMs(value: Value | undefined, status: number): number {
   if (status === 200) return 0;
   return value?.lifetime.staleIfErrorMs ?? (NO_ANSWER_STATUSES.includes(status) ? IF_DOWN_MS : 0);
+}
+
+/** A failure pauses the refreshes of a stored response for a moment. Only without one does it leave a marker. */
+function mayPreventStoring({ call, settledMs }: View, { clock }: View): boolean {
+  const hasResponse = /hit|fwd=stale/.test(call.value?.note ?? "");
+  return !hasResponse || clock.startMs - SKEW_MS < settledMs + RETRY_MS;
 }
 
 export class VariedPage {
@@ -124,7 +127,8 @@ export class VariedPage {
       site.check(isPurged ? "calm: a soft purge leaves each variant its windows" : rule, isCached, call, values);
     }
     if (load && status === 200 && !isCached) {
-      const isStored = !note.includes("detail=") || this.#failures.length > 0 || site.mayLoseLease(view);
+      const isPaused = this.#failures.some((failure) => mayPreventStoring(failure, view));
+      const isStored = !note.includes("detail=") || isPaused || site.mayLoseLease(view);
       site.check("calm: a variant is stored unless the origin has failed", isStored, call, values);
     }
     const isRight = isCached
@@ -142,8 +146,8 @@ export class VariedPage {
 
   /** Updates the models. Visitors with the same language may share a response. */
   #record(visitor: Visitor, view: View): void {
-    const { call, status, load, values } = view;
-    const { text, note = "" } = call.value ?? {};
+    const { call, status, load } = view;
+    const { note = "" } = call.value ?? {};
     const { language } = visitor;
     const peers = this.#visitors.filter((one) => one.language === language);
     if (note.includes("fwd=uri-miss")) this.#first = { language, tags: new Set() };
@@ -157,28 +161,28 @@ export class VariedPage {
       if (!note.includes("fwd=vary-miss")) first.value = load.value;
       return;
     }
+    // A failure changes no model, because it removes no response.
     this.#failures.push(view);
-    // A failure that no stale window covers leaves a marker instead of the response.
-    const isCovered = !values.some((value) => mayHide(value, windowMs(value, status), rounded(load)));
-    if (isCovered || (text === undefined && note.includes("fwd=vary-miss"))) return;
-    if (first === undefined) for (const { model } of peers) model.write(load, [undefined], false);
-    else this.#mayLoseIndex(load);
   }
 
   async #purge(): Promise<void> {
     const [site, space, first] = [this.#site, this.#space, this.#first];
     const tag = site.random.pick([...TAGS, undefined]);
     const soft = site.random.chance(0.8) && this.#softPurges++ < SOFT_PURGES_MAX;
-    const scope = { ...(tag === undefined ? { all: true as const } : { tags: [tag] }), soft };
+    const isByKey = tag === undefined && site.random.chance(0.5);
+    const whole = isByKey ? { keys: [PAGE_KEY] } : { all: true as const };
+    const scope = { ...(tag === undefined ? whole : { tags: [tag] }), soft };
+    // A purge of a page's key is always hard.
+    const softens = soft && !isByKey;
     const label = `purge of ${space.namespace} ${JSON.stringify(scope)}`;
     const sent = await site.request({ label, space }, (halo) => halo.purge(scope));
     const purged = (value: Value | undefined) => {
       if (value === undefined || (tag !== undefined && !value.tags.includes(tag))) return value;
-      return soft ? softened(value, rounded(sent)) : undefined;
+      return softens ? softened(value, rounded(sent)) : undefined;
     };
     for (const { model } of this.#visitors) model.write(sent, model.at(sent.startMs).map(purged));
     if (first === undefined) return;
-    if (soft) first.value = purged(first.value);
+    if (softens) first.value = purged(first.value);
     else if (tag !== undefined && first.tags.has(tag)) this.#mayLoseIndex(sent);
   }
 

@@ -5,6 +5,7 @@ import { CRON_MS, HOUR_MS } from "../checkers/convergence.ts";
 import { drawVariant } from "../draw.ts";
 import { deployEitherWay, runCron } from "../faults/operations.ts";
 import type { World } from "../world.ts";
+import { EditedPage } from "./edits.ts";
 import { runJob } from "./job.ts";
 import { LoadRules } from "./load-rules.ts";
 import { fill, readStored, SLOW_LOAD_MS } from "./loads.ts";
@@ -13,6 +14,7 @@ import { read } from "./reads.ts";
 import { exportAndRestore } from "./restore.ts";
 import { type Key, LEVELS, Site } from "./site.ts";
 import { VariedPage } from "./variants.ts";
+import { playVideo } from "./video.ts";
 import { purge, remove, set, touch } from "./writes.ts";
 
 const PHASES = 9;
@@ -78,13 +80,15 @@ export class Week {
     if (random.chance(0.4)) await this.#fillSlowly(key);
   }
 
-  /** Visitors request the variants of a new page, at the pace of the last phase. */
+  /** Visitors request the variants of a new page, at the pace of the last phase. Others meet the edits of a page. */
   async #browse(phase: number): Promise<void> {
     const page = new VariedPage(this.#site, `variants-${phase}`);
     for (let scene = 0; scene < VARIANT_SCENES; scene++) {
       await page.scene();
       await this.#pause();
     }
+    await new EditedPage(this.#site, `edits-${phase}`).run();
+    if (phase === 0) await playVideo(this.#site);
   }
 
   /** Visitors request a new page that is built from other cached values. */
