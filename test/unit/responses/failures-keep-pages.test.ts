@@ -3,6 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { RETRY_SECONDS } from "../../../client/responses/entry.ts";
 import { INLINE_BYTES_MAX } from "../../../client/responses/record.ts";
+import { later } from "../../support/fake-time.ts";
 import { FRESH, Site, stopDate } from "./site.ts";
 
 stopDate();
@@ -112,16 +113,16 @@ test("a cacheable error replaces a page without stale windows, and later renews 
 
 test("the callers that have waited for a failed load go to the origin together", async () => {
   const site = await staleSite();
-  const [callers, all] = [10, Promise.withResolvers<void>()];
-  site.asked.length = 0;
+  const starts: number[] = [];
+  let failures = 0;
   site.origin = async () => {
-    if (site.asked.length === callers) all.resolve();
-    if (site.asked.length > 1) await all.promise;
+    starts.push(failures);
+    await later(100, undefined);
+    failures++;
     return new Response(null, { status: 502 });
   };
-  const replies = await Promise.all(Array.from({ length: callers }, () => site.fetch()));
-  expect(replies.map(({ status }) => status)).toEqual(Array(callers).fill(502));
-  await site.settle();
+  await Promise.all(Array.from({ length: 5 }, () => site.visit()));
+  expect(starts).toEqual([0, 1, 1, 1, 1]);
 });
 
 /** Each of these leaves the next caller without the fill lease, and returns what ends that state. */
