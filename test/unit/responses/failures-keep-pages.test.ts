@@ -95,6 +95,20 @@ test("a page stays if Halo cannot read its large body when the origin confirms i
   expect((await visitWith(site, down))?.body).toBe(body);
 });
 
+test("a soft purge in the pause after a failure neither shortens nor extends stale-while-revalidate", async () => {
+  for (const [seconds, note] of [
+    [1, /^Halo; hit/],
+    [3, /^Halo; fwd=stale/],
+  ] as const) {
+    const site = await staleSite("max-age=60, stale-while-revalidate=14");
+    await visitWith(site, answer(502));
+    site.skip(1);
+    await site.halo.purge({ all: true, soft: true });
+    site.skip(seconds);
+    expect((await visitWith(site, answer(200, FRESH)))?.note).toMatch(note);
+  }
+});
+
 test("the first response after a failure is stored", async () => {
   const site = await staleSite();
   await visitWith(site, answer(502));
