@@ -20,7 +20,8 @@ import { purge, remove, set, touch } from "./writes.ts";
 const PHASES = 9;
 const SCENES = 12;
 const VARIANT_SCENES = 8;
-const NESTED_SCENES = 3;
+const NESTED_PHASE = 4;
+const NESTED_SCENES = 4;
 /** Groups stay awake, become quiescent, hibernate, or start cold. */
 const PAUSES_MS = [300, 1_000, 6_000, 6_000, 40_000, 240_000, HOUR_MS, 36 * HOUR_MS];
 /** When the later calls of a scene with slow loads start: after a hibernation, and before the first load ends. */
@@ -51,7 +52,7 @@ export class Week {
         await exportAndRestore(this.#site, () => (random.chance(0.5) ? this.#phase() : this.#pause()));
       }
       if (phase % 3 === 0) await this.#browse(phase);
-      if (phase % 4 === 1) await this.#nest(phase);
+      if (phase === NESTED_PHASE) await this.#nest();
     }
     // Megabytes are slow to simulate, so only some weeks have the job.
     if (this.#site.random.chance(1 / 3)) await runJob(this.#site);
@@ -91,9 +92,9 @@ export class Week {
     if (phase === 0) await playVideo(this.#site);
   }
 
-  /** Visitors request a new page that is built from other cached values. */
-  async #nest(phase: number): Promise<void> {
-    const page = new NestedPage(this.#site, `nested-${phase}`);
+  /** Visitors request a page that is built from other cached values. */
+  async #nest(): Promise<void> {
+    const page = new NestedPage(this.#site, "nested");
     for (let scene = 0; scene < NESTED_SCENES; scene++) {
       await page.scene();
       await this.#pause();
