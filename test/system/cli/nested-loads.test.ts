@@ -1,4 +1,4 @@
-// `doctor` says what to set if a Worker lacks AsyncLocalStorage. test/cluster/nested-loads.test.ts compares its rule with workerd.
+// `init` and `doctor` say what to set if a Worker lacks AsyncLocalStorage. test/cluster/nested-loads.test.ts compares its rule with workerd.
 
 import { expect, onTestFinished, test } from "vitest";
 // Wrangler loads esbuild, which keeps the working directory of that moment for all later test files.
@@ -11,13 +11,13 @@ const EARLY = { compatibility_date: "2026-06-01", compatibility_flags: ["global_
 const FLAGS = '"compatibility_flags": ["global_fetch_strictly_public", "nodejs_compat"]';
 
 test.each([
-  { name: "an earlier date", config: EARLY, advice: [`in wrangler.jsonc, set ${FLAGS}`] },
-  { name: "Halo beside the Worker", config: EARLY, init: ["--beside"], advice: [`in wrangler.jsonc, set ${FLAGS}`] },
+  { name: "an earlier date", config: EARLY, advice: [`set ${FLAGS} in wrangler.jsonc`] },
+  { name: "Halo beside the Worker", config: EARLY, init: ["--beside"], advice: [`set ${FLAGS} in wrangler.jsonc`] },
   {
     name: "an environment with an earlier date",
     config: { env: { live: EARLY } },
     env: ["--env", "live"],
-    advice: [`in wrangler.jsonc, set "env": { "live": { ${FLAGS} } }`],
+    advice: [`set "env": { "live": { ${FLAGS} } } in wrangler.jsonc`],
   },
   { name: "the flag", config: { ...EARLY, compatibility_flags: ["nodejs_compat"] }, advice: [] },
   { name: "a current date", config: {}, advice: [] },
@@ -29,5 +29,13 @@ test.each([
   onTestFinished(() => process.chdir(before));
   const { checks } = JSON.parse((await halo(["doctor", "--offline", "--json", ...env])).stdout) as { checks: Check[] };
   const found = checks.filter(({ name }) => name === "nested loads");
-  expect(found).toMatchObject(advice.map((text) => ({ verdict: "warn", advice: text })));
+  expect(found).toMatchObject(
+    advice.map((text) => ({ verdict: "warn", advice: `${text}, and then purge such pages` })),
+  );
+});
+
+test.each([[[]], [["--beside"]]])("init %j names the flag only if the Worker needs it", async (options) => {
+  const printed = async (config: object) => (await (await createProject(config)).init(...options)).stdout;
+  expect((await printed(EARLY)).replaceAll(/\s+/g, " ")).toContain(`To prevent that, set ${FLAGS}`);
+  expect(await printed({})).not.toContain("nodejs_compat");
 });
