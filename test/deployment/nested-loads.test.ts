@@ -8,6 +8,7 @@ import { httpCache } from "../../client/adapters/http.ts";
 import { OwnClient } from "../../client/adapters/own-client.ts";
 import { type GetOrSetOptions, Halo } from "../../client/index.ts";
 import { LOAD_MS } from "../../client/responses/load.ts";
+import { INLINE_BYTES_MAX } from "../../client/responses/record.ts";
 import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
@@ -412,6 +413,28 @@ test.each([
     expect(await site.cached("getOrSet", "home", 0, menu)).toBe(`soup, ${detail}`);
   }),
 );
+
+test("an inner cache.fetch whose signal times out gets a stale response with a large body", () =>
+  withSite("cache.fetch", async (site) => {
+    site.dish = "soup".repeat(INLINE_BYTES_MAX);
+    await site.changeDish();
+    const menu = async () => {
+      const fetch = () => site.cluster.time.pass(4_000).then(() => new Response("salad"));
+      const options = { ...LIFETIME, waitUntil: site.waitUntil, signal: AbortSignal.timeout(2_000), fetch };
+      return (await (await httpCache(site.client()).fetch("https://site.test/menu", options)).text()).slice(0, 4);
+    };
+    expect(await site.cached("getOrSet", "home", 0, menu)).toBe("soup");
+  }));
+
+test("an inner cache.fetch never gets a response that the origin has withdrawn, even with a broken body", () =>
+  withSite("cache.fetch", async (site) => {
+    await site.changeDish();
+    const fetch = () =>
+      new Response(new ReadableStream({ pull: (body) => body.error(new Error("reset")) }), { status: 410 });
+    const options = { ...LIFETIME, waitUntil: site.waitUntil, fetch };
+    const menu = async () => `${(await httpCache(site.client()).fetch("https://site.test/menu", options)).status}`;
+    expect(await site.cached("getOrSet", "home", 0, menu)).toBe("410");
+  }));
 
 describe("a refresh stores the options that its call was given", () => {
   test.each(INNERS)("the tags of %s", (through) =>
