@@ -28,6 +28,8 @@ interface View extends Settled<Awaited<ReturnType<typeof resultOf>>> {
   /** The responses that it may find, and the times by which it may judge their age. */
   readonly values: readonly (Value | undefined)[];
   readonly clock: Span;
+  /** Whether its level allows it to use an index that has been removed. */
+  readonly mayUseOldIndex: boolean;
 }
 
 const rounded = ({ startMs, endMs }: Span) => ({
@@ -55,6 +57,8 @@ export class VariedPage {
   /** The variant that the index of the URL was stored with: its language, its last response, and the tags it has had. */
   #first: { readonly language: string; value?: Value | undefined; readonly tags: Set<string> } | undefined;
   #softPurges = 0;
+  /** When the last event ended that may have removed the index. */
+  #indexLostMs = Number.NEGATIVE_INFINITY;
 
   constructor(site: Site, namespace: string) {
     const { random } = site;
@@ -109,7 +113,8 @@ export class VariedPage {
     if (first && mayHide(first, Math.max(keptMs(first), INDEX_MS), sent)) this.#mayLoseIndex(sent);
     const { clock, ...read } = readOf(sent, consistency);
     const canRefreshLater = !page.isMiddleware && (page.passesWaitUntil || sent.isolate !== undefined);
-    return { ...sent, status, load, canRefreshLater, values: model.candidates(read), clock };
+    const mayUseOldIndex = read.boundMs > 0 && read.startMs - read.boundMs <= this.#indexLostMs;
+    return { ...sent, status, load, canRefreshLater, values: model.candidates(read), clock, mayUseOldIndex };
   }
 
   #judge(view: View): void {
@@ -154,7 +159,9 @@ export class VariedPage {
     const first = this.#first?.language === language ? this.#first : undefined;
     if (load === undefined) return;
     if (status === 200) {
-      const isStored = !note.includes("detail=") && !this.#site.mayLoseLease(view);
+      // A variant that is stored under a removed index is unreachable (docs/reference/http-cache.md, "Variants").
+      const mayBeUnreachable = view.mayUseOldIndex && !note.includes("fwd=uri-miss");
+      const isStored = !note.includes("detail=") && !this.#site.mayLoseLease(view) && !mayBeUnreachable;
       for (const one of peers) one.model.write(load, [load.value], isStored && one === visitor);
       if (first === undefined || note.includes("fwd=bypass")) return;
       for (const tag of load.value.tags) first.tags.add(tag);
@@ -181,12 +188,14 @@ export class VariedPage {
       return softens ? softened(value, rounded(sent)) : undefined;
     };
     for (const { model } of this.#visitors) model.write(sent, model.at(sent.startMs).map(purged));
+    if (!softens && tag === undefined) this.#indexLostMs = sent.endMs;
     if (first === undefined) return;
     if (softens) first.value = purged(first.value);
     else if (tag !== undefined && first.tags.has(tag)) this.#mayLoseIndex(sent);
   }
 
   #mayLoseIndex({ startMs, endMs }: Span): void {
+    this.#indexLostMs = endMs;
     for (const { model } of this.#visitors) model.write({ startMs, endMs }, [undefined], false);
   }
 }
