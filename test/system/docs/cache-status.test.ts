@@ -24,8 +24,8 @@ const OTHER_WORDS = [
     "expires",
     "fields",
   ],
-  ...["fetch", "fill", "host", "last-modified", "method", "proxy", "read", "refresh", "stale-if-error"],
-  ...["stale-while-revalidate", "unavailable", "unknown-path", "unstored", "websocket"],
+  ...["fetch", "gone", "host", "last-modified", "method", "proxy", "read", "refresh", "stale-if-error"],
+  ...["stale-while-revalidate", "unavailable", "unknown-path", "unreachable", "unstored", "websocket"],
 ];
 const COMMENTS = /\/\*[\s\S]*?\*\/|(?<=^|\s)\/\/.*/gm;
 const LOOKUPS = /(?:\.(?:get|has|set|append|delete|includes|startsWith)\(|[!=]== )"[^"]*"|"[^"\n]*":/g;
