@@ -282,8 +282,9 @@ export function handleVote(replica: RaftState, message: VoteMessage): void {
   const granted = mayVote && replica.role === "follower" && replica.log.isUpToDate(message.lastIndex, message.lastTerm);
   // A repeated request shows that the candidate has not won yet, and must not undo a caller's report.
   if (granted && replica.vote === undefined) {
+    // A vote does not count as activity. Race: this replica's pre-votes keep a candidate with a longer log awake
+    // (handlePreVote). If that candidate never wins, the two would keep each other awake for ever.
     replica.vote = message.from;
-    replica.lastActivityMs = replica.nowMs;
     presumeLeader(replica, message.from);
     // The winner sends nothing until a client needs it. A candidate that has not won goes on by itself.
     replica.quiescent = message.isQuiescent === true;

@@ -91,6 +91,28 @@ describe("falling quiescent", () => {
     }
   });
 
+  test("race: a candidate that never wins and its voter with a shorter log do not keep each other awake", () => {
+    const group = new CoreGroup();
+    const longest = group.elect("a");
+    for (const behind of ["c", "b"]) {
+      group.cut(behind);
+      longest.propose("x");
+      group.deliver();
+    }
+    group.heal();
+    longest.restart();
+    const nodes = [...group.nodes.values()];
+    for (const node of nodes) node.suspectLeader();
+    // `a` refuses both others, but its own calls fail. The votes of `c` are too late to count.
+    for (const endMs = group.nowMs + 4 * T.quiesceAfterMs; group.nowMs < endMs; group.nowMs += 10) {
+      for (const node of nodes) node.tick();
+      group.deliver(({ kind, from }) => (kind === "vote_reply" ? from === "c" : kind === "pre_vote" && from === "a"));
+      group.outbox = [];
+    }
+    expect(group.node("c").view.vote).toBe("b");
+    for (const { view } of nodes) expect(view).toMatchObject({ role: "follower", quiescent: true });
+  });
+
   test("a follower that missed the quiesce message quiesces when it asks the quiescent leader for a vote", () => {
     const group = new CoreGroup();
     const leader = group.elect("a");
