@@ -92,7 +92,10 @@ export class LoadRules {
     for (const run of runs.filter(({ hasLease }) => hasLease)) {
       const { fill, load } = run;
       if (last !== undefined && mayForget(last, run)) this.#site.world.count("calm second lease");
-      else this.#site.check("calm: one loader runs", load.startMs >= coveredMs, fill.call);
+      else {
+        const isAllowed = load.startMs >= coveredMs || (isFailing && mayPass(load, runs));
+        this.#site.check("calm: one loader runs", isAllowed, fill.call);
+      }
       last = run;
       coveredMs = isFailing ? coveredMs || load.endMs : this.#valueOf(fill, load).expiry.startMs;
     }
@@ -222,4 +225,10 @@ export class LoadRules {
 /** Whether the leader may have hibernated during the first load, before the second call arrived. */
 function mayForget({ load }: Run, second: Run): boolean {
   return second.fill.startMs >= load.startMs + IDLE_MS && second.load.startMs < load.endMs;
+}
+
+/** Whether a second load has just failed. Loads that may have had no lease count, because they may also have had one. */
+function mayPass({ startMs }: Load, failing: readonly Run[]): boolean {
+  const failed = failing.filter(({ load }) => load.endMs <= startMs);
+  return failed.length >= 2 && failed.some(({ load }) => startMs - load.endMs < LOAD_PASS_MS);
 }
