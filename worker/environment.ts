@@ -23,12 +23,11 @@ import { sendProbe } from "../durable/wire/stubs/probe.ts";
 import { readStandbys } from "../durable/wire/stubs/standbys.ts";
 import { changeTopology, wakeSources } from "../durable/wire/stubs/topology-admin.ts";
 import { TopologySearch } from "../durable/wire/stubs/topology-search.ts";
-import { type BalancePolicy, Balancers } from "../routing/balancing/balance-policy.ts";
 import type { Home } from "../routing/regions/homes.ts";
+import { nearestIn } from "../routing/regions/jurisdiction.ts";
 import type { Region } from "../routing/regions/region.ts";
 import { bootstrapTopologyOf, guessedView } from "../routing/topology/bootstrap-topology.ts";
 import { settingsOfHome } from "../settings/homes.ts";
-import { type Namespaces, NO_NAMESPACES } from "../settings/namespace-settings.ts";
 import { readSettings, type Settings, type Variables } from "../settings/read.ts";
 import { encryptedCache } from "./cache-api/encrypted-cache.ts";
 import { allowance } from "./cache-api/invocation.ts";
@@ -43,6 +42,8 @@ import { createClosedEdge } from "./router/misconfigured.ts";
 import { internalErrorReply } from "./router/unexpected.ts";
 import { discardUnreadBody } from "./router/unread-body.ts";
 import { createServices, type ServiceDeps } from "./services.ts";
+import { balancingOf } from "./shards/group/replica-order.ts";
+import { createRelayPort } from "./shards/rpc/relay-port.ts";
 import { createReplicaPort } from "./shards/rpc/replica-port.ts";
 import type { BatcherPlatform } from "./shards/rpc/request-batcher.ts";
 import { TopologyCache } from "./shards/topology-cache.ts";
@@ -188,7 +189,11 @@ function servicesOf(env: Env, settings: Settings): IsolateServices {
 function depsOf(env: Env, settings: Settings, mainHome: Home): ServiceDeps & Pick<IsolateServices, "topologyCache"> {
   const config = edgeConfigOf(settings);
   const from = () => region.known ?? firstRegionOf(config);
-  const balancers = new Balancers({ from, weights: settings.HALO_REGION_WEIGHTS });
+  // Values pass through a relay, so it must be inside the jurisdiction.
+  const relayAddress = () => ({
+    cluster: config.cluster.cluster,
+    region: nearestIn(settings.HALO_JURISDICTION, from()),
+  });
   const cacheApi = cacheApiOf(env, settings);
   const topologyCache = cacheApi && new TopologyCache(cacheApi);
   const topology = new TopologyHolder(guessedView(bootstrapTopologyOf(config.cluster), mainHome), (installed) => {
@@ -211,17 +216,14 @@ function depsOf(env: Env, settings: Settings, mainHome: Home): ServiceDeps & Pic
     pool,
     port,
     sharesCalls: true,
+    relays: createRelayPort(env, relayAddress),
     replicas: port,
     variables: env,
     deploymentTag: () => clusterTag(deploymentId(env)),
     topology,
     admin: createTopologyAdmin(env, config.cluster.cluster, directory),
     timers,
-    balancer: balancers.of(settings.HALO_BALANCE),
-    policies: {
-      balancers,
-      ofNamespace: balanceOfNamespaces(settings.HALO_NAMESPACES),
-    },
+    ...balancingOf(settings, from),
     now,
     random: () => Math.random(),
     region: () => region.known,
@@ -293,10 +295,6 @@ function createTopologyAdmin(env: Env, cluster: string, directory: DirectoryClie
     change: (change, epoch) => changeTopology(env, cluster, change, epoch),
     pauseBackground: (forMs) => directory.pauseBackground(forMs),
   };
-}
-
-function balanceOfNamespaces(namespaces: Namespaces = NO_NAMESPACES): ReadonlyMap<string, BalancePolicy> {
-  return new Map([...namespaces].flatMap(([name, { balance }]) => (balance === undefined ? [] : [[name, balance]])));
 }
 
 /** The region from which an edge routes that does not know its own. */

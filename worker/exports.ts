@@ -11,9 +11,10 @@ import {
 } from "../client/wire/transport.ts";
 import { ReplicaObject } from "../durable/index.ts";
 import { createApp } from "./app-factory.ts";
+import { DirectoryObject } from "./directory-object.ts";
 import { answerBinding } from "./entrypoint.ts";
 import { embeddedEdge, serve } from "./environment.ts";
-import { DirectoryAndRunner, runCron } from "./health-check/runner.ts";
+import { runCron } from "./health-check/runner.ts";
 import { localHits } from "./local-hits.ts";
 import { CLIENT_ROUTES } from "./v1/routes.ts";
 
@@ -40,7 +41,7 @@ export type HaloReplica = DurableObject<object>;
  * export { HaloDirectory, HaloEntrypoint, HaloReplica } from "halo-cache/worker";
  * ```
  */
-export const HaloDirectory: ObjectClass = DirectoryAndRunner;
+export const HaloDirectory: ObjectClass = DirectoryObject;
 export type HaloDirectory = DurableObject<object>;
 
 /**

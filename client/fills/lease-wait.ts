@@ -1,6 +1,5 @@
 // How long a caller waits for the loader of another, in `getOrSet` and in the response cache. The wait is a series of
-// requests, because one long request could not be told from an outage. They do not reach the leader, since the edge
-// shares one call among them (worker/shards/client/fills.ts).
+// requests, because one long request could not be told from an outage.
 
 import { nowMs } from "../requests/retry.ts";
 import type { Lookup } from "./leases.ts";
@@ -11,9 +10,12 @@ export const STALE_WAIT_MS = 1_000;
 export const AWAITED_LOADS_MAX = 2;
 /** The longest wait in all: two of the longest fill leases. */
 export const WAIT_MS_MAX = 120_000;
-/** The range of the wait in each request after the first, which doubles each time. */
+/**
+ * The range of the wait in each request after the first, which doubles each time. A caller notices an outage only after
+ * that wait, so the longest one is short.
+ */
 const POLL_MS_MIN = 500;
-const POLL_MS_MAX = 30_000;
+const POLL_MS_MAX = 4_000;
 
 export class LeaseWait {
   /** How long the next request may wait. */
@@ -31,10 +33,8 @@ export class LeaseWait {
 
   /** Whether to ask again after this answer. `hasStaleValue`: the caller can use its value if the load is slow. */
   continues({ state, value, untilMs }: Lookup, hasStaleValue: boolean): boolean {
-    if (state !== "pending" && (state !== "held" || (value !== undefined && value.stale !== "accepted"))) return false;
-    // The edge has ended the request early, because the leader is silent. Only a short request notices an outage in time.
-    if (untilMs === 0) this.nextMs = 1;
-    else this.#leases.add(untilMs);
+    if (state !== "held" || (value !== undefined && value.stale !== "accepted")) return false;
+    this.#leases.add(untilMs);
     // A shard with too many waiting callers answers at once. Counting the whole wait limits the number of requests.
     this.#waitedMs = Math.max(this.#waitedMs + this.nextMs, nowMs() - this.#startMs);
     // Race: repeated purges revoke one lease after another, so that no load is ever stored.
@@ -42,7 +42,6 @@ export class LeaseWait {
     const limitMs = this.#limitMs ?? (isFutile ? 0 : hasStaleValue ? STALE_WAIT_MS : WAIT_MS_MAX);
     const leftMs = Math.max(0, Math.min(limitMs, WAIT_MS_MAX) - this.#waitedMs);
     this.nextMs = Math.ceil(Math.min(Math.max(2 * this.nextMs, POLL_MS_MIN), POLL_MS_MAX, leftMs));
-    // `pending` may be outdated, so no wait ends with it. A request that does not wait never gets it.
-    return leftMs > 0 || state === "pending";
+    return leftMs > 0;
   }
 }

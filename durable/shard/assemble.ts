@@ -98,6 +98,7 @@ export function assembleReplica(
       parts.admission.space.incoming(message);
       if (message.uses !== undefined) parts.uses.note(message.uses);
       if (message.hitCounts !== undefined) parts.meter.noteReported(message.hitCounts, ports.timers.now());
+      if (message.relayedReads !== undefined) parts.meter.noteRelayed(message.relayedReads);
       // A member says that this replica is not in the group.
       if (message.kind === "pre_vote_reply" && message.isNonMember) ports.topologySuspected?.();
     },

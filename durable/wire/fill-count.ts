@@ -9,6 +9,6 @@ import type { FillOk } from "./protocol.ts";
  */
 export function fillCountsAsHit({ entry, fill }: Pick<FillOk, "entry" | "fill">, label?: string): boolean | undefined {
   const isUsable = entry !== undefined && entry.stale !== "accepted";
-  if (fill?.state === "pending" || fill?.state === "free" || (fill?.state === "held" && !isUsable)) return undefined;
+  if (fill?.state === "free" || (fill?.state === "held" && !isUsable)) return undefined;
   return countsAsHit(entry, label) && isUsable;
 }

@@ -25,6 +25,8 @@ export type PeerMessage = (Message | ShippingMessage) & {
   readonly uses?: readonly KeyReads[] | undefined;
   /** From a read replica: the reads that edges have reported to it. Absent: there are none. */
   readonly hitCounts?: readonly HitCounts[] | undefined;
+  /** The number of reads that a read replica has served through relays since its last message. Absent: 0. */
+  readonly relayedReads?: number | undefined;
   /** From the leader: the instance of the receiver that must rebuild its state, because a majority has another. */
   readonly rebuild?: string | undefined;
 };

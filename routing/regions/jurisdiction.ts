@@ -2,6 +2,7 @@
 // https://developers.cloudflare.com/durable-objects/reference/data-location/
 
 import { REGIONS, type Region } from "./region.ts";
+import { locationOf, nearestOf } from "./region-distance.ts";
 
 export const JURISDICTIONS = ["eu", "us", "fedramp"] as const;
 export type Jurisdiction = (typeof JURISDICTIONS)[number];
@@ -12,6 +13,11 @@ const REGIONS_OF = { eu: ["weur", "eeur"], us: ["enam", "wnam"], fedramp: ["enam
 /** The regions in which a cluster may have objects. Without a jurisdiction, these are all regions. */
 export function regionsIn(jurisdiction: Jurisdiction | undefined): readonly Region[] {
   return jurisdiction === undefined ? REGIONS : REGIONS_OF[jurisdiction];
+}
+
+/** Returns the region of the jurisdiction that is nearest to `region`, which may be that region itself. */
+export function nearestIn(jurisdiction: Jurisdiction | undefined, region: Region): Region {
+  return jurisdiction === undefined ? region : (nearestOf(regionsIn(jurisdiction), locationOf(region)) ?? region);
 }
 
 /** Describes the first of `regions` that is outside the jurisdiction. Undefined: there is none. */

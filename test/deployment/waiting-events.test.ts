@@ -1,10 +1,8 @@
-// The shared wait for a loader, and the adoption of a lease, while the cluster changes under them.
+// The wait for a loader, and the adoption of a lease, while the cluster changes under them.
 
 import { describe, expect, test } from "vitest";
 import type { GetOrSetOptions, Halo } from "../../client/index.ts";
 import { storedKey } from "../../common/keys/keyspace.ts";
-import { unpack } from "../../durable/wire/codec.ts";
-import type { FillRequest } from "../../durable/wire/protocol.ts";
 import { slotOf } from "../../routing/slots.ts";
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import { sweep } from "../support/effort.ts";
@@ -78,23 +76,22 @@ function inCluster(variables: Variables, run: (cluster: Cluster) => Promise<void
   });
 }
 
-/** Starts a load that lasts until `finish`, and a crowd in the far isolate. Returns while their long call is waiting. */
+/** Starts a load that lasts until `finish`, and a crowd in the far isolate. Returns once the crowd has learned of the load. */
 async function startWaiting(cluster: Cluster, options: GetOrSetOptions) {
   const { deployment, operator, time } = cluster;
   const loader = Promise.withResolvers<string>();
   const holder = deployment.client({ onError() {} }).getOrSetEntry("k", () => loader.promise, { leaseMs: LEASE_MS });
   await time.pass(100);
-  const counts = { loads: 0, longCalls: 0 };
-  deployment.onCall = ({ args }) => {
-    if (args[0] === "fill" && unpack<FillRequest>(args[1] as never).leaseMs === 0) counts.longCalls++;
+  const counts = { loads: 0, held: 0 };
+  deployment.onResponse = ({ headers }) => {
+    if (headers.get("Halo-Fill") === "held") counts.held++;
   };
   const load = () => time.pass(LOAD_MS).then(() => `own ${++counts.loads}`);
   const halo = farClient(cluster);
   const all = Promise.all(Array.from({ length: CROWD }, () => halo.getOrSet("k", load, options)));
-  await operator.until("the long call has arrived", () => counts.longCalls > 0);
-  expect(counts).toEqual({ loads: 0, longCalls: 1 });
+  await operator.until("the crowd knows of the load", () => counts.held >= CROWD);
+  expect(counts.loads).toBe(0);
   return {
-    counts,
     finish() {
       loader.resolve("first");
       return time.until(holder);
@@ -120,13 +117,20 @@ async function abandonLease({ deployment }: Cluster): Promise<Halo> {
 }
 
 describe.each(sweep(LEVELS))("waiting callers at the level %j", (consistency) => {
-  test.each([MOVE, RECOVERY])("load once after $name, and the first value is refused", ({ variables, cause }) =>
+  // A request keeps the variables with which it began. So it cannot reach a recovered cluster, and its caller falls back.
+  test.each([
+    { ...MOVE, stored: "own 1" },
+    { ...RECOVERY, stored: undefined },
+  ])("load once after $name, and the first value is refused", ({ variables, cause, stored }) =>
     inCluster(variables, async (cluster) => {
       const crowd = await startWaiting(cluster, { consistency });
       await cause(cluster);
       expect(await crowd.valuesWithin(5_000)).toEqual(["own 1"]);
       expect(await crowd.finish()).toMatchObject({ value: "first", source: "unstored" });
-      expect(await cluster.halo.get("k")).toBe("own 1");
+      expect(await cluster.halo.get("k")).toBe(stored);
+      expect(await cluster.halo.getOrSet("k", () => "next", { waitMs: 0, onWaitTimeout: "throw" })).toBe(
+        stored ?? "next",
+      );
     }),
   );
 

@@ -1,4 +1,4 @@
-// Callers that wait for the loader of another share one call to the leader, and each keeps its own guarantees.
+// Callers that wait for the loader of another repeat their requests, and each keeps its own guarantees.
 
 import { describe, expect, test } from "vitest";
 import type { GetOrSetOptions, Halo } from "../../client/index.ts";
@@ -12,7 +12,8 @@ const ONE_SHARD = { HALO_SHARDS: "1", HALO_STANDBY: "off" };
 const LOAD_MS = 8_000;
 const LEVELS = ["strong", { boundedMs: 1_000 }] as const;
 
-const isLongCall = ({ args }: ObjectCall) => args[0] === "fill" && unpack<FillRequest>(args[1] as never).leaseMs === 0;
+/** Returns for how long the leader may hold the call. */
+const waitMsOf = ({ args }: ObjectCall) => (args[0] === "fill" ? unpack<FillRequest>(args[1] as never).waitMs : 0);
 
 /** Starts a request in the isolate that waits. */
 function request<T>({ deployment, time }: Cluster, handler: (halo: Halo) => Promise<T>) {
@@ -41,20 +42,20 @@ describe.each(LEVELS)("callers at the level %j", (consistency) => {
   const wait = (cluster: Cluster, options: GetOrSetOptions = {}) =>
     request(cluster, (halo) => halo.getOrSet("k", () => "own", { consistency, ...options }));
 
-  /** Returns once the isolate knows that another caller loads, and its long call has left. */
+  /** Returns once a caller has learned that another one loads, and has asked again. */
   async function startWaiting(cluster: Cluster) {
     const first = wait(cluster);
     await cluster.time.pass(1_000);
     return first;
   }
 
-  test("make a call every few seconds, however many of them wait", () =>
+  test("make about two calls each while sixty of them arrive in six seconds", () =>
     whileLoading(async (cluster) => {
       const all = [await startWaiting(cluster)];
       let calls = 0;
       cluster.deployment.onCall = ({ from, args }) => void (from === "edge" && args[0] !== "read" && calls++);
       for (let at = 0; at < 60; at++, await cluster.time.pass(100)) all.push(wait(cluster));
-      expect(calls).toBe(1);
+      expect(calls).toBeLessThan(2.5 * 60);
       const results = await cluster.time.until(Promise.all(all.map(({ ended }) => ended)));
       expect(new Set(results.map(({ value }) => value))).toEqual(new Set(["loaded"]));
     }));
@@ -92,8 +93,11 @@ describe.each(LEVELS)("callers at the level %j", (consistency) => {
   test("race: do not get a deleted value for errors while their call is lost", () =>
     whileLoading(
       async (cluster) => {
-        cluster.deployment.onCall = (call) => isLongCall(call) && new Promise(() => {});
-        await startWaiting(cluster);
+        wait(cluster, { waitMs: LOAD_MS });
+        await cluster.time.pass(1_000);
+        let lost = 0;
+        cluster.deployment.onCall = (call) => waitMsOf(call) > 0 && lost++ === 0 && new Promise(() => {});
+        while (lost === 0) await cluster.time.pass(100);
         await cluster.halo.delete("k");
         await cluster.time.pass(1_100);
         expect((await cluster.time.until(wait(cluster).ended)).value).toBe("own");
@@ -143,18 +147,18 @@ test("a caller with a value for errors returns it if Halo fails during its wait,
   ));
 
 describe.each(LEVELS)("a caller at the level %j whose leader falls silent", (consistency) => {
-  /** Makes the leader silent for `silentMs`, from the first long call after `waitedMs`. Returns the time since then. */
-  const waitThrough = (waitedMs: number, silentMs: number) =>
+  /** Makes the leader silent for `silentMs`, from the first waiting call after `waitedMs`. Returns the time since then. */
+  const waitThrough = (waitedMs: number, silentMs: number, options: GetOrSetOptions = {}) =>
     withCluster(ONE_SHARD, async (cluster) => {
       const { deployment, halo, time } = cluster;
       await halo.set("other", 1);
       void halo.getOrSet("k", () => time.pass(40_000).then(() => "loaded"), { leaseMs: 60_000 });
       await time.pass(100);
-      const { ended } = request(cluster, (own) => own.getOrSet("k", () => "own", { consistency }));
+      const { ended } = request(cluster, (own) => own.getOrSet("k", () => "own", { consistency, ...options }));
       await time.pass(waitedMs);
       let sinceMs = 0;
       deployment.onCall = (call) => {
-        if (isLongCall(call)) sinceMs ||= time.nowMs;
+        if (waitMsOf(call) > 0) sinceMs ||= time.nowMs;
         return call.from === "edge" && time.nowMs < sinceMs + silentMs && new Promise(() => {});
       };
       const { value } = await time.until(ended);
@@ -167,8 +171,9 @@ describe.each(LEVELS)("a caller at the level %j whose leader falls silent", (con
     expect(ms).toBeLessThanOrEqual(4_000 + 1_750);
   });
 
-  test("goes on waiting if only one long call is lost", async () => {
-    expect((await waitThrough(20_000, 1_000)).value).toBe("loaded");
+  // The edge repeats a lost call a second after the end of its wait. The caller allows half of `fallbackAfterMs` for that.
+  test("goes on waiting if only one call is lost, and the edge repeats it within fallbackAfterMs", async () => {
+    expect((await waitThrough(20_000, 1_000, { fallbackAfterMs: 2_500 })).value).toBe("loaded");
   });
 });
 

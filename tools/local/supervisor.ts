@@ -83,8 +83,8 @@ export interface RegionCluster {
   isUp(machine: Machine): boolean;
   /** Returns the number of the machine's objects that are in memory. It calls none, so it keeps none from hibernating. */
   objectsInMemory(machine: Machine): number;
-  /** Kills the machine's Node process and workerd with -9. The machine stays down until `restart`. */
-  kill(machine: Machine): Promise<void>;
+  /** Kills the Node process and workerd of a machine or an edge with -9. A machine stays down until `restart`. */
+  kill(place: Place): Promise<void>;
   /** Kills only workerd with -9. Miniflare respawns it with its data in about 0.3 s. */
   killWorkerdOnly(machine: Machine): Promise<void>;
   freeze(machine: Machine): void;
@@ -218,9 +218,9 @@ class Supervisor implements RegionCluster {
     return this.#running(machine).objectsInMemory();
   }
 
-  async kill(machine: Machine): Promise<void> {
-    await this.#running(machine).kill();
-    this.#runtimes.delete(machine);
+  async kill(place: Place): Promise<void> {
+    await this.#running(place).kill();
+    this.#runtimes.delete(place);
   }
 
   async killWorkerdOnly(machine: Machine): Promise<void> {

@@ -1,5 +1,5 @@
 // Runs the health check inside an object, because the free plan gives a cron invocation only 10 ms of CPU time. A runner
-// has the class of the Directory, so that a Worker needs no third class. It is no cluster's Directory, and stores nothing.
+// has the class of the Directory (../directory-object.ts). It is no cluster's Directory, and stores nothing.
 //
 // Invariant: the health check depends on no single runner. The cron trigger tries two, and then does the work itself.
 

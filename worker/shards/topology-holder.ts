@@ -88,6 +88,12 @@ export class TopologyHolder {
     return learned.length > 0;
   }
 
+  /** Returns the move of the slot, if the document does not record it yet. */
+  unrecordedMoveOf(slot: number): MovedSlot | undefined {
+    const newOwner = this.#newOwners.get(slot);
+    return newOwner && { slot, shard: newOwner.to, epoch: newOwner.epoch };
+  }
+
   #isNew(slot: number, newOwner: NewOwner): boolean {
     if (!Number.isInteger(slot) || slot < 0 || slot >= SLOT_COUNT || !Number.isInteger(newOwner.epoch)) return false;
     return newOwner.epoch > (this.#newOwners.get(slot)?.epoch ?? 0) && this.#isUnrecorded(slot, newOwner);

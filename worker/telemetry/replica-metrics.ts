@@ -18,6 +18,7 @@ type PlainCounter = Exclude<Extract<MetricName, `halo_replica_${string}_total`>,
 
 /** The names of a replica's counters, each with its metric. */
 const COUNTERS: readonly (readonly [counter: string, metric: PlainCounter])[] = [
+  ["reads_relayed", "halo_replica_relayed_reads_total"],
   ["requests", "halo_replica_requests_total"],
   ["client_requests", "halo_replica_client_requests_total"],
   ["mutations", "halo_replica_mutations_total"],

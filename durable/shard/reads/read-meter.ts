@@ -12,17 +12,28 @@ type ReadMeterDeps = Services<"store" | "eviction" | "hotKeys" | "hits" | "telem
 export class ReadMeter {
   readonly #deps: ReadMeterDeps;
   readonly #unsent = new HitTable();
+  #unsentRelayed = 0;
 
   constructor(deps: ReadMeterDeps) {
     this.#deps = deps;
   }
 
-  /** Counts a lookup of the key, which makes it less likely to be evicted, and may make it hot. */
-  noteLookup(key: string, isStored: boolean, nowMs: number): void {
+  /**
+   * Counts a lookup of the key, which makes it less likely to be evicted, and may make it hot. The lookup of a relay
+   * stands for `relayedReads` reads.
+   */
+  noteLookup(key: string, isStored: boolean, nowMs: number, relayedReads?: number): void {
     const { eviction, hotKeys, store, uses } = this.#deps;
     eviction.noteRead(key, isStored, store.usage.keys);
     uses.forward(key, 1);
-    hotKeys.noteRead(key, nowMs);
+    for (let reads = relayedReads ?? 1; reads > 0; reads--) hotKeys.noteRead(key, nowMs);
+    if (relayedReads !== undefined) this.noteRelayed(relayedReads);
+  }
+
+  /** A read replica passes the count on, because the metrics cover only voters. */
+  noteRelayed(reads: number): void {
+    if (this.#deps.isReadReplica) this.#unsentRelayed += reads;
+    else this.#deps.telemetry.count("reads_relayed", reads);
   }
 
   /** Counts the hit or miss of a strong read or fill, if it is either. Edges report all others (hit-counts.ts). */
@@ -50,8 +61,10 @@ export class ReadMeter {
   }
 
   outgoing(message: PeerMessage): PeerMessage {
-    const hitCounts = this.#unsent.take();
-    return hitCounts === undefined ? message : { ...message, hitCounts };
+    const [hitCounts, relayedReads] = [this.#unsent.take(), this.#unsentRelayed];
+    this.#unsentRelayed = 0;
+    const counted = hitCounts === undefined ? message : { ...message, hitCounts };
+    return relayedReads === 0 ? counted : { ...counted, relayedReads };
   }
 
   /** Counts a quorum read. The read barrier counts all other reads. */

@@ -58,7 +58,7 @@ const BUNDLES: Readonly<Record<ScopeKind, string>> = {
     export * as application from "./test/support/platform/application.ts";`),
   object: await bundle(`
     export { ReplicaObject as HaloReplica } from "./durable/index.ts";
-    export { DirectoryAndRunner as HaloDirectory } from "./worker/health-check/runner.ts";`),
+    export { DirectoryObject as HaloDirectory } from "./worker/directory-object.ts";`),
 };
 
 const GLOBALS = [

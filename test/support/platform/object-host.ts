@@ -42,13 +42,21 @@ export interface Commit {
   readonly changes: readonly string[];
 }
 
+export interface QueuedCall {
+  /** The name of the calling object, or `edge`. */
+  readonly from: string;
+  readonly args: readonly unknown[];
+  /** The time that the call and its reply spend in the network. */
+  readonly roundTripMs: number;
+}
+
 export interface HostPorts extends Pick<ScopePorts, "time" | "log" | "dataCentre"> {
   readonly infrastructure: Infrastructure;
   /** Called with the time that a start will take. */
   readonly onStart: (ms: number) => void;
   readonly jurisdiction?: string | undefined;
   /** Absent: the object takes any number of calls. */
-  readonly queue?: { enter(method: string, now: number): number } | undefined;
+  readonly queue?: { enter(method: string, now: number, call: QueuedCall): number } | undefined;
   readonly env: () => object;
   readonly release: () => Release;
   readonly exportsFor: (caller: Caller) => ScopePorts["exports"];
@@ -87,6 +95,8 @@ export class ObjectHost {
   hibernations = 0;
   /** The calls that have arrived, including alarms. */
   calls = 0;
+  /** The calls that its queue has refused. */
+  shedCalls = 0;
   /** Measures the billed time, in which an instance has an open call or a timer. */
   readonly inUse = new Stopwatch();
   readonly #ports: HostPorts;
@@ -123,15 +133,21 @@ export class ObjectHost {
     return changes?.total ?? 0;
   }
 
-  call(method: string, args: readonly unknown[]): Promise<unknown> {
+  call(method: string, args: readonly unknown[], from = "test", roundTripMs = 0): Promise<unknown> {
     const { queue, time } = this.#ports;
     if (queue === undefined) return this.#deliver(method, args);
     const queued = new Promise<void>((resolve) => {
-      const waitMs = queue.enter(method, time.nowMs);
+      const waitMs = queue.enter(method, time.nowMs, { from, args, roundTripMs });
       if (waitMs > 0) time.after(waitMs, resolve);
       else resolve();
     });
-    return queued.then(() => this.#deliver(method, args));
+    return queued.then(
+      () => this.#deliver(method, args),
+      (error) => {
+        this.shedCalls++;
+        throw error;
+      },
+    );
   }
 
   #deliver(method: string, args: readonly unknown[]): Promise<unknown> {

@@ -166,7 +166,7 @@ describe("defaults of a client", () => {
     expect(await halo.get("k")).toBe("plain");
     expect((await halo.getEntries(["k"]))[0]?.value).toBe("plain");
     await halo.getOrSet("none", () => Promise.reject(new Error("down"))).catch(() => undefined);
-    expect(edge.seen.findLast(({ method }) => method === "GET")?.headers.get("Halo-Fill")).toBe("lease=1234, poll");
+    expect(edge.seen.findLast(({ method }) => method === "GET")?.headers.get("Halo-Fill")).toBe("lease=1234");
     // The call itself, and the release of its lease.
     expect(behind).toHaveLength(2);
   });

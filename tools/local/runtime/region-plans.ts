@@ -4,8 +4,8 @@
 //   edge ──▶ HALO_REPLICA_WEUR ──▶ machine weur ◀──▶ machine enam      each box is a Node process with its own workerd;
 //        ──▶ HALO_REPLICA_ENAM ──▶ machine enam ◀──▶ machine eeur      the arrows go through Miniflare's dev registry
 //
-// The Directory runs at the first edge, so that it survives the death of any machine. If that edge is down, no client
-// reaches the cluster anyway. Reads and writes do not need the Directory.
+// The Directory runs at the first edge, so that it survives the death of any machine. The relays of all regions have its
+// class, so they run there too. Reads and writes at another edge need neither.
 //
 // The machines are those of the main home. Other homes share them, so that each machine has one replica of every shard
 // of every home, and an edit of HALO_HOME moves no data. Their Directories also run at the first edge.

@@ -13,7 +13,7 @@ import { header } from "./request-header.ts";
 export const SMALL_VALUE_BYTES_MAX = 16 * 1024;
 
 interface StrongRead extends Pick<QuorumPlan, "release"> {
-  readonly options: Pick<ClientRead, "level" | "urgency" | "countLabel">;
+  readonly options: Pick<ClientRead, "level" | "urgency" | "countLabel" | "isolate">;
   readonly query: Pick<QuorumReadRequest, "keys" | "maxStaleMs" | "omitValue" | "omitValueOfVersions"> &
     Partial<Pick<QuorumReadRequest, "counts" | "valueBytesMax" | "fill">>;
   /** The shard to ask. Absent: the owner of the first key, and its next owner if the key has moved. */

@@ -1,7 +1,7 @@
 // The fields that every request to a replica has.
 
 import { defined } from "../../../client/wire/given.ts";
-import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
+import { PROTOCOL_VERSION, type ReadHints } from "../../../durable/wire/protocol.ts";
 import { urgencyField } from "../../http/priority.ts";
 import type { Route } from "../call/call-plan.ts";
 import type { ClientRead } from "../operations.ts";
@@ -10,8 +10,9 @@ import type { ReplicaAddress } from "../ports.ts";
 export function header(
   address: ReplicaAddress,
   route: Route,
-  { urgency, countLabel }: Pick<ClientRead, "urgency" | "countLabel"> = {},
+  { urgency, countLabel, isolate, relayedReads }: Pick<ClientRead, "urgency"> & ReadHints = {},
 ) {
-  const hints = countLabel === undefined ? route.hints : { ...route.hints, countLabel };
+  const hasHints = (countLabel ?? isolate ?? relayedReads) !== undefined;
+  const hints = hasHints ? { ...route.hints, ...defined({ countLabel, isolate, relayedReads }) } : route.hints;
   return defined({ v: PROTOCOL_VERSION, to: address.name, ...route, hints, ...urgencyField(urgency) });
 }

@@ -1,8 +1,10 @@
 // Decides in which order a call asks the replicas of a shard. The order follows the balance policy of the request, of
 // its namespace or of the deployment.
 
-import type { BalancePolicy, Balancers } from "../../../routing/balancing/balance-policy.ts";
+import { type BalancePolicy, Balancers } from "../../../routing/balancing/balance-policy.ts";
 import type { LoadBalancer } from "../../../routing/balancing/load-balancer.ts";
+import type { Region } from "../../../routing/regions/region.ts";
+import type { Settings } from "../../../settings/read.ts";
 import type { GroupMember } from "./group-member.ts";
 import type { ShardGroup } from "./shard-group.ts";
 
@@ -18,6 +20,16 @@ export interface ReplicaOrderDeps {
   readonly policies?: BalancePolicies | undefined;
   /** Returns a random number in [0, 1). */
   random(): number;
+}
+
+/** Returns the balancers that the settings ask for. `from` returns the region from which the calls leave. */
+export function balancingOf(settings: Settings, from: () => Region): Pick<ReplicaOrderDeps, "balancer" | "policies"> {
+  const { HALO_BALANCE, HALO_REGION_WEIGHTS, HALO_NAMESPACES = [] } = settings;
+  const balancers = new Balancers({ from, weights: HALO_REGION_WEIGHTS });
+  const named = [...HALO_NAMESPACES].flatMap(([name, { balance }]) =>
+    balance === undefined ? [] : [[name, balance] as const],
+  );
+  return { balancer: balancers.of(HALO_BALANCE), policies: { balancers, ofNamespace: new Map(named) } };
 }
 
 export class ReplicaOrder {

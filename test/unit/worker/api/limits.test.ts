@@ -82,6 +82,7 @@ const BEYOND: Refused[] = [
   ],
   ["a fill's lease", "GET", "/v1/kv/k", "malformed-fill", /60000/, { "Halo-Fill": `lease=${FILL_LEASE_MS_MAX + 1}` }],
   ["a fill's lease of nothing", "GET", "/v1/kv/k", "malformed-fill", /1 to/, { "Halo-Fill": "lease=0" }],
+  ["a fill with an unknown option", "GET", "/v1/kv/k", "malformed-fill", /lease/, { "Halo-Fill": "lease, poll" }],
   ["a fill's wait", "GET", "/v1/kv/k", "malformed-fill", /30000/, { ...LEASE, "Halo-Fill-Wait": "30001" }],
   ["a fill's eagerness", "GET", "/v1/kv/k", "malformed-fill", /0 to 100/, { ...LEASE, "Halo-Fill-Early": "101" }],
   ["a fill's token", "PUT", "/v1/kv/k", "malformed-fill", /token/, { "Halo-Fill-Token": "9007199254740993" }],

@@ -1,12 +1,12 @@
 import { describe, expect, it } from "vitest";
-import { CachePool } from "../../../../common/cache-pool.ts";
 import { adopterOf } from "../../../../common/keys/fill-holder.ts";
 import type { TopologyView } from "../../../../routing/topology/topology-view.ts";
 import { CallCounts } from "../../../../worker/shards/call-counts.ts";
-import { Fills, HELD_MS } from "../../../../worker/shards/client/fills.ts";
+import { Fills } from "../../../../worker/shards/client/fills.ts";
 import { SHARD_CLIENT_DEFAULTS as times } from "../../../../worker/shards/client/shard-client.ts";
 import { OVERLAPPING_READERS_MAX } from "../../../../worker/shards/client/shared-calls.ts";
 import { SharedReads } from "../../../../worker/shards/client/shared-reads.ts";
+import { CrowdedKeys } from "../../../../worker/shards/crowded-keys.ts";
 import { OVERDUE_AFTER_MS_MIN } from "../../../../worker/shards/following.ts";
 import type { ClientRead, FillOptions } from "../../../../worker/shards/operations.ts";
 import { TIMED_OUT, TOPOLOGY_UNSTABLE } from "../../../../worker/shards/shard-answers.ts";
@@ -25,11 +25,11 @@ function setUp() {
   const calls: { readonly request: unknown; readonly resolve: (result: never) => void }[] = [];
   const send = (request: unknown) => new Promise<never>((resolve) => calls.push({ request, resolve }));
   const world = { view: {} as TopologyView, skewMs: 0, keptAlive: 0, pauseMs: 0 };
-  const counts = new CallCounts();
+  const [counts, crowded] = [new CallCounts(), new CrowdedKeys()];
   const context = { timers: clock, now: () => clock.nowMs + world.skewMs, times, background: () => world.keptAlive++ };
   const groupOf = () => ({ pauseMs: () => world.pauseMs });
-  const shared = new SharedReads({ read: send, batch: send }, world, { ...context, counts, groupOf });
-  const fills = new Fills({ fill: send }, { ...context, counts }, new CachePool(100_000));
+  const shared = new SharedReads({ read: send, batch: send }, world, { ...context, counts, crowded, groupOf });
+  const fills = new Fills({ fill: send }, { ...context, counts }, true);
   let holders = 0;
   /** Answers the oldest calls. */
   const answer = async (result: object, count = calls.length) => {
@@ -37,7 +37,7 @@ function setUp() {
     await clock.pass(0);
   };
   return {
-    ...{ clock, calls, counts, world, answer },
+    ...{ clock, calls, counts, crowded, world, answer },
     read: (more: Partial<ClientRead> = {}) => shared.read({ ...KEY, level: "strong", ...more }),
     fill: (more: Partial<FillOptions> = {}) =>
       fills.fill({ ...KEY, leaseMs: 9_000, waitMs: 500, isEarly: false, holder: `${holders++}`, ...more }),
@@ -74,6 +74,14 @@ describe("strong reads of one key", () => {
     expect(calls).toHaveLength(1);
     await answer(found(1));
     expect([await first, await second]).toEqual([found(1), found(1)]);
+  });
+
+  it("do not pause for a window if the key is crowded, because they go to a relay", () => {
+    const { read, calls, clock, crowded, world } = setUp();
+    world.pauseMs = 1_000;
+    crowded.note(KEY.key, clock.nowMs);
+    void read();
+    expect(calls).toHaveLength(1);
   });
 
   it("add no call while an overloaded replica answers slowly", async () => {
@@ -218,112 +226,120 @@ describe("fills of one key", () => {
 
 describe("fills of a key that another caller loads", () => {
   const HELD = { status: "ok", fill: { state: "held", untilMs: 9, holder: "loader" } };
-  const PENDING = { level: "eventual", fill: { state: "pending", untilMs: 9 } };
-  const LONG_CALL = { request: { leaseMs: 0 } };
-  const OWN_CALL = { request: { leaseMs: 9_000 } };
+  const FREE = { status: "ok", fill: { state: "free", untilMs: 9 } };
 
-  async function whileHeld() {
+  /** Starts two fills, and returns once the first has sent a call that the second shares. */
+  async function sharingCall(follower: Partial<FillOptions> = {}) {
     const edge = setUp();
-    void edge.fill();
-    await edge.answer(HELD);
-    return edge;
+    crowd(edge.fill);
+    // After such slow calls, the next one does not count as hanging during its wait.
+    await edge.clock.pass(500);
+    const results = Promise.all([edge.fill({ holder: "sender" }), edge.fill({ holder: "follower", ...follower })]);
+    await edge.answer(found(1));
+    expect(edge.calls).toMatchObject([{ request: { holder: "sender" } }]);
+    return { ...edge, results };
   }
 
-  it("share one long call that takes no lease, and each end when their own wait is over", async () => {
-    const { fill, calls, clock } = await whileHeld();
-    const startedMs = clock.nowMs;
-    const timed = async (waitMs: number) => [await fill({ waitMs, isPoll: true }), clock.nowMs - startedMs];
-    const results = await clock.until(Promise.all([300, 2_000, 100].map(timed)));
-    expect(results).toMatchObject([300, 2_000, 100].map((ms) => [PENDING, ms]));
-    expect(calls).toMatchObject([LONG_CALL]);
-  });
-
-  it("ask the leader at the end of their wait, unless their caller asks again", async () => {
-    const { fill, calls, clock, answer } = await whileHeld();
-    const result = fill();
+  it("share the answer that the lease is still held once their wait is over", async () => {
+    const { results, calls, clock, answer } = await sharingCall();
     await clock.pass(500);
-    expect(calls).toMatchObject([LONG_CALL, { request: { leaseMs: 9_000, waitMs: 0 } }]);
-    await answer(found(1));
-    expect(await result).toEqual(found(1));
+    await answer(HELD);
+    expect([await results, calls]).toEqual([[HELD, { ...HELD, isShared: true }], []]);
   });
 
-  it("ask the leader if they do not wait", async () => {
-    const { fill, calls } = await whileHeld();
-    void fill({ waitMs: 0, isPoll: true });
-    expect(calls).toMatchObject([OWN_CALL]);
+  it("ask again for the rest of their wait if the shared call ends before it", async () => {
+    const { results, calls, clock, answer } = await sharingCall();
+    await clock.pass(200);
+    await answer(HELD);
+    expect(calls).toMatchObject([{ request: { holder: "follower", waitMs: 300 } }]);
+    await answer(found(2));
+    expect(await results).toEqual([HELD, found(2)]);
+  });
+
+  it("do not ask again if a leader that lets no caller wait has answered their own call", async () => {
+    const { fill, calls, answer } = setUp();
+    const result = fill({ waitMs: 30_000 });
+    await answer(HELD);
+    expect([await result, calls]).toEqual([HELD, []]);
+  });
+
+  it("count the time that they have waited before", () => {
+    const { fill, calls } = setUp();
+    void fill({ waitedMs: 200 });
+    expect(calls).toMatchObject([{ request: { waitMs: 300 } }]);
   });
 
   it("race: do not use a value that the leader may have read before they began, if they are strong", async () => {
-    const { fill, calls, answer } = await whileHeld();
-    const [sender, later] = [fill(), fill()];
-    await answer(found(1));
-    expect(calls).toMatchObject([OWN_CALL]);
+    const { fill, results, answer } = await sharingCall();
+    const later = fill();
     await answer(found(2));
-    expect([await sender, await later]).toMatchObject([found(1), found(2)]);
+    await answer(found(3));
+    expect([await results, await later]).toMatchObject([[found(2), found(2)], found(3)]);
   });
 
-  it("ask for the lease once it has ended without a value", async () => {
-    const { fill, calls, answer } = await whileHeld();
-    const result = fill();
-    await answer({ status: "ok", fill: { state: "free" } });
-    expect(calls).toMatchObject([OWN_CALL]);
-    await answer(GRANTED);
-    expect(await result).toEqual(GRANTED);
+  it("each ask for the lease once it has ended without a value", async () => {
+    const { results, calls, clock, answer } = await sharingCall();
+    await clock.pass(200);
+    await answer(FREE);
+    expect(calls).toMatchObject(Array(2).fill({ request: { leaseMs: 9_000, waitMs: 300 } }));
+    await answer(GRANTED, 1);
+    await answer(found(2));
+    expect(await results).toEqual(expect.arrayContaining([GRANTED, found(2)]));
   });
 
-  it("ask by themselves if the long call is lost", async () => {
-    const { fill, calls, clock } = await whileHeld();
-    void fill({ waitMs: 30_000 });
-    await clock.pass(HELD_MS - 1);
-    expect(calls).toMatchObject([LONG_CALL]);
+  it("race: do not outlast their wait in a later round, behind a call that has the whole wait before it", async () => {
+    const { fill, calls, clock, answer } = setUp();
+    const miss = { now: () => clock.nowMs, leftSinceMs: clock.nowMs, share: () => undefined };
+    const result = fill({ holder: "first", miss });
+    await clock.pass(400);
+    void fill({ holder: "later", miss: { now: miss.now } });
+    await answer(FREE, 1);
+    await clock.pass(99);
+    expect(calls).toMatchObject([{ request: { holder: "later", waitMs: 500 } }]);
     await clock.pass(1);
-    expect(calls).toMatchObject([LONG_CALL, OWN_CALL]);
+    expect(calls.slice(1)).toMatchObject([{ request: { holder: "first", waitMs: 0 } }]);
+    await answer(HELD);
+    expect(await result).toMatchObject(HELD);
   });
 
-  it.each([HELD_MS - 50, 30_000])(
-    "race: end a poll of %i ms as unconfirmed if the long call is lost",
-    async (waitMs) => {
-      const { fill, calls, clock } = await whileHeld();
-      const startedMs = clock.nowMs;
-      expect(await clock.until(fill({ waitMs, isPoll: true }))).toMatchObject({
-        fill: { state: "pending", untilMs: 0 },
-      });
-      expect([clock.nowMs - startedMs, calls]).toMatchObject([Math.min(waitMs, HELD_MS), [LONG_CALL]]);
+  it("keep their wait, however many calls of others end before it", async () => {
+    const { fill, calls, answer } = setUp();
+    void many(60, fill);
+    const waitsMs = new Set<number>();
+    while (calls.length > 0) {
+      for (const { request } of calls) waitsMs.add((request as FillOptions).waitMs);
+      await answer(HELD);
+    }
+    expect([...waitsMs]).toEqual([500]);
+  });
+
+  it("stop waiting after twelve rounds in which the lease has ended without a value", async () => {
+    const { fill, calls, answer } = setUp();
+    void fill();
+    for (let round = 1; round <= 12; round++) {
+      expect(calls).toMatchObject([{ request: { waitMs: 500 } }]);
+      await answer(FREE);
+    }
+    expect(calls).toMatchObject([{ request: { waitMs: 0 } }]);
+  });
+
+  it.each(["loader", adopterOf("loader")])(
+    "race: do not take the answer of a shared call that has waited for their own lease, as %s",
+    async (holder) => {
+      const { results, calls, clock, answer } = await sharingCall({ holder });
+      await clock.pass(500);
+      await answer(HELD);
+      await clock.pass(1);
+      expect(calls).toMatchObject([{ request: { leaseMs: 9_000, holder } }]);
+      await answer(GRANTED);
+      expect(await results).toEqual([HELD, GRANTED]);
     },
   );
 
-  it("pause after the shard has refused the long call for overload, and then repeat it", async () => {
-    const { fill, calls, clock, answer } = await whileHeld();
-    void fill({ waitMs: 2_000 });
+  it("share an overload", async () => {
+    const { results, answer } = await sharingCall();
     await answer({ status: "overloaded" });
-    await clock.pass(499);
-    expect(calls).toEqual([]);
-    await clock.pass(1);
-    expect(calls).toMatchObject([LONG_CALL]);
-  });
-
-  it("do not repeat the long call at a leader that lets no caller wait", async () => {
-    const { fill, calls, answer } = await whileHeld();
-    const result = fill({ waitMs: 30_000 });
-    await answer(HELD);
-    expect(calls).toMatchObject([OWN_CALL]);
-    await answer(HELD);
-    expect(await result).toEqual(HELD);
-  });
-
-  it.each(["loader", adopterOf("loader")])("race: do not wait for their own lease, as %s", async (holder) => {
-    const { fill, calls } = await whileHeld();
-    void fill({ holder });
-    expect(calls).toMatchObject([{ request: { leaseMs: 9_000, holder } }]);
-  });
-
-  it("race: do not take the answer of a shared call that has waited for their own lease", async () => {
-    const { fill, calls, answer, clock } = setUp();
-    crowd(fill);
-    void [fill(), fill({ holder: "loader" })];
-    for (const _ of [1, 2]) await answer(HELD);
-    await clock.pass(1);
-    expect(calls).toMatchObject([{ request: { leaseMs: 9_000, holder: "loader" } }]);
+    expect(await results).toEqual(Array(2).fill({ status: "overloaded" }));
   });
 });
 

@@ -1,0 +1,277 @@
+// A relay lets the isolates of a region share their calls for a crowded key. It stores nothing. ../README.md#relays has its
+// invariants. Platform-free.
+//
+// A relay never lets the leader hold a fill, because later callers could not use the answer of that call. While callers
+// wait for a load, their lane polls.
+
+import { countsAsHit, UNCOUNTED } from "../../../common/keys/count-label.ts";
+import { inTime } from "../../../common/time/in-time.ts";
+import { shownBytes } from "../../../durable/wire/commands.ts";
+import { fillCountsAsHit } from "../../../durable/wire/fill-count.ts";
+import type { HotMark } from "../../../durable/wire/hot-flow.ts";
+import { HotFlows } from "../../../durable/wire/hot-flows.ts";
+import type { ReadOk } from "../../../durable/wire/protocol.ts";
+import { OBJECT_CALLS_PER_SECOND } from "../../../routing/autopilot/thresholds.ts";
+import { edgeTopologyOf } from "../../../routing/topology/edge-topology.ts";
+import type { CallContext } from "../call/call-plan.ts";
+import { TOPOLOGY_READ_INTERVAL_MS } from "../client/shard-client.ts";
+import type { ShardRequests } from "../client/shard-requests.ts";
+import { taken, withOmissions } from "../client/shared-reads.ts";
+import type { FinalRefusal } from "../operations.ts";
+import {
+  isUnderstood,
+  RELAYS,
+  type RelayedFill,
+  type RelayedRead,
+  type RelayedResult,
+  type RelayReply,
+  type RelayRequest,
+} from "../relay-protocol.ts";
+import { awaitsLoad, isOwnLease, TIMED_OUT } from "../shard-answers.ts";
+import type { TopologyHolder } from "../topology-holder.ts";
+import { type InLanes, Lanes } from "./lanes.ts";
+import { LANES_MAX, RelayLimits, tenantOf } from "./relay-limits.ts";
+import { boundClassOf, concernOf, highestUrgency, lanesOf, sharedRead, withoutLease } from "./sharing.ts";
+
+/**
+ * A relay declines a request that is older than this when it arrives, and asks for its lease only this long afterwards.
+ * Race: the edge has given up on the relay, or its request has ended. All others would wait for that lease to expire.
+ */
+export const FRESH_MS = 1_000;
+/** How long a request waits for the relay to find a topology that is as new as the edge's. */
+const CATCH_UP_MS = 750;
+/** The result of a request that the edge must send to the shard itself. */
+const DECLINED = undefined;
+
+export interface RelayDeps {
+  readonly requests: { withDeadline(deadlineMs: number): Pick<ShardRequests, "read" | "fill"> };
+  readonly context: Pick<CallContext, "timers" | "now" | "times" | "counts" | "maybeInstall">;
+  readonly topology: TopologyHolder;
+  /** Asks the Directory for the topology, or replicas while it is down. */
+  findTopology(): Promise<unknown>;
+  /** The id under which replicas count this relay among the readers of a key. */
+  readonly isolate: string;
+  onError(error: unknown): void;
+}
+
+/** A request that the relay has not answered yet. */
+interface Caller extends InLanes {
+  readonly request: RelayRequest;
+  readonly arrivedMs: number;
+  /** The deadline, by the relay's clock. */
+  readonly endMs: number;
+  /** Whether a call has reported this request to the shard, which counts it. */
+  isReported: boolean;
+  /** Whether the shard has answered a call for it. A fill then asks for no lease any more. */
+  hasWaited: boolean;
+  /** The number of calls in flight that may bring its lease. */
+  leaseCalls: number;
+  answer(result: RelayedResult | typeof DECLINED): void;
+}
+
+type Reader = Caller & { readonly request: { readonly read: RelayedRead } };
+type Filler = Caller & { readonly request: { readonly fill: RelayedFill } };
+
+export class Relay {
+  readonly #deps: RelayDeps;
+  readonly #lanes: Lanes<Caller>;
+  readonly #limits = new RelayLimits();
+  /** Each relay sees its share of a region's calls, so it needs only that share to find a key crowded. */
+  readonly #flows = new HotFlows(OBJECT_CALLS_PER_SECOND / RELAYS);
+  /** By the id of their requests. */
+  readonly #callers = new Map<string, Caller>();
+  #search = { startedMs: Number.NEGATIVE_INFINITY, ended: Promise.resolve() };
+
+  constructor(deps: RelayDeps) {
+    const { timers, now } = deps.context;
+    this.#deps = deps;
+    this.#lanes = new Lanes({ timers, now, call: (callers) => this.#call(callers) });
+  }
+
+  has(id: string): boolean {
+    return this.#callers.has(id);
+  }
+
+  /** `bytes`: the size of the request. */
+  async ask(request: RelayRequest, bytes: number): Promise<RelayReply> {
+    if (!isUnderstood(request)) return {};
+    const { context, topology } = this.#deps;
+    const { slot, key } = request.read ?? request.fill;
+    context.counts.unreported.add(request.hitCounts ?? []);
+    // The shard no longer sees the crowd. Without the relay's own mark, the key would cool, and the crowd would return.
+    const isCrowded = this.#flows.note(key, context.now(), request.isolate) === "crowded";
+    const result: (RelayedResult & HotMark) | typeof DECLINED = await this.#wait(request, bytes);
+    // Race: the relay has only guessed its topology from the variables, and the edge would take that for a published one.
+    const isChecked = topology.document.guess === undefined || result?.status === "ok";
+    const isNewer = isChecked && topology.view.epoch > request.epoch;
+    return {
+      result,
+      isCrowded: isCrowded || result?.isCrowded,
+      topology: isNewer ? edgeTopologyOf(topology.document.topology) : undefined,
+      moved: topology.unrecordedMoveOf(slot),
+    };
+  }
+
+  async #wait(request: RelayRequest, bytes: number): Promise<RelayedResult | typeof DECLINED> {
+    const { now, timers, times } = this.#deps.context;
+    const { id, isolate, sentMs, deadlineMs, epoch } = request;
+    const [arrivedMs, lanes] = [now(), lanesOf(request)];
+    const ageMs = Math.max(0, arrivedMs - sentMs);
+    const hasLane = this.#lanes.has(lanes.lane) || this.#lanes.size < LANES_MAX;
+    const isAccepted = hasLane && ageMs <= Math.min(FRESH_MS, deadlineMs / 2) && !this.#callers.has(id);
+    const leave = isAccepted ? this.#limits.tryEnter(tenantOf(request), isolate, bytes) : undefined;
+    if (leave === undefined) return DECLINED;
+    const leftMs = deadlineMs - ageMs - times.replyMarginMs;
+    const { promise, resolve } = Promise.withResolvers<RelayedResult | typeof DECLINED>();
+    const answer: Caller["answer"] = (result) => {
+      if (!this.#isWaiting(caller)) return;
+      this.#callers.delete(id);
+      this.#lanes.remove(caller);
+      cancelTimeout();
+      leave();
+      resolve(result);
+    };
+    const caller = {
+      ...lanes,
+      request,
+      arrivedMs,
+      endMs: arrivedMs + leftMs,
+      isReported: false,
+      hasWaited: false,
+      leaseCalls: 0,
+      answer,
+    };
+    const cancelTimeout = timers.after(Math.max(0, leftMs), () => answer(TIMED_OUT));
+    this.#callers.set(id, caller);
+    // Race: by an older topology, the relay might read a log that a repair or a recovery has replaced.
+    if (this.#isBehind(epoch)) await this.#catchUp();
+    if (this.#isBehind(epoch)) answer(DECLINED);
+    if (this.#isWaiting(caller)) this.#lanes.add(caller);
+    return promise;
+  }
+
+  #isWaiting(caller: Caller): boolean {
+    return this.#callers.get(caller.request.id) === caller;
+  }
+
+  #isBehind(epoch: number): boolean {
+    return this.#deps.topology.view.epoch < epoch;
+  }
+
+  /** Waits briefly for a search for the topology. All requests share one, and a search that fails needs no handling. */
+  #catchUp(): Promise<void> {
+    const { context, findTopology } = this.#deps;
+    const startedMs = context.now();
+    if (Math.abs(startedMs - this.#search.startedMs) >= TOPOLOGY_READ_INTERVAL_MS)
+      this.#search = { startedMs, ended: findTopology().then((found) => void context.maybeInstall(found)) };
+    return inTime(this.#search.ended, CATCH_UP_MS, context.timers);
+  }
+
+  /** Makes one call for the callers of a lane. Those that it does not answer take part in the next. */
+  async #call(all: readonly Caller[]): Promise<void> {
+    const nowMs = this.#deps.context.now();
+    // Race: the relay was frozen, and the timers of its callers have not run yet.
+    for (const caller of all) if (nowMs >= caller.endMs) caller.answer(TIMED_OUT);
+    const callers = all.filter((caller) => this.#isWaiting(caller));
+    const [first] = callers;
+    if (first === undefined) return;
+    try {
+      if (first.request.read !== undefined) await this.#read(callers as Reader[], first as Reader, nowMs);
+      else await this.#fill(callers as Filler[], first as Filler, nowMs);
+    } catch (error) {
+      this.#deps.onError(error);
+      for (const caller of callers) caller.answer(DECLINED);
+    }
+  }
+
+  async #read(callers: readonly Reader[], sender: Reader, leftMs: number): Promise<void> {
+    // An earlier call has reported the local hits of a caller that takes part again.
+    const shared = sharedRead(
+      callers.map(({ request: { read }, isReported }) =>
+        isReported && read.nearCache ? { ...read, nearCache: { since: read.nearCache.since } } : read,
+      ),
+    );
+    const result = await this.#requestsOf(callers, leftMs).read({ ...shared, ...this.#report(callers) });
+    const waiting = callers.filter((caller) => this.#isWaiting(caller));
+    if (result.status !== "ok") {
+      const isLooser = ({ request }: Reader) => boundClassOf(request.read.boundMs) > boundClassOf(shared.boundMs);
+      for (const caller of waiting) if (!isLooser(caller)) this.#refuse(caller, sender, result);
+      this.#lanes.divert(waiting.filter(isLooser));
+      return;
+    }
+    const mayReply = this.#limits.beginReplies(this.#deps.context.now());
+    for (const caller of waiting) {
+      const { read } = caller.request;
+      const own = withOmissions(result, read) as ReadOk;
+      // The edge counts its weaker reads itself.
+      const isHit = read.level === "strong" ? countsAsHit(own.entry, read.countLabel) : undefined;
+      if (mayReply(shownBytes(own.entry ?? {}))) this.#reply(caller, sender, own, isHit);
+    }
+  }
+
+  async #fill(callers: readonly Filler[], oldest: Filler, leftMs: number): Promise<void> {
+    // The newest caller is the most likely to be still there.
+    const candidate = callers.findLast(({ hasWaited, arrivedMs }) => !hasWaited && leftMs - arrivedMs <= FRESH_MS);
+    const sender = candidate ?? oldest;
+    const options = {
+      ...sender.request.fill,
+      ...this.#report(callers),
+      ...(candidate === undefined ? { leaseMs: 0 } : { leaseRequestEndMs: candidate.arrivedMs + FRESH_MS }),
+      urgency: highestUrgency(callers.map(({ request }) => request.fill)),
+      waitMs: 0,
+      isEarly: false,
+    };
+    if (candidate !== undefined) candidate.leaseCalls++;
+    const result = await this.#requestsOf(callers, leftMs).fill(options, true);
+    if (candidate !== undefined) candidate.leaseCalls--;
+    const nowMs = this.#deps.context.now();
+    const mayReply = this.#limits.beginReplies(nowMs);
+    // The sender comes first, because its lease must not wait for the limit on bytes.
+    for (const caller of [...new Set([sender, ...callers])].filter((one) => this.#isWaiting(one))) {
+      const { holder, waitMs, countLabel } = caller.request.fill;
+      // The clock may have been set back.
+      const mayWait = Math.abs(nowMs - caller.arrivedMs) < waitMs;
+      if (result.status !== "ok") {
+        // The leader would have held a direct call for the whole wait. So one poll that it sheds ends no wait.
+        const keepsWaiting = result.status === "overloaded" && caller.hasWaited && mayWait;
+        // Race: the call in the caller's other lane gets the lease. If the caller had left, nobody would load.
+        if (!keepsWaiting && caller.leaseCalls === 0) this.#refuse(caller, sender, result);
+        continue;
+      }
+      caller.hasWaited = true;
+      // The edge dates the answer by `waitedMs`, so that must not reach beyond the time at which the call left.
+      const waitedMs = Math.max(0, Math.floor(leftMs - caller.arrivedMs));
+      const own = { ...(caller === sender ? result : withoutLease(result, options.holder)), waitedMs };
+      if (isOwnLease(holder, own)) caller.answer(DECLINED);
+      else if (!(mayWait && awaitsLoad(own)) && mayReply(shownBytes(own.entry ?? {})))
+        this.#reply(caller, sender, own, fillCountsAsHit(own, countLabel));
+    }
+  }
+
+  /** A call ends with the last deadline of its callers. */
+  #requestsOf(callers: readonly Caller[], nowMs: number) {
+    return this.#deps.requests.withDeadline(Math.max(...callers.map(({ endMs }) => endMs)) - nowMs);
+  }
+
+  /** Returns the hints of a call for these callers. The relay counts their hits and misses when it answers them. */
+  #report(callers: readonly Caller[]) {
+    const unreported = callers.filter(({ isReported }) => !isReported);
+    for (const caller of unreported) caller.isReported = true;
+    return { countLabel: UNCOUNTED, isolate: this.#deps.isolate, relayedReads: unreported.length };
+  }
+
+  /** Answers the caller, and counts its read unless `isHit` is undefined. Only the sender extends a sliding lifetime. */
+  #reply(caller: Caller, sender: Caller, result: ReadOk, isHit: boolean | undefined): void {
+    const { key } = caller.request.read ?? caller.request.fill;
+    const counted = taken(this.#deps.context.counts, key, result, isHit);
+    caller.answer(caller === sender ? result : counted);
+  }
+
+  /** Passes the refusal of a call on, if it concerns this caller. */
+  #refuse(caller: Caller, sender: Caller, refusal: FinalRefusal): void {
+    const concern = concernOf(refusal);
+    const isOfOwner = concern === "owner" && caller.request.fill?.owner === sender.request.fill?.owner;
+    if (concern === "relay") caller.answer(DECLINED);
+    else if (concern === "all" || isOfOwner || caller === sender) caller.answer(refusal);
+  }
+}

@@ -1,0 +1,38 @@
+// Calls the relays of this isolate's region through Durable Object stubs. A relay has the class of the Directory.
+
+import { isolateId } from "../../../common/isolate.ts";
+import { type Packed, pack, unpack } from "../../../durable/wire/codec.ts";
+import { disposed } from "../../../durable/wire/disposed.ts";
+import { directoryNamespace, type HaloEnv } from "../../../durable/wire/stubs/namespaces.ts";
+import type { Region } from "../../../routing/regions/region.ts";
+import type { RelayPort } from "../relay-protocol.ts";
+
+/** Whom a relay serves. An object that is called from another process cannot read its own name, so each call says it. */
+export interface RelayAddress {
+  readonly cluster: string;
+  readonly region: Region;
+}
+
+export interface RelayRpc {
+  /** Takes a `RelayRequest`, and returns a `RelayReply`. */
+  relay(address: RelayAddress, request: Packed): Promise<Packed>;
+  hasRelayRequest(id: string): Promise<boolean>;
+}
+
+/** `addressOf` is called for each call, because the isolate may learn its region at any time. */
+export function createRelayPort(env: HaloEnv, addressOf: () => RelayAddress): RelayPort {
+  const stubOf = ({ cluster, region }: RelayAddress, relay: number) => {
+    // The runtime's retries would hide a dead relay for seconds.
+    const options = { locationHint: region, retry: { maxRetries: 0 } };
+    const name = `halo:${cluster}:relay:${region}:${relay}`;
+    return directoryNamespace(env).getByName(name, options) as unknown as RelayRpc;
+  };
+  return {
+    async ask(relay, request) {
+      const address = addressOf();
+      return unpack(disposed(await stubOf(address, relay).relay(address, pack(request))));
+    },
+    has: async (relay, id) => stubOf(addressOf(), relay).hasRelayRequest(id),
+    isolate: isolateId,
+  };
+}
