@@ -59,7 +59,7 @@ test.each([
   withCluster({ ...SITE, HALO_REPLICAS: "1", HALO_STORAGE_BYTES_MAX: `${2 ** 21}` }, async (cluster) => {
     const { deployment, halo } = cluster;
     // The scaled-down release accepts this small budget.
-    deployment.releaseOf = () => releaseOf(true, false);
+    deployment.releaseOf = () => releaseOf({ isScaledDown: true, hasSmallCrowds: false }, false);
     const cachePages = async (prefix: string, count: number) => {
       for (let page = 0; page < count; page++) {
         await halo.set(`${prefix}:${page}`, "p".repeat(30_000));

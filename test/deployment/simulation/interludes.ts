@@ -4,6 +4,7 @@
 import { variablesFor } from "../../../cli/recover.ts";
 import { homeOfObject } from "../../../routing/regions/homes.ts";
 import { standbyRegionOf } from "../../../routing/topology/standby.ts";
+import { isRelay } from "../../support/platform/deployment.ts";
 import type { SeededRandom } from "../../support/random.ts";
 import { cancelResize } from "./cancellation.ts";
 import { checkOnlyReplacement } from "./checkers/autopilot.ts";
@@ -44,7 +45,10 @@ export const INTERLUDES = {
     if (region === undefined) return true;
     const keepsIsolates = random.chance(0.5);
     const disturbance = world.disturb({ kind: "recovery", machines: "all", effect: "outage" });
-    const old = world.objects.filter(({ name }) => homeOfObject(name) === undefined);
+    // A relay's name has no incarnation, so the recovered cluster uses those outside the lost region again.
+    const old = world.objects.filter((object) =>
+      isRelay(object.name) ? object.region === world.homes[0] : homeOfObject(object.name) === undefined,
+    );
     for (const object of old) if (object.region !== region || !/:r\d{3}:/.test(object.name)) object.stop();
     const { text } = await world.admin(world.homes[0], `standbys?region=${region}`);
     const { incarnation, homeSetting } = JSON.parse(text);

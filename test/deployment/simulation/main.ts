@@ -5,6 +5,7 @@ import { writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { combinedHash } from "../../simulation/trace.ts";
+import { RELAY_COUNTS } from "./checkers/relays.ts";
 import { EVENT_NAMES } from "./checkers/true-errors.ts";
 import type { FaultKind } from "./faults/kinds.ts";
 import { FAULT_KINDS } from "./faults/storm.ts";
@@ -71,6 +72,7 @@ function printResults(results: ReturnType<typeof resultsOf>): void {
   list("Log events never reached", results.unreached_events);
   list("Faults never injected", results.unreached_faults);
   console.log(`\n${judgedTable(results.judged_calls)}`);
+  console.log(`\nCalls of relays: ${RELAY_COUNTS.map((name) => `${name} ${results.counts[name] ?? 0}`).join(", ")}`);
   const { runs, failures, failed_seeds, wall_seconds } = results;
   console.log(
     `\n${runs} runs in ${wall_seconds} s, ${failures} failed${failures > 0 ? `: ${failed_seeds.join(", ")}` : ""}`,

@@ -1,7 +1,8 @@
 // The code that a simulated deployment runs. A run has hundreds of requests and a few megabytes of data. So most runs scale
 // down the thresholds at which Halo grows, evicts, takes checkpoints and forgets recent changes.
-// Nothing else differs from the shipped bundle.
+// Most also lower the threshold at which the reads of a key go to relays. Nothing else differs from the shipped bundle.
 
+import { RELAYS } from "../../../worker/shards/relay-protocol.ts";
 import { OBJECT_CALLS_PER_SECOND } from "../../support/platform/capacity.ts";
 import { type Edit, type Release, releaseWith, THIS_RELEASE } from "../../support/platform/isolate.ts";
 import { NEXT_RELEASE_EDITS } from "../../support/platform/next-release.ts";
@@ -19,11 +20,47 @@ const SCALED_DOWN: readonly Edit[] = [
   ["KNOWN_CHANGES_MAX = 1024", "KNOWN_CHANGES_MAX = 6"],
 ];
 
-const releases = new Map<string, Release>([["false false", THIS_RELEASE]]);
+/** The relays of a region in a run with low thresholds for crowds. An edge needs a second one if the first is slow. */
+export const FEW_RELAYS = 2;
+/** In such a run, this many calls in this second and the last make a key crowded, even from one isolate. */
+const CROWD_CALLS = 2;
 
-export function releaseOf(isScaledDown: boolean, isNext: boolean): Release {
-  const name = `${isScaledDown} ${isNext}`;
-  const edits = [...(isScaledDown ? SCALED_DOWN : []), ...(isNext ? NEXT_RELEASE_EDITS : [])];
+/** These edits add only the mark `isCrowded`. Which flows are hot, and so are shed or held back, stays the same. */
+const SMALL_CROWDS: readonly Edit[] = [
+  [`RELAYS = ${RELAYS}`, `RELAYS = ${FEW_RELAYS}`],
+  // All isolates begin with the same relay, so that the few of a run share calls.
+  ["Math.floor(random() * RELAYS)", "0"],
+  [
+    "#isCrowd(tally) {",
+    `callsOf(name) { return (this.#current.get(name)?.calls ?? 0) + (this.#previous.get(name)?.calls ?? 0); }
+    #isCrowd(tally) {`,
+  ],
+  [
+    "#inFlow(flow, request, serve) {",
+    `#inFlow(flow, request, serve) {
+      const served = this.#inShippedFlow(flow, request, serve);
+      if (request.hints?.isolate === undefined || this.#flows.callsOf(flow) < ${CROWD_CALLS}) return served;
+      const withMark = (ready) => ({ ...ready, isCrowded: true });
+      return served instanceof Promise ? served.then(withMark) : withMark(served);
+    }
+    #inShippedFlow(flow, request, serve) {`,
+  ],
+];
+
+interface Thresholds {
+  readonly isScaledDown: boolean;
+  readonly hasSmallCrowds: boolean;
+}
+
+const releases = new Map<string, Release>([["false false false", THIS_RELEASE]]);
+
+export function releaseOf({ isScaledDown, hasSmallCrowds }: Thresholds, isNext: boolean): Release {
+  const name = `${isScaledDown} ${hasSmallCrowds} ${isNext}`;
+  const edits = [
+    ...(isScaledDown ? SCALED_DOWN : []),
+    ...(hasSmallCrowds ? SMALL_CROWDS : []),
+    ...(isNext ? NEXT_RELEASE_EDITS : []),
+  ];
   const release = releases.get(name) ?? releaseWith(...edits);
   releases.set(name, release);
   return release;

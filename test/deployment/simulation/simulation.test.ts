@@ -4,6 +4,7 @@ import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import { IS_FULL_EFFORT, sweep, sweepBelow } from "../../support/effort.ts";
+import { RELAY_COUNTS } from "./checkers/relays.ts";
 import { failureText } from "./report.ts";
 import { judgedCalls, judgedTable, RULES } from "./rules.ts";
 import { type RunReport, simulateDeployment } from "./simulation.ts";
@@ -30,6 +31,14 @@ test.runIf(IS_FULL_EFFORT)("each main rule judges some calls of the batch", asyn
   // Vitest hides what a passing test writes to the console.
   process.stdout.write(`${judgedTable(judged)}\n`);
   expect(RULES.filter((rule) => judged[rule] === 0)).toEqual([]);
+});
+
+test.runIf(IS_FULL_EFFORT)("most seeds of the batch have relayed reads, and relays share calls and fail", async () => {
+  for (const seed of sweepBelow(SEEDS)) await reportOf(seed);
+  const seedsWith = (name: string) => [...reports.values()].filter(({ counts }) => name in counts).length;
+  expect(seedsWith("relayed read")).toBeGreaterThan(reports.size / 2);
+  const names = [...RELAY_COUNTS, "fault dead_relay", "fault slow_relay"];
+  expect(names.filter((name) => seedsWith(name) === 0)).toEqual([]);
 });
 
 // Few drawn seeds combine these workloads with the loss of a leader.

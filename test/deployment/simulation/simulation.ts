@@ -10,6 +10,7 @@ import { Week } from "./calm/week.ts";
 import { checkReplacements, watchAutopilot } from "./checkers/autopilot.ts";
 import { checkContainment } from "./checkers/containment.ts";
 import { checkGrowth, checkRest, settle } from "./checkers/convergence.ts";
+import { watchRelays } from "./checkers/relays.ts";
 import { checkErrors } from "./checkers/true-errors.ts";
 import { drawVariant } from "./draw.ts";
 import type { FaultKind } from "./faults/kinds.ts";
@@ -59,6 +60,7 @@ export async function simulateDeployment(seed: number, options: RunOptions = {})
     const cacheApi = installCacheApi(world, isCalm);
     const { names, faults, start } = isCalm ? planCalmRun(world) : planRun(world, options);
     watchAutopilot(world);
+    watchRelays(world);
     const description = `${describe(world, names, faults)}; Cache API: ${cacheApi}`;
     await start().catch((error) => world.violation("simulation", "run threw", String(error?.stack ?? error)));
     return { seed, description, ...reportOf(world) };
@@ -158,7 +160,7 @@ function describe(world: World, workloads: readonly string[], kinds: readonly Fa
   return [
     `workloads: ${workloads.join(", ")}; faults: ${kinds.join(", ") || "none"}; lost calls end after ${world.deployment.infrastructure.hangMs} ms`,
     `edges: ${world.edges.map(({ machine, connection }) => `${machine} (${connection})`).join(", ")}`,
-    `settings: ${settings.join(" ")}; clock skew: ${world.skewMs} ms${world.isScaledDown ? "; scaled down" : ""}`,
+    `settings: ${settings.join(" ")}; clock skew: ${world.skewMs} ms${world.isScaledDown ? "; scaled down" : ""}${world.hasSmallCrowds ? "; small crowds" : ""}`,
   ].join("\n");
 }
 

@@ -43,6 +43,8 @@ export class World {
   readonly edges: [Edge, ...Edge[]];
   /** See releases.ts. */
   readonly isScaledDown: boolean;
+  /** Whether a few calls send the reads of a key to relays. See releases.ts. */
+  readonly hasSmallCrowds: boolean;
   /** Each machine's clock is ahead of `nowMs` by up to this much. */
   skewMs: number;
   readonly topologies: Topologies;
@@ -77,6 +79,7 @@ export class World {
     this.time = time;
     this.timeline = new Timeline(time.nowMs, onLine);
     this.isScaledDown = random.chance(0.7);
+    this.hasSmallCrowds = random.fork("crowds").chance(0.75);
     this.skewMs = random.pick([0, 0, 20, 200]);
     const profile = variables.HALO_PLAN === "free" ? "free" : drawVariant(random, { paid: 9, worst: 1 });
     const infrastructure = new Infrastructure(time, {
@@ -88,7 +91,7 @@ export class World {
     infrastructure.network.isCalm = true;
     if (random.fork("lost calls").chance(0.5)) infrastructure.hangMs = Number.POSITIVE_INFINITY;
     this.deployment = new Deployment(time, variables, infrastructure);
-    this.deployment.releaseOf = () => releaseOf(this.isScaledDown, false);
+    this.deployment.releaseOf = () => releaseOf(this, false);
     this.deployment.servers.set(new URL(ORIGIN).host, (request, from) => from.fetch(request, Scope.running));
     if (random.chance(0.3)) new DataCentres(this.deployment, seed);
     this.homes = this.settings.HALO_HOME.map(({ home }) => home) as [Region];

@@ -13,6 +13,7 @@ import { RAFT } from "./raft.ts";
 import { READ_REPLICAS } from "./read-replicas.ts";
 import { RECENT_CHANGES } from "./recent-changes.ts";
 import { RECOVERY } from "./recovery.ts";
+import { RELAYS } from "./relays.ts";
 import { STORAGE_LIMITS } from "./storage-limits.ts";
 import { TRANSACTIONS } from "./transactions.ts";
 
@@ -27,6 +28,7 @@ export const MUTANTS_BY_PROTOCOL: Readonly<Record<string, readonly Mutant[]>> = 
   Idempotency: IDEMPOTENCY,
   "Read replicas": READ_REPLICAS,
   "Hits at the edge": EDGE_HITS,
+  Relays: RELAYS,
   "Recent changes": RECENT_CHANGES,
   Recovery: RECOVERY,
   "Storage limits": STORAGE_LIMITS,

@@ -9,6 +9,7 @@ import { standbyRegionOf } from "../../../../routing/topology/standby.ts";
 import type { Topology } from "../../../../routing/topology/topology.ts";
 import { shardsOnPlan } from "../../../../settings/cluster.ts";
 import type { ClusterView } from "../../../../worker/admin/admin-schemas.ts";
+import { isRelay } from "../../../support/platform/deployment.ts";
 import { runCron } from "../faults/operations.ts";
 import { objectsOf } from "../faults/strike.ts";
 import { REFUSED_WRITES } from "../health.ts";
@@ -179,6 +180,8 @@ function checkObjects(world: World): void {
     if (object.isInMemory) world.violation("convergence", "never hibernates", key);
     if (HALO_JURISDICTION !== undefined && !key.startsWith(`${HALO_JURISDICTION}/`))
       world.violation("safety", "outside the jurisdiction", key);
+    if (isRelay(key) && object.stored.tables.length > 0)
+      world.violation("convergence", "a relay stores data", `${key}: ${object.stored.tables}`);
     if (world.abandoned.includes(object) || needed.includes(object)) continue;
     const tables = object.stored.tables.filter((table) => /log_|segment_/.test(table));
     if (tables.length > 0) world.violation("convergence", "removed object has data", `${key}: ${tables}`);

@@ -2,7 +2,8 @@
 // that they have not made, except a load that is spread over the whole shard.
 
 import { CallQueue, OBJECT_CALLS_PER_SECOND } from "../../../support/platform/capacity.ts";
-import { LOAD_SCALE } from "../releases.ts";
+import type { QueuedCall } from "../../../support/platform/object-host.ts";
+import { FEW_RELAYS, LOAD_SCALE } from "../releases.ts";
 import type { Visit } from "../visit.ts";
 import type { World } from "../world.ts";
 import { type Fault, namesOf, type Strike } from "./strike.ts";
@@ -60,9 +61,9 @@ export function limitCapacity(world: World, scale: number): void {
   const groupOf = (name: string) =>
     namesOf(world.objects).filter((one) => one.split(/:r\d+:/)[0] === name.split(/:r\d+:/)[0]);
   world.deployment.createQueue = (name) => {
-    const queue = new CallQueue(scale);
-    const enter = (method: string, nowMs: number) => {
-      const waitMs = queue.enter(method, nowMs);
+    const queue = new CallQueue(scale, undefined, undefined, world.hasSmallCrowds ? FEW_RELAYS : undefined);
+    const enter = (method: string, nowMs: number, call: QueuedCall) => {
+      const waitMs = queue.enter(method, nowMs, call);
       if (waitMs <= QUEUE_MS_MAX) return waitMs;
       const active = world.health.during(nowMs, nowMs);
       const known = active.find(({ kind, machines }) => kind === "queue" && machines.includes(name));

@@ -17,6 +17,8 @@ export type FaultKind =
   | "lost_voter"
   | "lost_directory"
   | "lost_copy"
+  | "dead_relay"
+  | "slow_relay"
   | "daily_limit"
   | "spending_limit"
   | "edit"

@@ -10,7 +10,7 @@ import type { World } from "../world.ts";
 import { type Fault, namesOf, type Strike } from "./strike.ts";
 
 const edgesOf = ({ edges }: World) => edges.map(({ machine }) => machine);
-const machinesOf = (world: World) => [...namesOf(world.objects), ...edgesOf(world)];
+export const machinesOf = (world: World) => [...namesOf(world.objects), ...edgesOf(world)];
 
 export const NETWORK_FAULTS = {
   partition(strike) {
@@ -100,7 +100,7 @@ function refuseAll({ world, hold }: Strike, message: string): void {
 }
 
 /** The machines `inside` count as failed. */
-function cut(
+export function cut(
   { world, random, hold }: Strike,
   inside: readonly string[],
   others: readonly string[],

@@ -114,7 +114,7 @@ function stall({ world, random, victim, briefMs, record }: Strike): void {
   record([victim.name], "outage", "storage stalls", lastsMs);
 }
 
-function makeFaulty({ victim, hold }: Strike, fault: ReplicaFault): void {
+export function makeFaulty({ victim, hold }: Strike, fault: ReplicaFault): void {
   if (victim.fault !== undefined) return;
   victim.fault = fault;
   hold([victim.name], JSON.stringify(fault), () => {

@@ -20,9 +20,9 @@ export const OPERATIONS = {
   /** A gradual deployment of the next release, of edited settings, or of both. It may be rolled back. */
   rollout(strike) {
     const { world, random, record } = strike;
-    const { deployment, isScaledDown } = world;
-    const before = deployment.releaseOf?.("edge") ?? releaseOf(isScaledDown, false);
-    const [next, edit] = [releaseOf(isScaledDown, random.chance(0.6)), random.chance(0.6) ? editOf(strike) : {}];
+    const { deployment } = world;
+    const before = deployment.releaseOf?.("edge") ?? releaseOf(world, false);
+    const [next, edit] = [releaseOf(world, random.chance(0.6)), random.chance(0.6) ? editOf(strike) : {}];
     const versions = random.fork("versions");
     const isNew = (name: string) => versions.fork(name).chance(0.5);
     deployment.releaseOf = (name, machine = name) => (isNew(machine) ? next : before);

@@ -12,11 +12,13 @@ import type { FaultKind } from "./kinds.ts";
 import { NETWORK_FAULTS } from "./network.ts";
 import { OBJECT_FAULTS } from "./objects.ts";
 import { OPERATIONS } from "./operations.ts";
+import { RELAY_FAULTS } from "./relays.ts";
 import { type Fault, objectsOf, type Strike } from "./strike.ts";
 
 const FAULTS: Readonly<Record<FaultKind, Fault>> = {
   ...OBJECT_FAULTS,
   ...NETWORK_FAULTS,
+  ...RELAY_FAULTS,
   ...OPERATIONS,
   ...CALLER_FAULTS,
   /** No request arrives, so that groups quiesce and objects hibernate. The traffic looks for this record. */
@@ -38,6 +40,9 @@ const WEIGHTS: Partial<Record<FaultKind, number>> = {
   early_end: 3,
   lost_replies: 2,
   error_rate: 2,
+  // Only the runs with small crowds draw these, in addition to their other kinds.
+  dead_relay: 0,
+  slow_relay: 0,
 };
 
 /** The kinds that change the topology. */
@@ -64,6 +69,8 @@ export class Storm {
     const drawn = Array.from({ length: random.pick([0, 1, 1, 2, 2, 2, 3, 3, 5]) }, () => drawVariant(random, weights));
     // A change of the topology meets every feature and every other fault.
     if (random.chance(0.4)) drawn.push(random.pick(CHANGES));
+    const relays = random.fork("relays");
+    if (world.hasSmallCrowds) drawn.push(...(["dead_relay", "slow_relay"] as const).filter(() => relays.chance(0.4)));
     this.kinds = kinds ?? ([...new Set(drawn)] as FaultKind[]);
     this.#world = world;
     this.#random = random;

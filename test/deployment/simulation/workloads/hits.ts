@@ -21,6 +21,10 @@ import type { Workload } from "./workload.ts";
 
 /** The share of requests that make a write, which brings about ten reads with it. */
 const WRITE_SHARE = 0.25;
+/** In a run with small crowds, this share makes a write while a relay has a call in flight. */
+const RELAYED_WRITE_SHARE = 0.06;
+/** A reader keeps its relay busy with at most this many reads. */
+const RELAYED_READS_MAX = 6;
 /** With a bound below the clock skew that it assumes, Halo could not use the Cache API. */
 const SHORT: Consistency = { boundedMs: 300 };
 const LONG_LEVELS: readonly Consistency[] = [{ boundedMs: 5_000 }, { boundedMs: 86_400_000 }, "eventual"];
@@ -63,6 +67,8 @@ class Hits implements Workload {
   step(visit: Visit): Promise<unknown> {
     const { random } = visit;
     const keys = random.shuffled(this.#keys).slice(0, 3);
+    if (this.#world.hasSmallCrowds && random.chance(RELAYED_WRITE_SHARE))
+      return this.#writeAmongRelayedReads(random, keys[0] as string);
     if (random.chance(WRITE_SHARE)) return this.#writeAmongReads(visit.edge, random, keys);
     const key = keys[0] as string;
     if (random.chance(0.3)) return this.#read(visit, key, drawConsistency(random));
@@ -122,6 +128,27 @@ class Hits implements Workload {
       await Promise.all([reader, neighbour].map((edge) => read(edge, this.#owingLevel(key))));
     };
     await Promise.all([...overlapping, readOwn(), readOthers()]);
+  }
+
+  /** Race: a write in the home ends while an older reply is on its way to the relay, where a new read then arrives. */
+  async #writeAmongRelayedReads(random: SeededRandom, key: string): Promise<void> {
+    const world = this.#world;
+    const [reader, neighbour] = random.shuffled(this.#readers) as [Edge, Edge];
+    const writer = world.edges.find(({ region }) => region === this.#space.home) ?? world.edges[0];
+    const read = (edge: Edge) => this.#request(edge, (visit) => this.#read(visit, key, "strong"));
+    // Both isolates learn that the key is crowded.
+    for (const edge of [reader, neighbour, reader]) await read(edge);
+    let isWritten = false;
+    const keepReading = async () => {
+      for (let count = 0; count < RELAYED_READS_MAX && !isWritten; count++) await read(reader);
+    };
+    const writeAndRead = async () => {
+      await world.sleep(random.between(0, 200));
+      await this.#request(writer, (visit) => this.#write(visit, "set", [key]));
+      isWritten = true;
+      await read(neighbour);
+    };
+    await Promise.all([keepReading(), writeAndRead()]);
   }
 
   /** Runs a request of the traffic. Unlike `World.visit`, this does not wait for its work in the background. */

@@ -210,6 +210,8 @@ export class PageHistory {
   #hasCause(fetch: Fetch, detail: string): boolean {
     const { call } = fetch;
     if (detail.startsWith("halo-")) return !isCalm(this.#world, call);
+    // The origin has confirmed a stored body, which Halo has then failed to read.
+    if (detail === "unusable-304") return failureOf(call) !== undefined && !isCalm(this.#world, call);
     const answers = this.#answers.filter(({ startMs }) => startMs <= call.endMs);
     const hasFailure = answers.some((one) => this.#hasFailed(one));
     const earlier = this.#rivals(fetch, 0).filter((one) => one !== fetch);

@@ -1,0 +1,35 @@
+// Relays store nothing, and make calls only for their callers. The workloads judge a relayed read like any other, so this
+// file also counts those reads. convergence.ts checks that each relay hibernates in the end.
+
+import { isRelay } from "../../../support/platform/deployment.ts";
+import type { World } from "../world.ts";
+
+/** The calls from relays to shards. A shared one is the first for several requests. The gate's batch needs each kind. */
+export const RELAY_COUNTS = ["relayed read", "relayed fill", "shared relayed read", "shared relayed fill"] as const;
+
+/** A call of a relay arrives within this time after its last request, even if both are held up by faults. */
+const BUSY_MS_MAX = 120_000;
+
+export function watchRelays(world: World): void {
+  const askedMs = new Map<string, number>();
+  world.onCall.add(({ from, to, method, args }) => {
+    if (method === "relay") askedMs.set(to, world.nowMs);
+    if (!isRelay(from)) return;
+    const idleMs = Math.round(world.nowMs - (askedMs.get(from) ?? 0));
+    if (idleMs > BUSY_MS_MAX)
+      world.violation(
+        "convergence",
+        "a relay is never idle",
+        `${from} calls ${to} ${idleMs} ms after its last request`,
+      );
+    const text = args.map((arg) => Object(arg).text ?? "").join();
+    const requests = Number(/"relayedReads":(\d+)/.exec(text)?.[1] ?? 0);
+    const kind = text.includes('"leaseMs":') ? "fill" : "read";
+    if (requests > 0) world.count(`relayed ${kind}`);
+    if (requests > 1) world.count(`shared relayed ${kind}`);
+  });
+  world.onCommit.add(({ object, changes }) => {
+    if (isRelay(object.name)) world.violation("convergence", "a relay stores data", `${object.name}: ${changes}`);
+    return undefined;
+  });
+}

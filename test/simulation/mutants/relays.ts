@@ -1,0 +1,15 @@
+// Mutants of relays. The deployment simulation searches for them.
+
+import type { Mutant } from "./mutate.ts";
+
+export const RELAYS: readonly Mutant[] = [
+  {
+    name: "relay-shares-call-that-has-left",
+    mistake: "a read that arrives at a relay during a call gets the result of that call",
+    file: "worker/shards/relay/relay.ts",
+    find: "for (const caller of callers) {\n      const { read } = caller.request;",
+    replace:
+      "for (const caller of [...this.#callers.values()].filter(({ lane }) => lane === sender.lane)) {\n      const { read } = caller.request;",
+    deployment: { workloads: ["hits"], faults: [] },
+  },
+];
