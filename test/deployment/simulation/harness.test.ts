@@ -79,6 +79,31 @@ test.each([
   }),
 );
 
+test.each([
+  { of: "a page that is not stored", failures: 1, isRight: true },
+  { of: "a page that is not stored", failures: 0, isRight: false },
+  { of: "a page without a stale window", staleIfErrorMs: 0, failures: 1, isRight: true },
+  { of: "a page within its stale window", staleIfErrorMs: HOUR_MS, failures: 1, isRight: false },
+  { of: "a value", failures: 1, isRight: false },
+  { of: "a value", failures: 2, isRight: true },
+])("a calm seed lets loads of $of overlap after $failures failures with uncertain leases: $isRight", (one) =>
+  withWorld(async (world) => {
+    const [site, { nowMs }, { staleIfErrorMs }] = [new Site(world, world.random), world, one];
+    const key = one.of === "a value" ? { ...site.page, name: "value" } : site.page;
+    const written = { startMs: nowMs - 60_000, endMs: nowMs - 60_000 };
+    if (staleIfErrorMs !== undefined)
+      key.model.write(written, [site.written("stored", { ttlMs: 1_000, staleIfErrorMs, tags: [] }, written)]);
+    world.disturb({ kind: "slow_start", machines: [], effect: "delay" }, 5_000);
+    const failing = (startMs: number, waitMs: number): Fill => {
+      const fill = fallback(site, {}, startMs, waitMs);
+      return { ...fill, loads: fill.loads.map((load) => ({ ...load, endMs: load.endMs + 200 })) };
+    };
+    const uncertain = Array.from({ length: one.failures }, () => failing(nowMs, 1_500));
+    new LoadRules(site, key).judge([...uncertain, failing(nowMs + 2_000, 0), failing(nowMs + 2_000, 0)], true);
+    expect(world.violations.some(({ kind }) => kind === "calm: one loader runs")).toBe(!one.isRight);
+  }),
+);
+
 test("a calm seed does not expect a bypassed response to keep the index of its URL", () =>
   withWorld(async (world) => {
     const random = new SeededRandom(1);

@@ -93,12 +93,24 @@ export class LoadRules {
       const { fill, load } = run;
       if (last !== undefined && mayForget(last, run)) this.#site.world.count("calm second lease");
       else {
-        const isAllowed = load.startMs >= coveredMs || (isFailing && mayPass(load, runs));
+        const isAllowed = load.startMs >= coveredMs || (isFailing && this.#mayPass(load, runs));
         this.#site.check("calm: one loader runs", isAllowed, fill.call);
       }
       last = run;
       coveredMs = isFailing ? coveredMs || load.endMs : this.#valueOf(fill, load).expiry.startMs;
     }
+  }
+
+  /**
+   * Whether earlier failures let callers load together. A value needs two recent ones. A page needs one, unless a stale
+   * window covers it (docs/reference/http-cache.md). Loads that may have had no lease count, because they may have had one.
+   */
+  #mayPass(load: Load, failing: readonly Run[]): boolean {
+    const failed = failing.map((run) => run.load).filter(({ endMs }) => endMs <= load.startMs);
+    if (failed.length >= 2 && failed.some(({ endMs }) => load.startMs - endMs < LOAD_PASS_MS)) return true;
+    const mayBeUncovered = (one: Load) =>
+      this.#key.model.at(one.startMs).some((value) => mayHide(value, keptMs(value), one));
+    return this.#isPage && failed.some(mayBeUncovered);
   }
 
   /** Updates the model. Of a forgotten lease and the next, the first value to arrive is stored, and the other refused. */
@@ -225,10 +237,4 @@ export class LoadRules {
 /** Whether the leader may have hibernated during the first load, before the second call arrived. */
 function mayForget({ load }: Run, second: Run): boolean {
   return second.fill.startMs >= load.startMs + IDLE_MS && second.load.startMs < load.endMs;
-}
-
-/** Whether a second load has just failed. Loads that may have had no lease count, because they may also have had one. */
-function mayPass({ startMs }: Load, failing: readonly Run[]): boolean {
-  const failed = failing.filter(({ load }) => load.endMs <= startMs);
-  return failed.length >= 2 && failed.some(({ load }) => startMs - load.endMs < LOAD_PASS_MS);
 }
