@@ -1,6 +1,8 @@
 // `npm run bench -- hits`: where reads are served, what one popular key does to its shard, and the price of many isolates.
 // All parts are simulated. Exit status 0: every target is met.
 
+import { REGIONS } from "../../routing/regions/region.ts";
+import { RELAYS } from "../../worker/shards/relay-protocol.ts";
 import { command, JSON_FILE, someOf, whole, writeJson } from "../harness/command.ts";
 import { CHECK, RECORD, report } from "../harness/report.ts";
 import { type Finding, found, judge, noisy, target } from "../harness/targets.ts";
@@ -16,6 +18,8 @@ const SPARSE = { ...ZIPF, exponent: 1.5, perSecond: 2, seconds: 240 };
 const PAGE = { through: "getOrSet", isolates: 1_000, perSecond: 2_500 } as const;
 const BOUNDED = { ...PAGE, boundedMs: 1_000 };
 const STAMPEDE = { ...BOUNDED, events: ["expiry", "hard purge"] } as const;
+const LARGE_STAMPEDE = { ...STAMPEDE, isolates: 2_000, perSecond: 5_000 };
+const SUDDEN = { through: "getOrSet", isolates: 2_000, perSecond: 5_000, loaderMs: 1_000, seeds: 2 } as const;
 const HARD_PURGE = { ...BOUNDED, events: ["hard purge"], loaderMs: 1_000, seeds: 5 } as const;
 const SOFT_PURGE = { ...BOUNDED, events: ["soft purge"], staleMs: 60_000, seeds: 5 } as const;
 const STALE = { ...BOUNDED, events: ["expiry"], staleMs: 60_000, loaderMs: 1_000, seeds: 5 } as const;
@@ -34,7 +38,10 @@ const PARTS = {
   strong_limit: (seed) => each(["1000", "2000"], (isolates) => measureViral("strong", Number(isolates), seed)),
   refusals: measureRefusals,
   stampede: loading(STAMPEDE),
-  stampede_2000: loading({ ...STAMPEDE, isolates: 2_000, perSecond: 5_000 }),
+  stampede_2000: loading(LARGE_STAMPEDE),
+  stampede_all_relays: loading({ ...LARGE_STAMPEDE, scale: 8, relays: RELAYS, dataCentres: 40, seeds: 1 }),
+  stampede_all_regions: loading({ ...LARGE_STAMPEDE, regions: REGIONS, dataCentres: REGIONS.length }),
+  stampede_relay_down: loading({ ...LARGE_STAMPEDE, relays: 2, relayFaults: ["dies", "freezes"], seeds: 2 }),
   stampede_hard: loading(HARD_PURGE),
   stampede_hard_hono: loading({ ...HARD_PURGE, through: "hono" }),
   stampede_soft: loading(SOFT_PURGE),
@@ -44,7 +51,9 @@ const PARTS = {
   stored_400: loading({ ...PAGE, isolates: 400, perSecond: 1_000 }),
   stored_1000: loading(PAGE),
   stored_restart: loading({ ...BOUNDED, events: ["restart"] }),
-  stored_rollout: loading({ ...BOUNDED, events: ["rollout"] }),
+  stored_rollout: loading({ ...BOUNDED, events: ["rollout"], seeds: 5 }),
+  sudden: loading({ ...SUDDEN, suddenSeconds: 0 }),
+  sudden_ramp: loading({ ...SUDDEN, suddenSeconds: 3 }),
   crowd: (seed) => measureCrowd({ isolates: 2_000, perSecond: 20_000 }, seed),
   crowd_bounded: (seed) => measureCrowd({ isolates: 2_000, perSecond: 8_000, boundedMs: 1_000 }, seed),
   five_keys: (seed) => measureCrowd({ isolates: 400, perSecond: 4_000, keys: 5 }, seed),
@@ -54,6 +63,8 @@ const PART_NAMES = Object.keys(PARTS) as (keyof typeof PARTS)[];
 
 const fewLoads = (part: keyof typeof PARTS, title: string, tried?: string) =>
   noisy(target(`${part}.loads`, `${title}: loads`, { most: 3 }, "", tried));
+const othersUnharmed = (part: keyof typeof PARTS, title: string, tried?: string) =>
+  noisy(target(`${part}.others_p90_ms`, `${title}: p90 of other keys`, { most: 500 }, "ms", tried));
 
 const TARGETS = [
   target("zipf.remote_share", "Zipf, bound of 1 s: share of reads that wait for an object", { most: 0.6 }, ""),
@@ -64,24 +75,21 @@ const TARGETS = [
   noisy(target("refusals.failed_share", "1% of calls refused: failed share", { most: 0.001 }, "")),
   fewLoads("stampede", "a popular page ends, 1,000 isolates"),
   noisy(target("stampede.others_p90_ms", "a popular page ends: p90 of other keys", { most: 1_000 }, "ms")),
-  fewLoads(
-    "stampede_hard",
-    "a hard purge, loader of 1 s, `getOrSet`",
-    "The callers of an isolate share one long wait for the loader. Most runs meet the target, but the leader has little capacity to spare.",
-  ),
-  fewLoads(
-    "stampede_hard_hono",
-    "a hard purge, loader of 1 s, Hono",
-    "The wait is shared as in `getOrSet`, but each waiting isolate's check for a slow body adds reads.",
-  ),
-  fewLoads(
-    "stampede_soft",
-    "a soft purge, `getOrSet`",
-    "Nine of the ten runs have one load. All ten had one before the edge allowed for slow routes.",
-  ),
+  fewLoads("stampede_2000", "a popular page ends, 2,000 isolates"),
+  othersUnharmed("stampede_2000", "a popular page ends, 2,000 isolates"),
+  fewLoads("stampede_all_relays", "the same at a scale of 8, with all relays"),
+  othersUnharmed("stampede_all_relays", "the same at a scale of 8, with all relays"),
+  fewLoads("stampede_all_regions", "the same with isolates in all regions"),
+  fewLoads("stampede_relay_down", "the same while a relay dies or freezes"),
+  fewLoads("stampede_hard", "a hard purge, loader of 1 s, `getOrSet`"),
+  fewLoads("stampede_hard_hono", "a hard purge, loader of 1 s, Hono"),
+  fewLoads("stampede_soft", "a soft purge, `getOrSet`"),
   fewLoads("stampede_soft_hono", "a soft purge, Hono"),
   fewLoads("stampede_stale", "a page goes stale, loader of 1 s, `getOrSet`"),
   fewLoads("stampede_stale_hono", "a page goes stale, loader of 1 s, Hono"),
+  fewLoads("stored_1000", "a stored page, strong, 1,000 isolates"),
+  othersUnharmed("stored_1000", "a stored page, strong, 1,000 isolates"),
+  noisy(target("stored_rollout.loads_median", "a stored page during a rollout: median loads", { most: 0 }, "")),
   noisy(target("crowd.failed_share", "one key, strong, 2,000 isolates: failed share", { most: 0.1 }, "")),
   noisy(target("crowd.others_failed_share", "one key, strong, 2,000 isolates: other keys", { most: 0.01 }, "")),
   target("volume.dollars_a_month", "5,000 strong requests a second, 500 isolates: $/month", { most: 5_000 }, ""),
@@ -89,7 +97,7 @@ const TARGETS = [
 
 const OPTIONS = {
   only: someOf(PART_NAMES, "run only these parts"),
-  seed: whole(1, "first seed of the simulated deployments; the parts `stampede*` and `stored*` add 100"),
+  seed: whole(1, "first seed of the simulated deployments; the parts `stampede*`, `stored*` and `sudden*` add 100"),
   json: JSON_FILE,
   check: CHECK,
   record: { ...RECORD, help: "write the figures of the parts that run into bench/README.md and docs/" },

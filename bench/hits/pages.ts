@@ -15,6 +15,14 @@ const RECORDED = new URL("recorded.json", import.meta.url);
 const CROWDS = {
   stampede: "`getOrSet` with a bound, 1,000 isolates",
   stampede_2000: "`getOrSet` with a bound, 2,000 isolates",
+  stampede_all_relays: "The same at a scale of 8, with all relays",
+  stampede_all_regions: "The same with isolates in all 11 regions",
+  stampede_relay_down: "The same while a relay dies or freezes",
+};
+
+const SUDDEN = {
+  sudden_ramp: "`getOrSet` of a new key, 2,000 isolates within 3 s",
+  sudden: "`getOrSet` of a new key, 2,000 isolates at once",
   crowd_bounded: "`get` with a bound, 2,000 isolates",
   crowd: "Strong `get`, 2,000 isolates",
   five_keys: "Strong `get` of five keys, 400 isolates",
@@ -36,7 +44,7 @@ const STORED = {
   stored_rollout: "With a bound, 1,000 isolates, rollout over 3 s",
 };
 
-type CrowdName = keyof (typeof CROWDS & typeof STAMPEDES & typeof STORED);
+type CrowdName = keyof (typeof CROWDS & typeof SUDDEN & typeof STAMPEDES & typeof STORED);
 
 type Recorded = Record<CrowdName, CrowdFigures> &
   Record<"zipf" | "zipf_minute" | "zipf_without_cache_api" | "sparse", ZipfFigures> &
@@ -53,6 +61,7 @@ export function withRecordedHits(text: string): string {
     hits: hitsTable,
     viral: viralTable,
     crowds: (recorded: Recorded) => crowdsTable("Reads", CROWDS, recorded),
+    sudden: (recorded: Recorded) => crowdsTable("Reads", SUDDEN, recorded),
     stampedes: (recorded: Recorded) => crowdsTable("Event and interface", STAMPEDES, recorded),
     stored: storedTable,
   };
@@ -117,8 +126,8 @@ function crowdsTable(heading: string, titles: Partial<Record<CrowdName, string>>
 
 function storedTable(recorded: Recorded): string {
   const rows = Object.entries(STORED).map(([name, title]) => {
-    const { failed_share, loads, load_share, others_p90_ms } = recorded[name as CrowdName];
-    return [title, percent(failed_share), `${loads}`, percent(load_share), `${others_p90_ms} ms`];
+    const { failed_share, loads, loads_median, load_share, others_p90_ms } = recorded[name as CrowdName];
+    return [title, percent(failed_share), `${loads}`, `${loads_median}`, percent(load_share), `${others_p90_ms} ms`];
   });
-  return markdown(["`getOrSet`", "Failed", "Loads", "Requests that load", "p90, other keys"], rows);
+  return markdown(["`getOrSet`", "Failed", "Loads", "Median loads", "Requests that load", "p90, other keys"], rows);
 }
