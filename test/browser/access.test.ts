@@ -135,6 +135,40 @@ test("nothing is wider than a phone, in any view or dialog", async () => {
   expect(tooWide).toEqual([]);
 });
 
+/**
+ * Lists each text that leaves one of the boxes around it, and so overlaps its neighbour or is clipped. Tables and values
+ * scroll on purpose, and `.clip` shortens a user's data.
+ */
+const OVERFLOWING_TEXTS = `(() => {
+  const found = [];
+  const texts = document.createTreeWalker(document.querySelector("dialog[open]") ?? document.body, NodeFilter.SHOW_TEXT);
+  while (texts.nextNode()) {
+    const { data, parentElement } = texts.currentNode;
+    if (data.trim() === "" || parentElement.closest(".unseen, .clip") || !parentElement.checkVisibility()) continue;
+    const range = document.createRange();
+    range.selectNode(texts.currentNode);
+    const text = range.getBoundingClientRect();
+    if (text.width === 0) continue;
+    for (let box = parentElement; box && !box.matches(".scroll, .value-box"); box = box.parentElement) {
+      const { left, right } = box.getBoundingClientRect();
+      if (text.left > left - 1 && text.right < right + 1) continue;
+      found.push(data.trim());
+      break;
+    }
+  }
+  return found;
+})()`;
+
+test.each([1280, 375])("no label overlaps another or is clipped at %i pixels, in any view or dialog", async (width) => {
+  opened = await openSignedIn(browser, cluster, { viewport: { width, height: 800 }, colorScheme: "light" });
+  const { page } = opened;
+  const found: string[] = [];
+  await everywhere(page, async (name) => {
+    found.push(...((await page.evaluate(OVERFLOWING_TEXTS)) as string[]).map((text) => `${name}: ${text}`));
+  });
+  expect(found).toEqual([]);
+});
+
 test("a keyboard is enough: skips to the content, opens a dialog, leaves it, and is where it was", async () => {
   opened = await openSignedIn(browser, cluster);
   const { page } = opened;

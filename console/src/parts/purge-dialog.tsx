@@ -75,7 +75,8 @@ export function PurgeDialog({ namespace, prefix, onClose, onPurged }: PurgeDialo
           )}
           <label class="field inline">
             <input type="checkbox" checked={isSoft} onChange={() => setSoft(!isSoft)} />
-            Soft purge: mark values stale, and serve them within their stale windows
+            Soft purge: mark values stale, and serve them within their stale windows. A purge of a cached page's key is
+            always hard.
           </label>
           {affected !== undefined && (
             <p role="status" data-testid="affected">
