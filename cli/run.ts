@@ -2,6 +2,7 @@
 
 import { type Command, CommanderError } from "commander";
 import { EXIT, type ExitCode, endingOf } from "./exit.ts";
+import { withPackageManager } from "./project/package-manager.ts";
 import { type ConnectToProject, type GlobalOptions, Session, type Surroundings } from "./session.ts";
 import { printable } from "./terminal/escape.ts";
 
@@ -43,7 +44,7 @@ async function ended(session: Session, work: () => Promise<void>): Promise<ExitC
     return session.exitCode;
   } catch (error) {
     const { exitCode, line } = endingOf(session.errorOf(error), session.secrets);
-    session.surroundings.stderr.write(`${line}\n`);
+    session.surroundings.stderr.write(`${withPackageManager(line, session.options.config)}\n`);
     return exitCode;
   } finally {
     await session.close();

@@ -6,7 +6,7 @@
 import { CF_NAME, isCf } from "../project/cf-lines.ts";
 import { type Config, fieldAt } from "../project/change.ts";
 import { isToml, lineFor } from "../project/configuration.ts";
-import { WRANGLER_IMMEDIATE_MIN } from "../project/wrangler.ts";
+import { afterNodeUpdate, WRANGLER_IMMEDIATE_MIN } from "../project/wrangler.ts";
 import { toolWithoutStrategy } from "./old-tools.ts";
 import { hasOwnObjects, immediateStrategy, strategyOf } from "./requirements.ts";
 
@@ -31,7 +31,7 @@ export function codeUpdates(file: string, config: Config, environment: string | 
   if (tool === "wrangler" || (tool !== undefined && strategy === undefined))
     return {
       text: deferred(`code_update_strategy needs Wrangler ${WRANGLER_IMMEDIATE_MIN} or later`),
-      advice: `update the package ${tool}, and repeat your \`init\` command`,
+      advice: afterNodeUpdate(`update the package ${tool}, and repeat your \`init\` command`),
     };
   const isShared = hasOwnObjects(config, environment);
   if (fieldAt(strategy, ["mode"]) === "immediate")

@@ -3,7 +3,8 @@
 
 import { usageError } from "../exit.ts";
 import {
-  installWrangler,
+  afterNodeUpdate,
+  installAdvice,
   isAtLeast,
   manifestOf,
   runnableDate,
@@ -28,7 +29,7 @@ export function oldWrangler(file: string): OldWrangler | undefined {
   if (version === undefined || isAtLeast(version, WRANGLER_MIN)) return undefined;
   return {
     text: `Wrangler ${version} is installed, and Halo supports ${WRANGLER_MIN} or later`,
-    advice: `run \`${installWrangler(file)}\``,
+    advice: installAdvice(file),
     // Before version 4, the manifest may not name the runtime.
     canRunHalo: !/^[1-3]\./.test(version) && runnableDate(file, DATE_MIN) === DATE_MIN,
   };
@@ -67,7 +68,7 @@ function testPoolNotes(file: string): readonly string[] {
     if (version === undefined || isAtLeast(version, WRANGLER_MIN)) return [];
     return [
       `Your tests run on Wrangler ${version}, which comes with ${pool}. Halo needs ${WRANGLER_MIN} or later, ` +
-        "so they may fail to start: install the latest @cloudflare/vitest-plugin.",
+        `so they may fail to start: ${afterNodeUpdate("install the latest @cloudflare/vitest-plugin")}.`,
     ];
   });
 }

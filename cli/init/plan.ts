@@ -11,6 +11,7 @@ import { CF_NAME, isCf } from "../project/cf-lines.ts";
 import type { Change } from "../project/change.ts";
 import { type Configuration, editedText, linesFor } from "../project/configuration.ts";
 import { difference, type Edit, named, textOf } from "../project/files.ts";
+import { withPackageManager } from "../project/package-manager.ts";
 import { newRefusal } from "../project/wrangler.ts";
 import type { Session } from "../session.ts";
 import { printable } from "../terminal/escape.ts";
@@ -87,6 +88,13 @@ const JURISDICTION_NOTE =
 function mainHomeOf({ HALO_HOME }: Variables): Home | undefined {
   const read = readSettings({ HALO_HOME });
   return read.ok ? read.settings.HALO_HOME[0].home : undefined;
+}
+
+/** Returns the plan with the commands of the project's package manager. `config`: the file in --config. */
+export function forPackageManager(plan: Plan, config: string | undefined): Plan {
+  const translate = (texts: readonly string[]) => texts.map((text) => withPackageManager(text, config));
+  const advice = { ...plan.advice, lines: translate(plan.advice.lines) };
+  return { ...plan, advice, notes: translate(plan.notes), next: translate(plan.next) };
 }
 
 /** Shows the edits, writes them if the user agrees, and says what to do next. */

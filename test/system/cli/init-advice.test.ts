@@ -134,6 +134,25 @@ describe("for development, --beside advises", () => {
   });
 });
 
+describe("in a project of pnpm", () => {
+  const LOCK = { "pnpm-lock.yaml": "" };
+
+  test.each([
+    ["the next steps", {}, ["init"]],
+    ["the next steps in JSON", {}, ["init", "--json"]],
+    ["the next steps of --beside", {}, ["init", "--beside"]],
+    ["the notes", withKV("SESSIONS"), ["init", ...REPLACE]],
+    ["a refusal", PAGES, ["init"]],
+    ["the advice of doctor", {}, ["doctor", "--offline"]],
+    ["the advice of doctor in JSON", {}, ["doctor", "--offline", "--json"]],
+  ])("pnpm runs the commands in %s", async (_what, config, args) => {
+    const { file } = await createProject(config, LOCK);
+    const { stdout, stderr } = await halo([...args, "--config", file]);
+    expect(stdout + stderr).toContain("pnpm exec halo-cache ");
+    expect(stdout + stderr).not.toMatch(/\bnp[mx] /);
+  });
+});
+
 test("a Pages project gets `wrangler pages dev`, which has no --env", async () => {
   const project = await createProject({ ...PAGES, env: { preview: {} } });
   const { stdout } = await project.init("--beside", "--env", "preview");

@@ -32,7 +32,7 @@ test("the limits of the phases add up to those in the documentation", async () =
   const phases = Object.values(PHASES);
   expect(phases.reduce((sum, { ms }) => sum + ms + DRAIN_MS, 0)).toBe(5 * 60_000);
   const requests = phases.reduce((sum, phase) => sum + phase.requests, 0).toLocaleString("en-US");
-  expect(await read("docs/operate/selftest.md")).toContain(`five minutes and ${requests} requests`);
+  expect(await read("docs/operate/first-deployment.md")).toContain(`five minutes and ${requests} requests`);
 });
 
 test("a phase sends no more requests than its limit, retries included, and none after its end", async () => {
