@@ -1,4 +1,4 @@
-// A driver for Astro's sessions (docs/use/frameworks/astro.md).
+// A driver for Astro's sessions (docs/use/frameworks.md, "Astro").
 
 import { type Halo, type HaloPreconditionFailedError, text } from "../index.ts";
 import { known } from "../options/known.ts";

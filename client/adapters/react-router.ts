@@ -1,4 +1,4 @@
-// A session storage for React Router (docs/use/frameworks/react-router.md). The caller passes React Router's `createSessionStorage`,
+// A session storage for React Router (docs/use/frameworks.md). The caller passes React Router's `createSessionStorage`,
 // so that this package does not depend on the framework.
 
 import { type Halo, type Json, json, type SetOptions } from "../index.ts";

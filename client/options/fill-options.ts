@@ -51,11 +51,16 @@ export interface GetOrSetOptions extends ReadOptions, StoreOptions, FallbackOpti
   /** Milliseconds that the loader may take. After that, another caller may load. Default: 10,000; at most 60,000. */
   readonly leaseMs?: number | undefined;
   /**
-   * Milliseconds to wait for another caller's loader, up to 120,000. Default: as long as its lease lasts, or 1,000 if a
-   * value within `staleIfErrorMs` can be returned instead.
+   * Milliseconds to wait for another caller's loader, up to 120,000. Default: for up to two loads, each as long as its
+   * lease lasts: the current one, and the one that takes over if it fails. If a value within `staleIfErrorMs` can be
+   * returned instead, the default is 1,000.
    */
   readonly waitMs?: number | undefined;
-  /** What to do if the wait ends without a value: `load` without storing (default), or `throw` a `HaloTimeoutError`. */
+  /**
+   * What to do if the wait ends while another caller is still loading, and no stale value can be returned: `load`
+   * without storing (default), or `throw` a `HaloTimeoutError`. If two loads have failed, or one has stored nothing,
+   * the waiting callers run their own loaders even with `throw`.
+   */
   readonly onWaitTimeout?: "load" | "throw" | undefined;
   /**
    * Keeps the call running if its visitor leaves, and lets it store and refresh after it has returned. In Workers:

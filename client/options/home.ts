@@ -1,4 +1,4 @@
-// The home that a client uses (docs/use/homes/several.md).
+// The home that a client uses (docs/use/homes.md, "Several homes").
 //
 // Invariant: all requests of a client go to one home. Race: a deployment changes the list of homes between two requests
 // of a lock, transaction or fill. So after its first reply, a client of the nearest home names that home.

@@ -1,5 +1,5 @@
-// Removes the copies of responses that other homes have (docs/use/homes/responses.md). A purge does that, because it reaches every
-// listed home.
+// Removes the copies of responses that other homes have (docs/use/homes.md, "Cached responses"). A purge does that,
+// because it reaches every listed home.
 
 import type { CacheOptions, Core } from "../requests/core.ts";
 import { HaloError } from "../wire/errors.ts";

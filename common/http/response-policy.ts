@@ -1,4 +1,4 @@
-// Pure. The rules that the middleware, the proxy and `httpCache` share (docs/reference/http-cache.md, "Options").
+// Pure. The rules that the middleware, the proxy and `httpCache` share (docs/use/responses.md, "Options").
 
 /** Durations are in milliseconds. They stand in for `Cache-Control` directives, so they are rounded up to whole seconds. */
 export interface ResponsePolicy {

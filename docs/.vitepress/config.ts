@@ -3,6 +3,7 @@
 import { readFileSync } from "node:fs";
 import { type DefaultTheme, defineConfig, type MarkdownRenderer } from "vitepress";
 import { searchOf } from "./search.ts";
+import { addCommandTabs } from "./site/command-tabs.ts";
 import { anchorOf } from "./site/page.ts";
 import { BASE, DESCRIPTION, REPOSITORY, SIDEBAR_FILE, STAGED } from "./site/places.ts";
 import { markTables } from "./site/tables.ts";
@@ -42,6 +43,12 @@ function likeGitHub(markdown: MarkdownRenderer): void {
   }
 }
 
+/** Renders a page for the search index. With tabs, each word of a command would count twice. */
+const renderForSearch: DefaultTheme.LocalSearchOptions["_render"] = (text, env, markdown) => {
+  const html = markdown.render(text, Object.assign(env, { withoutTabs: true }));
+  return env.frontmatter?.search === false ? "" : html;
+};
+
 export default defineConfig({
   title: "Halo",
   description: DESCRIPTION,
@@ -57,7 +64,7 @@ export default defineConfig({
     anchor: { slugify: anchorOf },
     // This extension would remove `{key}` from the end of a line.
     attrs: { disable: true },
-    config: (markdown) => void markdown.use(likeGitHub).use(markTables),
+    config: (markdown) => void markdown.use(likeGitHub).use(markTables).use(addCommandTabs),
   },
   // The largest chunk is the search index, which is loaded when the search opens.
   vite: { build: { chunkSizeWarningLimit: 3000, reportCompressedSize: false } },
@@ -67,7 +74,10 @@ export default defineConfig({
     sidebar,
     outline: [2, 3],
     socialLinks: REPOSITORY === undefined ? undefined : [{ icon: "github", link: REPOSITORY }],
-    search: { provider: "local", options: { detailedView: true, miniSearch: searchOf(BASE) } },
+    search: {
+      provider: "local",
+      options: { detailedView: true, miniSearch: searchOf(BASE), _render: renderForSearch },
+    },
     footer: { message: `Released under the MIT licence. For language models: <a href="${BASE}llms.txt">llms.txt</a>` },
   },
 });

@@ -5,11 +5,17 @@ import { readdirSync } from "node:fs";
 import path from "node:path";
 import { projectRoot } from "../../tools/local/project.ts";
 import { until } from "../../tools/local/until.ts";
+import { blocksOf } from "../support/procedure.ts";
 import { NEW_PACKAGE, newWorkerWithHalo, WORKER } from "./guides.ts";
 import { blockWith, commandWith, type Reader } from "./reader.ts";
 import { TIMEOUT } from "./visits.ts";
 
-export const ADAPTERS = readdirSync(path.join(projectRoot, "docs/use/adapters")).map((page) => path.parse(page).name);
+/** An adapter's guide is a page of its own, or a section of adapters.md. */
+const PAGES = readdirSync(path.join(projectRoot, "docs/use/adapters")).map((page) => path.parse(page).name);
+const SECTIONS = blocksOf("docs/use/adapters.md")
+  .filter(({ code }) => code.startsWith("npm install"))
+  .map(({ heading }) => heading.toLowerCase());
+export const ADAPTERS = [...PAGES, ...SECTIONS];
 
 /** The example's loader always returns Ada. So only a hit in Halo returns Bob, whose entry is a copy of hers. */
 const CACHED_USER = `
@@ -74,13 +80,14 @@ export default {
 
 export async function tryAdapter(reader: Reader, name: string): Promise<void> {
   const [code, expected] = USES[name] ?? assert.fail(`USES has no entry for ${name}`);
-  const page = `adapters/${name}`;
+  const codeWith = (text: string) =>
+    (PAGES.includes(name) ? blockWith(`adapters/${name}`, text) : blockWith("adapters", text, name)).code;
   await newWorkerWithHalo(reader, { d1_databases: [{ binding: "DB", database_name: "shop", database_id: "shop" }] });
   reader.write("guide/halo.ts", blockWith("adapters", "// src/halo.ts").code);
-  reader.write("guide/example.ts", blockWith(page, "// src/").code);
+  reader.write("guide/example.ts", codeWith("// src/"));
   reader.write(WORKER.main, workerWith(code));
   // The folder is a package of its own, so the installation of another guide cannot decide a version.
-  await reader.run(`cd guide && ${NEW_PACKAGE} && ${blockWith(page, "npm install").code}`);
+  await reader.run(`cd guide && ${NEW_PACKAGE} && ${codeWith("npm install")}`);
   console.log(await reader.run("cd guide && npm ls"));
   const { url } = await reader.serve(commandWith("install", "wrangler dev"));
   // Race: on a busy machine, Halo starts so slowly that a cache times out and falls back.

@@ -51,8 +51,8 @@ async function develop(reader: Reader, name: string): Promise<void> {
     await reader.serve(`cd ${name} && ${blockWith("frameworks", "wrangler dev").code}`);
     return await visitCachedPage(await reader.serve(`cd ${name} && npx wrangler dev`));
   }
-  const option = /auxiliaryWorkers:.*?\]/s.exec(blockWith("vite", "auxiliaryWorkers").code)?.[0];
-  if (name === "astro") reader.write(`${name}/${config}`, blockWith("frameworks/astro", "defineConfig").code);
+  const option = /auxiliaryWorkers:.*?\]/s.exec(blockWith("beside", "auxiliaryWorkers").code)?.[0];
+  if (name === "astro") reader.write(`${name}/${config}`, blockWith("frameworks", "astro/config").code);
   else edit(config, (text) => text.replace("cloudflare({", `cloudflare({ ${option},`));
   await visitLogin(await reader.serve(`cd ${name} && npx ${name} dev`));
   await reader.stop();

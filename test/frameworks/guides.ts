@@ -61,7 +61,7 @@ async function untilStarted({ url }: Served): Promise<void> {
 /** A command with `--local` reads the value that the application has stored. */
 async function expectSameValue(reader: Reader, server: Served): Promise<void> {
   await untilStarted(server);
-  assert.match(await reader.run(blockWith("vite", "--local").code, server), /^(rendered at \d+)\n"?\1"?$/);
+  assert.match(await reader.run(blockWith("install", "get page:home").code, server), /^(rendered at \d+)\n"?\1"?$/);
 }
 
 /** Without Halo, `getOrSet` still returns a page, but with another time for each request. Returns the page. */
@@ -107,30 +107,30 @@ async function followHonoBeside(reader: Reader): Promise<void> {
   assert.equal(withoutAge(await reader.run(code, server)), withoutAge(output));
 }
 
-async function addVite(reader: Reader, textOfConfig: string): Promise<void> {
-  await reader.once(blockWith("vite", "npm install").code);
-  reader.save(blockWith("vite", textOfConfig));
+async function addVite(reader: Reader, page: "install" | "beside"): Promise<void> {
+  await reader.once(blockWith("install", "--save-dev vite").code);
+  reader.save(blockWith(page, "// vite.config.ts"));
 }
 
 async function runInVite(reader: Reader): Promise<void> {
   for (const commands of [["vite dev"], ["vite build", "vite preview"]]) {
-    const server = await reader.serve(commands.map((text) => commandWith("vite", text)).join("\n"));
+    const server = await reader.serve(commands.map((text) => commandWith("install", text)).join("\n"));
     await expectSameValue(reader, server);
     await server.stop();
   }
-  await reader.run(`${commandWith("vite", "wrangler deploy")} --dry-run`);
+  await reader.run(`${commandWith("install", "wrangler deploy")} --dry-run`);
 }
 
 async function followVite(reader: Reader): Promise<void> {
   await newWorkerWithHalo(reader);
-  await addVite(reader, "cloudflare()");
+  await addVite(reader, "install");
   await runInVite(reader);
 }
 
 async function followViteBeside(reader: Reader): Promise<void> {
   await newWorker(reader);
   await reader.run(INIT_BESIDE);
-  await addVite(reader, "auxiliaryWorkers");
+  await addVite(reader, "beside");
   await checkTypes(reader);
   reader.write(WORKER.main, blockWith("beside", "env.HALO").code);
   await runInVite(reader);
@@ -160,10 +160,10 @@ export async function startCluster(reader: Reader): Promise<Served> {
 async function bindToLocalCluster(reader: Reader): Promise<void> {
   await newWorker(reader, getStaticTOMLValue(parseTOML(blockWith("beside", "[[services]]").code)));
   reader.write(WORKER.main, blockWith("beside", "env.HALO").code);
-  await addVite(reader, "cloudflare()");
+  await addVite(reader, "install");
   await startCluster(reader);
   const page = await expectCached(reader, await reader.serve(commandWith("install", "wrangler dev")));
-  assert.equal(await expectCached(reader, await reader.serve(commandWith("vite", "vite dev"))), page);
+  assert.equal(await expectCached(reader, await reader.serve(commandWith("install", "vite dev"))), page);
 }
 
 /** The project is like that of `cf init`: it has version 2 of the Vite plugin, and no Wrangler. */
@@ -172,7 +172,7 @@ async function followCf(reader: Reader): Promise<void> {
   await reader.run(
     `${NEW_PACKAGE} && npm install --save-dev "cf@>=1.0.0-beta.28" vite "@cloudflare/vite-plugin@>=2.0.0-beta"`,
   );
-  reader.save(blockWith("vite", "cloudflare()"));
+  reader.save(blockWith("install", "// vite.config.ts"));
   const worker = { name: "my-worker", compatibilityDate: WORKER.compatibility_date, entrypoint: WORKER.main };
   reader.write("cloudflare.config.ts", `export default ${JSON.stringify({ worker })};`);
   reader.write(WORKER.main, "export default {};");

@@ -11,10 +11,11 @@ import { ADAPTERS, tryAdapter } from "./adapters.ts";
 import { tryDjango } from "./django.ts";
 import { tryExample } from "./examples.ts";
 import { GUIDES } from "./guides.ts";
+import { tryNuxt } from "./nuxt.ts";
 import { newTerminal, Reader } from "./reader.ts";
 import { VISITS } from "./visits.ts";
 
-const NAMES = [...Object.keys(GUIDES), ...ADAPTERS, ...Object.keys(VISITS), "django"];
+const NAMES = [...Object.keys(GUIDES), ...ADAPTERS, ...Object.keys(VISITS), "nuxt", "django"];
 
 const asked = process.argv.slice(2);
 for (const name of asked) assert.ok(NAMES.includes(name), `expected ${NAMES.join(", ")}`);
@@ -28,6 +29,7 @@ try {
     if (interruption.signal.aborted) break;
     const follow = GUIDES[name];
     if (ADAPTERS.includes(name)) await attempt(name, guides, tryAdapter);
+    else if (name === "nuxt") await attempt(name, readerIn(name), tryNuxt);
     else if (name === "django") await attempt(name, readerIn(name), tryDjango);
     else if (follow === undefined) await attempt(name, examples, tryExample);
     // A project of `cf` needs other packages.

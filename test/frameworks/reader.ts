@@ -13,12 +13,26 @@ import { type Block, blocksOf, readPage } from "../support/procedure.ts";
 
 const BUILD_TIMEOUT_MS = 1_200_000;
 const START_TIMEOUT_MS = 300_000;
-const TOOLS = ["wrangler", "cf", "hono", "vite", "vitest", "@cloudflare/vite-plugin", "@cloudflare/vitest-plugin"];
+const TOOLS = [
+  "wrangler",
+  "cf",
+  "hono",
+  "nuxt",
+  "vite",
+  "vitest",
+  "@cloudflare/vite-plugin",
+  "@cloudflare/vitest-plugin",
+];
 
-/** Returns the first block of a page in docs/use/ that has this text. Line breaks and spaces do not matter. */
-export function blockWith(page: string, text: string): Block {
+/**
+ * Returns the first block of a page in docs/use/ that has this text. Line breaks and spaces do not matter. `section`: the
+ * heading above the block, in lower case. Default: any heading.
+ */
+export function blockWith(page: string, text: string, section?: string): Block {
   const condensed = (code: string) => code.replaceAll(/\s/g, "");
-  const block = blocksOf(`docs/use/${page}.md`).find(({ code }) => condensed(code).includes(condensed(text)));
+  const block = blocksOf(`docs/use/${page}.md`)
+    .filter(({ heading }) => section === undefined || heading.toLowerCase() === section)
+    .find(({ code }) => condensed(code).includes(condensed(text)));
   return block ?? assert.fail(`${page}.md has no block with ${text}`);
 }
 

@@ -6,9 +6,10 @@ import { projectRoot } from "../../tools/local/project.ts";
 
 /** The languages of the blocks that the tests run or compare, by the name of the page in docs/use/. */
 export const TESTED = {
-  // test/frameworks/ runs the last two, with `cf`.
-  install: ["sh", "ts", "sh", "text", "ts", "sh"],
-  beside: ["sh", "ts", "ts", "toml"],
+  // test/frameworks/ runs the last five, with Vite and `cf`.
+  install: ["sh", "ts", "sh", "text", "sh", "ts", "sh", "ts", "sh"],
+  // test/frameworks/ runs the third, with Vite.
+  beside: ["sh", "ts", "ts", "ts", "toml"],
   "http-access": ["sh", "ts", "sh", "sh", "text", "sh", "text", "ts", "sh", "text"],
 };
 

@@ -10,7 +10,7 @@ import { homeIn } from "../support/home.ts";
 import { type Block, blocksOf } from "../support/procedure.ts";
 import type { Served, UserProject } from "./project.ts";
 
-const PAGES = ["migrate-from-kv", "kv/go-back", "kv/repair", "kv/service-binding"];
+const PAGES = ["migrate-from-kv", "kv/go-back"];
 const GUIDE = PAGES.flatMap((page) => blocksOf(`docs/use/${page}.md`));
 const LIBRARY = blocksOf("docs/use/kv.md")[0]?.code ?? "";
 const INIT = "1. Add Halo to the configuration";
@@ -192,7 +192,8 @@ export async function migrateInside(project: UserProject): Promise<void> {
   expect([...guide.unused]).toEqual([blockOf(SERVICE_BINDING)]);
 
   await app.deploy(async () => undefined, "src/library.ts");
-  expect(await app.request("")).toEqual({ code: "1234", visits: 1, stored: true });
+  const stored = (await app.request("", { method: "POST", body: "Hello" })) as { readonly path: string };
+  expect(await app.request(stored.path.slice(1))).toEqual({ note: "Hello" });
 }
 
 export async function migrateBeside(project: UserProject): Promise<void> {

@@ -203,7 +203,7 @@ describe("docs/use/install.md, beside.md and http-access.md", () => {
     expect(await outputOf(node)).toBe(ofNode);
     await stop();
 
-    const [, otherEntry = "", , binding = ""] = blocksOf("beside");
+    const [, otherEntry = "", , , binding = ""] = blocksOf("beside");
     await project.write("other.ts", otherEntry);
     await project.write(
       "other.toml",
@@ -213,7 +213,7 @@ describe("docs/use/install.md, beside.md and http-access.md", () => {
   });
 
   test("Halo beside a Worker, in `wrangler dev` and in Cloudflare's Vitest plugin", async () => {
-    const [commands = "", entry = "", vitestConfig = ""] = blocksOf("beside");
+    const [commands = "", entry = "", , vitestConfig = ""] = blocksOf("beside");
     const [init = "", dev = ""] = commands.split("\n");
     const both = dev.replace("npx wrangler dev ", "").split(" ");
     const project = await create("beside", [...WORKER, "vitest", "@cloudflare/vitest-plugin", "@types/node"]);

@@ -6,7 +6,7 @@ import type { World } from "./world.ts";
 /** An operation whose edge is gone is over for its client after so long at the latest. */
 const TIMEOUT_MS = 8_000;
 
-/** Clients repeat a write for at most this long. A day later the shard would apply it again, as docs/use/http/writes.md says. */
+/** Clients repeat a write for at most this long. A day later the shard would apply it again, as docs/use/api.md says. */
 const REPEATED_MS_MAX = 60 * 60 * 1_000;
 
 export function isSafeToRepeat({ loop }: World, invokedMs: number): boolean {

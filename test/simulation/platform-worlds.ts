@@ -51,7 +51,7 @@ export function onPlatform(
 ): SwarmConfig {
   // Little happens until the first replica and then its peers have been created.
   const stormMs = world.stormMs + 2 * platform.create.p50Ms;
-  // docs/understand/failover.md: if the platform limits open calls, a shard has to wait for the lost ones to end.
+  // docs/reference/edge-cases.md: if the platform limits open calls, a shard has to wait for the lost ones to end.
   const keepsLostCalls = platform.openCallsMax === null && random.fork("lost calls").chance(ENDLESS_CALLS_SHARE);
   const placed = { ...world, platform, stormMs, keepsLostCalls };
   if (hasOwnFaults) return placed;

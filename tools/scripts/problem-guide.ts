@@ -108,7 +108,7 @@ const ACCESS = {
   "no-token-configured": {
     meaning: "The deployment has no token, so it refuses HTTP requests. Calls through a binding need none, and work.",
     action:
-      "Run `npx halo-cache init --http`, and deploy its [secrets](../operate/standalone.md#secrets). Restart `wrangler dev` if `.dev.vars` is new.",
+      "Run `npx halo-cache init --http`, and deploy its [secrets](../operate/deploy.md#secrets). Restart `wrangler dev` if `.dev.vars` is new.",
   },
   misconfigured: {
     meaning:

@@ -8,11 +8,11 @@ import { markdownTable } from "./markdown-table.ts";
 
 /** The settings that users choose, each with the page that helps them to. */
 const CHOSEN: Readonly<Partial<Record<SettingName, string>>> = {
-  HALO_PLAN: "[Name your plan](plan.md#name-your-plan)",
+  HALO_PLAN: "[Name your plan](deploy.md#name-your-plan)",
   HALO_HOME: "[Choose the home region](../use/homes.md#choose-the-home-region)",
   HALO_NAMESPACES: "[Configure a namespace](../use/namespaces.md#configure-a-namespace)",
-  HALO_REPLICAS: "[Choose the size](plan.md#choose-the-size)",
-  HALO_SHARDS: "[Choose the size](plan.md#choose-the-size)",
+  HALO_REPLICAS: "[Choose the size](deploy.md#choose-the-size)",
+  HALO_SHARDS: "[Choose the size](deploy.md#choose-the-size)",
 };
 
 const head = () => `# Settings
@@ -41,8 +41,8 @@ Some settings need care:
 |---|---|
 |\`HALO_SHARDS\`, \`HALO_REPLICAS\`|The cluster [follows it](resize.md#edit-the-settings). This is safe at any time, also in a gradual deployment.|
 |\`HALO_CLUSTER\`, \`HALO_JURISDICTION\`|Halo starts an empty cluster.|
-|\`HALO_HOME\`|No replica moves, and the [main home](homes.md#the-main-home) keeps its name. [Move the running cluster](move-region.md) instead.|
-|\`HALO_PLACEMENT\`|No replica moves. [Move the running cluster](move-region.md) instead.|
+|\`HALO_HOME\`|No replica moves, and the [main home](homes.md#the-main-home) keeps its name. [Move the running cluster](homes.md#move-to-another-region) instead.|
+|\`HALO_PLACEMENT\`|No replica moves. [Move the running cluster](homes.md#move-to-another-region) instead.|
 
 A [local cluster](local-clusters.md) reads its settings from the environment, except for the root tokens.
 
@@ -63,12 +63,12 @@ interface Section {
 const SECTIONS: readonly Section[] = [
   {
     title: "Storage",
-    text: "See [how to choose the size](plan.md#choose-the-size).",
+    text: "See [how to choose the size](deploy.md#choose-the-size).",
     names: ["HALO_STORAGE_BYTES_MAX"],
   },
   {
     title: "Name and location",
-    text: "Choose these before the first write. See [jurisdictions](jurisdictions.md) and [placement](../understand/placement.md).",
+    text: "Choose these before the first write. See [jurisdictions](security.md#keep-data-in-a-jurisdiction) and [placement](../understand/health-check.md#how-replicas-are-placed).",
     names: ["HALO_CLUSTER", "HALO_JURISDICTION", "HALO_PLACEMENT", "HALO_COLO_URL"],
   },
   {

@@ -1,5 +1,5 @@
 // POST /v1/transactions: compares entries, then applies one of two lists of operations. The whole transaction goes to the
-// shard of its first key, which involves the other shards (docs/understand/transactions.md).
+// shard of its first key, which involves the other shards (durable/shard/transactions/README.md).
 
 import * as z from "zod/mini";
 import { type Parsed, type Problem, problem, refused } from "../../common/http/problem.ts";

@@ -55,7 +55,7 @@ export function judge(
 /**
  * Once a strong read has missed a value because it had expired, no later strong read shows it. This holds within one term:
  * the next leader's clock may be behind. Another replica may show it in a quorum read, but only while the expiry is more than
- * CLOCK_SKEW_MS_MAX ahead of its clock, and no committed entry has a later stamp (docs/reference/guarantees.md).
+ * CLOCK_SKEW_MS_MAX ahead of its clock, and no committed entry has a later stamp (docs/reference/edge-cases.md).
  */
 function checkExpiredStaysGone(commands: readonly CommandOperation[], { checks }: World, report: Report): void {
   const reads = commands.filter(({ command, met }) => command.kind === "get" && met === "strong");

@@ -8,7 +8,7 @@ import { bytesOf } from "../values.ts";
 import type { Actor, WorkloadObject } from "./actor.ts";
 import { inWords } from "./history.ts";
 
-/** The day that docs/use/http/writes.md promises, less the difference between the clocks of two leaders. */
+/** The day that docs/use/api.md promises, less the difference between the clocks of two leaders. */
 const REMEMBERED_MS = 24 * 60 * 60 * 1_000 - 20_000;
 /** Callers with limited rights. Those of all other objects are administrators, and share the table of outcomes with these. */
 const OWNERS = ["token:a", "token:b"];

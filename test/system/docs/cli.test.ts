@@ -1,4 +1,4 @@
-// docs/reference/cli.md names every exit code, and Wrangler accepts the configuration in docs/operate/standalone.md.
+// docs/reference/cli.md names every exit code, and Wrangler accepts the configuration in docs/operate/deploy.md.
 
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -21,11 +21,12 @@ describe("docs/reference/cli.md", () => {
   });
 });
 
-test("Wrangler knows and accepts each piece of configuration in docs/operate/standalone.md", async () => {
-  const page = await readFile(path.join(projectRoot, "docs/operate/standalone.md"), "utf8");
+test("Wrangler knows and accepts each piece of configuration for a standalone Worker", async () => {
+  const page = await readFile(path.join(projectRoot, "docs/operate/deploy.md"), "utf8");
+  const [section = ""] = /^## As a standalone Worker$.*?^## /ms.exec(page) ?? [];
   const schema = path.join(projectRoot, "node_modules/wrangler/config-schema.json");
   const known = JSON.parse(await readFile(schema, "utf8")).definitions.RawConfig.properties;
-  const pieces = Array.from(page.matchAll(/```jsonc\n(.*?)```/gs), ([, piece = ""]) => piece);
+  const pieces = Array.from(section.matchAll(/```jsonc\n(.*?)```/gs), ([, piece = ""]) => piece);
   expect(pieces.length).toBeGreaterThan(2);
   const directory = await mkdtemp(path.join(tmpdir(), "halo-test-"));
   try {

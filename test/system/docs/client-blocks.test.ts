@@ -14,25 +14,19 @@ import { blocksOfDocstrings, blocksOfPage, find, read } from "./code-blocks.ts";
 import { runBlock } from "./run-block.ts";
 
 const GUIDES = [
-  "concepts",
   "client",
   "values",
   "caching",
   "purge",
-  "counters",
-  "locks",
-  "rate-limits",
+  "atomic-updates",
   "transactions",
-  "conditional-writes",
   "many-keys",
-  "codecs",
   "namespaces",
   "consistency",
-  "near-cache",
   "errors",
   "outages",
 ];
-const PAGES = ["README.md", ...GUIDES.map((name) => `docs/use/${name}.md`)];
+const PAGES = ["README.md", "docs/glossary.md", ...GUIDES.map((name) => `docs/use/${name}.md`)];
 const SOURCES = find(
   "{client/*.ts,client/{wire,options,requests,fills,methods,kv}/*.ts,client/adapters/http.ts,testing/*.ts}",
 );

@@ -15,7 +15,9 @@ const exists = (file: string) => existsSync(path.join(projectRoot, file));
 const isInstalled = (name: string) => /^(?:node_modules|dist|\.\w+)$/.test(path.basename(name));
 const find = (pattern: string) => globSync(pattern, { cwd: projectRoot, exclude: isInstalled });
 
-const PAGES = find("{*.md,docs/**/*.md,examples/*.md,examples/!(template)/*.md,{bench,durable,test,worker}/**/*.md}");
+const PAGES = find(
+  "{*.md,docs/**/*.md,examples/*.md,examples/!(template)/*.md,{bench,durable,routing,test,worker}/**/*.md}",
+);
 const SOURCES = find("**/*.{ts,tsx,txt,toml,json}").filter((file) => !import.meta.filename.endsWith(file));
 const FOLDERS = new Set(find("*/").map((folder) => folder.replace(/\/$/, "")));
 

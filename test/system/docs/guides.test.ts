@@ -55,18 +55,38 @@ test.for(["hono", "hono-4"])("responses.md: with %s, the commands print what the
   expect(withoutTtl(printed)).toBe(withoutTtl(shown));
 });
 
+test("responses.md: guests share a page, and no user's page is shared", async () => {
+  const { code = "" } = blocksOf("responses").find((block) => block.code.startsWith("// src/blog.ts")) ?? {};
+  const given = `import { halo } from "./halo.ts";
+    const signedInUser = async ({ headers }) => (headers.get("Cookie") === "session=1" ? { name: "Ada" } : undefined);`;
+  write("adapters/blog.ts", `${given}\n${code}`);
+  const { default: app } = await load("adapters/blog.ts");
+  const seen = [];
+  for (const Cookie of ["session=1", "theme=dark", "theme=light", "session=1"]) {
+    const response: Response = await app.request("/blog/tea", { headers: { Cookie } });
+    seen.push([await response.text(), /hit|stored/.exec(response.headers.get("cache-status") ?? "")?.[0]]);
+  }
+  expect(seen).toEqual([
+    ["Hi, Ada", undefined],
+    ["Hi, guest", "stored"],
+    ["Hi, guest", "hit"],
+    ["Hi, Ada", undefined],
+  ]);
+});
+
 describe("homes/sessions.md", async () => void (await load("homes/sessions.test.ts")));
 
-test.each(find("docs/use/{adapters/*,frameworks/{astro,nextjs,react-router}}.md"))(
+test.each(find("docs/use/{adapters,adapters/*,frameworks,frameworks/*}.md"))(
   "%s names the versions that the tests use",
   (page) => {
     const pinned = find("{.,examples/frameworks/*}/package.json").map(read).join();
-    const sentence = /This guide was tested with .*/.exec(read(page))?.[0] ?? "";
+    const sentences = read(page).match(/ was tested with .*/g) ?? [];
     const named = Array.from(
-      sentence.matchAll(/`(\S+)` ([\d.]*\d)/g),
+      sentences.join("\n").matchAll(/`(\S+)` ([\d.]*\d)/g),
       ([, name, version]) => `"${name}": "${version}"`,
     );
-    expect(named).not.toEqual([]);
+    const libraries = { "docs/use/adapters.md": 3, "docs/use/frameworks.md": 2 }[page] ?? 1;
+    expect(Math.min(sentences.length, named.length)).toBeGreaterThanOrEqual(libraries);
     expect(named.filter((each) => !pinned.includes(each))).toEqual([]);
   },
 );

@@ -1,5 +1,5 @@
-// The commands of docs/use/api.md and docs/use/http/ run with curl, each page on an empty Halo, and the pages show their
-// responses. `vitest -u` writes those.
+// The commands of docs/use/api.md and docs/use/http/ run with curl, each section on an empty Halo, and the pages show
+// their responses. `vitest -u` writes those.
 
 import { execFile } from "node:child_process";
 import { once } from "node:events";
@@ -45,23 +45,36 @@ function shortened(output: string, shown: string): string {
 
 /** Defines the shell function that all other examples call. */
 const [[, SET_UP] = []] = read(FIRST_PAGE).matchAll(EXAMPLE);
-const examplesOf = (file: string) => [...read(file).matchAll(EXAMPLE)].filter(([, commands]) => commands !== SET_UP);
+const examplesIn = (text: string) => [...text.matchAll(EXAMPLE)].filter(([, commands]) => commands !== SET_UP);
 
-test("the examples are found", () => expect(PAGES.flatMap(examplesOf).length).toBeGreaterThan(10));
+/** Runs the examples of a section on an empty Halo, and returns the section with their responses. */
+async function withResponses(section: string): Promise<string> {
+  const examples = examplesIn(section);
+  if (examples.length === 0) return section;
+  const restoreRandomness = seedRandomness(1);
+  try {
+    const edge = new TestEdge();
+    const env = { PATH: process.env.PATH, HALO_URL: await serve(edge), HALO_TOKEN: edge.token };
+    let text = section;
+    for (const [example, commands, shown = ""] of examples) {
+      const { stdout } = await promisify(execFile)("bash", ["-ec", `${SET_UP}${commands}`], { env });
+      text = text.replace(
+        example,
+        () => `\`\`\`sh\n${commands}\`\`\`\n\n\`\`\`http\n${shortened(stdout, shown)}\`\`\`\n`,
+      );
+    }
+    return text;
+  } finally {
+    restoreRandomness();
+  }
+}
+
+test("the examples are found", () => expect(PAGES.map(read).flatMap(examplesIn).length).toBeGreaterThan(10));
 
 test.each(PAGES)("the examples of %s get the responses that the page shows", async (file) => {
   vi.useFakeTimers({ toFake: ["Date"], now: Date.UTC(2027, 0, 1) });
   onTestFinished(() => void vi.useRealTimers());
-  onTestFinished(seedRandomness(1));
-  const edge = new TestEdge();
-  const env = { PATH: process.env.PATH, HALO_URL: await serve(edge), HALO_TOKEN: edge.token };
-  let page = read(file);
-  for (const [example, commands, shown = ""] of examplesOf(file)) {
-    const { stdout } = await promisify(execFile)("bash", ["-ec", `${SET_UP}${commands}`], { env });
-    page = page.replace(
-      example,
-      () => `\`\`\`sh\n${commands}\`\`\`\n\n\`\`\`http\n${shortened(stdout, shown)}\`\`\`\n`,
-    );
-  }
+  let page = "";
+  for (const section of read(file).split(/^(?=## )/m)) page += await withResponses(section);
   await expect(page).toMatchFileSnapshot(path.join(projectRoot, file));
 });

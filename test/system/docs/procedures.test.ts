@@ -107,7 +107,7 @@ test("a recovery changes the Worker that contains Halo, and never an application
 
 // upgrade.test.ts runs different releases side by side. Here, each deployment restarts the same release.
 test("an upgrade and its rollback", () =>
-  follow(["docs/operate/upgrade.md", "docs/operate/roll-back.md"], async (reader) => {
+  follow(["docs/operate/upgrade.md"], async (reader) => {
     const cluster = await deployWithStandby(reader);
     await cluster.time.pass(EIGHT_DAYS_MS);
     await cluster.deployment.cron();

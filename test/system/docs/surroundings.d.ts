@@ -38,6 +38,19 @@ declare const user: User;
 declare const id: string;
 declare const ip: string;
 declare function render(name: string): Promise<string>;
+declare function signedInUser(request: Request): Promise<User | undefined>;
+declare function logIn(request: Request): Promise<Response>;
+declare function signedInUserId(request: Request): Promise<string>;
+declare function askModel(question: string, maxTokens: number): Promise<{ answer: string; tokens: number }>;
+declare function buildReport(signal: AbortSignal): Promise<string>;
+declare function saveReport(html: string, token: number): Promise<void>;
+
+// What Nitro gives a server's files without an import. `npm run test:frameworks` builds the block that uses them.
+declare function defineNitroPlugin(plugin: () => void): unknown;
+declare function useStorage(): import("unstorage").Storage;
+interface ImportMeta {
+  readonly prerender?: boolean;
+}
 
 // This project does not install these packages. `npm run test:frameworks` runs the blocks that import them.
 declare module "cf/config";

@@ -239,8 +239,7 @@ test.each(["next/open-next.config.ts", "astro/src/sessions.ts", "react-router/ap
   "the documentation shows the example's %s",
   (file) => {
     const read = (name: string) => readFileSync(new URL(`../../../${name}`, import.meta.url), "utf8");
-    expect(["nextjs", "astro", "react-router"].map((page) => read(`docs/use/frameworks/${page}.md`)).join()).toContain(
-      read(`examples/frameworks/${file}`),
-    );
+    const pages = ["docs/use/frameworks.md", "docs/use/frameworks/nextjs.md"];
+    expect(pages.map(read).join()).toContain(read(`examples/frameworks/${file}`));
   },
 );

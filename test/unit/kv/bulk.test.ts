@@ -52,7 +52,7 @@ test("the commands of the guide export what was imported, and import that again"
     "603 stored, 0 skipped, 0 expired in the namespace kv.sessions\n",
   );
   await rm(file);
-  const guide = await readFile(path.join(projectRoot, "docs/use/kv/commands.md"), "utf8");
+  const guide = await readFile(path.join(projectRoot, "docs/reference/kv.md"), "utf8");
   for (const [, line = ""] of guide.matchAll(/^npx halo-cache ((?:export|import) .*)$/gm))
     expect(await run(...line.split(" ").map((word) => (word === "sessions.json" ? file : word)))).toMatchObject({
       status: 0,

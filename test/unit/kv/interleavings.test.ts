@@ -1,4 +1,4 @@
-// The guarantee of a migration (docs/reference/kv-migration.md) under generated interleavings. Each isolate stops before and after every
+// The guarantee of a migration (docs/reference/kv.md) under generated interleavings. Each isolate stops before and after every
 // call to either store. A seeded schedule then chooses which one continues, which call fails, and which isolate dies.
 
 import { setImmediate as turn } from "node:timers/promises";

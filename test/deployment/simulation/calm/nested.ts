@@ -52,7 +52,7 @@ export class NestedPage {
     await this.#requests(0, random.below(3));
     if (random.chance(0.7)) {
       this.#edition++;
-      // A page that is loaded during a purge needs a second one (docs/use/purge.md).
+      // A page that is loaded during a purge needs a second one (docs/reference/edge-cases.md).
       if (random.chance(0.3)) await Promise.all([this.#purge(), this.#requests(2, 1)]);
       await this.#purge();
       this.#purgedMs.push(world.nowMs);

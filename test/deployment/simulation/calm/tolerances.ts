@@ -1,7 +1,7 @@
 // Every tolerance of the calm seeds, with the page that states it. None is imported from the product, so a changed
 // constant there does not change what is checked.
 
-/** docs/use/consistency.md and near-cache.md: a minute at a replica, and a second in the near cache. */
+/** docs/use/consistency.md: a minute at a replica, and a second in the near cache. */
 export const EVENTUAL_AGE_MS = 61_000;
 /** docs/reference/guarantees.md: how late a weaker read may see the end of a lifetime, unless its bound is shorter. */
 export const LATE_EXPIRY_MS = 5_000;
@@ -14,7 +14,7 @@ export const EXTENSION_MS = 5_000;
 /** docs/reference/times.md: cached responses count whole seconds. */
 export const HTTP_ROUNDING_MS = 1_000;
 /**
- * docs/reference/outages.md and get-or-set.md: once a shard has been silent for this long, the edge may refuse a call or answer it with a
+ * docs/reference/outages.md and edge-cases.md: once a shard has been silent for this long, the edge may refuse a call or answer it with a
  * stale value. The client falls back 250 ms later.
  */
 export const SILENCE_MS = 1_500;
@@ -44,7 +44,7 @@ export const IF_DOWN_MS = 3_600_000;
 export const INDEX_MS = 3_600_000;
 /** docs/reference/http-cache.md: after an error, this many range requests reach the origin before one is a hit. */
 export const RANGE_LOADS_MAX = 3;
-/** docs/use/http/purge.md: after more soft purges of one scope, a stale window may end early. */
+/** docs/reference/edge-cases.md: after more soft purges of one scope, a stale window may end early. */
 export const SOFT_PURGES_MAX = 4;
 /** docs/reference/times.md: how long the parts of a large value stay for its readers. */
 export const PARTS_GRACE_MS = 600_000;

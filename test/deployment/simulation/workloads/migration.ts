@@ -1,5 +1,5 @@
 // An application that keeps running while its data moves between Workers KV and Halo. No acknowledged write is lost
-// and no deleted key returns, within the limits that docs/reference/kv-migration.md lists.
+// and no deleted key returns, within the limits that docs/reference/kv.md lists.
 
 import type { HaloKVNamespace } from "../../../../client/kv/index.ts";
 import type { SeededRandom } from "../../../support/random.ts";

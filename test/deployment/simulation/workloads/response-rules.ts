@@ -232,7 +232,7 @@ export class PageHistory {
     );
   }
 
-  /** The causes of `detail=not-loader` in docs/use/responses/cache-status.md. */
+  /** The causes of `detail=not-loader` in docs/reference/edge-cases.md. */
   #mayLackLease(fetch: Fetch): boolean {
     const { call } = fetch;
     const fromMs = call.startMs - ageLimitMs(this.#world, call, fetch.boundMs) - SLACK_MS;

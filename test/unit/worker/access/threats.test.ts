@@ -1,4 +1,4 @@
-// Tests for the threats of docs/reference/threats.md that no other file covers. Also checks that every threat has a
+// Tests for the threats of docs/operate/security.md that no other file covers. Also checks that every threat has a
 // test.
 
 import { readFileSync } from "node:fs";
@@ -13,7 +13,6 @@ import { bearer, exampleOf, OTHER_SIGNING_KEY, SIGNING_KEY, scoped, signed, toke
 
 const CONSOLE_PATH = "/console";
 const root = path.join(import.meta.dirname, "../../../..");
-const threats = readFileSync(path.join(root, "docs/reference/threats.md"), "utf8");
 const security = readFileSync(path.join(root, "docs/operate/security.md"), "utf8");
 const operations = ROUTES.flatMap(({ path: route, methods }) =>
   Object.entries(methods).map(([method, operation]) => ({
@@ -28,8 +27,8 @@ function hasBoundedBody({ body }: Operation): boolean {
   return body !== undefined && (typeof body.schema !== "string" || body.schema === "bytes");
 }
 
-describe("docs/reference/threats.md", () => {
-  const numbers = [...threats.matchAll(/^\|(\d+)\|/gm)].map(([, number]) => Number(number));
+describe("the threats of docs/operate/security.md", () => {
+  const numbers = [...security.matchAll(/^\|(\d+)\|/gm)].map(([, number]) => Number(number));
 
   test("lists threats, each with a test", () => {
     expect(numbers.length).toBeGreaterThan(20);

@@ -55,7 +55,7 @@ type CallStep = Step<State> & { readonly call: Call; readonly answer?: Answer | 
 const CLOCK_ERROR_MS = 50;
 /** The time in which a message or a write in the background arrives, without faults and with them. */
 const LAG_MS = { healthy: 1_500, disturbed: 30_000 };
-/** docs/use/http/purge.md: with more soft purges than this, a stale window may end early. */
+/** docs/reference/edge-cases.md: with more soft purges than this, a stale window may end early. */
 const EXACT_SOFT_PURGES = 4;
 
 export const resultOf = ({ call, result }: Attempt) => result ?? (call.outcome === "refused" ? "refused" : "unknown");

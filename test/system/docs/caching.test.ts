@@ -1,0 +1,86 @@
+// Calls the functions that the guides to caching and invalidation begin with, and checks what the guides say of them.
+
+import { expect, test } from "vitest";
+import { createTestHalo } from "../../../testing/index.ts";
+import { blocksOfPage, read } from "./code-blocks.ts";
+import { runBlock } from "./run-block.ts";
+
+interface Shop {
+  getProduct(id: string): Promise<unknown>;
+  setPrice(id: string, price: number): Promise<void>;
+}
+
+/** Imitates the guides' two statements on D1. It has only the product 7. */
+class Database {
+  queries = 0;
+  /** Runs once, after the next query has read its row. */
+  duringQuery: (() => Promise<void>) | undefined;
+  #price = 250;
+
+  prepare() {
+    return {
+      bind: (first: unknown) => ({
+        first: () => this.#select(first),
+        run: async () => {
+          this.#price = Number(first);
+        },
+      }),
+    };
+  }
+
+  async #select(id: unknown) {
+    this.queries++;
+    const row = id === "7" ? { price: this.#price } : null;
+    const { duringQuery } = this;
+    this.duringQuery = undefined;
+    await duringQuery?.();
+    return row;
+  }
+}
+
+async function shopOf(page: string, functions: string) {
+  const halo = createTestHalo();
+  const database = new Database();
+  const [block] = blocksOfPage(page, read(page));
+  const code = `${block?.code}\nexport default { ${functions} };`;
+  const shop = (await runBlock(code, {}, { halo, env: { DB: database } })) as Shop;
+  return { halo, database, shop };
+}
+
+test("caching.md: concurrent misses share one query, whose result lasts a minute", async () => {
+  const { halo, database, shop } = await shopOf("docs/use/caching.md", "getProduct");
+  const products = await Promise.all([shop.getProduct("7"), shop.getProduct("7"), shop.getProduct("7")]);
+  expect(products).toEqual([{ price: 250 }, { price: 250 }, { price: 250 }]);
+  expect(database.queries).toBe(1);
+  halo.clock.advance(60_000);
+  await shop.getProduct("7");
+  expect(database.queries).toBe(2);
+});
+
+test("caching.md: null is stored", async () => {
+  const { database, shop } = await shopOf("docs/use/caching.md", "getProduct");
+  expect(await shop.getProduct("8")).toBeNull();
+  expect(await shop.getProduct("8")).toBeNull();
+  expect(database.queries).toBe(1);
+});
+
+test("purge.md: the next read has the new price", async () => {
+  const { shop } = await shopOf("docs/use/purge.md", "getProduct, setPrice");
+  expect(await shop.getProduct("7")).toEqual({ price: 250 });
+  await shop.setPrice("7", 200);
+  expect(await shop.getProduct("7")).toEqual({ price: 200 });
+});
+
+test("purge.md: a loader that has read the old price does not store it", async () => {
+  const { database, shop } = await shopOf("docs/use/purge.md", "getProduct, setPrice");
+  database.duringQuery = () => shop.setPrice("7", 200);
+  expect(await shop.getProduct("7")).toEqual({ price: 250 });
+  expect(await shop.getProduct("7")).toEqual({ price: 200 });
+});
+
+test("purge.md: a purge that matches nothing succeeds", async () => {
+  const { halo, shop } = await shopOf("docs/use/purge.md", "getProduct");
+  await shop.getProduct("7");
+  await halo.purge({ keys: ["product:8"], tags: ["none"], prefixes: ["product:*"] });
+  expect(await halo.count()).toBe(1);
+});
