@@ -7,9 +7,8 @@ export const RELAYS: readonly Mutant[] = [
     name: "relay-shares-call-that-has-left",
     mistake: "a read that arrives at a relay during a call gets the result of that call",
     file: "worker/shards/relay/relay.ts",
-    find: "for (const caller of callers) {\n      const { read } = caller.request;",
-    replace:
-      "for (const caller of [...this.#callers.values()].filter(({ lane }) => lane === sender.lane)) {\n      const { read } = caller.request;",
+    find: "const waiting = callers.filter((caller) => this.#isWaiting(caller));",
+    replace: "const waiting = [...this.#callers.values()].filter(({ lane }) => lane === sender.lane);",
     deployment: { workloads: ["hits"], faults: [] },
   },
 ];
