@@ -22,6 +22,8 @@ import { nowMs, withDeadline } from "./retry.ts";
 
 /** Longer than the start of a new Durable Object, which takes about 1.3 s. */
 export const FALLBACK_AFTER_MS = 1_750;
+/** A first request may wait this long for another caller's load, however short `fallbackAfterMs` is. */
+export const BRIEF_WAIT_MS = 500;
 /** The last part of the wait, in which the client pings the edge, and the share of the wait that the ping may take. */
 const PING_SHARES = { start: 0.3, timeout: 0.28 };
 /** A longer wait counts as unlimited. */
@@ -76,7 +78,7 @@ export async function callCache<T>(
 ): Promise<CacheResult<T>> {
   const { edge, fallbackAfterMs, signal } = policy;
   signal?.throwIfAborted();
-  const ms = Math.max(fallbackAfterMs, waitMs + fallbackAfterMs / 2);
+  const ms = timeoutOf(fallbackAfterMs, waitMs);
   const unawaited: Wait = { retryEndMs: retriesLate ? Number.POSITIVE_INFINITY : 0, restart() {} };
   const cause = ifOpen === "wait" ? undefined : edge?.circuit.enter(ms);
   if (cause !== undefined) {
@@ -120,6 +122,17 @@ export async function callCache<T>(
     // Race: the edge gives up on the shard after the caller has gone on. The retries of a write must then continue.
     wait.fallbackAfterMs = undefined;
   }
+}
+
+/**
+ * Returns how long a call may take if Halo may hold it for `waitMs`. A brief wait is part of `fallbackAfterMs`, because
+ * every first request has one. A caller asks for a longer wait only once it knows that another caller loads.
+ */
+function timeoutOf(fallbackAfterMs: number, waitMs: number): number {
+  const halfMs = fallbackAfterMs / 2;
+  if (waitMs <= Math.max(BRIEF_WAIT_MS, halfMs)) return Math.max(fallbackAfterMs, waitMs + halfMs);
+  // Race: the edge repeats a lost call over a second after its wait. A caller that gave up sooner would load too.
+  return waitMs + fallbackAfterMs;
 }
 
 /** Whether the edge has given up on a shard. A caller with a fallback does not wait for a retry then. */

@@ -4,6 +4,7 @@ import { describe, expect, test } from "vitest";
 import type { GetOrSetOptions, Halo } from "../../client/index.ts";
 import { unpack } from "../../durable/wire/codec.ts";
 import type { FillRequest } from "../../durable/wire/protocol.ts";
+import type { Region } from "../../routing/regions/region.ts";
 import type { ObjectCall } from "../support/platform/deployment.ts";
 import { Invocation } from "../support/platform/edge-isolate.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
@@ -16,8 +17,8 @@ const LEVELS = ["strong", { boundedMs: 1_000 }] as const;
 const waitMsOf = ({ args }: ObjectCall) => (args[0] === "fill" ? unpack<FillRequest>(args[1] as never).waitMs : 0);
 
 /** Starts a request in the isolate that waits. */
-function request<T>({ deployment, time }: Cluster, handler: (halo: Halo) => Promise<T>) {
-  const invocation = new Invocation(deployment.edge("weur", 1));
+function request<T>({ deployment, time }: Cluster, handler: (halo: Halo) => Promise<T>, region: Region = "weur") {
+  const invocation = new Invocation(deployment.edge(region, 1));
   const { application, embedded } = invocation.isolate.worker;
   const halo = new application.Halo({ binding: embedded, onError() {} });
   const startMs = time.nowMs;
@@ -148,13 +149,13 @@ test("a caller with a value for errors returns it if Halo fails during its wait,
 
 describe.each(LEVELS)("a caller at the level %j whose leader falls silent", (consistency) => {
   /** Makes the leader silent for `silentMs`, from the first waiting call after `waitedMs`. Returns the time since then. */
-  const waitThrough = (waitedMs: number, silentMs: number, options: GetOrSetOptions = {}) =>
+  const waitThrough = (waitedMs: number, silentMs: number, region?: Region) =>
     withCluster(ONE_SHARD, async (cluster) => {
       const { deployment, halo, time } = cluster;
       await halo.set("other", 1);
       void halo.getOrSet("k", () => time.pass(40_000).then(() => "loaded"), { leaseMs: 60_000 });
       await time.pass(100);
-      const { ended } = request(cluster, (own) => own.getOrSet("k", () => "own", { consistency, ...options }));
+      const { ended } = request(cluster, (own) => own.getOrSet("k", () => "own", { consistency }), region);
       await time.pass(waitedMs);
       let sinceMs = 0;
       deployment.onCall = (call) => {
@@ -171,9 +172,12 @@ describe.each(LEVELS)("a caller at the level %j whose leader falls silent", (con
     expect(ms).toBeLessThanOrEqual(4_000 + 1_750);
   });
 
-  // The edge repeats a lost call a second after the end of its wait. The caller allows half of `fallbackAfterMs` for that.
-  test("goes on waiting if only one call is lost, and the edge repeats it within fallbackAfterMs", async () => {
-    expect((await waitThrough(20_000, 1_000, { fallbackAfterMs: 2_500 })).value).toBe("loaded");
+  test.each<[Region, number]>([
+    ["weur", 20_000],
+    ["enam", 500],
+    ["apac", 3_000],
+  ])("race: goes on waiting in %s if only one call is lost after %i ms", async (region, waitedMs) => {
+    expect((await waitThrough(waitedMs, 1_000, region)).value).toBe("loaded");
   });
 });
 
