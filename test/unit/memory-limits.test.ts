@@ -24,7 +24,7 @@ test("the parts add up to half of an isolate, as documented", () => {
   expect(ISOLATE_BYTES_MAX).toBe(profileNamed("paid").isolateMemoryBytes / 2);
   const parts = Object.values(PARTS);
   const tables = parts.reduce((left, bytes) => left - bytes, ISOLATE_BYTES_MAX);
-  const page = readFileSync(new URL("../../docs/understand/architecture.md", import.meta.url), "utf8");
+  const page = readFileSync(new URL("../../ARCHITECTURE.md", import.meta.url), "utf8");
   const documented = [...page.matchAll(/^\|.*?\|([\d.]+) MiB\|/gm)].map(([, mib]) => Number(mib) * MIB);
   expect(documented.sort()).toEqual([...parts, tables].sort());
 });

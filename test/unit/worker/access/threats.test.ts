@@ -1,5 +1,4 @@
-// Tests for the threats of docs/operate/security.md that no other file covers. Also checks that every threat has a
-// test.
+// Tests for the threats of SECURITY.md that no other file covers. Also checks that every threat has a test.
 
 import { readFileSync } from "node:fs";
 import path from "node:path";
@@ -27,8 +26,9 @@ function hasBoundedBody({ body }: Operation): boolean {
   return body !== undefined && (typeof body.schema !== "string" || body.schema === "bytes");
 }
 
-describe("the threats of docs/operate/security.md", () => {
-  const numbers = [...security.matchAll(/^\|(\d+)\|/gm)].map(([, number]) => Number(number));
+describe("the threats of SECURITY.md", () => {
+  const policy = readFileSync(path.join(root, "SECURITY.md"), "utf8");
+  const numbers = [...policy.matchAll(/^\|(\d+)\|/gm)].map(([, number]) => Number(number));
 
   test("lists threats, each with a test", () => {
     expect(numbers.length).toBeGreaterThan(20);
