@@ -18,8 +18,9 @@ export interface FallbackOptions {
 /** What a rate limit does while Halo is unavailable. */
 export interface LimitFallbackOptions {
   /**
-   * What happens to a request that cannot be counted because Halo is unavailable. `throw` (default) rejects with the
-   * error. `allow` and `refuse` decide after the client's `fallbackAfterMs`, and pass the error to its `onError`.
+   * What happens to a request that cannot be counted because Halo is unavailable, or has no space for a new count.
+   * `throw` (default) rejects with the error. `allow` and `refuse` decide after the client's `fallbackAfterMs`, and pass
+   * the error to its `onError`.
    */
   readonly onUnavailable?: "allow" | "refuse" | "throw" | undefined;
 }

@@ -102,6 +102,21 @@ test("rate limits leave half of the share to values", () =>
     await anonymous.set("value", new Uint8Array(3_000), bytes);
   }));
 
+test("without space for limits, a new key follows onUnavailable with an error, and an old key keeps its count", () =>
+  withCluster({ ...SMALLEST, HALO_NAMESPACES: '{"anon": {"quotaBytesPerShard": 10000}}' }, async ({ halo }) => {
+    const take = (key: string, onUnavailable: "allow" | "refuse" = "allow") =>
+      halo.namespace("anon").rateLimit(key, { limit: 1, windowMs: 600_000 }, { onUnavailable });
+    await take("old");
+    for (let key = 0; key < 500; key++) if ((await take(`${key}`)).error) break;
+    const error = expect.any(HaloFullError);
+    expect([await take("new"), await take("new"), await take("new", "refuse")]).toMatchObject([
+      { allowed: true, error },
+      { allowed: true, error },
+      { allowed: false, error },
+    ]);
+    expect((await take("old")).allowed).toBe(false);
+  }));
+
 test("of equal values, the oldest are evicted, so that a flood does not lock out new visitors", () =>
   withCluster({ ...SMALLEST, HALO_NAMESPACES: '{"anon": {"quotaBytesPerShard": 30000}}' }, async ({ halo }) => {
     const anonymous = halo.namespace("anon");
