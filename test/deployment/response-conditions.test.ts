@@ -75,8 +75,8 @@ class Site {
     const { application, embedded } = edge.worker;
     return await edge.invoke(async () => {
       const cache = application.httpCache(new application.Halo({ binding: embedded }));
-      // With `keyHeaders`, browsers share a variant, as they do behind the proxy.
-      return await (await cache.fetch(PAGE, { ...init, keyHeaders: [] })).text();
+      // With `ignoreHeaders`, browsers share a variant, as they do behind the proxy.
+      return await (await cache.fetch(PAGE, { ...init, ignoreHeaders: ["User-Agent"] })).text();
     });
   }
 }

@@ -2,6 +2,8 @@
 
 import { afterEach, beforeEach, vi } from "vitest";
 import { type FetchOptions, httpCache } from "../../../client/adapters/http.ts";
+import { coreOf } from "../../../client/adapters/roles.ts";
+import { cachedFetch } from "../../../client/responses/client.ts";
 import { createTestHalo } from "../../../testing/index.ts";
 
 export const PAGE = "https://site.test/page";
@@ -13,6 +15,9 @@ export function stopDate(): void {
   beforeEach(() => void vi.setSystemTime(NOW));
   afterEach(() => void vi.useRealTimers());
 }
+
+/** `isMiddleware`: calls the cache as the middleware does, instead of through `cache.fetch`. */
+type Init = RequestInit & FetchOptions & { readonly isMiddleware?: boolean };
 
 export class Site {
   readonly halo = createTestHalo();
@@ -27,16 +32,18 @@ export class Site {
   }
 
   /** Resolves with the head of the response. */
-  fetch(init: RequestInit & FetchOptions = {}, url = PAGE): Promise<Response> {
+  fetch({ isMiddleware, ...init }: Init = {}, url = PAGE): Promise<Response> {
     const fetch = (request: Request) => {
       this.asked.push(request);
       return this.origin(request);
     };
-    return httpCache(this.halo).fetch(url, { fetch, waitUntil: (work) => this.#background.push(work), ...init });
+    const options: Init = { fetch, waitUntil: (work) => this.#background.push(work), ...init };
+    if (isMiddleware) return cachedFetch(coreOf(this.halo), url, options, async (request) => await fetch(request));
+    return httpCache(this.halo).fetch(url, options);
   }
 
   /** Resolves when the cache has finished all its work. */
-  async visit(init: RequestInit & FetchOptions = {}, url = PAGE) {
+  async visit(init: Init = {}, url = PAGE) {
     const response = await this.fetch(init, url);
     const body = await response.text();
     await this.settle();

@@ -16,7 +16,7 @@ const ADDRESS = { "X-Forwarded-For": "192.0.2.7" };
 
 /** A request as the proxy and the middleware make it: the browser's headers are not in the key. */
 function browser(name: string, headers: Record<string, string> = {}, options: FetchOptions = {}) {
-  return { keyHeaders: [], headers: { "User-Agent": name, ...headers }, ...options };
+  return { isMiddleware: true, headers: { "User-Agent": name, ...headers }, ...options };
 }
 
 /** A site whose body is one header of the request. */
@@ -105,6 +105,20 @@ describe("a response that is not stored answers the visitor's own request", () =
     expect(site.asked.map((request) => request.headers.has("Range"))).toEqual(
       headers === FRESH ? [true, false] : [true, true, true],
     );
+  });
+});
+
+describe.each(["User-Agent", "Referer"])("cache.fetch has %s in the key", (name) => {
+  test.for([{}, { keyHeaders: [] }, { keyHeaders: ["CF-IPCountry"] }])("with %j", async (options) => {
+    const site = echoing(name, FRESH);
+    for (const value of "abca") expect((await site.visit({ ...options, headers: { [name]: value } })).body).toBe(value);
+    expect(site.asked).toHaveLength(3);
+  });
+
+  test("unless ignoreHeaders lists it", async () => {
+    const site = new Site();
+    for (const value of "abcd") await site.visit({ ignoreHeaders: [name], headers: { [name]: value } });
+    expect(site.asked).toHaveLength(2);
   });
 });
 
