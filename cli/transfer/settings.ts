@@ -29,20 +29,11 @@ export function supportedSettings(exported: unknown, note: (text: string) => voi
     settings.HALO_DEFAULT_CONSISTENCY = "strong";
     note("the export's HALO_DEFAULT_CONSISTENCY is session, which this version lacks: strong takes its place");
   }
-  for (const name of ["HALO_NEAR_CACHE_MS", "HALO_HOT_KEY_PER_SECOND"].filter((each) => each in settings)) {
-    delete settings[name];
-    note(`the export has ${name}, which this version lacks: it is left out`);
-  }
   // An export has JSON without spaces.
   const namespaces = settings.HALO_NAMESPACES?.replaceAll(/,"reads":"everywhere"|"reads":"everywhere",?/g, "");
   if (namespaces !== undefined && namespaces !== settings.HALO_NAMESPACES) {
     settings.HALO_NAMESPACES = namespaces;
     note("the export's HALO_NAMESPACES has the field reads, which this version lacks: it is left out");
-  }
-  const renamed = namespaces?.replaceAll(/"quotaBytes":(?=\d)/g, '"quotaBytesPerShard":');
-  if (renamed !== undefined && renamed !== namespaces) {
-    settings.HALO_NAMESPACES = renamed;
-    note("the export's HALO_NAMESPACES has quotaBytes, which this version lacks: quotaBytesPerShard takes its value");
   }
   return settings;
 }

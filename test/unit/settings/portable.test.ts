@@ -4,7 +4,7 @@ import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { supportedSettings, writeSettings } from "../../../cli/transfer/settings.ts";
+import { writeSettings } from "../../../cli/transfer/settings.ts";
 import { portableSettings, settingsToChange } from "../../../settings/portable.ts";
 import { SETTING_NAMES } from "../../../settings/read.ts";
 
@@ -53,20 +53,4 @@ test.each([
   const file = await fileWith("kept.env", "A=b\n");
   await expect(writeSettings(exported, file)).rejects.toThrow(problem);
   expect(await readFile(file, "utf8")).toBe("A=b\n");
-});
-
-test("an export with a setting that no longer exists can be imported", () => {
-  const notes: string[] = [];
-  const exported = { HALO_NEAR_CACHE_MS: "0", HALO_HOT_KEY_PER_SECOND: "5", HALO_SLOW_MS: "1" };
-  expect(supportedSettings(exported, (text) => notes.push(text))).toEqual({ HALO_SLOW_MS: "1" });
-  expect(notes).toHaveLength(2);
-});
-
-test("the quota of an older export applies to each shard, so that its data fits", () => {
-  const notes: string[] = [];
-  const exported = { HALO_NAMESPACES: '{"quotaBytes":{"quotaBytes":500000}}' };
-  expect(supportedSettings(exported, (text) => notes.push(text))).toEqual({
-    HALO_NAMESPACES: '{"quotaBytes":{"quotaBytesPerShard":500000}}',
-  });
-  expect(notes).toHaveLength(1);
 });
