@@ -25,7 +25,9 @@ export async function planForCf(found: Configuration, options: InitOptions, plan
   });
   const plan = await planner(read, { ...options, http: false });
   if (plan.changes.some(({ path }) => path.includes("kv_namespaces")))
-    throw usageError(`with ${CF_NAME}, --replace-kv works only for Halo inside your Worker: remove --beside`);
+    throw usageError(
+      `with ${CF_NAME}, --replace-kv works only for Halo inside your Worker: remove --beside. If Halo already runs beside it, see docs/use/beside.md`,
+    );
   const lines = cfLines(plan.changes);
   const helpers = ["bindings", "exports", "triggers"].filter((name) => lines.join().includes(`${name}.`));
   const head = [

@@ -12,7 +12,7 @@ import { type Change, type Config, fieldAt, isObject, type Json } from "../proje
 import type { Configuration } from "../project/configuration.ts";
 import { ownPlaceOf, workerNameOf } from "../project/environments.ts";
 import { type Edit, named } from "../project/files.ts";
-import { listAt, variablesOf } from "./requirements.ts";
+import { ENTRYPOINT, listAt, variablesOf } from "./requirements.ts";
 import { assertRpc } from "./rpc.ts";
 import { vitestOverrides } from "./vitest-overrides.ts";
 
@@ -65,6 +65,14 @@ export function lastStepOf(name: string, { namespace, home }: KVReplacement): st
 
 export function bindingsIn(config: Config, environment: string | undefined, field: string): readonly Config[] {
   return listAt(config, ownPlaceOf(environment, field)).map((each) => (isObject(each) ? each : {}));
+}
+
+/** Returns the names of the Workers with Halo that the environment binds to. */
+export function boundWorkers(config: Config, environment: string | undefined): readonly string[] {
+  const bound = bindingsIn(config, environment, "services")
+    .filter(({ entrypoint }) => entrypoint === ENTRYPOINT || entrypoint === KV_ENTRYPOINT)
+    .map(({ service }) => String(service));
+  return [...new Set(bound)];
 }
 
 /**
@@ -175,7 +183,8 @@ function assertRenamable({ file }: Configuration, name: string, kv: Config | und
   if (name === "SESSION" && readdirSync(path.dirname(file)).some((each) => each.startsWith("astro.config.")))
     throw usageError(
       "Astro adds its own KV binding SESSION to a Worker without one, so a service binding cannot have that name: " +
-        "give the Worker an entry file of your own, and run this command without --beside",
+        "give the Worker an entry file of your own, and run this command without --beside. " +
+        "If Halo already runs beside it, see docs/use/beside.md",
     );
   // Wrangler finds a namespace without an id by the name of its binding. It would create an empty one for the new name.
   if (typeof kv?.id !== "string")

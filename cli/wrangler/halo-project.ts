@@ -3,7 +3,7 @@
 import { existsSync } from "node:fs";
 import path from "node:path";
 import { usageError } from "../exit.ts";
-import { bindingsIn, KV_ENTRYPOINT } from "../init/replace-kv.ts";
+import { boundWorkers, KV_ENTRYPOINT } from "../init/replace-kv.ts";
 import { CLASSES, ENTRYPOINT, liveHaloClasses } from "../init/requirements.ts";
 import { projectRoot } from "../local/directories.ts";
 import { evaluated, readEnvironment } from "../project/cf.ts";
@@ -58,14 +58,6 @@ export function haloWorkerOf(config: Config): string {
   throw usageError(
     `this Worker binds to ${[worker, ...others].join(" and ")}: pass --config with the configuration of one`,
   );
-}
-
-/** Returns the names of the Workers with Halo that the environment binds to. */
-function boundWorkers(config: Config, environment: string | undefined): readonly string[] {
-  const bound = bindingsIn(config, environment, "services")
-    .filter(({ entrypoint }) => entrypoint === ENTRYPOINT || entrypoint === KV_ENTRYPOINT)
-    .map(({ service }) => String(service));
-  return [...new Set(bound)];
 }
 
 /**

@@ -112,6 +112,39 @@ describe("--beside after Halo was installed inside the Worker", () => {
   });
 });
 
+describe("init without --beside adds no second Halo", () => {
+  test.each([[[]], [["--plan", "paid"]], [["--env", "live"]], [REPLACE]])("after --beside, with %j", async (args) => {
+    const filesAfter = async (...more: readonly string[]) => {
+      const project = await createProject(withKV("SESSIONS", { env: { live: {} } }));
+      await project.init("--beside");
+      expect((await project.init(...args, ...more)).status).toBe(0);
+      return [await project.read("wrangler.jsonc"), await project.read("halo/wrangler.jsonc")];
+    };
+    expect(await filesAfter()).toEqual(await filesAfter("--beside"));
+  });
+
+  test.each(["HaloEntrypoint", "HaloKV"])("to a Worker that binds to the %s of another", async (entrypoint) => {
+    const project = await createProject({ services: [{ binding: "CACHE", service: "shared", entrypoint }] });
+    expect(await refusalOf(project)).toMatch(/Halo in the Worker shared.*--config/);
+  });
+});
+
+describe("init without --beside configures the Worker itself", () => {
+  const boundTo = (service: string) => ({ services: [{ binding: "HALO", service, entrypoint: "HaloEntrypoint" }] });
+  const INSIDE = { migrations: [{ tag: "halo-1", new_sqlite_classes: ["HaloReplica", "HaloDirectory"] }] };
+  const folderWith = (code: string) => ({ "halo/wrangler.jsonc": '{ "main": "index.ts" }', "halo/index.ts": code });
+
+  test.each([
+    ["it already contains Halo", { ...INSIDE, ...boundTo("shared") }, folderWith('export * from "halo-cache/worker";')],
+    ["it binds to itself", boundTo("app"), {}],
+    ["the folder halo has another Worker", {}, folderWith("export default {};")],
+  ])("if %s", async (_what, config, files) => {
+    const project = await createProject(config, files);
+    await project.init();
+    expect(await project.read("wrangler.jsonc")).toContain("HALO_REPLICAS");
+  });
+});
+
 describe("for development, --beside advises", () => {
   const INSTALLED = { "node_modules/@cloudflare/vite-plugin/package.json": "{}" };
   const DEPENDENT = '{ "dependencies": { "@cloudflare/vite-plugin": "1" } }';
