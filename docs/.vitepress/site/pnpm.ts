@@ -40,6 +40,5 @@ function translate(command: string): string | undefined {
   // Only npm needs `--` before the options of the template.
   if (name === "create") return line(name, ...words.filter((word) => word !== "--"));
   if (command === "npm init -y") return line("init");
-  // This only edits package.json, so it also works in a project of pnpm.
-  return name === "pkg" ? command : undefined;
+  return name === "pkg" ? line(name, ...words) : undefined;
 }

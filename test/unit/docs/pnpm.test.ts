@@ -8,7 +8,7 @@ test.each([
   ["npm install --save-dev wrangler", "pnpm add --save-dev wrangler"],
   ["npm install   # once", "pnpm install   # once"],
   ["npm create cloudflare@latest -- --template halo", "pnpm create cloudflare@latest --template halo"],
-  ["npm init -y\nnpm pkg set type=module", "pnpm init\nnpm pkg set type=module"],
+  ["npm init -y\nnpm pkg set type=module", "pnpm init\npnpm pkg set type=module"],
   ["npx halo-cache init\nnpx wrangler deploy", "pnpm exec halo-cache init\npnpm exec wrangler deploy"],
   ["npx halo-cache@latest init", "pnpm dlx halo-cache@latest init"],
   ["npx create-hono app", "pnpm dlx create-hono app"],
