@@ -66,6 +66,8 @@ interface Caller extends InLanes {
   hasWaited: boolean;
   /** The number of calls in flight that may bring its lease. */
   leaseCalls: number;
+  /** The number of its calls in a row that were refused because of another token's limit. */
+  lostTurns: number;
   answer(result: RelayedResult | typeof DECLINED): void;
 }
 
@@ -139,6 +141,7 @@ export class Relay {
       isReported: false,
       hasWaited: false,
       leaseCalls: 0,
+      lostTurns: 0,
       answer,
     };
     const cancelTimeout = timers.after(Math.max(0, leftMs), () => answer(TIMED_OUT));
@@ -210,8 +213,10 @@ export class Relay {
   }
 
   async #fill(callers: readonly Filler[], oldest: Filler, leftMs: number): Promise<void> {
+    // Race: a token without leases left keeps sending fills. If each call were made for it, the others would get no answer.
+    const due = callers.filter(({ lostTurns }) => lostTurns >= oldest.lostTurns);
     // The newest caller is the most likely to be still there.
-    const candidate = callers.findLast(({ hasWaited, arrivedMs }) => !hasWaited && leftMs - arrivedMs <= FRESH_MS);
+    const candidate = due.findLast(({ hasWaited, arrivedMs }) => !hasWaited && leftMs - arrivedMs <= FRESH_MS);
     const sender = candidate ?? oldest;
     const options = {
       ...sender.request.fill,
@@ -239,6 +244,7 @@ export class Relay {
         continue;
       }
       caller.hasWaited = true;
+      caller.lostTurns = 0;
       // The edge dates the answer by `waitedMs`, so that must not reach beyond the time at which the call left.
       const waitedMs = Math.max(0, Math.floor(leftMs - caller.arrivedMs));
       const own = { ...(caller === sender ? result : withoutLease(result, options.holder)), waitedMs };
@@ -273,5 +279,6 @@ export class Relay {
     const isOfOwner = concern === "owner" && caller.request.fill?.owner === sender.request.fill?.owner;
     if (concern === "relay") caller.answer(DECLINED);
     else if (concern === "all" || isOfOwner || caller === sender) caller.answer(refusal);
+    else if (concern === "owner") caller.lostTurns++;
   }
 }

@@ -11,6 +11,7 @@ import { connectionLost, createWorld } from "../fake-world.ts";
 import { createRelay, FREE, found, GRANTED, heldBy, KEY, MISSING, outcomes } from "./relay-world.ts";
 
 const HELD = heldBy("elsewhere");
+const NO_MORE_LEASES = { status: "full", reason: "too many leases", isTable: true };
 
 /** A relay whose next call for a fill leaves in `CALL_INTERVAL_MS`. */
 async function pacedRelay() {
@@ -46,6 +47,31 @@ describe("a fill lease", () => {
     const fresh = fill("new");
     expect(await answer(GRANTED)).toMatchObject({ holder: "new", leaseMs: 9_000, relayedReads: 1 });
     expect(outcomes(old, fresh)).toMatchObject(["waits", GRANTED]);
+  });
+
+  it("is requested for an older caller, while tokens without leases left keep sending newer fills", async () => {
+    const { fill, answer } = await pacedRelay();
+    const innocent = fill("innocent", { owner: "modest" });
+    fill("a", { owner: "greedy" });
+    fill("b", { owner: "greedier" });
+    expect(await answer(NO_MORE_LEASES)).toMatchObject({ holder: "b" });
+    fill("c", { owner: "greedier" });
+    expect(await answer(NO_MORE_LEASES)).toMatchObject({ holder: "a" });
+    fill("d", { owner: "greedy" });
+    expect(await answer(GRANTED)).toMatchObject({ holder: "innocent" });
+    expect(outcomes(innocent)).toMatchObject([GRANTED]);
+  });
+
+  it("is polled for a waiting caller, while a token without leases left keeps sending fills", async () => {
+    const { fill, answer } = await pacedRelay();
+    fill("waiting", { owner: "modest" });
+    await answer(HELD);
+    fill("a", { owner: "greedy" });
+    await answer(NO_MORE_LEASES);
+    fill("b", { owner: "greedy" });
+    expect(await answer(HELD)).toMatchObject({ leaseMs: 0 });
+    fill("new", { owner: "modest" });
+    expect(await answer(GRANTED)).toMatchObject({ holder: "new", leaseMs: 9_000 });
   });
 
   it("race: goes to nobody else, and is not released, if its caller has ended meanwhile", async () => {
