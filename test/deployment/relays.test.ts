@@ -1,10 +1,15 @@
 // When the reads of a key go to relays, and what the other features of Halo make of that.
 
 import { expect, test } from "vitest";
-import { bytes, Halo } from "../../client/index.ts";
+import { bytes, type GetOptions, Halo, op } from "../../client/index.ts";
 import { haloKV } from "../../client/kv/index.ts";
 import { PROXY_NAMESPACE } from "../../common/keys/keyspace.ts";
 import { VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
+import { PROBE_INTERVAL_MS } from "../../durable/persistence/space-reserve.ts";
+import { unpack } from "../../durable/wire/codec.ts";
+import type { StepRequest } from "../../durable/wire/transaction-step.ts";
+import { slotOf } from "../../routing/slots.ts";
+import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import type { ClusterView, HotKeysReply } from "../../worker/admin/admin-schemas.ts";
 import { CROWDED_MS } from "../../worker/shards/crowded-keys.ts";
 import { CALL_INTERVAL_MS } from "../../worker/shards/relay/lanes.ts";
@@ -12,11 +17,14 @@ import { RELAYS } from "../../worker/shards/relay-protocol.ts";
 import { isRelay, ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { callsDuring, clientOf } from "../support/platform/homes.ts";
+import { releaseWith } from "../support/platform/isolate.ts";
 import { HIBERNATE_AFTER_MS } from "../support/platform/object-host.ts";
 import {
   crowdOf,
+  EAGER_RELEASE,
   edgeCallsDuring,
   expectRelayed,
+  LOW_THRESHOLDS,
   ONE_SHARD,
   readAll,
   relayedReadsMetric,
@@ -34,6 +42,11 @@ async function keepReading({ time }: Cluster, readers: readonly Halo[], ms: numb
   };
   await Promise.all(readers.map(loop));
   return reads;
+}
+
+/** Expects that each reader gets this value of the key from a relay. */
+function expectAllRead(cluster: Cluster, crowd: readonly Halo[], value: unknown, options?: GetOptions): Promise<void> {
+  return expectRelayed(cluster, async () => expect(await readAll(crowd, "k", options)).toEqual(crowd.map(() => value)));
 }
 
 test("a key is relayed for 32 isolates and not for 1 or 20, and its relays leave nothing behind", () =>
@@ -149,6 +162,113 @@ test("an isolate reads its own writes below strong, while others share its relay
         expect(own).toEqual([value, value]);
       });
     }
+  }));
+
+test("relayed bounded reads pass over a follower that waits for its snapshot, and use it afterwards", () =>
+  withCluster({ ...ONE_SHARD, HALO_BALANCE: "round-robin" }, async (cluster) => {
+    const { deployment, operator, time } = cluster;
+    const shortLog = releaseWith(
+      ...LOW_THRESHOLDS,
+      ["entriesKept: 512", "entriesKept: 0"],
+      ["dirtyKeys: 8192", "dirtyKeys: 4"],
+    );
+    deployment.releaseOf = (name) => (name === "edge" ? EAGER_RELEASE : shortLog);
+    // The writer's isolate would demand its own writes.
+    const [reader, halo] = [deployment.replicaReader(), deployment.client({}, undefined, 1)];
+    const bounded = { consistency: { boundedMs: 30_000 } };
+    await halo.set("k", "old");
+    await untilRelayed(cluster, () => readAll([cluster.halo, halo]));
+    const [shard] = await operator.shards();
+    const follower = operator.object(shard?.replicas.find(({ name }) => name !== shard.leader)?.name);
+    const snapshot = { hasBegun: false, ...Promise.withResolvers<void>() };
+    follower.stop();
+    await halo.set("k", "new");
+    // The leader keeps its log for a follower that has answered lately.
+    await time.pass(60_000);
+    await halo.setMany([..."abcdefgh"].map((key) => [key, 1]));
+    await time.pass(1_000);
+    deployment.onCall = ({ method }) => {
+      if (method !== "receiveSnapshotPart") return undefined;
+      snapshot.hasBegun = true;
+      return snapshot.promise;
+    };
+    follower.isDown = false;
+    await operator.until("the snapshot begins", () => halo.set("awake", 1).then(() => snapshot.hasBegun));
+    const askedReplicas = async () => {
+      const calls = await callsDuring(cluster, () => expectAllRead(cluster, [reader], "new", bounded));
+      return calls.flatMap(({ from, to, args }) => (isRelay(from) && args[0] === "read" ? to : []));
+    };
+    const installed = async () => (await operator.status(follower.name)).counters.snapshots_installed ?? 0;
+    await operator.until("a relay asks the follower", async () => (await askedReplicas()).includes(follower.name));
+    expect(await installed()).toBe(0);
+    snapshot.resolve();
+    // The relay remembers the bound that the follower has refused.
+    bounded.consistency.boundedMs++;
+    await operator.until("the follower alone answers", async () => {
+      await halo.set("awake", 1);
+      return (await askedReplicas()).join() === follower.name;
+    });
+    expect(await installed()).toBe(1);
+  }));
+
+test("relayed reads and fills see a transaction over two shards, although their shard has not heard of its commit", () =>
+  withLowThresholds({ HALO_SHARDS: "2", HALO_REPLICAS: "1" }, async (cluster) => {
+    const { deployment, halo, operator } = cluster;
+    const crowd = crowdOf(cluster).slice(1);
+    const owners = await operator.slots();
+    const coordinating = [..."abcdefgh"].find((key) => owners[slotOf(key)] !== owners[slotOf("k")]) ?? "";
+    const participant = (await operator.shards())[owners[slotOf("k")] ?? 0]?.leader ?? "";
+    await halo.set("k", 0);
+    await untilRelayed(cluster, () => readAll(crowd));
+    deployment.onCall = ({ to, method, args: [request] }) => {
+      if (to === participant && method === "transact" && unpack<StepRequest>(request as never).step.kind !== "prepare")
+        throw new Error("Network connection lost.");
+    };
+    const commit = async (value: number) => {
+      await halo.transaction({ onSuccess: [coordinating, "k"].map((key) => op.set(key, value)) });
+      expect((await operator.status(participant)).transactions?.intents).toBe(1);
+    };
+    await commit(1);
+    // An eventual read may pass the intent. The strong ones must not share its call.
+    await Promise.all([readAll(crowd, "k", { consistency: "eventual" }), expectAllRead(cluster, crowd, 1)]);
+    await commit(2);
+    await expectRelayed(cluster, async () => {
+      const fills = crowd.map((one) => one.getOrSet("k", () => -1, { consistency: "strong" }));
+      expect(await Promise.all(fills)).toEqual([2, 2]);
+    });
+  }));
+
+test("relayed reads and fills go on while the database is full, and never show the refused write", () =>
+  withLowThresholds({ HALO_REPLICAS: "1", HALO_NAMESPACES: '{"kept": {"evict": false}}' }, async (cluster) => {
+    const { operator } = cluster;
+    const halo = cluster.halo.namespace("kept");
+    const crowd = crowdOf(cluster, undefined, 2).map((one) => one.namespace("kept"));
+    await halo.set("k", "old", { ttlMs: 5_000 });
+    await untilRelayed(cluster, () => readAll(crowd));
+    const { disk } = operator.object((await operator.shards())[0]?.leader);
+    disk.onStatement = (query) => {
+      if (query.startsWith("INSERT")) throw new Error(PLATFORM_ERRORS.databaseFull);
+    };
+    await expect(halo.set("k", "refused")).rejects.toMatchObject({ slug: "storage-full" });
+    await expectAllRead(cluster, crowd, "old");
+    await expectRelayed(cluster, async () =>
+      expect(await halo.getOrSet("k", () => "loaded", { consistency: "strong" })).toBe("old"),
+    );
+    await expectAllRead(cluster, crowd, "old", { consistency: "eventual" });
+    await cluster.time.pass(5_000);
+    await expectAllRead(cluster, crowd, undefined);
+    const { relayed } = await edgeCallsDuring(cluster, async () => {
+      const fills = crowd.map((one) => one.getOrSet("k", () => "unstored", { onError: () => {} }));
+      expect(await Promise.all(fills)).toEqual(["unstored", "unstored"]);
+    });
+    expect(relayed.length).toBeGreaterThanOrEqual(crowd.length);
+    // The last loader releases its lease in the background.
+    await cluster.time.pass(1_000);
+    await expectAllRead(cluster, crowd, undefined);
+    disk.onStatement = () => {};
+    await cluster.time.pass(PROBE_INTERVAL_MS);
+    await halo.set("k", "new");
+    await expectAllRead(cluster, crowd, "new");
   }));
 
 test("a value of 1 MiB passes through relays, and so does the head of a value in parts", () =>
