@@ -1,0 +1,30 @@
+// The prices of relays in the guides follow from the list prices and from the relays' constants.
+
+import { readFileSync } from "node:fs";
+import { expect, test } from "vitest";
+import PRICES from "../../../common/list-prices.json" with { type: "json" };
+import { CALL_INTERVAL_MS } from "../../../worker/shards/relay/lanes.ts";
+import { RELAYS } from "../../../worker/shards/relay-protocol.ts";
+
+const MILLION_SECONDS_PER_DAY = 86_400 / 1_000_000;
+const CALLS_PER_SECOND = 1_000 / CALL_INTERVAL_MS;
+const AWAKE_PER_DAY = MILLION_SECONDS_PER_DAY * PRICES.objectGb * PRICES.objectMillionGbSeconds;
+
+const dollars = (amount: number) => `$${amount.toFixed(2)}`;
+const calls = dollars(PRICES.objectMillionRequests);
+const lane = dollars(MILLION_SECONDS_PER_DAY * CALLS_PER_SECOND * PRICES.objectMillionRequests);
+const [relay, region] = [dollars(AWAKE_PER_DAY), dollars(RELAYS * AWAKE_PER_DAY)];
+
+test.for([
+  ["pricing.md", `cost ${calls} per million in place of`],
+  ["pricing.md", `${relay} a day while it is awake, or ${region} for all`],
+  ["pricing.md", `${lane} a day for each such key`],
+  ["reference/cost.md", `instead of the calls to replicas|${calls} per million`],
+  ["reference/cost.md", `checks the relay|${calls} per million`],
+  ["reference/cost.md", `At most ${CALLS_PER_SECOND} a second for each key`],
+  ["reference/cost.md", `${lane} a day for each relay`],
+  ["reference/cost.md", `${relay} a day, or ${region} for a region's`],
+])("docs/%s says: %s", ([page, words]) => {
+  const text = readFileSync(new URL(`../../../docs/${page}`, import.meta.url), "utf8");
+  expect(text.replaceAll("\n", " ")).toContain(words);
+});
