@@ -28,6 +28,8 @@ export interface LanesDeps<Caller> {
 
 interface Lane<Caller> {
   readonly callers: Set<Caller>;
+  /** The tenant whose request has opened the lane. Undefined: it is a spare lane. */
+  readonly opener: string | undefined;
   isHanging: boolean;
 }
 
@@ -39,8 +41,9 @@ export class Lanes<Caller extends InLanes> {
     this.#deps = deps;
   }
 
-  get size(): number {
-    return this.#lanes.size;
+  /** The tenant that has opened each lane, without the spare lanes. */
+  get openers(): readonly string[] {
+    return [...this.#lanes.values()].flatMap(({ opener }) => opener ?? []);
   }
 
   has(name: string): boolean {
@@ -48,8 +51,8 @@ export class Lanes<Caller extends InLanes> {
   }
 
   /** The caller takes part in each further call of its lane, until it is removed. */
-  add(caller: Caller): void {
-    this.#enter(caller.lane, [caller]);
+  add(caller: Caller, tenant: string): void {
+    this.#enter(caller.lane, [caller], tenant);
     if (this.#lanes.get(caller.lane)?.isHanging) this.#enter(caller.spareLane, [caller]);
   }
 
@@ -68,13 +71,13 @@ export class Lanes<Caller extends InLanes> {
     for (const [name, callers] of Map.groupBy(all, ({ spareLane }) => spareLane)) this.#enter(name, callers);
   }
 
-  #enter(name: string, callers: readonly Caller[]): void {
+  #enter(name: string, callers: readonly Caller[], opener?: string): void {
     const known = this.#lanes.get(name);
     if (known !== undefined) {
       for (const caller of callers) known.callers.add(caller);
       return;
     }
-    const lane = { callers: new Set(callers), isHanging: false };
+    const lane = { callers: new Set(callers), opener, isHanging: false };
     this.#lanes.set(name, lane);
     void this.#run(name, lane);
   }

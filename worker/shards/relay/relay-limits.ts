@@ -5,8 +5,12 @@ import { VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
 import type { RelayedOperation } from "../relay-protocol.ts";
 import { CALL_INTERVAL_MS } from "./lanes.ts";
 
-/** The most lanes that new requests may open. A key has one for its fills, and one for each level at which it is read. */
+/**
+ * The most lanes that new requests may open, and the share of one tenant. A key has one for its fills, and one for each
+ * level at which it is read. Spare lanes do not count, because each waiting request enters at most one.
+ */
 export const LANES_MAX = 256;
+export const LANES_OF_TENANT_MAX = LANES_MAX / 2;
 /** The most requests that wait, and the shares of one tenant and of each of its isolates. An isolate has about one for a key. */
 export const WAITING_MAX = 4_096;
 export const WAITING_OF_TENANT_MAX = WAITING_MAX / 2;
@@ -19,6 +23,11 @@ export const REPLY_BYTES_MAX = 8 * VALUE_BYTES_MAX;
 /** Names the share that a request uses: that of its token if it names one, and otherwise that of its namespace. */
 export function tenantOf({ read, fill }: RelayedOperation): string {
   return fill?.owner === undefined ? `namespace ${namespaceOf((read ?? fill).key)}` : `token ${fill.owner}`;
+}
+
+/** Whether the tenant may open a further lane. `openers`: the tenant that has opened each of the present ones. */
+export function mayOpenLane(tenant: string, openers: readonly string[]): boolean {
+  return openers.length < LANES_MAX && openers.filter((opener) => opener === tenant).length < LANES_OF_TENANT_MAX;
 }
 
 export class RelayLimits {

@@ -30,7 +30,7 @@ import {
 import { awaitsLoad, isOwnLease, TIMED_OUT } from "../shard-answers.ts";
 import type { TopologyHolder } from "../topology-holder.ts";
 import { type InLanes, Lanes } from "./lanes.ts";
-import { LANES_MAX, RelayLimits, tenantOf } from "./relay-limits.ts";
+import { mayOpenLane, RelayLimits, tenantOf } from "./relay-limits.ts";
 import { boundClassOf, concernOf, highestUrgency, lanesOf, sharedRead, withoutLease } from "./sharing.ts";
 
 /**
@@ -117,11 +117,10 @@ export class Relay {
   async #wait(request: RelayRequest, bytes: number): Promise<RelayedResult | typeof DECLINED> {
     const { now, timers, times } = this.#deps.context;
     const { id, isolate, sentMs, deadlineMs, epoch } = request;
-    const [arrivedMs, lanes] = [now(), lanesOf(request)];
+    const [arrivedMs, lanes, tenant] = [now(), lanesOf(request), tenantOf(request)];
     const ageMs = Math.max(0, arrivedMs - sentMs);
-    const hasLane = this.#lanes.has(lanes.lane) || this.#lanes.size < LANES_MAX;
-    const isAccepted = hasLane && ageMs <= Math.min(FRESH_MS, deadlineMs / 2) && !this.#callers.has(id);
-    const leave = isAccepted ? this.#limits.tryEnter(tenantOf(request), isolate, bytes) : undefined;
+    const isAccepted = ageMs <= Math.min(FRESH_MS, deadlineMs / 2) && !this.#callers.has(id);
+    const leave = isAccepted ? this.#limits.tryEnter(tenant, isolate, bytes) : undefined;
     if (leave === undefined) return DECLINED;
     const leftMs = deadlineMs - ageMs - times.replyMarginMs;
     const { promise, resolve } = Promise.withResolvers<RelayedResult | typeof DECLINED>();
@@ -148,8 +147,9 @@ export class Relay {
     this.#callers.set(id, caller);
     // Race: by an older topology, the relay might read a log that a repair or a recovery has replaced.
     if (this.#isBehind(epoch)) await this.#catchUp();
-    if (this.#isBehind(epoch)) answer(DECLINED);
-    if (this.#isWaiting(caller)) this.#lanes.add(caller);
+    const hasLane = this.#lanes.has(lanes.lane) || mayOpenLane(tenant, this.#lanes.openers);
+    if (this.#isBehind(epoch) || !hasLane) answer(DECLINED);
+    if (this.#isWaiting(caller)) this.#lanes.add(caller, tenant);
     return promise;
   }
 

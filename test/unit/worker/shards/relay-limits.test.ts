@@ -1,10 +1,12 @@
 // The limits on what a relay holds and sends.
 
 import { expect, it } from "vitest";
+import { storedKey } from "../../../../common/keys/keyspace.ts";
 import { VALUE_BYTES_MAX } from "../../../../common/keys/limits.ts";
-import { CALL_INTERVAL_MS } from "../../../../worker/shards/relay/lanes.ts";
+import { CALL_INTERVAL_MS, HANG_MS } from "../../../../worker/shards/relay/lanes.ts";
 import {
   LANES_MAX,
+  LANES_OF_TENANT_MAX,
   REPLY_BYTES_MAX,
   RelayLimits,
   WAITING_BYTES_MAX,
@@ -20,13 +22,23 @@ const LARGE_REPLIES = REPLY_BYTES_MAX / VALUE_BYTES_MAX / 2;
 
 it("a relay with LANES_MAX lanes declines a new key, still serves the others, and frees the lanes", async () => {
   const { read, clock, calls } = createRelay();
-  for (let at = 0; at < LANES_MAX; at++) read({ key: `${at}` });
-  const reads = [read({ key: "new" }), read({ key: "0" })];
+  for (let at = 0; at < LANES_MAX; at++) read({ key: at % 2 === 0 ? `${at}` : storedKey("second", `${at}`) });
+  const reads = [read({ key: storedKey("third", "new") }), read({ key: "0" })];
   for (const { end } of calls.splice(0)) end(found(1));
   await clock.pass(CALL_INTERVAL_MS);
   read({ key: "new" });
   expect(outcomes(...reads)).toEqual(["declined", "waits"]);
   expect(calls.map(({ request }) => request.key)).toEqual(["0", "new"]);
+});
+
+it("a tenant that opens a lane with each read leaves lanes for another, even while its calls hang", async () => {
+  const { read, clock } = createRelay();
+  const flood = Array.from({ length: LANES_MAX }, (_, maxStaleMs) => read({ maxStaleMs }));
+  await clock.pass(HANG_MS);
+  const other = read({ key: storedKey("other", "k") });
+  await clock.pass(0);
+  expect(outcomes(other)).toEqual(["waits"]);
+  expect(outcomes(...flood).indexOf("declined")).toBe(LANES_OF_TENANT_MAX);
 });
 
 it.each([
