@@ -2,6 +2,7 @@
 // token. So this command prints the token once, and nothing can recover it later.
 
 import { createHash } from "node:crypto";
+import { existsSync } from "node:fs";
 import { mkdir, readFile } from "node:fs/promises";
 import path from "node:path";
 import { type Command, Option } from "commander";
@@ -93,10 +94,13 @@ async function newToken({ out }: Session, id: string, options: NewOptions): Prom
 }
 
 async function nextStep(list: string): Promise<string> {
-  const { cfWorkerIn } = await import("../project/configuration.ts");
+  const { BESIDE_CONFIGURATION, cfWorkerIn } = await import("../project/configuration.ts");
+  const upload = (flags: string) => `Next:\n\n  npx wrangler secret put HALO_TOKENS${flags} < ${printable(list)}`;
+  // The secret has no effect in the application's Worker, so a removed token would stay valid.
+  if (existsSync(BESIDE_CONFIGURATION)) return upload(` -c ${BESIDE_CONFIGURATION}`);
   // Wrangler would take the Worker and the account from an obsolete file.
   if ((await cfWorkerIn(".")) !== undefined) return "Next, store its content as the secret HALO_TOKENS of your Worker.";
-  return `Next:\n\n  npx wrangler secret put HALO_TOKENS < ${printable(list)}`;
+  return upload("");
 }
 
 async function listed(file: string): Promise<unknown[]> {

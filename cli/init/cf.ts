@@ -1,9 +1,11 @@
 // `init` in a project of the command `cf`. It plans as for Wrangler, and prints the changes of cloudflare.config.ts.
 
+import { existsSync } from "node:fs";
+import path from "node:path";
 import { type CliError, EXIT, usageError } from "../exit.ts";
 import { evaluated } from "../project/cf.ts";
 import { CF_NAME, cfLines } from "../project/cf-lines.ts";
-import { type Configuration, lineFor } from "../project/configuration.ts";
+import { BESIDE_CONFIGURATION, type Configuration, lineFor } from "../project/configuration.ts";
 import { installWrangler, manifestOf } from "../project/wrangler.ts";
 import type { InitOptions } from "./answers.ts";
 import type { Plan } from "./plan.ts";
@@ -24,7 +26,7 @@ export async function planForCf(found: Configuration, options: InitOptions, plan
     return found;
   });
   const plan = await planner(read, { ...options, http: false });
-  if (plan.changes.some(({ path }) => path.includes("kv_namespaces")))
+  if (plan.changes.some((change) => change.path.includes("kv_namespaces")))
     throw usageError(
       `with ${CF_NAME}, --replace-kv works only for Halo inside your Worker: remove --beside. If Halo already runs beside it, see docs/use/beside.md`,
     );
@@ -50,7 +52,8 @@ export function cfCommand(name: string, mode: string | undefined): string {
 
 /** Throws unless the lines of a new installation are right without the contents of the unreadable file. */
 function refuseToGuess({ file, text }: Configuration, options: InitOptions, error: CliError): void {
-  if (error.exitCode === EXIT.usage || options.beside === true || options.replaceKv !== undefined) throw error;
+  const isBeside = options.beside === true || existsSync(path.join(path.dirname(file), BESIDE_CONFIGURATION));
+  if (error.exitCode === EXIT.usage || isBeside || options.replaceKv !== undefined) throw error;
   // The variables of a new cluster would resize the existing one.
   if (!text.includes("HALO_")) return;
   if (CLASSES.every((name) => text.includes(name))) throw error;

@@ -14,6 +14,8 @@ import { changeToml, parseToml } from "./toml.ts";
 
 /** The names of Wrangler's configuration files, in the order in which Wrangler looks for them. */
 const NAMES = ["wrangler.json", "wrangler.jsonc", "wrangler.toml"];
+/** The configuration that `halo-cache init --beside` writes. */
+export const BESIDE_CONFIGURATION = path.join("halo", "wrangler.jsonc");
 
 export interface Configuration {
   readonly file: string;

@@ -9,11 +9,8 @@ import { projectRoot } from "../local/directories.ts";
 import { evaluated, readEnvironment } from "../project/cf.ts";
 import { isCf } from "../project/cf-lines.ts";
 import type { Config } from "../project/change.ts";
-import { type Configuration, findConfiguration } from "../project/configuration.ts";
+import { BESIDE_CONFIGURATION, type Configuration, findConfiguration } from "../project/configuration.ts";
 import { checkEnvironment, workerNameOf } from "../project/environments.ts";
-
-/** The configuration that `halo-cache init --beside` writes. */
-export const BESIDE_CONFIGURATION = path.join("halo", "wrangler.jsonc");
 
 /**
  * Returns the configuration in the file `given`, or else in the working directory, if it uses Halo. A clone of Halo

@@ -94,6 +94,15 @@ test("init does not resize the cluster of an incomplete migration, and names the
   expect([stdout, stderr]).toEqual(["", expect.stringMatching(/Migration incomplete.*HaloReplica: exports/)]);
 });
 
+test("init leaves the Worker beside an unreadable file as it is, because it cannot check the mode", async () => {
+  const project = await migrated(() => ({}));
+  await halo(["init", "--beside"]);
+  const before = project.snapshot();
+  vi.stubGlobal("imitatedWorker", incomplete);
+  expect((await halo(["init", "--env", "typo"])).stderr).toContain("Migration incomplete");
+  expect(project.snapshot()).toEqual(before);
+});
+
 test.each([["init"], ["doctor"], ["count"], ["kv", "status"]])("%s refuses the obsolete file", async (...args) => {
   await migrated(() => INSIDE);
   expect((await halo([...args, "--config", "wrangler.jsonc"])).stderr).toContain("wrangler.jsonc is obsolete");

@@ -1,6 +1,6 @@
 // What `init` prints is true for the project at hand, and the commands that it recommends work there.
 
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test } from "vitest";
 import { readWithWrangler } from "../../../cli/project/wrangler.ts";
 import { haloWorkerOf } from "../../../cli/wrangler/halo-project.ts";
 import { halo } from "../../support/cli.ts";
@@ -124,18 +124,37 @@ describe("init without --beside adds no second Halo", () => {
   });
 
   test.each(["HaloEntrypoint", "HaloKV"])("to a Worker that binds to the %s of another", async (entrypoint) => {
-    const project = await createProject({ services: [{ binding: "CACHE", service: "shared", entrypoint }] });
+    const services = [{ binding: "CACHE", service: "shared", entrypoint }];
+    const project = await createProject(withKV("SESSIONS", { services }));
     expect(await refusalOf(project)).toMatch(/Halo in the Worker shared.*--config/);
+    expect(await refusalOf(project, ...REPLACE)).toMatch(/Halo in the Worker shared.*migrate-from-kv/);
   });
+
+  test("to an environment that binds to another Worker than the one beside it", async () => {
+    const services = [{ binding: "CACHE", service: "shared", entrypoint: "HaloEntrypoint" }];
+    const project = await createProject({ env: { live: { services } } });
+    await project.init("--beside");
+    expect(await refusalOf(project, "--env", "live")).toContain("Halo in the Worker shared");
+  });
+});
+
+test("after --beside, token new advises a command that sets the secret of Halo's Worker", async () => {
+  const [project, before] = [await createProject({}), process.cwd()];
+  await project.init("--beside");
+  process.chdir(project.directory);
+  onTestFinished(() => process.chdir(before));
+  const { stderr } = await halo(["token", "new", "a", "--scope", "read", "--list", "tokens.json"]);
+  expect(stderr).toMatch(/secret put HALO_TOKENS -c halo.wrangler\.jsonc < tokens\.json/);
 });
 
 describe("init without --beside configures the Worker itself", () => {
   const boundTo = (service: string) => ({ services: [{ binding: "HALO", service, entrypoint: "HaloEntrypoint" }] });
   const INSIDE = { migrations: [{ tag: "halo-1", new_sqlite_classes: ["HaloReplica", "HaloDirectory"] }] };
+  const ENTRY = 'export * from "halo-cache/worker";\nexport { default } from "halo-cache/worker";\n';
   const folderWith = (code: string) => ({ "halo/wrangler.jsonc": '{ "main": "index.ts" }', "halo/index.ts": code });
 
   test.each([
-    ["it already contains Halo", { ...INSIDE, ...boundTo("shared") }, folderWith('export * from "halo-cache/worker";')],
+    ["it already contains Halo", { ...INSIDE, ...boundTo("shared") }, folderWith(ENTRY)],
     ["it binds to itself", boundTo("app"), {}],
     ["the folder halo has another Worker", {}, folderWith("export default {};")],
   ])("if %s", async (_what, config, files) => {
