@@ -8,6 +8,7 @@ import { CHECK, RECORD, report } from "../harness/report.ts";
 import { type Finding, found, judge, noisy, target } from "../harness/targets.ts";
 import { measureVolume } from "../world/applications.ts";
 import { each } from "../world/comparison.ts";
+import { measureFewIsolates } from "./few-isolates.ts";
 import { type Crowd, measureCrowd, measureRefusals } from "./overload.ts";
 import { recordHits } from "./pages.ts";
 import { measureViral } from "./viral.ts";
@@ -19,6 +20,7 @@ const PAGE = { through: "getOrSet", isolates: 1_000, perSecond: 2_500 } as const
 const BOUNDED = { ...PAGE, boundedMs: 1_000 };
 const STAMPEDE = { ...BOUNDED, events: ["expiry", "hard purge"] } as const;
 const LARGE_STAMPEDE = { ...STAMPEDE, isolates: 2_000, perSecond: 5_000 };
+const ALL_RELAYS = { ...LARGE_STAMPEDE, scale: 8, relays: RELAYS, dataCentres: 40, seeds: 1 };
 const SUDDEN = { through: "getOrSet", isolates: 2_000, perSecond: 5_000, loaderMs: 1_000, seeds: 2 } as const;
 const HARD_PURGE = { ...BOUNDED, events: ["hard purge"], loaderMs: 1_000, seeds: 5 } as const;
 const SOFT_PURGE = { ...BOUNDED, events: ["soft purge"], staleMs: 60_000, seeds: 5 } as const;
@@ -36,11 +38,13 @@ const PARTS = {
   viral_strong: (seed) => measureViral("strong", 400, seed),
   viral_bounded: (seed) => measureViral("bounded", 2_000, seed),
   strong_limit: (seed) => each(["1000", "2000"], (isolates) => measureViral("strong", Number(isolates), seed)),
+  few_isolates: (seed) => each(["1", "20"], (isolates) => measureFewIsolates(Number(isolates), seed)),
   refusals: measureRefusals,
   stampede: loading(STAMPEDE),
   stampede_2000: loading(LARGE_STAMPEDE),
-  stampede_all_relays: loading({ ...LARGE_STAMPEDE, scale: 8, relays: RELAYS, dataCentres: 40, seeds: 1 }),
+  stampede_all_relays: loading(ALL_RELAYS),
   stampede_all_regions: loading({ ...LARGE_STAMPEDE, regions: REGIONS, dataCentres: REGIONS.length }),
+  stampede_all_regions_and_relays: loading({ ...ALL_RELAYS, regions: REGIONS, dataCentres: 4 * REGIONS.length }),
   stampede_relay_down: loading({ ...LARGE_STAMPEDE, relays: 2, relayFaults: ["dies", "freezes"], seeds: 2 }),
   stampede_hard: loading(HARD_PURGE),
   stampede_hard_hono: loading({ ...HARD_PURGE, through: "hono" }),
@@ -80,6 +84,7 @@ const TARGETS = [
   fewLoads("stampede_all_relays", "the same at a scale of 8, with all relays"),
   othersUnharmed("stampede_all_relays", "the same at a scale of 8, with all relays"),
   fewLoads("stampede_all_regions", "the same with isolates in all regions"),
+  fewLoads("stampede_all_regions_and_relays", "the same in all regions, at a scale of 8"),
   fewLoads("stampede_relay_down", "the same while a relay dies or freezes"),
   fewLoads("stampede_hard", "a hard purge, loader of 1 s, `getOrSet`"),
   fewLoads("stampede_hard_hono", "a hard purge, loader of 1 s, Hono"),

@@ -15,8 +15,9 @@ const RECORDED = new URL("recorded.json", import.meta.url);
 const CROWDS = {
   stampede: "`getOrSet` with a bound, 1,000 isolates",
   stampede_2000: "`getOrSet` with a bound, 2,000 isolates",
-  stampede_all_relays: "The same at a scale of 8, with all relays",
+  stampede_all_relays: "The same, divided by 8 instead of 40",
   stampede_all_regions: "The same with isolates in all 11 regions",
+  stampede_all_regions_and_relays: "The same in all regions, divided by 8",
   stampede_relay_down: "The same while a relay dies or freezes",
 };
 
