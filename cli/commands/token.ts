@@ -97,7 +97,12 @@ async function nextStep(list: string): Promise<string> {
   const { BESIDE_CONFIGURATION, cfWorkerIn } = await import("../project/configuration.ts");
   const upload = (flags: string) => `Next:\n\n  npx wrangler secret put HALO_TOKENS${flags} < ${printable(list)}`;
   // The secret has no effect in the application's Worker, so a removed token would stay valid.
-  if (existsSync(BESIDE_CONFIGURATION)) return upload(` -c ${BESIDE_CONFIGURATION}`);
+  if (existsSync(BESIDE_CONFIGURATION)) {
+    const { findHaloConfiguration } = await import("../wrangler/halo-project.ts");
+    const found = await findHaloConfiguration(undefined, undefined).catch(() => undefined);
+    if (found === undefined) return "Next, store its content as the secret HALO_TOKENS of the Worker that runs Halo.";
+    if (path.resolve(found.file) === path.resolve(BESIDE_CONFIGURATION)) return upload(` -c ${BESIDE_CONFIGURATION}`);
+  }
   // Wrangler would take the Worker and the account from an obsolete file.
   if ((await cfWorkerIn(".")) !== undefined) return "Next, store its content as the secret HALO_TOKENS of your Worker.";
   return upload("");

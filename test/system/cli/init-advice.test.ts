@@ -138,13 +138,20 @@ describe("init without --beside adds no second Halo", () => {
   });
 });
 
-test("after --beside, token new advises a command that sets the secret of Halo's Worker", async () => {
-  const [project, before] = [await createProject({}), process.cwd()];
-  await project.init("--beside");
+test.each([
+  [["--beside"], {}, /secret put HALO_TOKENS -c halo.wrangler\.jsonc < tokens\.json/],
+  [
+    [],
+    { "halo/wrangler.jsonc": '{ "main": "other.ts" }', "halo/other.ts": "" },
+    /secret put HALO_TOKENS < tokens\.json/,
+  ],
+])("after init with %j, token new advises setting the secret of Halo's Worker", async (args, files, command) => {
+  const [project, before] = [await createProject({}, files), process.cwd()];
+  await project.init(...args);
   process.chdir(project.directory);
   onTestFinished(() => process.chdir(before));
   const { stderr } = await halo(["token", "new", "a", "--scope", "read", "--list", "tokens.json"]);
-  expect(stderr).toMatch(/secret put HALO_TOKENS -c halo.wrangler\.jsonc < tokens\.json/);
+  expect(stderr).toMatch(command);
 });
 
 describe("init without --beside configures the Worker itself", () => {
