@@ -2,7 +2,6 @@
 // token. So this command prints the token once, and nothing can recover it later.
 
 import { createHash } from "node:crypto";
-import { existsSync } from "node:fs";
 import { mkdir, readFile } from "node:fs/promises";
 import path from "node:path";
 import { type Command, Option } from "commander";
@@ -95,17 +94,15 @@ async function newToken({ out }: Session, id: string, options: NewOptions): Prom
 
 async function nextStep(list: string): Promise<string> {
   const { BESIDE_CONFIGURATION, cfWorkerIn } = await import("../project/configuration.ts");
-  const upload = (flags: string) => `Next:\n\n  npx wrangler secret put HALO_TOKENS${flags} < ${printable(list)}`;
-  // The secret has no effect in the application's Worker, so a removed token would stay valid.
-  if (existsSync(BESIDE_CONFIGURATION)) {
-    const { findHaloConfiguration } = await import("../wrangler/halo-project.ts");
-    const found = await findHaloConfiguration(undefined, undefined).catch(() => undefined);
-    if (found === undefined) return "Next, store its content as the secret HALO_TOKENS of the Worker that runs Halo.";
-    if (path.resolve(found.file) === path.resolve(BESIDE_CONFIGURATION)) return upload(` -c ${BESIDE_CONFIGURATION}`);
-  }
-  // Wrangler would take the Worker and the account from an obsolete file.
-  if ((await cfWorkerIn(".")) !== undefined) return "Next, store its content as the secret HALO_TOKENS of your Worker.";
-  return upload("");
+  const { findHaloConfiguration } = await import("../wrangler/halo-project.ts");
+  const withoutCommand = "Next, store its content as the secret HALO_TOKENS of the Worker that runs Halo.";
+  // The configuration of `cf` is a program. If it ran, its output would follow the token on stdout.
+  if ((await cfWorkerIn(".")) !== undefined) return withoutCommand;
+  // The secret has no effect in a Worker that only binds to Halo, so a removed token would stay valid.
+  const found = await findHaloConfiguration(undefined, undefined).catch(() => undefined);
+  if (found === undefined) return withoutCommand;
+  const flags = path.resolve(found.file) === path.resolve(BESIDE_CONFIGURATION) ? ` -c ${BESIDE_CONFIGURATION}` : "";
+  return `Next:\n\n  npx wrangler secret put HALO_TOKENS${flags} < ${printable(list)}`;
 }
 
 async function listed(file: string): Promise<unknown[]> {

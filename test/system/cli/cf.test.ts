@@ -147,6 +147,14 @@ test("token new suggests no Wrangler command, which would read the obsolete file
   expect(stderr).toContain("store its content as the secret HALO_TOKENS");
 });
 
+test("token new does not run the configuration, whose output would follow the token", async () => {
+  const worker = vi.fn(() => INSIDE);
+  await migrated(worker, { "halo/wrangler.jsonc": "{}" });
+  const { stdout } = await halo(["token", "new", "a", "--scope", "read", "--list", "tokens.json"]);
+  expect(stdout).toMatch(/^halo_\S+\n$/);
+  expect(worker).not.toHaveBeenCalled();
+});
+
 test("commands reach the Worker of the mode, and a mistyped mode reaches none", async () => {
   const services = [{ binding: "S", service: "sessions", entrypoint: "HaloKV" }];
   const { reached } = await migrated((mode) => ({ ...INSIDE, services, name: mode === "staging" ? mode : "shop" }));

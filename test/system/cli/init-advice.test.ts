@@ -138,6 +138,13 @@ describe("init without --beside adds no second Halo", () => {
   });
 });
 
+async function adviceOfTokenNew(directory: string): Promise<string> {
+  const before = process.cwd();
+  process.chdir(directory);
+  onTestFinished(() => process.chdir(before));
+  return (await halo(["token", "new", "a", "--scope", "read", "--list", "tokens.json"])).stderr;
+}
+
 test.each([
   [["--beside"], {}, /secret put HALO_TOKENS -c halo.wrangler\.jsonc < tokens\.json/],
   [
@@ -146,12 +153,16 @@ test.each([
     /secret put HALO_TOKENS < tokens\.json/,
   ],
 ])("after init with %j, token new advises setting the secret of Halo's Worker", async (args, files, command) => {
-  const [project, before] = [await createProject({}, files), process.cwd()];
+  const project = await createProject({}, files);
   await project.init(...args);
-  process.chdir(project.directory);
-  onTestFinished(() => process.chdir(before));
-  const { stderr } = await halo(["token", "new", "a", "--scope", "read", "--list", "tokens.json"]);
-  expect(stderr).toMatch(command);
+  expect(await adviceOfTokenNew(project.directory)).toMatch(command);
+});
+
+test("token new does not advise a secret for a Worker that binds to another's Halo", async () => {
+  const project = await createProject({
+    services: [{ binding: "HALO", service: "halo", entrypoint: "HaloEntrypoint" }],
+  });
+  expect(await adviceOfTokenNew(project.directory)).toContain("HALO_TOKENS of the Worker that runs Halo");
 });
 
 describe("init without --beside configures the Worker itself", () => {
