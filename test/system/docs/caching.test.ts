@@ -1,6 +1,7 @@
 // Calls the functions that the guides to caching and invalidation begin with, and checks what the guides say of them.
 
 import { expect, test } from "vitest";
+import { httpCache } from "../../../client/adapters/http.ts";
 import { createTestHalo } from "../../../testing/index.ts";
 import { blocksOfPage, read } from "./code-blocks.ts";
 import { runBlock } from "./run-block.ts";
@@ -64,6 +65,23 @@ test("caching.md: null is stored", async () => {
   expect(database.queries).toBe(1);
 });
 
+test.for([
+  [{ ttlMs: 5_000 }, null],
+  [{ ttlMs: 5_000, staleWhileRevalidateMs: 0 }, undefined],
+] as const)("caching.md: after setOptions(%j), an expired null reads as %s", async ([options, expected]) => {
+  const halo = createTestHalo();
+  await halo.getOrSet(
+    "product:8",
+    ({ setOptions }) => {
+      setOptions(options);
+      return null;
+    },
+    { ttlMs: 60_000, staleWhileRevalidateMs: 600_000 },
+  );
+  halo.clock.advance(5_000);
+  expect(await halo.get("product:8")).toBe(expected);
+});
+
 test("purge.md: the next read has the new price", async () => {
   const { shop } = await shopOf("docs/use/purge.md", "getProduct, setPrice");
   expect(await shop.getProduct("7")).toEqual({ price: 250 });
@@ -83,4 +101,24 @@ test("purge.md: a purge that matches nothing succeeds", async () => {
   await shop.getProduct("7");
   await halo.purge({ keys: ["product:8"], tags: ["none"], prefixes: ["product:*"] });
   expect(await halo.count()).toBe(1);
+});
+
+test("purge.md: Halo caches a page that browsers must ask for each time", async () => {
+  const cache = httpCache(createTestHalo());
+  const headers = { "Cache-Control": "no-cache", "CDN-Cache-Control": "max-age=3600" };
+  const get = () => cache.fetch("https://example.com/", { fetch: async () => new Response("tea", { headers }) });
+  await (await get()).text();
+  const hit = await get();
+  expect(hit.headers.get("Cache-Status")).toContain("hit");
+  expect(hit.headers.get("Cache-Control")).toBe("no-cache");
+});
+
+test("faq.md: a late update with ifExists does not bring back a purged session", async () => {
+  const sessions = createTestHalo().namespace("sessions");
+  const tags = ["user:7"];
+  for (const device of ["phone", "laptop"]) await sessions.set(device, "signed in", { tags });
+  await sessions.purge({ tags });
+  const update = sessions.set("phone", "updated", { tags, ifExists: true });
+  await expect(update).rejects.toMatchObject({ status: 412 });
+  expect(await sessions.count()).toBe(0);
 });

@@ -111,6 +111,24 @@ describe("locks.md", () => {
     return { halo, post, stored, finishFirst };
   }
 
+  test("a webhook's event is retried after a failure, and its duplicates are skipped", async () => {
+    const [started, outcome] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    let runs = 0;
+    const handleEvent = async () => {
+      started.resolve();
+      if (++runs === 1) await outcome.promise;
+    };
+    const { post } = await start("locks", { verifiedEvent: async () => ({ id: "7" }), handleEvent });
+    const deliver = async () => ({ status: (await post("/webhook")).status, runs });
+    const first = deliver();
+    await started.promise;
+    expect(await deliver()).toEqual({ status: 500, runs: 1 });
+    outcome.reject(new Error("The database is down"));
+    expect(await first).toEqual({ status: 500, runs: 1 });
+    expect(await deliver()).toEqual({ status: 204, runs: 2 });
+    expect(await deliver()).toEqual({ status: 204, runs: 2 });
+  });
+
   test("a second request gets a 409 until the first has ended", async () => {
     const { post, stored, finishFirst } = await startSlowReport();
     expect((await post("/report")).status).toBe(409);

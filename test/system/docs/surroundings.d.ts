@@ -44,6 +44,8 @@ declare function signedInUserId(request: Request): Promise<string>;
 declare function askModel(question: string, maxTokens: number): Promise<{ answer: string; tokens: number }>;
 declare function buildReport(signal: AbortSignal): Promise<string>;
 declare function saveReport(html: string, token: number): Promise<void>;
+declare function verifiedEvent(request: Request): Promise<{ id: string }>;
+declare function handleEvent(event: { id: string }): Promise<void>;
 
 // What Nitro gives a server's files without an import. `npm run test:frameworks` builds the block that uses them.
 declare function defineNitroPlugin(plugin: () => void): unknown;
