@@ -60,6 +60,7 @@ export function assembleReplica(
   // A read replica calls a member only because it needs the leader.
   const isNeeded = (peer: string): boolean =>
     parts.isReadReplica ||
+    parts.members.needsAsSuccessor(peer, given.timers.now()) ||
     ((driver.isLeaderless || parts.barrier.isPartitioned) && core.status.membership.voters.includes(peer));
   const limited = limitLateCalls(given.transport, given.timers, isNeeded);
   const ports = { ...given, timers: activity.timers, transport: activity.transport(limited) };

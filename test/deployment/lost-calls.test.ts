@@ -106,6 +106,41 @@ test.for([0, 1])("voter %i gets no urgent probes while it stalls, because the ot
   }),
 );
 
+test("race: the only replica is replaced while its calls to its successor are lost", () =>
+  withCluster({ ...SITE, HALO_REPLICAS: "1" }, async (cluster) => {
+    const [leader] = await begin(cluster);
+    const isLost = ({ from, to }: ObjectCall) => from === leader && isVoter(to);
+    await lose(cluster, isLost, async () => {
+      await cluster.operator.publish({ kind: "replace_replica", shard: 0, replica: 0, region: "weur" });
+      await writeFor(cluster, 10_000);
+    });
+    expect(await msUntilWritten(cluster)).toBeLessThan(RECOVERY_MS_MAX);
+  }));
+
+test("race: a removed leader quiesces while its calls to the only remaining voter are lost", () =>
+  withCluster(SITE, async (cluster) => {
+    await begin(cluster);
+    await cluster.operator.transferLeadership(0, 2);
+    await cluster.time.pass(1_000);
+    const isLost = ({ from, to }: ObjectCall) => isVoter(from) && to.includes(":r0:");
+    await lose(cluster, isLost, async () => {
+      await cluster.operator.publish({ kind: "set_replicas", replicas: 1 });
+      await writeFor(cluster, 20_000);
+    });
+    expect(await msUntilWritten(cluster)).toBeLessThan(RECOVERY_MS_MAX);
+  }));
+
+test("new replicas get no urgent probes while they stall, because clients still call the leader", () =>
+  withCluster({ ...SITE, HALO_REPLICAS: "1" }, async (cluster) => {
+    const [leader] = await begin(cluster);
+    const isLost = ({ from, to }: ObjectCall) => from === leader && isVoter(to);
+    const calls = await lose(cluster, isLost, async () => {
+      await cluster.operator.publish({ kind: "set_replicas", replicas: 3 });
+      await writeFor(cluster, 20_000);
+    });
+    expect(calls).toBeLessThanOrEqual(LATE_CALLS_MAX + 1);
+  }));
+
 test("a follower that was cut off stops serving an old value", () =>
   withCluster({ ...SITE, HALO_BALANCE: "round-robin" }, async (cluster) => {
     const [, follower] = await begin(cluster);

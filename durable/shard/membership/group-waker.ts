@@ -126,6 +126,17 @@ export class GroupWaker {
     });
   }
 
+  /**
+   * Called when a member asks for a pre-vote. Race: the topology has removed this leader, and it has quiesced because no
+   * successor answered. Clients call only listed replicas, so only their pre-votes can wake it to transfer its leadership.
+   */
+  campaigning(candidate: string): void {
+    const { core, options, ports } = this.#deps;
+    if (core.status.role !== "leader" || !core.status.quiescent) return;
+    const { members } = ports.ownership.listed(options.shard);
+    if (members.includes(candidate) && !members.includes(core.status.id)) this.#wake();
+  }
+
   /** Called when a read replica subscribes. It names the leader that has not answered it, if there is one. */
   subscribing({ silentLeader }: Subscribe): void {
     const { leader, term } = this.#deps.core.status;

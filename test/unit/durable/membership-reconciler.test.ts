@@ -42,6 +42,13 @@ class KeptGroup {
     return this.leader.act((_, nowMs) => this.#keeper.transferLeadership(id, nowMs));
   }
 
+  get neededSuccessors(): readonly string[] {
+    const { voters, learners } = this.leader.core.status.membership;
+    return this.leader.act((_, nowMs) =>
+      [...voters, ...learners].filter((id) => this.#keeper.needsAsSuccessor(id, nowMs)),
+    );
+  }
+
   /** Lets `ms` pass, and returns every membership that the leader had in that time. */
   pass(ms: number): readonly string[] {
     const path: string[] = [];
@@ -104,6 +111,18 @@ describe("the members become those that are listed", () => {
     kept.pass(T.quiesceAfterMs * 2);
     expect(core.status).toMatchObject({ role: "leader", quiescent: false });
   });
+});
+
+test.for([
+  { listed: "c", needed: ["c"] },
+  { listed: "bc", needed: [] },
+  { listed: "ac", needed: [] },
+])("if c is silent and the topology lists $listed, the leader a needs $needed", ({ listed, needed }) => {
+  const kept = new KeptGroup(new CoreGroup(["a", "b", "c"]), ..."abc");
+  kept.group.cut("c");
+  kept.pass(T.electionMaxMs);
+  kept.list(...listed);
+  expect(kept.neededSuccessors).toEqual(needed);
 });
 
 describe("a transfer of leadership that waits for the rate limits", () => {
