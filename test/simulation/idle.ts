@@ -7,7 +7,9 @@ import type { World } from "./world.ts";
 const HIBERNATION_MS = 10_000;
 /** Time for the last work: the standby's alarm, and a second one if the standby turns out to lack more. */
 const SETTLE_MS = 150_000;
-/** Longer than every period of an alarm or a retry. */
+/** The longest pause after a sync of the standby that had no majority (docs/operate/standby.md). */
+const RETRY_MS_MAX = 600_000;
+/** Longer than every other period of an alarm or a retry. */
 const WATCH_MS = 300_000;
 
 /**
@@ -15,10 +17,19 @@ const WATCH_MS = 300_000;
  */
 export async function demandIdleness(world: World, request: () => void): Promise<void> {
   world.resumeQuiet();
+  await awaitPendingAlarms(world);
   await watch(world);
   if (world.checks.violations.length > 0) return;
   request();
   await watch(world);
+}
+
+/** Race: a sync has failed during the last fault, and its retry is due after SETTLE_MS. Later alarms do not extend the wait. */
+async function awaitPendingAlarms(world: World): Promise<void> {
+  const pending = () => world.hosts.flatMap(({ pendingAlarm }) => pendingAlarm ?? []);
+  const earlier = new Set(pending());
+  for (let ms = 0; ms < RETRY_MS_MAX && pending().some((alarm) => earlier.has(alarm)); ms += HIBERNATION_MS)
+    await pass(world, HIBERNATION_MS);
 }
 
 async function watch(world: World): Promise<void> {
@@ -26,6 +37,7 @@ async function watch(world: World): Promise<void> {
   await pass(world, SETTLE_MS);
   idle.mustBeIdle = true;
   await pass(world, WATCH_MS);
+  for (const { name, pendingAlarm } of world.hosts) if (pendingAlarm !== undefined) idle.billed(name, "has an alarm");
   idle.mustBeIdle = false;
 }
 

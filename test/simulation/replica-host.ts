@@ -99,6 +99,11 @@ export class ReplicaHost {
     return new Ownership(this.topology).peer(this.options.shard, this.member) === undefined;
   }
 
+  /** Identifies the alarm that will wake it. Undefined: none will. */
+  get pendingAlarm(): object | undefined {
+    return this.isDestroyed || this.isDown ? undefined : this.#alarm;
+  }
+
   /** Reminds its replica of the standby: an alarm, which outlives the instance that has set it. */
   remind(debt: StandbyBacklog, afterMs: number): void {
     const alarm = { atMs: this.world.loop.nowMs + afterMs };

@@ -2,7 +2,7 @@
 
 import type { Report } from "./report.ts";
 
-export type BilledAction = "makes a call" | "writes a row" | "sets an alarm";
+export type BilledAction = "makes a call" | "writes a row" | "sets an alarm" | "has an alarm";
 
 export class IdleChecker {
   readonly #report: Report;
