@@ -72,6 +72,10 @@ const MOUNT_LINES: readonly string[] = [
   `const http = createHandler({ basePath: "${BASE_PATH}" });`,
   "// At the top of the `fetch` handler:",
   `if (new URL(request.url).pathname.startsWith("${BASE_PATH}/")) return http.fetch(request, env, ctx);`,
+  // Every project gets both forms, because the entry file may import its Hono application from another file.
+  "// In a Hono application, uncomment this route instead, and put it before your middleware and your other routes.",
+  "// In TypeScript, the application must declare its bindings, as in `new Hono<{ Bindings: Env }>()`.",
+  `// app.all("${BASE_PATH}/*", (c) => http.fetch(c.req.raw, c.env, c.executionCtx));`,
 ];
 
 /** The name under which an entry file should import "halo-cache/worker". Many examples call their client `halo`. */
