@@ -1,5 +1,5 @@
-// A cached page shows a cached menu. While the page is loaded with its lease, the call for the menu reads at `strong` and
-// waits for a fresh value (docs/reference/get-or-set.md, "Nested loads").
+// A cached page shows a cached menu. After a purge, the call for the menu waits for a fresh value while the page is
+// loaded with its lease (docs/reference/get-or-set.md, "Nested loads").
 
 import { Hono } from "hono";
 import { describe, expect, test } from "vitest";
@@ -10,85 +10,7 @@ import { type GetOrSetOptions, Halo } from "../../client/index.ts";
 import { LOAD_MS } from "../../client/responses/load.ts";
 import { INLINE_BYTES_MAX } from "../../client/responses/record.ts";
 import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
-import { type Cluster, withCluster } from "../support/platform/fixture.ts";
-
-const SETTINGS = { HALO_SHARDS: "1", HALO_STANDBY: "off" };
-const LIFETIME = { ttlMs: 3_600_000, staleWhileRevalidateMs: 600_000, tags: ["menu"] };
-const LEASE_MS = 10_000;
-const OUTERS = ["getOrSet", "the middleware", "cache.fetch"] as const;
-const INNERS = ["getOrSet", "cache.fetch"] as const;
-type Through = (typeof OUTERS)[number];
-
-/** The application. Its clients have the bound that the caching guide recommends. */
-class Site {
-  dish = "soup";
-  menuLoads = 0;
-  /** Runs in each load of the menu, after that has read the dish. */
-  duringLoad: () => Promise<unknown> = () => this.cluster.time.pass(30);
-  hasWaitUntil = true;
-  readonly cluster: Cluster;
-  readonly #inner: Through;
-  readonly #clients = new Map<number, Halo>();
-  readonly #background: Promise<unknown>[] = [];
-
-  constructor(cluster: Cluster, inner: Through) {
-    this.cluster = cluster;
-    this.#inner = inner;
-  }
-
-  client(isolate = 0): Halo {
-    const options = { consistency: { boundedMs: 5_000 }, onRefreshError() {} };
-    const halo = this.#clients.get(isolate) ?? this.cluster.deployment.client(options, undefined, isolate);
-    this.#clients.set(isolate, halo);
-    return halo;
-  }
-
-  readonly waitUntil = (work: Promise<unknown>) => void this.#background.push(work);
-
-  menu(isolate = 0): Promise<string> {
-    return this.cached(this.#inner, "menu", isolate, async () => {
-      const { dish } = this;
-      this.menuLoads++;
-      await this.duringLoad();
-      return dish;
-    });
-  }
-
-  /** Loads and stores a page that has never been stored, so the caller gets what its loader makes. */
-  page(through: Through, name: string, isolate = 0): Promise<string> {
-    return this.cached(through, name, isolate, () => this.menu(isolate));
-  }
-
-  async cached(through: Through, name: string, isolate: number, load: () => Promise<string>): Promise<string> {
-    const [halo, url] = [this.client(isolate), `https://site.test/${name}`];
-    const options = { ...LIFETIME, waitUntil: this.hasWaitUntil ? this.waitUntil : undefined };
-    if (through === "getOrSet") return await halo.getOrSet(name, load, options);
-    const fetch = async () => new Response(await load());
-    if (through === "cache.fetch") return await (await httpCache(halo).fetch(url, { ...options, fetch })).text();
-    return await (await new Hono().get("*", cache({ halo, ...LIFETIME }), fetch).request(url)).text();
-  }
-
-  async settle(): Promise<void> {
-    while (this.#background.length > 0) await this.cluster.time.until(Promise.all(this.#background.splice(0)));
-  }
-
-  /** Stores the menu and reads it into the near cache. Then changes the dish, and purges from another isolate. */
-  async changeDish(soft = true): Promise<void> {
-    for (let call = 0; call < 2; call++) await this.menu().then(() => this.settle());
-    this.dish = "salad";
-    this.menuLoads = 0;
-    await this.client(99).purge({ tags: ["menu"], soft });
-  }
-
-  async timed<T>(work: () => Promise<T>): Promise<{ value: T; ms: number }> {
-    const startMs = this.cluster.time.nowMs;
-    return { value: await work(), ms: this.cluster.time.nowMs - startMs };
-  }
-}
-
-function withSite(inner: Through, work: (site: Site) => Promise<void>): Promise<void> {
-  return withCluster(SETTINGS, (cluster) => work(new Site(cluster, inner)));
-}
+import { INNERS, LEASE_MS, LIFETIME, OUTERS, type Site, withSite } from "./nested-site.ts";
 
 describe.each(OUTERS.flatMap((outer) => INNERS.map((inner) => [inner, outer] as const)))(
   "%s inside %s",
@@ -176,7 +98,7 @@ describe.each(INNERS)("%s", (inner) => {
       expect(counted.filter((label) => label !== "none")).toHaveLength(1);
     }));
 
-  test("inside a load waits for a value that is only within stale-if-error", () =>
+  test("inside a load waits for a purged value that is only within stale-if-error", () =>
     withSite(inner, async (site) => {
       const [halo, { time }] = [site.client(), site.cluster];
       const options = { ttlMs: 1_000, staleIfErrorMs: 600_000, waitUntil: site.waitUntil };
@@ -195,11 +117,12 @@ describe.each(INNERS)("%s", (inner) => {
       await menu().then(() => site.settle());
       await time.pass(3_000);
       site.dish = "salad";
+      await halo.purge({ all: true, soft: true });
       const pages = await Promise.all(["a", "b"].map((name) => site.cached("getOrSet", name, 0, menu)));
       expect([pages, site.menuLoads]).toEqual([["salad", "salad"], 2]);
     }));
 
-  test("inside a load keeps to half of its time with such a value too, whatever waitMs says", () =>
+  test("inside a load keeps to half of its time with a value that is only within stale-if-error, whatever waitMs says", () =>
     withSite(inner, async (site) => {
       const [halo, { time }] = [site.client(), site.cluster];
       const options = { ttlMs: 1_000, staleIfErrorMs: 600_000, waitUntil: site.waitUntil };

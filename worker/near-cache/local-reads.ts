@@ -5,8 +5,8 @@
 import { VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
 import { shownBytes } from "../../durable/wire/commands.ts";
 import type { ReadEntry } from "../../durable/wire/protocol.ts";
-import type { ClientRead, ShardClient } from "../shards/operations.ts";
-import type { Found, NearReads } from "./near-reads.ts";
+import type { ShardClient } from "../shards/operations.ts";
+import type { Found, NearRead, NearReads } from "./near-reads.ts";
 import type { PopularValues } from "./popular-values.ts";
 import { isMiss, type Lookup, type NearEntry } from "./serving.ts";
 
@@ -18,9 +18,7 @@ export interface IsolateClient extends ShardClient {
    * Answers reads below `strong`, or declines. With `mayRefresh`, the only read is that of a fill. It checks no
    * permissions, so the client of a request does not offer it. Absent: there is no near cache.
    */
-  readonly local?:
-    | ((reads: readonly ClientRead[], mayRefresh?: MayRefresh) => Found["result"][] | undefined)
-    | undefined;
+  readonly local?: ((reads: readonly NearRead[], mayRefresh?: MayRefresh) => Found["result"][] | undefined) | undefined;
 }
 
 export function localReads(near: NearReads, popular: PopularValues): IsolateClient["local"] {

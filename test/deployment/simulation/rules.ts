@@ -23,6 +23,8 @@ export const RULES = [
   "calm: a soft purge leaves each variant its windows",
   "calm: a variant is stored unless the origin has failed",
   "calm: a stored page has the data of its last purge",
+  "calm: without a purge, a page waits only as it would uncached",
+  "calm: a page reads a fresh value from its shard at most once",
   "calm: a page is not older than its last edit",
   "calm: a video is cached again after an error",
   "calm: a restored value is equal",

@@ -24,6 +24,8 @@ export const IDLE_MS = 10_000;
 export const STALE_WAIT_MS = 1_000;
 /** docs/reference/get-or-set.md: an inner call may use a stale value after half of the default `leaseMs`. */
 export const INNER_WAIT_MS = 5_000;
+/** docs/reference/get-or-set.md: the same inside the load of a response. */
+export const INNER_RESPONSE_WAIT_MS = 12_500;
 /** docs/reference/get-or-set.md: the longest pause after failed loads. */
 export const BACKOFF_MS = 10_000;
 /** docs/reference/get-or-set.md: the longest pause between two requests of an isolate for a stale value's lease. */

@@ -10,6 +10,7 @@ import { runJob } from "./job.ts";
 import { LoadRules } from "./load-rules.ts";
 import { fill, readStored, SLOW_LOAD_MS } from "./loads.ts";
 import { NestedPage } from "./nested.ts";
+import { showRates } from "./rates.ts";
 import { read } from "./reads.ts";
 import { exportAndRestore } from "./restore.ts";
 import { type Key, LEVELS, Site } from "./site.ts";
@@ -99,6 +100,7 @@ export class Week {
       await page.scene();
       await this.#pause();
     }
+    await showRates(this.#site);
   }
 
   #pause(): Promise<void> {

@@ -84,6 +84,7 @@ const BEYOND: Refused[] = [
   ["a fill's lease of nothing", "GET", "/v1/kv/k", "malformed-fill", /1 to/, { "Halo-Fill": "lease=0" }],
   ["a fill with an unknown option", "GET", "/v1/kv/k", "malformed-fill", /lease/, { "Halo-Fill": "lease, poll" }],
   ["a fill's wait", "GET", "/v1/kv/k", "malformed-fill", /30000/, { ...LEASE, "Halo-Fill-Wait": "30001" }],
+  ["a load's age", "GET", "/v1/kv/k", "malformed-fill", /milliseconds/, { ...LEASE, "Halo-Fill-Nested": "-1" }],
   ["a fill's eagerness", "GET", "/v1/kv/k", "malformed-fill", /0 to 100/, { ...LEASE, "Halo-Fill-Early": "101" }],
   ["a fill's token", "PUT", "/v1/kv/k", "malformed-fill", /token/, { "Halo-Fill-Token": "9007199254740993" }],
   ["no token to give back", "DELETE", "/v1/fills/k", "malformed-fill", /Halo-Fill-Token/, {}],

@@ -1,0 +1,117 @@
+// Cached pages that show several rates, which are never purged. The cache around a page must then cost it next to
+// nothing (docs/reference/get-or-set.md, "Nested loads").
+
+import type { Consistency, Lifetime } from "../../../../client/index.ts";
+import type { ObjectCall } from "../../../support/platform/deployment.ts";
+import type { Space } from "../call.ts";
+import type { Visit } from "../visit.ts";
+import { drawFront, requestPage, resultOf } from "./pages.ts";
+import type { Site } from "./site.ts";
+import { INNER_RESPONSE_WAIT_MS, INNER_WAIT_MS, SILENCE_MS, STALE_WAIT_MS } from "./tolerances.ts";
+
+const TTL_MS = 120_000;
+const WINDOW_MS = 3_600_000;
+const LONG_BOUND = { boundedMs: 600_000 };
+const FRESH_READS = 12;
+/** A source that takes the longest of these times hangs beyond every lease. */
+const SLOW_LOADS_MS = [1_500, 8_000, 40_000];
+
+export async function showRates(site: Site): Promise<void> {
+  const { phase, random, world } = site;
+  // One isolate makes all requests, so that it has the rates in its near cache.
+  site.phase = { ...phase, edges: [random.pick(phase.edges)] };
+  const rates = new Rates(site);
+  await rates.store();
+  await rates.showFresh();
+  await world.sleep(TTL_MS);
+  await rates.showStale();
+  site.phase = phase;
+}
+
+class Rates {
+  readonly #site: Site;
+  readonly #space: Space;
+  readonly #names: readonly string[];
+  readonly #isResponse: boolean;
+  readonly #windows: Lifetime;
+  #loadMs = 10;
+
+  constructor(site: Site) {
+    const { random } = site;
+    this.#site = site;
+    this.#space = { ...site.space, namespace: "rates" };
+    this.#names = ["a", "b", "c"].slice(random.below(3));
+    this.#isResponse = random.chance(0.5);
+    this.#windows = random.pick([{ staleWhileRevalidateMs: WINDOW_MS }, { staleIfErrorMs: WINDOW_MS }]);
+  }
+
+  /** The second request is a plain hit, which a later call to the shard can renew. */
+  async store(): Promise<void> {
+    for (const level of ["strong", LONG_BOUND] as const)
+      await this.#site.request({ label: "the rates", space: this.#space }, async (_, visit) => {
+        for (const name of this.#names) await this.#read(visit, name, level);
+      });
+  }
+
+  async showFresh(): Promise<void> {
+    const { world } = this.#site;
+    let calls = 0;
+    const { request, own } = await this.#page("fresh", async (visit) => {
+      // The first round may also make calls that find a leader. The later ones must need none.
+      for (const name of this.#names) await this.#read(visit, name, LONG_BOUND);
+      const count = ({ from, args }: ObjectCall) => {
+        if (from === visit.edge.machine && JSON.stringify(args).includes("rate-")) calls++;
+      };
+      world.onCall.add(count);
+      for (let at = 0; at < FRESH_READS; at++) await this.#read(visit, this.#site.random.pick(this.#names), LONG_BOUND);
+      world.onCall.delete(count);
+    });
+    if (own !== undefined)
+      this.#site.check("calm: a page reads a fresh value from its shard at most once", calls === 0, request.call);
+  }
+
+  async showStale(): Promise<void> {
+    const site = this.#site;
+    this.#loadMs = site.random.pick(SLOW_LOADS_MS);
+    const hasWaitUntil = site.random.chance(0.7);
+    const { request, own } = await this.#page("stale", async (visit) => {
+      for (const name of this.#names) await this.#read(visit, name, site.drawLevel(), hasWaitUntil);
+    });
+    if (own === undefined) return;
+    const outsideMs = !hasWaitUntil ? this.#loadMs : this.#windows.staleIfErrorMs ? STALE_WAIT_MS : 0;
+    const waitsMs = Math.min(this.#names.length * outsideMs, own.halfMs);
+    const limitMs = waitsMs + this.#names.length * SILENCE_MS;
+    site.check("calm: without a purge, a page waits only as it would uncached", own.ms <= limitMs, request.call);
+  }
+
+  /** Requests a new page. `own`: the time of its render, and half of the time that it had. Undefined: a shard was silent. */
+  async #page(name: string, render: (visit: Visit) => Promise<void>) {
+    const site = this.#site;
+    const isResponse = site.random.chance(0.5);
+    let ms = 0;
+    const request = await site.request({ label: `the page of ${name} rates`, space: this.#space }, async (_, visit) => {
+      const load = async () => {
+        const startMs = site.world.nowMs;
+        await render(visit);
+        ms = site.world.nowMs - startMs;
+        return name;
+      };
+      const halo = visit.client(this.#space);
+      if (!isResponse) return await halo.getOrSet(name, load);
+      const page = { url: `https://site.test/${name}`, options: { ttlMs: TTL_MS, tags: [] }, passesWaitUntil: true };
+      const origin = async () => new Response(await load());
+      return (await resultOf(await requestPage(visit, halo, { ...page, ...drawFront(site.random), origin }))).text;
+    });
+    const isJudged = request.call.hidden.length === 0 && !site.mayLoseLease(request);
+    return { request, own: isJudged ? { ms, halfMs: isResponse ? INNER_RESPONSE_WAIT_MS : INNER_WAIT_MS } : undefined };
+  }
+
+  async #read(visit: Visit, name: string, consistency: Consistency, hasWaitUntil = false): Promise<void> {
+    const halo = visit.client(this.#space, { consistency, onRefreshError() {} });
+    const options = { ttlMs: TTL_MS, ...this.#windows, ...(hasWaitUntil && { waitUntil: visit.invocation.waitUntil }) };
+    const load = () => visit.sleep(this.#loadMs).then(() => name);
+    if (!this.#isResponse) return void (await halo.getOrSet(`rate-${name}`, load, options));
+    const fetch = async () => new Response(await load());
+    await (await visit.app.httpCache(halo).fetch(`https://site.test/rate-${name}`, { ...options, fetch })).text();
+  }
+}
