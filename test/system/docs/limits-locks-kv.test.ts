@@ -3,7 +3,7 @@
 
 import { DatabaseSync } from "node:sqlite";
 import { Hono } from "hono";
-import { describe, expect, onTestFinished, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import * as client from "../../../client/index.ts";
 import * as kv from "../../../client/kv/index.ts";
 import { createTestHalo } from "../../../testing/index.ts";
@@ -65,6 +65,23 @@ describe("rate-limits.md", () => {
     expect(Number(refused.headers.get("Retry-After"))).toBeGreaterThan(0);
   });
 
+  test("a monthly quota lasts for the longest month, starts again with the next, and then expires", async () => {
+    vi.setSystemTime("2027-01-01T00:00:00Z");
+    onTestFinished(() => void vi.useRealTimers());
+    const { halo, post } = await start("rate-limits", { render: async () => "", signedInUserId: async () => "ada" });
+    const january = () => halo.namespace("quotas").get("exports:ada:2027-01");
+    const pass = (ms: number) => vi.setSystemTime(Date.now() + ms);
+
+    const responses = await Promise.all(Array.from({ length: 102 }, () => post("/export")));
+    expect(responses.map(({ status }) => status).filter((status) => status !== 200)).toEqual([429, 429]);
+    pass(31 * DAY_MS - 1);
+    expect([(await post("/export")).status, await january()]).toEqual([429, 100]);
+    pass(1);
+    expect((await post("/export")).status).toBe(200);
+    pass(DAY_MS);
+    expect(await january()).toBeUndefined();
+  });
+
   test("a refused cost is not counted", async () => {
     const halo = createTestHalo();
     const charge = (cost: number) => halo.rateLimit("tokens", { limit: 10_000, windowMs: DAY_MS, cost });
@@ -78,6 +95,18 @@ describe("rate-limits.md", () => {
     const { resetAt } = await createTestHalo().rateLimit("daily", daily);
     expect(new Date(resetAt).toISOString()).toMatch(/T00:00:00\.000Z$/);
   });
+});
+
+test("atomic-updates.md: a read extends a counter's sliding lifetime, and an increment does not", async () => {
+  const halo = createTestHalo();
+  const count = (key: string) => halo.increment(key, 1, { slidingMs: 60_000 });
+  await Promise.all([count("read"), count("incremented")]);
+  halo.clock.advance(50_000);
+  await Promise.all([halo.get("read"), count("incremented")]);
+  // This write follows the extension, which the read has started in the background.
+  await halo.set("other", 1);
+  halo.clock.advance(50_000);
+  expect([await count("read"), await count("incremented")]).toEqual([2, 1]);
 });
 
 describe("locks.md", () => {
