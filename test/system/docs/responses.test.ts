@@ -1,0 +1,105 @@
+// Checks what the guide to HTTP caching says about bounds, stale windows and tenants.
+
+import { Hono } from "hono";
+import { describe, expect, test, vi } from "vitest";
+import * as middleware from "../../../client/adapters/hono.ts";
+import { Halo } from "../../../client/index.ts";
+import { createTestHalo } from "../../../testing/index.ts";
+import { Site, stopDate } from "../../unit/responses/site.ts";
+import { blocksOfPage, read } from "./code-blocks.ts";
+import { type Names, runBlock } from "./run-block.ts";
+
+const GUIDE = "docs/use/responses.md";
+
+stopDate();
+
+/** Runs the guide's block that contains `text`. */
+async function run(text: string, names: Names): Promise<void> {
+  const block = blocksOfPage(GUIDE, read(GUIDE)).find(({ code }) => code.includes(text));
+  await runBlock(block?.code ?? "", { "halo-cache/hono": middleware }, names);
+}
+
+test("the middleware reads with the bound of its client", async () => {
+  const [app, { binding }] = [new Hono(), createTestHalo()];
+  await run("/news/*", { app, Halo, embedded: binding });
+  app.use("/strong", middleware.cache({ halo: new Halo({ binding }), ttlMs: 60_000 }));
+  app.get("*", (c) => c.text("page"));
+  const thirdStatus = async (path: string) => {
+    for (let count = 0; count < 2; count++) await (await app.request(path)).text();
+    return (await app.request(path)).headers.get("Cache-Status");
+  };
+  expect(await thirdStatus("/news/tea")).toMatch(/hit;.*tier=isolate/);
+  expect(await thirdStatus("/strong")).toBe("Halo; hit; ttl=60");
+});
+
+describe.for([
+  ["max-age=60", true],
+  ["s-maxage=60", false],
+  ["s-maxage=60, stale-while-revalidate=600, stale-if-error=3600", true],
+] as const)("a stale response with %s", ([cacheControl, isServed]) => {
+  test.for([
+    ["during a refresh", { staleWhileRevalidateMs: 600_000 }, 200],
+    ["after an error", { staleIfErrorMs: 600_000 }, 500],
+    ["by default if the origin does not answer", {}, 522],
+  ] as const)(`${isServed ? "is" : "is not"} served %s`, async ([, options, status]) => {
+    const site = new Site({ "Cache-Control": cacheControl });
+    await site.visit(options);
+    site.skip(70);
+    site.origin = () => new Response("new", { status });
+    expect((await site.visit(options)).body).toBe(isServed ? "1" : "new");
+  });
+});
+
+describe("tenants of one URL", () => {
+  /** Stores the reports of the tenants `a` and `b`, in that order. Each names its tenant and the handler's run. */
+  async function portal(useCache: (app: Hono<{ Variables: { tenant: string } }>) => unknown) {
+    const app = new Hono<{ Variables: { tenant: string } }>();
+    const handler = { runs: 0, pauseOfA: Promise.resolve() };
+    app.use((c, next) => {
+      c.set("tenant", c.req.header("X-Tenant") ?? "");
+      return next();
+    });
+    await useCache(app);
+    app.get("/reports/sales", async (c) => {
+      const body = `${c.get("tenant")}${++handler.runs}`;
+      if (c.get("tenant") === "a") await handler.pauseOfA;
+      return c.text(body, 200, { "Cache-Tag": c.get("tenant") });
+    });
+    const report = async (tenant: string) =>
+      await (await app.request("/reports/sales", { headers: { "X-Tenant": tenant } })).text();
+    expect([await report("a"), await report("b"), await report("b")]).toEqual(["a1", "b2", "b2"]);
+
+    /** Starts a new load for `a`, which lasts until `finish` is called. */
+    const reloadA = async () => {
+      const pause = Promise.withResolvers<void>();
+      handler.pauseOfA = pause.promise;
+      const loaded = report("a");
+      await vi.waitUntil(() => handler.runs === 3);
+      return {
+        finish: () => {
+          pause.resolve();
+          return loaded;
+        },
+      };
+    };
+    return { report, reloadA };
+  }
+
+  test("keep their pages during another tenant's purge and load, if each has a namespace", async () => {
+    const halo = createTestHalo();
+    const { report, reloadA } = await portal((app) => run("/reports/*", { app, halo }));
+    await halo.namespace("tenant-a").purge({ tags: ["a"] });
+    const load = await reloadA();
+    expect([await report("b"), await load.finish()]).toEqual(["b2", "a3"]);
+  });
+
+  test("lose their pages with the first tenant's, and wait for its load, if they share a namespace", async () => {
+    const halo = createTestHalo();
+    const { report, reloadA } = await portal((app) => app.use(middleware.cache({ halo, ttlMs: 60_000 })));
+    await halo.purge({ tags: ["a"] });
+    const load = await reloadA();
+    const other = report("b");
+    expect(await Promise.race([other, new Promise((resolve) => setTimeout(resolve, 200, "waits"))])).toBe("waits");
+    expect([await load.finish(), await other]).toEqual(["a3", "b4"]);
+  });
+});
