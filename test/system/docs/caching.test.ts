@@ -96,6 +96,17 @@ test("purge.md: a loader that has read the old price does not store it", async (
   expect(await shop.getProduct("7")).toEqual({ price: 200 });
 });
 
+test("purge.md: an old row that the loader gets after the purge is stored for its whole lifetime", async () => {
+  const { halo, shop } = await shopOf("docs/use/purge.md", "getProduct, setPrice");
+  await shop.setPrice("7", 200);
+  const readLaggingReplica = () => ({ price: 250 });
+  await halo.getOrSet("product:7", readLaggingReplica, { ttlMs: 3_600_000 });
+  halo.clock.advance(3_500_000);
+  expect(await shop.getProduct("7")).toEqual({ price: 250 });
+  halo.clock.advance(100_000);
+  expect(await shop.getProduct("7")).toEqual({ price: 200 });
+});
+
 test("purge.md: a purge that matches nothing succeeds", async () => {
   const { halo, shop } = await shopOf("docs/use/purge.md", "getProduct");
   await shop.getProduct("7");
