@@ -84,6 +84,20 @@ describe("the address that the origin gets", () => {
       expect([(await visit("/", ADA, { "CF-Ray": "1" })).status, addresses()]).toEqual([429, [ADA]]);
     }));
 
+  test.for([
+    [{}, 200],
+    [{ trustHeaders: ["X-Forwarded-For", "X-Real-IP"] }, 403],
+  ] as const)("lets the origin ban a visitor only from misses, and only with trustHeaders: %j", ([rule, status]) =>
+    withCluster(withRule(rule), async (cluster) => {
+      const { visit } = await proxyTo(cluster, (request) =>
+        addressOf(request) === BOB ? new Response("", { status: 403 }) : new Response("page", { headers: FRESH }),
+      );
+      expect((await visit("/new", BOB)).status).toBe(status);
+      await visit("/cached", ADA);
+      expect(await visit("/cached", BOB)).toMatchObject({ body: "page", note: expect.stringContaining("hit") });
+    }),
+  );
+
   test("lets no outsider get a file for an office, even after visits from there", () =>
     withCluster(PROXY, async (cluster) => {
       const { visit } = await proxyTo(cluster, (request) =>
