@@ -1,4 +1,4 @@
-// Pure. Parses Cache-Control (RFC 9111 section 5.2) and CDN-Cache-Control (RFC 9213) as a cache must: where a field is
+// Pure. Parses Cache-Control (RFC 9111 section 5.2) and targeted fields (RFC 9213) as a cache must: where a field is
 // ambiguous, the reading that shares less wins.
 
 import { TOKEN } from "./fields.ts";
@@ -36,7 +36,7 @@ export function parseCacheControl(field: string | undefined): Directives | undef
   return directives;
 }
 
-/** Parses CDN-Cache-Control. Undefined: it is absent, empty or malformed, and so ignored (RFC 9213 section 2.1). */
+/** Parses a targeted field. Undefined: it is absent, empty or malformed, and so ignored (RFC 9213 section 2.1). */
 export function parseTargeted(field: string | undefined): Directives | undefined {
   const members = field ? membersOf(field, MEMBER) : undefined;
   if (members === undefined) return undefined;

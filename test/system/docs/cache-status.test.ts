@@ -7,7 +7,7 @@ const PAGE = read("docs/use/responses/cache-status.md");
 const SOURCES = find("{client/responses,worker/proxy}/**/*.ts");
 
 /** The files that choose a reason, which reaches `detail` through a variable. */
-const WITH_REASONS = /\b(?:engine|entry|exchange|load|record|recording|forwarding|storing|proxy)\.ts$/;
+const WITH_REASONS = /\b(?:controls|engine|entry|exchange|load|record|recording|forwarding|storing|proxy)\.ts$/;
 /** Each other word in quotes in those files counts as a reason, so a new word must go here or on the page. */
 const OTHER_WORDS = [
   ...[
@@ -15,6 +15,7 @@ const OTHER_WORDS = [
     "age",
     "answer",
     "bypass",
+    "cache-control",
     "cf",
     "change",
     "content-length",

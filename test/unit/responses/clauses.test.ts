@@ -142,6 +142,16 @@ describe("RFC 9213", () => {
     expect(judged(head({ "cdn-cache-control": "max-age=60, no-store=?1" }))).toBe("no-store");
   });
 
+  test.for(["private", "no-cache"])("a targeted field does not share the fields that %s names", (name) => {
+    const lines = { "cache-control": `${name}="X-User"`, "cdn-cache-control": "max-age=60", "x-user": "ada" };
+    expect(stored(head(lines)).fields.has("x-user")).toBe(false);
+  });
+
+  test("a 304 keeps the stored targeted fields if its no-store loses to one of its own", () => {
+    const newer = head({ "cache-control": "no-store", "cdn-cache-control": "max-age=5" }, 304);
+    expect(stored(merged(head({ "cloudflare-cdn-cache-control": "max-age=60" }), newer)).lifetimeSeconds).toBe(60);
+  });
+
   test("2.2: a targeted field replaces Expires", () => {
     expect(stored(head({ expires: LATER })).lifetimeSeconds).toBe(3_600);
     expect(judged(head({ expires: LATER, "cdn-cache-control": "public" }))).toBe("no-lifetime");

@@ -21,6 +21,8 @@ type Rule = readonly [
 const EARLIER = "Thu, 01 Jan 2026 11:00:00 GMT";
 const LATER = "Thu, 01 Jan 2026 13:00:00 GMT";
 const TAGGED = 'max-age=60 + ETag: "a"';
+const CDN = "CDN-Cache-Control: max-age=60";
+const CLOUDFLARE = "Cloudflare-CDN-Cache-Control";
 const RELOADED = "200 fwd=stale; fwd-status=200; stored";
 const VALIDATED = "200 fwd=stale; fwd-status=304";
 const varied = (name: string, end: string) => `200 fwd=vary-miss; differs="${name}"; fwd-status=200; ${end}`;
@@ -85,6 +87,22 @@ const RULES: readonly Rule[] = [
   ["8246 §2.1", "max-age=60, immutable", 10, "max-age=0", "200 hit; ttl=50"],
   ["9213 §2.2", "no-store + CDN-Cache-Control: max-age=60", 0, "", "200 hit; ttl=60"],
   ["9213 §2.1", 'no-store + CDN-Cache-Control: max-age="60"', 0, "", passed("no-store")],
+  ["9213 §2.2", `no-store + ${CDN} + ETag: "a"`, 60, "", VALIDATED, "304 + no-store"],
+  ["9213 §2.2", `${TAGGED} + ${CDN}`, 60, "", VALIDATED, `304 + no-store + ${CDN}`],
+  ["9213 §2.2", `${TAGGED} + ${CDN}`, 60, "", VALIDATED, "304 + no-cache"],
+  ["Cloudflare", `no-store + CDN-Cache-Control: no-store + ${CLOUDFLARE}: max-age=9`, 0, "", "200 hit; ttl=9"],
+  ["Cloudflare", `max-age=60 + ${CDN} + ${CLOUDFLARE}: no-store`, 0, "", passed("no-store")],
+  ["Cloudflare", `no-store + ${CDN} + ${CLOUDFLARE}: max-age=soon`, 0, "", "200 hit; ttl=60"],
+  ["Cloudflare", `Expires: ${LATER} + ${CLOUDFLARE}: public`, 0, "", passed("no-lifetime")],
+  ["Halo", `private + ${CDN}`, 0, "", passed("private")],
+  ["Halo", `private=true + ${CLOUDFLARE}: max-age=60`, 0, "", passed("private")],
+  ["Halo", `CDN-Cache-Control: private + ${CLOUDFLARE}: max-age=60`, 0, "", passed("private")],
+  ["Halo", "max-age=60 + CDN-Cache-Control: Private", 0, "", passed("private")],
+  ["Halo", `no-cache; private + ${CDN}`, 0, "", passed("malformed")],
+  ["Halo", `private="Set-Cookie" + ${CDN} + Set-Cookie: a=b`, 0, "", "200 hit; ttl=60"],
+  ["Halo", `${TAGGED} + ${CDN}`, 60, "", `${VALIDATED}; detail=private`, "304 + private"],
+  ["Halo", `${TAGGED} + ${CDN}`, 60, "", `${VALIDATED}; detail=no-store`, "304 + no-store"],
+  ["Halo", `${TAGGED} + ${CDN} + ${CLOUDFLARE}: max-age=60`, 60, "", `${VALIDATED}; detail=no-store`, "304 + no-store"],
   ["9110 §7.6.1", "max-age=60", 0, "Connection: A + A: b", passed("connection")],
   ["9112 §6.3", "max-age=60 + Content-Length: 4, 5", 0, "", passed("malformed")],
   ["9112 §8", "max-age=60 + Content-Length: 99", 0, "", passed("broken-body")],

@@ -1,0 +1,147 @@
+// The caching headers of the middleware: whose directives decide, and what the reply tells a cache in front of the Worker.
+
+import { type Context, type Handler, Hono as Hono5 } from "hono";
+import { Hono as Hono4 } from "hono-4";
+import { describe, expect, test } from "vitest";
+import { cache } from "../../../client/adapters/hono.ts";
+import { createTestHalo } from "../../../testing/index.ts";
+import { stopDate } from "./site.ts";
+
+stopDate();
+
+const NAMES = {
+  browser: "Cache-Control",
+  cdn: "CDN-Cache-Control",
+  cloudflare: "Cloudflare-CDN-Cache-Control",
+  expires: "Expires",
+  vary: "Vary",
+} as const;
+type Lines = Partial<Record<keyof typeof NAMES, string>>;
+
+const HOUR = "max-age=3600";
+const LATER = "Thu, 01 Jan 2026 13:00:00 GMT";
+const PAIR = { browser: "no-cache", cdn: HOUR };
+
+function headersOf(lines: Lines): Record<string, string> {
+  return Object.fromEntries(Object.entries(lines).map(([name, value]) => [NAMES[name as keyof Lines], value]));
+}
+
+function linesOf({ headers }: Response): Lines {
+  return Object.fromEntries(Object.entries(NAMES).map(([name, header]) => [name, headers.get(header) ?? undefined]));
+}
+
+function setAll(c: Context, lines: Lines): void {
+  for (const [name, value] of Object.entries(headersOf(lines))) c.header(name, value);
+}
+
+/** Hono merges a handler's headers with earlier ones differently for each of these. */
+const HANDLERS: readonly ((lines: Lines) => Handler)[] = [
+  (lines) => (c) => c.text("page", 200, headersOf(lines)),
+  (lines) => () => new Response("page", { headers: headersOf(lines) }),
+  (lines) => (c) => {
+    setAll(c, lines);
+    return c.text("page");
+  },
+];
+
+/** The headers of two authors, the `detail` or `ttl` of the second request, and the headers of both replies. */
+type Row = readonly [one: Lines, other: Lines, outcome: string, sent: Lines];
+
+/** It does not matter which of the two authors is the handler. */
+const EITHER_ORDER: readonly Row[] = [
+  [{ browser: "no-store" }, {}, "no-store", { browser: "no-store" }],
+  [{ browser: "no-store" }, { browser: HOUR }, "no-store", { browser: "no-store" }],
+  [{ browser: "no-store" }, { expires: LATER }, "no-store", { browser: "no-store", expires: LATER }],
+  [{ browser: "no-store" }, PAIR, "no-store", { browser: "no-store", cdn: "no-store" }],
+  [{ browser: "No-Store" }, { cloudflare: HOUR }, "no-store", { browser: "No-Store", cloudflare: "no-store" }],
+  [{ browser: "no-store" }, { browser: "no-store", cdn: HOUR }, "no-store", { browser: "no-store", cdn: "no-store" }],
+  [{ browser: "no-store" }, { browser: `no-store, must-understand, ${HOUR}` }, "no-store", { browser: "no-store" }],
+  [{ cdn: "no-store" }, PAIR, "no-store", { browser: "no-cache", cdn: "no-store" }],
+  [{ cdn: "no-store" }, { cloudflare: HOUR }, "no-store", { cdn: "no-store", cloudflare: "no-store" }],
+  [{ cloudflare: "no-store" }, PAIR, "no-store", { ...PAIR, cloudflare: "no-store" }],
+  [{ browser: "private" }, { browser: HOUR }, "private", { browser: "private" }],
+  [{ browser: "private" }, PAIR, "private", { browser: "private", cdn: "private" }],
+  [{ browser: "private=true" }, { browser: HOUR }, "private", { browser: "private=true" }],
+  [{ browser: "public; private" }, PAIR, "malformed", { browser: "public; private", cdn: "no-store" }],
+  [PAIR, {}, "3600", PAIR],
+  [{ browser: "no-cache" }, { cdn: HOUR }, "3600", PAIR],
+  [{ browser: 'private="X-User"' }, { cdn: HOUR }, "3600", { browser: 'private="X-User"', cdn: HOUR }],
+  [{ browser: "no-store", cdn: HOUR }, {}, "3600", { browser: "no-store", cdn: HOUR }],
+  [{ browser: "no-store", cdn: HOUR }, { browser: "max-age=5" }, "3600", { browser: "no-store", cdn: HOUR }],
+  [{ cdn: "no-store", cloudflare: HOUR }, {}, "3600", { cdn: "no-store", cloudflare: HOUR }],
+  [{ cloudflare: "max-age=5" }, PAIR, "5", { ...PAIR, cloudflare: "max-age=5" }],
+];
+
+/** The first author is the earlier middleware. */
+const ROWS: readonly Row[] = [
+  ...EITHER_ORDER,
+  ...EITHER_ORDER.map(([one, other, ...rest]): Row => [other, one, ...rest]),
+  [{ browser: "max-age=5", cdn: "max-age=5" }, PAIR, "3600", PAIR],
+  [{ browser: "private" }, { browser: "no-store" }, "no-store", { browser: "private, no-store" }],
+];
+
+describe.for([
+  { version: 4, Hono: Hono4 as unknown as typeof Hono5 },
+  { version: 5, Hono: Hono5 },
+])("Hono $version", ({ Hono }) => {
+  function siteOf(handler: Handler, halo = createTestHalo()) {
+    /** `earlier`: the headers that a middleware sets before the cache. */
+    return async (earlier: Lines, init: RequestInit = {}, path = "/") => {
+      const app = new Hono().use((c, next) => {
+        setAll(c, earlier);
+        return next();
+      });
+      app.all("*", cache({ halo, ttlMs: 60_000, staleIfErrorMs: 60_000 }), handler);
+      const response = await app.request(path, init);
+      await response.text();
+      return { status: response.status, note: response.headers.get("cache-status"), sent: linesOf(response) };
+    };
+  }
+
+  test.for(ROWS)("an earlier %j and the handler's %j: %s", async ([earlier, own, outcome, sent]) => {
+    const halo = createTestHalo();
+    const note = /^\d/.test(outcome) ? `Halo; hit; ttl=${outcome}` : `Halo; fwd=bypass; detail=${outcome}`;
+    for (const [index, handlerOf] of HANDLERS.entries()) {
+      const visit = () => siteOf(handlerOf(own), halo)(earlier, {}, `/${index}`);
+      expect([(await visit()).sent, await visit()]).toEqual([sent, { status: 200, note, sent }]);
+    }
+  });
+
+  test("an earlier private marks the reply to a hit, but not the stored response", async () => {
+    const visit = siteOf((c) => c.text("page", 200, headersOf(PAIR)));
+    await visit({});
+    const note = expect.stringContaining("hit");
+    expect(await visit({ browser: "private" })).toMatchObject({ note, sent: { browser: "private", cdn: "private" } });
+    expect(await visit({})).toMatchObject({ note, sent: PAIR });
+  });
+
+  test.for([
+    [{}, "GET", "Halo; fwd=stale; fwd-status=304"],
+    [{ browser: "no-store" }, "GET", "Halo; fwd=stale; fwd-status=304; detail=no-store"],
+    [{ browser: "no-store" }, "HEAD", "Halo; fwd=stale; fwd-status=304; detail=no-store"],
+  ] as const)(
+    "an earlier %j and a 304 to a %s, which lacks the stored lifetime: %s",
+    async ([earlier, method, note]) => {
+      const halo = createTestHalo();
+      const headers = { "Cache-Control": "no-store", ETag: '"a"' };
+      const page = { ...headers, [NAMES.cloudflare]: "max-age=60" };
+      const visit = siteOf(
+        (c) => (c.req.header("If-None-Match") ? c.body(null, 304, headers) : c.text("", 200, page)),
+        halo,
+      );
+      await visit({});
+      halo.clock.advance(60_000);
+      expect((await visit(earlier, { method })).note).toBe(note);
+    },
+  );
+
+  test("a private that an earlier middleware sets after next() comes too late, as the guide warns", async () => {
+    const app = new Hono().use(async (c, next) => {
+      await next();
+      c.header("Cache-Control", "private");
+    });
+    app.get("/", cache({ halo: createTestHalo(), ttlMs: 60_000 }), (c) => c.text("page"));
+    await (await app.request("/")).text();
+    expect((await app.request("/")).headers.get("cache-status")).toContain("hit");
+  });
+});
