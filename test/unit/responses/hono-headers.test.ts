@@ -61,6 +61,7 @@ const EITHER_ORDER: readonly Row[] = [
   [{ cloudflare: "no-store" }, PAIR, "no-store", { ...PAIR, cloudflare: "no-store" }],
   [{ browser: "private" }, { browser: HOUR }, "private", { browser: "private" }],
   [{ browser: "private" }, PAIR, "private", { browser: "private", cdn: "private" }],
+  [{ browser: "private" }, { cdn: "no-store" }, "no-store", { browser: "private", cdn: "no-store" }],
   [{ browser: "private=true" }, { browser: HOUR }, "private", { browser: "private=true" }],
   [{ browser: "public; private" }, PAIR, "malformed", { browser: "public; private", cdn: "no-store" }],
   [PAIR, {}, "3600", PAIR],
@@ -98,11 +99,12 @@ describe.for([
     };
   }
 
-  test.for(ROWS)("an earlier %j and the handler's %j: %s", async ([earlier, own, outcome, sent]) => {
-    const halo = createTestHalo();
+  const haloOfRows = createTestHalo();
+
+  test.for(ROWS)("an earlier %j and the handler's %j: %s", async ([earlier, own, outcome, sent], { task }) => {
     const note = /^\d/.test(outcome) ? `Halo; hit; ttl=${outcome}` : `Halo; fwd=bypass; detail=${outcome}`;
     for (const [index, handlerOf] of HANDLERS.entries()) {
-      const visit = () => siteOf(handlerOf(own), halo)(earlier, {}, `/${index}`);
+      const visit = () => siteOf(handlerOf(own), haloOfRows)(earlier, {}, `/${task.id}/${index}`);
       expect([(await visit()).sent, await visit()]).toEqual([sent, { status: 200, note, sent }]);
     }
   });
@@ -143,5 +145,64 @@ describe.for([
     app.get("/", cache({ halo: createTestHalo(), ttlMs: 60_000 }), (c) => c.text("page"));
     await (await app.request("/")).text();
     expect((await app.request("/")).headers.get("cache-status")).toContain("hit");
+  });
+
+  const TOKEN = { Authorization: "Bearer acme" };
+
+  test("each kind of reply to a request with a token varies by it", async () => {
+    const halo = createTestHalo();
+    let status: 200 | 500 = 200;
+    const visit = siteOf((c) => c.text("report", status, { "Cache-Control": "public", ETag: '"a"' }), halo);
+    const expectReply = async (expected: number, note: string, headers = {}, method = "GET") =>
+      expect(await visit({}, { method, headers: { ...TOKEN, ...headers } })).toMatchObject({
+        status: expected,
+        note: expect.stringContaining(note),
+        sent: { vary: "Authorization" },
+      });
+    await expectReply(200, "stored");
+    await expectReply(200, "hit");
+    await expectReply(200, "hit", {}, "HEAD");
+    await expectReply(304, "hit", { "If-None-Match": '"a"' });
+    await expectReply(206, "hit", { Range: "bytes=0-1" });
+    await expectReply(200, "fwd=bypass", { Cookie: "a=b" });
+    halo.clock.advance(60_000);
+    status = 500;
+    await expectReply(200, "detail=origin-error");
+    await expectReply(500, "fwd=method", {}, "POST");
+  });
+
+  test.for([
+    [{}, { vary: "Accept" }, "Accept, Authorization"],
+    [{ vary: "Origin" }, { vary: "X-Authorization" }, "Origin, X-Authorization, Authorization"],
+    [{}, { vary: "Accept, AUTHORIZATION" }, "Accept, AUTHORIZATION"],
+    [{ vary: "Authorization" }, {}, "Authorization"],
+    [{}, { vary: "*" }, "*"],
+  ] as const)("with a token, an earlier %j and the handler's %j vary by %s", async ([earlier, own, vary]) => {
+    const visit = siteOf((c) => c.text("report", 200, headersOf({ ...own, browser: "public" })));
+    for (let round = 0; round < 2; round++) expect((await visit(earlier, { headers: TOKEN })).sent.vary).toBe(vary);
+  });
+
+  test("Vary: Authorization is not stored, so requests still share a response if the options trust that header", async () => {
+    const app = new Hono().use(cache({ halo: createTestHalo(), ttlMs: 60_000, trustHeaders: ["Authorization"] }));
+    app.get("/", (c) => c.text("prices", 200, { "Cache-Control": "public" }));
+    await (await app.request("/", { headers: TOKEN })).text();
+    const { headers } = await app.request("/");
+    expect([headers.get("cache-status"), headers.get("vary")]).toEqual(["Halo; hit; ttl=60", null]);
+  });
+
+  test("a response with immutable headers varies by the token too", async () => {
+    const visit = siteOf(() => Response.redirect("https://site.test/login"));
+    expect(await visit({}, { headers: TOKEN })).toMatchObject({ status: 302, sent: { vary: "Authorization" } });
+  });
+
+  test("the response that opens a WebSocket stays as it is", async () => {
+    // Node cannot construct a response with this status.
+    const upgrade = Object.defineProperty(new Response(), "status", { value: 101 });
+    const app = new Hono().use(cache({ halo: createTestHalo() }), async (c) => {
+      c.res = undefined;
+      c.res = upgrade;
+    });
+    expect(await app.request("/", { headers: { ...TOKEN, Upgrade: "websocket" } })).toBe(upgrade);
+    expect([...upgrade.headers]).toEqual([]);
   });
 });
