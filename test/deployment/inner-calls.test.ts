@@ -3,7 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { httpCache } from "../../client/adapters/http.ts";
 import { OwnClient } from "../../client/adapters/own-client.ts";
-import { type Consistency, Halo, type HaloBinding, type Lifetime } from "../../client/index.ts";
+import { bytes, type Consistency, Halo, type HaloBinding, type Lifetime } from "../../client/index.ts";
 import { LOCAL_HITS } from "../../client/wire/transport.ts";
 import { ORIGIN, TOKEN, type Variables } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
@@ -247,6 +247,13 @@ describe.each(INNERS)("%s inside a load", (through) => {
         expect(new Set(value)).toEqual(new Set(["new"]));
       }));
 
+    test("counts overlapping waits from the start of the first", () =>
+      withPurged(2, async (shop) => {
+        const later = () => shop.cluster.time.pass(3_000).then(() => shop.read(1));
+        const { ms } = await shop.page(() => Promise.all([shop.read(0), later()]));
+        expect(ms).toBeLessThan(LEASE_MS / 2 + CALLS_MS);
+      }));
+
     test("gives a slow page half of the time that it has left", () =>
       withPurged(2, async (shop) => {
         const { time } = shop.cluster;
@@ -338,19 +345,52 @@ describe.each(INNERS)("%s inside a load", (through) => {
       }),
     );
 
-    test("uses no older local copy in an outage, and waits for the shard only once", () =>
+    test("needs no further call after a miss of its own", () =>
       withShop(async (shop) => {
         shop.halo = shop.client(level);
-        await shop.store(8);
-        const { value, ms } = await shop.page(async () => {
-          for (const object of shop.cluster.deployment.objects.values()) object.stop();
-          shop.rate = "new";
-          return await shop.readInTurn(8);
+        shop.hasWaitUntil = false;
+        await shop.store(2);
+        const { value } = await shop.page(async () => {
+          for (const name of [0, "missing"]) await shop.read(name);
+          return (await shop.measure(() => shop.read(1))).calls;
         });
-        expect(value).toEqual(["new"]);
-        expect(ms).toBeLessThan(4_000);
+        expect(value).toBe(0);
       }));
+
+    test.for([/:r/, /:r[01]:/])(
+      "uses no older local copy while %s is down, and waits for the shard only once",
+      (down) =>
+        withShop(async (shop) => {
+          shop.halo = shop.client(level);
+          await shop.store(8);
+          const { value, ms } = await shop.page(async () => {
+            for (const [name, object] of shop.cluster.deployment.objects) if (down.test(name)) object.stop();
+            shop.rate = "new";
+            return await shop.readInTurn(8);
+          });
+          expect(value).toEqual(["new"]);
+          expect(ms).toBeLessThan(4_000);
+        }),
+    );
   });
+
+  test("race: keeps no other read waiting for the leader that it needs itself", () =>
+    withShop(async (shop) => {
+      const { deployment, time } = shop.cluster;
+      shop.halo = shop.client("eventual");
+      await shop.store();
+      await shop.read("unread", shop.client("strong", undefined, 1));
+      const { value } = await shop.page(async () => {
+        await time.pass(300);
+        for (const [name, object] of deployment.objects) if (/:r[01]:/.test(name)) object.stop();
+        await time.pass(1_500);
+        const inner = shop.read("unread");
+        await time.pass(5);
+        const key = through === "getOrSet" ? "rate:unread" : "halo:response:https://rates.test/unread";
+        return (await Promise.all([shop.measure(() => shop.halo.get(key, bytes)), inner]))[0].ms;
+      });
+      expect(value).toBeLessThan(CALLS_MS);
+    }));
 
   test("counts from the start of the innermost load", () =>
     withShop(async (shop) => {
@@ -438,4 +478,23 @@ test("an inner cache.fetch assumes a purge for a variant that was moved while it
     await halo.purge({ tags: ["rates"], soft: true });
     await read("de").then(() => time.pass(1_000));
     expect(await halo.getOrSet("page", () => read("en"))).toBe("new");
+  }));
+
+test("an inner request with only-if-cached sees a purge from just before its load", () =>
+  withCluster(SETTINGS, async (cluster) => {
+    const shop = new Shop(cluster, "cache.fetch");
+    await shop.store();
+    await shop.purge(false);
+    const init = { headers: { "Cache-Control": "only-if-cached" } };
+    const status = async () => (await httpCache(shop.halo).fetch("https://rates.test/0", init)).status;
+    expect([await status(), (await shop.page(status)).value]).toEqual([200, 504]);
+  }));
+
+test("an inner loader that skips gives its caller nothing, as it does outside, if the value is stale only by age", () =>
+  withCluster(SETTINGS, async (cluster) => {
+    const shop = new Shop(cluster, "getOrSet");
+    await shop.store();
+    await cluster.time.pass(70_000);
+    const skipped = async () => `${await shop.halo.getOrSet("rate:0", ({ skip }) => skip())}`;
+    expect((await shop.page(skipped)).value).toBe("undefined");
   }));

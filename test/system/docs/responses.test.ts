@@ -88,9 +88,16 @@ describe("tenants of one URL", () => {
   test("keep their pages during another tenant's purge and load, if each has a namespace", async () => {
     const halo = createTestHalo();
     const { report, reloadA } = await portal((app) => run("/reports/*", { app, halo }));
-    await halo.namespace("tenant-a").purge({ tags: ["a"] });
+    await halo.namespace("a").purge({ tags: ["a"] });
     const load = await reloadA();
     expect([await report("b"), await load.finish()]).toEqual(["b2", "a3"]);
+  });
+
+  test("get no page if the application has found no tenant", async () => {
+    const app = new Hono().onError((error, c) => c.text(error.name, 500));
+    await run("/reports/*", { app, halo: createTestHalo() });
+    app.get("*", (c) => c.text("report"));
+    expect(await (await app.request("/reports/sales")).text()).toBe("HaloInvalidRequestError");
   });
 
   test("lose their pages with the first tenant's, and wait for its load, if they share a namespace", async () => {

@@ -21,10 +21,11 @@ export async function showRates(site: Site): Promise<void> {
   // One isolate makes all requests, so that it has the rates in its near cache.
   site.phase = { ...phase, edges: [random.pick(phase.edges)] };
   const rates = new Rates(site);
-  await rates.store();
-  await rates.showFresh();
-  await world.sleep(TTL_MS);
-  await rates.showStale();
+  if (await rates.store()) {
+    await rates.showFresh();
+    await world.sleep(TTL_MS);
+    await rates.showStale();
+  }
   site.phase = phase;
 }
 
@@ -45,12 +46,15 @@ class Rates {
     this.#windows = random.pick([{ staleWhileRevalidateMs: WINDOW_MS }, { staleIfErrorMs: WINDOW_MS }]);
   }
 
-  /** The second request is a plain hit, which a later call to the shard can renew. */
-  async store(): Promise<void> {
-    for (const level of ["strong", LONG_BOUND] as const)
-      await this.#site.request({ label: "the rates", space: this.#space }, async (_, visit) => {
+  /** Returns whether the rates are stored. The second request is a plain hit, which a later call to the shard can renew. */
+  async store(): Promise<boolean> {
+    for (const level of ["strong", LONG_BOUND] as const) {
+      const request = await this.#site.request({ label: "the rates", space: this.#space }, async (_, visit) => {
         for (const name of this.#names) await this.#read(visit, name, level);
       });
+      if (level !== "strong" && request.call.hidden.length > 0) return false;
+    }
+    return true;
   }
 
   async showFresh(): Promise<void> {
@@ -60,7 +64,7 @@ class Rates {
       // The first round may also make calls that find a leader. The later ones must need none.
       for (const name of this.#names) await this.#read(visit, name, LONG_BOUND);
       const count = ({ from, args }: ObjectCall) => {
-        if (from === visit.edge.machine && JSON.stringify(args).includes("rate-")) calls++;
+        if (from === "edge" && JSON.stringify(args).includes("rate-")) calls++;
       };
       world.onCall.add(count);
       for (let at = 0; at < FRESH_READS; at++) await this.#read(visit, this.#site.random.pick(this.#names), LONG_BOUND);
@@ -88,8 +92,10 @@ class Rates {
   async #page(name: string, render: (visit: Visit) => Promise<void>) {
     const site = this.#site;
     const isResponse = site.random.chance(0.5);
-    let ms = 0;
-    const request = await site.request({ label: `the page of ${name} rates`, space: this.#space }, async (_, visit) => {
+    let ms = Number.POSITIVE_INFINITY;
+    // While a shard is silent, an inner call runs its loader, which may hang.
+    const spec = { label: `the page of ${name} rates`, space: this.#space, expects: "HaloTimeoutError" };
+    const request = await site.request(spec, async (_, visit) => {
       const load = async () => {
         const startMs = site.world.nowMs;
         await render(visit);
