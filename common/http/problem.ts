@@ -8,6 +8,7 @@ export const PROBLEMS = {
   "malformed-balance": { status: 400, title: "Unknown load-balancing policy" },
   "key-too-long": { status: 414, title: "Key too long" },
   "unexpected-query": { status: 400, title: "Unexpected query string" },
+  "unknown-header": { status: 400, title: "Unknown header" },
   "malformed-namespace": { status: 400, title: "Invalid namespace" },
   "malformed-home": { status: 400, title: "Invalid home" },
   "unknown-home": { status: 422, title: "Home not listed" },

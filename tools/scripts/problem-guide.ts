@@ -181,6 +181,10 @@ const REQUEST = {
       "The URL of a key has a query string. Options of a key are headers, so the `?` is probably part of the key.",
     action: "Write `?` in a key as `%3F`.",
   },
+  "unknown-header": {
+    meaning: "The request has a `Halo-*` header that this release does not know.",
+    action: "Correct or remove the header in `detail`. If a newer client has sent it, upgrade the cluster.",
+  },
   "malformed-namespace": {
     meaning:
       "The namespace has an invalid name, or differs from the one in a signed URL. The client also refuses `namespace()` on a client that already has one.",

@@ -3,8 +3,9 @@
 
 import { createMiddleware } from "hono/factory";
 import type { EdgeEnv } from "../router/context.ts";
-import { methodNotAllowed, orThrow } from "../router/replies.ts";
+import { methodNotAllowed, orThrow, problemReply } from "../router/replies.ts";
 import { KEY_PARAMETER, type Route } from "../router/route.ts";
+import { unknownHeaderIn } from "../router/unknown-headers.ts";
 import { readTarget } from "../v1/kv/key-request.ts";
 import { readJson, readQuery, SMALL_BODY_BYTES_MAX } from "../v1/schemas/request-body.ts";
 import { noQuerySchema } from "../v1/schemas/schema-parts.ts";
@@ -15,10 +16,12 @@ export const allowMethods = (methods: readonly string[]) =>
     methods.includes(c.req.method) ? next() : methodNotAllowed(c.req.method, methods.join(", ")),
   );
 
-/** Provides `c.req.valid("query")` and `c.req.valid("json")`. */
+/** Refuses unknown headers and parameters, and provides `c.req.valid("query")` and `c.req.valid("json")`. */
 export function validate({ path, query, body }: Route) {
   const hasKey = KEY_PARAMETER.test(path);
   return createMiddleware<EdgeEnv>(async (c, next) => {
+    const unknown = unknownHeaderIn(c.req.raw.headers.keys());
+    if (unknown !== undefined) return problemReply(unknown);
     // After a key, `readTarget` refuses an unexpected query, and says how to encode "?".
     if (query !== undefined || !hasKey) {
       c.req.addValidatedData("query", orThrow(readQuery(c.req.url, query ?? noQuerySchema)) as object);
@@ -31,6 +34,6 @@ export function validate({ path, query, body }: Route) {
       if (json.given !== undefined) await body.onInvalid?.(c, json.given);
       c.req.addValidatedData("json", orThrow(json) as object);
     }
-    await next();
+    return next();
   });
 }

@@ -29,6 +29,7 @@ const COMMON_PROBLEMS: readonly ProblemSlug[] = [
   "rate-limited",
   "no-token-configured",
   "misconfigured",
+  "unknown-header",
   "malformed-home",
   "unknown-home",
   "unavailable",
