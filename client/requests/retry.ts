@@ -136,6 +136,19 @@ export function sleep(ms: number, signal: AbortSignal | undefined): Promise<void
   });
 }
 
+/** The caller's signal behind each result of `following`. Node 20 would otherwise collect it, and cancel its timeout. */
+const followed = /* @__PURE__ */ new WeakMap<AbortSignal, AbortSignal>();
+
+/**
+ * Returns a signal that aborts with either of the two, and adds no listener to `outer`. A listener would outlast the
+ * call, and in Deno it keeps the process alive until `outer` times out.
+ */
+function following(outer: AbortSignal, own: AbortSignal): AbortSignal {
+  const either = AbortSignal.any([outer, own]);
+  followed.set(either, outer);
+  return either;
+}
+
 /** The longest delay of `setTimeout`. A longer one would end at once. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
@@ -171,10 +184,10 @@ export function withDeadline<T>(
       return !isSettled;
     };
     const unlisten = onAbort(outer, stop);
-    task(controller.signal, restart).then((result) => {
+    task(isStreamed && outer ? following(outer, controller.signal) : controller.signal, restart).then((result) => {
       isSettled = true;
       clearTimeout(timer);
-      if (!isStreamed) unlisten();
+      unlisten();
       resolve(result);
     }, stop);
   });
