@@ -18,6 +18,8 @@ const TOOLS = [
   "cf",
   "hono",
   "nuxt",
+  "deno",
+  "bun",
   "vite",
   "vitest",
   "@cloudflare/vite-plugin",
