@@ -20,7 +20,7 @@ export const allowMethods = (methods: readonly string[]) =>
 export function validate({ path, query, body }: Route) {
   const hasKey = KEY_PARAMETER.test(path);
   return createMiddleware<EdgeEnv>(async (c, next) => {
-    const unknown = unknownHeaderIn(c.req.raw.headers.keys());
+    const unknown = unknownHeaderIn(c.req.raw.headers);
     if (unknown !== undefined) return problemReply(unknown);
     // After a key, `readTarget` refuses an unexpected query, and says how to encode "?".
     if (query !== undefined || !hasKey) {

@@ -8,12 +8,14 @@ import { HEADERS } from "./route-headers.ts";
 const KNOWN: ReadonlySet<string> = new Set(Object.keys(HEADERS).map((name) => name.toLowerCase()));
 const SHOWN_CHARS_MAX = 40;
 
-/** `names`: a request's headers, in lower case. Undefined: all `Halo-*` headers among them are known. */
-export function unknownHeaderIn(names: Iterable<string>): Problem | undefined {
-  for (const name of names) {
-    if (!name.startsWith("halo-") || KNOWN.has(name)) continue;
-    const shown = name.slice(0, SHOWN_CHARS_MAX);
-    return problem("unknown-header", `unknown header "${shown}"; expected one of the Halo-* headers in /openapi.json`);
-  }
-  return undefined;
+/** Returns undefined if all `Halo-*` headers are known. */
+export function unknownHeaderIn(headers: Headers): Problem | undefined {
+  let unknown: string | undefined;
+  // Every request pays for this loop, and in workerd `forEach` takes half the time of an iterator.
+  headers.forEach((_, name) => {
+    if (name.startsWith("halo-") && !KNOWN.has(name)) unknown ??= name;
+  });
+  if (unknown === undefined) return undefined;
+  const shown = unknown.slice(0, SHOWN_CHARS_MAX);
+  return problem("unknown-header", `unknown header "${shown}"; expected one of the Halo-* headers in /openapi.json`);
 }
