@@ -136,7 +136,7 @@ export function sleep(ms: number, signal: AbortSignal | undefined): Promise<void
   });
 }
 
-/** The caller's signal behind each result of `following`. Node 20 would otherwise collect it, and cancel its timeout. */
+/** The caller's signal behind each result of `following`. Node would otherwise collect it, and cancel its timeout. */
 const followed = /* @__PURE__ */ new WeakMap<AbortSignal, AbortSignal>();
 
 /**

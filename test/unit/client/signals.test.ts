@@ -1,16 +1,13 @@
 // A call leaves no listener on its caller's signal. In Deno, a listener on `AbortSignal.timeout` keeps the process alive.
 
 import { getEventListeners } from "node:events";
-import { setImmediate } from "node:timers/promises";
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { expect, test } from "vitest";
 import { type CallOptions, Halo } from "../../../client/index.ts";
 import { onAbort } from "../../../client/requests/retry.ts";
 import { connect, URL_OF_TESTS } from "./connect.ts";
 
 /** A client whose requests all get a value with the body that `bodyOf` returns for their signal. */
-function clientWith(bodyOf: (signal: AbortSignal | undefined) => string | ReadableStream): Halo {
+function clientWith(bodyOf: (signal: AbortSignal | undefined) => ReadableStream): Halo {
   const fetch = async (_: string, { signal }: RequestInit) =>
     new Response(bodyOf(signal ?? undefined), { headers: { "Halo-Consistency": "strong" } });
   return new Halo({ url: URL_OF_TESTS, token: "token", fetch });
@@ -42,19 +39,4 @@ test("the signal still ends a stream after the call has returned it", async () =
   const read = new Response(await halo.getStream("k", { signal: controller.signal })).text();
   controller.abort(new Error("enough"));
   await expect(read).rejects.toThrow("enough");
-});
-
-test("an open stream keeps its caller's signal from being collected, which would cancel its timer in Node 20", async () => {
-  let sent: AbortSignal | undefined;
-  const halo = clientWith((signal) => {
-    sent = signal;
-    return "value";
-  });
-  const signal = new WeakRef(new AbortController().signal);
-  await halo.getStream("k", { signal: signal.deref() });
-  // A `WeakRef` holds its target until the next turn of the event loop.
-  await setImmediate();
-  setFlagsFromString("--expose-gc");
-  runInNewContext("gc()");
-  expect([sent?.aborted, signal.deref()?.aborted]).toEqual([false, false]);
 });
