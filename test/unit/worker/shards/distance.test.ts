@@ -198,6 +198,22 @@ describe("a read with a bound", () => {
     expect(port.asked("read").filter((replica) => replica !== 0).length).toBeLessThanOrEqual(2 * (1 + 3));
   });
 
+  it("tests each follower that has refused with only one of many concurrent reads", async () => {
+    const { client, port, clock } = setUp("enam", ["weur", "enam", "enam"]);
+    const askedFollowers = () => port.asked("read").filter((replica) => replica !== 0).length;
+    for (let read = 0; read < 19; read++) {
+      void client.read(bounded(150));
+      await clock.pass(LEARN_EVERY_MS / 20);
+    }
+    await clock.pass(LEARN_EVERY_MS / 5);
+    const before = askedFollowers();
+    for (let read = 0; read < 8; read++) void client.read({ ...bounded(150), key: `${EVENTUAL.key}${read}` });
+    await clock.pass(500);
+    expect(askedFollowers() - before).toBeGreaterThan(0);
+    // One read for each of the two followers, which may then try the other one too.
+    expect(askedFollowers() - before).toBeLessThanOrEqual(2 * 2);
+  });
+
   it("that followers can serve is served by them", async () => {
     const { client, port, clock } = setUp("enam", ["weur", "enam", "enam"]);
     port.onRead = ({ replica }, { level }) => readOk(from(replica, replica === 0 ? "leader" : "follower"), { level });
