@@ -1,5 +1,6 @@
 // The searches of exhaustive.test.ts. One more step multiplies the time of a search by three to five.
 
+import { withLateQuiescentVote, withLateVote } from "./late-votes.ts";
 import type { Configuration } from "./search.ts";
 
 const THREE = { voters: ["a", "b", "c"], learners: [] };
@@ -54,6 +55,22 @@ export const CONFIGURATIONS: Readonly<Record<string, Configuration>> = {
     delivery: "exchange",
     depth: 4,
     limits: { election: 2, write: 1, crash: 1 },
+  },
+  "the vote for the last leader of a hibernated group is late": {
+    members: THREE,
+    start: "hibernated",
+    prepare: withLateQuiescentVote,
+    delivery: "exchange",
+    depth: 3,
+    limits: { election: 1, request: 1, write: 2, timeout: 1, crash: 1 },
+  },
+  "a vote is late, and the voter with the longest log has refused": {
+    members: THREE,
+    start: "awake",
+    prepare: withLateVote,
+    delivery: "message",
+    depth: 3,
+    limits: { election: 1, write: 1, timeout: 1, crash: 1 },
   },
   "a voter is replaced while the leader changes": {
     members: { voters: ["a", "b", "c"], learners: ["d"] },

@@ -38,6 +38,7 @@ export interface View {
   readonly disk: Disk;
   readonly term: number;
   readonly isLeader: boolean;
+  readonly isCandidate: boolean;
   /** The replica to which it sends clients. Undefined: clients wait here for an election. */
   readonly redirect: string | undefined;
   readonly voters: readonly string[];
@@ -80,6 +81,7 @@ export class CoreAdapter {
       disk: this.#disk,
       term: status.term,
       isLeader: status.role === "leader",
+      isCandidate: status.role === "candidate",
       redirect: status.leader,
       voters: status.membership.voters,
       commitIndex: status.commitIndex,

@@ -16,6 +16,8 @@ export interface Configuration extends Rules {
    * replicas have crashed while awake. `hibernated`: they have left memory while quiescent.
    */
   readonly start: "awake" | "restarted" | "quiescent" | "hibernated";
+  /** Takes the group from `start` to a state that the search could not reach within its depth. */
+  readonly prepare?: (group: Group) => void;
   /** The most steps in a path. */
   readonly depth: number;
   /** The most steps of each kind in a path. Absent: none. */
@@ -68,7 +70,7 @@ function childOf({ group: before, left, path }: Node, { name, uses, run }: Step)
 }
 
 /** The core itself produces the first state, so the search knows nothing about what it stores. */
-function startOf({ members, start }: Configuration): Group {
+export function startOf({ members, start, prepare }: Configuration): Group {
   const group = Group.create(members);
   const ids = group.views.map(({ id }) => id);
   commitWrite(group);
@@ -77,6 +79,7 @@ function startOf({ members, start }: Configuration): Group {
     group.exchange(ids);
   } else runTimers(group, group.nowMs + 2 * DEFAULT_TIMING.quiesceAfterMs);
   if (start === "restarted" || start === "hibernated") for (const id of ids) group.restart(id);
+  prepare?.(group);
   return group;
 }
 
