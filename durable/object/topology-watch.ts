@@ -1,12 +1,14 @@
 // How a replica learns of a newer topology. Edges and other replicas send their epoch with each call. The replica also
 // asks the Directory on its own if it has no leader, or if another member does not know it. If the reply to a request
 // does not depend on the newer topology, the Directory is asked in the background. At most one call to the Directory
-// runs at a time. While the Directory does not answer, the replica keeps serving its old topology. The replica stores a
-// new topology before using it, because it must not fall back to an older one after a restart. Otherwise a removed replica
+// runs at a time. While the Directory does not answer, the replica keeps serving its old topology, until a peer sends it a
+// newer one. The replica stores a new topology before using it, because it must not fall back to an older one after a restart. Otherwise a removed replica
 // would serve its old data to edges with an equally old topology. Platform-free.
 
 import { inTime } from "../../common/time/in-time.ts";
 import type { ReplicaTimers } from "../../common/time/port.ts";
+import { parseReplicaName } from "../../routing/topology/replica-name.ts";
+import { mayTakeFromPeer } from "../../routing/topology/restoration.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
 import { tryWrite } from "../persistence/port/storage-limit.ts";
 import type { Ownership } from "../shard/host/ownership.ts";
@@ -20,7 +22,7 @@ export const SUSPECT_INTERVAL_MS = 10_000;
 /** How long to wait for the Directory. The wait is short, because a request may depend on the answer. */
 export const READ_DEADLINE_MS = 2_000;
 
-/** Minimum time between two messages that tell other replicas of this replica's newer epoch. */
+/** Minimum time between two messages that give other replicas this replica's newer topology. */
 export const TELL_INTERVAL_MS = 1_000;
 
 export interface TopologyWatchOptions {
@@ -74,7 +76,7 @@ export class TopologyWatch {
 
   /**
    * Called with the epoch that another replica has sent. If that replica has the older topology, `tell` sends it the
-   * current epoch. If this replica has the older one, it asks the Directory.
+   * current one. If this replica has the older one, it asks the Directory.
    */
   heardFromPeer(epoch: number, tell: () => void): void {
     if (epoch === this.epoch) return;
@@ -119,6 +121,12 @@ export class TopologyWatch {
     );
     this.#isDirectorySilent = found === "silent";
     if (typeof found === "object") this.take(found);
+  }
+
+  /** Like `take`, for a topology that another replica has sent. `name`: that of this replica. */
+  takeFromPeer(topology: Topology, name: string): void {
+    const replica = parseReplicaName(name);
+    if (replica && mayTakeFromPeer(this.#options.ownership.view.topology, topology, replica)) this.take(topology);
   }
 
   /** Installs the topology if it is newer than the current one, and can be stored. */

@@ -5,6 +5,7 @@
 
 import { isEpochAvailable } from "./incarnation.ts";
 import { quorumSize } from "./quorum.ts";
+import { memberId, type ReplicaIdentity } from "./replica-name.ts";
 import type { Topology } from "./topology.ts";
 import type { ShardView } from "./topology-view.ts";
 
@@ -29,4 +30,16 @@ export function hasAnswered({ replicas }: ShardView, answers: SurveyAnswers): bo
  */
 export function restoredTopology(newest: Topology): Topology {
   return isEpochAvailable(newest.epoch) ? { ...newest, epoch: newest.epoch + SKIPPED_EPOCHS } : newest;
+}
+
+/**
+ * Whether a replica may take this topology from a peer. A listed replica learns of new moves out of its shard only from the
+ * Directory. Race: a Directory without storage has heard from a majority that they lack the plan. If a peer spread the plan
+ * then, the shard would decide a move that the Directory has forgotten.
+ */
+export function mayTakeFromPeer(known: Topology, offered: Topology, replica: ReplicaIdentity): boolean {
+  if (offered.cluster !== known.cluster) return false;
+  const hasNewPlan = offered.moves?.some(({ from, epoch }) => from === replica.shard && epoch > known.epoch);
+  const listed = offered.shards.find(({ shard }) => shard === replica.shard)?.replicas ?? [];
+  return hasNewPlan !== true || !listed.some((one) => memberId(one) === memberId(replica));
 }

@@ -21,7 +21,7 @@ import type { MovesReply } from "../../durable/wire/topology-replies.ts";
 import { type Call, unsupportedIn } from "../../durable/wire/unsupported.ts";
 import { isReadReplica } from "../../routing/topology/read-replicas.ts";
 import { memberId } from "../../routing/topology/replica-name.ts";
-import type { SlotMove } from "../../routing/topology/topology.ts";
+import type { SlotMove, Topology } from "../../routing/topology/topology.ts";
 import { HeldClock } from "../../tools/platform/held-clock.ts";
 import type { MessageKind } from "../support/network.ts";
 import { SMALL_STORAGE } from "../support/small-storage.ts";
@@ -304,12 +304,13 @@ export class Instance implements Caller {
   }
 
   #tellTopology(to: ReplicaHost): void {
-    const { epoch } = this.ownership;
-    const run = (peer: Instance): Promise<void> => peer.topologyChanged(epoch);
+    const { epoch, view } = this.ownership;
+    const run = (peer: Instance): Promise<void> => peer.topologyChanged(epoch, view.topology);
     this.#call(to, { label: `epoch ${epoch}`, kind: "other", isRepeatable: true, run }).catch(() => undefined);
   }
 
-  topologyChanged(epoch: number): Promise<void> {
+  topologyChanged(epoch: number, topology?: Topology): Promise<void> {
+    if (topology !== undefined) this.watch.takeFromPeer(topology, this.host.name);
     return this.watch.heard(epoch).then(() => this.#inNewEvent(() => this.replica.topologyChanged()));
   }
 

@@ -69,14 +69,17 @@ export class GroupWaker {
   }
 
   #wake(): void {
-    const { core, driver } = this.#deps;
+    const { core, driver, options, ports } = this.#deps;
     driver.turn((nowMs) => {
+      const { config, heardMs, leader, quiescent, role, term } = core.status;
+      if (role !== "follower" || leader === undefined) core.wake(nowMs);
       // A follower that hears nothing cannot know whether its leader has died, so it suspects the leader. A leader that
       // was only silent answers the request for a vote.
-      if (core.status.role === "follower" && core.status.leader !== undefined) {
-        if (core.status.quiescent || nowMs - core.status.heardMs >= core.status.config.electionMinMs)
-          core.suspect(core.status.term, nowMs);
-      } else core.wake(nowMs);
+      else if (quiescent || nowMs - heardMs >= config.electionMinMs) {
+        // Race: a replaced leader cannot reach the Directory. It is quiescent, so no append shows this replica its old epoch.
+        if (!ports.ownership.listed(options.shard).members.includes(leader)) ports.tellTopology?.(leader);
+        core.suspect(term, nowMs);
+      }
       core.tick(nowMs);
     });
   }
