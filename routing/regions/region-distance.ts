@@ -23,21 +23,6 @@ const CENTRES: Readonly<Record<Region, Coordinates>> = {
   me: { latitude: 25.2, longitude: 55.3 }, // Dubai
 };
 
-/**
- * Further cities in which a region's objects run. The two regions of Europe are too close for one city each: Frankfurt
- * and Milan are nearer to the centre of `weur`, but belong to `eeur`.
- */
-const OTHER_CITIES: Readonly<Partial<Record<Region, readonly Coordinates[]>>> = {
-  weur: [
-    { latitude: 52.4, longitude: 4.9 }, // Amsterdam
-    { latitude: 43.3, longitude: 5.4 }, // Marseille
-  ],
-  eeur: [
-    { latitude: 50.1, longitude: 8.7 }, // Frankfurt
-    { latitude: 45.5, longitude: 9.2 }, // Milan
-  ],
-};
-
 const EARTH_RADIUS_KM = 6_371;
 /**
  * Milliseconds per kilometre, for the way there and back. Light in fibre covers 200 km in a millisecond, and cables are
@@ -93,23 +78,6 @@ export interface Geolocation {
 export function locationOf(region: Region): Geolocation {
   const { latitude, longitude } = CENTRES[region];
   return { latitude: String(latitude), longitude: String(longitude) };
-}
-
-/**
- * The region in `among` that is nearest to a visitor. The order of `among` does not matter. Undefined if `among` is
- * empty, or the visitor has no coordinates, as on a developer's machine.
- */
-export function regionNear(visitor: Geolocation, among: readonly Region[] = REGIONS): Region | undefined {
-  const latitude = Number.parseFloat(visitor.latitude ?? "");
-  const longitude = Number.parseFloat(visitor.longitude ?? "");
-  if (!Number.isFinite(latitude) || !Number.isFinite(longitude)) return undefined;
-  const kmTo = (region: Region) =>
-    Math.min(
-      ...[CENTRES[region], ...(OTHER_CITIES[region] ?? [])].map((to) => distanceKm({ latitude, longitude }, to)),
-    );
-  const candidates = REGIONS.filter((region) => among.includes(region));
-  const distancesKm = candidates.map(kmTo);
-  return candidates[distancesKm.indexOf(Math.min(...distancesKm))];
 }
 
 /** The one of `regions` that is nearest to a location, whatever their order. Undefined: it has no coordinates. */
