@@ -27,6 +27,8 @@ const LAST_LINES = 40;
 interface Figures {
   readonly runs: number;
   readonly failures: number;
+  /** Each failing seed with its checkers, for the verdict of the search workflow. */
+  readonly violations: readonly { readonly seed: number; readonly checker: string }[];
   /** Rows of the coverage table that a full search has left at zero. */
   readonly uncovered: readonly string[];
   /** Of replica groups: a simulation with two shards counts twice. */
@@ -119,13 +121,18 @@ async function searchSeeds(runs: number, jobs: number, firstSeed: number): Promi
       : [];
   if (uncovered.length > 0) console.log(`FAILED: no run has covered: ${uncovered.join("; ")}`);
   return {
-    runs,
+    runs: reports.length,
     uncovered,
     failures: failed.length,
+    violations: failed.flatMap(({ seed, violations }) => checkersOf(seed, violations)),
     simulated_seconds: simulatedSeconds,
     wall_seconds: wallSeconds,
     trace_hash: combinedHash(reports.map(({ traceHash }) => traceHash)),
   };
+}
+
+function checkersOf(seed: number, violations: SeedReport["violations"]): Figures["violations"] {
+  return [...new Set(violations.map(({ checker }) => checker))].map((checker) => ({ seed, checker }));
 }
 
 /** Group-seconds per second of processor time. */
@@ -157,6 +164,7 @@ async function replay(seed: number): Promise<Figures> {
     runs: 1,
     uncovered: [],
     failures: result.violations.length > 0 ? 1 : 0,
+    violations: checkersOf(seed, result.violations),
     simulated_seconds: result.groupMs / 1_000,
     wall_seconds: (performance.now() - startMs) / 1_000,
     trace_hash: result.traceHash,

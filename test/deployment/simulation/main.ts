@@ -89,6 +89,7 @@ function resultsOf(reports: readonly RunReport[], reached: ReadonlySet<string>) 
     runs: reports.length,
     failures: failed.length,
     failed_seeds: failed,
+    violations: reports.flatMap(({ seed, failures }) => failures.map(({ checker, rule }) => ({ seed, checker, rule }))),
     unreached_files: productFiles().filter((file) => !reached.has(file)),
     unreached_events: EVENT_NAMES.filter((event) => counts[`event ${event}`] === undefined),
     unreached_faults: FAULT_KINDS.filter((kind) => counts[`fault ${kind}`] === undefined),

@@ -17,7 +17,7 @@ import type { FaultKind } from "./faults/kinds.ts";
 import { Storm } from "./faults/storm.ts";
 import { AFTERMATH_MS } from "./health.ts";
 import { INTERLUDES, touchShards } from "./interludes.ts";
-import type { Violation } from "./violation.ts";
+import type { Checker, Violation } from "./violation.ts";
 import { WORKLOADS } from "./workloads/list.ts";
 import type { Workload } from "./workloads/workload.ts";
 import { World } from "./world.ts";
@@ -39,13 +39,21 @@ export interface RunOptions {
   readonly onLine?: ((line: string) => void) | undefined;
 }
 
+interface Failure {
+  readonly checker: Checker;
+  readonly rule: string;
+  /** The checker and the rule together. */
+  readonly kind: string;
+  readonly text: string;
+}
+
 export interface RunReport {
   readonly seed: number;
   /** What the seed has drawn. */
   readonly description: string;
   readonly traceHash: string;
   /** The first violation of each kind, with its timeline. */
-  readonly failures: readonly { readonly kind: string; readonly text: string }[];
+  readonly failures: readonly Failure[];
   /** Faults, log events and the results of calls. */
   readonly counts: Readonly<Record<string, number>>;
 }
@@ -172,7 +180,7 @@ function reportOf(world: World): Omit<RunReport, "seed" | "description"> {
   const failures = [...byKind].map(([kind, all]) => {
     const first = all[0] as Violation;
     const title = `${kind}, at ${timeline.format(first.atMs)} s (${all.length} in all): ${first.message}`;
-    return { kind, text: [title, ...timeline.excerpt(first)].join("\n") };
+    return { checker: first.checker, rule: first.kind, kind, text: [title, ...timeline.excerpt(first)].join("\n") };
   });
   return { traceHash: timeline.hash, failures, counts };
 }
