@@ -13,9 +13,17 @@ export interface Bound {
   readonly stoppedBy?: string | undefined;
 }
 
+export interface MeasuredLimits extends Pick<Profile, "callDepthMax" | "openCallsMax"> {
+  /** Like `openCallsMax`, but with a Durable Object as the caller. */
+  readonly objectOpenCallsMax: number | null;
+  /** Absent: the experiment was inconclusive. */
+  readonly isClockHeldBack?: boolean;
+}
+
 export const PROBE_TITLES = {
   callDepth: "call depth",
-  openCalls: "open calls",
+  openCalls: "open calls of a Worker",
+  objectOpenCalls: "open calls of an object",
   clock: "clock",
   bindingCalls: "binding calls in a request",
   objectDataCentre: "an object's data centre",
@@ -53,16 +61,13 @@ function seenFromCaller(bound: Bound, isProxied: boolean): Bound {
 }
 
 export function limitFindings(
-  { callDepthMax, openCallsMax, isClockHeldBack }: Partial<Profile>,
+  { callDepthMax, openCallsMax, objectOpenCallsMax, isClockHeldBack }: MeasuredLimits,
   isProxied: boolean,
 ): Finding[] {
   const assumedDepth = PLATFORM.callDepthMax.paid ?? 0;
   const depth = callDepthMax
     ? seenFromCaller({ value: callDepthMax }, isProxied)
     : { value: PROBE_CHAIN_MAX + 1, stoppedBy: "the probe makes no longer chain" };
-  const open = openCallsMax
-    ? { value: openCallsMax }
-    : { value: PROBE_OPEN_CALLS, stoppedBy: "the probe opens no more calls" };
   const depthVerdict = verdictOf(depth, assumedDepth);
   const clock = isClockHeldBack ? (["holds", "held back"] as const) : (["differs", "not held back"] as const);
   const [verdict, measured] = isClockHeldBack === undefined ? (["inconclusive", "unknown"] as const) : clock;
@@ -75,16 +80,32 @@ export function limitFindings(
       ...depth,
       consequence: depthVerdict === "differs" ? "Calls between replicas may fail with a depth error." : undefined,
     },
-    {
-      name: "openCalls",
-      verdict: verdictOf(open, PROBE_OPEN_CALLS),
-      assumed: "no limit",
-      measured: textOf(open),
-      ...open,
-      consequence: openCallsMax ? "Further calls wait, so requests that need many shards take longer." : undefined,
-    },
+    openCallsFinding("openCalls", openCallsMax, "Further calls wait, so requests that need many shards take longer."),
+    openCallsFinding(
+      "objectOpenCalls",
+      objectOpenCallsMax,
+      "Further calls wait, so lost calls between replicas can stop a shard's writes until they end. " +
+        'See docs/reference/edge-cases.md, "Slow recovery after lost calls".',
+    ),
     { name: "clock", verdict, assumed: "held back by a late timer", measured },
   ];
+}
+
+/** `max` is null if no call had to wait, and 0 if no call was made, which says nothing about the limit. */
+function openCallsFinding(name: "openCalls" | "objectOpenCalls", max: number | null, consequence: string): Finding {
+  const bound: Bound =
+    max === null
+      ? { value: PROBE_OPEN_CALLS, stoppedBy: "the probe opens no more calls" }
+      : { value: max, ...(max === 0 && { stoppedBy: "the probe could open no call" }) };
+  const verdict = verdictOf(bound, PROBE_OPEN_CALLS);
+  return {
+    name,
+    verdict,
+    assumed: "no limit",
+    measured: textOf(bound),
+    ...bound,
+    consequence: verdict === "differs" ? consequence : undefined,
+  };
 }
 
 export function bindingCallsFinding(found: Bound, isProxied: boolean): Finding {

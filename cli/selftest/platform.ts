@@ -13,7 +13,7 @@ import {
   type WorkerPlace,
 } from "../../worker/admin/probe-schemas.ts";
 import type { Admin } from "../admin.ts";
-import type { Bound } from "./assumptions.ts";
+import type { Bound, MeasuredLimits } from "./assumptions.ts";
 import { findBindingCalls } from "./binding-calls.ts";
 import { type Connection, mapLimited } from "./connection.ts";
 import {
@@ -104,15 +104,17 @@ export class PlatformMeter {
   }
 
   /** Settles what Cloudflare's documentation leaves open. A figure is absent if the experiment was inconclusive. */
-  async limits(): Promise<Partial<Pick<Profile, "callDepthMax" | "openCallsMax" | "isClockHeldBack">>> {
+  async limits(): Promise<MeasuredLimits> {
     const isAllowed = async (calls: number) => (await this.#run({ kind: "chain", calls })).length > 0;
     const calls = await largestPassing(PROBE_CHAIN_MAX, isAllowed);
     const openCallsMax = openCallsMaxOf(await this.#repeat(ATTEMPTS, { kind: "open_calls" }));
+    const objectOpenCallsMax = openCallsMaxOf(await this.#repeat(ATTEMPTS, { kind: "object_open_calls" }));
     const isClockHeldBack = isClockHeldBackIn(await this.#repeat(ATTEMPTS, { kind: "clock" }));
     return {
       // The Worker's own invocation has depth 1.
       callDepthMax: calls === PROBE_CHAIN_MAX ? null : calls + 1,
       openCallsMax,
+      objectOpenCallsMax,
       ...(isClockHeldBack === undefined ? {} : { isClockHeldBack }),
     };
   }

@@ -11,7 +11,7 @@ import type { ObservedColo } from "./observed-colo.ts";
 const PROBE_KEY = "probe";
 
 export async function answerProbe(
-  { locates, writes, waitMs, spins = 0, path: [next, ...path] = [] }: ProbeRequest,
+  { locates, writes, waitMs, spins = 0, opens, path: [next, ...path] = [] }: ProbeRequest,
   env: HaloEnv,
   storage: DurableObjectStorage,
   timers: ReplicaTimers,
@@ -29,8 +29,13 @@ export async function answerProbe(
     await timer;
   }
   if (next) await sendProbe(env, next, { path });
+  const opened =
+    opens &&
+    (await Promise.all(
+      Array.from({ length: opens.calls }, () => sendProbe(env, opens.target, { waitMs: opens.waitMs })),
+    ));
   const endedMs = timers.now();
   const finding = colo.find();
   if (locates) await finding;
-  return { startedMs, endedMs, colo: colo.known, ...(locates && { isolate: isolateId() }) };
+  return { startedMs, endedMs, colo: colo.known, ...(locates && { isolate: isolateId() }), ...(opened && { opened }) };
 }

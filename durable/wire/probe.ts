@@ -23,6 +23,8 @@ export interface ProbeRequest {
   readonly spins?: number;
   /** Calls the first of these objects, which calls the second, and so on. */
   readonly path?: readonly ProbeTarget[];
+  /** Opens this many calls to `target` together. Each waits there for `waitMs`. */
+  readonly opens?: { readonly target: ProbeTarget; readonly calls: number; readonly waitMs: number };
 }
 
 /** The times are milliseconds since the Unix epoch, on the object's clock. */
@@ -33,4 +35,6 @@ export interface ProbeReply {
   readonly colo?: string | undefined;
   /** Random id of the object's isolate. Present if the request has `locates`. */
   readonly isolate?: string | undefined;
+  /** The replies to the calls of `opens`. Absent: the object has opened none. */
+  readonly opened?: readonly ProbeReply[] | undefined;
 }

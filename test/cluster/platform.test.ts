@@ -3,12 +3,14 @@
 
 import { readFile } from "node:fs/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { openCallsMaxOf } from "../../cli/selftest/estimates.ts";
 import { text } from "../../client/index.ts";
 import { buildWorker } from "../../tools/local/build.ts";
 import { injectFault, PLATFORM_MAIN } from "../../tools/local/platform.ts";
 import { answeringReplicas, untilAllAnswer } from "../../tools/local/status.ts";
 import { profileNamed } from "../../tools/platform/profiles.ts";
 import type { Latency } from "../../verification/platform-figures.ts";
+import { experimentReplySchema, PROBE_OPEN_CALLS } from "../../worker/admin/probe-schemas.ts";
 import { TIMEOUT_MS } from "../support/real-time.ts";
 import type { TemporaryCluster } from "../support/temporary-cluster.ts";
 import { apiOf, clientOf, startCluster } from "./support/cluster.ts";
@@ -47,6 +49,16 @@ describe("the imposed figures", () => {
 
   test("calls beyond the limit of open calls wait", async () => {
     expect(await timed(() => apiOf(cluster).call("GET", "/v1/status"))).toBeGreaterThan(300);
+  });
+
+  test("the probe finds the limit on an object's open calls", async () => {
+    const response = await fetch(`${cluster.url}/admin/v1/probe`, {
+      method: "POST",
+      headers: { Authorization: `Bearer ${cluster.token}`, "Content-Type": "application/json" },
+      body: JSON.stringify({ kind: "object_open_calls" }),
+    });
+    const { calls } = experimentReplySchema.parse(await response.json());
+    expect([calls.length, openCallsMaxOf([calls])]).toEqual([PROBE_OPEN_CALLS, 1]);
   });
 
   test("an object learns the data centre that was drawn for it", async () => {

@@ -4,6 +4,7 @@
 import { describe, expect, test } from "vitest";
 import {
   bindingCallsFinding,
+  limitFindings,
   objectDataCentreFinding,
   saturationFinding,
   workerDataCentreFinding,
@@ -12,8 +13,10 @@ import { Connection } from "../../cli/selftest/connection.ts";
 import { LIMIT_PROBE_CALLS_MAX, PlatformMeter } from "../../cli/selftest/platform.ts";
 import { findSaturation, SATURATION_LIMITS } from "../../cli/selftest/saturation.ts";
 import type { Fetch } from "../../client/wire/transport.ts";
+import type { ProbeRequest } from "../../durable/wire/probe.ts";
 import { OpenCalls } from "../../tools/platform/call-limits.ts";
-import { PROBE_LOAD_CALLS_MAX } from "../../worker/admin/probe-schemas.ts";
+import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
+import { PROBE_LOAD_CALLS_MAX, PROBE_TIMER_MS } from "../../worker/admin/probe-schemas.ts";
 import { IS_FULL_EFFORT } from "../support/effort.ts";
 import { CallQueue } from "../support/platform/capacity.ts";
 import { runCli } from "../support/platform/cli.ts";
@@ -82,6 +85,50 @@ describe("binding calls", () => {
     withCluster({}, async (cluster) => {
       limit(cluster, 0);
       await expect(meterOf(cluster).bindingCalls()).rejects.toThrow("exports it");
+    }));
+});
+
+describe("open calls", () => {
+  /** The half second for which the probe keeps a call open, and its round trip. */
+  const CALL_MS = 512;
+
+  async function findings(cluster: Cluster) {
+    const found = limitFindings(await meterOf(cluster).limits(), false);
+    return found.filter(({ name }) => name === "openCalls" || name === "objectOpenCalls");
+  }
+
+  test.each([
+    { ofWorker: null, ofObject: null, expected: ["at least 10", "holds", "at least 10", "holds"] },
+    { ofWorker: null, ofObject: 6, expected: ["at least 10", "holds", "6", "differs"] },
+    { ofWorker: 6, ofObject: null, expected: ["6", "differs", "at least 10", "holds"] },
+    { ofWorker: 4, ofObject: 1, expected: ["4", "differs", "1", "differs"] },
+  ])("a Worker's limit of $ofWorker and an object's of $ofObject are told apart", ({ ofWorker, ofObject, expected }) =>
+    withCluster({}, async (cluster) => {
+      const limits = { worker: new OpenCalls(ofWorker), object: new OpenCalls(ofObject) };
+      cluster.deployment.onCall = ({ from, args }) => {
+        if (((args[0] as ProbeRequest).waitMs ?? 0) <= PROBE_TIMER_MS) return undefined;
+        const limit = from.includes(":probe:") ? limits.object : limits.worker;
+        return new Promise<void>((admit) =>
+          limit.run(() => {
+            admit();
+            return cluster.time.pass(CALL_MS);
+          }),
+        );
+      };
+      const found = await findings(cluster);
+      expect(found.flatMap(({ measured, verdict }) => [measured, verdict])).toEqual(expected);
+      expect(found[1]?.consequence?.includes("lost calls") ?? false).toBe(ofObject !== null);
+      for (const { name, rowsWritten } of cluster.deployment.objects.values()) {
+        expect([name.includes(":probe:"), rowsWritten]).toEqual([true, 0]);
+      }
+    }),
+  );
+
+  test("an object whose calls are refused for their depth gives no verdict", () =>
+    withCluster({}, async (cluster) => {
+      cluster.deployment.onCall = ({ from }) =>
+        from.includes(":probe:") && Promise.reject(new Error(PLATFORM_ERRORS.callDepth));
+      expect(await findings(cluster)).toMatchObject([{ verdict: "holds" }, { verdict: "inconclusive" }]);
     }));
 });
 

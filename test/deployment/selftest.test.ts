@@ -56,6 +56,10 @@ test("a healthy cluster passes within the stated limits, and the figures are tho
       value: 1_000,
       stoppedBy: "the probe makes no more calls",
     });
+    expect(report.probes.slice(1, 3)).toMatchObject([
+      { name: "openCalls", measured: "at least 10" },
+      { name: "objectOpenCalls", measured: "at least 10" },
+    ]);
     expect(report.probes.map(({ name }) => name)).not.toContain("saturation");
     expect(report.roundTrips.map(({ ms }) => ms)).toEqual(Array(6).fill(12));
     expect(report.latency.warm.eventual?.workerMs).toBe(12);
@@ -135,6 +139,7 @@ test("the probe refuses unbounded work and unknown replicas", () =>
   withCluster({}, async ({ deployment, operator }) => {
     const probe = (body: object) => operator.send("POST", "/admin/v1/probe", JSON.stringify(body));
     await expect(probe({ kind: "chain", calls: 65 })).rejects.toThrow("malformed-body");
+    await expect(probe({ kind: "object_open_calls", calls: 11 })).rejects.toThrow("malformed-body");
     await expect(probe({ kind: "write", samples: 26 })).rejects.toThrow("malformed-body");
     await expect(probe({ kind: "start", objects: ["halo:halo:s0:r0:g0"] })).rejects.toThrow("malformed-body");
     const unknown = { kind: "round_trip", from: "halo:halo:s9:r0:g0", to: "a", samples: 1 };

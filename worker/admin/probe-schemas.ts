@@ -9,7 +9,7 @@ export const PROBE_STARTS_MAX = 6;
 export const PROBE_SAMPLES_MAX = 25;
 /** The longest chain of calls. */
 export const PROBE_CHAIN_MAX = 64;
-/** The number of calls that `open_calls` opens together. */
+/** The number of calls that `open_calls` and `object_open_calls` open together. */
 export const PROBE_OPEN_CALLS = 10;
 /** The delay of the timer that `clock` sets. */
 export const PROBE_TIMER_MS = 1;
@@ -54,6 +54,11 @@ export const experimentSchema = named("Experiment", () =>
     z
       .strictObject({ kind: z.literal("open_calls") })
       .check(z.describe("Opens ten calls to a scratch object together. Each lasts half a second.")),
+    z
+      .strictObject({ kind: z.literal("object_open_calls") })
+      .check(
+        z.describe("Makes a second scratch object open the calls of `open_calls`. Each `tookMs` covers them all."),
+      ),
     z
       .strictObject({ kind: z.literal("clock") })
       .check(z.describe("Makes a scratch object wait for a punctual timer of 1 ms, and then for a late one.")),
@@ -114,9 +119,7 @@ export type LoadResult = z.infer<typeof loadResultSchema>;
 
 export const experimentReplySchema = named("ExperimentReply", () =>
   z.object({
-    calls: z
-      .array(timedCallSchema)
-      .check(z.describe("The edge's timed calls. Empty if the platform refused their depth.")),
+    calls: z.array(timedCallSchema).check(z.describe("The timed calls. Empty if the platform refused their depth.")),
     worker: z.optional(workerPlaceSchema).check(z.describe("Present for `locate`.")),
     bindingCalls: z.optional(bindingCallsSchema).check(z.describe("Present for `binding_calls`.")),
     load: z.optional(loadResultSchema).check(z.describe("Present for `load`.")),
