@@ -40,19 +40,23 @@ export type MembershipStep =
   /** The plan has to wait until a member has caught up or answers again. */
   | { readonly kind: "wait" };
 
-/** The next step towards the listed members. Undefined if the group has exactly these members. */
+/**
+ * The next step towards the listed members. Undefined if the group has exactly these members. `mayTransfer`: false if the
+ * leader should go on as if it had no successor.
+ */
 export function nextMembershipStep(
   self: string,
   listed: readonly string[],
   membership: Membership,
   healthOf: (id: string) => MemberHealth,
+  mayTransfer = true,
 ): MembershipStep | undefined {
   const { voters, learners } = membership;
   if (isMembershipOf(listed, membership)) return undefined;
   const strayLearner = learners.find((id) => !listed.includes(id));
   if (strayLearner !== undefined) return change("remove", strayLearner);
   const isAble = (id: string) => healthOf(id).isLive && healthOf(id).isCaughtUp;
-  if (!listed.includes(self)) {
+  if (mayTransfer && !listed.includes(self)) {
     const successor = listed.find((id) => voters.includes(id) && isAble(id));
     if (successor !== undefined) return { kind: "transfer", to: successor };
   }

@@ -1,6 +1,7 @@
 // A shard with a working majority gets a leader that clients call, whatever is wrong with its other replicas.
 
 import { describe, expect, test } from "vitest";
+import { DEFAULT_TIMING } from "../../common/time/replica-timing.ts";
 import { firstEpochOf } from "../../routing/topology/incarnation.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
 import { sweep } from "../support/effort.ts";
@@ -14,7 +15,16 @@ const RECOVERY_MS = 5_000;
 
 const voter = (replica: number) => `halo:halo:s0:r${replica}:g1`;
 
-/** Writes from a new isolate, which has the newest topology. Returns the time until a write has succeeded. */
+/** Keeps edges from calling the replaced leader, as those with the newest topology never do. */
+function hideLeader({ deployment }: Cluster): void {
+  const { onCall } = deployment;
+  deployment.onCall = (call) => {
+    if (call.from === "edge" && call.to === voter(0)) throw new Error("Network connection lost.");
+    return onCall(call);
+  };
+}
+
+/** Returns the time until a write of a new isolate has succeeded. */
 async function timeToWrite({ deployment, time }: Cluster): Promise<number> {
   const [halo, startMs] = [deployment.client({}, undefined, 1), time.nowMs];
   const write = () => halo.set("key", 1).catch(() => undefined);
@@ -51,6 +61,7 @@ describe("a replaced leader that cannot reach the Directory", () => {
       if (state === "awake") await Promise.all(Array.from({ length: 20 }, (_, at) => halo.set("key", at)));
       else await time.pass(7_000);
       await operator.publish(REPLACEMENT);
+      hideLeader(cluster);
       expect(await timeToWrite(cluster)).toBeLessThan(RECOVERY_MS);
       await time.pass(1_000);
       const roles = await Promise.all([1, 2].map(async (replica) => (await operator.status(voter(replica))).role));
@@ -134,9 +145,44 @@ test.for(
     await start(cluster);
     for (const replica of mute) cluster.operator.object(voter(replica)).fault = { outgoing };
     await cluster.operator.publish(REPLACEMENT);
-    expect(await timeToWrite(cluster)).toBeLessThan(RECOVERY_MS);
+    hideLeader(cluster);
+    // Each failed attempt costs about one election.
+    expect(await timeToWrite(cluster)).toBeLessThan(1_000 + 1_500 * mute.length);
   }),
 );
+
+test("a replaced leader gives each successor the time of one election, and then tries the next", () =>
+  withCluster({ ...SETTINGS, HALO_REPLICAS: "5" }, async (cluster) => {
+    const { deployment, operator, time } = cluster;
+    await start(cluster);
+    const firstMs = new Map<string, number>();
+    deployment.onCall = ({ to, args: [, message] }) => {
+      if (Object(message).kind !== "timeout_now") return;
+      if (!firstMs.has(to)) firstMs.set(to, time.nowMs);
+      if ([...firstMs.keys()].indexOf(to) < 2) throw new Error("Network connection lost.");
+    };
+    await operator.publish(REPLACEMENT);
+    await time.pass(RECOVERY_MS);
+    expect(firstMs.size).toBe(3);
+    const [first = 0, , third = 0] = firstMs.values();
+    expect(Math.round((third - first) / DEFAULT_TIMING.electionMaxMs)).toBe(2);
+  }));
+
+test("a replaced leader promotes new replicas if its only successor cannot make calls", () =>
+  withCluster(SETTINGS, async (cluster) => {
+    const { deployment, operator, time } = cluster;
+    await start(cluster);
+    // The leader learns of both replacements at once.
+    deployment.onCall = ({ from, to }) => {
+      if (from.includes(":s0:") && to.endsWith(":directory")) throw new Error("Network connection lost.");
+    };
+    for (const replica of [2, 0]) await operator.publish({ ...REPLACEMENT, replica });
+    operator.object(voter(1)).fault = { outgoing: "fail" };
+    deployment.onCall = () => undefined;
+    await time.until(operator.object(voter(0)).call("topologyChanged", [voter(0), (await operator.published()).epoch]));
+    hideLeader(cluster);
+    expect(await timeToWrite(cluster)).toBeLessThan(RECOVERY_MS);
+  }));
 
 test.for(sweep([50, 10, 20, 30, 70]))(
   "a leader is elected while the longest log cannot make calls, and a follower is %i times slower",

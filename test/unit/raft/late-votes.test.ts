@@ -96,8 +96,8 @@ describe("after an election", () => {
   const storedStates = (node: Node) => node.journal.filter((line) => line === "persist state").length;
 
   /** `b` wins term 1 against `a`, for which `e` has voted. Then all replicas but the winner hibernate. */
-  function afterSplitVote(): CoreGroup {
-    const group = new CoreGroup(FIVE, [], NEAR);
+  function afterSplitVote(limits = NEAR): CoreGroup {
+    const group = new CoreGroup(FIVE, [], limits);
     for (const id of ["a", "b"]) group.node(id).step({ v: 1, kind: "timeout_now", from: "c", to: id, term: 0 });
     group.deliver(({ from, to }) => from !== "a" || to !== "e");
     group.deliver(({ from }) => from === "a");
@@ -113,8 +113,8 @@ describe("after an election", () => {
     expect(known).toEqual([0, 1].map(() => ({ vote: "a", leader: "b" })));
   });
 
-  test("the loser does not depose the winner when it needs a leader", () => {
-    const group = afterSplitVote();
+  test.for([12, 100])("the loser does not depose the winner when it needs a leader, %i ms away", (roundTripMsMax) => {
+    const group = afterSplitVote({ ...NEAR, roundTripMsMax });
     group.node("a").act((core, nowMs) => core.wake(nowMs));
     group.pass(T.electionMaxMs);
     expect(group.node("b").view).toMatchObject({ role: "leader", term: 1 });
