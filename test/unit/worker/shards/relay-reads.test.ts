@@ -176,6 +176,21 @@ describe("the calls for one key and level", () => {
     await clock.pass(CALL_INTERVAL_MS);
     expect([relay.has(id), clock.pending]).toEqual([false, 0]);
   });
+
+  it.each(["the hanging call", "the call in its spare lane", "its deadline"])(
+    "stop in both lanes of a caller once %s has ended its wait",
+    async (ending) => {
+      const { read, clock, calls } = createRelay();
+      const asked = read();
+      await clock.pass(ending === "its deadline" ? times.deadlineMs : HANG_MS);
+      const open = calls.splice(0);
+      expect(open).toHaveLength(2);
+      for (const call of ending === "the hanging call" ? open : open.toReversed()) call.end(found(1));
+      await clock.pass(CALL_INTERVAL_MS);
+      expect(outcomes(asked)).toEqual([ending === "its deadline" ? TIMED_OUT : found(1)]);
+      expect([calls, clock.pending]).toEqual([[], 0]);
+    },
+  );
 });
 
 describe("the deadline of a request", () => {
