@@ -6,6 +6,7 @@ import {
   FillLeases,
 } from "../../../durable/shard/mechanisms/fill-leases.ts";
 import type { KeyMutation, Mutation, Outcome } from "../../../durable/store/command.ts";
+import type { OperationMutation } from "../../../durable/store/commands/registry.ts";
 import { collidingKeys } from "../../support/colliding-keys.ts";
 import {
   append,
@@ -40,6 +41,12 @@ function apply(mutation: Mutation): Outcome {
   const outcome = shard.do(mutation);
   rights.applied();
   return outcome;
+}
+
+/** Applies the mutations as one log entry. */
+function applyTogether(...mutations: Mutation[]): void {
+  shard.apply(START_MS, ...mutations);
+  rights.applied();
 }
 
 function grant(key: string, more: Partial<FillLease> = {}): FillLease | undefined {
@@ -124,31 +131,97 @@ describe("a loaded value", () => {
   });
 });
 
+const ATTEMPT = { id: "attempt", slot: SLOT + 1, since: 0 };
+const OTHER_KEY = put("b", "1");
+
+type Branch = "onSuccess" | "onFailure";
+
+/** A transaction that takes this branch in this shard. */
+function taking(branch: Branch, ...operations: OperationMutation[]) {
+  const compare = branch === "onFailure" ? [{ slot: SLOT, key: "absent", ifMatch: [99] }] : [];
+  return transaction({ compare, [branch]: operations });
+}
+
+/** Commits a branch in the shard that coordinates a transaction across shards. */
+function coordinate(branch: Branch, operation: OperationMutation): void {
+  const votes = { holds: branch === "onSuccess", onSuccess: [], onFailure: [], participants: [] };
+  const attempt = { ...ATTEMPT, slot: SLOT };
+  apply({ kind: "decide", attempt, transaction: transaction({ [branch]: [OTHER_KEY, operation] }), votes });
+}
+
+/** Prepares a branch in a participant of a transaction across shards, and ends the transaction as `decision` says. */
+function participate(branch: Branch, operation: OperationMutation, decision: Branch | "abort" = branch): void {
+  const part = transaction({ [branch]: [OTHER_KEY, operation] });
+  const vote = apply({ kind: "prepare", attempt: ATTEMPT, hasElse: true, transaction: part });
+  if (vote.kind !== "vote" || vote.stamp === undefined) throw new Error(`expected a vote, got ${vote.kind}`);
+  const commit = decision === "abort" ? undefined : { stamp: vote.stamp, succeeded: decision === "onSuccess" };
+  apply({ kind: "finish", id: ATTEMPT.id, slot: SLOT, commit });
+}
+
+/** The ways in which any mutation reaches the store. */
+const LOG_ROUTES: [string, (change: Mutation) => unknown][] = [
+  ["alone", apply],
+  ["behind another key in one log entry", (change) => applyTogether(OTHER_KEY, change)],
+  ["before another key in one log entry", (change) => applyTogether(change, OTHER_KEY)],
+  [
+    "behind another leased key in one log entry",
+    (change) => {
+      tokenOf(OTHER_KEY.key);
+      applyTogether(OTHER_KEY, change);
+    },
+  ],
+];
+
+/** The ways in which an operation reaches the store. */
+const ROUTES: [string, (change: OperationMutation) => unknown][] = [
+  ...LOG_ROUTES,
+  ...(["onSuccess", "onFailure"] as const).flatMap((branch): typeof ROUTES => [
+    [`in ${branch} of a transaction in one shard`, (change) => apply(taking(branch, OTHER_KEY, change))],
+    [`in ${branch} of a transaction across shards, as coordinator`, (change) => coordinate(branch, change)],
+    [`in ${branch} of a transaction across shards, as participant`, (change) => participate(branch, change)],
+  ]),
+];
+
+/** The ways in which an operation is in the log, but takes no effect. */
+const DEAD_ENDS: typeof ROUTES = [
+  ["whose condition fails", (change) => apply({ ...change, ifMatch: [99] })],
+  ["in a transaction that fails", (change) => apply(taking("onSuccess", change, remove("b", { ifMatch: [99] })))],
+  ["in the branch that a transaction does not take", (change) => apply(transaction({ onFailure: [change] }))],
+  ["in the branch that a participant does not take", (change) => participate("onSuccess", change, "onFailure")],
+  ["in a transaction across shards that is aborted", (change) => participate("onSuccess", change, "abort")],
+];
+
+/** The type requires a row for each new operation. */
+const KEY_CHANGES = Object.values({
+  put: ["a put", put("a", "2")],
+  delete: ["a delete", remove("a")],
+  touch: ["a soft purge of the key", touch("a", { softens: true })],
+  increment: ["an increment", increment("a", "1")],
+  append: ["an append", append("a", "2")],
+} satisfies Record<OperationMutation["kind"], [string, OperationMutation]>);
+
+const PURGES = [false, true].flatMap((isSoft) =>
+  Object.entries({ "the old tag": tag("old"), "a prefix": prefix("a"), "the namespace": prefix("") }).map(
+    ([name, scope]): [string, Mutation] => [`a ${isSoft ? "soft" : "hard"} purge of ${name}`, purge(scope, isSoft)],
+  ),
+);
+
+/** Combines each change with each route. A row has their names, and a function that applies the change. */
+function byEach<M>(changes: readonly [string, M][], routes: readonly [string, (change: M) => unknown][]) {
+  return changes.flatMap(([what, change]) =>
+    routes.map(([route, send]): [string, () => unknown] => [`${what} ${route}`, () => send(change)]),
+  );
+}
+
 describe.each<[string, (fillToken: number) => KeyMutation]>([
   ["stored", (fillToken) => put("a", "loaded", { fillToken })],
   ["deleted", (fillToken) => remove("a", { fillToken })],
 ])("a load that ends as %s", (done, ending) => {
   const COLLISIONS = collidingKeys("a").map((key) => put(key, "1"));
   const MOVE = { kind: "move", slot: SLOT, move: 1, attempt: 1 } as const;
-  const ATTEMPT = { id: "attempt", slot: SLOT + 1, since: 0 };
-  const PREPARE: Mutation = {
-    kind: "prepare",
-    attempt: ATTEMPT,
-    hasElse: false,
-    transaction: transaction({ onSuccess: [put("a", "2")] }),
-  };
   const EVICTION: Mutation = { kind: "reclaim", rows: [{ slot: SLOT, key: "a", version: 1 }], evicts: true };
-  const CHANGES: [string, Mutation[]][] = [
-    ["a put", [put("a", "2")]],
-    ["a delete", [remove("a")]],
-    ["a delete of nothing", [EVICTION, remove("a")]],
+  const SEQUENCES: [string, Mutation[]][] = [
     ["a put that was evicted since", [put("a", "2"), { ...EVICTION, rows: [{ slot: SLOT, key: "a", version: 2 }] }]],
-    ["an increment", [increment("a", "1")]],
-    ["an append", [append("a", "2")]],
-    ["a soft purge of the key", [touch("a", { softens: true })]],
-    ["a transaction", [transaction({ onSuccess: [put("a", "2")] })]],
-    ["a soft purge of the old tag", [purge(tag("old"), true)]],
-    ["a purge of a prefix", [purge(prefix("a"))]],
     ["a purge that was forgotten", [purge(prefix("a")), { kind: "forget_purges", revision: 99 }]],
     ["a jump of the revision", [{ kind: "raise_revision", revision: 1_000 }]],
     [
@@ -161,6 +234,11 @@ describe.each<[string, (fillToken: number) => KeyMutation]>([
       ],
     ],
   ];
+  const CHANGES = [
+    ...byEach(KEY_CHANGES, ROUTES),
+    ...byEach(PURGES, LOG_ROUTES),
+    ...SEQUENCES.map(([what, mutations]) => [what, () => mutations.forEach(apply)] as const),
+  ];
   let token: number;
 
   beforeEach(() => {
@@ -168,19 +246,16 @@ describe.each<[string, (fillToken: number) => KeyMutation]>([
     token = tokenOf("a", { tags: ["old"] });
   });
 
-  /** Ends the load. `proposed`: the entries that the leader applies between its own check and the load's entry. */
-  function end(proposed: readonly Mutation[] = []): string {
+  /** Ends the load. `applyProposed` applies the entries between the leader's own check and the load's entry. */
+  function end(applyProposed?: () => unknown): string {
     const admitted = rights.admit(ending(token), START_MS);
-    proposed.forEach(apply);
+    applyProposed?.();
     return ("mutation" in admitted ? apply(admitted.mutation) : admitted.outcome).kind;
   }
 
   test.each<[string, Mutation[]]>([
     ["nothing else", []],
-    ["a touch", [touch("a", { ttlMs: 5 })]],
     ["the eviction of the old value", [EVICTION]],
-    ["a put that was refused", [put("a", "2", { ifMatch: [99] })]],
-    ["a transaction that failed", [transaction({ onSuccess: [put("a", "2"), remove("a", { ifMatch: [99] })] })]],
     ["a purge of another tag", [purge(tag("other"))]],
   ])("succeeds after applied writes of colliding keys and %s", (_what, mutations) => {
     [...COLLISIONS, ...mutations].forEach(apply);
@@ -188,20 +263,35 @@ describe.each<[string, (fillToken: number) => KeyMutation]>([
     expect(end()).toBe(done);
   });
 
-  test.each(CHANGES)("is refused after %s, which the leader has applied", (_what, mutations) => {
-    [...mutations, put("b", "1")].forEach(apply);
+  test.each([...byEach([["a touch", touch("a", { ttlMs: 5 })]], ROUTES), ...byEach(KEY_CHANGES, DEAD_ENDS)])(
+    "succeeds after applied writes of colliding keys and %s",
+    (_what, change) => {
+      COLLISIONS.forEach(apply);
+      change();
+      expect(end()).toBe(done);
+    },
+  );
+
+  test.each(CHANGES)("is refused after %s, which the leader has applied", (_what, change) => {
+    change();
+    apply(put("c", "1"));
+    expect([rights.find("a", START_MS), end()]).toEqual([undefined, "fill_refused"]);
+  });
+
+  test.each(CHANGES)("changes no value after %s, which the leader has only proposed", (what, change) => {
+    // The log checks a delete against the tags of the live value. A hard purge leaves none, and so nothing to delete.
+    const isHarmless = done === "deleted" && what.startsWith("a hard purge of the old tag");
+    expect(end(change)).toBe(isHarmless ? done : "fill_refused");
+  });
+
+  // A touch of a missing key makes its transaction fail.
+  test.each(
+    KEY_CHANGES.flatMap((row) => byEach<OperationMutation>([row], row[1].kind === "touch" ? LOG_ROUTES : ROUTES)),
+  )("is refused after %s, even if the key had no value", (_what, change) => {
+    apply(EVICTION);
+    expect(shard.row("a")).toBeUndefined();
+    change();
     expect(end()).toBe("fill_refused");
-  });
-
-  test.each(CHANGES)("is refused after %s, which the leader has only proposed", (_what, mutations) => {
-    expect(end(mutations)).toBe("fill_refused");
-  });
-
-  test("is refused after the commit of a transaction across shards", () => {
-    const vote = apply(PREPARE);
-    const commit = { stamp: vote.kind === "vote" ? (vote.stamp ?? 0) : 0, succeeded: true };
-    apply({ kind: "finish", id: ATTEMPT.id, slot: SLOT, commit });
-    expect([shard.text("a"), end()]).toEqual(["2", "fill_refused"]);
   });
 
   test("is refused after a write that reached this replica in a snapshot, while another one led", () => {
@@ -212,7 +302,7 @@ describe.each<[string, (fillToken: number) => KeyMutation]>([
   });
 
   test("may be refused for colliding keys whose writes the leader has only proposed", () => {
-    expect(end(COLLISIONS)).toBe("fill_refused");
+    expect(end(() => COLLISIONS.forEach(apply))).toBe("fill_refused");
     // The edge then releases the lease. After an `unstored` load, the waiting callers would all load together.
     rights.admit({ ...releaseFill("a", token), result: "unstored" }, START_MS);
     expect(rights.streakOf("a", START_MS)?.result).not.toBe("unstored");
