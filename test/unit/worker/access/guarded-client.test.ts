@@ -2,14 +2,17 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { RESPONSE_PREFIX } from "../../../../common/http/response-keys.ts";
 import { systemKey } from "../../../../common/keys/keyspace.ts";
-import type { KeyMutation, TransactionMutation } from "../../../../durable/store/command.ts";
+import type { KeyMutation, PurgeScope, TransactionMutation } from "../../../../durable/store/command.ts";
+import type { TransactionOperation } from "../../../../durable/wire/commands.ts";
 import { NO_NAMESPACES } from "../../../../settings/namespace-settings.ts";
-import { principalOfKey, principalWith, type Scope } from "../../../../settings/principal.ts";
+import { type Principal, principalOfKey, principalWith, type Scope } from "../../../../settings/principal.ts";
 import { guardedClient, keyRefusal, purgeRefusal } from "../../../../worker/auth/guarded-client.ts";
 import { targetIn } from "../../../../worker/http/key-target.ts";
-import type { BatchOperation, ShardClient } from "../../../../worker/shards/operations.ts";
+import type { ShardClient } from "../../../../worker/shards/operations.ts";
 import { scaled } from "../../../support/effort.ts";
+import { inBothOrders } from "./tokens.ts";
 
 /** Records the keys of the requests that it gets. Its answers have no content. */
 function recorder() {
@@ -104,32 +107,6 @@ describe("a token with a prefix", () => {
     expect(asked).toEqual([]);
   });
 
-  test("has each operation of a batch checked by itself", async () => {
-    const { asked, client } = recorder();
-    const operations: BatchOperation[] = [get("a/1"), get("b/1"), put("a/2"), put("b/2")];
-    const { items } = await guardedClient(client, principal).batch(operations, STRONG);
-    expect(items.map((item) => ("status" in item ? item.status : item.kind))).toEqual([
-      "unavailable",
-      "forbidden",
-      "unavailable",
-      "forbidden",
-    ]);
-    expect(asked).toEqual([get("a/1").key, put("a/2").key]);
-  });
-
-  test("has a whole transaction refused if any key in it is outside", async () => {
-    const { asked, client } = recorder();
-    const guarded = guardedClient(client, principal);
-    for (const parts of [
-      { compare: [targetIn("", "b/1")], onSuccess: [put("a/1")] },
-      { onSuccess: [put("a/1"), put("b/1")] },
-      { onSuccess: [put("a/1")], onFailure: [get("b/1")] },
-    ]) {
-      expect(await guarded.write(transaction(parts))).toMatchObject({ status: "forbidden" });
-    }
-    expect(asked).toEqual([]);
-  });
-
   test("uses only locks and limits with names within it", async () => {
     const { client } = recorder();
     const guarded = guardedClient(client, principal);
@@ -167,6 +144,59 @@ describe("a token with a prefix", () => {
     const purge = guardedClient(client, principal, "purge").purge([{ kind: "tag", namespace: "", tag: "t" }], false);
     await expect(purge).rejects.toThrow("a purge is authorized");
     expect(asked).toEqual([]);
+  });
+});
+
+describe("a list with one allowed and one forbidden member", () => {
+  const [prefixed, reader, writer] = [of([...READ_WRITE, "purge"], ["a/"]), of(["read"]), of(["write"])];
+  const namespaced = of([...READ_WRITE, "purge"], undefined, ["mine"]);
+  const lock = (namespace: string) => ({ ...put("x"), key: systemKey("lock", namespace, "a/1") });
+  const touch = (key: string) => ({ kind: "touch", ...targetIn("", key) }) as const;
+  const statusOf = (item: object) => ("status" in item ? item.status : undefined);
+
+  describe.each<[string, Principal, allowed: TransactionOperation, forbidden: TransactionOperation]>([
+    ["a read outside the prefix", prefixed, get("a/1"), get("b/1")],
+    ["a write outside the prefix", prefixed, put("a/1"), put("b/1")],
+    ["a read in another namespace", namespaced, get("k", "mine"), get("k", "other")],
+    ["a write in another namespace", namespaced, put("k", "mine"), put("k", "other")],
+    ["a lock in a namespace that the token does not name", prefixed, lock(""), lock("other")],
+    ["a write without the scope write", reader, get("1"), put("2")],
+    ["a touch without the scope write", reader, { ...touch("1"), isAccess: true }, touch("2")],
+    ["a read without the scope read", writer, put("1"), get("2")],
+    ["a write that returns a value without the scope read", writer, put("1"), { ...put("2"), returnPrevious: true }],
+    ["a write of a response without the scope responses", writer, put("1"), put(`${RESPONSE_PREFIX}2`)],
+  ])("with %s", (_what, principal, allowed, forbidden) => {
+    test.each(inBothOrders(allowed, forbidden))("as its %s loses only that one in a batch", async (_place, list) => {
+      const { asked, client } = recorder();
+      const { items } = await guardedClient(client, principal).batch(list, STRONG);
+      expect(items.map(statusOf)).toEqual(list.map((one) => (one === allowed ? "unavailable" : "forbidden")));
+      expect(asked).toEqual([allowed.key]);
+    });
+
+    test.each(inBothOrders(allowed, forbidden))("as its %s is refused whole in a transaction", async (_place, list) => {
+      const guarded = guardedClient(recorder().client, principal);
+      const run = async (parts: Partial<TransactionMutation>) => (await guarded.write(transaction(parts))).status;
+      const split = { onSuccess: list.slice(0, 1), onFailure: list.slice(1) };
+      const statuses = await Promise.all([{ onSuccess: list }, { onFailure: list }, split].map(run));
+      expect(statuses).toEqual(Array(3).fill("forbidden"));
+      expect(await run({ onSuccess: [allowed], onFailure: [allowed] })).toBe("unavailable");
+    });
+  });
+
+  const prefix = (text: string, namespace = "") => ({ kind: "prefix", namespace, prefix: text }) as const;
+  const tag = (namespace: string) => ({ kind: "tag", namespace, tag: "t" }) as const;
+
+  describe.each<[string, Principal, allowed: PurgeScope, forbidden: PurgeScope]>([
+    ["another prefix", prefixed, prefix("a/"), prefix("b/")],
+    ["a tag, which needs the whole namespace,", prefixed, prefix("a/"), tag("")],
+    ["a prefix in another namespace", namespaced, prefix("a/", "mine"), prefix("a/", "other")],
+    ["a tag in another namespace", namespaced, tag("mine"), tag("other")],
+    ["the locks, which need the scope admin,", namespaced, tag("mine"), { kind: "locks", namespace: "mine" }],
+  ])("with %s", (_what, principal, allowed, forbidden) => {
+    test.each(inBothOrders(allowed, forbidden))("as its %s is refused whole in a purge", (_place, list) => {
+      expect(purgeRefusal(principal, [allowed])).toBeUndefined();
+      expect(purgeRefusal(principal, list)).toMatchObject({ status: "forbidden" });
+    });
   });
 });
 

@@ -1,12 +1,13 @@
 // Scoped tokens through the edge: which routes accept them, and what refusals say.
 
 import { describe, expect, test } from "vitest";
+import type { TransactionOperation } from "../../../../durable/wire/commands.ts";
 import { SCOPES, type Scope } from "../../../../settings/principal.ts";
 import { readSetting } from "../../../../settings/read.ts";
 import { problemOf, setUp, TOKEN } from "../fake-edge.ts";
 import { from, readOk, stored } from "../fake-world.ts";
 import { ROUTES } from "../routes.ts";
-import { bearer, exampleOf, scoped, tokensVariable } from "./tokens.ts";
+import { bearer, exampleOf, inBothOrders, scoped, tokensVariable } from "./tokens.ts";
 
 const reader = scoped("reader", { scopes: ["read"] });
 
@@ -14,6 +15,8 @@ function edgeWith(...tokens: { readonly entry: object }[]) {
   const edge = setUp(tokensVariable(...tokens));
   edge.port.onRead = () => readOk(from(0));
   edge.port.onWrite = () => stored(from(0));
+  // If a forbidden list reached a silent shard, its test would hang instead of failing.
+  edge.port.onBatch = edge.port.onPurge = () => ({ status: "full", reason: "no space" });
   return edge;
 }
 
@@ -182,6 +185,74 @@ describe("every route", () => {
   });
 });
 
+describe.each(inBothOrders("mine/1", "yours/1"))("a list whose %s is outside the token's prefix", (_place, names) => {
+  const token = scoped("limited", { scopes: ["read", "write", "purge"], prefixes: ["mine/"] });
+  const OPERATIONS: Record<Exclude<TransactionOperation["kind"], "put"> | "set", object> = {
+    get: {},
+    set: { value: { text: "v" } },
+    delete: {},
+    touch: {},
+    increment: { by: "1" },
+    append: { value: { text: "v" } },
+  };
+  const operations = Object.entries(OPERATIONS).map(
+    ([op, fields]) => [op, names.map((key) => ({ op, key, ...fields }))] as const,
+  );
+  const comparisons = names.map((key) => ({ key, ifVersion: 1 }));
+  const own = [{ op: "delete", key: "mine/2" }];
+
+  test.each<readonly [string, string, object]>([
+    ["a purge of keys", "purge", { keys: names }],
+    ["a soft purge of keys", "purge", { keys: names, soft: true }],
+    ["a purge of prefixes", "purge", { prefixes: names }],
+    ["a soft purge of prefixes", "purge", { prefixes: names, soft: true }],
+    ["a purge of a key and a prefix", "purge", { keys: names.slice(0, 1), prefixes: names.slice(1) }],
+    ["the comparisons of a transaction", "transactions", { compare: comparisons, else: own }],
+    ...["then", "else"].flatMap((branch) =>
+      operations.map(
+        ([op, list]) => [`${op} in \`${branch}\` of a transaction`, "transactions", { [branch]: list }] as const,
+      ),
+    ),
+  ])("is refused whole as %s, before any shard is asked", async (_what, route, body) => {
+    const { call, port } = edgeWith(token);
+    const reply = await call("POST", `/v1/${route}`, bearer(token.token), JSON.stringify(body));
+    expect([reply.status, port.calls]).toEqual([403, []]);
+  });
+
+  // The client's `getMany` and `setMany` are such batches.
+  test.each(operations)("sends only its allowed member to a shard as a batch of %s", async (_op, list) => {
+    const { call, port } = edgeWith(token);
+    const sent: string[] = [];
+    port.onBatch = (_replica, { operations }) => {
+      sent.push(...operations.map(({ key }) => key));
+      return { status: "full", reason: "no space" };
+    };
+    const reply = await call("POST", "/v1/batch", bearer(token.token), JSON.stringify({ operations: list }));
+    const results = names.map((key) => ({ status: key === "mine/1" ? 507 : 403 }));
+    expect([await reply.json(), sent]).toMatchObject([{ results }, ["mine/1"]]);
+  });
+});
+
+test.each([{ tags: ["t"] }, { all: true }, { locksAndLimits: true }])(
+  "an allowed key or prefix does not let a token with a prefix purge %j",
+  async (forbidden) => {
+    const token = scoped("limited", { scopes: ["purge"], prefixes: ["mine/"] });
+    const { call, port } = edgeWith(token);
+    for (const allowed of [{ keys: ["mine/1"] }, { prefixes: ["mine/"] }]) {
+      const reply = await call("POST", "/v1/purge", bearer(token.token), JSON.stringify({ ...allowed, ...forbidden }));
+      expect([reply.status, port.calls]).toEqual([403, []]);
+    }
+  },
+);
+
+test("a token with several prefixes and namespaces reaches each of them, and no other", async () => {
+  const token = scoped("several", { scopes: ["read"], prefixes: ["a/", "b/"], namespaces: ["a", "b"] });
+  const { call } = edgeWith(token);
+  const statusOf = async ([namespace = "", prefix]: string) =>
+    (await call("GET", `/v1/kv/${prefix}/1`, { ...bearer(token.token), "Halo-Namespace": namespace })).status;
+  expect(await Promise.all(["aa", "ab", "ba", "bb", "ac", "ca"].map(statusOf))).toEqual([404, 404, 404, 404, 403, 403]);
+});
+
 describe("HALO_TOKENS", () => {
   const entry = scoped("a", { scopes: ["read"] }).entry;
   const bad: [string, unknown, RegExp][] = [
@@ -200,6 +271,11 @@ describe("HALO_TOKENS", () => {
     ["a date that is none", [{ ...entry, expiresAt: "tomorrow" }], /0\.expires/],
     ["an unknown field", [{ ...entry, scope: "read" }], /scope/],
     ["administration of a prefix", [{ ...entry, scopes: ["admin"], prefixes: ["a/"] }], /the whole cluster/],
+    ...inBothOrders("read", "admin").map(([place, scopes]): (typeof bad)[number] => [
+      `a prefix, and admin as the ${place} of its scopes,`,
+      [{ ...entry, scopes, prefixes: ["a/"] }],
+      /the whole cluster/,
+    ]),
     ["three of one id", [entry, entry, entry], /expected at most two/],
     ["a rate of nothing", [{ ...entry, ratePerSecond: 0 }], /0\.ratePerSecond/],
   ];

@@ -21,6 +21,14 @@ export function exampleOf(route: string, key = "a"): string {
   return `${route.replaceAll(/:[a-z]+/g, "0")}${route.endsWith("/") ? key : ""}`;
 }
 
+/** The two lists of these members, each with the position of the forbidden one. */
+export function inBothOrders<T>(allowed: T, forbidden: T): ["first member" | "last member", T[]][] {
+  return [
+    ["first member", [forbidden, allowed]],
+    ["last member", [allowed, forbidden]],
+  ];
+}
+
 export function bearer(token: string): { Authorization: string } {
   return { Authorization: `Bearer ${token}` };
 }
