@@ -1,7 +1,8 @@
 // The rules of the response cache, each as two requests. docs/reference/http-cache.md refers readers to this table.
 
-import { describe, expect, test } from "vitest";
-import { Site, stopDate } from "./site.ts";
+import { describe, expect, test, vi } from "vitest";
+import { sweep } from "../../support/effort.ts";
+import { NOW, Site, stopDate } from "./site.ts";
 
 stopDate();
 
@@ -138,6 +139,75 @@ test.for(RULES)("%s: %s, after %i s, %s: %s", async ([, response, seconds, reque
   expect(site.asked).toHaveLength(/hit; ttl=\d|only-if-cached/.test(outcome) ? 1 : 2);
   if (got?.status === 200) expect(got.body).toBe(method === "HEAD" ? "" : "body");
   if (outcome.includes("hit")) expect(got?.headers.has("set-cookie")).toBe(false);
+});
+
+/** How the origin renews a stale response: its status, the caller's method, and the caller's stale window. */
+const RENEWALS = {
+  "a 200": ["200", "GET", 0],
+  "a 304": ["304", "GET", 0],
+  "a 304 in the background": ["304", "GET", 60_000],
+  "a 200 to a HEAD": ["200", "HEAD", 0],
+} as const;
+type Renewal = keyof typeof RENEWALS;
+
+/** Stores a response that has only an ETag, and lets the origin renew it with the fields of `response`. */
+async function renewedSite(renewal: Renewal, response: string): Promise<Site> {
+  const [status, method, staleWhileRevalidateMs] = RENEWALS[renewal];
+  const site = new Site();
+  site.origin = () => responseOf('ETag: "a"');
+  await site.visit({ ttlMs: 1_000, staleWhileRevalidateMs });
+  site.skip(1);
+  const fields = response.includes("ETag") ? response : `${response} + ETag: "a"`;
+  site.origin = () => responseOf(`${status} + ${fields}`);
+  await site.visit({ method });
+  expect(site.asked.map(({ headers }) => headers.get("if-none-match"))).toEqual([null, '"a"']);
+  site.origin = () => responseOf(fields);
+  return site;
+}
+
+/** The rules that depend only on a response's fields. A 304 changes neither the stored status nor the stored length. */
+const STORING_RULES = RULES.filter(
+  ([, response, , request, , then]) =>
+    !/^\d|Content-Length/.test(response) && then === undefined && /^(?:$|Accept|Authorization)/.test(request),
+);
+
+test.for(sweep(STORING_RULES))(
+  "%s holds after a 304 as after a 200: %s, after %i s, %s",
+  async ([, response, seconds, request]) => {
+    const visitAfter = async (renewal: Renewal) => {
+      vi.setSystemTime(NOW);
+      const site = await renewedSite(renewal, response);
+      site.skip(seconds);
+      const got = await site.visit({ headers: parse(request).headers });
+      return { ...got, headers: Object.fromEntries(got.headers), requests: site.asked.length };
+    };
+    expect(await visitAfter("a 304")).toEqual(await visitAfter("a 200"));
+  },
+);
+
+describe.each(Object.keys(RENEWALS) as Renewal[])("after %s", (renewal) => {
+  const fields = [
+    ["x-session", 'max-age=60, private="X-Session"'],
+    ["x-session", 'max-age=60, no-cache="X-Session"'],
+    ["x-session", `private="X-Session" + ${CDN}`],
+    ["x-session", `max-age=60 + ${CDN}, private="X-Session"`],
+    ["x-session", "max-age=60 + Connection: X-Session"],
+    ["set-cookie", 'max-age=60, private="Set-Cookie"'],
+    ["proxy-authenticate", "max-age=60"],
+  ] as const;
+
+  test.for(sweep(fields))("the private field %s is not stored for other visitors: %s", async ([name, response]) => {
+    const site = await renewedSite(renewal, `${response} + ${name}: ada + X-Shared: all`);
+    const { note, headers } = await site.visit();
+    expect([note, headers.get(name), headers.get("x-shared")]).toEqual(["Halo; hit; ttl=60", null, "all"]);
+  });
+
+  test.for(sweep(["Cache-Tag", "Surrogate-Key"]))("a new tag in %s purges the response", async (name) => {
+    const site = await renewedSite(renewal, `max-age=60 + ${name}: tea`);
+    expect((await site.visit()).note).toContain("hit");
+    await site.halo.purge({ tags: ["tea"] });
+    expect((await site.visit()).note).toContain("fwd=uri-miss");
+  });
 });
 
 test.for(["max-age", "s-maxage", "stale-while-revalidate", "stale-if-error"])(
