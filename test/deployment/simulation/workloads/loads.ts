@@ -14,6 +14,8 @@ import { type Change, KeyHistory, type Load, type Read, type Route } from "./loa
 import type { Workload } from "./workload.ts";
 
 const TAGS = ["red", "blue"];
+/** How a set or delete reaches its shard. In a batch or a transaction, it has a companion key. */
+type Form = "alone" | "batch" | "transaction";
 /** `#drawOptions` sets those with an empty list. */
 const OPTIONS: OptionTable<Omit<GetOrSetOptions, keyof StoreOptions>> = {
   leaseMs: [1_000, 4_000, 15_000],
@@ -41,6 +43,10 @@ class Loads implements Workload {
   readonly #results: Readonly<Record<Load["result"], number>>;
   readonly #impatientShare: number;
   readonly #changeShare: number;
+  /** Undefined: each set and delete of this run is sent alone. */
+  readonly #forms: Readonly<Record<Form, number>> | undefined;
+  /** By key: the key that is written with it in batches and transactions. It is in any shard, and is never loaded. */
+  readonly #companions: ReadonlyMap<string, string>;
   readonly #reads: Read[] = [];
   readonly #loads: Load[] = [];
   readonly #changes: Change[] = [];
@@ -60,6 +66,8 @@ class Loads implements Workload {
     this.#results = { value: 6, error: 1 + rare(), skip: rare(), nothing: rare() };
     this.#impatientShare = random.pick([0, 0, 0.03]);
     this.#changeShare = random.pick([0.05, 0.15, 0.25]);
+    this.#forms = random.chance(0.5) ? { alone: 1, batch: 2, transaction: random.pick([0, 4, 4]) } : undefined;
+    this.#companions = new Map(this.#keys.map((key) => [key, `companion/${random.below(1_000)}`]));
   }
 
   step(visit: Visit): Promise<unknown> {
@@ -100,6 +108,11 @@ class Loads implements Workload {
     // The visitors come from different towns.
     const place = locationOf(home);
     return halo.near({ cf: { ...place, latitude: `${Number(place.latitude) + visit.random.below(20) / 100}` } });
+  }
+
+  /** A transaction that the companion's shard coordinates may lock the key, so calls then depend on that shard too. */
+  #needs(key: string): readonly string[] {
+    return this.#forms?.transaction ? [key, this.#companions.get(key) as string] : [key];
   }
 
   /** Sets every option that the lifetime allows, so the result replaces earlier options completely. */
@@ -155,7 +168,7 @@ class Loads implements Workload {
       read.hasReturned = true;
     };
     return visit.call<NonNullable<Read["call"]["value"]>>(
-      { label, space, needs: [key], kind: "write", role, expects },
+      { label, space, needs: this.#needs(key), kind: "write", role, expects },
       () =>
         halo
           .getOrSetEntry(key, (context) => this.#load(read, context), given)
@@ -209,26 +222,43 @@ class Loads implements Workload {
     );
   }
 
+  #write(visit: Visit, kind: "set" | "delete", key: string, space: Space, route: Route): Promise<unknown> {
+    const { random, app } = visit;
+    const halo = this.#client(visit, space, route);
+    const [id, options] = [this.#loads.length, this.#drawStoreOptions(random)];
+    const form = this.#forms === undefined ? "alone" : drawVariant(random, this.#forms);
+    const companion = this.#companions.get(key) as string;
+    // The shard of a transaction's first key coordinates it.
+    const keys = form === "alone" ? [key] : random.shuffled([key, companion]);
+    const operations = () => keys.map((one) => (kind === "set" ? app.op.set(one, id, options) : app.op.delete(one)));
+    const sends: Record<Form, () => Promise<unknown>> = {
+      alone: () => (kind === "set" ? halo.set(key, id, options) : halo.delete(key)),
+      async batch() {
+        const result = (await halo.batch(operations()))[keys.indexOf(key)];
+        if (result?.ok === false) throw result.error;
+      },
+      transaction: () => halo.transaction({ onSuccess: operations() }),
+    };
+    const spec: CallSpec = {
+      label: `${kind} ${keys} ${kind === "set" ? id : ""}${form === "alone" ? "" : ` in a ${form}`}`,
+      space,
+      needs: form === "alone" ? this.#needs(key) : keys,
+      kind: "write",
+      ...(form === "transaction" && { coordinator: keys[0], expects: ["HaloConflictError"] }),
+    };
+    return visit.call(spec, sends[form], (call: Call) => {
+      const { startMs } = call;
+      this.#changes.push({ call, visit, homes: [space.home], keys: [key] });
+      if (kind === "set") this.#loads.push({ id, key, call, options, result: "value", startMs, endMs: startMs });
+    });
+  }
+
   #change(visit: Visit, key: string, space: Space, route: Route): Promise<unknown> {
     const { random } = visit;
     type Kind = Exclude<keyof PurgeScope, "soft" | "locksAndLimits"> | "set" | "delete";
     const kind = drawVariant<Kind>(random, { set: 2, delete: 3, keys: 2, tags: 3, prefixes: 2, all: 1 });
+    if (kind === "set" || kind === "delete") return this.#write(visit, kind, key, space, route);
     const halo = this.#client(visit, space, route);
-    if (kind === "set" || kind === "delete") {
-      const [id, options] = [this.#loads.length, this.#drawStoreOptions(random)];
-      const spec: CallSpec = {
-        label: `${kind} ${key} ${kind === "set" ? id : ""}`,
-        space,
-        needs: [key],
-        kind: "write",
-      };
-      const send = async () => await (kind === "set" ? halo.set(key, id, options) : halo.delete(key));
-      return visit.call(spec, send, (call: Call) => {
-        const { startMs } = call;
-        this.#changes.push({ call, visit, homes: [space.home], keys: [key] });
-        if (kind === "set") this.#loads.push({ id, key, call, options, result: "value", startMs, endMs: startMs });
-      });
-    }
     const [prefix, tag] = [key.slice(0, 2), kind === "tags" ? random.pick(TAGS) : undefined];
     const [scope, keys] = {
       keys: [[key], [key]] as const,
