@@ -3,98 +3,21 @@
 import { describe, expect, test } from "vitest";
 import { httpCache } from "../../client/adapters/http.ts";
 import { OwnClient } from "../../client/adapters/own-client.ts";
-import { bytes, type Consistency, Halo, type HaloBinding, type Lifetime } from "../../client/index.ts";
+import { bytes, Halo, type HaloBinding } from "../../client/index.ts";
 import { LOCAL_HITS } from "../../client/wire/transport.ts";
 import { ORIGIN, TOKEN, type Variables } from "../support/platform/deployment.ts";
-import { type Cluster, withCluster } from "../support/platform/fixture.ts";
-import { INNERS, LEASE_MS } from "./nested-site.ts";
+import { withCluster } from "../support/platform/fixture.ts";
+import { BOUNDED, Shop, WINDOWS } from "./nested-shop.ts";
+import { INNER_CASES, LEASE_MS } from "./nested-site.ts";
 
 const SETTINGS = { HALO_SHARDS: "1", HALO_STANDBY: "off" };
-const DAY_MS = 86_400_000;
-const BOUNDED = { boundedMs: 5_000 };
-const WINDOWS = { revalidate: { staleWhileRevalidateMs: DAY_MS }, "if-error": { staleIfErrorMs: DAY_MS } };
 /** The time of two dozen calls at home, or of four from Sydney. */
 const CALLS_MS = 1_000;
 const hang = () => new Promise<never>(() => {});
 
-/** Pages that show rates. Each page is new, so its caller gets what its loader makes. */
-class Shop {
-  rate = "old";
-  loads = 0;
-  /** Runs in each load of a rate, after that has read the rate. */
-  source: () => Promise<unknown> = async () => {};
-  windows: Lifetime = WINDOWS.revalidate;
-  hasWaitUntil = true;
-  halo: Halo;
-  readonly cluster: Cluster;
-  readonly #through: (typeof INNERS)[number];
-  #pages = 0;
-
-  constructor(cluster: Cluster, through: (typeof INNERS)[number]) {
-    this.cluster = cluster;
-    this.#through = through;
-    this.halo = this.client(BOUNDED);
-  }
-
-  client(consistency: Consistency | undefined, region?: "oc", isolate = 0): Halo {
-    return this.cluster.deployment.client({ consistency, onError() {}, onRefreshError() {} }, region, isolate);
-  }
-
-  async read(name: string | number = 0, halo = this.halo): Promise<string> {
-    const options = { ttlMs: 60_000, ...this.windows, tags: ["rates"], ...(this.hasWaitUntil && { waitUntil() {} }) };
-    const load = async () => {
-      const { rate } = this;
-      this.loads++;
-      await this.source();
-      return rate;
-    };
-    if (this.#through === "getOrSet") return await halo.getOrSet(`rate:${name}`, load, options);
-    const fetch = async () => new Response(await load());
-    return await (await httpCache(halo).fetch(`https://rates.test/${name}`, { ...options, fetch })).text();
-  }
-
-  /** Stores the rates, and reads them into the near cache. */
-  async store(count = 1): Promise<void> {
-    await this.cluster.halo.count();
-    for (const pauseMs of [6_000, 200]) {
-      await Promise.all(Array.from({ length: count }, (_, at) => this.read(at)));
-      await this.cluster.time.pass(pauseMs);
-    }
-    this.loads = 0;
-  }
-
-  async readInTurn(count: number, names = count): Promise<string[]> {
-    const rates = [];
-    for (let at = 0; at < count; at++) rates.push(await this.read(at % names));
-    return [...new Set(rates)];
-  }
-
-  /** Changes the rate, and purges from another isolate. */
-  async purge(soft = true): Promise<void> {
-    this.rate = "new";
-    await this.client(undefined, undefined, 9).purge({ tags: ["rates"], soft });
-  }
-
-  /** Returns the result of the work, its milliseconds, and the calls that edges have made to objects meanwhile. */
-  async measure<T>(work: () => Promise<T>) {
-    const { deployment, time } = this.cluster;
-    const startMs = time.nowMs;
-    let calls = 0;
-    deployment.onCall = ({ from }) => {
-      if (from.startsWith("edge")) calls++;
-    };
-    return { value: await work(), ms: time.nowMs - startMs, calls };
-  }
-
-  /** Measures the work inside the load of a page. */
-  page<T>(work: () => Promise<T>) {
-    return this.halo.getOrSet(`page:${this.#pages++}`, () => this.measure(work)) as ReturnType<typeof this.measure<T>>;
-  }
-}
-
-describe.each(INNERS)("%s inside a load", (through) => {
+describe.each(INNER_CASES)("%s inside a %s", (through, phase) => {
   const withShop = <T>(work: (shop: Shop) => Promise<T>, settings: Variables = {}) =>
-    withCluster({ ...SETTINGS, ...settings }, (cluster) => work(new Shop(cluster, through)));
+    withCluster({ ...SETTINGS, ...settings }, (cluster) => work(new Shop(cluster, through, phase)));
 
   describe("with a value that is stale only by age", () => {
     const withAged = <T>(window: keyof typeof WINDOWS, count: number, work: (shop: Shop) => Promise<T>) =>
@@ -177,7 +100,8 @@ describe.each(INNERS)("%s inside a load", (through) => {
         await shop.halo.purge({ all: true });
         await shop.cluster.operator.import(file);
         shop.source = () => shop.cluster.time.pass(2_000);
-        expect([await shop.halo.count(), (await shop.page(() => shop.read())).value]).toEqual([2, "new"]);
+        expect(await shop.halo.count()).toBe(phase === "refresh" ? 3 : 2);
+        expect((await shop.page(() => shop.read())).value).toBe("new");
       }));
 
     test("assumes a purge if the edge gives no reason", () =>
@@ -326,7 +250,7 @@ describe.each(INNERS)("%s inside a load", (through) => {
         await shop.readInTurn(2);
         await shop.purge(soft);
         const render = () => shop.cluster.time.pass(120).then(() => shop.readInTurn(2));
-        expect(await shop.cluster.halo.getOrSet("page", render)).toEqual(["new"]);
+        expect(await shop.cluster.halo.getOrSet("page:0", render)).toEqual(["new"]);
       }, settings),
     );
 

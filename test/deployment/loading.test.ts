@@ -9,6 +9,7 @@ import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import { Invocation } from "../support/platform/edge-isolate.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { lose } from "../support/platform/homes.ts";
+import { INNERS, LIFETIME, withSite } from "./nested-site.ts";
 
 const ONE = { HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_STANDBY: "off" };
 const PAGE = "https://site.test/";
@@ -253,3 +254,40 @@ test("visitors from different towns share one load while their home is down", ()
     const load = () => cluster.time.pass(300).then(() => ++loads);
     expect(await Promise.all([0, 1, 2, 3].map((town) => near(town).getOrSet("k", load)))).toEqual([1, 1, 1, 1]);
   }));
+
+describe("a refresh stores the options that its call was given", () => {
+  test.each(INNERS)("the tags of %s", (through) =>
+    withSite(through, async (site) => {
+      await site.changeDish();
+      const [halo, tags] = [site.client(1), ["first"]];
+      const options = { ...LIFETIME, tags, waitUntil: site.waitUntil };
+      const load = () => site.cluster.time.pass(200).then(() => "salad");
+      const fetch = async () => new Response(await load());
+      if (through === "getOrSet") await halo.getOrSet("menu", load, options);
+      else await httpCache(halo).fetch("https://site.test/menu", { ...options, fetch });
+      tags[0] = "second";
+      await site.settle();
+      expect(await halo.count()).toBe(1);
+      await halo.purge({ tags: ["first"] });
+      expect(await halo.count()).toBe(0);
+    }),
+  );
+
+  test("a date, and the tags of setOptions", () =>
+    withSite("getOrSet", async (site) => {
+      await site.changeDish();
+      const [halo, tags, expiresAt] = [site.client(1), ["first"], new Date(Date.now() + 60_000)];
+      await halo.getOrSet(
+        "menu",
+        ({ setOptions }) => {
+          setOptions({ tags });
+          return site.cluster.time.pass(200).then(() => "salad");
+        },
+        { expiresAt, waitUntil: site.waitUntil },
+      );
+      tags[0] = "second";
+      expiresAt.setTime(0);
+      await site.settle();
+      expect(await halo.getEntry("menu", { consistency: "strong" })).toMatchObject({ value: "salad", tags: ["first"] });
+    }));
+});

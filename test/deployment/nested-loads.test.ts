@@ -9,77 +9,90 @@ import { OwnClient } from "../../client/adapters/own-client.ts";
 import { type GetOrSetOptions, Halo } from "../../client/index.ts";
 import { LOAD_MS } from "../../client/responses/load.ts";
 import { INLINE_BYTES_MAX } from "../../client/responses/record.ts";
+import { sweep } from "../support/effort.ts";
 import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
-import { INNERS, LEASE_MS, LIFETIME, OUTERS, type Site, withSite } from "./nested-site.ts";
+import {
+  INNER_CASES,
+  INNERS,
+  LEASE_MS,
+  LIFETIME,
+  OUTERS,
+  PHASES,
+  type Site,
+  type Through,
+  withPages,
+  withSite,
+} from "./nested-site.ts";
 
-describe.each(OUTERS.flatMap((outer) => INNERS.map((inner) => [inner, outer] as const)))(
-  "%s inside %s",
-  (inner, outer) => {
-    const halfMs = (outer === "getOrSet" ? LEASE_MS : LOAD_MS) / 2;
+const FIRST_LOADS = OUTERS.flatMap((outer) => INNERS.map((inner) => [inner, "first load", outer] as const));
+/** Only the outer interface knows that its load is a refresh, so one inner interface is enough for each. */
+const REFRESHES = sweep([
+  ["getOrSet", "refresh", "getOrSet"],
+  ["getOrSet", "refresh", "the middleware"],
+  ["cache.fetch", "refresh", "cache.fetch"],
+] as const);
+const CROWD = Array.from({ length: 30 }, (_, at) => `page-${at}`);
 
-    test.each(["soft", "hard"])("a stored page shows the new menu after a %s purge", (kind) =>
-      withSite(inner, async (site) => {
-        await site.page(outer, "home").then(() => site.settle());
-        await site.changeDish(kind === "soft");
-        // The near cache still has the old menu, within its bound.
-        expect(await site.page(outer, "other")).toBe("salad");
-        await site.cluster.time.pass(5_500);
-        await site.page(outer, "home").then(() => site.settle());
-        expect([await site.page(outer, "home"), site.menuLoads]).toEqual(["salad", 1]);
-      }),
-    );
+describe.each([...FIRST_LOADS, ...REFRESHES])("%s inside the %s of %s", (inner, phase, outer) => {
+  const halfMs = (outer === "getOrSet" ? LEASE_MS : LOAD_MS) / 2;
 
-    test("pages that are rendered together wait for one load of the menu", () =>
-      withSite(inner, async (site) => {
-        await site.changeDish();
-        site.duringLoad = () => site.cluster.time.pass(2_000);
-        const pages = await Promise.all(Array.from({ length: 30 }, (_, at) => site.page(outer, `page-${at}`, at % 5)));
-        expect([new Set(pages), site.menuLoads]).toEqual([new Set(["salad"]), 1]);
-      }));
-
-    test.each([true, false])(
-      "a hanging loader costs each page half of its time, and fails none (waitUntil: %s)",
-      (hasWaitUntil) =>
-        withSite(inner, async (site) => {
-          await site.changeDish();
-          site.hasWaitUntil = hasWaitUntil;
-          site.duringLoad = () => new Promise(() => {});
-          const pages = await Promise.all([0, 1].map((at) => site.timed(() => site.page(outer, `page-${at}`, at))));
-          // The menu's own lease may end before that, and its holder then has the stale value.
-          const holderMs = inner === "getOrSet" ? Math.min(halfMs, LEASE_MS) : halfMs;
-          for (const { value, ms } of pages) {
-            expect(value).toBe("soup");
-            expect(ms).toBeGreaterThanOrEqual(holderMs);
-            expect(ms).toBeLessThan(halfMs + 500);
-          }
-        }),
-    );
-
-    test("a failed loader leaves the stale value, and during the backoff no page waits", () =>
-      withSite(inner, async (site) => {
-        await site.changeDish();
-        site.duringLoad = () => Promise.reject(new Error("the database is down"));
-        for (const name of ["a", "b", "c"]) {
-          const { value, ms } = await site.timed(() => site.page(outer, name));
-          expect([value, ms < 500]).toEqual(["soup", true]);
-          await site.settle();
-        }
-        expect(site.menuLoads).toBe(inner === "getOrSet" ? 2 : 1);
-      }));
-  },
-);
-
-describe.each(INNERS)("%s", (inner) => {
-  test("outside a load still returns the stale value at once, and from the near cache", () =>
-    withSite(inner, async (site) => {
-      await site.changeDish();
-      expect([await site.menu(), site.menuLoads]).toEqual(["soup", 0]);
+  test.each(["soft", "hard"])("a stored page shows the new menu after a %s purge", (kind) =>
+    withPages(phase, inner, outer, ["home", "other"], async (site) => {
+      await site.page(outer, "home").then(() => site.settle());
+      await site.changeDish(kind === "soft");
+      // The near cache still has the old menu, within its bound.
+      expect(await site.page(outer, "other")).toBe("salad");
       await site.cluster.time.pass(5_500);
-      expect([await site.menu(), site.menuLoads]).toEqual(["soup", 1]);
+      await site.page(outer, "home").then(() => site.settle());
+      expect([await site.page(outer, "home"), site.menuLoads]).toEqual(["salad", 1]);
+    }),
+  );
+
+  test("pages that are rendered together wait for one load of the menu", () =>
+    withPages(phase, inner, outer, CROWD, async (site) => {
+      await site.changeDish();
+      site.duringLoad = () => site.cluster.time.pass(2_000);
+      const pages = await Promise.all(CROWD.map((name, at) => site.page(outer, name, at % 5)));
+      expect([new Set(pages), site.menuLoads]).toEqual([new Set(["salad"]), 1]);
     }));
 
+  test.each([true, false])(
+    "a hanging loader costs each page half of its time, and fails none (waitUntil: %s)",
+    (hasWaitUntil) =>
+      withPages(phase, inner, outer, CROWD.slice(0, 2), async (site) => {
+        await site.changeDish();
+        site.hasWaitUntil = hasWaitUntil;
+        site.duringLoad = () => new Promise(() => {});
+        const pages = await Promise.all([0, 1].map((at) => site.timed(() => site.page(outer, `page-${at}`, at))));
+        // The menu's own lease may end before that, and its holder then has the stale value.
+        const holderMs = inner === "getOrSet" ? Math.min(halfMs, LEASE_MS) : halfMs;
+        for (const { value, ms } of pages) {
+          expect(value).toBe("soup");
+          expect(ms).toBeGreaterThanOrEqual(holderMs);
+          expect(ms).toBeLessThan(halfMs + 500);
+        }
+      }),
+  );
+
+  test("a failed loader leaves the stale value, and during the backoff no page waits", () =>
+    withPages(phase, inner, outer, ["a", "b", "c"], async (site) => {
+      await site.changeDish();
+      site.duringLoad = () => Promise.reject(new Error("the database is down"));
+      for (const name of ["a", "b", "c"]) {
+        const { value, ms } = await site.timed(() => site.page(outer, name));
+        expect([value, ms < 500]).toEqual(["soup", true]);
+        await site.settle();
+      }
+      expect(site.menuLoads).toBe(inner === "getOrSet" ? 2 : 1);
+    }));
+});
+
+describe.each(INNER_CASES)("%s, with a page in its %s,", (inner, phase) => {
+  const withPage = (work: (site: Site) => Promise<void>) =>
+    withPages(phase, inner, "getOrSet", ["home", "a", "b"], work);
+
   test("inside a load waits for a refresh that an ordinary caller has begun, and counts as one read", () =>
-    withSite(inner, async (site) => {
+    withPage(async (site) => {
       await site.changeDish();
       site.duringLoad = () => site.cluster.time.pass(3_000);
       expect(await site.menu(1)).toBe("soup");
@@ -99,7 +112,7 @@ describe.each(INNERS)("%s", (inner) => {
     }));
 
   test("inside a load waits for a purged value that is only within stale-if-error", () =>
-    withSite(inner, async (site) => {
+    withPage(async (site) => {
       const [halo, { time }] = [site.client(), site.cluster];
       const options = { ttlMs: 1_000, staleIfErrorMs: 600_000, waitUntil: site.waitUntil };
       const load = () => time.pass(++site.menuLoads > 1 ? 3_000 : 0).then(() => site.dish);
@@ -123,7 +136,7 @@ describe.each(INNERS)("%s", (inner) => {
     }));
 
   test("inside a load keeps to half of its time with a value that is only within stale-if-error, whatever waitMs says", () =>
-    withSite(inner, async (site) => {
+    withPage(async (site) => {
       const [halo, { time }] = [site.client(), site.cluster];
       const options = { ttlMs: 1_000, staleIfErrorMs: 600_000, waitUntil: site.waitUntil };
       const load = () => time.pass(++site.menuLoads > 1 ? 5_000 : 0).then(() => site.dish);
@@ -150,7 +163,7 @@ describe.each(INNERS)("%s", (inner) => {
   test.each(["TimeoutError", "AbortError"])(
     "inside a load returns the stale value after a signal's %s only if that is a timeout",
     (name) =>
-      withSite(inner, async (site) => {
+      withPage(async (site) => {
         await site.changeDish();
         const controller = new AbortController();
         site.cluster.time.after(2_000, () => controller.abort(new DOMException("ended", name)));
@@ -163,7 +176,7 @@ describe.each(INNERS)("%s", (inner) => {
   );
 
   test("race: the stale window ends while an inner call waits for a slow holder", () =>
-    withSite(inner, async (site) => {
+    withPage(async (site) => {
       await site.changeDish();
       await site.cluster.time.pass(LIFETIME.staleWhileRevalidateMs - 3_000);
       expect(await slowMenu(site, 15_000, { leaseMs: 30_000 }, 1)).toBe("soup");
@@ -171,7 +184,7 @@ describe.each(INNERS)("%s", (inner) => {
     }));
 
   test("race: a hard purge removes the value while an inner call waits for a slow holder", () =>
-    withSite(inner, async (site) => {
+    withPage(async (site) => {
       await site.changeDish();
       expect(await slowMenu(site, 9_000, {}, 1)).toBe("soup");
       const purged = site.cluster.time.pass(1_000).then(() => site.client(99).purge({ tags: ["menu"] }));
@@ -181,7 +194,7 @@ describe.each(INNERS)("%s", (inner) => {
     }));
 
   test("gives the calls of its own refresh their full time, however little the page has left", () =>
-    withSite("getOrSet", async (site) => {
+    withPages(phase, "getOrSet", "getOrSet", ["home"], async (site) => {
       const header = () => site.cached(inner, "header", 0, () => site.menu());
       await header().then(() => site.settle());
       await site.changeDish();
@@ -189,6 +202,16 @@ describe.each(INNERS)("%s", (inner) => {
       expect(await site.client().getOrSet("home", header, { leaseMs: 2_000 })).toBe("soup");
       await site.settle();
       expect(await site.cached(inner, "header", 1, async () => "another load")).toBe("salad");
+    }));
+});
+
+describe.each(INNERS)("%s", (inner) => {
+  test("outside a load still returns the stale value at once, and from the near cache", () =>
+    withSite(inner, async (site) => {
+      await site.changeDish();
+      expect([await site.menu(), site.menuLoads]).toEqual(["soup", 0]);
+      await site.cluster.time.pass(5_500);
+      expect([await site.menu(), site.menuLoads]).toEqual(["soup", 1]);
     }));
 
   test.each(["missing", "stale"])("never waits for the lease of a load that encloses it, if the value is %s", (state) =>
@@ -219,9 +242,9 @@ describe.each(INNERS)("%s", (inner) => {
     }));
 });
 
-describe("the context of a load", () => {
-  const withStaleMenu = (work: (site: Site) => Promise<void>) =>
-    withSite("getOrSet", async (site) => {
+describe.each(PHASES)("the context of a %s", (phase) => {
+  const withStaleMenu = (work: (site: Site) => Promise<void>, outer: Through = "getOrSet") =>
+    withPages(phase, "getOrSet", outer, ["home"], async (site) => {
       await site.changeDish();
       await work(site);
     });
@@ -238,7 +261,7 @@ describe("the context of a load", () => {
       });
       gate.resolve();
       expect(await later).toBe("soup");
-    }),
+    }, outer),
   );
 
   test("lasts until a streamed body is recorded", () =>
@@ -250,14 +273,14 @@ describe("the context of a load", () => {
         else controller.enqueue(new TextEncoder().encode(await part()));
       };
       const streaming = app(site).get("*", () => new Response(new ReadableStream({ pull }, { highWaterMark: 0 })));
-      expect(await textOf(streaming.request("https://site.test/"))).toBe("today: salad");
-    }));
+      expect(await textOf(streaming.request("https://site.test/home"))).toBe("today: salad");
+    }, "the middleware"));
 
   test("is not started by a request that bypasses the cache", () =>
     withStaleMenu(async (site) => {
       const page = app(site).get("*", async (c) => c.text(await site.menu()));
-      expect(await textOf(page.request("https://site.test/", { headers: { Cookie: "user=7" } }))).toBe("soup");
-    }));
+      expect(await textOf(page.request("https://site.test/home", { headers: { Cookie: "user=7" } }))).toBe("soup");
+    }, "the middleware"));
 
   test.each([
     ["starts none", false, "soup"],
@@ -298,7 +321,7 @@ describe("the context of a load", () => {
       const header = () => site.client().getOrSet("header", () => site.menu(), { waitMs: 0, leaseMs: 2_000 });
       expect(await site.cached("the middleware", "home", 0, header)).toBe("soup");
       await holder;
-    }));
+    }, "the middleware"));
 
   test("changes neither plain reads nor the fills of adapters", () =>
     withStaleMenu(async (site) => {
@@ -358,40 +381,3 @@ test("an inner cache.fetch never gets a response that the origin has withdrawn, 
     const menu = async () => `${(await httpCache(site.client()).fetch("https://site.test/menu", options)).status}`;
     expect(await site.cached("getOrSet", "home", 0, menu)).toBe("410");
   }));
-
-describe("a refresh stores the options that its call was given", () => {
-  test.each(INNERS)("the tags of %s", (through) =>
-    withSite(through, async (site) => {
-      await site.changeDish();
-      const [halo, tags] = [site.client(1), ["first"]];
-      const options = { ...LIFETIME, tags, waitUntil: site.waitUntil };
-      const load = () => site.cluster.time.pass(200).then(() => "salad");
-      const fetch = async () => new Response(await load());
-      if (through === "getOrSet") await halo.getOrSet("menu", load, options);
-      else await httpCache(halo).fetch("https://site.test/menu", { ...options, fetch });
-      tags[0] = "second";
-      await site.settle();
-      expect(await halo.count()).toBe(1);
-      await halo.purge({ tags: ["first"] });
-      expect(await halo.count()).toBe(0);
-    }),
-  );
-
-  test("a date, and the tags of setOptions", () =>
-    withSite("getOrSet", async (site) => {
-      await site.changeDish();
-      const [halo, tags, expiresAt] = [site.client(1), ["first"], new Date(Date.now() + 60_000)];
-      await halo.getOrSet(
-        "menu",
-        ({ setOptions }) => {
-          setOptions({ tags });
-          return site.cluster.time.pass(200).then(() => "salad");
-        },
-        { expiresAt, waitUntil: site.waitUntil },
-      );
-      tags[0] = "second";
-      expiresAt.setTime(0);
-      await site.settle();
-      expect(await halo.getEntry("menu", { consistency: "strong" })).toMatchObject({ value: "salad", tags: ["first"] });
-    }));
-});

@@ -4,6 +4,7 @@ import { Hono } from "hono";
 import { cache } from "../../client/adapters/hono.ts";
 import { httpCache } from "../../client/adapters/http.ts";
 import type { Halo } from "../../client/index.ts";
+import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
 const SETTINGS = { HALO_SHARDS: "1", HALO_STANDBY: "off" };
@@ -12,6 +13,36 @@ export const LEASE_MS = 10_000;
 export const OUTERS = ["getOrSet", "the middleware", "cache.fetch"] as const;
 export const INNERS = ["getOrSet", "cache.fetch"] as const;
 export type Through = (typeof OUTERS)[number];
+/** Whether a page is missing or stale when its load begins. */
+export type Phase = "first load" | "refresh";
+export const PHASES = sweep<Phase>(["first load", "refresh"]);
+/** The inner interface, and the phase of the page. Only the outer interface knows the phase, so one refresh is enough. */
+export const INNER_CASES = PHASES.flatMap((phase) =>
+  (phase === "refresh" ? INNERS.slice(0, 1) : INNERS).map((inner) => [inner, phase] as const),
+);
+/** A page with this lifetime is soon stale, and stays usable for the whole test. */
+export const SOON_STALE = { ttlMs: 1_000, staleWhileRevalidateMs: 86_400_000 };
+
+type WaitUntil = (work: Promise<unknown>) => void;
+
+/**
+ * Returns the result of `load`, which `call` must run, once the work in its `waitUntil` has ended. The caller of a refresh
+ * may get only the stale value.
+ */
+export async function loadedBy<T>(
+  call: (load: () => Promise<T>, waitUntil: WaitUntil) => Promise<unknown>,
+  load: () => Promise<T>,
+): Promise<T> {
+  const background: Promise<unknown>[] = [];
+  let loaded: Promise<T> | undefined;
+  await call(
+    () => (loaded ??= load()),
+    (work) => background.push(work),
+  );
+  while (background.length > 0) await background.shift();
+  if (loaded === undefined) throw new Error("expected the call to run its loader");
+  return await loaded;
+}
 
 /** The application. Its clients have the bound that the caching guide recommends. */
 export class Site {
@@ -23,6 +54,8 @@ export class Site {
   readonly cluster: Cluster;
   readonly #inner: Through;
   readonly #clients = new Map<number, Halo>();
+  /** The pages whose next call starts a refresh. */
+  readonly #stalePages = new Set<string>();
   readonly #background: Promise<unknown>[] = [];
 
   constructor(cluster: Cluster, inner: Through) {
@@ -48,18 +81,41 @@ export class Site {
     });
   }
 
-  /** Loads and stores a page that has never been stored, so the caller gets what its loader makes. */
+  /** Loads and stores a page that is missing or stale, and returns what its loader makes. */
   page(through: Through, name: string, isolate = 0): Promise<string> {
     return this.cached(through, name, isolate, () => this.menu(isolate));
   }
 
-  async cached(through: Through, name: string, isolate: number, load: () => Promise<string>): Promise<string> {
+  cached(through: Through, name: string, isolate: number, load: () => Promise<string>): Promise<string> {
+    const call = (loader: typeof load, waitUntil: WaitUntil) =>
+      this.#call(through, name, isolate, loader, LIFETIME, waitUntil);
+    return this.#stalePages.delete(name) ? loadedBy(call, load) : call(load, this.waitUntil);
+  }
+
+  /** Stores the pages, and lets them become stale. */
+  async storeStalePages(through: Through, names: readonly string[]): Promise<void> {
+    await this.client().count();
+    await Promise.all(names.map((name) => this.#call(through, name, 0, async () => "a stale page", SOON_STALE)));
+    await this.settle();
+    if ((await this.client().count()) !== names.length) throw new Error("expected each page to be stored");
+    await this.cluster.time.pass(2 * SOON_STALE.ttlMs);
+    for (const name of names) this.#stalePages.add(name);
+  }
+
+  async #call(
+    through: Through,
+    name: string,
+    isolate: number,
+    load: () => Promise<string>,
+    lifetime: typeof SOON_STALE,
+    waitUntil: WaitUntil = this.waitUntil,
+  ) {
     const [halo, url] = [this.client(isolate), `https://site.test/${name}`];
-    const options = { ...LIFETIME, waitUntil: this.hasWaitUntil ? this.waitUntil : undefined };
+    const options = { ...lifetime, waitUntil: this.hasWaitUntil ? waitUntil : undefined };
     if (through === "getOrSet") return await halo.getOrSet(name, load, options);
     const fetch = async () => new Response(await load());
     if (through === "cache.fetch") return await (await httpCache(halo).fetch(url, { ...options, fetch })).text();
-    return await (await new Hono().get("*", cache({ halo, ...LIFETIME }), fetch).request(url)).text();
+    return await (await new Hono().get("*", cache({ halo, ...lifetime }), fetch).request(url)).text();
   }
 
   async settle(): Promise<void> {
@@ -82,4 +138,18 @@ export class Site {
 
 export function withSite(inner: Through, work: (site: Site) => Promise<void>): Promise<void> {
   return withCluster(SETTINGS, (cluster) => work(new Site(cluster, inner)));
+}
+
+/** Like `withSite`. In the phase `refresh`, the site begins with these pages of `outer`, which are stale. */
+export function withPages(
+  phase: Phase,
+  inner: Through,
+  outer: Through,
+  names: readonly string[],
+  work: (site: Site) => Promise<void>,
+): Promise<void> {
+  return withSite(inner, async (site) => {
+    if (phase === "refresh") await site.storeStalePages(outer, names);
+    await work(site);
+  });
 }
