@@ -406,7 +406,7 @@ test("an inner cache.fetch assumes a purge for a variant that was moved while it
 
 test("an inner request with only-if-cached sees a purge from just before its load", () =>
   withCluster(SETTINGS, async (cluster) => {
-    const shop = new Shop(cluster, "cache.fetch");
+    const shop = new Shop(cluster, "cache.fetch", "first load");
     await shop.store();
     await shop.purge(false);
     const init = { headers: { "Cache-Control": "only-if-cached" } };
@@ -416,7 +416,7 @@ test("an inner request with only-if-cached sees a purge from just before its loa
 
 test("an inner loader that skips gives its caller nothing, as it does outside, if the value is stale only by age", () =>
   withCluster(SETTINGS, async (cluster) => {
-    const shop = new Shop(cluster, "getOrSet");
+    const shop = new Shop(cluster, "getOrSet", "first load");
     await shop.store();
     await cluster.time.pass(70_000);
     const skipped = async () => `${await shop.halo.getOrSet("rate:0", ({ skip }) => skip())}`;
