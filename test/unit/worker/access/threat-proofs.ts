@@ -41,7 +41,7 @@ export const PROOFS: Readonly<Record<number, Readonly<Record<string, readonly st
   8: {
     "test/unit/worker/access/guarded-client.test.ts": [
       "no request for several keys reaches a key outside of the token's permissions",
-      "has a whole transaction refused if any key in it is outside",
+      "a list with one allowed and one forbidden member",
       "purges keys and prefixes within it, but tags and namespaces only with permissions for the whole namespace",
     ],
   },
