@@ -141,9 +141,11 @@ const followed = /* @__PURE__ */ new WeakMap<AbortSignal, AbortSignal>();
 
 /**
  * Returns a signal that aborts with either of the two, and adds no listener to `outer`. A listener would outlast the
- * call, and in Deno it keeps the process alive until `outer` times out.
+ * call, and in Deno it keeps the process alive until `outer` times out. Undefined: an older browser or a polyfilled signal
+ * needs that listener.
  */
-function following(outer: AbortSignal, own: AbortSignal): AbortSignal {
+function following(outer: AbortSignal | undefined, own: AbortSignal): AbortSignal | undefined {
+  if (!(outer instanceof AbortSignal) || typeof AbortSignal.any !== "function") return undefined;
   const either = AbortSignal.any([outer, own]);
   followed.set(either, outer);
   return either;
@@ -184,10 +186,11 @@ export function withDeadline<T>(
       return !isSettled;
     };
     const unlisten = onAbort(outer, stop);
-    task(isStreamed && outer ? following(outer, controller.signal) : controller.signal, restart).then((result) => {
+    const either = isStreamed ? following(outer, controller.signal) : undefined;
+    task(either ?? controller.signal, restart).then((result) => {
       isSettled = true;
       clearTimeout(timer);
-      unlisten();
+      if (!isStreamed || either !== undefined) unlisten();
       resolve(result);
     }, stop);
   });

@@ -7,7 +7,7 @@
 // A voter is removed only after its replacement has become a voter; dead voters go first. Before the set of voters
 // changes, a majority of the new set must have answered. Only replies since the last change count, and since the
 // topology listed these members. Otherwise two steps based on the same old replies could leave a group whose majority
-// is dead. A leader that is not listed transfers leadership first, so that it never removes itself.
+// is dead. A leader that is not listed transfers leadership as soon as it can, so that it never removes itself.
 
 import { quorumSize } from "../../routing/topology/quorum.ts";
 import type { Membership, MembershipChange } from "./log/membership.ts";

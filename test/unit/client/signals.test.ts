@@ -1,7 +1,7 @@
 // A call leaves no listener on its caller's signal. In Deno, a listener on `AbortSignal.timeout` keeps the process alive.
 
 import { getEventListeners } from "node:events";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { type CallOptions, Halo } from "../../../client/index.ts";
 import { onAbort } from "../../../client/requests/retry.ts";
 import { connect, URL_OF_TESTS } from "./connect.ts";
@@ -32,11 +32,17 @@ test.for<[string, (halo: Halo, options: CallOptions) => Promise<unknown>]>([
   expect(getEventListeners(signal, "abort")).toEqual([]);
 });
 
-test("the signal still ends a stream after the call has returned it", async () => {
-  const controller = new AbortController();
-  // As with `fetch`, the body fails when the signal of its request aborts.
-  const halo = clientWith((sent) => new ReadableStream({ start: (body) => onAbort(sent, (why) => body.error(why)) }));
-  const read = new Response(await halo.getStream("k", { signal: controller.signal })).text();
-  controller.abort(new Error("enough"));
-  await expect(read).rejects.toThrow("enough");
-});
+test.for([true, false])(
+  "the signal still ends a stream after the call has returned it (AbortSignal.any: %s)",
+  async (hasAny) => {
+    const { any } = AbortSignal;
+    if (!hasAny) Object.assign(AbortSignal, { any: undefined });
+    onTestFinished(() => void Object.assign(AbortSignal, { any }));
+    const controller = new AbortController();
+    // As with `fetch`, the body fails when the signal of its request aborts.
+    const halo = clientWith((sent) => new ReadableStream({ start: (body) => onAbort(sent, (why) => body.error(why)) }));
+    const read = new Response(await halo.getStream("k", { signal: controller.signal })).text();
+    controller.abort(new Error("enough"));
+    await expect(read).rejects.toThrow("enough");
+  },
+);
