@@ -1,6 +1,7 @@
 // Pure. Decides when a replica campaigns. The silence of a known leader means nothing, because a leader sends nothing
 // without a reason.
 
+import { voteResult } from "../../routing/topology/quorum.ts";
 import { CAMPAIGN_PAUSE_MS, HEARTBEAT_SKEW_MS, PRE_VOTE_LEAD } from "./config.ts";
 import type { RaftState } from "./raft-state.ts";
 
@@ -26,4 +27,29 @@ export function earliestCampaignMs({ ballot, config, heardMs, leaseGrantedUntilM
   // them, become a candidate together with its rival, and split the vote.
   const pauseMs = Math.max(CAMPAIGN_PAUSE_MS, config.roundTripMsMax);
   return Math.max(nowMs, askMs, ballot.startedMs + pauseMs);
+}
+
+/** When the next round starts if no candidate wins this one. The delay is random, so that rivals do not collide again. */
+export function retryMs({ config, nowMs }: RaftState): number {
+  return nowMs + config.campaignMs * (1 + config.random());
+}
+
+/**
+ * Whether this replica would win an election now: a majority would vote for it, and no lease forbids those votes any
+ * more.
+ */
+export function isElectable(replica: RaftState): boolean {
+  if (replica.role !== "pre_candidate" || replica.nowMs < electableFromMs(replica)) return false;
+  return voteResult(replica.membership.voters, replica.ballot.votes) === "won";
+}
+
+/**
+ * When this pre-candidate may ask for votes. Unless all voters agree, it waits. Race: another voter's pre-vote arrives
+ * before the answer of a leader that lives. Race: a voter with a newer log has refused, and is about to campaign. If the
+ * voter that has agreed cannot store its vote, this replica would raise the term ahead of the better one for ever.
+ */
+export function electableFromMs({ ballot, membership }: RaftState): number {
+  const { electableMs, lateVoters, leaderDueMs, votes } = ballot;
+  const isUnopposed = membership.voters.every((voter) => votes.get(voter) === true || lateVoters.includes(voter));
+  return isUnopposed ? electableMs : Math.max(electableMs, leaderDueMs);
 }
