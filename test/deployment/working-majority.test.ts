@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from "vitest";
 import { DEFAULT_TIMING } from "../../common/time/replica-timing.ts";
+import { timingFor } from "../../durable/raft/config.ts";
 import { firstEpochOf } from "../../routing/topology/incarnation.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
 import { sweep } from "../support/effort.ts";
@@ -183,6 +184,24 @@ test("a replaced leader promotes new replicas if its only successor cannot make 
     hideLeader(cluster);
     expect(await timeToWrite(cluster)).toBeLessThan(RECOVERY_MS);
   }));
+
+test.for([
+  { replicas: 3, leaseMs: 1_000 },
+  { replicas: 5, leaseMs: DEFAULT_TIMING.leaseMs },
+])(
+  "a replaced leader promotes its replacement however long it takes to try all successors: %j",
+  ({ replicas, leaseMs }) =>
+    withCluster({ ...SETTINGS, HALO_REPLICAS: `${replicas}`, HALO_LEASE_MS: `${leaseMs}` }, async (cluster) => {
+      const { deployment, operator, time } = cluster;
+      await start(cluster);
+      deployment.onCall = ({ to, args: [, message] }) => {
+        if (Object(message).kind === "timeout_now" && to.endsWith(":g1")) throw new Error("Network connection lost.");
+      };
+      await operator.publish(REPLACEMENT);
+      await time.pass((replicas + 1) * timingFor({ ...DEFAULT_TIMING, leaseMs }).electionMaxMs);
+      expect((await operator.shards())[0]?.leader).toMatch(/:r0:g(?!1$)/);
+    }),
+);
 
 test.for(sweep([50, 10, 20, 30, 70]))(
   "a leader is elected while the longest log cannot make calls, and a follower is %i times slower",
