@@ -31,8 +31,10 @@ export async function beIdle(
     await until("all groups quiesce", async () => signal.aborted || (await isQuiescent()), WAIT);
     for (const [at, key] of keys.slice(0, WRITES).entries()) await clients[at % clients.length]?.write(key);
     const writtenMs = Date.now();
-    const haveHibernated = () => cluster.machines.every((machine) => cluster.objectsInMemory(machine) === 0);
-    await until("all voters hibernate", () => signal.aborted || haveHibernated(), WAIT);
+    const haveHibernated = () => cluster.machines.every((machine) => cluster.objectsInMemory(machine).length === 0);
+    await until("all voters hibernate", () => signal.aborted || haveHibernated(), WAIT).catch(async (error: Error) => {
+      throw new Error(`${error.message}; ${await describeObjectsInMemory(cluster, writtenMs)}`, { cause: error.cause });
+    });
     signal.throwIfAborted();
     // Other clients read, mostly at edges that do not know of the write.
     for (const [at, key] of keys.slice(0, 2 * WRITES).entries()) {
@@ -46,4 +48,23 @@ export async function beIdle(
   } finally {
     for (const resume of resumers) resume();
   }
+}
+
+/** Names the objects that have not hibernated since `sinceMs`, in one line. Never rejects. */
+async function describeObjectsInMemory(cluster: RegionCluster, sinceMs: number): Promise<string> {
+  // This comes first, because the request for the status starts every voter.
+  const objects = cluster.machines.map((machine) => {
+    const ids = cluster.isUp(machine) ? cluster.objectsInMemory(machine).map((id) => id.slice(0, 8)) : ["not up"];
+    return `${machine} [${ids.join(", ")}]`;
+  });
+  const voters = await readStatus(cluster).then(
+    (status) =>
+      answeringReplicas(status)
+        .filter(({ startedMs }) => startedMs <= sinceMs)
+        .map(({ shard, replica, role, term, quiesced }) => {
+          return `shard ${shard} replica ${replica} (${role}, term ${term}, ${quiesced ? "quiescent" : "awake"})`;
+        }),
+    (error) => [`no status: ${error}`],
+  );
+  return `objects in memory: ${objects.join(", ")}; voters that never hibernated: [${voters.join(", ")}]`;
 }

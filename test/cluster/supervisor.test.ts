@@ -73,6 +73,15 @@ describe("a region cluster", () => {
     expect(cluster.isUp("eeur")).toBe(true);
   });
 
+  // This test comes last, because it leaves only one machine running.
+  test("race: an object that was killed and is never called again does not count as in memory", async () => {
+    const isInMemory = async () => (await readStatus(cluster)) && cluster.objectsInMemory("weur").length > 0;
+    await until("a replica is in memory", isInMemory, { timeoutMs: REACHABLE_TIMEOUT_MS });
+    await Promise.all((["edge", ...cluster.machines] as const).map((place) => cluster.kill(place)));
+    await cluster.restart("weur");
+    expect(cluster.objectsInMemory("weur")).toEqual([]);
+  });
+
   async function missing(region: string): Promise<readonly string[] | undefined> {
     const answering = answeringReplicas(await readStatus(cluster)).map((replica) => replica.region);
     // On a busy machine, another region may miss the deadline of one status too.

@@ -81,8 +81,8 @@ export interface RegionCluster {
   /** Returns the path of the process's entry in its dev registry. */
   registryFileOf(place: Place): string;
   isUp(machine: Machine): boolean;
-  /** Returns the number of the machine's objects that are in memory. It calls none, so it keeps none from hibernating. */
-  objectsInMemory(machine: Machine): number;
+  /** Returns the ids of the machine's objects that are in memory. It calls none, so it keeps none from hibernating. */
+  objectsInMemory(machine: Machine): readonly string[];
   /** Kills the Node process and workerd of a machine or an edge with -9. A machine stays down until `restart`. */
   kill(place: Place): Promise<void>;
   /** Kills only workerd with -9. Miniflare respawns it with its data in about 0.3 s. */
@@ -214,7 +214,7 @@ class Supervisor implements RegionCluster {
     return this.#runtimes.get(machine)?.isUp() ?? false;
   }
 
-  objectsInMemory(machine: Machine): number {
+  objectsInMemory(machine: Machine): readonly string[] {
     return this.#running(machine).objectsInMemory();
   }
 

@@ -1,5 +1,7 @@
 // Checks and ends processes by their id. Pass `killNow` and `signal` only ids of processes that this program started.
 
+import { execFileSync } from "node:child_process";
+import { readdirSync, readlinkSync } from "node:fs";
 import { isAlive } from "../../../cli/local/is-alive.ts";
 import { until } from "../until.ts";
 
@@ -20,6 +22,23 @@ export function signal(pid: number, name: NodeJS.Signals): boolean {
     if ((error as NodeJS.ErrnoException).code === "ESRCH") return false;
     throw error;
   }
+}
+
+/** Returns the paths of the files that the process has open. Throws if it has ended. */
+export function openFilesOf(pid: number): readonly string[] {
+  if (process.platform !== "linux") {
+    const fields = execFileSync("lsof", ["-nP", "-Fn", "-p", String(pid)], { encoding: "utf8" }).split("\n");
+    return fields.flatMap((field) => (field.startsWith("n") ? [field.slice(1)] : []));
+  }
+  return readdirSync(`/proc/${pid}/fd`).flatMap((descriptor) => {
+    try {
+      return [readlinkSync(`/proc/${pid}/fd/${descriptor}`)];
+    } catch (error) {
+      // Race: the process has closed the file since the list was read.
+      if ((error as NodeJS.ErrnoException).code === "ENOENT") return [];
+      throw error;
+    }
+  });
 }
 
 export async function untilGone(pids: readonly number[]): Promise<void> {

@@ -2,14 +2,14 @@
 // that Miniflare has started. It sends signals to exactly these two process ids, never to a name or a group.
 
 import { type ChildProcess, fork } from "node:child_process";
-import { closeSync, mkdirSync, openSync, readdirSync, readFileSync } from "node:fs";
+import { closeSync, mkdirSync, openSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
 import { isAlive } from "../../../cli/local/is-alive.ts";
 import type { Host } from "../network.ts";
 import { LOOPBACK } from "../ports.ts";
 import { until } from "../until.ts";
-import { killNow, signal, untilGone } from "./processes.ts";
+import { killNow, openFilesOf, signal, untilGone } from "./processes.ts";
 import type { RuntimePlan } from "./runtime-plan.ts";
 import type { FromRuntime, ToRuntime } from "./runtime-protocol.ts";
 
@@ -22,6 +22,8 @@ const RESPAWN_TIMEOUT_MS = 20_000;
 const STOP_TIMEOUT_MS = 5_000;
 /** The number of lines of the log that an error message repeats. */
 const LOG_TAIL_LINES = 15;
+/** The path of an object's database, with the object's id. */
+const OBJECT_DATABASE = /\/do\/[^/]+\/([0-9a-f]{64})\.sqlite$/;
 
 export interface RuntimePlaces {
   /** Temporary directory of the cluster, removed at its end. */
@@ -134,12 +136,11 @@ export class Runtime {
   }
 
   /**
-   * The number of Durable Objects in memory. SQLite has a `-shm` file beside each open database, and workerd closes the
-   * database of an object that hibernates. An object that was killed counts until it has run again.
+   * The ids of the Durable Objects in memory. workerd has their databases open, and closes that of an object that
+   * hibernates. SQLite's `-shm` files cannot show this: a kill leaves them behind until the object is called again.
    */
-  objectsInMemory(): number {
-    const files = readdirSync(path.join(this.plan.dataDir, "do"), { recursive: true, encoding: "utf8" });
-    return files.filter((file) => /[0-9a-f]{64}\.sqlite-shm$/.test(file)).length;
+  objectsInMemory(): readonly string[] {
+    return openFilesOf(this.workerdPid).flatMap((file) => OBJECT_DATABASE.exec(file)?.[1] ?? []);
   }
 
   /**
