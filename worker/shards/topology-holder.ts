@@ -24,9 +24,9 @@ export class TopologyHolder {
   #view: TopologyView;
   /** Whether `#document` is from the Cache API. */
   #isCached = false;
-  readonly #onInstalled: ((topology: Topology) => void) | undefined;
+  readonly #onInstalled: (() => void) | undefined;
 
-  constructor(initial: TopologyView, onInstalled?: (topology: Topology) => void) {
+  constructor(initial: TopologyView, onInstalled?: () => void) {
     this.#onInstalled = onInstalled;
     this.#document = initial;
     this.#view = initial;
@@ -75,7 +75,7 @@ export class TopologyHolder {
     this.#document = new TopologyView(topology);
     this.#update([...this.#newOwners]);
     this.#isCached = isCached;
-    if (!isCached) this.#onInstalled?.(topology);
+    if (!isCached) this.#onInstalled?.();
     return true;
   }
 

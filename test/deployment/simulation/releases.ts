@@ -25,7 +25,7 @@ export const FEW_RELAYS = 2;
 /** In such a run, this many calls in this second and the last make a key crowded, even from one isolate. */
 const CROWD_CALLS = 2;
 
-/** These edits add only the mark `isCrowded`. Which flows are hot, and so are shed or held back, stays the same. */
+/** These edits add only the mark `crowdedKeys`. Which flows are hot, and so are shed or held back, stays the same. */
 const SMALL_CROWDS: readonly Edit[] = [
   [`RELAYS = ${RELAYS}`, `RELAYS = ${FEW_RELAYS}`],
   // All isolates begin with the same relay, so that the few of a run share calls.
@@ -36,14 +36,16 @@ const SMALL_CROWDS: readonly Edit[] = [
     #isCrowd(tally) {`,
   ],
   [
-    "#inFlow(flow, request, serve) {",
-    `#inFlow(flow, request, serve) {
-      const served = this.#inShippedFlow(flow, request, serve);
-      if (request.hints?.isolate === undefined || this.#flows.callsOf(flow) < ${CROWD_CALLS}) return served;
-      const withMark = (ready) => ({ ...ready, isCrowded: true });
+    "#inFlow(flow, keys, request, serve) {",
+    `#inFlow(flow, keys, request, serve) {
+      const served = this.#inShippedFlow(flow, keys, request, serve);
+      const callsOf = (key) => (keys.length === 1 ? this.#flows.callsOf(flow) : this.#batchedKeys.callsOf(key));
+      const crowdedKeys = keys.map(({ key }) => key).filter((key) => callsOf(key) >= ${CROWD_CALLS});
+      if (request.hints?.isolate === undefined || crowdedKeys.length === 0) return served;
+      const withMark = (ready) => ({ ...ready, crowdedKeys });
       return served instanceof Promise ? served.then(withMark) : withMark(served);
     }
-    #inShippedFlow(flow, request, serve) {`,
+    #inShippedFlow(flow, keys, request, serve) {`,
   ],
 ];
 

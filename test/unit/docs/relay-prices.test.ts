@@ -20,10 +20,9 @@ test.for([
   ["pricing.md", `${relay} a day while it is awake, or ${region} for all`],
   ["pricing.md", `${lane} a day for each such key`],
   ["reference/cost.md", `instead of the calls to replicas|${calls} per million`],
-  ["reference/cost.md", `checks the relay|${calls} per million`],
   ["reference/cost.md", `At most ${CALLS_PER_SECOND} a second for each key`],
   ["reference/cost.md", `${lane} a day for each relay`],
-  ["reference/cost.md", `${relay} a day, or ${region} for a region's`],
+  ["reference/cost.md", `${relay} a day, or ${region} for a shard's`],
 ])("docs/%s says: %s", ([page, words]) => {
   const text = readFileSync(new URL(`../../../docs/${page}`, import.meta.url), "utf8");
   expect(text.replaceAll("\n", " ")).toContain(words);

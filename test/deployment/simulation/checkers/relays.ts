@@ -5,7 +5,16 @@ import { isRelay } from "../../../support/platform/deployment.ts";
 import type { World } from "../world.ts";
 
 /** The calls from relays to shards. A shared one is the first for several requests. The gate's batch needs each kind. */
-export const RELAY_COUNTS = ["relayed read", "relayed fill", "shared relayed read", "shared relayed fill"] as const;
+export const RELAY_COUNTS = [
+  "relayed read",
+  "relayed fill",
+  "shared relayed read",
+  "shared relayed fill",
+  "relayed get of a batch",
+] as const;
+
+/** Begins the name of an absent key that only batches read. A relay cannot tell their gets from other reads. */
+export const BATCHED_PREFIX = "only in batches ";
 
 /** A call of a relay arrives within this time after its last request, even if both are held up by faults. */
 const BUSY_MS_MAX = 120_000;
@@ -26,6 +35,7 @@ export function watchRelays(world: World): void {
     const requests = Number(/"relayedReads":(\d+)/.exec(text)?.[1] ?? 0);
     const kind = text.includes('"leaseMs":') ? "fill" : "read";
     if (requests > 0) world.count(`relayed ${kind}`);
+    if (requests > 0 && text.includes(BATCHED_PREFIX)) world.count("relayed get of a batch");
     if (requests > 1) world.count(`shared relayed ${kind}`);
   });
   world.onCommit.add(({ object, changes }) => {

@@ -135,7 +135,8 @@ class Hits implements Workload {
     const world = this.#world;
     const [reader, neighbour] = random.shuffled(this.#readers) as [Edge, Edge];
     const writer = world.edges.find(({ region }) => region === this.#space.home) ?? world.edges[0];
-    const read = (edge: Edge) => this.#request(edge, (visit) => this.#read(visit, key, "strong"));
+    const method = random.chance(0.3) ? "getMany" : undefined;
+    const read = (edge: Edge) => this.#request(edge, (visit) => this.#read(visit, key, "strong", method));
     // Both isolates learn that the key is crowded.
     for (const edge of [reader, neighbour, reader]) await read(edge);
     let isWritten = false;
@@ -170,11 +171,11 @@ class Hits implements Workload {
     return { boundedMs: Math.min(Math.max(0, Math.floor(ms)), 86_400_000) };
   }
 
-  async #read(visit: Visit, key: string, level: Consistency): Promise<void> {
+  async #read(visit: Visit, key: string, level: Consistency, given?: Method): Promise<void> {
     const { random, invocation, edge } = visit;
     const [boundMs, isStrong, callsLeft] = [boundMsOf(level), level === "strong", invocation.left.objectCalls];
     const weights = { get: 5, getMany: 1, getOrSet: Number(this.#keys.includes(key)) };
-    const method = drawVariant<Method>(random, { ...weights, kv: isStrong || boundMs >= 30_000 ? 2 : 0 });
+    const method = given ?? drawVariant<Method>(random, { ...weights, kv: isStrong || boundMs >= 30_000 ? 2 : 0 });
     const keys = [key, ...this.#keys.filter((other) => other !== key && groupOf(other) === groupOf(key))];
     const call = await readKeys(visit, this.#space, method, keys, level);
     for (const seen of call.value ?? []) this.#reads.push({ ...seen, isStrong, boundMs, visit, call });

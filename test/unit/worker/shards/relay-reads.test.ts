@@ -167,14 +167,13 @@ describe("the calls for one key and level", () => {
     expect(outcomes(second)).toEqual([TIMED_OUT]);
   });
 
-  it("leave no timer and no request behind", async () => {
-    const { relay, read, clock, answer } = createRelay();
+  it("leave no timer behind", async () => {
+    const { read, clock, answer } = createRelay();
     expect(clock.started).toBe(0);
-    const { id } = read();
-    expect([relay.has(id), relay.has("other")]).toEqual([true, false]);
+    read();
     await answer(found(1));
     await clock.pass(CALL_INTERVAL_MS);
-    expect([relay.has(id), clock.pending]).toEqual([false, 0]);
+    expect(clock.pending).toBe(0);
   });
 
   it.each(["the hanging call", "the call in its spare lane", "its deadline"])(
@@ -253,13 +252,6 @@ describe("a relay declines", () => {
       expect(calls.map((call) => call.deadlineMs < deadlineMs)).toEqual(expected === "waits" ? [true] : []);
     },
   );
-
-  it("the repetition of a request that it still has", async () => {
-    const { read, answer } = createRelay();
-    const reads = [read({}, { id: "same" }), read({}, { id: "same" })];
-    await answer(found(1));
-    expect(outcomes(...reads)).toEqual([found(1), "declined"]);
-  });
 
   it("the callers of a call that throws, reports the error, and serves the next", async () => {
     const { read, answer, errors } = createRelay();
@@ -344,7 +336,7 @@ describe("a relay marks a key as crowded", () => {
   it("if the shard does", async () => {
     const { read, answer } = createRelay();
     const asked = read();
-    await answer({ ...found(1), isCrowded: true });
+    await answer({ ...found(1), crowdedKeys: [KEY.key] });
     expect(asked.reply?.isCrowded).toBe(true);
   });
 });

@@ -54,7 +54,6 @@ export function scriptedRequests(calls: ShardCall[], deadlineMs = times.deadline
 
 /** A request to the relay. `reply` is undefined while it waits. */
 export interface Asked {
-  readonly id: string;
   reply?: RelayReply;
 }
 
@@ -77,10 +76,9 @@ export function createRelay(topology = createWorld(TOPOLOGY).topology) {
   });
   let requests = 0;
   const ask = (operation: RelayedOperation, header: Partial<RelayHeader>, bytes = 100): Asked => {
-    const { id = `${requests++}` } = header;
     const { deadlineMs } = times;
-    const usual = { v: RELAY_VERSION, id, isolate: id, epoch: TOPOLOGY.epoch, sentMs: now(), deadlineMs };
-    const asked: Asked = { id };
+    const usual = { v: RELAY_VERSION, isolate: `${requests++}`, epoch: TOPOLOGY.epoch, sentMs: now(), deadlineMs };
+    const asked: Asked = {};
     void relay.ask({ ...usual, ...header, ...operation }, bytes).then((reply) => Object.assign(asked, { reply }));
     return asked;
   };

@@ -6,7 +6,6 @@ import { Fills } from "../../../../worker/shards/client/fills.ts";
 import { SHARD_CLIENT_DEFAULTS as times } from "../../../../worker/shards/client/shard-client.ts";
 import { OVERLAPPING_READERS_MAX } from "../../../../worker/shards/client/shared-calls.ts";
 import { SharedReads } from "../../../../worker/shards/client/shared-reads.ts";
-import { CrowdedKeys } from "../../../../worker/shards/crowded-keys.ts";
 import { OVERDUE_AFTER_MS_MIN } from "../../../../worker/shards/following.ts";
 import type { ClientRead, FillOptions } from "../../../../worker/shards/operations.ts";
 import { TIMED_OUT, TOPOLOGY_UNSTABLE } from "../../../../worker/shards/shard-answers.ts";
@@ -24,11 +23,12 @@ function setUp() {
   const clock = new ManualClock();
   const calls: { readonly request: unknown; readonly resolve: (result: never) => void }[] = [];
   const send = (request: unknown) => new Promise<never>((resolve) => calls.push({ request, resolve }));
-  const world = { view: {} as TopologyView, skewMs: 0, keptAlive: 0, pauseMs: 0 };
-  const [counts, crowded] = [new CallCounts(), new CrowdedKeys()];
+  const world = { view: {} as TopologyView, skewMs: 0, keptAlive: 0, pauseMs: 0, isRelayed: false };
+  const counts = new CallCounts();
   const context = { timers: clock, now: () => clock.nowMs + world.skewMs, times, background: () => world.keptAlive++ };
   const groupOf = () => ({ pauseMs: () => world.pauseMs });
-  const shared = new SharedReads({ read: send, batch: send }, world, { ...context, counts, crowded, groupOf });
+  const requests = { read: send, batch: send, isRelayed: () => world.isRelayed };
+  const shared = new SharedReads(requests, world, { ...context, counts, groupOf });
   const fills = new Fills({ fill: send }, { ...context, counts }, true);
   let holders = 0;
   /** Answers the oldest calls. */
@@ -37,7 +37,7 @@ function setUp() {
     await clock.pass(0);
   };
   return {
-    ...{ clock, calls, counts, crowded, world, answer },
+    ...{ clock, calls, counts, world, answer },
     read: (more: Partial<ClientRead> = {}) => shared.read({ ...KEY, level: "strong", ...more }),
     fill: (more: Partial<FillOptions> = {}) =>
       fills.fill({ ...KEY, leaseMs: 9_000, waitMs: 500, isEarly: false, holder: `${holders++}`, ...more }),
@@ -77,9 +77,9 @@ describe("strong reads of one key", () => {
   });
 
   it("do not pause for a window if the key is crowded, because they go to a relay", () => {
-    const { read, calls, clock, crowded, world } = setUp();
+    const { read, calls, world } = setUp();
     world.pauseMs = 1_000;
-    crowded.note(KEY.key, clock.nowMs);
+    world.isRelayed = true;
     void read();
     expect(calls).toHaveLength(1);
   });

@@ -2,6 +2,7 @@
 
 import type { Consistency, EntryInfo, LoadContext } from "../../../../../client/index.ts";
 import type { Call, CallSpec, Space } from "../../call.ts";
+import { BATCHED_PREFIX } from "../../checkers/relays.ts";
 import { boundMsOf } from "../../draw.ts";
 import type { Visit } from "../../visit.ts";
 import { withCause } from "../kv-values.ts";
@@ -31,7 +32,10 @@ export function readKeys(
   const halo = visit.client(space, { consistency });
   const methods: Record<Method, () => Promise<readonly Seen[]>> = {
     get: async () => [seenOf(key, await halo.getEntry(key, app.text))],
-    getMany: async () => (await halo.getEntries(keys, app.text)).map((entry, at) => seenOf(keys[at] as string, entry)),
+    async getMany() {
+      const entries = await halo.getEntries([...keys, `${BATCHED_PREFIX}${key}`], app.text);
+      return keys.map((one, at) => seenOf(one, entries[at]));
+    },
     async getOrSet() {
       const load = ({ skip }: LoadContext) => {
         skip();

@@ -1,0 +1,106 @@
+// What a busy site needs of relays: batches, new isolates, many shards, and an overload in which no reply comes in time.
+
+import { expect, test } from "vitest";
+import type { Halo } from "../../client/index.ts";
+import { slotOf } from "../../routing/slots.ts";
+import { CROWDED_MS, SHARE_INTERVAL_MS } from "../../worker/shards/crowded-keys.ts";
+import { isRelay } from "../support/platform/deployment.ts";
+import { withCluster } from "../support/platform/fixture.ts";
+import { releaseWith } from "../support/platform/isolate.ts";
+import {
+  crowdOf,
+  edgeCallsDuring,
+  expectRelayed,
+  LOW_THRESHOLDS,
+  ONE_SHARD,
+  readAll,
+  relaysOf,
+  untilRelayed,
+  withLowThresholds,
+} from "./relay-crowd.ts";
+
+/** A mark keeps its true duration. */
+const SHORT_MARKS = releaseWith(...LOW_THRESHOLDS.filter(([text]) => !text.startsWith("CROWDED_MS")));
+
+test("the keys of a crowded getMany go to relays, and see each write", () =>
+  withLowThresholds({}, async (cluster) => {
+    const crowd = crowdOf(cluster, undefined, 2);
+    const read = () => Promise.all(crowd.map((halo) => halo.getMany(["a", "b", "missing"])));
+    await untilRelayed(cluster, read);
+    for (const value of [1, 2]) {
+      await cluster.halo.setMany(["a", "b"].map((key) => [key, value]));
+      await expectRelayed(cluster, async () => expect(await read()).toEqual(Array(2).fill([value, value, undefined])));
+    }
+  }));
+
+test("a key is found crowded in batches that all differ, whose other keys stay direct", () =>
+  withLowThresholds({}, async (cluster) => {
+    const crowd = crowdOf(cluster, undefined, 2);
+    await cluster.halo.set("k", 1);
+    let users = 0;
+    const read = async (halo: Halo) => expect(await halo.getMany(["k", `user:${users++}`])).toEqual([1, undefined]);
+    for (let round = 0; round < 4; round++) await Promise.all(crowd.map(read));
+    const { relayed, direct } = await edgeCallsDuring(cluster, () => Promise.all(crowd.map(read)));
+    const naming = (calls: typeof direct, text: string) =>
+      calls.filter(({ args }) => JSON.stringify(args).includes(text));
+    expect([relayed.length, naming(relayed, "user:").length, naming(direct, '\\"k\\"').length]).toEqual([2, 0, 0]);
+  }));
+
+test("each shard with a crowded key has its own relays, and any other has none", () =>
+  withLowThresholds({ HALO_SHARDS: "3", HALO_REPLICAS: "1" }, async (cluster) => {
+    const crowd = crowdOf(cluster, undefined, 2);
+    const owners = await cluster.operator.slots();
+    const keyIn = (shard: number) => [..."abcdefghijkl"].find((key) => owners[slotOf(key)] === shard);
+    await cluster.halo.get(keyIn(1) as string);
+    for (const shard of [0, 2]) await untilRelayed(cluster, () => readAll(crowd, keyIn(shard)));
+    expect(new Set(relaysOf(cluster).map(({ name }) => name.split(":").at(-2)))).toEqual(new Set(["0", "2"]));
+  }));
+
+test.for(["guessed", "published"])("a new isolate takes the marks of its data centre, whose topology is %s", (kind) =>
+  withCluster({ ...ONE_SHARD, HALO_SHARDS: "2", HALO_REPLICAS: "1" }, async (cluster) => {
+    const { deployment, halo, operator, time } = cluster;
+    deployment.releaseOf = () => SHORT_MARKS;
+    deployment.hasCacheApi = true;
+    await halo.set("k", 1);
+    if (kind === "published") await operator.change({ kind: "move_slots", key: "k", to: (from) => 1 - from });
+    const crowd = crowdOf(cluster, undefined, 2);
+    await untilRelayed(cluster, () => readAll(crowd));
+    const relayedOfNewIsolate = async (isolate: number) => {
+      const read = async () => expect(await deployment.client({}, undefined, isolate).get("k")).toBe(1);
+      return (await edgeCallsDuring(cluster, read)).relayed.length;
+    };
+    // The relays forget the crowd meanwhile, so that their replies renew no mark.
+    await time.pass(SHARE_INTERVAL_MS);
+    expect(await relayedOfNewIsolate(2)).toBe(1);
+    await time.pass(CROWDED_MS - SHARE_INTERVAL_MS);
+    expect(await relayedOfNewIsolate(3)).toBe(0);
+  }),
+);
+
+test("after a stall, a quiet site uses a relay until its mark ends, and neither fails nor loads", () =>
+  withCluster(ONE_SHARD, async (cluster) => {
+    const { deployment, halo, time } = cluster;
+    let loads = 0;
+    const read = async () => expect(await halo.getOrSet("k", () => ++loads)).toBe(1);
+    await read();
+    await time.pass(1_000);
+    for (const object of deployment.objects.values()) object.frozenUntilMs = time.nowMs + 1_200;
+    expect(await halo.get("k")).toBe(1);
+    await expectRelayed(cluster, read);
+    await time.pass(CROWDED_MS);
+    expect((await edgeCallsDuring(cluster, read)).relayed).toEqual([]);
+  }));
+
+test("while all relays hang, reads fail for about ten seconds, and then go to the shard", () =>
+  withLowThresholds({}, async (cluster) => {
+    const { deployment, halo, time } = cluster;
+    await halo.set("k", 1);
+    const crowd = crowdOf(cluster, undefined, 2);
+    await untilRelayed(cluster, () => readAll(crowd));
+    deployment.onCall = ({ to }) => isRelay(to) && time.pass(60_000);
+    const reads: Promise<boolean | undefined>[] = [];
+    for (let second = 0; second < 20; second++, await time.pass(1_000))
+      reads.push((crowd[0] as Halo).get("k", { consistency: { boundedMs: second } }).then(Boolean, () => false));
+    const outcomes = await Promise.all(reads);
+    expect([outcomes.slice(0, 10), outcomes.slice(12)]).toEqual([Array(10).fill(false), Array(8).fill(true)]);
+  }));
