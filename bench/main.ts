@@ -26,6 +26,10 @@ const COMMANDS = new Map<string, readonly [summary: string, load: () => Promise<
     ],
   ],
   ["hits", ["local hits, and one popular key (simulated)", async () => (await import("./hits/main.ts")).hits]],
+  [
+    "site",
+    ["a busy site in a deployment, a rise or a fault (simulated)", async () => (await import("./site/main.ts")).site],
+  ],
   ["cpu", ["CPU time in a user's Worker", async () => (await import("./cpu/main.ts")).cpu]],
   ["rows", ["rows and calls of every command", async () => (await import("./rows/main.ts")).rows]],
   ["storage", ["a million keys, eviction and hibernation", async () => (await import("./storage/main.ts")).storage]],

@@ -1,0 +1,111 @@
+// The code of the site. Each request reads five site-wide keys, and then a page behind the Hono middleware. The page's
+// handler shows two further cached values. Some requests first use a session. Each isolate has its own embedded client.
+
+import type { Halo } from "../../client/index.ts";
+import type { EdgeIsolate, Invocation } from "../../test/support/platform/edge-isolate.ts";
+import type { VirtualTime } from "../../test/support/platform/virtual-time.ts";
+import { perIsolate, VALUE } from "../hits/stage.ts";
+
+export const SITE_KEYS = ["site:0", "site:1", "site:2", "site:3", "site:4"] as const;
+const SHOWN_KEYS = ["shown:0", "shown:1"];
+const PAGE_URL = "https://shop.test/";
+const PAGE_TEXT = SHOWN_KEYS.map(() => VALUE).join();
+/** The tag of the page and of the values that it shows. */
+const PAGE_TAG = "page";
+/** Longer than any run. */
+const LIFETIME_MS = 3_600_000;
+const LOADER_MS = 200;
+/** The bound that docs/use/caching.md advises. */
+const BOUND_MS = 5_000;
+const SESSIONS = 10_000;
+/** The share of the requests that read a session, and the share of those that also write it. */
+const SESSION_SHARE = 0.1;
+const SESSION_WRITE_SHARE = 0.2;
+
+/** How the site reads its five keys. The level is that of its client, so it also applies to the page. */
+export interface Reads {
+  readonly through: "get" | "getMany" | "getOrSet";
+  readonly level: "bounded" | "strong";
+}
+
+export class Application {
+  /** How long the source of the values in the page takes. */
+  shownSourceMs = LOADER_MS;
+  /** Called for each load, except for the one that a missing value needs. */
+  onExtraLoad = () => {};
+  /** Counts the requests that have got a wrong value. */
+  wrongReplies = 0;
+  readonly #time: VirtualTime;
+  readonly #reads: Reads;
+  /** The values that are not stored, and whose load has not begun. */
+  readonly #missing = new Set([PAGE_URL, ...SHOWN_KEYS]);
+  readonly #moduleOf = perIsolate((edge) => this.#evaluate(edge));
+
+  constructor(time: VirtualTime, reads: Reads) {
+    this.#time = time;
+    this.#reads = reads;
+  }
+
+  /** Stores the five keys, the page and its values. */
+  async store(edge: EdgeIsolate): Promise<void> {
+    for (const key of SITE_KEYS) await edge.invoke(() => this.#moduleOf(edge).halo.set(key, VALUE));
+    await this.serve(edge);
+  }
+
+  /** Serves one request. Rejects if a call to Halo has failed after the client's retries. */
+  serve(edge: EdgeIsolate): Promise<void> {
+    return edge.invoke(async (invocation) => {
+      const { halo, pages } = this.#moduleOf(edge);
+      if (Math.random() < SESSION_SHARE) await useSession(halo);
+      const values = await this.#readKeys(halo, invocation);
+      const context = { waitUntil: invocation.waitUntil, passThroughOnException() {}, props: {} };
+      const text = await (await pages.request(PAGE_URL, {}, {}, context)).text();
+      if (text !== PAGE_TEXT || values.some((value) => value !== VALUE)) this.wrongReplies++;
+    });
+  }
+
+  /** A hard purge. Only a site that reads through `getOrSet` gets its five keys back. */
+  async purge(edge: EdgeIsolate, what: "everything" | "page"): Promise<void> {
+    for (const name of [PAGE_URL, ...SHOWN_KEYS, ...(what === "everything" ? SITE_KEYS : [])]) this.#missing.add(name);
+    const scope = what === "everything" ? ({ all: true } as const) : { tags: [PAGE_TAG] };
+    const purge = () => edge.invoke(() => this.#moduleOf(edge).halo.purge(scope, { idempotencyKey: "once" }));
+    // An overloaded shard may not confirm the purge, and the application then repeats it.
+    await purge().catch(purge).catch(purge);
+  }
+
+  #evaluate({ worker }: EdgeIsolate) {
+    const { Halo, Hono, honoCache } = worker.application;
+    const level = this.#reads.level === "bounded" ? { consistency: { boundedMs: BOUND_MS } } : {};
+    const halo = new Halo({ ...level, binding: worker.embedded, onError() {} });
+    const pages = new Hono().use(honoCache({ halo, ttlMs: LIFETIME_MS, tags: [PAGE_TAG] }));
+    pages.get("*", async ({ executionCtx }) => {
+      const options = { ttlMs: LIFETIME_MS, tags: [PAGE_TAG], waitUntil: executionCtx.waitUntil };
+      const show = (key: string) => halo.getOrSet(key, () => this.#load(key, this.shownSourceMs), options);
+      const [, ...shown] = await Promise.all([this.#load(PAGE_URL, LOADER_MS), ...SHOWN_KEYS.map(show)]);
+      return new Response(shown.join());
+    });
+    // By default, Hono answers an error with a status of 500, which would count as a wrong reply.
+    pages.onError((error) => Promise.reject(error));
+    return { halo, pages };
+  }
+
+  #readKeys(halo: Halo, { waitUntil }: Invocation): Promise<readonly unknown[]> {
+    const { through } = this.#reads;
+    if (through === "getMany") return halo.getMany(SITE_KEYS);
+    if (through === "get") return Promise.all(SITE_KEYS.map((key) => halo.get(key)));
+    const options = { ttlMs: LIFETIME_MS, waitUntil };
+    return Promise.all(SITE_KEYS.map((key) => halo.getOrSet(key, () => this.#load(key, LOADER_MS), options)));
+  }
+
+  async #load(name: string, ms: number): Promise<string> {
+    if (!this.#missing.delete(name)) this.onExtraLoad();
+    await new Promise<void>((resolve) => this.#time.after(ms, resolve));
+    return VALUE;
+  }
+}
+
+async function useSession(halo: Halo): Promise<void> {
+  const key = `session:${Math.floor(Math.random() * SESSIONS)}`;
+  await halo.get(key, { consistency: "strong" });
+  if (Math.random() < SESSION_WRITE_SHARE) await halo.set(key, 1, { ttlMs: LIFETIME_MS });
+}

@@ -1,0 +1,98 @@
+// The scenarios of the site, each with its targets.
+
+import { RELAYS } from "../../worker/shards/relay-protocol.ts";
+import {
+  deploy,
+  deployWithEmptyCacheApi,
+  hangBusiestRelay,
+  hangLeader,
+  purgeEverything,
+  replaceIsolates,
+  slowDownSource,
+} from "./events.ts";
+import type { Scenario, Stage } from "./run.ts";
+import type { Figures } from "./seconds.ts";
+
+/** The site has this long to recover from an event. */
+const RECOVERY_SECONDS = 30;
+const STRONG_RISE_SECONDS = 12;
+const STRONG_STEADY_SECOND = STRONG_RISE_SECONDS + RECOVERY_SECONDS;
+
+/** A figure of all runs of a part, and its largest allowed value. */
+export interface Goal {
+  readonly id: string;
+  readonly title: string;
+  readonly most: number;
+  readonly of: (runs: readonly Figures[]) => number;
+}
+
+export interface Part extends Scenario {
+  readonly title: string;
+  readonly goals: readonly Goal[];
+  /** Present: the part checks the model with a single run at this scale. */
+  readonly scale?: number;
+}
+
+function worst(id: keyof Figures, title: string, most: number): Goal {
+  return { id, title, most, of: (runs) => Math.max(...runs.map((run) => run[id])) };
+}
+
+const RECOVERS = [worst("bad_until_seconds", "seconds until the last bad one", RECOVERY_SECONDS)];
+const BOUNDED = { through: "get", level: "bounded", seconds: 45, goals: RECOVERS } as const;
+const BUSY = { ...BOUNDED, riseSeconds: 20, warmUpSeconds: 30 } as const;
+const DEPLOYED = {
+  ...BUSY,
+  cause: deploy,
+  goals: [worst("failed", "failed requests", 0), worst("loads", "loads", 3)],
+} as const;
+const STRONG = {
+  level: "strong",
+  riseSeconds: STRONG_RISE_SECONDS,
+  warmUpSeconds: 0,
+  seconds: STRONG_STEADY_SECOND + 20,
+  cause: (stage: Stage) =>
+    stage.deployment.time.pass(1_000 * (STRONG_STEADY_SECOND + 5)).then(() => replaceIsolates(stage)),
+  goals: [worst("failed_until_seconds", "seconds until the last failure", STRONG_STEADY_SECOND)],
+} as const;
+const FAILING_RUNS: Goal = {
+  id: "failing_share",
+  title: "share of the runs with a failure",
+  most: 0.2,
+  of: (runs) => runs.filter(({ failed }) => failed > 0).length / runs.length,
+};
+
+/** By their key in the JSON. */
+export const PARTS = {
+  deploy_get: { ...DEPLOYED, title: "deployment, `get`" },
+  deploy_get_many: { ...DEPLOYED, title: "deployment, `getMany`", through: "getMany" },
+  deploy_get_or_set: { ...DEPLOYED, title: "deployment, `getOrSet`", through: "getOrSet" },
+  deploy_all_relays: { ...DEPLOYED, title: "deployment, `get`, at a scale of 8", scale: 8, relays: RELAYS },
+  deploy_empty: { ...BUSY, title: "deployment with an empty Cache API", cause: deployWithEmptyCacheApi },
+  arrival: { ...BOUNDED, title: "the traffic arrives within a second", riseSeconds: 1, warmUpSeconds: 0 },
+  strong_get: { ...STRONG, title: "`strong`, rise and new isolates, `get`", through: "get" },
+  strong_get_many: { ...STRONG, title: "`strong`, rise and new isolates, `getMany`", through: "getMany" },
+  growth: {
+    ...BOUNDED,
+    title: "the traffic rises over a minute",
+    riseSeconds: 60,
+    warmUpSeconds: 0,
+    seconds: 90,
+    goals: [FAILING_RUNS],
+  },
+  purge: { ...BUSY, title: "hard purge of everything, `getOrSet`", through: "getOrSet", cause: purgeEverything },
+  leader: { ...BUSY, title: "a leader hangs", cause: hangLeader },
+  // With a bound, the near caches serve a steady site, and its relays get almost no calls.
+  relay: {
+    ...BUSY,
+    title: "`strong`, one of two relays hangs",
+    level: "strong",
+    riseSeconds: STRONG_RISE_SECONDS,
+    warmUpSeconds: STRONG_STEADY_SECOND,
+    relays: 2,
+    cause: hangBusiestRelay,
+  },
+  slow_source: { ...BUSY, title: "the page is purged, and its values load for 5 s", cause: slowDownSource },
+} satisfies Record<string, Part>;
+
+export type PartName = keyof typeof PARTS;
+export const PART_NAMES = Object.keys(PARTS) as PartName[];

@@ -1,0 +1,65 @@
+// Pure. What happened in each second of a run of the site, and the figures that follow from it.
+
+import { align, percentile, round, sum } from "../harness/statistics.ts";
+
+/** A second is bad if this share of its requests take longer than `SLOW_MS`. */
+const SLOW_SHARE = 0.1;
+const SLOW_MS = 1_000;
+
+/** A request belongs to the second in which it began, and a load or call to that in which it happened. */
+export class Second {
+  /** How long each request took, also if it failed. */
+  readonly timesMs: number[] = [];
+  failed = 0;
+  /** The loads beyond the one that a missing value needs. */
+  loads = 0;
+  /** The calls that the edges have made. */
+  edgeCalls = 0;
+  /** The calls of edges and relays that have arrived, by their kind. */
+  readonly calls = new Map<string, number>();
+  /** The shards that have been created so far. */
+  shards = 0;
+
+  get isBad(): boolean {
+    const slow = this.timesMs.filter((ms) => ms > SLOW_MS).length;
+    return this.failed > 0 || this.loads > 0 || (slow > 0 && slow >= SLOW_SHARE * this.timesMs.length);
+  }
+}
+
+/** `seconds` begins with the event, and `warmUp` ends there. */
+export interface Timeline {
+  readonly warmUp: readonly Second[];
+  readonly seconds: readonly Second[];
+}
+
+export type Figures = ReturnType<typeof figuresOf>;
+
+/** Counts are those of the simulation. Times count from the event's start, and end with the last such second. */
+export function figuresOf({ warmUp, seconds }: Timeline) {
+  const timesMs = seconds.flatMap((second) => second.timesMs);
+  const total = (name: "failed" | "loads" | "edgeCalls") => sum(seconds.map((second) => second[name]));
+  return {
+    seconds: seconds.length,
+    failed: total("failed"),
+    failed_share: total("failed") / timesMs.length,
+    failed_until_seconds: seconds.findLastIndex(({ failed }) => failed > 0) + 1,
+    loads: total("loads"),
+    bad_seconds: seconds.filter(({ isBad }) => isBad).length,
+    bad_until_seconds: seconds.findLastIndex(({ isBad }) => isBad) + 1,
+    calls_per_request: round(total("edgeCalls") / timesMs.length),
+    p50_ms: Math.round(percentile(timesMs, 0.5)),
+    shards: seconds.at(-1)?.shards ?? 0,
+    bad_seconds_before: warmUp.filter(({ isBad }) => isBad).length,
+  };
+}
+
+/** A table with a row for each second. */
+export function traceOf({ warmUp, seconds }: Timeline): string {
+  const rows = [...warmUp, ...seconds].map(({ timesMs, failed, loads, shards, isBad, calls }, at) => {
+    const times = [0.5, 0.9].map((share) => Math.round(percentile(timesMs, share)));
+    const kinds = [...calls].sort(([, one], [, other]) => other - one).map(([kind, count]) => `${count} ${kind}`);
+    const numbers = [at - warmUp.length, timesMs.length, failed, loads, ...times, shards];
+    return [...numbers.map(String), isBad ? "bad" : "", kinds.join(", ")];
+  });
+  return align([["second", "sent", "failed", "loads", "p50", "p90", "shards", "", "calls"], ...rows]);
+}
