@@ -86,13 +86,68 @@ const READS: Readonly<Record<string, (halo: Halo) => Promise<unknown>>> = {
   "each in a span of the application": (halo) => inTurn((key) => enterSpan(Scope.running, () => halo.get(key))),
 };
 
-test.for(Object.entries(READS))("many reads %s take four subrequests, or five in a new isolate", ([, reads]) =>
-  withCacheApi(async ({ invoke, read }) => {
-    expect((await invoke(1, reads)).subrequests).toBeLessThanOrEqual(5);
-    await read(2, "first");
-    expect((await invoke(2, reads)).subrequests).toBeLessThanOrEqual(4);
-  }),
+const PLANS = [
+  ["free", 4],
+  ["paid", 32],
+] as const;
+
+test.for(PLANS.flatMap((plan) => Object.entries(READS).map(([name, reads]) => [...plan, name, reads] as const)))(
+  "on the %s plan, %i subrequests serve many reads %s, and one more in a new isolate",
+  ([HALO_PLAN, subrequestsMax, , reads]) =>
+    withCacheApi(
+      async ({ invoke, read }) => {
+        expect((await invoke(1, reads)).subrequests).toBeLessThanOrEqual(subrequestsMax + 1);
+        await read(2, "first");
+        expect((await invoke(2, reads)).subrequests).toBeLessThanOrEqual(subrequestsMax);
+      },
+      { HALO_PLAN },
+    ),
 );
+
+const SITE_KEYS = KEYS.slice(0, 12);
+const SITE_READS: Readonly<Record<string, (halo: Halo) => Promise<unknown>>> = {
+  get: (halo) => Promise.all(SITE_KEYS.map((key) => halo.get(key))),
+  getMany: (halo) => halo.getMany(SITE_KEYS),
+  getOrSet: (halo) => Promise.all(SITE_KEYS.map((key) => halo.getOrSet(key, () => "loaded"))),
+};
+
+test.for(Object.entries(SITE_READS))(
+  "a new isolate gets twelve keys and a page from its data centre: %s",
+  ([, reads]) =>
+    withCacheApi(async ({ deployment, invoke }) => {
+      let [renders, calls] = [0, 0];
+      const visit = (isolate: number) =>
+        invoke(isolate, async (halo) => {
+          const { Hono, honoCache } = deployment.edge("weur", isolate).worker.application;
+          const app = new Hono().use(honoCache({ halo, ttlMs: 600_000 })).get("*", (c) => c.text(`page ${++renders}`));
+          return [await reads(halo), await (await app.request("https://site.test/")).text()];
+        });
+      const { result } = await visit(1);
+      await visit(2);
+      deployment.onCall = ({ from }) => void (from === "edge" && calls++);
+      expect([(await visit(3)).result, calls]).toEqual([result, 0]);
+    }),
+);
+
+test("a batch of which the data centre lacks a key makes one call, and the next isolate none", () =>
+  withCacheApi(async ({ deployment, invoke }) => {
+    const { result } = await invoke(1, (halo) => halo.getMany(SITE_KEYS));
+    let calls = 0;
+    deployment.onCall = ({ from }) => void (from === "edge" && calls++);
+    for (const isolate of [2, 3]) {
+      const batch = await invoke(isolate, (halo) => halo.getMany([...SITE_KEYS, "k30"]));
+      expect([batch.result, calls]).toEqual([[...(result as unknown[]), "k30"], 1]);
+    }
+  }));
+
+test("a large batch skips the Cache API, even if each shard has few of its keys", () =>
+  withCacheApi(
+    async ({ invoke, read }) => {
+      await read(1, "first");
+      expect((await invoke(1, (halo) => halo.getMany(KEYS.slice(0, 17)))).subrequests).toBe(0);
+    },
+    { HALO_SHARDS: "4" },
+  ));
 
 test("every invocation has its own allowance, from an isolate's first on", () =>
   withCacheApi(async ({ isShared }) => {

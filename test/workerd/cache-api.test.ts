@@ -7,7 +7,7 @@ import { encryptedCache } from "../../worker/cache-api/encrypted-cache.ts";
 import { allowance } from "../../worker/cache-api/invocation.ts";
 
 test("a request keeps its allowance in the application's spans, and another request has its own", async () => {
-  const inSpan = () => tracing.enterSpan("read", allowance);
+  const inSpan = () => tracing.enterSpan("read", () => allowance(2));
   const own = inSpan();
   const { HaloDirectory } = exports as unknown as { readonly HaloDirectory: DurableObjectNamespace };
   expect(await runInDurableObject(HaloDirectory.getByName("allowance"), () => inSpan() === own)).toBe(false);

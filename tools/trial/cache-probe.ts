@@ -42,7 +42,7 @@ export async function runExperiment(experiment: Experiment, ports: ProbePorts): 
   const { cache, isolate, colo, now } = ports;
   const arrivedAtMs = now();
   const allowance = ports.allowance();
-  const wasFull = allowance.lookups === CALLS_MAX.lookups;
+  const wasFull = allowance.lookups === CALLS_MAX.free;
   // A later invocation that gets this allowance by mistake then finds it used.
   allowance.lookups = 0;
 

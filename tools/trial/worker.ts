@@ -2,6 +2,7 @@
 
 import { Halo } from "../../client/index.ts";
 import { equalsInConstantTime } from "../../worker/auth/constant-time.ts";
+import { CALLS_MAX } from "../../worker/cache-api/allowance.ts";
 import { encryptedCache } from "../../worker/cache-api/encrypted-cache.ts";
 import { allowance } from "../../worker/cache-api/invocation.ts";
 import { embedded } from "../../worker/exports.ts";
@@ -46,5 +47,6 @@ function probeCache(experiment: Experiment, request: Request, token: string): Pr
     () => token,
     (name) => caches.open(name),
   );
-  return runExperiment(experiment, { cache, isolate, colo: request.cf?.colo as string | undefined, allowance, now });
+  const colo = request.cf?.colo as string | undefined;
+  return runExperiment(experiment, { cache, isolate, colo, allowance: () => allowance(CALLS_MAX.free), now });
 }

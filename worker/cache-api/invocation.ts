@@ -4,5 +4,5 @@
 import * as workers from "cloudflare:workers";
 import { allowances } from "./allowance.ts";
 
-/** Returns the allowance of the running invocation. */
+/** Returns the allowance of the running invocation. A new one starts with the given number of calls of each kind. */
 export const allowance = allowances(() => workers.tracing?.getActiveSpan?.());

@@ -5,7 +5,7 @@ import { afterEach, expect, test, vi } from "vitest";
 import { CACHE_MATCH_MS } from "../../../tools/platform/profiles.ts";
 import { measureCacheApi } from "../../../tools/trial/cache-api.ts";
 import { type Experiment, runExperiment } from "../../../tools/trial/cache-probe.ts";
-import { type Allowance, CALLS_MAX } from "../../../worker/cache-api/allowance.ts";
+import { Allowance, CALLS_MAX } from "../../../worker/cache-api/allowance.ts";
 
 const USUAL = {
   stores: true,
@@ -31,11 +31,11 @@ async function measure(changes: Partial<typeof USUAL>): Promise<Record<string, s
   let [nowMs, requests] = [0, 0];
   vi.spyOn(performance, "now").mockImplementation(() => nowMs);
   const visibleAtMs = new Map<string, number>();
-  const shared: Allowance = { ...CALLS_MAX };
+  const shared = new Allowance(CALLS_MAX.free);
 
   const send = async (experiment: Experiment) => {
     const at = requests++ % platform.isolates;
-    const own: Allowance = { ...CALLS_MAX };
+    const own = new Allowance(CALLS_MAX.free);
     const keyOf = (name: string) => (platform.isShared ? name : `${at} ${name}`);
     let calls = 0;
     const call = (ms: number) => {
@@ -47,7 +47,7 @@ async function measure(changes: Partial<typeof USUAL>): Promise<Record<string, s
       isolate: `isolate ${at}`,
       colo: platform.hasOneDataCentre ? "AMS" : `colo ${at}`,
       now: () => 1e12 + nowMs + (at === 1 ? platform.skewMs : 0),
-      allowance: () => ({ own, shared, none: { lookups: 0, stores: 0 } })[platform.span],
+      allowance: () => ({ own, shared, none: new Allowance(0) })[platform.span],
       cache: {
         async get(name) {
           call(platform.lookupMs);

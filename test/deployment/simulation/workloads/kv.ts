@@ -19,8 +19,8 @@ const TYPES = ["text", "json", "arrayBuffer", "stream"] as const;
 /** The lifetime of each counter, in seconds. */
 const COUNTERS: Readonly<Record<string, number | undefined>> = { total: undefined, recent: 3 };
 const PARALLEL_READS = 30;
-/** The free plan gives an invocation 50, and most of them belong to the application. */
-const SUBREQUESTS_MAX = 5;
+/** By plan. The free one gives an invocation 50, and most of them belong to the application. */
+const SUBREQUESTS_MAX = { free: 5, paid: 33 };
 const METHODS: Readonly<Record<keyof HaloKVNamespace, number>> = {
   get: 4,
   getWithMetadata: 4,
@@ -154,7 +154,7 @@ class KV implements Workload {
     await Promise.all(Array.from({ length: PARALLEL_READS }, (_, at) => this.#get(visit, "get", KEYS[at] ?? `k${at}`)));
     const used = before - left.subrequests;
     this.#world.count("kv parallel reads");
-    if (used <= SUBREQUESTS_MAX) return;
+    if (used <= SUBREQUESTS_MAX[this.#world.settings.HALO_PLAN]) return;
     this.#world.violation("containment", "reads use up the subrequests", `${PARALLEL_READS} reads take ${used}`);
   }
 

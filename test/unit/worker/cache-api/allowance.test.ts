@@ -15,7 +15,7 @@ function isolate() {
   });
   const allowanceIn = (span: typeof active) => {
     active = span;
-    return allowance();
+    return allowance(2);
   };
   return { counts, spanOf, allowanceIn };
 }
@@ -44,5 +44,5 @@ test("race: code that another request has resumed has no allowance, and does not
   const allowance = allowances(() => {
     throw new Error("Cannot perform I/O on behalf of a different request.");
   });
-  expect(allowance()).toEqual({ lookups: 0, stores: 0 });
+  expect(allowance(2)).toEqual({ lookups: 0, stores: 0 });
 });
