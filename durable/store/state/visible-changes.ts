@@ -7,8 +7,8 @@ import type { PurgeScope } from "../model/mutation.ts";
 export class VisibleChanges {
   readonly keys = new Set<string>();
   readonly purges: Exclude<PurgeScope, { kind: "locks" }>[] = [];
-  /** Whether a slot may have left or arrived, with all its keys. */
-  hasMoveStep = false;
+  /** The slots that were frozen or have left. Their keys may soon change in another shard. */
+  readonly departures: number[] = [];
 
   /** No edge keeps locks, rate limits or parts, so their traffic displaces no other change. */
   noteKey(key: string): void {

@@ -176,7 +176,8 @@ export class GroundTruth {
   #noteRows(index: number): void {
     for (const [key, states] of this.rows) {
       const [last, state] = [states.at(-1), rowStateOf(this.#store, key, index)];
-      if (state.row !== last?.row || state.isLocked !== last.isLocked) states.push(state);
+      const fields = ["row", "isLocked", "isOwned", "departure"] as const;
+      if (fields.some((field) => state[field] !== last?.[field])) states.push(state);
     }
   }
 

@@ -1,6 +1,8 @@
 // Checks what replicas tell near caches against the committed log. The checker acts as one more edge, which merges the
-// lists of all replies, and holds an entry from just before the last change of every key.
+// lists of all replies, and holds an entry from just before the last change of every key, and from just before the last
+// departure of its slot.
 
+import type { SlotState } from "../../../durable/store/model/mutation.ts";
 import type { Store } from "../../../durable/store/store.ts";
 import type { ReadReply, ReadRequest } from "../../../durable/wire/protocol.ts";
 import {
@@ -24,15 +26,28 @@ export interface RowState {
   readonly row: string;
   readonly tags: readonly string[] | undefined;
   readonly isLocked: boolean;
+  /** Whether the shard may serve the key. Otherwise no edge has an entry from this state. */
+  readonly isOwned: boolean;
+  /** Set while the slot is frozen, and after it has left. */
+  readonly departure: Extract<SlotState, "frozen" | "moved"> | undefined;
 }
 
 export function rowStateOf(store: Store, key: string, fromIndex: number): RowState {
   const { shardMetadata } = store;
   const slot = slotOf(key);
-  const stored = shardMetadata.slots.owns(slot) ? store.peek(slot, key) : undefined;
+  const [isOwned, state] = [shardMetadata.slots.owns(slot), shardMetadata.slots.stateOf(slot)];
+  const stored = isOwned ? store.peek(slot, key) : undefined;
   const { version, expiresMs, extras } = (stored && shardMetadata.survivor(stored)) ?? {};
-  const row = `${version} ${expiresMs} ${extras?.staleMs} ${shardMetadata.slots.stateOf(slot) === "moved"}`;
-  return { fromIndex, row, tags: extras?.tags, isLocked: shardMetadata.transactions.locks.has(key) };
+  const row = `${version} ${expiresMs} ${extras?.staleMs}`;
+  const departure = state === "frozen" || state === "moved" ? state : undefined;
+  return {
+    fromIndex,
+    row,
+    tags: extras?.tags,
+    isLocked: shardMetadata.transactions.locks.has(key),
+    isOwned,
+    departure,
+  };
 }
 
 export class RecentChangesChecker {
@@ -83,12 +98,16 @@ export class RecentChangesChecker {
     for (const [key, states] of truth.rows) {
       const last = states.findLastIndex(({ fromIndex }) => fromIndex <= list.index);
       const before = states.findLastIndex(({ row }, at) => at < last && row !== states[last]?.row);
+      const departed = states.findLast(
+        ({ departure }, at) => at <= last && departure !== undefined && departure !== states[at - 1]?.departure,
+      );
       const refuse = (index: number, why: string): void => {
         if (!vouchesFor(list, { log: list.log, index, key, tags: states[before]?.tags })) return;
         this.#report(`shard ${truth.shard} at ${list.index} vouches for ${key} as of ${index}, which ${why}`);
       };
       if (states[last]?.isLocked === true) refuse(list.index, "has an intent");
-      if (before >= 0) refuse((states[before + 1]?.fromIndex ?? 0) - 1, "has changed");
+      if (states[before]?.isOwned === true) refuse((states[before + 1]?.fromIndex ?? 0) - 1, "has changed");
+      if (departed !== undefined) refuse(departed.fromIndex - 1, `was ${departed.departure} with its slot`);
     }
   }
 }

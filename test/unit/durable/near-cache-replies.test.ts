@@ -92,14 +92,16 @@ test("no list vouches for a key of an acknowledged transaction that its shard ha
   expect(await read(shards.at(b), b)).not.toHaveProperty("staleMs");
 });
 
-test("after a slot has moved, neither shard vouches for its keys", async () => {
+test("after a slot has moved, neither shard vouches for its keys, and both still vouch for their others", async () => {
   const shards = new Shards(2);
   const [a, b, other] = [shards.keyIn(0), shards.keyIn(1), shards.keyIn(0, "other")];
   await shards.values(a, b);
   const row = await cached(shards.at(a), a);
+  const stayed = [await cached(shards.at(other), other), await cached(shards.at(b), b)];
   const target = await shards.move(a, b);
   expect(vouchesFor(await cached(shards.at(other), other), row)).toBe(false);
   expect(vouchesFor(await cached(target, a), row)).toBe(false);
+  for (const one of stayed) expect(vouchesFor(await cached(shards.at(one.key), one.key), one)).toBe(true);
 });
 
 test.each(["follower", "reader"] as const)(
