@@ -36,6 +36,8 @@ export const RULES = [
   "a shard recovers from lost calls",
   "a strong read is current",
   "a bounded read keeps its bound",
+  "a bounded read keeps its bound during a slot move",
+  "a bounded read keeps its bound with an old topology",
   "an eventual read has an age limit",
   "getOrSet must hit",
   "only one loader runs",

@@ -14,6 +14,7 @@ import { strainClocks } from "../clocks.ts";
 import { boundMsOf, drawConsistency, drawVariant } from "../draw.ts";
 import type { Edge, Visit } from "../visit.ts";
 import type { World } from "../world.ts";
+import { type MovePorts, MoveReads } from "./hits/moves.ts";
 import { type Method, readKeys } from "./hits/reads.ts";
 import { IN_FLIGHT_MS, judgeKey, type Read, type Write } from "./hits/rules.ts";
 import { isQuiet, readSteadily } from "./hits/steady.ts";
@@ -46,6 +47,7 @@ class Hits implements Workload {
   /** They share a data centre. */
   readonly #readers: readonly Edge[];
   readonly #kinds: Readonly<Record<WriteKind, number>>;
+  readonly #moves: MoveReads;
   readonly #writes: Write[] = [];
   readonly #reads: Read[] = [];
 
@@ -53,6 +55,7 @@ class Hits implements Workload {
     this.#world = world;
     this.#space = world.addSpace("kv.hits");
     this.#keys = [..."aabbcc"].map((group, at) => `${group}/{${at}é${random.below(100)}}`);
+    this.#moves = new MoveReads(world, this.#space, this.#keys);
     const region = random.chance(0.4) ? this.#space.home : random.pick(REGIONS);
     this.#readers = world.isolatesIn(region, 2);
     const machines = this.#readers.map(({ machine }) => machine);
@@ -66,6 +69,8 @@ class Hits implements Workload {
 
   step(visit: Visit): Promise<unknown> {
     const { random } = visit;
+    const acrossMove = this.#moves.maybeStep(this.#movePorts(visit.edge));
+    if (acrossMove !== undefined) return acrossMove;
     const keys = random.shuffled(this.#keys).slice(0, 3);
     if (this.#world.hasSmallCrowds && random.chance(RELAYED_WRITE_SHARE))
       return this.#writeAmongRelayedReads(random, keys[0] as string);
@@ -92,6 +97,15 @@ class Hits implements Workload {
       const writes = this.#writes.filter(({ keys }) => keys.includes(key));
       judgeKey(this.#world, writes, reads);
     }
+    this.#moves.count(this.#reads);
+  }
+
+  #movePorts(writer: Edge): MovePorts {
+    return {
+      read: (edge, key, bound) =>
+        this.#request(edge, (visit) => this.#read(visit, key, bound === "short" ? SHORT : this.#owingLevel(key))),
+      write: (key) => this.#request(writer, (visit) => this.#write(visit, visit.random.pick(["set", "purge"]), [key])),
+    };
   }
 
   async #writeAmongReads(writer: Edge, random: SeededRandom, keys: readonly string[]): Promise<void> {
