@@ -30,9 +30,9 @@ export class AcknowledgedWritesChecker {
       holders.filter(({ member }) => voters.includes(member)).length >= quorumSize(voters.length);
     // Committed by a majority of the membership that was in force then, or of a later one: an entry is committed with those
     // behind it, and changes of the members may be among them.
-    // A superseded instance can no longer read its log. Its successor has the same one.
-    if (by.isZombie && isMajority(by.core.status.membership)) return;
-    const core = by.isZombie ? by.host.current?.core : by.core;
+    // An instance that was superseded, or has just failed, can no longer read its log. Its successor has the same one.
+    if (by.storage.isGone && isMajority(by.core.status.membership)) return;
+    const core = by.storage.isGone ? by.host.current?.core : by.core;
     for (let at = index; core !== undefined && at <= core.status.lastIndex; at++) {
       const meta = core.metaAt(Math.max(at, core.status.firstIndex - 1));
       if (meta !== undefined && isMajority(meta.membership)) return;
