@@ -77,19 +77,50 @@ test.for(["guessed", "published"])("a new isolate takes the marks of its data ce
   }),
 );
 
-test("after a stall, a quiet site uses a relay until its mark ends, and neither fails nor loads", () =>
+test.for(["weur", "oc"] as const)(
+  "after a stall that leaves the leader hung, a quiet site in %s needs no relay",
+  (region) =>
+    withCluster(ONE_SHARD, async (cluster) => {
+      const { deployment, operator, time } = cluster;
+      const halo = deployment.client({}, region);
+      await halo.set("k", 1);
+      const leader = operator.object((await operator.shards())[0]?.leader);
+      await time.pass(60_000);
+      for (const object of deployment.objects.values()) object.frozenUntilMs = time.nowMs + 1_200;
+      leader.frozenUntilMs = time.nowMs + 60_000;
+      expect(await halo.get("k")).toBe(1);
+      expect([await halo.getOrSet("k", () => 2), relaysOf(cluster)]).toEqual([1, []]);
+    }),
+);
+
+test("after an outage, a quiet site uses a relay until its mark ends, and neither fails nor loads", () =>
   withCluster(ONE_SHARD, async (cluster) => {
     const { deployment, halo, time } = cluster;
-    let loads = 0;
-    const read = async () => expect(await halo.getOrSet("k", () => ++loads)).toBe(1);
-    await read();
-    await time.pass(1_000);
-    for (const object of deployment.objects.values()) object.frozenUntilMs = time.nowMs + 1_200;
-    expect(await halo.get("k")).toBe(1);
+    const read = async () => expect(await halo.getOrSet("k", () => 2)).toBe(1);
+    await halo.set("k", 1);
+    for (const object of deployment.objects.values()) object.frozenUntilMs = time.nowMs + 6_000;
+    await expect(crowdOf(cluster)[0]?.get("k")).rejects.toMatchObject({ status: 503 });
+    await time.pass(3_000);
     await expectRelayed(cluster, read);
     await time.pass(CROWDED_MS);
     expect((await edgeCallsDuring(cluster, read)).relayed).toEqual([]);
   }));
+
+test.for([1, undefined])("one hung relay runs no extra loader in a distant region, if the value is %s", (stored) =>
+  withLowThresholds({}, async (cluster) => {
+    const { halo, operator, time } = cluster;
+    const crowd = crowdOf(cluster, "oc");
+    await halo.set(stored === undefined ? "other" : "k", 1);
+    const hung = (await untilRelayed(cluster, () => readAll(crowd))).map(({ to }) => to).sort()[1];
+    // The second relay has to start.
+    for (const relay of relaysOf(cluster)) if (relay.name !== hung) relay.crash();
+    operator.object(hung).frozenUntilMs = time.nowMs + 30_000;
+    let loads = 0;
+    const load = () => time.pass(200).then(() => ++loads);
+    const values = await Promise.all(crowd.map((one) => one.getOrSet("k", load)));
+    expect([values, loads]).toEqual([[1, 1, 1], stored === undefined ? 1 : 0]);
+  }),
+);
 
 test("while all relays hang, reads fail for about ten seconds, and then go to the shard", () =>
   withLowThresholds({}, async (cluster) => {

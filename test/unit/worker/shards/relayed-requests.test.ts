@@ -153,10 +153,10 @@ describe("a silent relay", () => {
   it.each([0, 1])("is joined by a second one after the wait, and the answer of relay %d counts", async (at) => {
     const { fill, clock, asked, reply } = createEdge();
     const filling = fill();
-    await clock.pass(3_000 + SLOW_MS - 1);
+    await clock.pass(3_500 - 1);
     expect(asked).toHaveLength(1);
     await clock.pass(1);
-    const request = { fill: { holder: "me", waitMs: 0 }, deadlineMs: times.deadlineMs - SLOW_MS };
+    const request = { fill: { holder: "me", waitMs: 0 }, deadlineMs: times.deadlineMs - 500 };
     expect(asked[1]).toMatchObject({ relay: 1, request });
     await reply({ result: GRANTED }, at);
     expect(await filling).toBe(GRANTED);
@@ -197,7 +197,7 @@ describe("a silent relay", () => {
   it("is not silent while it may hold a fill", () => {
     const { read, fill, asked, world } = createEdge();
     void fill({ waitMs: 3_000 });
-    world.skewMs = 3_000 + SLOW_MS - 1;
+    world.skewMs = 3_500 - 1;
     void read();
     expect(asked.map(({ relay }) => relay)).toEqual([0, 0]);
   });
@@ -233,8 +233,18 @@ describe("the relays of a shard", () => {
   it("race: are not avoided for two short silences with a pause between them", async () => {
     const edge = createEdge();
     const before = await readFor(edge, 2_000);
-    edge.world.skewMs += HANG_MS;
+    edge.world.skewMs += CROWDED_MS;
     expect([before, await readFor(edge, 2_000)]).toEqual([[], []]);
+  });
+
+  it("are also avoided by an isolate whose requests are further apart than HANG_MS", async () => {
+    const edge = createEdge();
+    const directMs = [];
+    for (const _ of [1, 2, 3]) {
+      directMs.push(await readFor(edge, 500));
+      edge.world.skewMs += HANG_MS + 1_000;
+    }
+    expect(directMs).toEqual([[], [], [0]]);
   });
 
   it("are its own, and so is their silence", async () => {
@@ -284,6 +294,19 @@ describe("a direct call", () => {
       [[], 0],
       [[level], 0],
     ]);
+  });
+
+  it.each(CALLS)("race: that is a late $kind withdraws its mark if the shard had no queue", async (call) => {
+    const seen = [];
+    for (const result of [found(1), { ...found(1), busyHeldMs: 0 }, { ...found(1), hotHeldMs: 0 }, TIMED_OUT]) {
+      const edge = createEdge();
+      const sending = call.send(edge);
+      await edge.clock.pass(call.waitMs + CONGESTED_MS);
+      edge.direct[0]?.end(result);
+      await sending;
+      seen.push(relayedLevels(edge).length);
+    }
+    expect(seen).toEqual([0, 1, 1, 1]);
   });
 
   it("marks nothing if it is a batch whose keys cannot go to relays", () => {
