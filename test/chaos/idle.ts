@@ -33,7 +33,7 @@ export async function beIdle(
     const writtenMs = Date.now();
     const haveHibernated = () => cluster.machines.every((machine) => cluster.objectsInMemory(machine).length === 0);
     await until("all voters hibernate", () => signal.aborted || haveHibernated(), WAIT).catch(async (error: Error) => {
-      throw new Error(`${error.message}; ${await describeObjectsInMemory(cluster, writtenMs)}`, { cause: error.cause });
+      throw new Error(`${error.message}; ${await describeObjectsInMemory(cluster)}`, { cause: error.cause });
     });
     signal.throwIfAborted();
     // Other clients read, mostly at edges that do not know of the write.
@@ -50,21 +50,23 @@ export async function beIdle(
   }
 }
 
-/** Names the objects that have not hibernated since `sinceMs`, in one line. Never rejects. */
-async function describeObjectsInMemory(cluster: RegionCluster, sinceMs: number): Promise<string> {
+/** Says in one line which objects are in memory, and which voters these are. */
+async function describeObjectsInMemory(cluster: RegionCluster): Promise<string> {
   // This comes first, because the request for the status starts every voter.
   const objects = cluster.machines.map((machine) => {
     const ids = cluster.isUp(machine) ? cluster.objectsInMemory(machine).map((id) => id.slice(0, 8)) : ["not up"];
     return `${machine} [${ids.join(", ")}]`;
   });
+  const askedMs = Date.now();
   const voters = await readStatus(cluster).then(
     (status) =>
       answeringReplicas(status)
-        .filter(({ startedMs }) => startedMs <= sinceMs)
-        .map(({ shard, replica, role, term, quiesced }) => {
-          return `shard ${shard} replica ${replica} (${role}, term ${term}, ${quiesced ? "quiescent" : "awake"})`;
+        .filter(({ startedMs }) => startedMs < askedMs)
+        .map(({ name, role, term, quiesced, startedMs }) => {
+          const state = quiesced ? "quiescent" : "awake";
+          return `${name} (${role}, term ${term}, ${state}, started ${askedMs - startedMs} ms ago)`;
         }),
     (error) => [`no status: ${error}`],
   );
-  return `objects in memory: ${objects.join(", ")}; voters that never hibernated: [${voters.join(", ")}]`;
+  return `objects in memory: ${objects.join(", ")}; voters among them: [${voters.join(", ")}]`;
 }
