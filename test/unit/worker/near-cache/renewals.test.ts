@@ -3,7 +3,7 @@
 import { beforeEach, expect, test } from "vitest";
 import { KEY_RENEWALS_MAX } from "../../../../worker/near-cache/renewals.ts";
 import type { ShardClient } from "../../../../worker/shards/operations.ts";
-import { EVENTUAL, MINUTE, NearWorld, removal, SECOND, target } from "./near-world.ts";
+import { EVENTUAL, MINUTE, NearWorld, SECOND, target } from "./near-world.ts";
 
 let world: NearWorld;
 beforeEach(() => {
@@ -139,11 +139,26 @@ test("a stale value is not renewed singly", async () => {
   expect(takeKeys()).toEqual([]);
 });
 
-test("race: an entry of the data centre that lacks an own write renews nothing", async () => {
-  const other = world.isolate();
-  await passOver(["a"], [world.near, other]);
-  await world.read("a", {}, other).then(() => world.clock.pass(1_000));
-  await world.read("a");
-  await world.clock.until(world.near.write(removal("a")));
-  expect(await world.read("a")).toBe("own from leader");
+test("an entry of the data centre that could not serve the read renews nothing", async () => {
+  const lenient = { maxStaleMs: 5_000 };
+  await world.read("a", lenient);
+  world.put("a", "ended", { expiresMs: world.clock.nowMs });
+  await passOver([]);
+  await world.read("a", { boundMs: 1_000 }, world.isolate());
+  takeKeys();
+  expect(await world.read("a", lenient)).toBe("undefined from isolate");
+  await world.clock.pass(100);
+  expect(takeKeys()).toEqual(["a"]);
+});
+
+test("race: a reply that arrives during the lookup in the data centre ends the renewal", async () => {
+  const get = () => new Promise<undefined>((resolve) => world.clock.after(20, () => resolve(undefined)));
+  const near = world.isolate({ shared: { get, put() {} } });
+  await passOver(["a"], [near]);
+  expect([await world.read("a", {}, near), await world.read("a", { boundMs: 0 }, near)]).toEqual([
+    "old from isolate",
+    "new from leader",
+  ]);
+  await world.clock.pass(100);
+  expect(takeKeys()).toEqual(["a"]);
 });
