@@ -27,7 +27,11 @@ test.for(IS_FULL_EFFORT ? sweepBelow(SEEDS) : [0, 40])("seed %i keeps every prom
 
 test.runIf(IS_FULL_EFFORT)("each main rule judges some calls of the batch", async () => {
   for (const seed of sweepBelow(SEEDS)) await reportOf(seed);
-  const judged = judgedCalls([...reports.values()]);
+  // Few seeds of the batch read across slot moves. In this one, a list that vouches for a departed slot breaks a bound.
+  const options = { workloads: ["hits"], faults: ["resize"] } as const;
+  const acrossMoves = await simulateDeployment(2, options);
+  expect(acrossMoves.failures.length, failureText(acrossMoves, options)).toBe(0);
+  const judged = judgedCalls([...reports.values(), acrossMoves]);
   // Vitest hides what a passing test writes to the console.
   process.stdout.write(`${judgedTable(judged)}\n`);
   expect(RULES.filter((rule) => judged[rule] === 0)).toEqual([]);

@@ -94,7 +94,8 @@ function planRun(world: World, options: RunOptions) {
   // A small storage budget would evict the data of other workloads, and drifting clocks would break their rules.
   const names = options.workloads ?? (drawn[0] === "capacity" || drawn[0] === "hits" ? [drawn[0]] : drawn);
   const workloads = names.flatMap((name) => WORKLOADS[name]?.(world, random.fork(name), names.length === 1) ?? []);
-  const storm = new Storm(world, options.faults);
+  // Drawn by themselves, a resize and the workload that reads across it would meet in too few seeds.
+  const storm = new Storm(world, options.faults, names.includes("hits") && random.chance(0.7) ? ["resize"] : []);
   return { names, faults: storm.kinds, start: () => runAndJudge(world, storm, workloads) };
 }
 

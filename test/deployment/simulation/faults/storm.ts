@@ -63,7 +63,8 @@ export class Storm {
   /** When each replica last sent entries or a heartbeat. */
   readonly #ledAtMs = new Map<string, number>();
 
-  constructor(world: World, kinds?: readonly FaultKind[]) {
+  /** `kinds` replace the drawn faults, and `further` are added to them. */
+  constructor(world: World, kinds?: readonly FaultKind[], further: readonly FaultKind[] = []) {
     const random = world.random.fork("storm");
     const weights = Object.fromEntries(FAULT_KINDS.map((kind) => [kind, WEIGHTS[kind] ?? 1]));
     const drawn = Array.from({ length: random.pick([0, 1, 1, 2, 2, 2, 3, 3, 5]) }, () => drawVariant(random, weights));
@@ -71,7 +72,7 @@ export class Storm {
     if (random.chance(0.4)) drawn.push(random.pick(CHANGES));
     const relays = random.fork("relays");
     if (world.hasSmallCrowds) drawn.push(...(["dead_relay", "slow_relay"] as const).filter(() => relays.chance(0.4)));
-    this.kinds = kinds ?? ([...new Set(drawn)] as FaultKind[]);
+    this.kinds = kinds ?? ([...new Set([...drawn, ...further])] as FaultKind[]);
     this.#world = world;
     this.#random = random;
     this.#everyMs = random.logarithmic(3_000, 25_000);
