@@ -2,9 +2,21 @@
 // projects. The tests that need real time are in vitest.integration.config.ts.
 
 import { defineConfig } from "vitest/config";
+import { BaseSequencer, type TestSpecification } from "vitest/node";
 
 /** This only ends a test that hangs. It is far longer than any test takes at full effort on a busy machine. */
 const TIMEOUT_MS = 900_000;
+
+/** At full effort, this file takes two thirds of the time of the whole run. */
+const LONGEST_FILE = "test/deployment/simulation/simulation.test.ts";
+
+/** Vitest orders new files by their size. The longest would then start late, and end while the other cores are idle. */
+class LongestFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const rank = ({ moduleId }: TestSpecification) => (moduleId.endsWith(LONGEST_FILE) ? 0 : 1);
+    return (await super.sort(files)).toSorted((one, other) => rank(one) - rank(other));
+  }
+}
 
 function project(name: string, setupFiles: string[] = []) {
   return {
@@ -30,6 +42,8 @@ export default defineConfig({
     maxWorkers: "100%",
     // Prints the log lines of failed tests only.
     silent: "passed-only",
+    // With a sequencer, Vitest would ignore that option.
+    sequence: process.argv.some((arg) => arg.startsWith("--sequence.shuffle")) ? {} : { sequencer: LongestFirst },
     projects: [
       // The clock comes last. Vitest reloads a setup file for each test file only if `Date.now()` has changed.
       project("unit", ["test/support/property-seed.ts", "test/support/unit-setup.ts"]),
