@@ -61,7 +61,7 @@ const SIZE_TOLERANCE = 0.05;
 export async function hasDocumentedSize(project: UserProject, page: string): Promise<void> {
   const sizesIn = (text = "") =>
     Array.from(text.matchAll(/([\d,.]+) KiB/g), ([, kib = ""]) => Number(kib.replace(",", "")));
-  const printed = /Total Upload: .*/.exec(await project.run("npx", "wrangler", "deploy", "--dry-run"))?.[0];
+  const printed = /Total Upload: .*/.exec(await project.run("wrangler", "deploy", "--dry-run"))?.[0];
   const row = readPage("docs/use/footprint.md")
     .split("\n")
     .find((line) => line.includes(`(${page})|`));

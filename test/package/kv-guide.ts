@@ -141,7 +141,7 @@ async function addHalo(project: UserProject, guide: Reader): Promise<void> {
     expect(printed).toContain(line.trim());
   await edit(project, "src/index.ts", "export default {\n", entry.replace(/};$/, ""));
   await project.write("src/library.ts", LIBRARY);
-  await project.run("npx", "wrangler", "types");
+  await project.run("wrangler", "types");
   await project.checkTypes(TYPES);
 }
 
@@ -155,7 +155,7 @@ async function removeBinding(project: UserProject, guide: Reader): Promise<void>
 export async function migrateInside(project: UserProject): Promise<void> {
   const [app, guide] = [new Application(project), new Reader(project)];
   const configure = (from: string | RegExp, to: string) => () => edit(project, "wrangler.jsonc", from, to);
-  await app.deploy(() => project.run("npx", "wrangler", "types"));
+  await app.deploy(() => project.run("wrangler", "types"));
   await Promise.all(Array.from({ length: KEYS }, (_, number) => app.write(number, false)));
 
   await app.deploy(() => addHalo(project, guide));
@@ -199,7 +199,7 @@ export async function migrateInside(project: UserProject): Promise<void> {
 export async function migrateBeside(project: UserProject): Promise<void> {
   const app = new Application(project);
   const both = ["-c", "wrangler.jsonc", "-c", "halo/wrangler.jsonc"];
-  await project.run("npx", "wrangler", "kv", "key", "put", "old", "1", "--binding", "SESSIONS", "--local");
+  await project.run("wrangler", "kv", "key", "put", "old", "1", "--binding", "SESSIONS", "--local");
   app.entries.set("old", { value: "1" });
   await app.deploy(() => paste(project, `${blockOf(INIT).code} --beside`), ...both);
   const { kv_namespaces, services } = JSON.parse(`{${blockOf(SERVICE_BINDING).code}}`);

@@ -16,7 +16,7 @@ import { bundlesOnlyUsedParts, hasDocumentedSize } from "./bundles.ts";
 import { documentedOf, gapsOf } from "./docstrings.ts";
 import { blocksOf, LANGUAGES, TESTED } from "./install-pages.ts";
 import { migrateBeside, migrateInside } from "./kv-guide.ts";
-import { DEPENDENCIES, packInto, UserProject } from "./project.ts";
+import { DEPENDENCIES, install, packInto, UserProject } from "./project.ts";
 import { locatesError } from "./source-maps.ts";
 import { followTutorial, TUTORIAL_PACKAGES } from "./tutorial.ts";
 import { operateWithoutHttp } from "./without-http.ts";
@@ -26,10 +26,11 @@ const GENERATED_TYPES = ["./worker-configuration.d.ts"];
 
 let directory: string;
 let tarball: string;
+let installed: string;
 const projects: UserProject[] = [];
 
 async function create(name: string, packages: readonly string[]): Promise<UserProject> {
-  const project = await UserProject.create(name, tarball, packages);
+  const project = await UserProject.create(name, installed, packages);
   projects.push(project);
   return project;
 }
@@ -37,6 +38,7 @@ async function create(name: string, packages: readonly string[]): Promise<UserPr
 beforeAll(async () => {
   directory = await mkdtemp(path.join(tmpdir(), "halo-package-"));
   tarball = await packInto(directory);
+  installed = await install(tarball);
 });
 
 afterEach(async () => {
@@ -46,7 +48,8 @@ afterEach(async () => {
 afterAll(() => rm(directory, { recursive: true, force: true }));
 
 test("the package follows the rules for packages", async () => {
-  const { messages } = await publint({ pkgDir: projectRoot, strict: true });
+  const pack = { tarball: new Uint8Array(await readFile(tarball)).buffer };
+  const { messages } = await publint({ pack, strict: true });
   expect(messages).toEqual([]);
 });
 
@@ -118,11 +121,9 @@ test("an existing Hono Worker caches, keeps its data over a restart, and serves 
   await project.run("npx", "halo-cache", "init", "--yes");
   expect(await readFile(path.join(project.directory, "wrangler.jsonc"), "utf8")).toBe(configured);
 
-  await project.run("npx", "wrangler", "types");
+  await project.run("wrangler", "types");
   await project.checkTypes(GENERATED_TYPES);
-  expect(await project.run("npx", "wrangler", "deploy", "--dry-run", "--outdir", "out")).not.toMatch(
-    /\[(WARNING|ERROR)\]/,
-  );
+  expect(await project.run("wrangler", "deploy", "--dry-run", "--outdir", "out")).not.toMatch(/\[(WARNING|ERROR)\]/);
   const first = await project.serve();
   expect((await fetch(`${first.url}/prices/tea`, { method: "PUT", body: "250" })).status).toBe(204);
   expect(await (await fetch(`${first.url}/cache/console`)).text()).toContain("console/app.js");
@@ -152,9 +153,9 @@ test("a Worker with migrations and objects of its own counts in the cache", asyn
   expect(configured).toContain("# Counts the visitors of one page.");
   expect(configured.match(/\[\[migrations\]\]/g)).toHaveLength(2);
 
-  await project.run("npx", "wrangler", "types");
+  await project.run("wrangler", "types");
   await project.checkTypes(GENERATED_TYPES);
-  await project.run("npx", "wrangler", "deploy", "--dry-run", "--outdir", "out");
+  await project.run("wrangler", "deploy", "--dry-run", "--outdir", "out");
   const { url, stop } = await project.serve();
   await fetch(`${url}/home`);
   await stop();
@@ -166,7 +167,7 @@ describe("docs/use/install.md, beside.md and http-access.md", () => {
   const paste = (project: UserProject, block: string) => project.run("sh", "-ec", block);
   const compile = async (project: UserProject, entry: string, ...args: readonly string[]) => {
     await project.write("src/index.ts", entry);
-    await project.run("npx", "wrangler", "types", ...args);
+    await project.run("wrangler", "types", ...args);
     await project.checkTypes(GENERATED_TYPES);
   };
   const textAt = async (url: string) => await (await fetch(url)).text();
@@ -174,11 +175,11 @@ describe("docs/use/install.md, beside.md and http-access.md", () => {
   test("have no block that these tests leave out", () => expect(LANGUAGES).toEqual(TESTED));
 
   test("Halo in a Worker, over HTTP, and from another Worker", async () => {
-    const [install = "", entry = "", twice = "", pages = ""] = blocksOf("install");
+    const [commands = "", entry = "", twice = "", pages = ""] = blocksOf("install");
     const project = await create("start", [...WORKER, "hono", "@types/node"]);
     await project.write("src/index.ts", entry);
     // The project has the package from its tarball.
-    await paste(project, install.replace("npm install halo-cache\n", ""));
+    await paste(project, commands.replace("npm install halo-cache\n", ""));
     await compile(project, entry);
     await hasDocumentedSize(project, "install.md");
     const first = await project.serve();
@@ -229,7 +230,7 @@ describe("docs/use/install.md, beside.md and http-access.md", () => {
     await project.write("vitest.config.ts", vitestConfig);
     // The declarations of Vite and Miniflare need packages that are not installed.
     await project.checkTypes(["node"], ["vitest.config.ts"], { skipLibCheck: true });
-    expect(await project.run("npx", "vitest", "run")).toMatch(/1 passed/);
+    expect(await project.run("vitest", "run")).toMatch(/1 passed/);
   });
 });
 
@@ -256,7 +257,7 @@ test("docs/use/testing.md: real objects start each test empty, and ignore fake t
   const blocks = blocksOfPage("testing.md", read("docs/use/testing.md"));
   for (const file of ["test/setup.ts", "vitest.config.ts"])
     await project.write(file, blocks.find(({ code }) => code.startsWith(`// ${file}\n`))?.code ?? "");
-  const printed = await project.run("npx", "vitest", "run", "--maxWorkers=1", "--testTimeout=60000");
+  const printed = await project.run("vitest", "run", "--maxWorkers=1", "--testTimeout=60000");
   expect(printed).toMatch(/12 passed/);
   expect(printed).not.toContain("Cannot perform I/O");
 });
@@ -264,7 +265,7 @@ test("docs/use/testing.md: real objects start each test empty, and ignore fake t
 test("a Vitest project tests its own code without a cluster", async () => {
   const project = await create("vitest", ["vitest", "typescript", "@types/node"]);
   await project.checkTypes(["node"]);
-  expect(await project.run("npx", "vitest", "run")).toMatch(/2 passed/);
+  expect(await project.run("vitest", "run")).toMatch(/2 passed/);
 });
 
 test("the test Halo runs without the functions that Node 20 lacks", async () => {

@@ -1,7 +1,8 @@
-// Projects of users, outside this repository: each installs the package from its tarball, without a network. Wrangler,
-// TypeScript and what else the project has are linked from this checkout, and Halo's dependencies are copied from it.
+// Projects of users, outside this repository: npm installs the package from its tarball once, without a network, and each
+// project gets a copy. Wrangler, TypeScript and what else the project has are linked from this checkout, and Halo's
+// dependencies are copied from it.
 
-import { readFileSync } from "node:fs";
+import { cpSync, readFileSync } from "node:fs";
 import { cp, mkdir, mkdtemp, readdir, rm, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -27,15 +28,31 @@ export const DEPENDENCIES = Object.entries(locked)
   .filter(([folder, { dev, devOptional }]) => folder !== "" && !dev && !devOptional)
   .map(([folder]) => folder);
 
-/** npm keeps these copies, so it needs no registry. It would download a package again whose command is not linked. */
-async function copyDependencies(directory: string): Promise<void> {
+/** Links the commands of the package in `folder`, such as `node_modules/wrangler`, as npm does. */
+async function linkCommands(directory: string, folder: string): Promise<void> {
   const commands = path.join(directory, "node_modules/.bin");
   await mkdir(commands, { recursive: true });
+  for (const [name, file] of Object.entries(locked[folder]?.bin ?? {}))
+    await symlink(path.join("../..", folder, file), path.join(commands, name));
+}
+
+function writeManifest(directory: string, name: string, dependencies: object): Promise<void> {
+  const manifest = { name, private: true, type: "module", dependencies };
+  return writeFile(path.join(directory, "package.json"), JSON.stringify(manifest));
+}
+
+/** Returns the folder of a project that has only Halo. It is beside the tarball. */
+export async function install(tarball: string): Promise<string> {
+  const directory = path.join(path.dirname(tarball), "installed");
+  await mkdir(directory);
+  await writeManifest(directory, "installed", { "halo-cache": `file:${tarball}` });
+  // npm keeps these copies, so it needs no registry. It would download a package again whose command is not linked.
   for (const folder of DEPENDENCIES) {
     await cp(path.join(projectRoot, folder), path.join(directory, folder), { recursive: true });
-    for (const [name, file] of Object.entries(locked[folder]?.bin ?? {}))
-      await symlink(path.join("../..", folder, file), path.join(commands, name));
+    await linkCommands(directory, folder);
   }
+  await run(directory, {}, "npm", "install", "--offline", "--no-audit", "--no-fund");
+  return directory;
 }
 
 /** Builds the package and packs it. Returns the path of the tarball. */
@@ -62,20 +79,21 @@ export class UserProject {
     this.directory = directory;
   }
 
-  /** `name`: of a folder in `projects/`. `linked`: packages that the project has besides Halo. */
-  static async create(name: string, tarball: string, linked: readonly string[]): Promise<UserProject> {
+  /** `name`: of a folder in `projects/`. `installed`: from `install`. `linked`: packages that the project has besides Halo. */
+  static async create(name: string, installed: string, linked: readonly string[]): Promise<UserProject> {
     const directory = await mkdtemp(path.join(tmpdir(), `halo-${name}-`));
-    await cp(path.join(import.meta.dirname, "projects", name), directory, { recursive: true });
-    const dependencies = Object.fromEntries(linked.map((name) => [name, `file:${path.join(modules, name)}`]));
-    const manifest = {
-      name,
-      private: true,
-      type: "module",
-      dependencies: { ...dependencies, "halo-cache": `file:${tarball}` },
-    };
-    await writeFile(path.join(directory, "package.json"), JSON.stringify(manifest));
-    await copyDependencies(directory);
-    await run(directory, {}, "npm", "install", "--offline", "--no-audit", "--no-fund");
+    cpSync(path.join(import.meta.dirname, "projects", name), directory, { recursive: true });
+    for (const entry of ["node_modules", "package-lock.json"])
+      cpSync(path.join(installed, entry), path.join(directory, entry), { recursive: true, verbatimSymlinks: true });
+    const { dependencies } = JSON.parse(readFileSync(path.join(installed, "package.json"), "utf8"));
+    for (const link of linked) {
+      const folder = `node_modules/${link}`;
+      await mkdir(path.dirname(path.join(directory, folder)), { recursive: true });
+      await symlink(path.join(projectRoot, folder), path.join(directory, folder));
+      await linkCommands(directory, folder);
+      dependencies[link] = `file:${path.join(projectRoot, folder)}`;
+    }
+    await writeManifest(directory, name, dependencies);
     return new UserProject(directory);
   }
 
@@ -105,7 +123,7 @@ export class UserProject {
       ...more,
     };
     await writeFile(path.join(this.directory, "tsconfig.json"), JSON.stringify({ compilerOptions, include }));
-    await this.run("npx", "tsc", "-p", ".");
+    await this.run("tsc", "-p", ".");
   }
 
   /** Serves the Worker with `wrangler dev` until `stop` is called. */
@@ -115,9 +133,9 @@ export class UserProject {
     return await this.start(port, /Ready on/, "wrangler", "dev", ...ports, ...args);
   }
 
-  /** Runs a server of the project with `npx` until `stop` is called. Resolves when it has printed `ready`. */
-  async start(port: number, ready: RegExp, ...args: readonly string[]): Promise<Served> {
-    const command = new Command("npx", args, environmentOf(this.directory), this.directory);
+  /** Runs a server of the project until `stop` is called. Resolves when it has printed `ready`. */
+  async start(port: number, ready: RegExp, program: string, ...args: readonly string[]): Promise<Served> {
+    const command = new Command(program, args, environmentOf(this.directory), this.directory);
     this.#commands.push(command);
     await command.untilOutput(ready);
     return { url: `http://127.0.0.1:${port}`, output: () => command.output, stop: () => command.dispose() };
@@ -145,7 +163,7 @@ async function run(
   }
 }
 
-/** The project's own commands come first. Wrangler must not find Workers of the user who runs the tests. */
+/** The project's own commands come first, so they need no `npx`. Wrangler must not find Workers of the user who runs the tests. */
 export function environmentOf(directory: string): Environment {
   return {
     CI: "1",
