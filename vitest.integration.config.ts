@@ -3,7 +3,7 @@
 import { cloudflareTest } from "@cloudflare/vitest-plugin";
 import { defineConfig } from "vitest/config";
 import { LONG_TIMEOUTS, TIMEOUT_MS } from "./test/support/real-time.ts";
-import { prebundle } from "./test/workerd/prebundle.ts";
+import { BUNDLE_RULE, prebundle } from "./test/workerd/prebundle.ts";
 
 /**
  * Tokens for the tests in workerd, as hashes, like in a deployment. Each token is `halo_<id>_` and 32 times the letter
@@ -22,6 +22,15 @@ const scopedTokens = [
 /** By default, `expect.poll` gives up after one second, which a busy machine may need for one request. */
 const expect = { poll: { timeout: TIMEOUT_MS } };
 
+/** These files run compilers, `promtool` or dry runs of Wrangler, and the product only in virtual time. */
+const WITHOUT_DEADLINES = [
+  "test/cluster/deploy.test.ts",
+  "test/package/declarations.test.ts",
+  "test/system/client/binding-types.test.ts",
+  "test/system/docs/{code-blocks,procedures,samples}.test.ts",
+  "test/system/monitoring/*.test.ts",
+];
+
 export default defineConfig({
   test: {
     // These tests face the real deadlines of the product, so nothing runs beside them.
@@ -31,9 +40,24 @@ export default defineConfig({
     projects: [
       {
         test: {
+          name: "parallel",
+          expect,
+          include: WITHOUT_DEADLINES,
+          setupFiles: ["test/support/property-seed.ts"],
+          // They use all cores. Vitest starts no file of another group until this one has ended.
+          maxWorkers: "100%",
+          sequence: { groupOrder: 1 },
+          isolate: false,
+          testTimeout: 300_000,
+          hookTimeout: 300_000,
+        },
+      },
+      {
+        test: {
           name: "system",
           expect,
           include: ["test/system/**/*.test.ts"],
+          exclude: WITHOUT_DEADLINES,
           setupFiles: ["test/support/property-seed.ts"],
           // The files share their modules, which include Wrangler.
           isolate: false,
@@ -51,6 +75,7 @@ export default defineConfig({
             main: "./test/workerd/worker.ts",
             wrangler: { configPath: "./wrangler.toml" },
             miniflare: {
+              modulesRules: [BUNDLE_RULE],
               d1Databases: ["DB"],
               // Miniflare's KV, with which test/workerd/api/kv.test.ts compares Halo.
               kvNamespaces: ["KV"],
@@ -82,6 +107,7 @@ export default defineConfig({
           name: "cluster",
           expect,
           include: ["test/cluster/**/*.test.ts"],
+          exclude: WITHOUT_DEADLINES,
           // The files share their modules, and so the bundle of the Worker.
           isolate: false,
           testTimeout: 300_000,
@@ -92,6 +118,7 @@ export default defineConfig({
         test: {
           name: "package",
           include: ["test/package/*.test.ts"],
+          exclude: WITHOUT_DEADLINES,
           testTimeout: 300_000,
           hookTimeout: 300_000,
         },

@@ -12,8 +12,10 @@ import { buildConsole } from "../../console/build.ts";
 import { projectRoot } from "../../tools/local/project.ts";
 
 const TESTS = path.join(projectRoot, "test", path.sep);
-/** Vitest does not transform files below node_modules: workerd loads them itself. */
 const OUTPUT = path.join(projectRoot, "node_modules/.cache/halo-workerd-tests");
+
+/** Lets workerd load the bundle itself. Vitest would transform it, and send the result to each runtime again. */
+export const BUNDLE_RULE = { type: "ESModule" as const, include: ["**/halo-workerd-tests/bundle.mjs"] };
 
 const COMMON = { absWorkingDir: projectRoot, format: "esm", outdir: OUTPUT, logLevel: "error" } satisfies BuildOptions;
 
