@@ -17,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        command: [world, transactions, trickle, autopilot, hits]
+        command: [world, transactions, trickle, autopilot, hits, site]
     steps:
       - uses: actions/checkout@v7
         with:

@@ -12,7 +12,7 @@ import type { Stage } from "./run.ts";
 const ROLLOUT_MS = 3_000;
 /** The objects restart this long after the isolates, as at the end of a deferred deployment. */
 const DEFERRAL_MS = 15_000;
-/** Longer than a caller waits for another's load by default, and shorter than a fill lease. */
+/** Shorter than a fill lease, so one load of each value is enough. */
 const SLOW_SOURCE_MS = 5_000;
 /** Longer than any run. */
 const HANG_MS = 3_600_000;

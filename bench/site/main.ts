@@ -1,11 +1,11 @@
 // `npm run bench -- site`: a busy site during a deployment, a rise of its traffic or a fault. All parts are simulated.
 // Exit status 0: every target is met.
 
-import { command, flag, JSON_FILE, someOf, type Values, whole, writeJson } from "../harness/command.ts";
+import { command, flag, JSON_FILE, someOf, UsageError, type Values, whole, writeJson } from "../harness/command.ts";
 import { CHECK, RECORD, report } from "../harness/report.ts";
 import { found, judge, noisy, target } from "../harness/targets.ts";
-import { deployed } from "../hits/stage.ts";
 import { each } from "../world/comparison.ts";
+import { recordSite } from "./pages.ts";
 import { PART_NAMES, PARTS, type Part, type PartName } from "./parts.ts";
 import { runSite } from "./run.ts";
 import { figuresOf, traceOf } from "./seconds.ts";
@@ -25,7 +25,7 @@ const OPTIONS = {
   trace: flag("print each second of each run, with its calls by kind"),
   json: JSON_FILE,
   check: CHECK,
-  record: RECORD,
+  record: { ...RECORD, help: "write the figures of the parts that run into bench/README.md" },
 };
 
 async function measure(name: PartName, options: Values<typeof OPTIONS>) {
@@ -39,9 +39,7 @@ async function measure(name: PartName, options: Values<typeof OPTIONS>) {
   );
   const runs = [];
   for (const { seed, queueMs } of part.scale === undefined ? all : all.slice(0, 1)) {
-    const timeline = await deployed(seed, "", (deployment) =>
-      runSite(deployment, { ...part, seconds }, { scale, queueMs }),
-    );
+    const timeline = await runSite({ ...part, seconds }, { seed, scale, queueMs });
     if (options.trace) console.log(traceOf(timeline));
     const run = { seed, queue_ms: queueMs, scale, ...figuresOf(timeline) };
     console.log(`${name} (simulated): ${JSON.stringify(run)}`);
@@ -52,8 +50,11 @@ async function measure(name: PartName, options: Values<typeof OPTIONS>) {
 
 export const site = command("site", OPTIONS, async (options) => {
   const { only: names = PART_NAMES, json, check, record } = options;
+  if (record && (options.scale ?? options.seconds) !== undefined)
+    throw new UsageError("--record needs the default scale and length: leave out --scale and --seconds.");
   const measured = await each(names, (name) => measure(name, options));
   writeJson(json, measured);
+  if (record) recordSite(measured);
   const verdicts = names.flatMap((name) =>
     PARTS[name].goals.flatMap(({ id, title, most, of }) => {
       const goal = noisy(target(`${name}.${id}`, `${PARTS[name].title}: ${title}`, { most }, ""));

@@ -39,7 +39,11 @@ function worst(id: keyof Figures, title: string, most: number): Goal {
 
 const RECOVERS = [worst("bad_until_seconds", "seconds until the last bad one", RECOVERY_SECONDS)];
 const BOUNDED = { through: "get", level: "bounded", seconds: 45, goals: RECOVERS } as const;
-const BUSY = { ...BOUNDED, riseSeconds: 20, warmUpSeconds: 30 } as const;
+/**
+ * The site before an event. It starts with the shards that the autopilot would give it, and the marks of crowded keys from
+ * its rise have time to expire. So a run shows what the event does, and not what the rise has left behind.
+ */
+const BUSY = { ...BOUNDED, shards: "4-64", riseSeconds: 20, warmUpSeconds: 36 } as const;
 const DEPLOYED = {
   ...BUSY,
   cause: deploy,

@@ -153,7 +153,7 @@ test("an entry of the data centre that could not serve the read renews nothing",
 
 test("race: a reply that arrives during the lookup in the data centre ends the renewal", async () => {
   const get = () => new Promise<undefined>((resolve) => world.clock.after(20, () => resolve(undefined)));
-  const near = world.isolate({ shared: { get, put() {} } });
+  const near = world.isolate({ shared: { keysMax: 2, get, put() {} } });
   await passOver(["a"], [near]);
   expect([await world.read("a", {}, near), await world.read("a", { boundMs: 0 }, near)]).toEqual([
     "old from isolate",

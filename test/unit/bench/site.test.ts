@@ -1,0 +1,39 @@
+import { readFileSync } from "node:fs";
+import { expect, it } from "vitest";
+import { PAGE, withRecordedSite } from "../../../bench/site/pages.ts";
+import { figuresOf, Second } from "../../../bench/site/seconds.ts";
+
+/** A second with 20 requests. */
+function second({ slow = 0, ...counts }: Partial<Record<"slow" | "failed" | "loads" | "edgeCalls", number>> = {}) {
+  const timesMs = Array.from({ length: 20 }, (_, at) => (at < slow ? 1_001 : 1_000));
+  return Object.assign(new Second(), { timesMs, ...counts });
+}
+
+it.each([
+  ["one request fails", true, second({ failed: 1 })],
+  ["a stored value is loaded", true, second({ loads: 1 })],
+  ["a tenth of the requests take over a second", true, second({ slow: 2 })],
+  ["fewer take that long", false, second({ slow: 1 })],
+  ["no request begins", false, new Second()],
+])("judges a second in which %s as bad: %s", (_, isBad, given) => {
+  expect(given.isBad).toBe(isBad);
+});
+
+it("counts from the event's start to the end of the last bad second, and keeps the warm-up apart", () => {
+  const warmUp = [second({ failed: 5, loads: 5, edgeCalls: 5 })];
+  const seconds = [second({ failed: 8 }), second({ edgeCalls: 40 }), second({ loads: 2 }), second()];
+  expect(figuresOf({ warmUp, seconds })).toMatchObject({
+    failed_share: 0.1,
+    failed_until_seconds: 1,
+    loads: 2,
+    bad_seconds: 2,
+    bad_until_seconds: 3,
+    calls_per_request: 0.5,
+    bad_seconds_before: 1,
+  });
+});
+
+it("has the recorded figures in the documentation", () => {
+  const text = readFileSync(PAGE, "utf8");
+  expect(text).toBe(withRecordedSite(text));
+});
