@@ -24,8 +24,7 @@ export function createEdge() {
   const offered: unknown[] = [];
   const releaseIfUnused = async (_: unknown, token: number, result: unknown) => offered.push([token, await result]);
   const scripted = scriptedRequests(direct);
-  const batch = (_shard: number, _view: unknown, operations: unknown, options: object) =>
-    scripted.read({ ...options, ...{ operations } });
+  const batch = (_shard: number, _view: unknown, _operations: unknown, options: object) => scripted.read(options);
   const requests = new RelayedRequests({
     direct: { ...scripted, batch, withDeadline, releaseIfUnused } as unknown as ShardRequests,
     relays: {

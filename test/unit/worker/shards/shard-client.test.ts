@@ -933,7 +933,7 @@ describe("a quorum read of a write whose commit the voters do not know", () => {
 
 it("the result of a quorum read says that its replica was busy, so that a late one keeps the mark of its key", async () => {
   const { client, port, clock } = setUp();
-  const result = { items: [{ kind: "entry" }], voters: ["0", "1", "2"], clockMs: 0 } as const;
+  const result = { items: [{ kind: "entry" }], isPending: false, voters: ["0", "1", "2"], clockMs: 0 } as const;
   const state = { status: "ok", role: "follower", term: 3, last: { term: 3, index: 8 }, askLeaderMs: 0 } as const;
   const quorumRead: ReplicaPort["quorumRead"] = async ({ replica }) => ({
     ...{ ...state, busyHeldMs: 1 },
