@@ -298,7 +298,9 @@ describe("a direct call", () => {
 
   it.each(CALLS)("race: that is a late $kind withdraws its mark if the shard had no queue", async (call) => {
     const seen = [];
-    for (const result of [found(1), { ...found(1), busyHeldMs: 0 }, { ...found(1), hotHeldMs: 0 }, TIMED_OUT]) {
+    const unqueued = [found(1), { ...TIMED_OUT, isLost: true }, { status: "invalid" }];
+    const queued = [{ ...found(1), busyHeldMs: 0 }, { ...found(1), hotHeldMs: 0 }, TIMED_OUT, OVERLOADED];
+    for (const result of [...unqueued, ...queued]) {
       const edge = createEdge();
       const sending = call.send(edge);
       await edge.clock.pass(call.waitMs + CONGESTED_MS);
@@ -306,7 +308,7 @@ describe("a direct call", () => {
       await sending;
       seen.push(relayedLevels(edge).length);
     }
-    expect(seen).toEqual([0, 1, 1, 1]);
+    expect(seen).toEqual([0, 0, 0, 1, 1, 1, 1]);
   });
 
   it("marks nothing if it is a batch whose keys cannot go to relays", () => {
