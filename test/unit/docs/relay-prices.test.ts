@@ -3,6 +3,7 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import PRICES from "../../../common/list-prices.json" with { type: "json" };
+import { REGIONS } from "../../../routing/regions/region.ts";
 import { CALL_INTERVAL_MS } from "../../../worker/shards/relay/lanes.ts";
 import { RELAYS } from "../../../worker/shards/relay-protocol.ts";
 
@@ -15,7 +16,17 @@ const calls = dollars(PRICES.objectMillionRequests);
 const lane = dollars(MILLION_SECONDS_PER_DAY * CALLS_PER_SECOND * PRICES.objectMillionRequests);
 const [relay, region] = [dollars(AWAKE_PER_DAY), dollars(RELAYS * AWAKE_PER_DAY)];
 
+/** The row of one key that each of these regions reads 500 times a second for 30 days. */
+function month(regions: number): string {
+  const callsPerDay = (perSecond: number) => MILLION_SECONDS_PER_DAY * perSecond * PRICES.objectMillionRequests;
+  const items = [RELAYS * AWAKE_PER_DAY, callsPerDay(RELAYS * CALLS_PER_SECOND), callsPerDay(500)];
+  const cells = [...items, items.reduce((sum, item) => sum + item)].map((perDay) => Math.round(30 * regions * perDay));
+  return cells.map((amount) => `$${amount.toLocaleString("en-US")}`).join(" | ");
+}
+
 test.for([
+  ["pricing.md", `In one region | ${month(1)} |`],
+  ["pricing.md", `In all ${REGIONS.length} regions | ${month(REGIONS.length)} |`],
   ["pricing.md", `cost ${calls} per million in place of`],
   ["pricing.md", `${relay} a day while it is awake, or ${region} for all`],
   ["pricing.md", `${lane} a day for each such key`],
