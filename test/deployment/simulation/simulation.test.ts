@@ -29,7 +29,7 @@ test.runIf(IS_FULL_EFFORT)("each main rule judges some calls of the batch", asyn
   for (const seed of sweepBelow(SEEDS)) await reportOf(seed);
   // Few seeds of the batch read across slot moves. In this one, a list that vouches for a departed slot breaks a bound.
   const options = { workloads: ["hits"], faults: ["resize"] } as const;
-  const acrossMoves = await simulateDeployment(2, options);
+  const acrossMoves = await simulateDeployment(4, options);
   expect(acrossMoves.failures.length, failureText(acrossMoves, options)).toBe(0);
   const judged = judgedCalls([...reports.values(), acrossMoves]);
   // Vitest hides what a passing test writes to the console.
