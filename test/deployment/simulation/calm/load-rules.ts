@@ -1,6 +1,5 @@
 // Judges the concurrent fills of one key by docs/use/caching.md and docs/reference/get-or-set.md.
 
-import { boundMsOf } from "../draw.ts";
 import type { Fill, Load } from "./loads.ts";
 import { keptMs, mayHide, mayShow, revalidateMs, type Span, type Value } from "./model.ts";
 import { type Key, readOf, type Settled, type Site } from "./site.ts";
@@ -131,8 +130,9 @@ export class LoadRules {
     this.#site.check("calm: the first value to arrive is stored", isStored, stored.call, values);
   }
 
+  /** A bound of 0 allows no older value than `strong` does, but its call treats stale values like any other weaker one. */
   #isWeaker({ consistency }: Fill): boolean {
-    return boundMsOf(consistency) > 0;
+    return consistency !== "strong";
   }
 
   /** Whether the edge may have answered with the stale value, because the leader was silent. */
