@@ -5,7 +5,7 @@ import { LATE_CALLS_MAX, PROBE_MS, URGENT_PROBES_MAX } from "../../durable/shard
 import { standbysSchema } from "../../worker/admin/admin-schemas.ts";
 import { sweep } from "../support/effort.ts";
 import { cutLinks, LOSS_MS_MAX, RECOVERY_MS_MAX } from "../support/lost-calls.ts";
-import type { ObjectCall } from "../support/platform/deployment.ts";
+import { type ObjectCall, ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
 const SITE = { HALO_SHARDS: "1", HALO_STANDBY: "off" };
@@ -64,6 +64,24 @@ test.for(
       await lose(cluster, isLost, () => writeFor(cluster, ms));
       expect(await msUntilWritten(cluster)).toBeLessThan(RECOVERY_MS_MAX);
     }),
+);
+
+// Race: the leader steps down for want of a majority, and finds that it has been idle long enough to quiesce. A write that
+// cannot be repeated asks no other replica, so none would campaign before its deadline.
+test.for([
+  { quiesceMs: 5_000, idleMs: 4_500 },
+  { quiesceMs: 700, idleMs: 0 },
+])("a leader that has stepped down campaigns for the write that it holds: %j", ({ quiesceMs, idleMs }) =>
+  withCluster({ ...SITE, HALO_QUIESCE_MS: `${quiesceMs}` }, async (cluster) => {
+    const { deployment, halo, time } = cluster;
+    await begin(cluster);
+    for (let at = 0; at < 20; at++) await halo.set("key", at);
+    await time.pass(idleMs);
+    const put = { method: "PUT", headers: { Authorization: `Bearer ${TOKEN}` }, body: "later" };
+    const written = deployment.fetch(`${ORIGIN}/v1/kv/key`, put, undefined, 1);
+    await lose(cluster, isBetweenObjects, () => time.pass(2_000));
+    expect((await written).ok).toBe(true);
+  }),
 );
 
 test("a shard recovers after each of its leaders was cut off in turn", () =>
