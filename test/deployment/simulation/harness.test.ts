@@ -12,6 +12,7 @@ import { VariedPage } from "./calm/variants.ts";
 import { HOUR_MS } from "./checkers/convergence.ts";
 import { Storm } from "./faults/storm.ts";
 import { INTERLUDES } from "./interludes.ts";
+import { hasLateLoad } from "./workloads/response-rules.ts";
 import { World } from "./world.ts";
 
 async function withWorld(run: (world: World) => Promise<void>): Promise<void> {
@@ -131,6 +132,21 @@ test("a calm seed does not expect a bypassed response to keep the index of its U
     expect(await view(1, 24 * HOUR_MS)).toContain("fwd=uri-miss");
     expect(world.violations).toEqual([]);
   }));
+
+test.each([
+  { front: "proxy", sent: ["broken", "late"], isLate: false },
+  { front: "proxy", sent: ["answered", "late"], isLate: true },
+  { front: "proxy", sent: ["broken", "late broken", "late"], isLate: true },
+  { front: "proxy", sent: ["late broken", "late"], isLate: true },
+  { front: "fetch", sent: ["broken", "late"], isLate: true },
+] as const)("the requests $sent of $front count as a late load: $isLate", ({ front, sent, isLate }) => {
+  const requests = sent.map((one) => ({
+    isLate: /late/.test(one),
+    isBroken: /broken/.test(one),
+    isConditional: false,
+  }));
+  expect(hasLateLoad(front, requests)).toBe(isLate);
+});
 
 test.runIf(IS_FULL_EFFORT)("idle days are cut short only while a voter repeats a failed sync", () =>
   withWorld(async (world) => {

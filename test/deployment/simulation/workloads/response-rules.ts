@@ -34,7 +34,25 @@ export interface Reply {
 export interface Sent {
   /** Whether the application has the response. The clock cannot order that and a request of the same instant. */
   hasReturned: boolean;
-  readonly requests: { readonly isLate: boolean; readonly isConditional: boolean }[];
+  readonly requests: SentRequest[];
+}
+
+interface SentRequest {
+  readonly isLate: boolean;
+  readonly isConditional: boolean;
+  /** Whether its connection has failed before the response's headers. A timeout does not count. */
+  isBroken: boolean;
+}
+
+/**
+ * No fault excuses a late load. Only a load that has begun in time may ask again, after a 304 that it cannot use. The proxy
+ * also retries each request once if its connection fails (docs/reference/http-cache.md).
+ */
+export function hasLateLoad(front: Front, requests: readonly SentRequest[]): boolean {
+  const isRetry = (at: number): boolean => front === "proxy" && requests[at - 1]?.isBroken === true && !isRetry(at - 1);
+  return requests
+    .filter((_, at) => !isRetry(at))
+    .some(({ isLate }, at) => isLate && !(at === 1 && requests[0]?.isConditional));
 }
 
 export interface Fetch {
@@ -134,13 +152,11 @@ export class PageHistory {
     }
   }
 
-  /** No fault excuses a late load. Only a load that has begun in time may ask again, after a 304 that it cannot use. */
   #checkStart(fetch: Fetch): void {
     const { requests } = fetch.sent;
     if (requests.length === 0) return;
     this.#world.judged("a response's load starts before its call returns");
-    if (requests.some(({ isLate }, at) => isLate && !(at === 1 && requests[0]?.isConditional)))
-      this.#report(fetch, "load starts after the return");
+    if (hasLateLoad(this.#front, requests)) this.#report(fetch, "load starts after the return");
   }
 
   #checkVariant(fetch: Fetch, { request, page }: Answer): void {

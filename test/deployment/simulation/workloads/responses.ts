@@ -131,8 +131,14 @@ class Responses implements Workload {
   #askOrigin(request: Request): Promise<Response> {
     const page = this.#origin.pageOf(request);
     const sent = page && this.#sent.get(Scope.running)?.get(page);
-    sent?.requests.push({ isLate: sent.hasReturned, isConditional: request.headers.has("if-none-match") });
-    return this.#origin.fetch(request);
+    const response = this.#origin.fetch(request);
+    if (sent === undefined) return response;
+    const noted = { isLate: sent.hasReturned, isConditional: request.headers.has("if-none-match"), isBroken: false };
+    sent.requests.push(noted);
+    response.catch(() => {
+      noted.isBroken = !request.signal.aborted;
+    });
+    return response;
   }
 
   /** One of the URLs that the policy treats as the page's. `share`: the probability of each difference. */
