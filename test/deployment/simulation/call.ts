@@ -28,6 +28,8 @@ export interface CallSpec {
   readonly role?: "client" | "store" | "cache" | "impatient" | undefined;
   /** It has no idempotency key, so it may wait for a silent replica until its deadline (docs/reference/edge-cases.md). */
   readonly isSentOnce?: boolean | undefined;
+  /** A purge is not atomic, so some shards may apply it while others refuse it. */
+  readonly isPurge?: boolean | undefined;
   /** The names of errors that are a regular answer to this call, such as `HaloPreconditionFailedError`. */
   readonly expects?: readonly string[] | undefined;
 }

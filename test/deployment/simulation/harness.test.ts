@@ -12,6 +12,7 @@ import { VariedPage } from "./calm/variants.ts";
 import { HOUR_MS } from "./checkers/convergence.ts";
 import { Storm } from "./faults/storm.ts";
 import { INTERLUDES } from "./interludes.ts";
+import { mayApply } from "./workloads/caches.ts";
 import { hasLateLoad } from "./workloads/response-rules.ts";
 import { World } from "./world.ts";
 
@@ -146,6 +147,16 @@ test.each([
     isConditional: false,
   }));
   expect(hasLateLoad(front, requests)).toBe(isLate);
+});
+
+test.each([
+  { of: "purge", slug: "plan-quota-exceeded", fromMs: 0, isPossible: true },
+  { of: "purge", slug: "plan-quota-exceeded", fromMs: 21, isPossible: false },
+  { of: "purge", slug: "unavailable", fromMs: 0, isPossible: false },
+  { of: "write", slug: "plan-quota-exceeded", fromMs: 0, isPossible: false },
+])("a $of that gets $slug at 20 ms may take effect from $fromMs ms on: $isPossible", (one) => {
+  const call = { isPurge: one.of === "purge", outcome: "refused", error: { slug: one.slug }, startMs: 10, endMs: 20 };
+  expect(mayApply(call as Call, one.fromMs, 30)).toBe(one.isPossible);
 });
 
 test.runIf(IS_FULL_EFFORT)("idle days are cut short only while a voter repeats a failed sync", () =>

@@ -10,6 +10,8 @@ import type { World } from "../world.ts";
 export const SLACK_MS = 2_000;
 /** A failure keeps a circuit open for less than this, even if it comes after its call has returned. */
 const CIRCUIT_MS = 20_000;
+/** docs/reference/error-codes.md: after these refusals, a purge keeps the part that it has finished. */
+const PARTIAL_PURGE_SLUGS = ["storage-full", "plan-quota-exceeded", "platform-limit", "table-full"];
 
 /** A write, delete or purge that outdates cached values. */
 export interface Invalidation {
@@ -23,7 +25,8 @@ export interface Invalidation {
 
 /** Whether the call may have taken effect between the two times. */
 export function mayApply(call: Call, fromMs: number, untilMs: number): boolean {
-  return call.outcome !== "refused" && call.startMs <= untilMs && settledMs(call) >= fromMs;
+  const mayBePartial = call.isPurge === true && PARTIAL_PURGE_SLUGS.includes(call.error?.slug ?? "");
+  return (call.outcome !== "refused" || mayBePartial) && call.startMs <= untilMs && settledMs(call) >= fromMs;
 }
 
 /** Whether nothing has disturbed the call's shards or its edge between the two times. */

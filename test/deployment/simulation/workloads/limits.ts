@@ -96,7 +96,7 @@ class Limits implements Workload {
 
   async #purge(visit: Visit): Promise<void> {
     await visit.call(
-      { label: "purge locksAndLimits", space: this.#space, needs: "home", kind: "write" },
+      { label: "purge locksAndLimits", space: this.#space, needs: "home", kind: "write", isPurge: true },
       () => visit.client(this.#space).purge({ locksAndLimits: true }),
       (call) => {
         for (const { uses } of this.#limits) uses.push({ action: "reset", cost: 0, call });

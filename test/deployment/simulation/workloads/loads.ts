@@ -216,7 +216,7 @@ class Loads implements Workload {
     const others = this.#colliding.get(key) ?? [];
     const halo = this.#client(visit, space, "at");
     return visit.call(
-      { label: `delete the keys that collide with ${key}`, space, needs: "home", kind: "write" },
+      { label: `delete the keys that collide with ${key}`, space, needs: "home", kind: "write", isPurge: true },
       () => halo.purge({ keys: others }),
       (call) => this.#collisions.push({ call, visit, homes: [space.home], keys: [key] }),
     );
@@ -271,7 +271,7 @@ class Loads implements Workload {
     const homes = route === "at" ? [space.home] : this.#world.homes;
     const label = `purge ${JSON.stringify(purge)} (${route})`;
     return visit.call(
-      { label, space, needs: route === "at" ? "home" : "homes", kind: "write" },
+      { label, space, needs: route === "at" ? "home" : "homes", kind: "write", isPurge: true },
       () => halo.purge(purge),
       (call) => this.#changes.push({ call, visit, homes, keys, tag, isSoft }),
     );

@@ -55,7 +55,7 @@ class Locks implements Workload {
     // A purge of all values leaves the locks alone.
     const scope = random.pick(["all", "locksAndLimits"]);
     return visit.call(
-      { label: `purge ${scope}`, space: this.#space, needs: "home", kind: "write" },
+      { label: `purge ${scope}`, space: this.#space, needs: "home", kind: "write", isPurge: true },
       () => visit.client(this.#space).purge({ [scope]: true }),
       (call) => scope !== "all" && this.#purges.push(call),
     );

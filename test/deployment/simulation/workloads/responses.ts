@@ -192,6 +192,7 @@ class Responses implements Workload {
       {
         ...this.#specOf(`purge ${JSON.stringify(scope)}`, home, "homes"),
         role: kind === "delete" ? "store" : "client",
+        isPurge: kind !== "delete",
       },
       async () => await (kind === "delete" ? remove() : halo.purge(scope)),
       (call: Call) => this.#changes.push({ call, homes: this.#world.homes, keys, isSoft }),
