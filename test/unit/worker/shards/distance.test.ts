@@ -225,6 +225,34 @@ describe("a read with a bound", () => {
   });
 });
 
+describe.each<ClientRead>([EVENTUAL, { ...EVENTUAL, level: "bounded", boundMs: 5_000 }])(
+  "a read at $level in a group of five",
+  (read) => {
+    it.each([
+      { does: "asks another follower after one redirect", lagging: [4], asked: [4, 3] },
+      { does: "asks the leader after two redirects", lagging: [4, 3, 2, 1], asked: [4, 3, 0] },
+      {
+        does: "returns to the followers if the leader is silent",
+        lagging: [4, 3],
+        isSilent: true,
+        asked: [4, 3, 0, 2],
+      },
+    ])("$does", async ({ lagging, isSilent, asked }) => {
+      const world = createWorld(buildTopology({ ...CLUSTER, replicas: 5 }));
+      const balancer = { ...world.balancer, order: <T>(all: readonly T[]) => all.toReversed(), retain() {} };
+      world.port.onRead = ({ replica }, { level }) => {
+        if (replica === 0) return isSilent ? "silence" : readOk(from(0));
+        if (lagging.includes(replica)) return { status: "not_leader", leader: 0, term: 1 };
+        return readOk(from(replica, "follower"), { level });
+      };
+      const result = createShardClient({ ...world, balancer }).read(read);
+      await world.clock.pass(1_000);
+      expect(world.port.asked("read")).toEqual(asked);
+      expect((await result).status).toBe("ok");
+    });
+  },
+);
+
 it("an edge whose writes meet only silence asks the Directory whether the replicas were replaced", async () => {
   const world = createWorld();
   let asked = 0;
