@@ -106,6 +106,39 @@ test("after an outage, a quiet site uses a relay until its mark ends, and neithe
     expect((await edgeCallsDuring(cluster, read)).relayed).toEqual([]);
   }));
 
+// Race: each isolate keeps a probe running while its circuit is open, and these probes alone keep the shard overloaded.
+test("the probes of many circuits meet in relays while their shard is slow, and close the circuits afterwards", () =>
+  withLowThresholds({}, async (cluster) => {
+    const { deployment, halo, time } = cluster;
+    await halo.set("k", 1);
+    const crowd = crowdOf(cluster, undefined, 6);
+    const readEach = () => Promise.all(crowd.map((one) => one.getOrSet("k", () => 2, { onError() {} })));
+    await untilRelayed(cluster, readEach);
+    const probes: string[] = [];
+    deployment.onCall = ({ from, to, args }) => {
+      if (from === "edge" && /probe \d/.test(JSON.stringify(args))) probes.push(isRelay(to) ? "relayed" : "direct");
+      return !isRelay(to) && (from === "edge" || isRelay(from)) && time.pass(2_000);
+    };
+    for (let round = 0; round < 10; round++) await readEach().then(() => time.pass(250));
+    expect([probes[0], probes.slice(-6)]).toEqual(["direct", Array(6).fill("relayed")]);
+    deployment.onCall = () => undefined;
+    await time.pass(3_000);
+    expect(await readEach()).toEqual(Array(6).fill(1));
+  }));
+
+test("on a quiet site, the probe that closes a circuit waits for no relay", () =>
+  withCluster(ONE_SHARD, async (cluster) => {
+    const { deployment, halo, time } = cluster;
+    const distant = deployment.client({ onError() {} }, "oc");
+    await halo.setMany(["k", "other"].map((key) => [key, 1]));
+    await distant.get("k");
+    deployment.onCall = ({ from }) => from === "edge" && new Promise(() => {});
+    expect(await distant.getOrSet("k", () => 2)).toBe(2);
+    await time.pass(7_000);
+    deployment.onCall = () => undefined;
+    expect([await distant.getOrSet("other", () => 2), relaysOf(cluster).length]).toEqual([1, 0]);
+  }));
+
 test.for([1, undefined])("one hung relay runs no extra loader in a distant region, if the value is %s", (stored) =>
   withLowThresholds({}, async (cluster) => {
     const { halo, operator, time } = cluster;

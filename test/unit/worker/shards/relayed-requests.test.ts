@@ -17,14 +17,23 @@ const OVERLOADED = { status: "overloaded", retryAfterMs: 1 } as const;
 const OF_OTHER_SHARD = { slot: TOPOLOGY.slots.indexOf(1), key: "other" };
 
 describe("an edge", () => {
-  it("calls the shard for a key that is not crowded, a system key and an early refresh", () => {
-    const { read, fill, direct, asked, crowded, now } = createEdge();
-    crowded.note([SYSTEM_KEY], now());
+  it("calls the shard for a key that is not crowded, and for an early refresh", () => {
+    const { read, fill, direct, asked } = createEdge();
     for (const start of [read, fill]) void start({ key: "cold" });
-    void read({ key: SYSTEM_KEY });
     void fill({ isEarly: true });
     expect(asked).toEqual([]);
-    expect(direct.map(({ request }) => request.isolate)).toEqual(["edge", "edge", undefined, "edge"]);
+    expect(direct.map(({ request }) => request.isolate)).toEqual(["edge", "edge", "edge"]);
+  });
+
+  it("relays the probe of a circuit if a replica has marked it, but not because it is late", async () => {
+    const { read, direct, asked, clock, crowded, now } = createEdge();
+    void read({ key: SYSTEM_KEY });
+    await clock.pass(CONGESTED_MS);
+    void read({ key: SYSTEM_KEY });
+    expect([direct.map(({ request }) => request.isolate), asked]).toEqual([["edge", "edge"], []]);
+    crowded.note([SYSTEM_KEY], now());
+    void read({ key: SYSTEM_KEY });
+    expect([direct.length, asked.length]).toEqual([2, 1]);
   });
 
   it("remembers the last mark for CROWDED_MS, and not for longer if the clock is set back", async () => {
