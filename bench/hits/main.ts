@@ -94,6 +94,7 @@ const TARGETS = [
   fewLoads("stampede_stale_hono", "a page goes stale, loader of 1 s, Hono"),
   fewLoads("stored_1000", "a stored page, strong, 1,000 isolates"),
   othersUnharmed("stored_1000", "a stored page, strong, 1,000 isolates"),
+  noisy(target("stored_restart.loads_median", "a stored page during a restart: median loads", { most: 0 }, "")),
   noisy(target("stored_rollout.loads_median", "a stored page during a rollout: median loads", { most: 0 }, "")),
   noisy(target("crowd.failed_share", "one key, strong, 2,000 isolates: failed share", { most: 0.1 }, "")),
   noisy(target("crowd.others_failed_share", "one key, strong, 2,000 isolates: other keys", { most: 0.01 }, "")),

@@ -5,6 +5,8 @@ import { align, percentile, round, sum } from "../harness/statistics.ts";
 /** A second is bad if this share of its requests take longer than `SLOW_MS`. */
 const SLOW_SHARE = 0.1;
 const SLOW_MS = 1_000;
+/** The last seconds of a run stand for the site's steady state. */
+const STEADY_SECONDS = 10;
 
 /** A request belongs to the second in which it began, and a load or call to that in which it happened. */
 export class Second {
@@ -17,6 +19,10 @@ export class Second {
   edgeCalls = 0;
   /** The calls of edges and relays that have arrived, by their kind. */
   readonly calls = new Map<string, number>();
+  /** The real calls for which those stand. */
+  realCalls = 0;
+  /** Names each shard and region whose relays have made a call. */
+  readonly relayGroups = new Set<string>();
   /** The shards that have been created so far. */
   shards = 0;
 
@@ -38,6 +44,7 @@ export type Figures = ReturnType<typeof figuresOf>;
 export function figuresOf({ warmUp, seconds }: Timeline) {
   const timesMs = seconds.flatMap((second) => second.timesMs);
   const total = (name: "failed" | "loads" | "edgeCalls") => sum(seconds.map((second) => second[name]));
+  const steady = seconds.slice(-STEADY_SECONDS);
   return {
     seconds: seconds.length,
     failed: total("failed"),
@@ -50,6 +57,8 @@ export function figuresOf({ warmUp, seconds }: Timeline) {
     p50_ms: Math.round(percentile(timesMs, 0.5)),
     shards: seconds.at(-1)?.shards ?? 0,
     bad_seconds_before: warmUp.filter(({ isBad }) => isBad).length,
+    steady_real_calls_per_second: Math.round(sum(steady.map(({ realCalls }) => realCalls)) / steady.length),
+    steady_relay_groups: new Set(steady.flatMap(({ relayGroups }) => [...relayGroups])).size,
   };
 }
 
