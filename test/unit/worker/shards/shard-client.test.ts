@@ -12,6 +12,7 @@ import {
   type ShardClientOptions,
   TOPOLOGY_READ_INTERVAL_MS,
 } from "../../../../worker/shards/client/shard-client.ts";
+import { CrowdedKeys } from "../../../../worker/shards/crowded-keys.ts";
 import { STALLED_SIZE } from "../../../../worker/shards/limit/window.ts";
 import type { ClientRead } from "../../../../worker/shards/operations.ts";
 import type { ReplicaPort } from "../../../../worker/shards/ports.ts";
@@ -716,6 +717,16 @@ describe("a topology that has moved on", () => {
     ]);
   });
 
+  it("race: is installed before the marks of the same reply are shared with the topology", async () => {
+    const world = createWorld(older);
+    const epochs: number[] = [];
+    const crowded = new CrowdedKeys(() => epochs.push(world.topology.view.epoch));
+    const refusal = { status: "wrong_owner", topology: newer, crowdedKeys: [KEY] } as const;
+    world.port.onRead = ({ shard }) => (shard === 0 ? refusal : readOk(from(0, "leader", 1, 1, 1)));
+    await createShardClient({ ...world, crowded }).read(STRONG);
+    expect(epochs).toEqual([1]);
+  });
+
   it("is followed at once the first time, then only after pauses, until the deadline", async () => {
     const { client, port, clock } = setUp({}, older);
     let epoch = 0;
@@ -943,6 +954,14 @@ it("the result of a quorum read says that its replica was busy, so that a late o
   Object.assign(port, { quorumRead });
   expect(await clock.until(client.read(STRONG))).toMatchObject({ status: "ok", busyHeldMs: 1 });
   expect(port.asked("read")).toEqual([]);
+});
+
+it("the result of a fill within a quorum read also says that its replica was busy", async () => {
+  const { client, port, clock } = setUp();
+  const state = { status: "ok", role: "leader", term: 1, last: { term: 1, index: 8 }, askLeaderMs: 0 } as const;
+  Object.assign(port, { quorumRead: async () => ({ ...state, member: "0", busyHeldMs: 1, filled: readOk(from(0)) }) });
+  const fill = client.fill({ key: KEY, slot: SLOT, leaseMs: 1_000, waitMs: 0, isEarly: false, holder: "me" });
+  expect(await clock.until(fill)).toMatchObject({ status: "ok", busyHeldMs: 1 });
 });
 
 describe("refusals that end a request", () => {
