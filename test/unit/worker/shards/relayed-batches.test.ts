@@ -1,6 +1,7 @@
 // Which gets of a batch are read singly, so that they go to relays, and what that leaves of the batch's reply.
 
 import { expect, test } from "vitest";
+import { systemKey } from "../../../../common/keys/keyspace.ts";
 import { batchByShard, RELAYED_GETS_MAX } from "../../../../worker/shards/client/batch-by-shard.ts";
 import type { BatchOperation, ShardCallOptions } from "../../../../worker/shards/operations.ts";
 import { TIMED_OUT } from "../../../../worker/shards/shard-answers.ts";
@@ -59,4 +60,19 @@ test("relayed values share their shard's bytes in the order of the batch, whiche
   await reply({ result: sized(3_000) }, 0);
   const outcomes = (await answer).items.map((item) => ("size" in item ? `without ${item.size}` : "entry"));
   expect(outcomes).toEqual(["entry", "without 1200", "without 1500", "entry"]);
+});
+
+test("race: a value that fits is read again if it was dropped for one that does not", async () => {
+  const { direct, reply, answer } = send(gets(3), { replyBytesMax: 10_500 }, ["1", "2"]);
+  for (const at of [1, 2, 0]) await reply({ result: sized(at === 1 ? 6_000 : 5_000) }, at);
+  const fits = { kind: "entry", entry: sized(5_000).entry };
+  const items = [fits, { kind: "left_out", size: 6_000 }, fits];
+  direct[0]?.end({ ...MISSING, items });
+  expect((await answer).items).toEqual(items);
+});
+
+test("the read of a lock is neither relayed nor counted towards a crowd", () => {
+  const key = systemKey("lock", "", "k");
+  const { asked, direct } = send([get(key)], {}, [key]);
+  expect([asked, direct.map(({ request }) => request.isolate)]).toEqual([[], [undefined]]);
 });
