@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import type { Halo } from "../../client/index.ts";
 import { slotOf } from "../../routing/slots.ts";
 import { CROWDED_MS, SHARE_INTERVAL_MS } from "../../worker/shards/crowded-keys.ts";
-import { isRelay } from "../support/platform/deployment.ts";
+import { isRelay, type ObjectCall } from "../support/platform/deployment.ts";
 import { withCluster } from "../support/platform/fixture.ts";
 import { releaseWith } from "../support/platform/isolate.ts";
 import {
@@ -21,6 +21,8 @@ import {
 
 /** A mark keeps its true duration. */
 const SHORT_MARKS = releaseWith(...LOW_THRESHOLDS.filter(([text]) => !text.startsWith("CROWDED_MS")));
+
+const isProbe = ({ from, args }: ObjectCall) => from === "edge" && /probe \d/.test(JSON.stringify(args));
 
 test("the keys of a crowded getMany go to relays, and see each write", () =>
   withLowThresholds({}, async (cluster) => {
@@ -115,8 +117,9 @@ test("the probes of many circuits meet in relays while their shard is slow, and 
     const readEach = () => Promise.all(crowd.map((one) => one.getOrSet("k", () => 2, { onError() {} })));
     await untilRelayed(cluster, readEach);
     const probes: string[] = [];
-    deployment.onCall = ({ from, to, args }) => {
-      if (from === "edge" && /probe \d/.test(JSON.stringify(args))) probes.push(isRelay(to) ? "relayed" : "direct");
+    deployment.onCall = (call) => {
+      const { from, to } = call;
+      if (isProbe(call)) probes.push(isRelay(to) ? "relayed" : "direct");
       return !isRelay(to) && (from === "edge" || isRelay(from)) && time.pass(2_000);
     };
     for (let round = 0; round < 10; round++) await readEach().then(() => time.pass(250));
@@ -125,6 +128,24 @@ test("the probes of many circuits meet in relays while their shard is slow, and 
     await time.pass(3_000);
     expect(await readEach()).toEqual(Array(6).fill(1));
   }));
+
+test.for([4_000, 60_000])("relays that delay calls and probes by %i ms open no circuit for other keys", (delayMs) =>
+  withLowThresholds({}, async (cluster) => {
+    const { deployment, halo, time } = cluster;
+    await halo.setMany(["k", "other"].map((key) => [key, 1]));
+    const crowd = crowdOf(cluster, undefined, 6);
+    const readEach = () => Promise.all(crowd.map((one) => one.getOrSet("k", () => 2, { onError() {} })));
+    await untilRelayed(cluster, readEach);
+    let relayedProbes = 0;
+    deployment.onCall = (call) => {
+      if (isRelay(call.to) && isProbe(call)) relayedProbes++;
+      return isRelay(call.to) && time.pass(delayMs);
+    };
+    for (let round = 0; round < 20 && relayedProbes === 0; round++) await readEach();
+    expect(relayedProbes).toBeGreaterThan(0);
+    expect(await Promise.all(crowd.map((one) => one.getOrSet("other", () => 2)))).toEqual(Array(6).fill(1));
+  }),
+);
 
 test("on a quiet site, the probe that closes a circuit waits for no relay", () =>
   withCluster(ONE_SHARD, async (cluster) => {
