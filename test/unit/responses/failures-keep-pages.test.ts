@@ -3,6 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { RETRY_SECONDS } from "../../../client/responses/entry.ts";
 import { INLINE_BYTES_MAX } from "../../../client/responses/record.ts";
+import { PROBLEM_CONTENT_TYPE, problem, problemBody } from "../../../common/http/problem.ts";
 import { later } from "../../support/fake-time.ts";
 import { FRESH, Site, stopDate } from "./site.ts";
 
@@ -14,6 +15,11 @@ const answer =
   (status: number, headers: Record<string, string> = {}): Origin =>
   () =>
     new Response(`${status}`, { status, headers });
+const FULL = {
+  status: 507,
+  headers: { "content-type": PROBLEM_CONTENT_TYPE },
+  body: new TextEncoder().encode(problemBody(problem("storage-full", "the namespace is full"))),
+};
 const down = () => Promise.reject(new TypeError("fetch failed"));
 
 /** The first variant, "1", is stale. The German one, "2", is fresh. */
@@ -201,14 +207,15 @@ test.for([
     let puts = 0;
     binding.request = async (...call) => {
       // The first PUT is that of the body, and the second that of the marker.
-      if (call[0].method === "PUT" && ++puts === 2) {
-        site.halo.faults.clear();
+      const put = call[0].method === "PUT" && ++puts;
+      if (put === 1) return FULL;
+      if (put === 2) {
         site.origin = healthy;
         if (isOvertaken) await (await site.fetch({ waitUntil: undefined })).text();
       }
       return await request(...call);
     };
-    await visitWith(site, () => refusedBy(site));
+    await visitWith(site, () => new Response("x".repeat(INLINE_BYTES_MAX + 1), { headers: FRESH }));
     expect((await site.visit()).note).toBe(note);
   },
 );
