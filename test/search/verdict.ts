@@ -21,6 +21,8 @@ export const WRONG_RESULT_RULES: readonly string[] = [
   "response to a visitor's own address is reused",
   "wrong variant",
   "wrong body",
+  // Nothing may expire early.
+  "sliding lifetime ends while it is read",
 ];
 
 /** Any other checker fails the night, so a new one is strict until it is listed here. */

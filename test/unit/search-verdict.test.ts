@@ -89,8 +89,8 @@ test("the summary lists every failing seed with its checker, whatever the verdic
 });
 
 test("a checker reports each listed rule, so that a renamed rule does not become tolerated", () => {
-  const sources = ["load-rules.ts", "response-rules.ts"]
+  const sources = ["load-rules.ts", "response-rules.ts", "hits/steady.ts"]
     .map((file) => readFileSync(new URL(`../deployment/simulation/workloads/${file}`, import.meta.url), "utf8"))
     .join("");
-  expect(WRONG_RESULT_RULES.filter((rule) => !sources.includes(`, "${rule}"`))).toEqual([]);
+  expect(WRONG_RESULT_RULES.filter((rule) => !new RegExp(`(, |report\\()"${rule}"`).test(sources))).toEqual([]);
 });
