@@ -1,9 +1,11 @@
 // The edge refuses callers with a fallback only while a probe shows that their shard is down.
 
 import { expect, test } from "vitest";
+import { systemKey } from "../../../../common/keys/keyspace.ts";
 import { buildTopology } from "../../../../routing/topology/topology.ts";
 import { PROBE_MS, ShardCircuits, SLOW_MS } from "../../../../worker/shards/client/shard-circuits.ts";
 import { createShardClient } from "../../../../worker/shards/client/shard-client.ts";
+import { CrowdedKeys } from "../../../../worker/shards/crowded-keys.ts";
 import { target } from "../../../simulation/transactions/requests.ts";
 import { CLUSTER, createWorld, from, readOk, type ScriptedPort } from "../fake-world.ts";
 
@@ -56,4 +58,25 @@ test("a batch still serves the keys of other shards", async () => {
   const gets = [0, 1].map((shard) => ({ kind: "get", ...keyIn(shard) }) as const);
   const { items } = await client.batch(gets, { level: "strong" });
   expect(items).toMatchObject([{ status: "unavailable" }, { kind: "entry" }]);
+});
+
+test("race: a batch and a probe that wait for relays open only the circuit of the crowded keys", async () => {
+  const relays = { ask: () => new Promise<never>(() => {}), isolate: () => "edge" };
+  const world = { ...createWorld(buildTopology({ ...CLUSTER, shards: 1 })), crowded: new CrowdedKeys(), relays };
+  const [crowded, other] = [target("crowded"), target("other")];
+  world.crowded.note([crowded.key, systemKey("lock", "", "probe 0")], world.now());
+  world.port.onRead = () => OK;
+  world.port.onBatch = () => ({ status: "ok", level: "strong", from: from(0), clockMs: 0, items: [{ kind: "entry" }] });
+  const plain = createShardClient(world);
+  const client = new ShardCircuits(plain, world).guard(plain, 1_750);
+  void client.batch(
+    [
+      { kind: "get", ...crowded },
+      { kind: "get", ...other },
+    ],
+    { level: "strong" },
+  );
+  await world.clock.pass(SLOW_MS + PROBE_MS);
+  const results = await Promise.all([crowded, other].map((key) => client.read({ ...key, level: "strong" })));
+  expect(results.map(({ status }) => status)).toEqual(["unavailable", "ok"]);
 });
