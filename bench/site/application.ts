@@ -19,8 +19,8 @@ const LOADER_MS = 200;
 const BOUND_MS = 5_000;
 const SESSIONS = 10_000;
 /** The share of the requests that read a session, and the share of those that also write it. */
-const SESSION_SHARE = 0.1;
-const SESSION_WRITE_SHARE = 0.2;
+export const SESSION_SHARE = 0.1;
+export const SESSION_WRITE_SHARE = 0.2;
 
 /** How the site reads its five keys. The level is that of its client, so it also applies to the page. */
 export interface Reads {

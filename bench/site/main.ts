@@ -17,7 +17,7 @@ const QUEUES = ["long", "short"] as const;
 
 const OPTIONS = {
   only: someOf(PART_NAMES, "run only these parts"),
-  seed: whole(2_001, "first seed; use others than the default ones to tune the product"),
+  seed: whole(3_001, "first seed; use others than the default ones to tune the product"),
   seeds: whole(5, "how many seeds run with the long queue; the short one gets the first"),
   queue: someOf(QUEUES, "run only with these queues, of 5 s and of 300 ms"),
   scale: whole(undefined, `divides the isolates, the requests and the capacity of objects (default: ${SCALE})`),
@@ -25,7 +25,7 @@ const OPTIONS = {
   trace: flag("print each second of each run, with its calls by kind"),
   json: JSON_FILE,
   check: CHECK,
-  record: { ...RECORD, help: "write the figures of the parts that run into bench/README.md" },
+  record: { ...RECORD, help: "write the figures of the parts that run into bench/README.md and docs/" },
 };
 
 async function measure(name: PartName, options: Values<typeof OPTIONS>) {
@@ -57,7 +57,8 @@ export const site = command("site", OPTIONS, async (options) => {
   if (record) recordSite(measured);
   const verdicts = names.flatMap((name) =>
     PARTS[name].goals.flatMap(({ id, title, most, of }) => {
-      const goal = noisy(target(`${name}.${id}`, `${PARTS[name].title}: ${title}`, { most }, ""));
+      const part: Part = PARTS[name];
+      const goal = noisy(target(`${name}.${id}`, `${part.title}: ${title}`, { most }, "", part.tried));
       return judge([goal], { [goal.id]: found(of(measured[name])) });
     }),
   );

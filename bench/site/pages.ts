@@ -1,14 +1,25 @@
-// The table of `npm run bench -- site`. `--record` keeps the figures of each run in recorded.json, and writes the table into
-// bench/README.md. So a part can be run again alone.
+// The tables of `npm run bench -- site`. `--record` keeps the figures of each run in recorded.json, and writes the tables into
+// the documentation. So a part can be run again alone.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { percent } from "../world/comparison-report.ts";
 import { markdown } from "../world/markdown.ts";
 import { projectFile, withParts } from "../world/recording.ts";
 import { PART_NAMES, PARTS, type PartName } from "./parts.ts";
+import { pricesTable } from "./prices.ts";
 import type { Figures } from "./seconds.ts";
 
-export const PAGE = projectFile("bench/README.md");
+/** The tables of each page. */
+const TABLES = {
+  "bench/README.md": { site: siteTable },
+  "docs/understand/benchmarks.md": { site: summaryTable },
+  "docs/pricing.md": {
+    site: ({ now }: Recorded) =>
+      pricesTable({ "With a bound of five seconds": now.deploy_get ?? [], "At `strong`": now.strong_get ?? [] }),
+  },
+};
+type Page = keyof typeof TABLES;
+export const PAGES = Object.keys(TABLES) as Page[];
 const RECORDED = new URL("recorded.json", import.meta.url);
 
 type Runs = Partial<Record<PartName, readonly Figures[]>>;
@@ -19,11 +30,12 @@ type Recorded = Record<"before" | "now", Runs>;
 export function recordSite(measured: Runs): void {
   const { before, now } = readRecorded();
   writeFileSync(RECORDED, `${JSON.stringify({ before, now: { ...now, ...measured } }, undefined, 2)}\n`);
-  writeFileSync(PAGE, withRecordedSite(readFileSync(PAGE, "utf8")));
+  for (const page of PAGES) writeFileSync(projectFile(page), withRecordedSite(page));
 }
 
-export function withRecordedSite(text: string): string {
-  return withParts(text, "site", { site: siteTable }, readRecorded());
+/** Returns the text of the page, with the recorded figures. */
+export function withRecordedSite(page: Page): string {
+  return withParts(readFileSync(projectFile(page), "utf8"), "site", TABLES[page], readRecorded());
 }
 
 function readRecorded(): Recorded {
@@ -40,8 +52,23 @@ function siteTable(recorded: Recorded): string {
   return markdown(["Event", "Version", "Runs", ...figures], rows);
 }
 
+function summaryTable({ now }: Recorded): string {
+  const rows = PART_NAMES.flatMap((name) => {
+    const [{ title }, runs] = [PARTS[name], now[name]];
+    if (runs === undefined) return [];
+    const worst = worstOf(runs);
+    const cells = [percent(worst("failed_share")), `${worst("loads")}`, `${worst("bad_until_seconds") || "–"}`];
+    return [[title.charAt(0).toUpperCase() + title.slice(1), `${runs.length}`, ...cells, `${worst("seconds")}`]];
+  });
+  return markdown(["Event", "Runs", "Failed", "Loads", "Last bad second", "Seconds measured"], rows);
+}
+
+function worstOf(runs: readonly Figures[]): (name: keyof Figures) => number {
+  return (name) => Math.max(...runs.map((run) => run[name]));
+}
+
 function worstCells(runs: readonly Figures[]): string[] {
-  const worst = (name: keyof Figures) => Math.max(...runs.map((run) => run[name]));
+  const worst = worstOf(runs);
   const early = worst("bad_seconds_before");
   return [
     percent(worst("failed_share")),

@@ -29,6 +29,8 @@ export interface Goal {
 export interface Part extends Scenario {
   readonly title: string;
   readonly goals: readonly Goal[];
+  /** What was tried for a missed target. */
+  readonly tried?: string;
   /** Present: the part checks the model with a single run at this scale. */
   readonly scale?: number;
 }
@@ -49,6 +51,7 @@ const DEPLOYED = {
   cause: deploy,
   goals: [worst("failed", "failed requests", 0), worst("loads", "loads", 3)],
 } as const;
+const PURGED = { ...BUSY, through: "getOrSet", cause: purgeEverything } as const;
 const STRONG = {
   level: "strong",
   riseSeconds: STRONG_RISE_SECONDS,
@@ -83,7 +86,12 @@ export const PARTS = {
     seconds: 90,
     goals: [FAILING_RUNS],
   },
-  purge: { ...BUSY, title: "hard purge of everything, `getOrSet`", through: "getOrSet", cause: purgeEverything },
+  purge: {
+    ...PURGED,
+    title: "hard purge of everything, `getOrSet`",
+    tried: "With direct probes of the circuits, it was 42 s. The next row has a lower rate.",
+  },
+  purge_4000: { ...PURGED, title: "hard purge of everything, at 4,000 requests a second", perSecond: 4_000 },
   leader: { ...BUSY, title: "a leader hangs", cause: hangLeader },
   // With a bound, the near caches serve a steady site, and its relays get almost no calls.
   relay: {

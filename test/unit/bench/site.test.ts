@@ -1,7 +1,8 @@
 import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";
-import { PAGE, withRecordedSite } from "../../../bench/site/pages.ts";
+import { PAGES, withRecordedSite } from "../../../bench/site/pages.ts";
 import { figuresOf, Second } from "../../../bench/site/seconds.ts";
+import { projectFile } from "../../../bench/world/recording.ts";
 
 /** A second with 20 requests. */
 function second({ slow = 0, ...counts }: Partial<Record<"slow" | "failed" | "loads" | "edgeCalls", number>> = {}) {
@@ -33,7 +34,6 @@ it("counts from the event's start to the end of the last bad second, and keeps t
   });
 });
 
-it("has the recorded figures in the documentation", () => {
-  const text = readFileSync(PAGE, "utf8");
-  expect(text).toBe(withRecordedSite(text));
+it.each(PAGES)("has the recorded figures in %s", (page) => {
+  expect(readFileSync(projectFile(page), "utf8")).toBe(withRecordedSite(page));
 });

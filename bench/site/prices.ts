@@ -1,0 +1,33 @@
+// What the site costs in a month, at list prices. docs/pricing.md shows the table.
+//
+// A scaled run has too few writes to show how they share commits. So only the calls, shards and relays come from the runs.
+
+import PRICES from "../../common/list-prices.json" with { type: "json" };
+import { RELAYS } from "../../worker/shards/relay-protocol.ts";
+import { median, sum } from "../harness/statistics.ts";
+import { markdown } from "../world/markdown.ts";
+import { SESSION_SHARE, SESSION_WRITE_SHARE } from "./application.ts";
+import { PER_SECOND } from "./run.ts";
+import type { Figures } from "./seconds.ts";
+
+const DAYS = 30;
+const MILLION_SECONDS = (DAYS * 86_400) / 1e6;
+/** A million single PUTs as in docs/reference/cost.md, without the Worker's request and the edge's call. */
+const WRITE_DOLLARS = 2.64 - PRICES.workerMillionRequests - PRICES.objectMillionRequests;
+/** The higher price of an active shard on that page. */
+const SHARD_DOLLARS = DAYS * 0.49;
+const RELAY_DOLLARS = MILLION_SECONDS * PRICES.objectGb * PRICES.objectMillionGbSeconds;
+
+/** `runsOf`: the runs of each row, by its title. */
+export function pricesTable(runsOf: Readonly<Record<string, readonly Figures[]>>): string {
+  const rows = Object.entries(runsOf).map(([title, runs]) => {
+    const usual = (name: keyof Figures) => median(runs.map((run) => run[name]));
+    const items = [
+      usual("steady_real_calls_per_second") * MILLION_SECONDS * PRICES.objectMillionRequests,
+      PER_SECOND * SESSION_SHARE * SESSION_WRITE_SHARE * MILLION_SECONDS * WRITE_DOLLARS,
+      usual("shards") * SHARD_DOLLARS + usual("steady_relay_groups") * RELAYS * RELAY_DOLLARS,
+    ].map((dollars) => 10 * Math.round(dollars / 10));
+    return [title, ...[...items, sum(items)].map((dollars) => `$${dollars.toLocaleString("en-US")}`)];
+  });
+  return markdown(["Per month", "Calls to objects", "Writes", "Awake shards and relays", "Total"], rows);
+}
