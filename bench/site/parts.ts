@@ -89,7 +89,7 @@ export const PARTS = {
   purge: {
     ...PURGED,
     title: "hard purge of everything, `getOrSet`",
-    tried: "With direct probes of the circuits, it was 42 s. The next row has a lower rate.",
+    tried: "Relaying the circuits' probes cut another seed from 42 to 18 s. The next row has a lower rate.",
   },
   purge_4000: { ...PURGED, title: "hard purge of everything, at 4,000 requests a second", perSecond: 4_000 },
   leader: { ...BUSY, title: "a leader hangs", cause: hangLeader },
