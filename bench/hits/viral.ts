@@ -32,7 +32,8 @@ export function measureViral(level: "strong" | "bounded", isolates: number, seed
     });
     await (level === "strong" ? pick(users).halo.set("viral", VALUE) : pick(users).kv.put("viral", VALUE));
     // The isolates are running, but have not read the key.
-    for (const { halo } of users) await halo.get("first");
+    // A common key would become crowded, and later isolates would not meet the shard.
+    for (const [at, { halo }] of users.entries()) await halo.get(`first:${at}`);
     const read = async ({ halo, kv } = pick(users)) => {
       const value = await (level === "strong" ? halo.get("viral") : kv.get("viral", { cacheTtl: 60 }));
       if (value !== VALUE) throw new Error("the key has the wrong value");
