@@ -13,7 +13,7 @@ jobs:
   bench:
     name: bench ${{ matrix.command }}
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 240
     strategy:
       fail-fast: false
       matrix:

@@ -51,6 +51,7 @@ const DEPLOYED = {
   cause: deploy,
   goals: [worst("failed", "failed requests", 0), worst("loads", "loads", 3)],
 } as const;
+const EMPTIED = { ...BUSY, cause: deployWithEmptyCacheApi } as const;
 const PURGED = { ...BUSY, through: "getOrSet", cause: purgeEverything } as const;
 const STRONG = {
   level: "strong",
@@ -60,6 +61,15 @@ const STRONG = {
   cause: (stage: Stage) =>
     stage.deployment.time.pass(1_000 * (STRONG_STEADY_SECOND + 5)).then(() => replaceIsolates(stage)),
   goals: [worst("failed_until_seconds", "seconds until the last failure", STRONG_STEADY_SECOND)],
+} as const;
+/** With a bound, the near caches serve a steady site, and its relays get almost no calls. So this site reads at `strong`. */
+const RELAY_HANGS = {
+  ...BUSY,
+  level: "strong",
+  riseSeconds: STRONG_RISE_SECONDS,
+  warmUpSeconds: STRONG_STEADY_SECOND,
+  relays: 2,
+  cause: hangBusiestRelay,
 } as const;
 const FAILING_RUNS: Goal = {
   id: "failing_share",
@@ -74,7 +84,12 @@ export const PARTS = {
   deploy_get_many: { ...DEPLOYED, title: "deployment, `getMany`", through: "getMany" },
   deploy_get_or_set: { ...DEPLOYED, title: "deployment, `getOrSet`", through: "getOrSet" },
   deploy_all_relays: { ...DEPLOYED, title: "deployment, `get`, at a scale of 8", scale: 8, relays: RELAYS },
-  deploy_empty: { ...BUSY, title: "deployment with an empty Cache API", cause: deployWithEmptyCacheApi },
+  deploy_empty: {
+    ...EMPTIED,
+    title: "deployment with an empty Cache API",
+    tried: "Most calls are hedges, retries and pings, which a failover needs. The next row has a lower rate.",
+  },
+  deploy_empty_4000: { ...EMPTIED, title: "an empty Cache API, at 4,000 requests a second", perSecond: 4_000 },
   arrival: { ...BOUNDED, title: "the traffic arrives within a second", riseSeconds: 1, warmUpSeconds: 0 },
   strong_get: { ...STRONG, title: "`strong`, rise and new isolates, `get`", through: "get" },
   strong_get_many: { ...STRONG, title: "`strong`, rise and new isolates, `getMany`", through: "getMany" },
@@ -93,16 +108,12 @@ export const PARTS = {
   },
   purge_4000: { ...PURGED, title: "hard purge of everything, at 4,000 requests a second", perSecond: 4_000 },
   leader: { ...BUSY, title: "a leader hangs", cause: hangLeader },
-  // With a bound, the near caches serve a steady site, and its relays get almost no calls.
   relay: {
-    ...BUSY,
+    ...RELAY_HANGS,
     title: "`strong`, one of two relays hangs",
-    level: "strong",
-    riseSeconds: STRONG_RISE_SECONDS,
-    warmUpSeconds: STRONG_STEADY_SECOND,
-    relays: 2,
-    cause: hangBusiestRelay,
+    tried: "Requests are slow, and none fails. The next row has a lower rate.",
   },
+  relay_3000: { ...RELAY_HANGS, title: "one of two relays hangs, at 3,000 requests a second", perSecond: 3_000 },
   slow_source: { ...BUSY, title: "the page is purged, and its values load for 5 s", cause: slowDownSource },
 } satisfies Record<string, Part>;
 

@@ -23,13 +23,7 @@ const MARGIN_MS = 4;
 
 export const TARGETS: readonly Target[] = [
   target("home_strong_get", "home: strong GET", { most: CALL_MS + MARGIN_MS }, "ms"),
-  target(
-    "home_put",
-    "home: PUT",
-    { most: CALL_MS + COMMIT_MS + MARGIN_MS },
-    "ms",
-    "Earlier runs had 39.6 ms. Nothing was tried for so small a difference.",
-  ),
+  target("home_put", "home: PUT", { most: CALL_MS + COMMIT_MS + MARGIN_MS }, "ms"),
   target("near_get", "near a replica: weaker GETs", { most: CALL_MS + MARGIN_MS }, "ms"),
   figure("near_first_get", "near a replica: first GET, overhead", "ms"),
   target("far_strong_get", "remote: strong GET, overhead", { most: MARGIN_MS }, "ms"),
