@@ -24,11 +24,19 @@ export async function replaceIsolates({ deployment }: Stage): Promise<void> {
     deployment.time.after(Math.random() * ROLLOUT_MS, () => deployment.endEdges([machine]));
 }
 
-export async function deploy(stage: Stage): Promise<void> {
+export async function deploy(stage: Stage, deferralMs = DEFERRAL_MS): Promise<void> {
   const { objects, time } = stage.deployment;
   await replaceIsolates(stage);
-  await time.pass(DEFERRAL_MS);
+  await time.pass(deferralMs);
   for (const object of objects.values()) time.after(Math.random() * ROLLOUT_MS, () => object.crash());
+}
+
+/** As docs/use/production.md advises, the page is purged when the deployment is complete. */
+export async function deployAndPurge(stage: Stage): Promise<void> {
+  const { deployment, application } = stage;
+  await deploy(stage, 0);
+  await deployment.time.pass(ROLLOUT_MS);
+  await application.purge(deployment.edge(deployment.home), "page");
 }
 
 /** The new isolates find nothing that the old ones have stored in their data centre. */

@@ -3,6 +3,7 @@
 import { RELAYS } from "../../worker/shards/relay-protocol.ts";
 import {
   deploy,
+  deployAndPurge,
   deployWithEmptyCacheApi,
   hangBusiestRelay,
   hangLeader,
@@ -84,6 +85,12 @@ export const PARTS = {
   deploy_get_many: { ...DEPLOYED, title: "deployment, `getMany`", through: "getMany" },
   deploy_get_or_set: { ...DEPLOYED, title: "deployment, `getOrSet`", through: "getOrSet" },
   deploy_all_relays: { ...DEPLOYED, title: "deployment, `get`, at a scale of 8", scale: 8, relays: RELAYS },
+  deploy_immediate: {
+    ...BUSY,
+    title: "deployment that restarts the objects at once",
+    cause: (stage: Stage) => deploy(stage, 0),
+  },
+  deploy_purge: { ...BUSY, title: "the same, and then a hard purge of the page", cause: deployAndPurge },
   deploy_empty: {
     ...EMPTIED,
     title: "deployment with an empty Cache API",
@@ -113,7 +120,11 @@ export const PARTS = {
     title: "`strong`, one of two relays hangs",
     tried: "Requests are slow, and none fails. The next row has a lower rate.",
   },
-  relay_3000: { ...RELAY_HANGS, title: "one of two relays hangs, at 3,000 requests a second", perSecond: 3_000 },
+  relay_3000: {
+    ...RELAY_HANGS,
+    title: "`strong`, one of two relays hangs, at 3,000 requests a second",
+    perSecond: 3_000,
+  },
   slow_source: { ...BUSY, title: "the page is purged, and its values load for 5 s", cause: slowDownSource },
 } satisfies Record<string, Part>;
 
