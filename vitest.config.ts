@@ -7,9 +7,6 @@ import { BaseSequencer, type TestSpecification } from "vitest/node";
 /** This only ends a test that hangs. It is far longer than any test takes at full effort on a busy machine. */
 const TIMEOUT_MS = 900_000;
 
-/** The simulations make much garbage, and return to code that has been idle. With these options, V8 collects and compiles less often. */
-const HEAP_OPTIONS = ["--min-semi-space-size=64", "--initial-old-space-size=512", "--no-flush-bytecode"];
-
 /** At full effort, this file takes two thirds of the time of the whole run. */
 const LONGEST_FILE = "test/deployment/simulation/simulation.test.ts";
 
@@ -31,7 +28,6 @@ function project(name: string, setupFiles: string[] = []) {
       expect: { requireAssertions: name !== "deployment" },
       // The files of a worker share their modules. Loading them anew for each file takes longer than most tests.
       isolate: false,
-      execArgv: HEAP_OPTIONS,
       // Node runs the sources directly. Vite's module runner would make every use of an import a call of a getter.
       experimental: { viteModuleRunner: false, nodeLoader: false },
       testTimeout: TIMEOUT_MS,
