@@ -95,8 +95,8 @@ export interface Filled<T> {
   /** Version of the entry that was read or stored. Undefined: the value was not stored, or not yet. */
   readonly version: number | undefined;
   /**
-   * Why the loaded value was not stored, or why Halo did not confirm that in time. Undefined if the loader skipped it
-   * or found nothing, or if another caller has the lease.
+   * Why the loaded value was not stored, or why Halo did not confirm that in time. Undefined if the loader skipped it,
+   * found nothing or used a purged value, or if another caller has the lease.
    */
   readonly storeError?: HaloError | undefined;
 }

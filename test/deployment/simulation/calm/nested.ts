@@ -6,10 +6,10 @@ import type { Space } from "../call.ts";
 import type { Visit } from "../visit.ts";
 import { drawFront, requestPage, resultOf } from "./pages.ts";
 import type { Settled, Site } from "./site.ts";
-import { INNER_WAIT_MS } from "./tolerances.ts";
 
 const TAGS = ["menu"];
-const LOADS_MS = [10, 200, 1_500];
+/** The longest one outlasts the wait of an inner call in `getOrSet`. */
+const LOADS_MS = [10, 200, 200, 1_500, 6_000];
 
 /** One of the caches, from the page inwards. */
 interface Layer {
@@ -91,7 +91,7 @@ export class NestedPage {
       const render = this.#renders[at];
       // A caller's own render may have had no lease, and is then not stored.
       if (render?.request === undefined || own.includes(render)) return;
-      if (render.endMs - render.startMs >= INNER_WAIT_MS || site.maySeeSilence(render.request, render.endMs)) return;
+      if (site.maySeeSilence(render.request, render.endMs)) return;
       const sinceMs = level === "strong" && !isStale ? Math.max(request.startMs, render.startMs) : render.startMs;
       const purged = this.#purgedMs.findLastIndex((ms) => ms <= sinceMs);
       if (purged > 0) site.check("calm: a stored page has the data of its last purge", edition >= purged, request.call);
