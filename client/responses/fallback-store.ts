@@ -3,7 +3,7 @@
 import type { Leases } from "../fills/leases.ts";
 import type { CacheCall, CacheResult } from "../requests/fallback.ts";
 import { ignore } from "./exchange.ts";
-import { type Store, StoreOutage } from "./store.ts";
+import { FILL_LEASE_MS, type Store, StoreOutage } from "./store.ts";
 
 /** Runs `task` on the store as one cache call. `isUnbounded`: no caller waits for it, so it may take its time. */
 export type StoreCaller = <T>(
@@ -33,6 +33,7 @@ export function fallbackStore(caller: StoreCaller, leases: Leases, hasWaitUntil:
     put: (key, bytes, retention, guard) =>
       leases.write(key, guard?.token, () => write((inner) => inner.put(key, bytes, retention, guard))).then(orThrow),
     release: (...given) => leases.release(...given),
+    keepLease: (key, lookup) => leases.keep(key, lookup, FILL_LEASE_MS),
     touch: (...given) => write((inner) => inner.touch(...given)).then(orThrow),
     // An invalidation is always sent. Without `waitUntil`, the end of the request would cancel it, so the caller waits.
     delete: (...given) =>

@@ -37,10 +37,7 @@ describe.each(PAIRS)("after the wait of %s inside %s has run out", (inner, outer
     withPages(phase, inner, outer, ["home"], async (site) => {
       await site.changeDish();
       if (whose === "another's") await slowMenu(site, inner, 1);
-      const rendered = Promise.withResolvers<string>();
-      void site.cached(outer, "home", 0, () => slowMenu(site, inner).then((dish) => (rendered.resolve(dish), dish)));
-      expect(await site.cluster.time.until(rendered.promise)).toBe("soup");
-      await site.cluster.time.pass(20_000);
+      expect(await site.cached(outer, "home", 0, () => slowMenu(site, inner))).toBe("soup");
       expect(await settledPage(site, outer)).toBe("salad");
     }),
   );

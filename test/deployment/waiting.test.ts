@@ -209,7 +209,7 @@ test("race: the next call does not adopt the lease of a store that is only slow"
     expect(loads).toBe(1);
   }));
 
-describe("a load that outlasts a hibernation, beside a second load", () => {
+describe("a load that outlasts a restart of its shard, beside a second load", () => {
   const load = ({ halo, time }: Cluster, value: string) =>
     halo.getOrSetEntry("k", () => time.pass(30_000).then(() => value), { leaseMs: 60_000, tags: ["t"] });
 
@@ -223,11 +223,9 @@ describe("a load that outlasts a hibernation, beside a second load", () => {
       const first = load(cluster, "first");
       await cluster.time.pass(1_000);
       await change(cluster.halo);
-      await cluster.operator.untilHibernated();
+      for (const object of cluster.deployment.objects.values()) object.crash();
+      await cluster.time.pass(10_000);
       const second = load(cluster, "second");
-      // The leader must still know the second lease when the first value arrives.
-      for (let write = 0; write < 10; write++)
-        await cluster.time.pass(2_000).then(() => cluster.halo.set("other", write));
       expect((await first).source).toBe(source);
       expect((await second).source).toBe(source === "loaded" ? "unstored" : "loaded");
     }),

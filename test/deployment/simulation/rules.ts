@@ -14,7 +14,7 @@ export const RULES = [
   "calm: an ended value is loaded again",
   "calm: one loader runs",
   "calm: a call loads at most once, before it returns",
-  "calm: the first value to arrive is stored",
+  "calm: the value of a slow load is stored",
   "calm: a stale window is used",
   "calm: a stale value is within its window",
   "calm: a fresh variant is a hit",

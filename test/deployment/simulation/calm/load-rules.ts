@@ -6,7 +6,6 @@ import { type Key, readOf, type Settled, type Site } from "./site.ts";
 import {
   BACKOFF_MS,
   HTTP_ROUNDING_MS,
-  IDLE_MS,
   INDEX_MS,
   LATE_EXPIRY_MS,
   LOAD_PASS_MS,
@@ -84,18 +83,12 @@ export class LoadRules {
     }
   }
 
-  /** No lease is granted while another is known to the leader, or its value is fresh. */
+  /** No lease is granted while another load runs, or while its value is fresh. */
   #judgeLeases(runs: readonly Run[], isFailing: boolean): void {
-    let last: Run | undefined;
     let coveredMs = 0;
-    for (const run of runs.filter(({ hasLease }) => hasLease)) {
-      const { fill, load } = run;
-      if (last !== undefined && mayForget(last, run)) this.#site.world.count("calm second lease");
-      else {
-        const isAllowed = load.startMs >= coveredMs || (isFailing && this.#mayPass(load, runs));
-        this.#site.check("calm: one loader runs", isAllowed, fill.call);
-      }
-      last = run;
+    for (const { fill, load } of runs.filter(({ hasLease }) => hasLease)) {
+      const isAllowed = load.startMs >= coveredMs || (isFailing && this.#mayPass(load, runs));
+      this.#site.check("calm: one loader runs", isAllowed, fill.call);
       coveredMs = isFailing ? coveredMs || load.endMs : this.#valueOf(fill, load).expiry.startMs;
     }
   }
@@ -112,22 +105,16 @@ export class LoadRules {
     return this.#isPage && failed.some(mayBeUncovered);
   }
 
-  /** Updates the model. Of a forgotten lease and the next, the first value to arrive is stored, and the other refused. */
+  /** Updates the model. */
   #store(runs: readonly Run[], stored: Settled<string | undefined> | undefined): void {
-    const rivalsOf = (run: Run) => runs.filter((other) => mayForget(run, other) || mayForget(other, run));
-    const isRefused = (run: Run) => rivalsOf(run).some((one) => one.hasLease && one.fill.settledMs < run.load.endMs);
-    const values = runs
-      .filter((run) => !isRefused(run))
-      .map((run) => {
-        const { fill, load, hasLease } = run;
-        const isFirst = rivalsOf(run).every((other) => other.load.endMs > fill.settledMs);
-        const value = this.#valueOf(fill, load);
-        this.#key.model.write({ startMs: load.endMs, endMs: fill.settledMs }, [value], hasLease && isFirst);
-        return value;
-      });
-    if (stored === undefined || !runs.some((run) => run.hasLease && rivalsOf(run).length > 0)) return;
+    const values = runs.map(({ fill, load, hasLease }) => {
+      const value = this.#valueOf(fill, load);
+      this.#key.model.write({ startMs: load.endMs, endMs: fill.settledMs }, [value], hasLease);
+      return value;
+    });
+    if (stored === undefined || !runs.some(({ hasLease }) => hasLease)) return;
     const isStored = values.some(({ text }) => text === stored.call.value);
-    this.#site.check("calm: the first value to arrive is stored", isStored, stored.call, values);
+    this.#site.check("calm: the value of a slow load is stored", isStored, stored.call, values);
   }
 
   /** A bound of 0 allows no older value than `strong` does, but its call treats stale values like any other weaker one. */
@@ -232,9 +219,4 @@ export class LoadRules {
   #mayFallBack(fill: Fill, load: Load): boolean {
     return this.#site.maySeeSilence(fill, load.startMs);
   }
-}
-
-/** Whether the leader may have hibernated during the first load, before the second call arrived. */
-function mayForget({ load }: Run, second: Run): boolean {
-  return second.fill.startMs >= load.startMs + IDLE_MS && second.load.startMs < load.endMs;
 }

@@ -39,7 +39,7 @@ interface Plan extends Pick<Fill, "consistency" | "options"> {
   onReturn(): void;
 }
 
-/** A slow load outlasts a hibernation, but neither the 25 s of a response's load nor the 30 s of `waitUntil`. */
+/** A slow load outlasts the ten idle seconds before a hibernation, but neither the 25 s of a response's load nor the 30 s of `waitUntil`. */
 export const SLOW_LOAD_MS = { min: 16_000, max: 22_000 };
 const SLOW_LEASE_MS = 28_000;
 /** Keeps the first value of a scene with slow loads fresh until the last one has arrived. */

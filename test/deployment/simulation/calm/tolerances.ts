@@ -18,8 +18,6 @@ export const HTTP_ROUNDING_MS = 1_000;
  * stale value. The client falls back 250 ms later.
  */
 export const SILENCE_MS = 1_500;
-/** docs/use/http/fills.md: a leader that is idle for this long may hibernate, and forget its leases. */
-export const IDLE_MS = 10_000;
 /** docs/use/caching.md: after this wait for a loader, a call returns the value within `staleIfErrorMs`. */
 export const STALE_WAIT_MS = 1_000;
 /** docs/reference/get-or-set.md: an inner call may use a stale value after half of the default `leaseMs`. */

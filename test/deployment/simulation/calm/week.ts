@@ -25,7 +25,7 @@ const NESTED_PHASE = 4;
 const NESTED_SCENES = 4;
 /** Groups stay awake, become quiescent, hibernate, or start cold. */
 const PAUSES_MS = [300, 1_000, 6_000, 6_000, 40_000, 240_000, HOUR_MS, 36 * HOUR_MS];
-/** When the later calls of a scene with slow loads start: after a hibernation, and before the first load ends. */
+/** When the later calls of a scene with slow loads start: after an idle leader would hibernate, and before the first load ends. */
 const LATE_START_MS = 13_000;
 const WRITES = { set, remove, touch, purge };
 
@@ -126,7 +126,7 @@ export class Week {
     return this.#read(key, random.pick([0, 0, 1]), judged);
   }
 
-  /** A load outlasts the leader's hibernation, unless a waiting caller keeps the leader awake. Then further calls arrive. */
+  /** A load takes so long that only its heartbeats keep the leader from hibernating. Then further calls arrive. */
   async #fillSlowly(key: Key): Promise<void> {
     const site = this.#site;
     const { random, world } = site;
