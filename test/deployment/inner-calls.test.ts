@@ -269,6 +269,44 @@ describe.each(INNER_CASES)("%s inside a %s", (through, phase) => {
       }),
     );
 
+    /** Returns how many reads and requests for a lease the edge sends for a page of eight values. */
+    const lookupsOf = async (shop: Shop) => {
+      const lookups = { read: 0, fill: 0 };
+      await shop.page(() => {
+        shop.cluster.deployment.onCall = ({ from, args: [method] }) => {
+          if (from.startsWith("edge") && (method === "read" || method === "fill")) lookups[method]++;
+        };
+        return shop.readInTurn(8);
+      });
+      return lookups;
+    };
+
+    test("takes one round trip for each value that the isolate has never seen", () =>
+      withShop(async (shop) => {
+        shop.halo = shop.client(level);
+        await shop.store(0);
+        expect(await lookupsOf(shop)).toEqual({ read: 0, fill: 8 });
+      }));
+
+    test.for([true, false])(
+      "takes one round trip for each purged value, once a reply has listed the purge (soft: %s)",
+      (soft) =>
+        withShop(async (shop) => {
+          shop.halo = shop.client(level);
+          await shop.store(8);
+          await shop.purge(soft);
+          expect([await lookupsOf(shop), shop.loads]).toEqual([{ read: 0, fill: 8 }, 8]);
+        }),
+    );
+
+    test("keeps its local hits after a purge of other values", () =>
+      withShop(async (shop) => {
+        shop.halo = shop.client(level);
+        await shop.store(8);
+        await shop.client(undefined, undefined, 9).purge({ tags: ["other"] });
+        expect(await lookupsOf(shop)).toEqual({ read: 1, fill: 0 });
+      }));
+
     test("needs no further call after a miss of its own", () =>
       withShop(async (shop) => {
         shop.halo = shop.client(level);
