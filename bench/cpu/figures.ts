@@ -6,6 +6,7 @@ import { figure, found, judge, type Target, target, type Verdict } from "../harn
 export const CALLS = {
   local: { title: "`get`, a local hit", count: 500 },
   localHit: { title: "`getOrSet`, a local hit", count: 500 },
+  page: { title: "a page of the Hono middleware, a local hit", count: 100 },
   get: { title: "`get`, strong", count: 100 },
   hit: { title: "`getOrSet`, a strong hit", count: 100 },
   put: { title: "`set`", count: 60 },
@@ -17,7 +18,9 @@ export const CALLS = {
 };
 export type Call = keyof typeof CALLS;
 export const ALL_CALLS = Object.keys(CALLS) as Call[];
-export const LOCAL_CALLS: readonly Call[] = ["local", "localHit"];
+/** The calls that BentoCache has too. */
+export const BENTO_CALLS: readonly Call[] = ["local", "localHit"];
+const LOCAL_CALLS: readonly Call[] = [...BENTO_CALLS, "page"];
 export const REMOTE_CALLS = ALL_CALLS.filter((call) => !LOCAL_CALLS.includes(call));
 
 /** The start of an isolate, its first request, and the mean of its requests 11 to 40. Each request has one strong hit. */

@@ -6,7 +6,7 @@ import { cpus } from "node:os";
 import { command, JSON_FILE, UsageError, writeJson } from "../harness/command.ts";
 import { RECORD, report } from "../harness/report.ts";
 import { bundleHalo, bundleReference } from "./bundles.ts";
-import { ALL_CALLS, type Figures, LOCAL_CALLS, REMOTE_CALLS, verdictsOf } from "./figures.ts";
+import { ALL_CALLS, BENTO_CALLS, type Figures, REMOTE_CALLS, verdictsOf } from "./figures.ts";
 import { measureCalls, measureCold } from "./measure.ts";
 import { recordCpu, timesText } from "./page.ts";
 import { startObjects, startWhole, startWorker, stopAll } from "./workerd.ts";
@@ -42,7 +42,7 @@ async function measure(directory: string): Promise<Figures> {
   const total_ms = await measureCalls({
     halo: [await startWhole(paid), ALL_CALLS],
     plain: [await startWhole(plain), REMOTE_CALLS],
-    bento: [await startWhole(bento), LOCAL_CALLS],
+    bento: [await startWhole(bento), BENTO_CALLS],
   });
   stopAll();
   const [haloObjects, plainObjects] = [await startObjects(free), await startObjects(plain)];

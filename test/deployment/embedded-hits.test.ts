@@ -16,6 +16,30 @@ const SETTINGS = {
 
 type Call = (halo: Halo, options: object, application: WorkerModule["application"]) => Promise<unknown>;
 
+const PAGE_URL = "https://site.test/a";
+const PAGE_HEADERS = { "Cache-Control": "max-age=9, stale-while-revalidate=5", Vary: "Accept-Language" };
+
+async function shownPage(response: Response | undefined) {
+  return response && [await response.text(), response.headers.get("Cache-Status"), response.headers.get("Age")];
+}
+
+/** Requests the page in one of its variants. Each render has another text. */
+function visit(language: string): Call {
+  return async (halo, _, { Hono, honoCache }) => {
+    const app = new Hono().get("*", honoCache({ halo }), (c) => c.text(`${Date.now()}`, 200, PAGE_HEADERS));
+    return await shownPage(await app.request(PAGE_URL, { headers: { "Accept-Language": language } }));
+  };
+}
+
+const PAGES = {
+  page: visit("en"),
+  otherVariant: visit("de"),
+  match: (halo, _, { httpCache }) =>
+    httpCache(halo)
+      .match(new Request(PAGE_URL, { headers: { "Accept-Language": "en" } }))
+      .then(shownPage),
+} satisfies Record<string, Call>;
+
 const READS = {
   get: (halo, options) => halo.getEntry("a", options),
   absent: (halo, options) => halo.getEntry("none", options),
@@ -44,6 +68,7 @@ const WRITES = {
 
 const CALLS = {
   ...READS,
+  ...PAGES,
   ...WRITES,
   partlyKnown: (halo, options) => halo.getMany(["a", `${Date.now()}`], options),
   badKey: (halo, options) => halo.get(["a"] as never, options),
@@ -135,6 +160,13 @@ test.for(["main", "namespace", "named", "nearest"] as const)(
     expect(requests.slice(-reads.length)).toEqual(reads.map(() => 0));
   },
 );
+
+test("a repeated visit of a page builds no request, and the page has the same life both ways", async () => {
+  const visits = (rounds: number, afterMs = 150) =>
+    Array.from({ length: rounds }, () => namesOf(PAGES).map((call): Step => ({ call, afterMs }))).flat();
+  const requests = await compare([...visits(4), { call: "purge" }, ...visits(3), ...visits(12, 500)]);
+  expect(requests.slice(9, 12)).toEqual([0, 0, 0]);
+});
 
 test("each valid and invalid option has the same effect both ways", async () => {
   const reads = OPTIONS.flatMap((options) => (["get", "many", "fill"] as const).map((call) => ({ call, options })));

@@ -1,7 +1,9 @@
 // A Worker that contains Halo, with the exports of docs/use/install.md.
 
 import { bytes, Halo } from "halo-cache";
+import { cache } from "halo-cache/hono";
 import { embedded, scheduled } from "halo-cache/worker";
+import { Hono } from "hono";
 import {
   areAbsent,
   areBinary,
@@ -29,9 +31,25 @@ const REMOTE_SHARE_MAX = 0.05;
 
 let remoteReadsLeft = KEYS.length;
 
+function isMostlyLocal(isHit: boolean): boolean {
+  remoteReadsLeft += isHit ? REMOTE_SHARE_MAX : -1;
+  return remoteReadsLeft >= 0;
+}
+
 function isLocal(entry: { readonly value: unknown; readonly tier?: string | undefined } | undefined): boolean {
-  remoteReadsLeft += entry?.tier === "isolate" ? REMOTE_SHARE_MAX : -1;
-  return isValue(entry?.value) && remoteReadsLeft >= 0;
+  return isMostlyLocal(entry?.tier === "isolate") && isValue(entry?.value);
+}
+
+const PAGE_URL = "https://shop.example.com/products/7";
+const pages = new Hono()
+  .use(cache({ halo: new Halo({ binding: embedded, ...BOUND }), ...TTL }))
+  .get("*", (c) => c.html(SMALL.text));
+
+/** The time includes Hono's own work, a request and the reading of its response. */
+async function visitPage(): Promise<boolean> {
+  const response = await pages.fetch(new Request(PAGE_URL));
+  const isHit = response.headers.get("Cache-Status")?.endsWith("tier=isolate") === true;
+  return (await response.text()) === SMALL.text && isMostlyLocal(isHit);
 }
 
 const CALLS: Calls<Halo> = {
@@ -49,6 +67,7 @@ const CALLS: Calls<Halo> = {
   },
   local: async (halo) => isLocal(await halo.getEntry(nextKey(), BOUND)),
   localHit: async (halo) => isLocal(await halo.getOrSetEntry(nextKey(), failingLoader, BOTH)),
+  page: visitPage,
   get: async (halo) => isValue(await halo.get(nextKey())),
   hit: async (halo) => isValue(await halo.getOrSet(nextKey(), failingLoader, TTL)),
   put: (halo) => halo.set(`put:${nextKey()}`, SMALL, TTL),
