@@ -77,6 +77,7 @@ export default defineConfig({
             miniflare: {
               modulesRules: [BUNDLE_RULE],
               d1Databases: ["DB"],
+              r2Buckets: ["R2"],
               // Miniflare's KV, with which test/workerd/api/kv.test.ts compares Halo.
               kvNamespaces: ["KV"],
               bindings: {

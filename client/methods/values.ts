@@ -14,8 +14,9 @@ import { type Counted, countedOf, type IncrementOptions, type Stored, storedOf }
 import { nowMs } from "../requests/retry.ts";
 import { bytes, type Codec, encodeWith } from "../wire/codec.ts";
 import { decoded, type Entry, entryOf, infoOf } from "../wire/entry.ts";
-import { invalid, numberOf, shown } from "../wire/errors.ts";
+import { invalid, shown } from "../wire/errors.ts";
 import { type SetOptions, withDefaultTtl, writeHeaders } from "../wire/headers.ts";
+import { lengthIn, rangeIn } from "../wire/held-body.ts";
 import { jsonBody } from "../wire/json.ts";
 import type { ByteStream } from "../wire/transport.ts";
 
@@ -79,12 +80,11 @@ export async function readStream(core: Core, key: string, options: GetStreamOpti
   const headers = { ...call.headers, Range: options.range && rangeHeader(options.range) };
   const reply = await core.send({ ...call, headers, isStreamed: true }, options);
   if (reply.status === 404) return undefined;
-  const [start = 0, end = 0, total] = (reply.headers["content-range"]?.match(/\d+/g) ?? []).map(Number);
   return {
     ...infoOf(reply),
     value: new Response(reply.body ?? "").body as ByteStream,
-    size: numberOf(reply.headers["content-length"]),
-    range: total ? { start, end, total } : undefined,
+    size: lengthIn(reply.headers),
+    range: rangeIn(reply.headers),
   };
 }
 

@@ -2,6 +2,7 @@
 // else. If it reaches a limit, recording stops and the caller reads the rest at its own speed.
 
 import { isolateBudget, RESPONSES_CALLER, SMALL_BYTES_MAX } from "../../common/memory-budget.ts";
+import { bytesOf } from "../wire/held-body.ts";
 import type { ByteStream, Bytes } from "../wire/transport.ts";
 import { concat } from "./record.ts";
 import { BODY_BYTES_MAX } from "./rules/storing.ts";
@@ -134,12 +135,6 @@ export class Recording {
     this.#memory.release();
     this.#reader?.cancel().catch(() => undefined);
   }
-}
-
-/** A handler's own stream may contain any chunk that its server can send. */
-function bytesOf(chunk: ArrayBufferView | ArrayBuffer | string): Uint8Array {
-  if (ArrayBuffer.isView(chunk)) return new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.byteLength);
-  return typeof chunk === "string" ? new TextEncoder().encode(chunk) : new Uint8Array(chunk);
 }
 
 /** Memory for a recording outside the edge. `onExpired` frees the bytes; the body then fails for its caller. */

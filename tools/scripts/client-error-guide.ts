@@ -25,7 +25,8 @@ export const CLIENT_EXPLANATIONS: Readonly<Record<string, ClientExplanation>> = 
   },
   network: {
     errorClass: "HaloNetworkError",
-    meaning: "The connection or the call through the binding failed before a reply arrived. `cause` has the error.",
+    meaning:
+      "The connection or the call through the binding failed before the whole reply arrived. `cause` has the error.",
     change: NOT_FOR_WRITES,
     action: "Try again later. If it recurs, check the network, and run `npx halo-cache doctor`.",
   },

@@ -147,6 +147,18 @@ describe.for([
     expect((await app.request("/")).headers.get("cache-status")).toContain("hit");
   });
 
+  test("an error handler can set a header after the cache has taken the handler's body", async () => {
+    const tags = () => {
+      throw new Error("no tags");
+    };
+    const app = new Hono().get("/", cache({ halo: createTestHalo(), tags }), (c) => c.text("page"));
+    app.onError((error, c) => {
+      c.header("X-Error", error.message);
+      return c.text("failed", 500);
+    });
+    expect((await app.request("/")).headers.get("X-Error")).toBe("no tags");
+  });
+
   const TOKEN = { Authorization: "Bearer acme" };
 
   test("each kind of reply to a request with a token varies by it", async () => {

@@ -1,6 +1,6 @@
 // The client keeps its contract over RPC to Halo's entrypoint, and without RPC in the Worker that contains Halo.
 
-import { exports } from "cloudflare:workers";
+import { env, exports } from "cloudflare:workers";
 import { describe, expect, test } from "vitest";
 import { bytes, Halo } from "../../../client/index.ts";
 import type { HaloBinding } from "../../../client/wire/transport.ts";
@@ -23,6 +23,13 @@ describe.each([
 
   test.each(["/admin/v1/topology", "/v1/../admin/v1/topology", "/metrics"])("does not reach %s", async (path) => {
     await expect(async () => await binding.request({ method: "GET", path, headers: {} })).rejects.toThrow("under /v1/");
+  });
+
+  test("streams a large value with its length, which R2 needs", async () => {
+    const [key, size] = [`${prefix}sized`, 1_500_000];
+    await halo.set(key, new Uint8Array(size), bytes);
+    const stream = await halo.getStream(key);
+    expect((await (env as unknown as { R2: R2Bucket }).R2.put(key, stream ?? null))?.size).toBe(size);
   });
 
   test("shares no bytes with its caller", async () => {
