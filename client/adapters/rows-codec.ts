@@ -4,6 +4,7 @@
 import { fromBase64, toBase64 } from "../../common/base64.ts";
 import type { Codec, Json } from "../index.ts";
 import { fromUtf8, utf8 } from "../wire/codec.ts";
+import { shown } from "../wire/errors.ts";
 
 export const rows: Codec<unknown> = {
   contentType: "application/json",
@@ -23,6 +24,9 @@ function packed(value: unknown): Json {
   if (value instanceof Date) return ["Date", `${value.getTime()}`];
   if (value instanceof ArrayBuffer) return ["ArrayBuffer", toBase64(new Uint8Array(value))];
   if (value instanceof Uint8Array) return [nodeBuffer()?.isBuffer(value) ? "Buffer" : "Uint8Array", toBase64(value)];
+  // Any other view would come back as a plain object.
+  if (ArrayBuffer.isView(value))
+    throw new TypeError(`got ${shown(value)}: let the driver return an array or a Uint8Array`);
   // A row of libSQL is an object with hidden indexes and a hidden length, by which Drizzle reads it.
   if (Object.getOwnPropertyDescriptor(value, "length")?.enumerable === false)
     return ["Array", Array.from(value as ArrayLike<unknown>, packed)];

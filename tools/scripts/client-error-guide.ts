@@ -85,7 +85,8 @@ export const CLIENT_EXPLANATIONS: Readonly<Record<string, ClientExplanation>> = 
   },
   unencodable: {
     errorClass: "HaloInvalidRequestError",
-    meaning: "The codec cannot write the value. For example, JSON cannot hold a `bigint` or a circular reference.",
+    meaning:
+      "The codec cannot write the value. For example, JSON cannot hold a `bigint`, a typed array or a circular reference.",
     action: "Convert the value, or pass a codec that supports it. `cause` has the codec's error.",
   },
   undecodable: {

@@ -362,3 +362,9 @@ test("the values of drivers come back as they were", async () => {
   await cache.put("q", { rows: [values, binary, libsqlRow] }, [], false);
   expect(await cache.get("q", [], false)).toStrictEqual({ rows: [values, binary, ["Ada"]] });
 });
+
+test("a result with another typed array is not stored, because it would come back as an object", async () => {
+  const cache = haloCache(halo);
+  await cache.put("q", { rows: [[Float32Array.of(0.5)]] }, [], false);
+  expect(await cache.get("q", [], false)).toBeUndefined();
+});

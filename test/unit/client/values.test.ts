@@ -176,6 +176,7 @@ describe("a codec", () => {
     ["json", json(), 7n],
     ["json", json(), Number.NaN],
     ["json", json(), cyclic],
+    ["json", json(), { vector: Float32Array.of(0.5) }],
     ["one of the user's own", { ...text, encode: () => "no bytes" as never }, "v"],
   ])("(%s) refuses what it cannot write, before anything is sent", async (_name, codec, value) => {
     const { halo, edge } = connect();
@@ -186,6 +187,24 @@ describe("a codec", () => {
     await expect(halo.setMany([["k", value as never]], codec)).rejects.toMatchObject(refused);
     expect(() => op.set("k", value as never, codec)).toThrow(HaloInvalidRequestError);
     expect(edge.seen).toEqual([]);
+  });
+
+  test.each([
+    Float32Array.of(0.5, 0.25),
+    Uint8Array.of(1),
+    new Int16Array(0),
+    BigInt64Array.of(1n),
+    new DataView(new ArrayBuffer(2)),
+    new ArrayBuffer(2),
+  ])("(json) refuses %o at any depth, and says what to store instead", (binary) => {
+    for (const value of [binary, [binary], { a: [{ b: binary }] }, { toJSON: () => ({ binary }) }])
+      expect(() => json.encode(value)).toThrow(`${binary.constructor.name}: store an array of numbers`);
+  });
+
+  test("(json) stores numeric keys, and a typed array that has a toJSON", () => {
+    const vector = Object.assign(Float32Array.of(0.5), { toJSON: () => [0.5] });
+    const value = { byId: { 0: 5, 1: 7 }, buffer: Buffer.of(1), vector, text: '{"0":1}' };
+    expect(new TextDecoder().decode(json.encode(value))).toBe(JSON.stringify(value));
   });
 
   test("is not needed for arguments that are bytes or text, and these are checked too", async () => {
