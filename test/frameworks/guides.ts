@@ -17,6 +17,7 @@ export const GUIDES: Readonly<Record<string, (reader: Reader) => Promise<void>>>
   install: followInstall,
   hono: followHono,
   "hono-beside": followHonoBeside,
+  "hono-oldest": tryOldestHono,
   vite: followVite,
   "vite-beside": followViteBeside,
   "npm-start": bindToLocalCluster,
@@ -106,6 +107,34 @@ async function followHonoBeside(reader: Reader): Promise<void> {
   assert.match(output, /250.*hit.*\n.*"price":200/, "the page shows a hit, and the new price after the purge");
   assert.equal(withoutAge(await reader.run(code, server)), withoutAge(output));
 }
+
+/** The middleware refuses the last Hono that hides the headers of earlier middleware, and works with the next one. */
+async function tryOldestHono(reader: Reader): Promise<void> {
+  await newWorker(reader);
+  await reader.once("npm install hono-4.7@npm:hono@4.7 hono-4.8@npm:hono@4.8.0");
+  reader.write("two-users.js", TWO_USERS);
+  assert.match(await reader.run("node two-users.js hono-4.7"), /^(?:500 .*needs Hono 4\.8.*\n){2}0 runs$/);
+  assert.match(await reader.run("node two-users.js hono-4.8"), /^200 .* ada .*stored\n200 .* bob .*hit.*\n1 runs$/);
+}
+
+const TWO_USERS = `
+import { cache } from "halo-cache/hono";
+import { createTestHalo } from "halo-cache/testing";
+
+const { Hono } = await import(process.argv[2]);
+const app = new Hono().onError((error, c) => c.text(error.message, 500));
+let runs = 0;
+app.use((c, next) => {
+  c.header("X-Token", c.req.header("Cookie"));
+  return next();
+});
+app.get("/", cache({ halo: createTestHalo(), ttlMs: 60_000, ignoreHeaders: ["Cookie"] }), (c) => c.json(++runs));
+for (const Cookie of ["ada", "bob"]) {
+  const response = await app.request("/", { headers: { Cookie } });
+  console.log(response.status, await response.text(), response.headers.get("X-Token"), response.headers.get("Cache-Status"));
+}
+console.log(runs, "runs");
+process.exit();`;
 
 async function addVite(reader: Reader, page: "install" | "beside"): Promise<void> {
   await reader.once(blockWith("install", "--save-dev vite").code);

@@ -159,6 +159,22 @@ describe.for([
     expect((await app.request("/")).headers.get("X-Error")).toBe("no tags");
   });
 
+  test("a Hono whose c.res lacks the headers of c.header is refused before the handler runs", async () => {
+    const app = new Hono().onError((error, c) => c.text(error.message, 500));
+    app.use((c, next) => {
+      // Like Hono 4.7, which `npm run test:frameworks` tries.
+      Object.defineProperty(c, "header", { value: () => undefined });
+      return next();
+    });
+    app.get("/", cache({ halo: createTestHalo(), ttlMs: 60_000 }), () => expect.unreachable());
+    expect(await (await app.request("/")).text()).toContain("needs Hono 4.8");
+  });
+
+  test("the check of Hono's version leaves no header", async () => {
+    const app = new Hono().get("/", cache({ halo: createTestHalo() }), (c) => c.text("page"));
+    expect([...(await app.request("/")).headers.keys()]).toEqual(["cache-status", "content-type"]);
+  });
+
   const TOKEN = { Authorization: "Bearer acme" };
 
   test("each kind of reply to a request with a token varies by it", async () => {
