@@ -37,6 +37,14 @@ export function controlsOf(fields: Fields): Controls {
   return { directives, isTargeted: targeted.some((each) => each !== undefined), personal, veto };
 }
 
+/**
+ * Whether this field is a Surrogate-Control with `no-store`, which no other field overrides. That also holds if the
+ * directive names another surrogate, or if the rest of the field is malformed. All other directives are ignored.
+ */
+export function isSurrogateVeto([name, value]: readonly [string, string]): boolean {
+  return name === "surrogate-control" && /(?:^|[\s,;])no-store(?![\w-])/i.test(value);
+}
+
 /** Whether `private` or `no-cache` is about the whole response, and not about some fields (RFC 9111 section 5.2.2). */
 export function coversAll(argument: string | undefined): boolean {
   if (argument === undefined) return false;

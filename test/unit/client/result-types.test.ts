@@ -1,7 +1,9 @@
 // The types of results agree with their values. `npm run check` checks the types, and a run checks the values.
 
+import { Hono } from "hono";
+import { Hono as Hono4 } from "hono-4";
 import { expect, expectTypeOf, test } from "vitest";
-import { type Codec, type Entry, type ItemResult, json, op } from "../../../client/index.ts";
+import { type AsJson, type Codec, type Entry, type ItemResult, json, op } from "../../../client/index.ts";
 import { createTestHalo } from "../../../testing/index.ts";
 
 interface Session {
@@ -75,6 +77,32 @@ test("a type that JSON keeps comes back as it is", async () => {
   expect(entry).toBeUndefined();
   expectTypeOf(await halo.get("k")).toBeAny();
   expectTypeOf(await halo.get<unknown>("k")).toBeUnknown();
+});
+
+test("a read compiles inside Hono's c.json, which suggests a recursive type for it", async () => {
+  const halo = createTestHalo();
+  // The signature of `response.json()` in Workers.
+  const parsed = async <T>(): Promise<T> => JSON.parse("7");
+  const apps = [
+    new Hono().get("/", async (c) =>
+      c.json({ loaded: await halo.getOrSet("k", () => parsed()), left: await halo.get("k") }),
+    ),
+    new Hono4().get("/", async (c) =>
+      c.json({ loaded: await halo.getOrSet("k", () => parsed()), left: await halo.get("k") }),
+    ),
+  ];
+  for (const app of apps) expect(await (await app.request("/")).json()).toEqual({ loaded: 7, left: 7 });
+  const named: number = await halo.getOrSet("k", () => parsed());
+  expect(named).toBe(7);
+});
+
+test("arrays keep their form, also in a recursive type", () => {
+  type Dates = Date | Dates[];
+  expectTypeOf<AsJson<(Date | undefined)[]>>().toEqualTypeOf<(string | null)[]>();
+  expectTypeOf<AsJson<readonly Date[]>>().toEqualTypeOf<readonly string[]>();
+  expectTypeOf<AsJson<[Date, number, ...Date[]]>>().toEqualTypeOf<[string, number, ...string[]]>();
+  const nested: AsJson<Dates> = ["a", ["b"]];
+  expect(nested).toHaveLength(2);
 });
 
 test("`allowed` tells whether there is a retry time", async () => {

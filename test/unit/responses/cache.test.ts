@@ -62,6 +62,7 @@ test("what is private or invalid is not stored", async () => {
   const headed = (name: string, value: string) => new Response("body", { headers: [[name, value]] });
   await cache.put(PAGE, headed("Set-Cookie", "a=b"));
   await cache.put(PAGE, headed("Cache-Control", "private"));
+  await cache.put(PAGE, headed("Surrogate-Control", "no-store"));
   await cache.put(new Request(PAGE, { headers: { Authorization: "a" } }), new Response("body"));
   const used = new Response("body");
   await used.text();

@@ -14,6 +14,7 @@ const NAMES = {
   cdn: "CDN-Cache-Control",
   cloudflare: "Cloudflare-CDN-Cache-Control",
   expires: "Expires",
+  surrogate: "Surrogate-Control",
   vary: "Vary",
 } as const;
 type Lines = Partial<Record<keyof typeof NAMES, string>>;
@@ -64,6 +65,9 @@ const EITHER_ORDER: readonly Row[] = [
   [{ browser: "private" }, { cdn: "no-store" }, "no-store", { browser: "private", cdn: "no-store" }],
   [{ browser: "private=true" }, { browser: HOUR }, "private", { browser: "private=true" }],
   [{ browser: "public; private" }, PAIR, "malformed", { browser: "public; private", cdn: "no-store" }],
+  [{ surrogate: "no-store" }, {}, "no-store", { surrogate: "no-store" }],
+  [{ surrogate: "no-store" }, PAIR, "no-store", { ...PAIR, surrogate: "no-store" }],
+  [{ surrogate: "max-age=5" }, PAIR, "3600", { ...PAIR, surrogate: "max-age=5" }],
   [PAIR, {}, "3600", PAIR],
   [{ browser: "no-cache" }, { cdn: HOUR }, "3600", PAIR],
   [{ browser: 'private="X-User"' }, { cdn: HOUR }, "3600", { browser: 'private="X-User"', cdn: HOUR }],
@@ -78,6 +82,9 @@ const ROWS: readonly Row[] = [
   ...EITHER_ORDER,
   ...EITHER_ORDER.map(([one, other, ...rest]): Row => [other, one, ...rest]),
   [{ browser: "max-age=5", cdn: "max-age=5" }, PAIR, "3600", PAIR],
+  [{ surrogate: "no-store" }, { surrogate: HOUR }, "no-store", { surrogate: `no-store, ${HOUR}` }],
+  [{ surrogate: HOUR }, { surrogate: "no-store" }, "no-store", { surrogate: "no-store" }],
+  [{ surrogate: "max-age=5" }, { surrogate: HOUR }, "60", { surrogate: HOUR }],
   [{ browser: "private" }, { browser: "no-store" }, "no-store", { browser: "private, no-store" }],
 ];
 
@@ -120,6 +127,7 @@ describe.for([
   test.for([
     [{}, "GET", "Halo; fwd=stale; fwd-status=304"],
     [{ browser: "no-store" }, "GET", "Halo; fwd=stale; fwd-status=304; detail=no-store"],
+    [{ surrogate: "no-store" }, "GET", "Halo; fwd=stale; fwd-status=304; detail=no-store"],
     [{ browser: "no-store" }, "HEAD", "Halo; fwd=stale; fwd-status=304; detail=no-store"],
   ] as const)(
     "an earlier %j and a 304 to a %s, which lacks the stored lifetime: %s",

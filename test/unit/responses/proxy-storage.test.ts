@@ -49,6 +49,15 @@ test.for([true, false])("a large body is stored only at its second request; leng
   await passUntil(() => written.includes("stage"));
 });
 
+test("the proxy does not store a response with Surrogate-Control: no-store", async () => {
+  const headers = { "Cache-Control": "max-age=60", "Surrogate-Control": "no-store" };
+  vi.stubGlobal("fetch", async () => new Response("page", { headers }));
+  const { app, port } = setUp({ HALO_ORIGIN });
+  port.onFill = () => ({ ...readOk(from(0)), fill: { state: "granted", token: 1, untilMs: 35_000 } }) as never;
+  port.onWrite = () => stored(from(0));
+  expect((await app.request("/page")).headers.get("cache-status")).toContain("detail=no-store");
+});
+
 test("race: the marker after a refused write asks for an absent key, because the next holder may have stored a page", async () => {
   vi.stubGlobal("fetch", async () => new Response("page", { headers: { "Cache-Control": "max-age=60" } }));
   const { app, port } = setUp({ HALO_ORIGIN });

@@ -24,6 +24,7 @@ const LATER = "Thu, 01 Jan 2026 13:00:00 GMT";
 const TAGGED = 'max-age=60 + ETag: "a"';
 const CDN = "CDN-Cache-Control: max-age=60";
 const CLOUDFLARE = "Cloudflare-CDN-Cache-Control";
+const SURROGATE = "Surrogate-Control";
 const RELOADED = "200 fwd=stale; fwd-status=200; stored";
 const VALIDATED = "200 fwd=stale; fwd-status=304";
 const varied = (name: string, end: string) => `200 fwd=vary-miss; differs="${name}"; fwd-status=200; ${end}`;
@@ -104,6 +105,12 @@ const RULES: readonly Rule[] = [
   ["Halo", `${TAGGED} + ${CDN}`, 60, "", `${VALIDATED}; detail=private`, "304 + private"],
   ["Halo", `${TAGGED} + ${CDN}`, 60, "", `${VALIDATED}; detail=no-store`, "304 + no-store"],
   ["Halo", `${TAGGED} + ${CDN} + ${CLOUDFLARE}: max-age=60`, 60, "", `${VALIDATED}; detail=no-store`, "304 + no-store"],
+  ["Halo", `max-age=60 + ${SURROGATE}: no-store`, 0, "", passed("no-store")],
+  ["Halo", `${CLOUDFLARE}: max-age=60 + ${SURROGATE}: max-age=60, No-Store;cdn`, 0, "", passed("no-store")],
+  ["Halo", `max-age=60, must-understand + ${SURROGATE}: no-store, must-understand`, 0, "", passed("no-store")],
+  ["Halo", `${TAGGED} + ${CDN}`, 60, "", `${VALIDATED}; detail=no-store`, `304 + ${SURROGATE}: no-store`],
+  ["Halo", `max-age=60 + ${SURROGATE}: max-age=5, no-store-remote`, 10, "", "200 hit; ttl=50"],
+  ["Halo", `${SURROGATE}: max-age=60`, 0, "", passed("no-lifetime")],
   ["9110 §7.6.1", "max-age=60", 0, "Connection: A + A: b", passed("connection")],
   ["9112 §6.3", "max-age=60 + Content-Length: 4, 5", 0, "", passed("malformed")],
   ["9112 §8", "max-age=60 + Content-Length: 99", 0, "", passed("broken-body")],
