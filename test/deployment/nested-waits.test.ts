@@ -3,8 +3,9 @@
 
 import { describe, expect, test } from "vitest";
 import { httpCache } from "../../client/adapters/http.ts";
+import { FILL_LEASE_MS } from "../../client/responses/store.ts";
 import { sweep } from "../support/effort.ts";
-import { INNERS, LIFETIME, OUTERS, type Site, type Through, withPages, withSite } from "./nested-site.ts";
+import { INNERS, LEASE_MS, LIFETIME, OUTERS, type Site, type Through, withPages, withSite } from "./nested-site.ts";
 
 const PAIRS = OUTERS.flatMap((outer) => INNERS.map((inner) => [inner, outer] as const));
 const HOME = "https://site.test/home";
@@ -119,6 +120,20 @@ describe.each(INNERS)("%s with a purged value", (inner) => {
       expect(visits.filter(({ ms }) => ms < 5_000)).toHaveLength(4);
     }),
   );
+
+  test("keeps a page from being stored during a pause, if requests without waitUntil have cancelled the refreshes", () =>
+    withPurgedMenu(async (site) => {
+      site.hasWaitUntil = false;
+      site.duringLoad = () => new Promise(() => {});
+      const leaseMs = inner === "getOrSet" ? LEASE_MS : FILL_LEASE_MS;
+      const visit = () => site.client().getOrSetEntry("home", () => site.menu());
+      const { halo, time } = site.cluster;
+      // The read keeps the leader from hibernating, so that it notices the end of the lease.
+      const read = () => time.pass(leaseMs - 3_000).then(() => halo.get("other"));
+      for (let round = 0; round < 2; round++) await Promise.all([visit(), read(), time.pass(leaseMs + 200)]);
+      const { value, ms } = await site.timed(visit);
+      expect([value.source, ms < 1_000]).toEqual(["unstored", true]);
+    }));
 
   test("does not keep a page from being stored if its refresh fails, nor during the pause after that", () =>
     withPurgedMenu(async (site) => {
