@@ -8,27 +8,34 @@ import { nowMs } from "./retry.ts";
 /** Cloudflare lets an object hibernate after it has been idle for this long. */
 const IDLE_MS = 10_000;
 export const HEARTBEAT_MS = IDLE_MS / 2;
+/** A heartbeat has ended before the next one is due. */
+export const HEARTBEAT_DEADLINE_MS = HEARTBEAT_MS - 1_000;
 /**
- * The most shards that get heartbeats at the same time. The longest lease needs ten, each with a call to a majority of
- * the replicas. With three replicas, that is a third of the 1,000 calls that the free plan allows an invocation.
+ * The most shards that get heartbeats at the same time. The longest lease needs ten calls, so heartbeats take at most a
+ * sixth of the 1,000 that the free plan allows an invocation.
  */
 export const HEARTBEAT_SHARDS_MAX = 16;
 
+/** Sends one heartbeat, and resolves with whether the shard has answered. */
+type Send = () => Promise<boolean>;
+
 /** The heartbeats of one isolate to one deployment. */
 export class LeaseHeartbeats {
-  /** By home and shard: when the last heartbeat left, on the clock of `nowMs`. */
-  readonly #sentMs = new Map<string, number>();
+  /** The last heartbeat, by home and shard. `sentMs` is on the clock of `nowMs`. */
+  readonly #last = new Map<string, { readonly sentMs: number; hasFailed: boolean }>();
 
   /**
    * Calls `send` whenever the shard needs a heartbeat, until the returned function is called or the lease ends. Each load
    * has a timer of its own, because Workers may cancel the request of the load that has sent the last heartbeat.
    */
-  start(shard: string, leaseMs: number, send: () => Promise<unknown>): () => void {
+  start(shard: string, leaseMs: number, send: Send): () => void {
+    // The shard has just granted a lease, so it works again.
+    if (this.#last.get(shard)?.hasFailed) this.#last.delete(shard);
     let timer: ReturnType<typeof setTimeout> | undefined;
     const schedule = (leftMs: number, delayMs: number) => {
-      // The lease ends before the leader can hibernate.
-      if (leftMs - delayMs <= IDLE_MS - HEARTBEAT_MS) return;
-      timer = setTimeout(() => schedule(leftMs - delayMs, this.#beat(shard, send)), delayMs);
+      // No heartbeat is needed if the lease ends before the leader can hibernate.
+      if (leftMs - delayMs > IDLE_MS - HEARTBEAT_MS)
+        timer = setTimeout(() => schedule(leftMs - delayMs, this.#beat(shard, send)), delayMs);
     };
     schedule(leaseMs, HEARTBEAT_MS);
     return () => {
@@ -36,16 +43,23 @@ export class LeaseHeartbeats {
     };
   }
 
-  /** Sends a heartbeat if it is due, and returns the time until the next one is. A failure only risks a second load. */
-  #beat(shard: string, send: () => Promise<unknown>): number {
+  /**
+   * Sends a heartbeat if it is due, and returns the time until the next one is. A failure ends the heartbeats of the
+   * shard's running loads. Their leases are probably lost, and each further heartbeat would cost the edge many calls.
+   */
+  #beat(shard: string, send: Send): number {
     const atMs = nowMs();
-    for (const [other, sentMs] of this.#sentMs)
-      if (atMs < sentMs || atMs - sentMs >= IDLE_MS) this.#sentMs.delete(other);
-    const lastMs = this.#sentMs.get(shard);
-    if (lastMs !== undefined && atMs - lastMs < HEARTBEAT_MS) return Math.ceil(lastMs + HEARTBEAT_MS - atMs);
-    if (lastMs !== undefined || this.#sentMs.size < HEARTBEAT_SHARDS_MAX) {
-      this.#sentMs.set(shard, atMs);
-      send().catch(() => undefined);
+    for (const [other, { sentMs }] of this.#last)
+      if (atMs < sentMs || atMs - sentMs >= IDLE_MS) this.#last.delete(other);
+    const last = this.#last.get(shard);
+    if (last?.hasFailed) return Number.POSITIVE_INFINITY;
+    if (last !== undefined && atMs - last.sentMs < HEARTBEAT_MS) return Math.ceil(last.sentMs + HEARTBEAT_MS - atMs);
+    if (last !== undefined || this.#last.size < HEARTBEAT_SHARDS_MAX) {
+      const own = { sentMs: atMs, hasFailed: false };
+      this.#last.set(shard, own);
+      void send()
+        .catch(() => false)
+        .then((isAnswered) => (own.hasFailed = !isAnswered));
     }
     return HEARTBEAT_MS;
   }

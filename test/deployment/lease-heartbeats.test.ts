@@ -4,10 +4,11 @@ import { describe, expect, test } from "vitest";
 import { httpCache } from "../../client/adapters/http.ts";
 import { type GetOrSetOptions, Halo } from "../../client/index.ts";
 import { HEARTBEAT_MS, HEARTBEAT_SHARDS_MAX } from "../../client/requests/lease-heartbeats.ts";
-import { sweep } from "../support/effort.ts";
-import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
+import { IS_FULL_EFFORT, sweep } from "../support/effort.ts";
+import { ORIGIN, TOKEN, type Variables } from "../support/platform/deployment.ts";
 import type { Invocation } from "../support/platform/edge-isolate.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
+import type { ObjectHost } from "../support/platform/object-host.ts";
 
 const ONE_SHARD = { HALO_SHARDS: "1", HALO_STANDBY: "off" };
 const SITE = "https://origin.test";
@@ -106,13 +107,17 @@ test.for<[string, () => Promise<Response>]>([
   ["is unauthorized", async () => new Response(null, { status: 401 })],
   ["loses its connection", () => Promise.reject(new TypeError("fetch failed"))],
   ["hangs", () => new Promise(() => {})],
-])("a heartbeat that %s is not repeated, and does not fail the load", ([, answer]) =>
-  withCluster(ONE_SHARD, async (cluster) => {
-    const { halo, heartbeats } = watchedClient(cluster, answer);
-    await halo.count();
-    const { source } = await halo.getOrSetEntry("k", () => cluster.time.pass(16_000).then(() => 1), SLOW);
-    expect([source, heartbeats.length]).toEqual(["loaded", 3]);
-  }),
+])(
+  "a heartbeat that %s is the load's last one, and fails neither that load nor the next one's heartbeats",
+  ([, answer]) =>
+    withCluster(ONE_SHARD, async (cluster) => {
+      const { halo, heartbeats } = watchedClient(cluster, answer);
+      await halo.count();
+      const { source } = await halo.getOrSetEntry("k", () => cluster.time.pass(16_000).then(() => 1), SLOW);
+      expect([source, heartbeats]).toEqual(["loaded", ["k"]]);
+      for (const key of ["a", "b"]) await halo.getOrSet(key, () => cluster.time.pass(9_500).then(() => 1), SLOW);
+      expect(heartbeats).toEqual(["k", "a", "b"]);
+    }),
 );
 
 test("heartbeats count as no reads", async () => {
@@ -170,16 +175,43 @@ describe("100 parallel loads", () => {
       expect(heartbeats).toHaveLength(2 * 10);
     }));
 
-  test.for(sweep([1, 2 * HEARTBEAT_SHARDS_MAX]))("stay within the calls of the free plan (shards: %i)", (shards) =>
-    withCluster({ ...ONE_SHARD, HALO_SHARDS: `${shards}` }, async (cluster) => {
+  /** Returns the calls that the heartbeats add in one invocation. `fault` hits all replicas while the loads run. */
+  const heartbeatCalls = (settings: Variables, fault?: (object: ObjectHost, untilMs: number) => void) =>
+    withCluster({ ...ONE_SHARD, ...settings }, async (cluster) => {
+      const { deployment, time } = cluster;
       await cluster.halo.count();
       const work = inRequest(cluster, 0, async (halo, { left }) => {
         left.objectCalls = OBJECT_CALLS_MAX;
-        const sources = (await loadAll(cluster, halo)).map(({ source }) => source);
-        return { sources: [...new Set(sources)], left: left.objectCalls };
+        const loaded = loadAll(cluster, halo);
+        await after(cluster, 4_000);
+        const before = left.objectCalls;
+        for (const object of deployment.objects.values()) fault?.(object, time.nowMs + 46_000);
+        await after(cluster, 50_500);
+        const calls = before - left.objectCalls;
+        expect(new Set((await loaded).map(({ source }) => source))).toEqual(new Set(["loaded"]));
+        return calls;
       });
-      const { sources, left } = await cluster.time.until(work);
-      expect([sources, left > 0]).toEqual([["loaded"], true]);
-    }),
+      return await time.until(work);
+    });
+
+  test.for(
+    sweep([
+      [1, 3, 10],
+      [1, 5, 10],
+      [HEARTBEAT_SHARDS_MAX + 4, 1, 10 * HEARTBEAT_SHARDS_MAX],
+    ]),
+  )("with %i shards of %i replicas add %i calls to their invocation", async ([shards, replicas, calls]) => {
+    expect(await heartbeatCalls({ HALO_SHARDS: `${shards}`, HALO_REPLICAS: `${replicas}` })).toBe(calls);
+  });
+
+  test.runIf(IS_FULL_EFFORT)(
+    "are all stored after their shards have hung, although a failing heartbeat takes many calls",
+    async () => {
+      const hang = (object: ObjectHost, untilMs: number) => {
+        object.frozenUntilMs = untilMs;
+      };
+      const calls = await heartbeatCalls({ HALO_SHARDS: `${HEARTBEAT_SHARDS_MAX}` }, hang);
+      expect(calls).toBeLessThan(OBJECT_CALLS_MAX / 3);
+    },
   );
 });
