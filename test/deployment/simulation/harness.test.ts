@@ -6,9 +6,11 @@ import { VirtualTime } from "../../support/platform/virtual-time.ts";
 import { SeededRandom } from "../../support/random.ts";
 import type { Call } from "./call.ts";
 import { LoadRules } from "./calm/load-rules.ts";
-import type { Fill } from "./calm/loads.ts";
-import { Site } from "./calm/site.ts";
+import { type Fill, fill } from "./calm/loads.ts";
+import { read } from "./calm/reads.ts";
+import { type Key, Site } from "./calm/site.ts";
 import { VariedPage } from "./calm/variants.ts";
+import { set } from "./calm/writes.ts";
 import { HOUR_MS } from "./checkers/convergence.ts";
 import { Storm } from "./faults/storm.ts";
 import { INTERLUDES } from "./interludes.ts";
@@ -103,6 +105,29 @@ test.each([
     const uncertain = Array.from({ length: one.failures }, () => failing(nowMs, 1_500));
     new LoadRules(site, key).judge([...uncertain, failing(nowMs + 2_000, 0), failing(nowMs + 2_000, 0)], true);
     expect(world.violations.some(({ kind }) => kind === "calm: one loader runs")).toBe(!one.isRight);
+  }),
+);
+
+test.each(["fill", "read"])("a calm seed knows that a %s has extended a lifetime before its scene is judged", (first) =>
+  withWorld(async (world) => {
+    const random = new SeededRandom(1);
+    // Each call is a strong `get` or `getOrSet`, and has no further option.
+    vi.spyOn(random, "next").mockReturnValue(0);
+    vi.spyOn(random, "chance").mockReturnValue(false);
+    const site = new Site(world, random);
+    const key = site.keys[0] as Key;
+    await world.deployment.client().at(site.space.home).count();
+    vi.spyOn(site, "drawLifetime").mockReturnValue({ slidingMs: 20_000 });
+    await set(site, key);
+    await world.sleep(12_000);
+    const judgeRead = first === "read" ? await read(site, key) : undefined;
+    const fills = first === "fill" ? [await fill(site, key, false)] : [];
+    await world.sleep(12_000);
+    fills.push(await fill(site, key, false));
+    new LoadRules(site, key).judge(fills, false);
+    judgeRead?.();
+    expect(fills.at(-1)?.loads).toEqual([]);
+    expect(world.violations.map(({ kind }) => kind)).toEqual([]);
   }),
 );
 

@@ -58,9 +58,11 @@ export async function fill(site: Site, key: Key, isFailing: boolean, loadMs?: nu
   const label = `fill ${key.name} ${JSON.stringify({ consistency, ...options, passesWaitUntil, ...front })}`;
   const loads: Load[] = [];
   const sent = await site.request({ label, space: key.space }, (halo, visit) => {
+    const calledMs = world.nowMs;
     let hasReturned = false;
     const onReturn = () => {
       hasReturned = true;
+      if (loads.length === 0) key.model.mayExtend({ startMs: calledMs, endMs: world.nowMs });
     };
     const load = async () => {
       const [text, startMs, ms] = [site.newText(), world.nowMs, loadMs ?? random.pick([20, 200, 200, 2_500])];

@@ -60,19 +60,34 @@ export class KeyModel {
     for (const value of values) this.#states.push({ startMs, endMs, isolate, value, isCertain });
   }
 
-  /** Records a read that has returned `text`. It may also extend a later value of the key, which it has not seen. */
-  extend(read: Span, text: string): void {
-    const extendedMs = read.endMs + EXTENSION_MS;
-    const seen = this.candidates({ ...read, boundMs: EXTENSION_MS });
+  /**
+   * Records that a read may have extended a sliding lifetime, even that of a later value which it has not seen. Call this as
+   * soon as the read returns, because a scene is judged only at its end, and its later calls may depend on the extension.
+   */
+  mayExtend(read: Span): void {
     for (const state of this.#states) {
       const { value } = state;
-      if (value?.lifetime.slidingMs === undefined || value.purge || !mayShow(value, 0, read)) continue;
-      const next = expiryOf(value.lifetime, { startMs: read.startMs, endMs: extendedMs });
-      const isCertain = seen.length === 1 && value.text === text && extendedMs < value.expiry.startMs;
-      const startMs = Math.max(value.expiry.startMs, isCertain ? next.startMs : 0);
-      state.value = { ...value, expiry: { startMs, endMs: Math.max(value.expiry.endMs, next.endMs) } };
+      if (!isSliding(value, read)) continue;
+      const { endMs } = expiryOf(value.lifetime, { ...read, endMs: read.endMs + EXTENSION_MS });
+      state.value = { ...value, expiry: { ...value.expiry, endMs: Math.max(value.expiry.endMs, endMs) } };
     }
   }
+
+  /** Records a read that has returned `text`, once the model knows the concurrent writes. */
+  extend(read: Span, text: string): void {
+    const isOnly = this.candidates({ ...read, boundMs: EXTENSION_MS }).length === 1;
+    this.mayExtend(read);
+    for (const state of isOnly ? this.#states : []) {
+      const { value } = state;
+      if (!isSliding(value, read) || value.text !== text || read.endMs + EXTENSION_MS >= value.expiry.startMs) continue;
+      const startMs = Math.max(value.expiry.startMs, expiryOf(value.lifetime, read).startMs);
+      state.value = { ...value, expiry: { ...value.expiry, startMs } };
+    }
+  }
+}
+
+function isSliding(value: Value | undefined, read: Span): value is Value {
+  return value?.lifetime.slidingMs !== undefined && !value.purge && mayShow(value, 0, read);
 }
 
 export function expiryOf({ ttlMs = NEVER, expiresAt, slidingMs }: Lifetime, { startMs, endMs }: Span): Span {

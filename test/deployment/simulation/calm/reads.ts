@@ -21,16 +21,20 @@ const READS = {
 } satisfies Record<string, Send>;
 
 export async function read(site: Site, key: Key): Promise<() => void> {
-  const { random, space } = site;
+  const { random, space, world } = site;
   const kind = drawVariant(random, { get: 8, head: 1, getMany: 2, scan: 1 });
   const keys = kind === "get" || kind === "head" ? [key] : site.keys;
   const names = keys.map(({ name }) => name);
   const stale = keys.length === 1 && random.chance(0.2) ? { maxStaleMs: site.drawDurationMs() } : {};
   const options = { consistency: site.drawLevel(), ...stale };
   const label = `${kind} ${names} ${JSON.stringify(options)}`;
-  const sent = await site.request<readonly (Found | undefined)[]>({ label, space }, (halo) =>
-    READS[kind](halo, names, options),
-  );
+  const sent = await site.request<readonly (Found | undefined)[]>({ label, space }, async (halo) => {
+    const startMs = world.nowMs;
+    const all = await READS[kind](halo, names, options);
+    for (const [at, found] of all.entries())
+      if (found !== undefined && kind !== "scan") keys[at]?.model.mayExtend({ startMs, endMs: world.nowMs });
+    return all;
+  });
   return () => {
     for (const [at, found] of sent.call.value?.entries() ?? []) {
       const one = keys[at] as Key;
