@@ -7,6 +7,7 @@ import { SeededRandom } from "../../support/random.ts";
 import type { Call } from "./call.ts";
 import { LoadRules } from "./calm/load-rules.ts";
 import { type Fill, fill } from "./calm/loads.ts";
+import { showRates } from "./calm/rates.ts";
 import { read } from "./calm/reads.ts";
 import { type Key, Site } from "./calm/site.ts";
 import { VariedPage } from "./calm/variants.ts";
@@ -130,6 +131,30 @@ test.each(["fill", "read"])("a calm seed knows that a %s has extended a lifetime
     expect(world.violations.map(({ kind }) => kind)).toEqual([]);
   }),
 );
+
+test("a calm seed lets a page of stale rates wait for Halo almost until it would fall back, and then for a loader", () =>
+  withWorld(async (world) => {
+    const random = new SeededRandom(1);
+    // The page has one weaker rate with `staleIfErrorMs` and `waitUntil`, whose source hangs.
+    vi.spyOn(random, "next").mockReturnValue(0.99);
+    vi.spyOn(random, "chance").mockImplementation((probability) => probability === 0.7);
+    const site = new Site(world, random);
+    await world.deployment.client().at(site.space.home).count();
+    await world.sleep(60_000);
+    const staleMs = world.nowMs + 60_000;
+    let readMs: number | undefined;
+    // The read and the request for the lease take 1.6 s together, but the shard is never silent for 1.5 s.
+    world.onCall.add(({ from, args }) => {
+      if (from !== "edge" || world.nowMs < staleMs || !JSON.stringify(args).includes("rate-")) return undefined;
+      readMs ??= world.nowMs;
+      const isFill = JSON.stringify(args).includes("holder");
+      return isFill ? world.sleep(Math.max(0, readMs + 1_450 - world.nowMs)) : undefined;
+    });
+    await showRates(site);
+    expect(world.violations.map(({ kind }) => kind)).toEqual([]);
+    expect(world.counts["judged calm: without a purge, a page waits only as it would uncached"]).toBe(1);
+    expect((world.calls.at(-1)?.endMs ?? 0) - (readMs ?? 0)).toBeGreaterThan(2_500);
+  }));
 
 test("a calm seed does not expect a bypassed response to keep the index of its URL", () =>
   withWorld(async (world) => {

@@ -7,7 +7,7 @@ import type { Space } from "../call.ts";
 import type { Visit } from "../visit.ts";
 import { drawFront, requestPage, resultOf } from "./pages.ts";
 import type { Site } from "./site.ts";
-import { INNER_RESPONSE_WAIT_MS, INNER_WAIT_MS, SILENCE_MS, STALE_WAIT_MS } from "./tolerances.ts";
+import { FALLBACK_MS, INNER_RESPONSE_WAIT_MS, INNER_WAIT_MS, STALE_WAIT_MS } from "./tolerances.ts";
 
 const TTL_MS = 120_000;
 const WINDOW_MS = 3_600_000;
@@ -15,6 +15,13 @@ const LONG_BOUND = { boundedMs: 600_000 };
 const FRESH_READS = 12;
 /** A source that takes the longest of these times hangs beyond every lease. */
 const SLOW_LOADS_MS = [1_500, 8_000, 40_000];
+
+/** How one call has spent its time. */
+interface Waits {
+  readonly forLoaderMs: number;
+  /** The longer of the waits for Halo's answer before the load, and for its store. */
+  readonly forHaloMs: number;
+}
 
 export async function showRates(site: Site): Promise<void> {
   const { phase, random, world } = site;
@@ -78,28 +85,28 @@ class Rates {
     const site = this.#site;
     this.#loadMs = site.random.pick(SLOW_LOADS_MS);
     const hasWaitUntil = site.random.chance(0.7);
+    const waits: Waits[] = [];
     const { request, own } = await this.#page("stale", async (visit) => {
-      for (const name of this.#names) await this.#read(visit, name, site.drawLevel(), hasWaitUntil);
+      for (const name of this.#names) waits.push(await this.#read(visit, name, site.drawLevel(), hasWaitUntil));
     });
     if (own === undefined) return;
     const outsideMs = !hasWaitUntil ? this.#loadMs : this.#windows.staleIfErrorMs ? STALE_WAIT_MS : 0;
-    const waitsMs = Math.min(this.#names.length * outsideMs, own.halfMs);
-    const limitMs = waitsMs + this.#names.length * SILENCE_MS;
-    site.check("calm: without a purge, a page waits only as it would uncached", own.ms <= limitMs, request.call);
+    const isRight =
+      waits.length === this.#names.length &&
+      waits.every(({ forLoaderMs, forHaloMs }) => forLoaderMs <= outsideMs && forHaloMs <= FALLBACK_MS) &&
+      waits.reduce((sum, { forLoaderMs }) => sum + forLoaderMs, 0) <= own.halfMs;
+    site.check("calm: without a purge, a page waits only as it would uncached", isRight, request.call);
   }
 
-  /** Requests a new page. `own`: the time of its render, and half of the time that it had. Undefined: a shard was silent. */
+  /** Requests a new page. `own`: half of the time that its render had. Undefined: a shard was silent. */
   async #page(name: string, render: (visit: Visit) => Promise<void>) {
     const site = this.#site;
     const isResponse = site.random.chance(0.5);
-    let ms = Number.POSITIVE_INFINITY;
     // While a shard is silent, an inner call runs its loader, which may hang.
     const spec = { label: `the page of ${name} rates`, space: this.#space, expects: "HaloTimeoutError" };
     const request = await site.request(spec, async (_, visit) => {
       const load = async () => {
-        const startMs = site.world.nowMs;
         await render(visit);
-        ms = site.world.nowMs - startMs;
         return name;
       };
       const halo = visit.client(this.#space);
@@ -109,15 +116,26 @@ class Rates {
       return (await resultOf(await requestPage(visit, halo, { ...page, ...drawFront(site.random), origin }))).text;
     });
     const isJudged = request.call.hidden.length === 0 && !site.mayLoseLease(request);
-    return { request, own: isJudged ? { ms, halfMs: isResponse ? INNER_RESPONSE_WAIT_MS : INNER_WAIT_MS } : undefined };
+    return { request, own: isJudged ? { halfMs: isResponse ? INNER_RESPONSE_WAIT_MS : INNER_WAIT_MS } : undefined };
   }
 
-  async #read(visit: Visit, name: string, consistency: Consistency, hasWaitUntil = false): Promise<void> {
-    const halo = visit.client(this.#space, { consistency, onRefreshError() {} });
+  async #read(visit: Visit, name: string, consistency: Consistency, hasWaitUntil = false): Promise<Waits> {
+    const { world } = this.#site;
+    // Every call names the home. An isolate's first such call may wait for the Directory, which must not happen in a later round.
+    const halo = visit.client(this.#space, { consistency, onRefreshError() {} }).at(this.#space.home);
     const options = { ttlMs: TTL_MS, ...this.#windows, ...(hasWaitUntil && { waitUntil: visit.invocation.waitUntil }) };
-    const load = () => visit.sleep(this.#loadMs).then(() => name);
-    if (!this.#isResponse) return void (await halo.getOrSet(`rate-${name}`, load, options));
+    const startMs = world.nowMs;
+    let loadStartMs: number | undefined;
+    const load = () => {
+      loadStartMs = world.nowMs;
+      return visit.sleep(this.#loadMs).then(() => name);
+    };
     const fetch = async () => new Response(await load());
-    await (await visit.app.httpCache(halo).fetch(`https://site.test/rate-${name}`, { ...options, fetch })).text();
+    if (!this.#isResponse) await halo.getOrSet(`rate-${name}`, load, options);
+    else await (await visit.app.httpCache(halo).fetch(`https://site.test/rate-${name}`, { ...options, fetch })).text();
+    const answeredMs = loadStartMs ?? world.nowMs;
+    const forLoaderMs = Math.min(world.nowMs - answeredMs, this.#loadMs);
+    const forHaloMs = Math.max(answeredMs - startMs, world.nowMs - answeredMs - forLoaderMs);
+    return { forLoaderMs: Math.floor(forLoaderMs), forHaloMs: Math.floor(forHaloMs) };
   }
 }

@@ -11,6 +11,8 @@ export const SKEW_MS = 250;
 export const SLIDING_FACTOR = 1.1;
 /** docs/reference/times.md: a read extends a sliding lifetime in the background, within this time. */
 export const EXTENSION_MS = 5_000;
+/** docs/use/outages.md: the default `fallbackAfterMs`, for which a cache waits for each answer of Halo. */
+export const FALLBACK_MS = 1_750;
 /** docs/reference/times.md: cached responses count whole seconds. */
 export const HTTP_ROUNDING_MS = 1_000;
 /**
