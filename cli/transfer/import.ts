@@ -6,6 +6,7 @@ import { sleep } from "../../client/requests/retry.ts";
 import { errorOfReply, type HaloError, HaloNetworkError } from "../../client/wire/errors.ts";
 import { parseBody } from "../../client/wire/json.ts";
 import { type HaloResponse, readBytes } from "../../client/wire/transport.ts";
+import { withoutUnchanged } from "../../common/http/problem.ts";
 import { type Home, homeOfCluster } from "../../routing/regions/homes.ts";
 import type { SettingTexts } from "../../settings/portable.ts";
 import { type ImportMode, type ImportReply, importReplySchema } from "../../worker/admin/admin-schemas.ts";
@@ -211,8 +212,7 @@ async function oneSegment(session: Session, sending: Sending): Promise<Counts> {
     // Even the first segment may be stored in part when the space runs out.
     if (!isTemporary && resumeAt === 0 && found.status !== 507) throw found;
     if (!isTemporary || attempt === ATTEMPTS_MAX) {
-      // The cluster says this of one write, but it is not true of the import.
-      const reason = found.message.replace("; nothing was changed", "");
+      const reason = withoutUnchanged(found.message);
       throw new CliError(isTemporary ? EXIT.unavailable : exitCodeOf(found), `${reason}; ${incompleteAt(resumeAt)}`);
     }
     sending.progress.note(`retrying: ${printable(found.message)}`);

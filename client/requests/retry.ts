@@ -38,12 +38,14 @@ export interface Verdict {
 
 /**
  * Returns a function that classifies the failed attempts of one operation, in order. `isRepeatable`: the write is
- * idempotent. `wait`: gets each failure that is no timeout, for the message of its own timeout.
+ * idempotent. `wait`: gets each failure that is no timeout, for the message of its own timeout. `isPurge`: an attempt that
+ * meets a full table may be partly applied.
  */
 export function failureClassifier(
   isRead: boolean,
   isRepeatable: boolean,
   wait: { cause?: HaloError } = {},
+  isPurge = false,
 ): (found: HaloError) => Verdict {
   /** Whether an earlier attempt may have applied the write. It stays true even if a later attempt had no effect. */
   let isOpen = false;
@@ -52,6 +54,8 @@ export function failureClassifier(
   let cause: HaloError | undefined;
   return (failure) => {
     const { slug, status } = failure;
+    // Another refusal would say that nothing was changed, although the previous attempt has purged some shards.
+    isOpen ||= isPurge && cause?.slug === "table-full" && slug !== "table-full";
     if (slug !== "timeout") cause = wait.cause = failure;
     const found = slug === "timeout" && cause ? timeoutAfter(failure.detail, cause) : failure;
     if (slug === "purge-incomplete") incomplete = found;

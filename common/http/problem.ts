@@ -92,6 +92,11 @@ export function problem(slug: ProblemSlug, detail: string): Problem {
   return { slug, detail };
 }
 
+/** Removes the claim that nothing was changed from the text of one refused call, if other calls may have changed something. */
+export function withoutUnchanged(detail: string): string {
+  return detail.replace(/(; nothing was| before anything was) (changed|done)/, "");
+}
+
 export function problemBody(found: Problem, members: object = {}): string {
   const { status, title } = PROBLEMS[found.slug];
   const type = `${PROBLEM_TYPE_PREFIX}${found.slug}`;

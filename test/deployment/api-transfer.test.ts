@@ -1,11 +1,12 @@
 // Export and import through the HTTP API: what comes back is what was there.
 
 import { beforeEach, describe, expect, test } from "vitest";
+import { SUBREQUESTS_REASON } from "../../common/platform-limits.ts";
 import { importReplySchema } from "../../worker/admin/admin-schemas.ts";
 import { ignore, jsonOf } from "../support/http-api.ts";
 import { deployForEachTest } from "../support/platform/http-api.ts";
 
-const { call, fill, read } = deployForEachTest({ HALO_SHARDS: "2" });
+const { call, deployed, fill, read } = deployForEachTest({ HALO_SHARDS: "2" });
 
 const KEYS = Object.fromEntries(Array.from({ length: 60 }, (_, at) => [`t/${at}`, `value ${at}`]));
 const LARGE = new Uint8Array(2_500_000).map((_, at) => (at * 31) % 251);
@@ -165,4 +166,13 @@ describe("an import", () => {
     expect(cart.status).toBe(404);
     await ignore(cart);
   });
+});
+
+test("an import that meets a limit of the platform in one shard does not say that nothing was changed", async () => {
+  await fill(KEYS);
+  const file = await exported();
+  deployed().deployment.onCall = ({ to, args }) =>
+    to.includes(":s1:") && args[0] === "batch" && Promise.reject(new Error("Too many subrequests."));
+  const problem = await jsonOf(await call("POST", "/admin/v1/import?mode=overwrite", { body: file }), 507);
+  expect(problem).toMatchObject({ type: "/problems/platform-limit", detail: SUBREQUESTS_REASON });
 });

@@ -77,7 +77,7 @@ const CAPACITY = {
   "table-full": {
     meaning:
       "A shard keeps a limited number of fill leases, recent purges and namespaces, and the caller has reached one of these limits.",
-    change: "No, except for a purge: the shards that are marked as done have purged.",
+    change: "No, for a single write. A purge keeps the part that it has finished.",
     action:
       "Retry after `Retry-After`. Fill leases end with their load, and purges make room by themselves. If the error recurs, load fewer keys at once, purge by broader tags, or use fewer namespaces.",
   },

@@ -187,6 +187,19 @@ test("a purge is repeated until every shard has confirmed", async () => {
   expect(await halo.get("k", text)).toBeUndefined();
 });
 
+test.each([
+  { of: "purge", last: { status: 503, slug: "overloaded" }, slug: "unknown-outcome" },
+  { of: "purge", last: { status: 507, slug: "platform-limit" }, slug: "unknown-outcome" },
+  { of: "purge", last: { status: 429, slug: "table-full" }, slug: "table-full" },
+  { of: "write", last: { status: 503, slug: "overloaded" }, slug: "overloaded" },
+])("a $of that meets a full table, and then $last.slug, ends with $slug", async ({ of, last, slug }) => {
+  const { halo, edge } = connect();
+  edge.failNext({ status: 429, slug: "table-full" }, last, last, last, last);
+  const error = (of === "purge" ? halo.purge({ tags: ["t"] }) : halo.set("k", 1)).catch((thrown) => thrown);
+  await vi.runAllTimersAsync();
+  expect(await error).toMatchObject({ slug });
+});
+
 describe("a transaction", () => {
   test("does one branch and gives its results with their types", async () => {
     const { halo, edge } = connect();

@@ -155,3 +155,18 @@ test("an export leaves out keys that KV would refuse, and replaces a file only i
   expect((await run(...args, "--force")).stderr).toContain("left out: 1 key");
   expect([JSON.parse(await readFile(file, "utf8")), await readdir(directory)]).toEqual([[], ["sessions.json"]]);
 });
+
+test("an import that is refused after its first keys says that it is incomplete", async () => {
+  const { load, kv } = await setUp();
+  const send = fetch;
+  const refusal = { type: "/problems/platform-limit", detail: "the limit is reached; nothing was changed" };
+  vi.stubGlobal("fetch", (url: string, init: RequestInit) =>
+    init.method === "PUT" ? Response.json(refusal, { status: 507 }) : send(url, init),
+  );
+  const { stderr } = await load([
+    { key: "small", value: "v" },
+    { key: "large", value: "x".repeat(1_100_000) },
+  ]);
+  expect(await kv.get("small")).toBe("v");
+  expect(stderr).toContain("platform-limit: the limit is reached; the import is incomplete");
+});

@@ -1,6 +1,6 @@
 // Transfers the leadership of a shard to another replica, replaces a replica, and repairs a shard.
 
-import { type Parsed, parsed, problem, refused } from "../../../common/http/problem.ts";
+import { type Parsed, parsed, problem, refused, withoutUnchanged } from "../../../common/http/problem.ts";
 import { pause } from "../../../common/time/in-time.ts";
 import type { ServedBy } from "../../../durable/wire/protocol.ts";
 import type { AcceptedLoss } from "../../../durable/wire/shard-repair.ts";
@@ -115,7 +115,11 @@ async function transferTo(
   let asked: ServedBy | undefined;
   for (;;) {
     const leader = await deps.unguarded.leader(shard);
-    if ("status" in leader) return { ok: false, problem: problemOfRefusal(leader) };
+    if ("status" in leader) {
+      // A transfer that an earlier pass has begun may be why the shard has no leader.
+      const found = problemOfRefusal(leader);
+      return { ok: false, problem: { ...found, detail: withoutUnchanged(found.detail) } };
+    }
     if (leader.replica === to.replica) return parsed({ leader: to.name, term: leader.term });
     // Asks each new leader once. A leader that was elected after the last request does not know of that request.
     if (asked?.term !== leader.term) {

@@ -1,7 +1,14 @@
 // GET /admin/v1/export writes all data of users to a file. POST /admin/v1/import stores such a file, in this cluster or
 // another. The format is in ../backup/format.ts. GET /admin/v1/settings returns the settings in such a file.
 
-import { type Parsed, type Problem, type ProblemSlug, parsed, problem } from "../../../common/http/problem.ts";
+import {
+  type Parsed,
+  type Problem,
+  type ProblemSlug,
+  parsed,
+  problem,
+  withoutUnchanged,
+} from "../../../common/http/problem.ts";
 import { ALL_NAMESPACES, DEFAULT_NAMESPACE } from "../../../common/keys/keyspace.ts";
 import { portableSettings } from "../../../settings/portable.ts";
 import { parseNamespace } from "../../http/namespace.ts";
@@ -136,7 +143,9 @@ function fileOf(reader: BodyReader) {
 }
 
 /** The reply to an import that stopped early. It says what was stored and where to resume. */
-function incomplete({ slug, detail }: Problem, progress: ImportReply, resume: string | undefined): Response {
+function incomplete(failure: Problem, progress: ImportReply, resume: string | undefined): Response {
+  const { slug } = failure;
+  const detail = OF_THE_FILE.has(slug) ? failure.detail : withoutUnchanged(failure.detail);
   const members = { ...progress, resume: resume ?? null };
   if (OF_THE_FILE.has(slug) || ["storage-full", "plan-quota-exceeded", "platform-limit"].includes(slug))
     return problemReply(problem(slug, detail), {}, members);

@@ -179,7 +179,7 @@ describe("beyond a limit", () => {
 });
 
 describe("what a shard has no capacity for", () => {
-  const full: WriteReply = { status: "full", reason: "the quota is used up" };
+  const full = { status: "full", reason: "the quota is used up" } as const;
   const tableFull: WriteReply = { status: "ok", outcome: { kind: "table_full" }, from: from(0), clockMs: 1 };
   const large = new Uint8Array(1_500_000);
 
@@ -253,6 +253,42 @@ describe("what a shard has no capacity for", () => {
     const reply = call("POST", "/v1/purge", {}, json({ tags: ["t"] }));
     await clock.pass(10_000);
     expect(await problemOf(await reply)).toMatchObject({ type: "/problems/purge-incomplete" });
+  });
+
+  test.each<readonly [string, PurgeReply]>([
+    [
+      "table-full",
+      { status: "ok", outcomes: [{ kind: "purged", revision: 1 }, { kind: "table_full" }], from: from(0) },
+    ],
+    ["storage-full", full],
+    ["plan-quota-exceeded", { ...full, resetsInMs: 1_000 }],
+    ["purge-incomplete", { status: "overloaded", retryAfterMs: 1 }],
+  ])("a purge that deletes its key and then gets %s does not say that nothing was changed", async (slug, refusal) => {
+    const { call, port, clock } = setUp();
+    const items: BatchItem[] = [{ kind: "outcome", outcome: { kind: "deleted", existed: true } }];
+    port.onBatch = () => ({ status: "ok", items, level: "strong", clockMs: 1, from: from(0) });
+    port.onPurge = () => refusal;
+    const reply = call("POST", "/v1/purge", {}, json({ keys: ["k"], tags: ["t", "u"] }));
+    await clock.pass(10_000);
+    const found = await problemOf(await reply);
+    expect(found.type).toBe(`/problems/${slug}`);
+    expect(JSON.stringify(found)).not.toMatch(/(nothing|anything) was/);
+  });
+
+  test("a purge whose second round meets a limit of the platform says that it may be partly applied", async () => {
+    const { call, port, topology } = setUp();
+    const planned = { ...topology.view.topology, epoch: 1, moves: [{ slot: 0, from: 0, to: 0, epoch: 1 }] };
+    topology.maybeInstall(planned);
+    port.onPurge = (_, { attempt }) => {
+      if (attempt?.round !== 2) throw new Error("Too many subrequests.");
+      return { status: "ok", outcomes: [{ kind: "purged", revision: 1 }], from: from(0) };
+    };
+    const found = await problemOf(await call("POST", "/v1/purge", {}, json({ tags: ["t"] })));
+    expect(found).toMatchObject({
+      type: "/problems/platform-limit",
+      detail: expect.stringContaining("partly applied"),
+    });
+    expect(JSON.stringify(found)).not.toContain("nothing was");
   });
 
   test("a fill beyond its caller's share is told to come again later", async () => {

@@ -104,6 +104,16 @@ describe("a transfer of leadership", () => {
     expect(await problemOf(await reply)).toMatchObject({ status: 503, type: "/problems/unavailable" });
     expect(replicas.transfers).toEqual([]);
   });
+
+  test("that leaves the shard without a leader does not say that nothing was changed", async () => {
+    const { post, port, replicas, clock } = edge();
+    const { onScan } = port;
+    port.onScan = (...call) => (replicas.transfers.length === 0 ? onScan(...call) : connectionLost());
+    const reply = post(TRANSFER, { to: 2 });
+    await clock.pass(10_000);
+    expect(replicas.transfers).toHaveLength(1);
+    expect(await problemOf(await reply)).toMatchObject({ status: 503, detail: expect.not.stringContaining("nothing") });
+  });
 });
 
 describe("a replacement of a replica", () => {
