@@ -17,7 +17,7 @@ const FRESH = { "Cache-Control": "max-age=3600" };
 /** What the free plan allows an invocation. */
 const OBJECT_CALLS_MAX = 1_000;
 
-const after = ({ time }: Cluster, ms: number) => new Promise<void>((resolve) => time.after(ms, resolve));
+const sleep = ({ time }: Cluster, ms: number) => new Promise<void>((resolve) => time.after(ms, resolve));
 
 /** A client over HTTP that lists the keys of its heartbeats. `answer` may replace their replies. */
 function watchedClient({ deployment }: Cluster, answer?: () => Promise<Response>) {
@@ -66,7 +66,7 @@ describe.each(Object.entries(INTERFACES))("with %s", (name, ask) => {
         const { halo, operator, time } = cluster;
         await halo.count();
         let loads = 0;
-        const load = () => after(cluster, loadMs).then(() => `load ${++loads}`);
+        const load = () => sleep(cluster, loadMs).then(() => `load ${++loads}`);
         const first = ask(cluster, 0, load);
         await time.pass(loadMs - 2_000);
         expect(await time.until(Promise.all([first, ask(cluster, 1, load)]))).toEqual(["load 1", "load 1"]);
@@ -153,7 +153,7 @@ test("race: a load takes over the heartbeats when the request that has sent them
     });
     await time.pass(HEARTBEAT_MS - 500);
     const ask = (isolate: number, text: string) =>
-      INTERFACES.getOrSet(cluster, isolate, () => after(cluster, 40_000).then(() => text));
+      INTERFACES.getOrSet(cluster, isolate, () => sleep(cluster, 40_000).then(() => text));
     const first = ask(0, "first");
     await time.pass(35_000);
     expect(await time.until(Promise.all([first, ask(1, "second")]))).toEqual(["first", "first"]);
@@ -163,7 +163,7 @@ describe("100 parallel loads", () => {
   const loadAll = (cluster: Cluster, halo: Halo) =>
     Promise.all(
       Array.from({ length: 100 }, (_, at) =>
-        halo.namespace(`n${at % 10}`).getOrSetEntry(`k${at}`, () => after(cluster, 55_000).then(() => at), SLOW),
+        halo.namespace(`n${at % 10}`).getOrSetEntry(`k${at}`, () => sleep(cluster, 55_000).then(() => at), SLOW),
       ),
     );
 
@@ -183,10 +183,10 @@ describe("100 parallel loads", () => {
       const work = inRequest(cluster, 0, async (halo, { left }) => {
         left.objectCalls = OBJECT_CALLS_MAX;
         const loaded = loadAll(cluster, halo);
-        await after(cluster, 4_000);
+        await sleep(cluster, 4_000);
         const before = left.objectCalls;
         for (const object of deployment.objects.values()) fault?.(object, time.nowMs + 46_000);
-        await after(cluster, 50_500);
+        await sleep(cluster, 50_500);
         const calls = before - left.objectCalls;
         expect(new Set((await loaded).map(({ source }) => source))).toEqual(new Set(["loaded"]));
         return calls;
