@@ -129,6 +129,17 @@ test("a large batch renews only a few of its keys singly", async () => {
   expect(takeKeys()).toEqual(keys.slice(0, KEY_RENEWALS_MAX));
 });
 
+test("renewals that have ended make space in a full table, so that other keys are renewed again", async () => {
+  const many = Array.from({ length: KEY_RENEWALS_MAX }, (_, at) => `key ${at}`);
+  for (const keys of [many, ["a"]]) {
+    await passOver(keys);
+    for (const key of keys) expect(await world.read(key)).toBe("old from isolate");
+    await world.clock.pass(100);
+    expect(takeKeys()).toEqual(keys);
+    await world.clock.pass(10 * DUE_MS);
+  }
+});
+
 test("a stale value is not renewed singly", async () => {
   world.put("a", "stale", { extras: { staleMs: world.clock.nowMs, staleWhileRevalidateMs: 10 * DUE_MS } });
   await world.read("a");
