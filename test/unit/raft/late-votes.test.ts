@@ -51,6 +51,12 @@ describe.each(Object.entries(ENDINGS))("a candidate that %s", (_, endRound) => {
     expect([a.appliedTexts.includes("x"), a.leaseHeld]).toEqual([true, true]);
   });
 
+  test("does not count a late refusal as a vote", () => {
+    const { a, vote } = setUp();
+    a.step({ ...vote, granted: false, lastIndex: undefined, lastTerm: undefined });
+    expect(a.view.role).not.toBe("leader");
+  });
+
   test("needs a majority of different voters", () => {
     const { a, vote, votes } = setUp(FIVE);
     for (const again of [vote, vote]) a.step(again);
