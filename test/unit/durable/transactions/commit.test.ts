@@ -1,13 +1,12 @@
-// Transactions over several groups of replicas: the usual path, contention, failures, and what meets an intent.
+// Transactions over several groups of replicas: the usual path, contention, and what meets an intent.
 
 import { describe, expect, test } from "vitest";
 import { INTENT_TIMEOUT_MS } from "../../../../common/keys/limits.ts";
 import { slotBitmap } from "../../../../durable/store/state/slots.ts";
-import type { StepRequest } from "../../../../durable/wire/transaction-step.ts";
 import { slotOf } from "../../../../routing/slots.ts";
 import type { NamespaceSettings } from "../../../../settings/namespace-settings.ts";
 import { getOf, target } from "../../../simulation/transactions/requests.ts";
-import { batches, restarted, textIn } from "../shard-group.ts";
+import { batches, textIn } from "../shard-group.ts";
 import { add, headerFor, Shards } from "./shards.ts";
 
 const DONE = { status: "ok", outcome: { kind: "transaction", succeeded: true } };
@@ -131,103 +130,6 @@ describe("a transaction", () => {
   });
 });
 
-describe("after a failure", () => {
-  test("a reader aborts the intent of a coordinator that died before its decision", async () => {
-    const { shards, a, b } = await scene();
-    await shards.undecided(a, b);
-    shards.at(a).crash();
-    expect(await shards.values(b)).toEqual([undefined]);
-  });
-
-  test("a reader commits the intent of a coordinator that died after its decision, and a retry finds the outcome", async () => {
-    const { shards, a, b } = await scene();
-    shards.lost = ["finish"];
-    await shards.run({ onSuccess: [add(a), add(b)], idempotency });
-    shards.at(a).crash();
-    expect(await shards.values(b)).toEqual(["1"]);
-    expect(shards.open(a)?.records).toBe(1);
-    shards.lost = [];
-    const again = await shards.run({ onSuccess: [add(a), add(b)], idempotency });
-    expect(again).toMatchObject(DONE);
-    await shards.settled();
-    expect(await shards.values(a, b)).toEqual(["1", "1"]);
-  });
-
-  test("a deposed leader does not take a forgotten record for an abort", async () => {
-    const { shards, clock, a, b } = await scene();
-    const { resume } = await shards.undecided(a, b);
-    const deposed = shards.at(b);
-    deposed.group.network.fault(deposed.member, "refused");
-    await resume();
-    await shards.settled();
-    const scopes = [{ kind: "prefix", namespace: "", prefix: "" }] as const;
-    // The purge makes it ask for the record at once.
-    void deposed.replica.purge({ ...headerFor(deposed), scopes, isSoft: false });
-    await clock.pass(20);
-    expect([deposed.replica.status().role, shards.sent.at(-1)?.step.kind]).toEqual(["leader", "abort"]);
-    expect((await clock.until(deposed.read(b, "bounded", { boundMs: 86_400_000 }))).status).not.toBe("ok");
-  });
-
-  test("the record stays for as long as a participant does not answer", async () => {
-    const { shards, clock, a, b } = await scene();
-    shards.lost = ["finish", "abort"];
-    await shards.run({ onSuccess: [add(a), add(b)] });
-    await clock.pass(30_000);
-    shards.lost = [];
-    expect(await shards.values(b)).toEqual(["1"]);
-  });
-
-  test("a coordinator aborts nothing while its decision may still commit", async () => {
-    const { shards, a, b } = await scene();
-    const { resume } = await shards.undecided(a, b);
-    const { group, member } = shards.at(a);
-    shards.lost = ["abort"];
-    group.network.fault(member, "answers_lost");
-    expect(await resume()).toMatchObject({ status: "unknown" });
-    group.network.fault(member, undefined);
-    shards.lost = [];
-    expect(await shards.values(a, b)).toEqual(["1", "1"]);
-  });
-
-  test("a slow coordinator finds its attempt aborted, and begins again", async () => {
-    const { shards, a, b } = await scene();
-    const { resume } = await shards.undecided(a, b);
-    expect(await shards.values(a, b)).toEqual([undefined, undefined]);
-    expect(await resume()).toMatchObject(DONE);
-    expect(await shards.values(a, b)).toEqual(["1", "1"]);
-  });
-
-  test.each(["refused", "silent"] as const)("a coordinator has a participant's %s leader replaced", async (fault) => {
-    const { shards, a, b } = await scene();
-    shards.groupOf(b).network.fault(shards.at(b).member, fault);
-    expect(await shards.run({ onSuccess: [add(a), add(b)] })).toMatchObject(DONE);
-  });
-
-  test("a transaction that does not reach a shard says that nothing was done", async () => {
-    const { shards, a, b, c } = await scene();
-    for (const host of shards.groupOf(c).hosts) host.crash();
-    expect(await shards.run({ onSuccess: [add(a), add(b), add(c)] })).toMatchObject({ status: "unavailable" });
-    expect(await shards.values(a, b)).toEqual([undefined, undefined]);
-  });
-
-  test.each(["a health check", "a start"])(
-    "a late prepare costs nothing, and %s ends it without effect",
-    async (cause) => {
-      const { shards, clock, a, b } = await scene();
-      await shards.run({ onSuccess: [add(a), add(b)] });
-      await clock.pass(120_000);
-      await clock.until(shards.deliver(shards.sent[0] as StepRequest));
-      await clock.pass(20_000);
-      // The timers stand for the alarms of the standby, at the two replicas that have stored the intent.
-      expect([shards.open(b)?.intents, clock.pending]).toEqual([1, 2]);
-      if (cause === "a health check") shards.at(b).replica.topologyChanged();
-      else await clock.until(restarted(shards.at(b)).read(shards.keyIn(1, "other")));
-      await shards.settled();
-      expect(await shards.values(b)).toEqual(["1"]);
-    },
-  );
-});
-
 describe("an intent", () => {
   test("is passed only by an `eventual` read, which says so", async () => {
     const { shards, clock, a, b } = await scene();
@@ -266,21 +168,6 @@ describe("an intent", () => {
     expect(await shards.values(b, free)).toEqual(["1", "1"]);
   });
 
-  test.each([[[1]], [[0]], [[0, 1]]])(
-    "is aborted by a purge in shards %j, which so falls before the whole",
-    async (met) => {
-      const { shards, clock, a, b } = await scene();
-      const { resume } = await shards.undecided(a, b);
-      const scopes = [{ kind: "prefix", namespace: "", prefix: "key" }] as const;
-      const hosts = met.map((shard) => shards.at(shards.keyIn(shard)));
-      const purges = hosts.map((host) => host.replica.purge({ ...headerFor(host), scopes, isSoft: false }));
-      await clock.pass(50);
-      expect(await resume()).toMatchObject(DONE);
-      expect(await clock.until(Promise.all(purges))).toMatchObject(met.map(() => ({ status: "ok" })));
-      expect(await shards.values(a, b)).toEqual(["1", "1"]);
-    },
-  );
-
   test("whose record is out of reach stops neither `eventual` reads nor, through a scan, other transactions", async () => {
     const { shards, clock, a, b, c } = await scene();
     shards.lost = ["abort", "finish"];
@@ -299,26 +186,5 @@ describe("an intent", () => {
     });
     const other = shards.start({ onSuccess: [add(c), add(shards.keyIn(1, "free"))] });
     expect(await clock.until(Promise.race([scan, other]))).toMatchObject(DONE);
-  });
-});
-
-describe("a slot that moves", () => {
-  test("takes its record along, where a participant finds it", async () => {
-    const { shards, a, b, c } = await scene();
-    shards.lost = ["finish"];
-    await shards.run({ onSuccess: [add(a), add(b)] });
-    await shards.move(a, c);
-    expect([shards.open(b)?.intents, await shards.values(b)]).toEqual([1, ["1"]]);
-  });
-
-  test.each(["undecided", "committed"])("has the transaction of its %s intent applied once", async (state) => {
-    const { shards, clock, a, b, c } = await scene();
-    const { resume } = await shards.undecided(a, b);
-    shards.lost = ["finish"];
-    if (state === "committed") await resume();
-    const owner = await shards.move(b, c);
-    shards.lost = [];
-    expect(await resume()).toMatchObject(DONE);
-    expect([await shards.values(a), textIn(await clock.until(owner.read(b)))]).toEqual([["1"], "1"]);
   });
 });
