@@ -226,6 +226,21 @@ describe("an operator", () => {
     ]);
   });
 
+  test("can ask for more keys behind an empty page that has a cursor", async () => {
+    const { page } = opened;
+    await put("behind/1", "value");
+    await page.route("**/v1/scan?*prefix=behind*", (route) => {
+      const url = new URL(route.request().url());
+      if (!url.searchParams.has("cursor")) return route.fulfill({ json: { items: [], cursor: "next" } });
+      url.searchParams.delete("cursor");
+      return route.continue({ url: url.href });
+    });
+    await searchKeys(page, "behind/");
+    await page.getByText("0 of 1 keys").waitFor();
+    await page.getByRole("button", { name: "More keys" }).click();
+    await page.getByRole("button", { name: "behind/1", exact: true }).waitFor();
+  });
+
   test("sees the end of a long key, and when its value stops being fresh", async () => {
     const { page } = opened;
     const key = "halo:response:http://localhost:8787/shop/departments/drinks/products/green-tea";

@@ -4,6 +4,9 @@ import type { KVListOptions, KVMethods, KVPutOptions } from "../../client/kv/typ
 
 const now = () => Math.floor(Date.now() / 1_000);
 
+/** The start of the cursor of an empty page. Other cursors are base64. */
+const AFTER_EMPTY_PAGE = "empty-";
+
 interface Row {
   readonly value: Uint8Array;
   readonly expiration: number | undefined;
@@ -18,6 +21,8 @@ interface Hooks {
 export class ModelKV {
   readonly rows = new Map<string, Row>();
   isDown = false;
+  /** Whether an empty page with a cursor precedes each page of a listing, as it does behind many deleted keys. */
+  hasEmptyPages = false;
   /** The number of puts and deletes that were applied. */
   writes = 0;
   /** Chooses for each read how far behind it is. */
@@ -70,8 +75,11 @@ export class ModelKV {
 
   list({ limit = 1_000, prefix, cursor }: KVListOptions = {}) {
     return this.#hooks.around("KV list", () => {
+      if (this.hasEmptyPages && !cursor?.startsWith(AFTER_EMPTY_PAGE))
+        return { keys: [], list_complete: false, cursor: AFTER_EMPTY_PAGE + (cursor ?? ""), cacheStatus: null };
+      const after = atob(cursor?.replace(AFTER_EMPTY_PAGE, "") ?? "");
       const rest = [...this.#visible()]
-        .filter(([name]) => name.startsWith(prefix ?? "") && name > atob(cursor ?? ""))
+        .filter(([name]) => name.startsWith(prefix ?? "") && name > after)
         .sort(([a], [b]) => (a < b ? -1 : 1));
       const keys = rest.slice(0, limit).map(([name, { expiration, metadata }]) => ({ name, expiration, metadata }));
       return { keys, list_complete: rest.length <= limit, cursor: btoa(keys.at(-1)?.name ?? ""), cacheStatus: null };
