@@ -69,6 +69,7 @@ export const COUNTED = [
   "partition",
   "one-way cut",
   "candidate gone mute",
+  "replies to a candidate held back",
   "leader cut off as it goes to sleep",
   "message lost",
   "message met a cut",
@@ -85,6 +86,7 @@ export const COUNTED = [
   // Elections.
   "election won",
   "election won by transfer",
+  "election won by a late vote",
   "leadership given up without a newer term",
   "transfer asked for",
   "vote refused for a lease",

@@ -6,6 +6,7 @@ import { DEFAULT_TIMING } from "../../common/time/replica-timing.ts";
 import type { Region } from "../../routing/regions/region.ts";
 import type { MessageKind } from "../support/network.ts";
 import type { SeededRandom } from "../support/random.ts";
+import { withLateVotes } from "./late-votes.ts";
 import type { SwarmConfig } from "./swarm.ts";
 
 const REGIONS: readonly Region[] = ["weur", "enam", "apac", "oc", "wnam"];
@@ -87,7 +88,7 @@ export function electing(world: SwarmConfig, random: SeededRandom): SwarmConfig 
  * a term, none of whom has heard of the others, and what one was granted in an earlier round comes in a later one.
  */
 export function rivalling(world: SwarmConfig, random: SeededRandom): SwarmConfig {
-  const small = smallWorld(world, 3);
+  const small = withLateVotes(smallWorld(world, 3), random.fork("late votes"));
   return {
     ...small,
     thinkMs: random.logarithmic(30, 100),

@@ -15,6 +15,7 @@ import { search, seedsFrom } from "./search.ts";
 const QUICK = [
   "half-is-a-majority",
   "votes-twice",
+  "late-refusal-counts",
   "acknowledges-before-persisting",
   "zombie-acknowledges",
   "lease-kept-after-stepping-down",

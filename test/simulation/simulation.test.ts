@@ -158,6 +158,13 @@ describe("simulation", () => {
     if (IS_FULL_EFFORT) expect(reports.some(({ counts }) => counts[row] !== undefined)).toBe(true);
   });
 
+  it("lets late votes decide at least one election in five in worlds of the workload rivals", async () => {
+    const reports = await reportsOf(seedsFrom(1, scaled(8, 3)), 1, "rivals");
+    const times = (what: Counted) => reports.reduce((sum, { counts }) => sum + (counts[what] ?? 0), 0);
+    expect(reports.flatMap(({ violations }) => violations)).toEqual([]);
+    expect(times("election won by a late vote")).toBeGreaterThan(times("election won") / 5);
+  });
+
   it("keeps every promise in a batch of worlds in which every fault and every rare path occurs", async () => {
     const reports = [...(await reportsOf(BATCH, JOBS)), ...(await reportsOfKept())];
     const broken = reports.filter(({ violations }) => violations.length > 0);

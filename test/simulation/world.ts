@@ -28,6 +28,7 @@ import { Coverage } from "./coverage.ts";
 import { EventLoop } from "./event-loop.ts";
 import { delayBetweenMs } from "./far-worlds.ts";
 import type { Instance } from "./instance.ts";
+import { maybeHoldVotes } from "./late-votes.ts";
 import { SimIsolate } from "./memory.ts";
 import { Platform } from "./platform.ts";
 import { ReplicaHost } from "./replica-host.ts";
@@ -434,6 +435,7 @@ export class World {
   /** Somebody has just asked for votes; whether its next messages get out is drawn here. */
   onCandidate(instance: Instance): void {
     const random = this.faultRandom;
+    maybeHoldVotes(instance, [...this.#peersOf(instance), ...this.#edgeNames()]);
     if (!this.isStormy || !random.chance(this.config.muteCandidateProbability)) return;
     this.coverage.count("candidate gone mute");
     this.#cutOff(instance, this.#peersOf(instance), "outgoing", "silent");
@@ -445,7 +447,7 @@ export class World {
     this.#hibernate(instance);
     if (!this.isStormy || !this.faultRandom.chance(this.config.sleeperCutProbability)) return;
     this.coverage.count("leader cut off as it goes to sleep");
-    const edges = Array.from({ length: this.config.edges }, (_, number) => edgeName(number));
+    const edges = this.#edgeNames();
     const others = this.#peersOf(instance);
     const mode = this.faultRandom.pick<CutMode>(["silent", "refusing", "refusing"]);
     // Edges that still reach the leader only wake it up.
@@ -466,6 +468,10 @@ export class World {
         if (current?.core.status.nextDeadlineMs === Number.POSITIVE_INFINITY) current.host.crash("hibernates", current);
       }
     });
+  }
+
+  #edgeNames(): readonly string[] {
+    return Array.from({ length: this.config.edges }, (_, number) => edgeName(number));
   }
 
   /** Without the read replicas: a leader that is cut off from its peers may still reach these. */

@@ -167,6 +167,10 @@ export class Checks {
     if (wasLeader && core.status.role !== "leader" && core.status.term === instance.seenTerm) {
       this.#world.coverage.count("leadership given up without a newer term");
     }
+    const hadEndedRound = ["follower", "pre_candidate"].includes(instance.seenRole);
+    if (hadEndedRound && role === "leader" && core.status.term === instance.seenTerm) {
+      this.#world.coverage.count("election won by a late vote");
+    }
     instance.seenRole = role;
     instance.seenTerm = core.status.term;
     this.#noteSleep(instance);

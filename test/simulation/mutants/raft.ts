@@ -20,6 +20,14 @@ export const RAFT: readonly Mutant[] = [
     workload: "quorum",
   },
   {
+    name: "late-refusal-counts",
+    mistake: "a refusal that arrives after the round has ended counts as a vote",
+    file: "durable/raft/election.ts",
+    find: "else if (granted) countLateVote(replica, candidacy, from);",
+    replace: "else countLateVote(replica, candidacy, from);",
+    workload: "rivals",
+  },
+  {
     name: "restart-loop-keeps-winning",
     mistake: "a replica that is reset in every call campaigns again as soon as it has restarted",
     file: "durable/raft/config.ts",
