@@ -11,6 +11,7 @@ import { slotOf } from "../../routing/slots.ts";
 import { readReplicaIn } from "../../routing/topology/read-replicas.ts";
 import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
+import { BRANCHES, setInBranch } from "./branches.ts";
 
 const VARIABLES = { HALO_STANDBY: "enam", HALO_REPLICAS: "1" };
 const SYNC_MS = 60_000;
@@ -136,24 +137,28 @@ test.for(
   }),
 );
 
-test.for(sweep(["coordinator", "participant"]))("an unfinished transaction ends if its %s is abandoned", (role) =>
-  withCluster(VARIABLES, async (cluster) => {
-    const { deployment, halo, operator } = cluster;
-    const [[first = ""] = [], [second = ""] = []] = await fill(cluster);
-    deployment.onCall = ({ method, args: [request] }) => {
-      if (method === "transact" && unpack<StepRequest>(request as never).step.kind !== "prepare")
-        throw new Error("Network connection lost.");
-    };
-    await halo.transaction({ onSuccess: [first, second].map((key) => op.set(key, "new", text)) });
-    await loseHome(cluster);
-    deployment.onCall = () => undefined;
-    await runRecover(cluster, role === "coordinator" ? "0" : "1");
-    const values = await halo.getMany([first, second], text);
-    expect(values).toEqual(role === "coordinator" ? [undefined, "old"] : ["new", undefined]);
-    await halo.transaction({ onSuccess: [first, second].map((key) => op.set(key, "later", text)) });
-    await operator.until("no intent or record is left", async () => {
-      const statuses = await Promise.all((await operator.shards()).map(({ leader }) => operator.status(leader ?? "")));
-      return statuses.every(({ transactions }) => (transactions?.intents ?? 0) + (transactions?.records ?? 0) === 0);
-    });
-  }),
+test.for(sweep(BRANCHES.flatMap((branch) => ["coordinator", "participant"].map((role) => [branch, role] as const))))(
+  "an unfinished transaction in the branch %s ends if its %s is abandoned",
+  ([branch, role]) =>
+    withCluster(VARIABLES, async (cluster) => {
+      const { deployment, halo, operator } = cluster;
+      const [[first = ""] = [], [second = ""] = []] = await fill(cluster);
+      deployment.onCall = ({ method, args: [request] }) => {
+        if (method === "transact" && unpack<StepRequest>(request as never).step.kind !== "prepare")
+          throw new Error("Network connection lost.");
+      };
+      await setInBranch(halo, branch, [first, second], "new");
+      await loseHome(cluster);
+      deployment.onCall = () => undefined;
+      await runRecover(cluster, role === "coordinator" ? "0" : "1");
+      const values = await halo.getMany([first, second], text);
+      expect(values).toEqual(role === "coordinator" ? [undefined, "old"] : ["new", undefined]);
+      await halo.transaction({ onSuccess: [first, second].map((key) => op.set(key, "later", text)) });
+      await operator.until("no intent or record is left", async () => {
+        const statuses = await Promise.all(
+          (await operator.shards()).map(({ leader }) => operator.status(leader ?? "")),
+        );
+        return statuses.every(({ transactions }) => (transactions?.intents ?? 0) + (transactions?.records ?? 0) === 0);
+      });
+    }),
 );

@@ -2,10 +2,13 @@
 
 import { expect, test } from "vitest";
 import { text } from "../../client/index.ts";
+import { unpack } from "../../durable/wire/codec.ts";
+import type { StepRequest } from "../../durable/wire/transaction-step.ts";
 import { slotOf } from "../../routing/slots.ts";
 import { standbysSchema } from "../../worker/admin/admin-schemas.ts";
 import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
+import { BRANCHES, setInBranch } from "./branches.ts";
 
 const VARIABLES = { HALO_STANDBY: "enam" };
 const STANDBY_MS = 60_000;
@@ -114,3 +117,21 @@ test("a slow first call of the new Directory does not undo a later change of the
     await Promise.all([slow, time.pass(1_000)]);
     expect((await operator.admin.topology()).topology).toEqual(topology);
   }));
+
+test.for(BRANCHES)("a transaction that was unfinished at the loss ends in its branch %s in both shards", (branch) =>
+  withCluster({ ...VARIABLES, HALO_REPLICAS: "1" }, async ({ deployment, halo, operator, time }) => {
+    const owners = await operator.slots();
+    const keys = [KEY, [..."bcdefgh"].find((key) => owners[slotOf(key)] !== owners[SLOT]) ?? ""];
+    const lost = new Set(["finish", "abort"]);
+    deployment.onCall = ({ method, args: [request] }) => {
+      if (method === "transact" && lost.has(unpack<StepRequest>(request as never).step.kind))
+        throw new Error("Network connection lost.");
+    };
+    await setInBranch(halo, branch, keys, "new");
+    await time.pass(STANDBY_MS);
+    await operator.loseHomeAndRecover("enam");
+    // The coordinator still cannot announce its decision, so the participant has to ask for it.
+    lost.delete("abort");
+    for (const key of keys.toReversed()) expect(await halo.get(key, text)).toBe("new");
+  }),
+);
