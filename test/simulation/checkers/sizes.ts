@@ -17,11 +17,16 @@ function isQueued({ kind }: Mutation): boolean {
   return kind !== "reclaim" && kind !== "forget_purges" && kind !== "forget_outcomes";
 }
 
+/** Whether the mutation is the empty part with which the collector marks an orphan (orphans.ts). */
+function isMarker(mutation: Mutation): boolean {
+  return mutation.kind === "stage" && mutation.value.byteLength === 0;
+}
+
 /** An entry of one mutation may exceed `limits`; several must keep them together. */
 export function checkEntrySize(entry: LogEntry, limits: QueueLimits, report: Report): void {
   if (entry.kind !== "batch") return;
   const { mutations } = decodeBatch(entry.data);
-  if (mutations.length <= 1 || !mutations.every(isQueued)) return;
+  if (mutations.length <= 1 || !mutations.every(isQueued) || mutations.every(isMarker)) return;
   const { batchBytesMax, batchMutationsMax } = limits;
   const bytes = entry.data.byteLength - FRAME_BYTES_MAX;
   if (mutations.length > batchMutationsMax)
