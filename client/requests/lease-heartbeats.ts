@@ -29,8 +29,9 @@ export class LeaseHeartbeats {
    * has a timer of its own, because Workers may cancel the request of the load that has sent the last heartbeat.
    */
   start(shard: string, leaseMs: number, send: Send): () => void {
-    // The shard has just granted a lease, so it works again.
-    if (this.#last.get(shard)?.hasFailed) this.#last.delete(shard);
+    // The shard has just granted a lease, so an earlier heartbeat's failure no longer counts, even if it is yet to come.
+    const last = this.#last.get(shard);
+    if (last !== undefined) this.#last.set(shard, { ...last, hasFailed: false });
     let timer: ReturnType<typeof setTimeout> | undefined;
     const schedule = (leftMs: number, delayMs: number) => {
       // No heartbeat is needed if the lease ends before the leader can hibernate.

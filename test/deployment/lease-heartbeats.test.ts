@@ -120,6 +120,15 @@ test.for<[string, () => Promise<Response>]>([
     }),
 );
 
+test("race: a heartbeat that fails after a later lease was granted does not end that lease's heartbeats", () =>
+  withCluster(ONE_SHARD, async (cluster) => {
+    const { halo, heartbeats } = watchedClient(cluster, () => new Promise(() => {}));
+    const load = (key: string, ms: number) => halo.getOrSet(key, () => cluster.time.pass(ms).then(() => 1), SLOW);
+    await halo.count();
+    await Promise.all([load("a", 8_000), cluster.time.pass(7_000).then(() => load("b", 6_000))]);
+    expect(heartbeats).toEqual(["a", "b"]);
+  }));
+
 test("heartbeats count as no reads", async () => {
   const countsAfter = (ms: number) =>
     withCluster(ONE_SHARD, async ({ halo, operator, time }) => {
