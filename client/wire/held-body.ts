@@ -15,8 +15,11 @@ import type { ByteStream, HaloResponse } from "./transport.ts";
  */
 const isWorkerd = () => "FixedLengthStream" in globalThis;
 
-/** Cancels the source of a stream that its caller has dropped. Otherwise the lock would keep its connection open. */
-let dropped: FinalizationRegistry<ReadableStreamDefaultReader> | undefined;
+/**
+ * Cancels the source of a stream that its caller has dropped. Otherwise the lock would keep its connection open. The
+ * reference is weak, because a handler's stream may lead back to its copy, which would then never be collected.
+ */
+let dropped: FinalizationRegistry<WeakRef<ReadableStreamDefaultReader>> | undefined;
 
 /** Returns the body for a copy of the response. */
 export function bodyOf({ body, bodyUsed }: Response): ByteStream | null {
@@ -67,8 +70,14 @@ export function heldBody(body: ByteStream, length?: number, errorOf = (cause: un
     cancel: (reason: unknown) => reader.cancel(reason),
   };
   if (!isWorkerd()) {
-    dropped ??= new FinalizationRegistry((unread) => void unread.cancel().catch(() => undefined));
-    dropped.register(source, reader);
+    dropped ??= new FinalizationRegistry(
+      (unread) =>
+        void unread
+          .deref()
+          ?.cancel()
+          .catch(() => undefined),
+    );
+    dropped.register(source, new WeakRef(reader));
   }
   return new ReadableStream(source);
 }

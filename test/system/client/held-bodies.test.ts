@@ -8,6 +8,7 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { gzipSync } from "node:zlib";
 import { Hono } from "hono";
+import { stream as streamed } from "hono/streaming";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { Admin } from "../../../cli/admin.ts";
 import { cache } from "../../../client/adapters/hono.ts";
@@ -79,18 +80,45 @@ describe("a body stays readable after its response is dropped", () => {
     expect(await textOf(body)).toBe(VALUE);
   });
 
-  test("the middleware, while its change invalidates the URL", async () => {
-    const [url, { binding }] = [await serveValue(), createTestHalo()];
-    const slow: HaloBinding = {
-      async request(request) {
-        const witness = await fetch(url).then((response) => new Response(response.body));
-        await collectUntil(() => witness.bodyUsed);
-        return await binding.request(request);
-      },
+  /** A client in each of whose requests Node collects the responses that were dropped before. */
+  function collectingClient(url: string): Halo {
+    const { binding } = createTestHalo();
+    const request: HaloBinding["request"] = async (sent) => {
+      const witness = await fetch(url).then((response) => new Response(response.body));
+      await collectUntil(() => witness.bodyUsed);
+      return await binding.request(sent);
     };
-    const app = new Hono().all("/", cache({ halo: new Halo({ binding: slow }) }), () => fetch(url));
+    return new Halo({ binding: { request } });
+  }
+
+  test("the middleware, while its change invalidates the URL", async () => {
+    const url = await serveValue();
+    const app = new Hono().all("/", cache({ halo: collectingClient(url) }), () => fetch(url));
     expect(await (await app.request("/", { method: "POST" })).text()).toBe(VALUE);
   });
+
+  test("cache.fetch with a fetch that copies the response, while its change invalidates the URL", async () => {
+    const url = await serveValue();
+    const init = { method: "POST", fetch: (request: Request) => copying(request.url, request) };
+    expect(await (await httpCache(collectingClient(url)).fetch(url, init)).text()).toBe(VALUE);
+  });
+});
+
+test("the context of a handler whose stream is never read can be collected", async () => {
+  const collected: string[] = [];
+  const contexts = new FinalizationRegistry<string>((path) => collected.push(path));
+  const app = new Hono().get("*", cache({ halo: createTestHalo() }), (c) => {
+    contexts.register(c, c.req.path);
+    c.header("Cache-Control", "no-store");
+    return streamed(c, async (body) => void (await body.write(VALUE)));
+  });
+  for (const path of ["/a", "/b"]) await app.request(path);
+  await expect
+    .poll(() => {
+      collect();
+      return collected;
+    })
+    .toContain("/a");
 });
 
 describe("a stream fails if it ends before", () => {
