@@ -3,6 +3,7 @@
 import { expect, test } from "vitest";
 import type { Halo } from "../../client/index.ts";
 import { VERSION } from "../../common/version.ts";
+import { TIMEOUT_LOG_MS } from "../../worker/cache-api/timeout-log.ts";
 import {
   ABSENT_PAUSE_MS,
   FAILED_PAUSE_MS,
@@ -170,6 +171,27 @@ test.for(["hangs", "fails"] as const)("while the Cache API %s, few invocations t
     expect(await isShared("k0")).toBe(true);
   }),
 );
+
+test("an isolate logs a slow Cache API once a minute for all its homes, and a failing one not as slow", () =>
+  withCacheApi(
+    async ({ api, invoke, deployment, time }) => {
+      let keys = 0;
+      /** Reads in both homes until each has skipped the Cache API, and returns all events so far. */
+      async function eventsAfter(fault: keyof typeof FAULTS, pauseMs: number) {
+        await time.pass(pauseMs);
+        api.fault = fault;
+        for (const home of ["weur", "eeur"] as const)
+          for (let at = 0; at <= FAILURES_MAX; at++) await invoke(1, (halo) => halo.at(home).get(`new${keys++}`));
+        return deployment.log.filter((line) => line.includes("cache_api_slow")).map((line) => JSON.parse(line));
+      }
+      const event = { event: "cache_api_slow", calls: "lookups", timeoutMs: LOOKUP_MS_MAX };
+      expect(await eventsAfter("fails", 0)).toEqual([]);
+      expect(await eventsAfter("hangs", FAILED_PAUSE_MS)).toEqual([event]);
+      expect(await eventsAfter("hangs", TIMEOUT_LOG_MS - FAILED_PAUSE_MS)).toEqual([event]);
+      expect(await eventsAfter("hangs", FAILED_PAUSE_MS)).toEqual([event, event]);
+    },
+    { HALO_HOME: "weur,eeur" },
+  ));
 
 test("invocations without subrequests still read, and do not turn off the Cache API for others", () =>
   withCacheApi(async ({ api, invoke, isShared }) => {

@@ -21,6 +21,7 @@ function isolate(callsMax: number = CALLS_MAX.paid) {
   const entries = new Map<string, Uint8Array>();
   const api = { lookupMs: 1, storeMs: 1, lookups: 0, stores: 0, open: 0, mostOpen: 0 };
   const running = { allowance: new Allowance(callsMax), background: [] as Promise<unknown>[] };
+  const timeouts: unknown[][] = [];
   const call = async (kind: "lookups" | "stores", ms: number) => {
     api[kind]++;
     api.mostOpen = Math.max(api.mostOpen, ++api.open);
@@ -37,6 +38,7 @@ function isolate(callsMax: number = CALLS_MAX.paid) {
     timers: clock,
     now: clock.now,
     background: (work: Promise<unknown>) => void running.background.push(work),
+    logTimeouts: (...logged: unknown[]) => void timeouts.push(logged),
   };
   const shared = new DataCentreCache(ports);
   /** Runs an invocation. Returns its result, when that came, and when its background work ended. */
@@ -51,7 +53,7 @@ function isolate(callsMax: number = CALLS_MAX.paid) {
   }
   const getAll = (names = NAMES) => Promise.all(names.map((name) => shared.get(name)));
   const putAll = (names = NAMES) => names.map((name) => shared.put(name, { name }, 1_000));
-  return { api, running, invoke, getAll, putAll, topology: new TopologyCache(ports) };
+  return { api, running, timeouts, invoke, getAll, putAll, topology: new TopologyCache(ports) };
 }
 
 test("every fourth store without a hit is read back, unless its invocation has stored before", async () => {
@@ -116,4 +118,16 @@ test("race: one delay makes all open lookups of an invocation late, which counts
   const lookups: number[] = [];
   for (let at = 0; at <= FAILURES_MAX; at++) await invoke(getAll).then(() => lookups.push(api.lookups));
   expect(lookups).toEqual([...Array(FAILURES_MAX).fill(OPEN_CALLS_MAX), 0]);
+});
+
+test("timeouts are logged only when they make the isolate skip the Cache API", async () => {
+  const { api, timeouts, invoke, getAll, putAll } = isolate();
+  for (const lookupMs of [HANGS_MS, HANGS_MS, LOOKUP_MS_MAX - 1, HANGS_MS, HANGS_MS]) {
+    api.lookupMs = lookupMs;
+    await invoke(getAll);
+  }
+  expect(timeouts).toEqual([]);
+  api.storeMs = HANGS_MS;
+  for (let at = 0; at < FAILURES_MAX; at++) await invoke(putAll);
+  expect(timeouts).toEqual([["stores", STORE_MS_MAX]]);
 });
