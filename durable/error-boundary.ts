@@ -13,10 +13,20 @@ interface Call<Instance> {
   readonly args: readonly unknown[];
 }
 
+interface CallContext extends ErrorContext {
+  /** Whether the caller gets the error itself, because the object has no data that it could quote. Default: false. */
+  readonly keepsMessage?: boolean;
+}
+
+function errorForCaller(error: unknown, context: CallContext): unknown {
+  const redacted = reported(error, context);
+  return context.keepsMessage ? error : redacted;
+}
+
 /** Returns a subclass that logs unexpected errors, and throws them on with their id in place of their message. */
 export function withErrorBoundary<Class extends ObjectClass>(
   Base: Class,
-  contextOf: (call: Call<InstanceType<Class>>) => ErrorContext,
+  contextOf: (call: Call<InstanceType<Class>>) => CallContext,
 ): Class {
   class Guarded extends Base {
     // biome-ignore lint/suspicious/noExplicitAny: see ObjectClass.
@@ -24,7 +34,7 @@ export function withErrorBoundary<Class extends ObjectClass>(
       try {
         super(...args);
       } catch (error) {
-        throw reported(error, contextOf({ object: undefined, method: "constructor", args }));
+        throw errorForCaller(error, contextOf({ object: undefined, method: "constructor", args }));
       }
     }
   }
@@ -35,7 +45,7 @@ export function withErrorBoundary<Class extends ObjectClass>(
       try {
         return await run.apply(this, args);
       } catch (error) {
-        throw reported(error, contextOf({ object: this, method, args }));
+        throw errorForCaller(error, contextOf({ object: this, method, args }));
       }
     }
     Object.defineProperty(Guarded.prototype, method, { ...descriptor, value });

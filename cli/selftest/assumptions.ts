@@ -45,6 +45,8 @@ const DOCUMENTED_INVOCATIONS = 32;
 /** What Workers KV allows a request. */
 const KV_OPERATIONS_MAX = 1_000;
 const THROUGH_PROXY = "Wrangler's proxy may have used a part of the limit";
+const CLOCK_NOT_HELD_BACK =
+  "This is expected on a local cluster, because only Cloudflare holds the clock back. Halo works with either clock.";
 
 const figure = (value: number) => value.toLocaleString("en-US");
 const textOf = ({ value, stoppedBy }: Bound) => `${stoppedBy === undefined ? "" : "at least "}${figure(value)}`;
@@ -87,7 +89,13 @@ export function limitFindings(
       "Further calls wait, so lost calls between replicas can stop a shard's writes until they end. " +
         'See docs/reference/edge-cases.md, "Slow recovery after lost calls".',
     ),
-    { name: "clock", verdict, assumed: "held back by a late timer", measured },
+    {
+      name: "clock",
+      verdict,
+      assumed: "held back by a late timer",
+      measured,
+      consequence: verdict === "differs" ? CLOCK_NOT_HELD_BACK : undefined,
+    },
   ];
 }
 

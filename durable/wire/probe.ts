@@ -11,6 +11,15 @@ export interface ProbeTarget {
   readonly replica: number;
 }
 
+/** Returns the name of a scratch object. It answers only probes, so it never has a user's data. */
+export function scratchName(cluster: string, id: string): string {
+  return `halo:${cluster}:probe:${id}`;
+}
+
+export function isScratchName(name: string | undefined): boolean {
+  return /^halo:[^:]+:probe:[^:]+$/.test(name ?? "");
+}
+
 /** What the object does before it replies. An empty request only asks for a reply. */
 export interface ProbeRequest {
   /** Waits until the object has looked up its data centre. Otherwise it does so in the background. */

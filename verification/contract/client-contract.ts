@@ -18,6 +18,9 @@ import {
 import type { Suite } from "./suite.ts";
 import { describeTransactions } from "./transaction-contract.ts";
 
+/** Longer than the default fill lease, which outlasts a failed load if its release is late. */
+const LOAD_WAIT_MS = 20_000;
+
 async function keysOf(halo: Halo, prefix = "", options: ScanOptions = {}): Promise<string[]> {
   const keys: string[] = [];
   for await (const { key } of halo.scan({ prefix, pageSize: 2, ...options })) keys.push(key);
@@ -160,13 +163,17 @@ function describeLifetimes({ test, expect, connect }: Suite): void {
     const { halo, pass } = connect();
     await halo.set("k", "old", text, { ttlMs: 1_000, staleIfErrorMs: 600_000 });
     await pass(1_000);
-    const waitUntil = () => undefined;
+    const errors: unknown[] = [];
+    // With the default wait of one second, a slow reply would make the second call return the stale value too.
+    const options = {
+      waitMs: LOAD_WAIT_MS,
+      waitUntil: () => undefined,
+      onRefreshError: (error: unknown) => void errors.push(error),
+    };
     const failing = () => Promise.reject(new Error("no database"));
-    expect(await halo.getOrSetEntry("k", failing, text, { waitUntil })).toMatchObject({
-      value: "old",
-      source: "stale",
-    });
-    expect(await halo.getOrSetEntry("k", () => "new", text, { waitUntil })).toMatchObject({
+    expect(await halo.getOrSetEntry("k", failing, text, options)).toMatchObject({ value: "old", source: "stale" });
+    expect(errors).toMatchObject([{ message: "no database" }]);
+    expect(await halo.getOrSetEntry("k", () => "new", text, options)).toMatchObject({
       value: "new",
       source: "loaded",
     });
@@ -296,8 +303,12 @@ function describeCoordination({ test, expect, connect }: Suite): void {
     await expect(lock.acquire()).rejects.toThrow(HaloLockHeldError);
     expect((await lock.inspect())?.token).toBe(first.token);
     expect([await first.release(), await lock.inspect()]).toEqual([true, undefined]);
-    const second = await lock.acquire({ ttlMs: 1_000 });
-    await pass(1_000);
+    const acquireFor = async (ttlMs: number) => ({ second: await lock.acquire({ ttlMs }), ttlMs });
+    // If the reply takes longer than the lease, the client rightly reports the lock as lost.
+    const { second, ttlMs } = await acquireFor(1_000).catch((error) =>
+      error instanceof HaloLockLostError ? acquireFor(10_000) : Promise.reject(error),
+    );
+    await pass(ttlMs);
     const third = await lock.acquire({ ttlMs: 600_000 });
     expect(second.token).toBeGreaterThan(first.token);
     expect(third.token).toBeGreaterThan(second.token);
