@@ -20,7 +20,7 @@ import { runTrial, type TrialHost, type TrialOptions } from "../../tools/trial/t
 import { type RunWrangler, runWrangler } from "../../tools/trial/wrangler.ts";
 import { LONG_TIMEOUTS } from "../support/real-time.ts";
 import { Command } from "./support/command.ts";
-import { ACCOUNT_ID, LoopbackApi, SUBDOMAIN } from "./support/loopback-api.ts";
+import { ACCOUNT_ID, LoopbackApi, STARTUP_MS, SUBDOMAIN } from "./support/loopback-api.ts";
 import { StandInWrangler, type Upload } from "./support/stand-in-wrangler.ts";
 
 let directory: string;
@@ -116,9 +116,11 @@ test("a trial behind a proxy deploys, measures, reports and cleans up", { timeou
   const before = changes();
   const [api, send] = [new LoopbackApi(), fetch];
   const endsOnce = new Set(["/trial/embedded", "/v1/kv/large"]);
+  const missesOnce = new Set(["/trial/cache/store", "/admin/v1/probe", "/v1/kv/private"]);
   const proxy = vi.spyOn(globalThis, "fetch").mockImplementation(async (url, init) => {
     const { pathname, search } = new URL(`${url}`);
     if (pathname.includes("%00")) return new Response("<title>400 Bad Request</title>", { status: 400 });
+    if (missesOnce.delete(pathname)) return new Response("<title>Script not found</title>", { status: 500 });
     if (endsOnce.delete(pathname)) return new Response("error code: 1102", { status: 503 });
     return await send(`${api.worker?.url}${pathname}${search}`, init);
   });
@@ -132,6 +134,7 @@ test("a trial behind a proxy deploys, measures, reports and cleans up", { timeou
     }
   }
   expect(variables).toMatchObject({ HALO_PLAN: "free" });
+  expect(api.scriptBytes, "a temporary account may refuse a script above 1 MiB").toBeLessThanOrEqual(2 ** 20);
   expect(api.deleted).toEqual([name]);
   expect(files).toEqual([`${name}.json`, `${name}.txt`]);
   expect(changes()).toBe(before);
@@ -140,9 +143,12 @@ test("a trial behind a proxy deploys, measures, reports and cleans up", { timeou
   expect(json + text).not.toContain(SUBDOMAIN);
   const { comparisons, profile, failedRequests }: TrialReport = JSON.parse(json);
   expect(failedRequests.filter(({ cause }) => cause.startsWith("http-"))).toEqual([
+    { cause: "http-500: Script not found", count: 3 },
     { cause: "http-503: error code: 1102", count: 2 },
     { cause: "http-400: 400 Bad Request", count: 1 },
   ]);
+  expect(JSON.parse(json).startupMs).toBe(STARTUP_MS);
+  expect(text).toContain(`Start-up time of the Worker: ${STARTUP_MS} ms`);
   expect(text).toMatch(/EMBEDDED.*\nwrite .*\d\nstrong read .*\d\nlocal hit .*\d\n\d+ of 2000 /);
   expect(parsePlatform(path.join(directory, "trial", `${name}.json`))).toMatchObject(profile);
   for (const { title } of comparisons) expect(text).toContain(title);

@@ -10,20 +10,21 @@ const SAMPLES = 20;
 /** A few requests may fail, as they may in the self-test, whose client retries them. */
 const FAILURES_MAX = 3;
 
-/** Adds to `samples`, so that they outlast a failure. Returns what has gone wrong. Rejects only if `signal` has aborted. */
+/** Adds to `samples`, so that they outlast a failure. Returns the first failure. Rejects only if `signal` has aborted. */
 export async function measureEmbedded(
   send: () => Promise<Sample>,
   samples: Sample[],
   signal: AbortSignal,
 ): Promise<string | undefined> {
-  for (let failures = 0; samples.length < SAMPLES; ) {
+  const failures: string[] = [];
+  while (samples.length < SAMPLES) {
     try {
       const sample = await send();
       samples.push(sample);
       if (sample.wrongReads > 0) return `${plural(sample.wrongReads, "read")} did not return the written value`;
     } catch (error) {
       signal.throwIfAborted();
-      if (++failures > FAILURES_MAX) return messageOf(error);
+      if (failures.push(messageOf(error)) > FAILURES_MAX) return failures[0];
     }
   }
   return undefined;

@@ -16,6 +16,8 @@ export interface TrialReport extends Report {
   readonly startedAt: string;
   readonly account: "temporary" | "own";
   readonly variables: Readonly<Record<string, string>>;
+  /** The Worker's start-up time, as Wrangler has printed it. Absent: it has printed none. */
+  readonly startupMs?: number | undefined;
   readonly comparisons: readonly Comparison[];
   readonly embedded: readonly Sample[];
   /** The requests that failed outside Halo's API, by cause. It includes those whose retry has succeeded. */
@@ -47,13 +49,14 @@ export function withoutSecrets(report: TrialReport, token: string): TrialReport 
 }
 
 export function printTrialReport(out: Output, report: TrialReport): void {
-  const { version, startedAt, account, variables, failedRequests, failures } = report;
+  const { version, startedAt, account, variables, startupMs, failedRequests, failures } = report;
   out.line(`Trial of Halo ${version} at ${startedAt}, in ${account === "own" ? "the user's" : "a temporary"} account`);
   out.line(
     Object.entries(variables)
       .map(([name, value]) => `${name}=${value}`)
       .join(" "),
   );
+  out.line(`Start-up time of the Worker: ${startupMs === undefined ? "unknown" : `${startupMs} ms`}`);
   // The comparisons below have the profile and the probes.
   if (report.checks.length > 0) printReport(out, { ...report, profile: {}, probes: [] });
   printEmbedded(out, report.embedded);

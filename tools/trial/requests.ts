@@ -15,6 +15,8 @@ export const ANSWER_MS_MAX = 300_000;
 const ANSWERS_IN_A_ROW = 8;
 const RETRY_MS = 1_000;
 const REQUEST_MS_MAX = 20_000;
+/** The pauses before the repetitions of a request that has not reached the Worker. They fit into one attempt of the client. */
+const MISSING_PAUSES_MS = [100, 300, 900, 2_700];
 
 async function errorIn(response: Response): Promise<HaloError> {
   const body = new Uint8Array(await response.arrayBuffer().catch(() => new ArrayBuffer(0)));
@@ -38,6 +40,37 @@ export function observedFetch(onFailure: (cause: string) => void): Fetch {
     if (response.ok || init.method === "HEAD") return response;
     const { slug, message } = await errorIn(response.clone());
     if (slug.startsWith("http-") || slug === "experiment-failed") onFailure(message);
+    return response;
+  };
+}
+
+/** Whether the message is that of Cloudflare's page for an address without a Worker. The request has had no effect then. */
+export function isWorkerMissing(message: string): boolean {
+  return /^http-404:|^http-500:.*Script not found/i.test(message);
+}
+
+async function hasMissedWorker(response: Response, method: string | undefined): Promise<boolean> {
+  if (response.status !== 404 && response.status !== 500) return false;
+  // The reply to a HEAD has no body, but Halo's own refusals are never text.
+  if (method === "HEAD") return response.headers.get("Content-Type")?.startsWith("text/") === true;
+  return isWorkerMissing((await errorIn(response.clone())).message);
+}
+
+/**
+ * Returns a `fetch` that repeats a request which has reached a machine that does not have the new Worker yet. The client
+ * would take such a page for an invalid request, or for a write with an unknown outcome.
+ */
+export function repeatingFetch(fetch: Fetch, pausesMs: readonly number[] = MISSING_PAUSES_MS): Fetch {
+  return async (url, init) => {
+    let response = await fetch(url, init);
+    // A stream can be sent only once.
+    for (const ms of init.body instanceof ReadableStream ? [] : pausesMs) {
+      if (!(await hasMissedWorker(response, init.method))) break;
+      await sleep(ms, undefined, { signal: init.signal ?? undefined });
+      // The connection may be that of the failed request, which would lead all repetitions to the same machine.
+      const headers = { ...Object.fromEntries(new Headers(init.headers)), connection: "close" };
+      response = await fetch(url, { ...init, headers });
+    }
     return response;
   };
 }

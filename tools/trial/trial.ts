@@ -23,7 +23,14 @@ import { trialConfig, trialVariables } from "./config.ts";
 import { measureEmbedded } from "./embedded.ts";
 import type { Sample } from "./embedded-probe.ts";
 import { NO_SELFTEST, printTrialReport, type TrialReport, textOf, withoutSecrets } from "./report.ts";
-import { ANSWER_MS_MAX, observedFetch, requestSample, sendExperiment, untilAnswering } from "./requests.ts";
+import {
+  ANSWER_MS_MAX,
+  observedFetch,
+  repeatingFetch,
+  requestSample,
+  sendExperiment,
+  untilAnswering,
+} from "./requests.ts";
 import { isLoggedIn, type RunWrangler, TermsDeclined, TrialWorker } from "./wrangler.ts";
 
 export interface TrialOptions {
@@ -150,9 +157,10 @@ class Trial {
 
   async #measure(url: string): Promise<void> {
     const [signal, out] = [this.#signal, this.#out];
-    const address = { url, token: this.#token, fetch: observedFetch((cause) => this.#countFailedRequest(cause)) };
+    const observed = { url, token: this.#token, fetch: observedFetch((cause) => this.#countFailedRequest(cause)) };
     out.note(`Waiting for the new address to answer, for at most ${ANSWER_MS_MAX / 60_000} minutes.`);
-    await untilAnswering(address, signal);
+    await untilAnswering(observed, signal);
+    const address = { ...observed, fetch: repeatingFetch(observed.fetch) };
     out.note("Measuring the Cache API.");
     const cacheApi = await measureCacheApi((experiment) => sendExperiment(address, experiment, signal), signal);
     this.#comparisons.push(...cacheApi);
@@ -174,6 +182,7 @@ class Trial {
       startedAt: this.#startedAt,
       account: this.#options.account ? "own" : "temporary",
       variables: this.#variables,
+      startupMs: this.#worker.startupMs,
       failures: this.#failures,
       failedRequests: Array.from(this.#failedRequests, ([cause, count]) => ({ cause, count })),
       comparisons: this.#comparisons,

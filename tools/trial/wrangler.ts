@@ -1,5 +1,5 @@
 // What the trial asks of Wrangler. For a deployment and a deletion, Wrangler has the terminal to itself. So the person
-// answers its questions, and the trial never sees the claim URL of a temporary account, which is a secret.
+// answers its questions, and the trial keeps nothing that has the claim URL of a temporary account, which is a secret.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -67,6 +67,8 @@ interface WorkerOptions {
 }
 
 export class TrialWorker {
+  /** The start-up time that Cloudflare has measured at the upload. Undefined: Wrangler has printed none. */
+  startupMs: number | undefined;
   readonly #options: WorkerOptions;
   /** The arguments that choose the account. `--env=` overrides CLOUDFLARE_ENV, which would change the Worker's name. */
   readonly #target: readonly string[];
@@ -91,14 +93,22 @@ export class TrialWorker {
   /** Returns the Worker's URL. `directory` is an empty folder for Wrangler's files, which this method removes. */
   async deploy(config: object, token: string, directory: string, signal: AbortSignal): Promise<string> {
     const file = (name: string) => path.join(directory, name);
+    const read = (name: string) => readFile(file(name), "utf8").catch(() => "");
     try {
       await writeFile(file("wrangler.json"), JSON.stringify(config));
       await writeFile(file("secrets.json"), JSON.stringify({ HALO_TOKEN: token }), { mode: 0o600 });
       const args = ["deploy", "--config", file("wrangler.json"), "--secrets-file", file("secrets.json")];
-      const environment = { ...this.#environment, WRANGLER_OUTPUT_FILE_PATH: file("output.ndjson") };
+      const environment = {
+        ...this.#environment,
+        WRANGLER_OUTPUT_FILE_PATH: file("output.ndjson"),
+        // The output file lacks the start-up time. The log repeats all that Wrangler prints, including the claim URL.
+        WRANGLER_LOG_PATH: file("wrangler.log"),
+        WRANGLER_WRITE_LOGS: "true",
+      };
       await this.#options.run({ args: [...args, ...this.#target], environment, signal });
+      this.startupMs = startupMsIn(await read("wrangler.log"));
       signal.throwIfAborted();
-      return urlIn(await readFile(file("output.ndjson"), "utf8").catch(() => ""));
+      return urlIn(await read("output.ndjson"));
     } finally {
       await rm(directory, { recursive: true, force: true });
     }
@@ -110,6 +120,11 @@ export class TrialWorker {
     const { status } = await this.#options.run({ args, environment: this.#environment, signal });
     return status === 0 && !signal.aborted;
   }
+}
+
+function startupMsIn(log: string): number | undefined {
+  const found = /Worker Startup Time: ([\d.]+) ms/.exec(log);
+  return found === null ? undefined : Number(found[1]);
 }
 
 interface OutputEntry {

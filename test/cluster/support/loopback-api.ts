@@ -9,6 +9,7 @@ import { LONG_TIMEOUTS } from "../../support/real-time.ts";
 
 export const ACCOUNT_ID = "a".repeat(32);
 export const SUBDOMAIN = "my-name";
+export const STARTUP_MS = 37;
 
 interface Metadata {
   readonly main_module: string;
@@ -20,6 +21,8 @@ interface Metadata {
 export class LoopbackApi {
   /** The Worker that was uploaded. `variables` includes its secrets. */
   worker: { readonly name: string; readonly url: string; readonly variables: Record<string, string> } | undefined;
+  /** The size of all uploaded modules together. */
+  scriptBytes = 0;
   readonly deleted: string[] = [];
   /** The error code with which an upload is refused. Undefined: it is accepted. */
   refusal: number | undefined;
@@ -72,6 +75,7 @@ export class LoopbackApi {
       const type = file.endsWith(".js") ? "esm" : "text";
       modules[file.replace("./", "")] = { type, contents: await new Response(part).text() };
     }
+    this.scriptBytes = Object.values(modules).reduce((sum, { contents }) => sum + Buffer.byteLength(contents), 0);
     const variables = Object.fromEntries(metadata.bindings.map((binding) => [binding.name, binding.text]));
     const classes = metadata.migrations.steps.flatMap((step) => step.new_sqlite_classes);
     const env = Object.entries({ ...variables, ...LONG_TIMEOUTS });
@@ -87,6 +91,6 @@ export class LoopbackApi {
     const workers = [{ config, dev: { unsafeDirectSockets: [{ host: "127.0.0.1", port: 0 }] } }];
     this.#runtime = new Miniflare({ host: "127.0.0.1", cf: false, handleStructuredLogs: () => undefined, workers });
     this.worker = { name, url: (await this.#runtime.unsafeGetDirectURL(name)).origin, variables };
-    return { id: name, tag: "tag", etag: "etag", deployment_id: "0".repeat(32), startup_time_ms: 1 };
+    return { id: name, tag: "tag", etag: "etag", deployment_id: "0".repeat(32), startup_time_ms: STARTUP_MS };
   }
 }

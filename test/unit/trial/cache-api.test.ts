@@ -21,6 +21,8 @@ const USUAL = {
   oneWayMs: 10,
   span: "own" as "own" | "shared" | "none",
   hasOneDataCentre: true,
+  /** Returns the message with which a request fails before the experiment runs. Requests count from 0. */
+  failureOf: (_request: number, _experiment: Experiment): string | undefined => undefined,
 };
 
 afterEach(() => vi.restoreAllMocks());
@@ -34,7 +36,9 @@ async function measure(changes: Partial<typeof USUAL>): Promise<Record<string, s
   const shared = new Allowance(CALLS_MAX.free);
 
   const send = async (experiment: Experiment) => {
+    const failure = platform.failureOf(requests, experiment);
     const at = requests++ % platform.isolates;
+    if (failure !== undefined) throw new Error(failure);
     const own = new Allowance(CALLS_MAX.free);
     const keyOf = (name: string) => (platform.isShared ? name : `${at} ${name}`);
     let calls = 0;
@@ -113,4 +117,29 @@ test.each<[Partial<typeof USUAL>, Record<string, unknown>]>([
   [{ subrequestsMax: 0 }, { "Cache API": UNKNOWN }],
 ])("a platform with %o gives %o", async (changes, expected) => {
   expect(await measure(changes)).toMatchObject(expected);
+});
+
+const NO_SCRIPT = "http-500: Script not found";
+
+test("a page instead of the Worker's reply costs no row, whichever request gets it", async () => {
+  for (let failing = 0; failing < 15; failing++) {
+    const rows = await measure({ failureOf: (request) => (request === failing ? NO_SCRIPT : undefined) });
+    expect(rows, `request ${failing}`).toMatchObject({ "hit, p50": "holds: 3 ms", "calls in a request": "holds: 50" });
+  }
+});
+
+test.each([
+  { message: NO_SCRIPT, requests: 4 },
+  { message: "http-503: error code: 1102", requests: 1 },
+])("a store that keeps failing with $message is sent $requests times", async ({ message, requests }) => {
+  const failureOf = vi.fn(() => message);
+  expect(await measure({ failureOf })).toEqual({ "Cache API": UNKNOWN });
+  expect(failureOf).toHaveBeenCalledTimes(requests);
+});
+
+test("if the limit of calls cannot be measured, the other rows stay", async () => {
+  const rows = await measure({
+    failureOf: (_, experiment) => (experiment === "limit" ? "error code: 1102" : undefined),
+  });
+  expect(rows).toMatchObject({ "hit, p50": "holds: 3 ms", "calls in a request": UNKNOWN });
 });

@@ -44,9 +44,10 @@ test("a wrong value is a failure", async () => {
   );
 });
 
-test("requests that keep failing end the measurement with their cause, and the earlier samples stay", async () => {
+test("requests that keep failing end the measurement with their first cause, and the earlier samples stay", async () => {
   const samples: Sample[] = [];
-  const send = () => (samples.length < 2 ? sample() : Promise.reject(new Error("error code: 1102")));
+  const errors = ["error code: 1102"];
+  const send = () => (samples.length < 2 ? sample() : Promise.reject(new Error(errors.pop() ?? "timeout")));
   expect(await measureEmbedded(send, samples, signal)).toBe("error code: 1102");
   expect(samples).toHaveLength(2);
 });
