@@ -75,12 +75,32 @@ export type SettingResult =
 /** Reads a single variable. */
 export function readSetting(name: SettingName, variable: unknown): SettingResult {
   const { kind, default: fallback, isSecret }: Setting = SETTINGS[name];
+  if (isSecret === true && isSecretsStoreBinding(variable)) return { ok: false, problem: secretsStoreProblem(name) };
   const text = textOf(variable);
   const read = kind.read(text === "" ? fallback : text);
   if (read.ok) return read;
   if (read.problem !== undefined) return { ok: false, problem: `${name}: ${read.problem}` };
   const subject = isSecret === true ? `${name} is invalid` : `${name} is ${quoted(text)}`;
   return { ok: false, problem: `${subject}: expected ${kind.expected}` };
+}
+
+export function isSecretSetting(name: string): boolean {
+  return SETTING_NAMES.some((known) => known === name && (SETTINGS[known] as Setting).isSecret === true);
+}
+
+/**
+ * Such a binding is an RPC stub, whose value only its asynchronous `get` returns. It has no own properties, so its text
+ * would be "{}". A table from the configuration has no methods.
+ */
+export function isSecretsStoreBinding(variable: unknown): boolean {
+  return typeof (variable as { readonly get?: unknown } | null | undefined)?.get === "function";
+}
+
+export function secretsStoreProblem(name: string): string {
+  return (
+    `${name} is a binding of the Secrets Store, which Halo cannot read: expected a secret of the Worker; ` +
+    `remove the binding, and run \`npx wrangler secret put ${name}\``
+  );
 }
 
 /** The variable as text, without spaces and line ends around it. `echo` adds a line end to a secret. */

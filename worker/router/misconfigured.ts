@@ -2,7 +2,7 @@
 // with the root token, or one through a binding, learns which one is invalid. The log names it as well.
 
 import { problem } from "../../common/http/problem.ts";
-import { readSetting, textOf, type Variables } from "../../settings/read.ts";
+import { isSecretsStoreBinding, readSetting, textOf, type Variables } from "../../settings/read.ts";
 import { createAuthenticator } from "../auth/authenticator.ts";
 import { isFromBinding } from "../auth/binding-callers.ts";
 import { problemReply } from "./replies.ts";
@@ -18,12 +18,15 @@ export function createClosedEdge(
 ): (request: Request) => Promise<Response> {
   const token = textOf(variables.HALO_TOKEN);
   const authenticate = createAuthenticator(token === "" ? [] : [token]);
-  const own = readSetting("HALO_TOKEN", token);
+  const own = readSetting("HALO_TOKEN", variables.HALO_TOKEN);
   // If HALO_TOKEN itself is invalid, it may be short enough to guess. Its holder then learns only what is wrong with
   // the token.
   const said = own.ok ? problems.join("; ") : own.problem;
+  // No caller could present a token that Halo cannot read. So all learn of that problem, which quotes no value.
+  const isUnreadable = isSecretsStoreBinding(variables.HALO_TOKEN);
   return async (request) => {
-    const isRoot = isFromBinding(request) || (await authenticate(request.headers.get("Authorization"))).ok;
-    return problemReply(problem("misconfigured", isRoot ? said : HIDDEN_PROBLEM));
+    const isTold =
+      isUnreadable || isFromBinding(request) || (await authenticate(request.headers.get("Authorization"))).ok;
+    return problemReply(problem("misconfigured", isTold ? said : HIDDEN_PROBLEM));
   };
 }
