@@ -59,7 +59,7 @@ export async function readEntry(
     obstacle: isHalo ? undefined : obstacleIn(main, text === undefined ? undefined : code, isUnbundled),
     ownClass: isHalo ? undefined : classes.find((name) => new RegExp(String.raw`class\s+${name}\b`).test(code)),
     scheduled: isHalo ? "halo" : scheduledIn(code),
-    basePath: isHalo ? "" : /\bcreateHandler\(\s*\{[^}]*\bbasePath:\s*["'`]([^"'`]*)/.exec(code)?.[1],
+    basePath: isHalo ? "" : basePathIn(code),
   };
 }
 
@@ -81,6 +81,13 @@ function obstacleIn(main: string, code: string | undefined, isUnbundled: boolean
   if (/\baddEventListener\s*\(/.test(code) && !/\bexport\s+default\b|\bexport\s*\{[^}]*\bdefault\b/.test(code))
     return `the entry file ${main} uses the Service Worker format instead of ES modules`;
   return isUnbundled ? `with no_bundle, the entry file ${main} cannot import a package` : undefined;
+}
+
+function basePathIn(code: string): string | undefined {
+  const stated = /\bcreateHandler\(\s*\{[^}]*\bbasePath:\s*["'`]([^"'`]*)/.exec(code)?.[1];
+  const isAtRoot =
+    /\bexport\s+default\s+createHandler\(\s*(?:\{[^}.]*\}\s*)?\)/.test(code) && !/\bbasePath\b/.test(code);
+  return isAtRoot ? "" : stated;
 }
 
 function scheduledIn(code: string): Entry["scheduled"] {

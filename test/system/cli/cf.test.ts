@@ -218,3 +218,10 @@ test("recover prints the variables, and leaves the deployment to cf", async () =
   });
   expect(line).toHaveBeenLastCalledWith(expect.stringContaining('bindings.text("2:enam")'));
 });
+
+test("init and doctor name cf's field for assets that would answer before Halo", async () => {
+  const assets = { not_found_handling: "single-page-application", run_worker_first: ["/api/*"] };
+  await migrated(() => ({ ...INSIDE, assets }), { "src/index.ts": 'createHandler({ basePath: "/cache" });' });
+  for (const args of [["init"], ["doctor", "--offline"]])
+    expect((await halo(args)).stdout).toContain(`set assets: { runWorkerFirst: ["/api/*","/cache/*"] }, in ${CF}`);
+});

@@ -135,3 +135,33 @@ describe("other secrets stay", () => {
     expect([project.has(".dev.vars"), project.has(".dev.vars.staging")]).toEqual([name === ".dev.vars", false]);
   });
 });
+
+describe("a binding of the Secrets Store", () => {
+  const bound = (binding: string) => ({ secrets_store_secrets: [{ binding, store_id: "a", secret_name: "b" }] });
+  const doctor = async ({ file }: Project, ...args: readonly string[]) =>
+    (await halo(["doctor", "--offline", "--config", file, ...args])).stdout;
+
+  test.each(["HALO_TOKEN", "HALO_SIGNING_KEY"])("named %s stops init, and fails doctor", async (name) => {
+    const project = await createProject({ env: { live: bound(name) } });
+    const problem = `${name} is a binding of the Secrets Store`;
+    expect(await refusalOf(project, "--http", "--env", "live")).toContain(problem);
+    expect(await doctor(project, "--env", "live")).toMatch(new RegExp(`✗ configuration +${problem}`));
+  });
+
+  test("is accepted under another name, and in another environment", async () => {
+    const project = await createProject({ ...bound("HALO_TOKEN"), env: { live: bound("STRIPE_KEY") } });
+    expect((await project.init("--http", "--env", "live")).status).toBe(EXIT.ok);
+    expect(await doctor(project, "--env", "live")).toContain("✓ configuration");
+  });
+
+  test("is accepted in the application, but not in Halo's Worker beside it", async () => {
+    const project = await createProject(bound("HALO_TOKEN"));
+    expect((await project.init("--beside")).status).toBe(EXIT.ok);
+    const text = await project.read("halo/wrangler.jsonc");
+    await project.write(
+      "halo/wrangler.jsonc",
+      text.replace("{", `${JSON.stringify(bound("HALO_TOKEN")).slice(0, -1)},`),
+    );
+    expect(await refusalOf(project, "--beside", "--http")).toContain("Secrets Store");
+  });
+});
