@@ -22,7 +22,7 @@ const EXAMPLE = /```sh\n([^`]*)```\n(?:\n```http\n([^`]*)```\n)?/g;
 async function serve(edge: TestEdge): Promise<string> {
   const server = createServer(async (request, response) => {
     const { method = "", url, headers } = request;
-    const body = method === "GET" ? undefined : new Uint8Array(await buffer(request));
+    const body = ["GET", "HEAD"].includes(method) ? undefined : new Uint8Array(await buffer(request));
     const reply = await edge.fetch(`http://halo${url}`, { method, headers: headers as Record<string, string>, body });
     response.writeHead(reply.status, Object.fromEntries(reply.headers)).end(await reply.text());
   });
