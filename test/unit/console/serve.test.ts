@@ -81,6 +81,7 @@ describe("the console's files", () => {
     expect((await get("/console/app.js?v=another")).headers.get("Cache-Control")).toBe("no-cache");
     expect((await get("/console")).headers.get("Cache-Control")).toBe("no-cache");
     expect((await get("/console", { "If-None-Match": `"${version}"` })).status).toBe(304);
+    expect((await get("/console", { "If-None-Match": `W/"${version}"` })).status).toBe(304);
     expect((await get("/console", { "If-None-Match": '"another"' })).status).toBe(200);
   });
 

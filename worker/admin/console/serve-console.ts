@@ -44,7 +44,9 @@ export function createConsole(text: string): Hono<EdgeEnv> {
   const file = (contentType: string, body: string) => (c: EdgeContext) => {
     const cacheControl = c.req.query("v") === version ? FOR_EVER : "no-cache";
     const headers = { ...HEADERS, "Content-Type": contentType, "Cache-Control": cacheControl, ETag: etag };
-    return c.req.header("If-None-Match") === etag ? c.body(null, 304, headers) : c.body(body, 200, headers);
+    // Cloudflare weakens the tag when it compresses the file.
+    const isCurrent = c.req.header("If-None-Match")?.replace(/^W\//, "") === etag;
+    return isCurrent ? c.body(null, 304, headers) : c.body(body, 200, headers);
   };
   return (
     new Hono<EdgeEnv>()
