@@ -54,7 +54,7 @@ const rule = z.lazy(() =>
     ttlMs: duration,
     staleWhileRevalidateMs: duration,
     staleIfErrorMs: duration,
-    tags: z.optional(z.array(z.string()).check(z.refine(areTagsValid, "expected tags as in Cache-Tag"))),
+    tags: z.optional(z.array(z.string()).check(z.refine(areTagsValid, "expected tags as in Halo-Tags"))),
     keyHeaders: names,
     ignoreHeaders: names,
     trustHeaders: names,

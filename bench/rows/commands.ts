@@ -98,7 +98,7 @@ export const COMMANDS: readonly Command[] = [
     (send) => send("PUT", kv("hot"), "any", { body: VALUE }),
   ),
   command("PUT with tags, metadata and a lifetime", "putValue", (send, key) =>
-    send("PUT", kv(key), 201, { body: VALUE, headers: { "Cache-Tag": "a, b", "Halo-Metadata": "m", ...AN_HOUR } }),
+    send("PUT", kv(key), 201, { body: VALUE, headers: { "Halo-Tags": "a, b", "Halo-Metadata": "m", ...AN_HOUR } }),
   ),
   command("PUT with an Idempotency-Key", "putValue", (send, key) =>
     send("PUT", kv(key), 201, { body: VALUE, headers: { "Idempotency-Key": key.replaceAll(/\W/g, "-") } }),

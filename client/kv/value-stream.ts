@@ -26,12 +26,12 @@ export async function readStreamEntry(
   budget = isolateBudget,
 ): Promise<StreamEntry | undefined> {
   for (let attempt = 1; ; attempt++) {
-    const entry = await store.getStreamEntry(key, options);
+    const entry = await store.readStream(key, options);
     if (entry === undefined) return undefined;
     try {
       const { value, size, version } = entry;
-      // The size is unknown if a proxy has compressed the reply.
-      if (size === undefined || size <= INLINE_BYTES_MAX)
+      // The size is unknown if a proxy has compressed the reply. Without a version, ranges could mix two values.
+      if (size === undefined || Number.isNaN(version) || size <= INLINE_BYTES_MAX)
         return { ...entry, value: new Response(await readBytes(value)).body as StreamEntry["value"] };
       const source = new ValueSource(size, budget, (start) => readRange(store, key, version, start, options));
       await source.readAhead(value);

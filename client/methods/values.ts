@@ -13,7 +13,7 @@ import { localEntry } from "../requests/local-hits.ts";
 import { type Counted, countedOf, type IncrementOptions, type Stored, storedOf } from "../requests/operation.ts";
 import { nowMs } from "../requests/retry.ts";
 import { bytes, type Codec, encodeWith } from "../wire/codec.ts";
-import { decoded, type Entry, entryOf, infoOf } from "../wire/entry.ts";
+import { decoded, type Entry, type EntryInfo, entryOf, infoOf } from "../wire/entry.ts";
 import { invalid, shown } from "../wire/errors.ts";
 import { type SetOptions, withDefaultTtl, writeHeaders } from "../wire/headers.ts";
 import { lengthIn, rangeIn } from "../wire/held-body.ts";
@@ -73,6 +73,12 @@ export async function readEntry<T>(
   const hit = core.options.local?.get(core, key, options);
   if (hit !== undefined) return decoded(localEntry(key, codec, hit));
   return decoded(entryOf(key, codec, await core.send(readCall("GET", key, options), options)));
+}
+
+export async function readInfo(core: Core, key: string, options: GetOptions = {}): Promise<EntryInfo | undefined> {
+  const reply = await core.send(readCall("HEAD", key, known(options, GET)), options);
+  const info = infoOf(reply);
+  return reply.status === 404 ? undefined : info;
 }
 
 export async function readStream(core: Core, key: string, options: GetStreamOptions): Promise<StreamEntry | undefined> {

@@ -92,7 +92,10 @@ export interface Filled<T> {
   readonly source: "cache" | "stale" | "loaded" | "unstored";
   /** Where a local hit was served. Absent: the value comes from a replica or from the loader. */
   readonly tier?: "isolate" | "data-centre" | undefined;
-  /** Version of the entry that was read or stored. Undefined: the value was not stored, or not yet. */
+  /**
+   * Version of the entry that was read or stored. Undefined: the value was not stored, or not yet, or a proxy has
+   * removed the reply's `ETag`.
+   */
   readonly version: number | undefined;
   /**
    * Why the loaded value was not stored, or why Halo did not confirm that in time. Undefined if the loader skipped it,

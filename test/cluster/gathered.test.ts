@@ -72,7 +72,7 @@ describe("many requests at the same moment", () => {
     );
     expect(puts.map(({ status }) => status)).toEqual(KEYS.slice(0, 20).map((_, at) => (at % 2 === 0 ? 412 : 204)));
     const gets = await Promise.all(KEYS.slice(0, 20).map((key) => call("GET", key)));
-    expect(gets.map(({ headers }) => headers.get("Cache-Tag"))).toEqual(
+    expect(gets.map(({ headers }) => headers.get("Halo-Tags"))).toEqual(
       KEYS.slice(0, 20).map((_, at) => (at % 2 === 0 ? null : "a")),
     );
     const etags = gets.map(({ headers }) => headers.get("ETag") ?? "");

@@ -16,7 +16,7 @@ test("a stale value is served in its window, afterwards only to callers that acc
   };
   await call("PUT", "/v1/kv/k", { body: "v", headers: { "Cache-Control": lifetime } });
   expect(await seen()).toEqual(["v", null]);
-  expect((await call("HEAD", "/v1/kv/k")).headers.get("Cache-Control")).toBe(lifetime);
+  expect((await call("HEAD", "/v1/kv/k")).headers.get("Cache-Control")).toBe(`${lifetime}, no-transform`);
   await time.pass(10_000);
   expect(await seen()).toEqual(["v", "revalidate"]);
   await time.pass(10_000);
@@ -30,9 +30,9 @@ test("touch gives another lifetime, or none, and keeps value and version", async
   const written = await call("PUT", "/v1/kv/k", { body: "v", headers });
   const touched = await call("POST", "/v1/touch/k", { headers: { "Cache-Control": "max-age=600" } });
   expect([touched.status, touched.headers.get("ETag")]).toEqual([204, written.headers.get("ETag")]);
-  expect((await call("HEAD", "/v1/kv/k")).headers.get("Cache-Control")).toBe("max-age=600");
+  expect((await call("HEAD", "/v1/kv/k")).headers.get("Cache-Control")).toBe("max-age=600, no-transform");
   expect((await call("POST", "/v1/touch/k")).status).toBe(204);
-  expect((await call("HEAD", "/v1/kv/k")).headers.get("Cache-Control")).toBe("no-cache");
+  expect((await call("HEAD", "/v1/kv/k")).headers.get("Cache-Control")).toBe("no-cache, no-transform");
   const missing = await call("POST", "/v1/touch/nothing");
   expect(await jsonOf(missing, 404)).toMatchObject({ type: "/problems/not-found" });
   const other = await call("POST", "/v1/touch/k", { headers: { "If-Match": '"999"' } });

@@ -111,7 +111,7 @@ describe("an import", () => {
     const cart = await call("GET", "/v1/kv/cart", { headers: SHOP });
     expect(await cart.text()).toBe("socks");
     const { headers } = cart;
-    expect([headers.get("Halo-Metadata"), headers.get("Halo-Source-Version"), headers.get("Cache-Tag")]).toEqual([
+    expect([headers.get("Halo-Metadata"), headers.get("Halo-Source-Version"), headers.get("Halo-Tags")]).toEqual([
       "of mine",
       "12",
       "a, b",

@@ -63,6 +63,13 @@ export const CLIENT_EXPLANATIONS: Readonly<Record<string, ClientExplanation>> = 
     change: NOT_FOR_WRITES,
     action: "Check the URL. If Halo is mounted on a path, the URL must contain that path.",
   },
+  "missing-version": {
+    errorClass: "HaloServerError",
+    meaning:
+      "A proxy between the client and Halo has removed or replaced the `ETag`, so the [version is unknown](edge-cases.md#a-proxy-that-removes-the-etag).",
+    change: "No.",
+    action: "Make the proxy respect `no-transform`, or turn off its compression for Halo's paths.",
+  },
   "unknown-option": {
     errorClass: "HaloInvalidRequestError",
     meaning: "The call has an option that this method does not take, such as `ttl` in place of `ttlMs`.",

@@ -3,7 +3,7 @@
 import * as z from "zod/mini";
 import { defined } from "../../client/wire/given.ts";
 import { entityTag } from "../../common/http/entity-tag.ts";
-import { jsonReply, orThrow, problemReply } from "../router/replies.ts";
+import { jsonReply, orThrow, problemReply, untransformed } from "../router/replies.ts";
 import { route } from "../router/route.ts";
 import { CONDITIONS, LIFETIME, SERVED_BY_HEADERS, WRITE } from "../router/route-headers.ts";
 import { WRITE_PROBLEMS } from "../router/route-problems.ts";
@@ -54,10 +54,8 @@ export const counterRoutes = [
       if (refused !== undefined) return problemReply(refused);
       return change(c, mutation, ({ outcome, clockMs }, headers) => {
         const { value, version, created, expiresMs } = outcome;
-        return jsonReply(
-          { value, version, created, expiresAt: expiresMs },
-          { ...headers, ETag: entityTag(version), "Halo-Clock": String(clockMs) },
-        );
+        const own = { ETag: entityTag(version), "Halo-Clock": String(clockMs) };
+        return untransformed(jsonReply({ value, version, created, expiresAt: expiresMs }, { ...headers, ...own }));
       });
     },
   }),

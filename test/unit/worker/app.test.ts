@@ -68,7 +68,7 @@ describe("GET", () => {
       age: "2",
       "server-timing": "e;dur=0",
       "content-length": "5",
-      "cache-control": "max-age=60",
+      "cache-control": "max-age=60, no-transform",
       "content-type": "text/plain",
       etag: '"5"',
       "halo-consistency": "strong",
@@ -127,7 +127,7 @@ describe("GET", () => {
     const response = await call("GET", "/v1/kv/a", { "If-None-Match": 'W/"5", "9"' });
     expect([response.status, await response.text()]).toEqual([304, ""]);
     expect(response.headers.get("ETag")).toBe('"5"');
-    expect(response.headers.get("Cache-Control")).toBe("no-cache");
+    expect(response.headers.get("Cache-Control")).toBe("no-cache, no-transform");
     expect(port.calls[0]?.request).toMatchObject({ omitValueOfVersions: [5, 9] });
   });
 

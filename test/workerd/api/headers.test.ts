@@ -31,7 +31,7 @@ describe("a cache tag", () => {
     };
     for (const tag of ["shop", "SHOP"]) {
       await write();
-      expect((await head("header")).get("Cache-Tag")).toBe("shop, b");
+      expect((await head("header")).get("Halo-Tags")).toBe("shop, b");
       await jsonOf(await call("POST", "/v1/purge", { json: { tags: ["", tag] } }));
       expect([await read("header"), await read("batched"), await read("transacted")]).toEqual([404, 404, 404]);
     }

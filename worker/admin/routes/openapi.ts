@@ -54,6 +54,7 @@ const HEADER_PROBLEMS: Readonly<Partial<Record<HeaderName, readonly ProblemSlug[
   "If-Match": ["malformed-condition", "precondition-failed"],
   "Idempotency-Key": ["malformed-idempotency-key"],
   "Cache-Control": ["malformed-ttl"],
+  "Halo-Tags": ["malformed-tags"],
   "Cache-Tag": ["malformed-tags"],
   "Halo-Metadata": ["malformed-metadata"],
   "Halo-Fill": ["malformed-fill"],

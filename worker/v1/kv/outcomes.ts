@@ -79,11 +79,21 @@ export function problemOfFailure(outcome: Failure): OutcomeProblem {
 export function preconditionFailed(version: number | undefined, sourceVersion?: number | undefined): OutcomeProblem {
   const headers = versionHeaders(version);
   if (sourceVersion !== undefined) headers["Halo-Source-Version"] = String(sourceVersion);
+  // The client reads the version from this text if a proxy has removed the ETag.
   const detail =
     version === undefined
       ? "the key does not exist; nothing was changed"
       : `the current version is ${entityTag(version)}; nothing was changed`;
   return found("precondition-failed", detail, headers);
+}
+
+/** Explains the 412 of a request whose If-Match has a weak tag. Returns any other problem unchanged. */
+export function withWeakTagHint(failed: Problem, request: Request): Problem {
+  if (failed.slug !== "precondition-failed" || !/(?:^|[\s,])W\/"/.test(request.headers.get("If-Match") ?? ""))
+    return failed;
+  const hint =
+    "If-Match has a weak tag, which never matches. A proxy has probably weakened the ETag: send it without W/";
+  return problem(failed.slug, `${failed.detail}. ${hint}`);
 }
 
 function found(slug: Problem["slug"], detail: string, headers: ReplyHeaders = {}): OutcomeProblem {

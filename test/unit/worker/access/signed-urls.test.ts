@@ -130,7 +130,7 @@ describe("a signed URL", () => {
     expect(headers.get("Content-Security-Policy")).toBe("sandbox; default-src 'none'");
     expect(headers.get("X-Content-Type-Options")).toBe("nosniff");
     expect(headers.get("Referrer-Policy")).toBe("no-referrer");
-    expect(headers.get("Cache-Control")).toMatch(/private|no-store/);
+    expect(headers.get("Cache-Control")).toMatch(/^private, .*no-transform/);
   });
 
   test("of the previous signing key is valid until that key is removed", async () => {
