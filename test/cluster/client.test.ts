@@ -2,19 +2,13 @@
 
 import { setTimeout } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import {
-  type Halo,
-  HaloDecodeError,
-  HaloUnauthorizedError,
-  json,
-  type LoadContext,
-  op,
-  text,
-} from "../../client/index.ts";
+import { Halo, HaloDecodeError, HaloUnauthorizedError, json, type LoadContext, op, text } from "../../client/index.ts";
 import { newToken } from "../../tools/local/token.ts";
 import { contractSuite } from "../support/client-contract.ts";
+import { onZone } from "../support/cloudflare-network.ts";
+import { LONG_CLIENT_TIMEOUTS } from "../support/real-time.ts";
 import type { TemporaryCluster } from "../support/temporary-cluster.ts";
-import { apiOf, clientOf, startCluster } from "./support/cluster.ts";
+import { apiOf, clientOf, retryingFetch, startCluster } from "./support/cluster.ts";
 
 let cluster: TemporaryCluster;
 let halo: Halo;
@@ -107,4 +101,7 @@ test("a value in parts is answered with its length, over a real connection", asy
   }
 });
 
-contractSuite(() => ({ halo, pass: (ms) => setTimeout(ms) }));
+contractSuite(() => ({
+  halo: new Halo({ ...LONG_CLIENT_TIMEOUTS, url: cluster.url, token: cluster.token, fetch: onZone(retryingFetch) }),
+  pass: (ms) => setTimeout(ms),
+}));

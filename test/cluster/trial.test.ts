@@ -18,6 +18,7 @@ import type { TrialReport } from "../../tools/trial/report.ts";
 import { untilAnswering } from "../../tools/trial/requests.ts";
 import { runTrial, type TrialHost, type TrialOptions } from "../../tools/trial/trial.ts";
 import { type RunWrangler, runWrangler } from "../../tools/trial/wrangler.ts";
+import { onZone } from "../support/cloudflare-network.ts";
 import { LONG_TIMEOUTS } from "../support/real-time.ts";
 import { Command } from "./support/command.ts";
 import { ACCOUNT_ID, LoopbackApi, STARTUP_MS, SUBDOMAIN } from "./support/loopback-api.ts";
@@ -122,7 +123,7 @@ test("a trial behind a proxy deploys, measures, reports and cleans up", { timeou
     if (pathname.includes("%00")) return new Response("<title>400 Bad Request</title>", { status: 400 });
     if (missesOnce.delete(pathname)) return new Response("<title>Script not found</title>", { status: 500 });
     if (endsOnce.delete(pathname)) return new Response("error code: 1102", { status: 503 });
-    return await send(`${api.worker?.url}${pathname}${search}`, init);
+    return await onZone(send)(`${api.worker?.url}${pathname}${search}`, init ?? {});
   });
   onTestFinished(() => proxy.mockRestore());
   const { exitCode, output, files, json, text } = await realTrial(api);

@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { EXIT } from "../../cli/exit.ts";
+import { onZone } from "../support/cloudflare-network.ts";
 import { IS_FULL_EFFORT } from "../support/effort.ts";
 import { HAS_FILE_MODES } from "../support/file-modes.ts";
 import { runCli } from "../support/platform/cli.ts";
@@ -19,8 +20,10 @@ let file: string;
 let partial: string;
 let backup: string;
 
-const exportTo = (...args: string[]) => runCli(cluster, ["export", file, ...args]);
-const importFrom = (...args: string[]) => runCli(cluster, ["import", file, "--mode", "overwrite", ...args]);
+/** The cluster behind Cloudflare's network. */
+const zone = () => ({ deployment: { fetch: onZone((url, init) => cluster.deployment.fetch(url, init)) } });
+const exportTo = (...args: string[]) => runCli(zone(), ["export", file, ...args]);
+const importFrom = (...args: string[]) => runCli(zone(), ["import", file, "--mode", "overwrite", ...args]);
 const textOf = (name: string) => readFile(name, "utf8");
 const refused = (status: number, text: string) => ({ status, stderr: expect.stringContaining(text) });
 

@@ -5,6 +5,7 @@ import { failuresOf, type Report } from "../../cli/selftest/report.ts";
 import { type SelftestOptions, selftest } from "../../cli/selftest/selftest.ts";
 import type { Fetch } from "../../client/wire/transport.ts";
 import { parseProfile } from "../../tools/platform/profiles.ts";
+import { onZone } from "../support/cloudflare-network.ts";
 import { IS_FULL_EFFORT, sweep } from "../support/effort.ts";
 import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
@@ -24,13 +25,13 @@ function run({ deployment }: Cluster, { proxy = (fetch) => fetch, ...options }: 
 const checkOf = ({ checks }: Report, name: string) => checks.find((check) => check.name === name);
 const valuesIn = async ({ operator }: Cluster) => JSON.parse((await operator.export()).trim().split("\n").at(-1) ?? "");
 
-test("a healthy cluster passes within the stated limits, and the figures are those of the platform", () =>
+test("a healthy cluster on a zone passes within the stated limits, and the figures are those of the platform", () =>
   withCluster({}, async (cluster) => {
     await cluster.halo.set("of-the-owner", 1);
     let [requests, objectCalls] = [0, 0];
     cluster.deployment.onResponse = () => requests++;
     cluster.deployment.onCall = () => objectCalls++;
-    const report = await run(cluster, { probe: true });
+    const report = await run(cluster, { probe: true, proxy: onZone });
 
     const open = report.checks.filter(({ verdict }) => verdict !== "pass");
     expect(open.map(({ name, verdict, detail }) => (verdict === "fail" ? detail : name))).toEqual([

@@ -10,6 +10,7 @@ import { compareSelftest, unmeasuredFigures } from "../../tools/trial/comparison
 import { trialVariables } from "../../tools/trial/config.ts";
 import { textOf, withoutSecrets } from "../../tools/trial/report.ts";
 import type { Profile } from "../../verification/platform-figures.ts";
+import { onZone } from "../support/cloudflare-network.ts";
 import { IS_FULL_EFFORT } from "../support/effort.ts";
 import { DataCentres } from "../support/platform/data-centres.ts";
 import { Deployment, ORIGIN, TOKEN } from "../support/platform/deployment.ts";
@@ -26,7 +27,7 @@ async function trial(figures: Partial<Profile>, { quick }: { quick: boolean }) {
   const deployment = new Deployment(time, variables, new Infrastructure(time, { profile }));
   try {
     if (quick) deployment.dataCentres = new DataCentres(deployment, 1, { AMS: 1 });
-    const target = { url: ORIGIN, token: TOKEN, fetch: deployment.fetch.bind(deployment) };
+    const target = { url: ORIGIN, token: TOKEN, fetch: onZone(deployment.fetch.bind(deployment)) };
     const options = { quick, probe: true, signal: new AbortController().signal, onProgress: () => undefined };
     const found = await selftest(target, options);
     const rows = [...deployment.objects.values()].reduce((sum, { rowsWritten }) => sum + rowsWritten, 0);

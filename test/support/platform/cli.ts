@@ -5,12 +5,12 @@ import { vi } from "vitest";
 import { createProgram } from "../../../cli/program.ts";
 import { run } from "../../../cli/run.ts";
 import type { Surroundings } from "../../../cli/session.ts";
+import type { Fetch } from "../../../client/wire/transport.ts";
 import { ORIGIN, TOKEN } from "./deployment.ts";
-import type { Cluster } from "./fixture.ts";
 
 /** Returns the exit code, and what the command has printed. `output` has both streams, as on a terminal. */
 export async function runCli(
-  { deployment }: Cluster,
+  { deployment }: { readonly deployment: { readonly fetch: Fetch } },
   args: readonly string[],
   token = TOKEN,
   signal = new AbortController().signal,
