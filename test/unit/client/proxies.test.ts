@@ -1,6 +1,7 @@
 // The HTTP API and the client behind Cloudflare's network, and behind proxies that change the ETag or redirect.
 
 import { describe, expect, test, vi } from "vitest";
+import { haloStorage } from "../../../client/adapters/better-auth.ts";
 import { httpCache } from "../../../client/adapters/http.ts";
 import { KeyValueStore } from "../../../client/adapters/key-value-store.ts";
 import { Halo, text } from "../../../client/index.ts";
@@ -203,4 +204,12 @@ test.each([
     expect(error.detail).toContain("Cloudflare Access");
     expect(error.detail).not.toContain("secret");
   }
+});
+
+test("without an ETag, Better Auth reads a session, and fails only when it updates one", async () => {
+  const storage = haloStorage(withoutEtag().halo);
+  const session = (role: string) => JSON.stringify({ session: { token: "t", userId: "7" }, user: { id: "7", role } });
+  await storage.set("t", session("admin"), 60);
+  expect(await storage.get("t")).toBe(session("admin"));
+  await expect(storage.set("t", session("guest"), 60)).rejects.toMatchObject(MISSING);
 });
