@@ -4,6 +4,7 @@ import { readFile } from "node:fs/promises";
 import { expect, test } from "vitest";
 import { failuresOf } from "../../cli/selftest/report.ts";
 import { selftest } from "../../cli/selftest/selftest.ts";
+import { Halo } from "../../client/index.ts";
 import { PLAN_LIMITS } from "../../common/plan-limits.ts";
 import { profileNamed } from "../../tools/platform/profiles.ts";
 import { compareSelftest, unmeasuredFigures } from "../../tools/trial/comparison.ts";
@@ -83,5 +84,8 @@ test.runIf(IS_FULL_EFFORT)(
     const checks = report.checks.map((check) => ({ ...check, detail: `${url}/v1 refused ${TOKEN}` }));
     const redacted = withoutSecrets({ ...report, checks }, TOKEN);
     expect(redacted.checks[0]?.detail).toBe("https://[host]/v1 refused [token]");
+    const fetch = async () => Response.redirect("https://acme.cloudflareaccess.com/login", 302);
+    const failures = [await new Halo({ url, token: TOKEN, fetch }).get("k").catch(String)];
+    expect(withoutSecrets({ ...report, failures }, TOKEN).failures[0]).toContain("a redirect to [host], ");
   },
 );

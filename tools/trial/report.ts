@@ -39,11 +39,14 @@ export const NO_SELFTEST: Report = {
   probes: [],
 };
 
-/** The message of a failed request may quote the address, whose subdomain identifies the account. */
+/** The message of a failed request may quote the address, whose subdomain identifies the account, or the host of a redirect. */
 export function withoutSecrets(report: TrialReport, token: string): TrialReport {
   const redact = (_key: string, value: unknown) =>
     typeof value === "string"
-      ? value.replaceAll(token, "[token]").replaceAll(/[\w.-]+\.workers\.dev/gi, "[host]")
+      ? value
+          .replaceAll(token, "[token]")
+          .replaceAll(/[\w.-]+\.workers\.dev/gi, "[host]")
+          .replaceAll(/(?<=a redirect to )[^\s,]+/g, "[host]")
       : value;
   return JSON.parse(JSON.stringify(report, redact));
 }
