@@ -16,10 +16,15 @@ import type { ByteStream, HaloResponse } from "./transport.ts";
 const isWorkerd = () => "FixedLengthStream" in globalThis;
 
 /**
- * Cancels the source of a stream that its caller has dropped. Otherwise the lock would keep its connection open. The
- * reference is weak, because a handler's stream may lead back to its copy, which would then never be collected.
+ * Cancels a fetched body whose copy its caller has dropped, as Node does without the lock. The reference is weak, because a
+ * handler's own stream may lead back to its copy, which would then never be collected. An open connection holds its reader.
  */
 let dropped: FinalizationRegistry<WeakRef<ReadableStreamDefaultReader>> | undefined;
+
+function cancelUnread(held: WeakRef<ReadableStreamDefaultReader>): void {
+  const reader = held.deref();
+  reader?.cancel().catch(() => undefined);
+}
 
 /** Returns the body for a copy of the response. */
 export function bodyOf({ body, bodyUsed }: Response): ByteStream | null {
@@ -70,13 +75,7 @@ export function heldBody(body: ByteStream, length?: number, errorOf = (cause: un
     cancel: (reason: unknown) => reader.cancel(reason),
   };
   if (!isWorkerd()) {
-    dropped ??= new FinalizationRegistry(
-      (unread) =>
-        void unread
-          .deref()
-          ?.cancel()
-          .catch(() => undefined),
-    );
+    dropped ??= new FinalizationRegistry(cancelUnread);
     dropped.register(source, new WeakRef(reader));
   }
   return new ReadableStream(source);
