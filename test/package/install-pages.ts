@@ -10,7 +10,8 @@ export const TESTED = {
   install: ["sh", "ts", "sh", "text", "sh", "ts", "sh", "ts", "sh"],
   // test/frameworks/ runs the third, with Vite.
   beside: ["sh", "ts", "ts", "ts", "toml"],
-  "http-access": ["sh", "ts", "sh", "sh", "text", "sh", "text", "ts", "sh", "text"],
+  // test/system/cli/assets.test.ts has the last block.
+  "http-access": ["sh", "ts", "sh", "sh", "text", "sh", "text", "ts", "sh", "text", "jsonc"],
 };
 
 function read(page: string) {

@@ -6,6 +6,7 @@ import "wrangler";
 import type { Check } from "../../../cli/doctor/check.ts";
 import { assetsProblem } from "../../../cli/init/assets.ts";
 import { halo } from "../../support/cli.ts";
+import { readPage } from "../../support/procedure.ts";
 import { createProject, HEAD, type Project } from "./init-project.ts";
 
 const SPA = { directory: "public", not_found_handling: "single-page-application" };
@@ -28,6 +29,12 @@ async function checksOf({ directory }: Project, ...args: readonly string[]): Pro
   const { checks } = JSON.parse((await halo(["doctor", "--offline", "--json", ...args])).stdout) as { checks: Check[] };
   return checks.filter(({ name }) => name === "assets");
 }
+
+test("the configuration in docs/use/http-access.md passes, and would warn without its list", () => {
+  const { assets } = JSON.parse(`{${/```jsonc\n([^`]*)```/.exec(readPage("docs/use/http-access.md"))?.[1]}}`);
+  const unlisted = { ...assets, run_worker_first: undefined };
+  expect([verdictOf({ assets }), verdictOf({ assets: unlisted })]).toEqual(["pass", "warn"]);
+});
 
 describe("the rules of Cloudflare's router", () => {
   test.each([
