@@ -16,7 +16,7 @@ const PAGE_TAG = "page";
 const LIFETIME_MS = 3_600_000;
 const LOADER_MS = 200;
 /** The bound that docs/use/caching.md advises. */
-const BOUND_MS = 5_000;
+export const BOUND_MS = 5_000;
 const SESSIONS = 10_000;
 /** The share of the requests that read a session, and the share of those that also write it. */
 export const SESSION_SHARE = 0.1;
@@ -28,12 +28,21 @@ export interface Reads {
   readonly level: "bounded" | "strong";
 }
 
-export class Application {
+/** The code that serves the traffic of a run. */
+export interface Site {
+  /** Counts the requests that have got a wrong value. */
+  readonly wrongReplies: number;
+  /** Stores the site's values before its traffic begins. */
+  store(edge: EdgeIsolate): Promise<void>;
+  /** Serves one request. Rejects if a call to Halo has failed after the client's retries. */
+  serve(edge: EdgeIsolate): Promise<void>;
+}
+
+export class Application implements Site {
   /** How long the source of the values in the page takes. */
   shownSourceMs = LOADER_MS;
   /** Called for each load, except for the one that a missing value needs. */
   onExtraLoad = () => {};
-  /** Counts the requests that have got a wrong value. */
   wrongReplies = 0;
   readonly #time: VirtualTime;
   readonly #reads: Reads;
@@ -52,7 +61,6 @@ export class Application {
     await this.serve(edge);
   }
 
-  /** Serves one request. Rejects if a call to Halo has failed after the client's retries. */
   serve(edge: EdgeIsolate): Promise<void> {
     return edge.invoke(async (invocation) => {
       const { halo, pages } = this.#moduleOf(edge);

@@ -16,6 +16,7 @@ const DEFERRAL_MS = 15_000;
 const SLOW_SOURCE_MS = 5_000;
 /** Longer than any run. */
 const HANG_MS = 3_600_000;
+const HICCUP_MS = 2_000;
 /** The busiest relay is the one with the most calls in this time. */
 const WATCH_MS = 1_000;
 
@@ -43,6 +44,11 @@ export async function deployAndPurge(stage: Stage): Promise<void> {
 export function deployWithEmptyCacheApi(stage: Stage): Promise<void> {
   stage.deployment.infrastructure.zone.clear();
   return deploy(stage);
+}
+
+/** The platform holds every call and reply for up to two seconds, and then delivers all of them. */
+export async function holdCalls({ deployment }: Stage): Promise<void> {
+  deployment.infrastructure.heldUntilMs = deployment.time.nowMs + HICCUP_MS;
 }
 
 export function purgeEverything({ deployment, application }: Stage): Promise<void> {

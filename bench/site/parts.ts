@@ -7,6 +7,7 @@ import {
   deployWithEmptyCacheApi,
   hangBusiestRelay,
   hangLeader,
+  holdCalls,
   purgeEverything,
   replaceIsolates,
   slowDownSource,
@@ -41,6 +42,9 @@ function worst(id: keyof Figures, title: string, most: number): Goal {
 }
 
 const RECOVERS = [worst("bad_until_seconds", "seconds until the last bad one", RECOVERY_SECONDS)];
+const NONE_FAIL = worst("failed", "failed requests", 0);
+/** For events after which the near caches are all that has to be filled again. */
+const RECOVERS_SOON = [NONE_FAIL, worst("bad_until_seconds", "seconds until the last bad one", 15)];
 const BOUNDED = { through: "get", level: "bounded", seconds: 45, goals: RECOVERS } as const;
 /**
  * The site before an event. It starts with the shards that the autopilot would give it, and the marks of crowded keys from
@@ -50,9 +54,9 @@ const BUSY = { ...BOUNDED, shards: "4-64", riseSeconds: 20, warmUpSeconds: 36 } 
 const DEPLOYED = {
   ...BUSY,
   cause: deploy,
-  goals: [worst("failed", "failed requests", 0), worst("loads", "loads", 3)],
+  goals: [NONE_FAIL, worst("loads", "loads", 3)],
 } as const;
-const EMPTIED = { ...BUSY, cause: deployWithEmptyCacheApi } as const;
+const EMPTIED = { ...BUSY, cause: deployWithEmptyCacheApi, goals: RECOVERS_SOON } as const;
 const PURGED = { ...BUSY, through: "getOrSet", cause: purgeEverything } as const;
 const STRONG = {
   level: "strong",
@@ -71,6 +75,15 @@ const RELAY_HANGS = {
   warmUpSeconds: STRONG_STEADY_SECOND,
   relays: 2,
   cause: hangBusiestRelay,
+} as const;
+const SHOP = {
+  ...BUSY,
+  through: "getMany",
+  shop: { departments: 1, hasHashTags: false },
+  perSecond: 1_000,
+  riseSeconds: 4,
+  warmUpSeconds: 10,
+  seconds: 30,
 } as const;
 const FAILING_RUNS: Goal = {
   id: "failing_share",
@@ -97,6 +110,16 @@ export const PARTS = {
     tried: "Most calls are hedges, retries and pings, which a failover needs. The next row has a lower rate.",
   },
   deploy_empty_4000: { ...EMPTIED, title: "an empty Cache API, at 4,000 requests a second", perSecond: 4_000 },
+  deploy_jurisdiction: {
+    ...BUSY,
+    title: "the traffic rises in 8 s, and a deployment follows, in a jurisdiction",
+    jurisdiction: "eu",
+    riseSeconds: 8,
+    warmUpSeconds: 0,
+    seconds: 35,
+    cause: (stage: Stage) => stage.deployment.time.pass(15_000).then(() => deploy(stage, 0)),
+    goals: [NONE_FAIL],
+  },
   arrival: { ...BOUNDED, title: "the traffic arrives within a second", riseSeconds: 1, warmUpSeconds: 0 },
   strong_get: { ...STRONG, title: "`strong`, rise and new isolates, `get`", through: "get" },
   strong_get_many: { ...STRONG, title: "`strong`, rise and new isolates, `getMany`", through: "getMany" },
@@ -126,6 +149,7 @@ export const PARTS = {
     perSecond: 3_000,
   },
   slow_source: { ...BUSY, title: "the page is purged, and its values load for 5 s", cause: slowDownSource },
+  shop: { ...SHOP, title: "the shop, with calls held for 2 s", cause: holdCalls, goals: RECOVERS_SOON },
 } satisfies Record<string, Part>;
 
 export type PartName = keyof typeof PARTS;

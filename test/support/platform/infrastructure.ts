@@ -53,6 +53,8 @@ export class Infrastructure {
   readonly random: SeededRandom;
   /** How long a lost call stays open. Infinite: it never ends. */
   hangMs = HANG_MS_MAX;
+  /** A message that is sent before this time starts on its way only then. */
+  heldUntilMs = Number.NEGATIVE_INFINITY;
   /** How far a machine's clock is ahead, by the time since the start. It may change by a few percent of that time. */
   offsetOf = (machine: string): ((atMs: number) => number) => {
     const offsetMs = this.#skewMs && this.random.fork(machine).between(0, this.#skewMs);
@@ -97,7 +99,8 @@ export class Infrastructure {
   send(from: string, to: string, distanceMs: number, message: unknown): Promise<void> {
     const fate = this.network.fate(from, to, "other");
     if (fate.kind !== "delivered") return this.breakAfter(fate.kind === "lost" ? this.hangMs : fate.delayMs);
-    const delayMs = distanceMs + fate.delayMs + this.#transferMs(from, to, message);
+    const heldMs = Math.max(0, this.heldUntilMs - this.#time.nowMs);
+    const delayMs = heldMs + distanceMs + fate.delayMs + this.#transferMs(from, to, message);
     return new Promise((resolve) => this.#time.after(delayMs, resolve));
   }
 
