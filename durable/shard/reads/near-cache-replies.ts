@@ -31,7 +31,7 @@ export class NearCacheReplies {
     // A strong read includes every write from before its arrival, however long it has waited since.
     const staleMs = view.level === "strong" ? 0 : this.#staleMs();
     if (!Number.isFinite(staleMs)) return undefined;
-    return { staleMs, changes: journal.list(report.since, options.shard, ports.ownership.view.topology) };
+    return { staleMs, changeList: journal.list(report.since, options.shard, ports.ownership.view.topology) };
   }
 
   /** The age of this replica's state, by the fastest clock that an edge may have. Infinite: it is not known. */

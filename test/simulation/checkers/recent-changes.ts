@@ -69,10 +69,11 @@ export class RecentChangesChecker {
     const nearCache = request.nearCache ?? { since };
     const checked = (reply: ReadReply): ReadReply => {
       if (reply.status !== "ok") return reply;
-      const { changes, staleMs = 0, ...plain } = reply;
-      if (changes === undefined) return reply;
-      if (changes.index !== reply.from.index) this.#report(`a reply at ${reply.from.index} lists ${changes.index}`);
-      const list = { ...changes, asOfMs: arrivedMs - staleMs - ROUNDING_MS };
+      const { changeList, staleMs = 0, ...plain } = reply;
+      if (changeList === undefined) return reply;
+      if (changeList.index !== reply.from.index)
+        this.#report(`a reply at ${reply.from.index} lists ${changeList.index}`);
+      const list = { ...changeList, asOfMs: arrivedMs - staleMs - ROUNDING_MS };
       instance.whenGateOpens(() => this.#check(list, world.checks.truthOf(options.shard)));
       return request.nearCache === undefined ? plain : reply;
     };

@@ -18,9 +18,9 @@ async function read(host: Host, key: string, options: Partial<ReadRequest> = {})
 
 /** Returns the list of a bounded read, which is also the position of the key's entry. */
 async function cached(host: Host, key: string) {
-  const { changes } = await read(host, key, { level: "bounded", boundMs: 1_000 });
-  assert(changes !== undefined);
-  return { ...changes, key };
+  const { changeList } = await read(host, key, { level: "bounded", boundMs: 1_000 });
+  assert(changeList !== undefined);
+  return { ...changeList, key };
 }
 
 async function scene(options?: ConstructorParameters<typeof ShardGroup>[0]) {
@@ -33,12 +33,12 @@ async function scene(options?: ConstructorParameters<typeof ShardGroup>[0]) {
 
 test("only a near cache gets the fields, with reads and with batches", async () => {
   const { leader } = await scene();
-  expect(await read(leader, "k", { nearCache: undefined })).not.toHaveProperty("changes");
-  const { changes, staleMs } = await read(leader, "k");
-  expect(changes?.hashes).toHaveLength(1);
+  expect(await read(leader, "k", { nearCache: undefined })).not.toHaveProperty("changeList");
+  const { changeList, staleMs } = await read(leader, "k");
+  expect(changeList?.hashes).toHaveLength(1);
   const operations = [{ kind: "get", slot: slotOf("k"), key: "k" }] as const;
   const batch = await leader.replica.batch({ ...headerFor(leader), level: "eventual", operations, nearCache });
-  expect(batch).toMatchObject({ staleMs, changes });
+  expect(batch).toMatchObject({ staleMs, changeList });
 });
 
 test.each(["leader", "follower", "reader"] as const)("a %s that is cut off states its staleness", async (role) => {

@@ -38,7 +38,7 @@ describe("a read", () => {
     const readAll = () =>
       world.clock.until(Promise.all([1, 2, 3].map(() => world.near.read({ ...target("a"), ...MINUTE }))));
     for (const result of [...(await readAll()), ...(await readAll())]) {
-      expect(result).not.toHaveProperty("changes");
+      expect(result).not.toHaveProperty("changeList");
       expect(textOf(result)).toBe("old");
       if (result.status === "ok") result.entry?.value?.fill(0);
     }
