@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import type { Halo } from "../../client/index.ts";
 import { slotOf } from "../../routing/slots.ts";
 import { CROWDED_MS, SHARE_INTERVAL_MS } from "../../worker/shards/crowded-keys.ts";
+import { overloaded } from "../simulation/call-errors.ts";
 import { isRelay, type ObjectCall } from "../support/platform/deployment.ts";
 import { withCluster } from "../support/platform/fixture.ts";
 import { releaseWith } from "../support/platform/isolate.ts";
@@ -47,6 +48,31 @@ test("a key is found crowded in batches that all differ, whose other keys stay d
       calls.filter(({ args }) => JSON.stringify(args).includes(text));
     expect([relayed.length, naming(relayed, "user:").length, naming(direct, '\\"k\\"').length]).toEqual([2, 0, 0]);
   }));
+
+test.for([
+  [16, 16],
+  [17, 0],
+] as const)(
+  "after a moment of overload, a bounded getMany of %i keys on four shards makes %i calls to relays",
+  ([size, calls]) =>
+    withCluster({ HALO_SHARDS: "4" }, async (cluster) => {
+      const { deployment, halo, time } = cluster;
+      const keys = Array.from({ length: size }, (_, at) => `product:${at}`);
+      const read = () => halo.getMany(keys, { consistency: { boundedMs: 1_000 } });
+      await halo.setMany(keys.map((key) => [key, 1] as const));
+      await time.pass(2_000);
+      const endMs = time.nowMs + 300;
+      deployment.onCall = ({ from }) =>
+        from === "edge" && time.nowMs < endMs ? Promise.reject(overloaded()) : undefined;
+      await read().catch(() => undefined);
+      await time.pass(6_000);
+      const { relayed, direct } = await edgeCallsDuring(cluster, async () =>
+        expect(await read()).toEqual(keys.map(() => 1)),
+      );
+      expect(new Set(relayed.map(({ args }) => JSON.stringify(args).match(/product:\d+/)?.[0])).size).toBe(calls);
+      expect(direct.length).toBeLessThanOrEqual(12);
+    }),
+);
 
 test("each shard with a crowded key has its own relays, and any other has none", () =>
   withLowThresholds({ HALO_SHARDS: "3", HALO_REPLICAS: "1" }, async (cluster) => {
