@@ -20,7 +20,7 @@ test.for([
   ["this release renews all its entries with one read", THIS_RELEASE, 1],
   ["an earlier commit reads each entry again", EARLIER, 3],
 ] as const)("beside replicas and an edge of this release, an edge of %s", ([, release, reads]) =>
-  withCluster({ HALO_SHARDS: "1", HALO_STANDBY: "off" }, async (cluster) => {
+  withCluster({ HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_STANDBY: "off" }, async (cluster) => {
     const { deployment, halo, time } = cluster;
     deployment.hasCacheApi = true;
     deployment.releaseOf = (_, machine) => (machine === edgeMachine("weur", 1) ? release : THIS_RELEASE);

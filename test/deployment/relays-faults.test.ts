@@ -174,3 +174,36 @@ test("after a failed load, one of the callers that wait at relays takes the leas
     expect([values.sort(), loads]).toEqual([[2, 2, "failed"], 2]);
     expect(time.nowMs - startedMs).toBeLessThan(2_000);
   }));
+
+test.for([500, 700])("with a deadline of %i ms, an isolate leaves a relay that cannot reach its shard", (deadlineMs) =>
+  withLowThresholds({ HALO_DEADLINE_MS: `${deadlineMs}` }, async (cluster) => {
+    const { halo, operator, time } = cluster;
+    await operator.until("the shard is up", () => halo.set("k", 1).then(Boolean, () => false));
+    const crowd = crowdOf(cluster, undefined, 2);
+    await untilRelayed(cluster, () => readAll(crowd).catch(() => undefined));
+    await time.pass(1_000);
+    const read = () => crowd[0]?.get("k").catch(() => "failed");
+    operator.object((await untilRelayed(cluster, async () => read()))[0]?.to).fault = { outgoing: "hang" };
+    const results: unknown[] = [];
+    await expectRelayed(cluster, async () => {
+      for (let count = 0; count < 8; count++, await time.pass(200)) results.push(await read());
+    });
+    // The other relay may have to start first.
+    expect([results[0], ...results.slice(3)]).toEqual(["failed", 1, 1, 1, 1, 1]);
+  }),
+);
+
+test("relays that refuse all requests for half a minute send none of them to the shard", () =>
+  withLowThresholds({ HALO_DEADLINE_MS: "700" }, async (cluster) => {
+    const { deployment, halo, operator, time } = cluster;
+    await operator.until("the shard is up", () => halo.set("k", 1).then(Boolean, () => false));
+    const crowd = crowdOf(cluster, undefined, 2);
+    await untilRelayed(cluster, () => readAll(crowd).catch(() => undefined));
+    const endMs = time.nowMs + 30_000;
+    for (const object of deployment.objects.values()) if (!isRelay(object.name)) object.frozenUntilMs = endMs;
+    const { relayed, direct } = await edgeCallsDuring(cluster, async () => {
+      while (time.nowMs < endMs - 1_000) await expect(crowd[0]?.get("k")).rejects.toMatchObject({ status: 503 });
+    });
+    expect(direct).toEqual([]);
+    expect(new Set(relayed.map(({ to }) => to)).size).toBe(2);
+  }));

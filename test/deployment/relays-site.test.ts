@@ -5,7 +5,7 @@ import type { Halo } from "../../client/index.ts";
 import { slotOf } from "../../routing/slots.ts";
 import { CROWDED_MS, SHARE_INTERVAL_MS } from "../../worker/shards/crowded-keys.ts";
 import { overloaded } from "../simulation/call-errors.ts";
-import { isRelay, type ObjectCall } from "../support/platform/deployment.ts";
+import { isRelay, type ObjectCall, ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { withCluster } from "../support/platform/fixture.ts";
 import { releaseWith } from "../support/platform/isolate.ts";
 import {
@@ -148,7 +148,7 @@ test("the probes of many circuits meet in relays while their shard is slow, and 
       if (isProbe(call)) probes.push(isRelay(to) ? "relayed" : "direct");
       return !isRelay(to) && (from === "edge" || isRelay(from)) && time.pass(2_000);
     };
-    for (let round = 0; round < 10; round++) await readEach().then(() => time.pass(250));
+    for (let round = 0; round < 25; round++) await readEach().then(() => time.pass(250));
     expect([probes[0], probes.slice(-6)]).toEqual(["direct", Array(6).fill("relayed")]);
     deployment.onCall = () => undefined;
     await time.pass(3_000);
@@ -214,4 +214,22 @@ test("while all relays hang, reads fail for about ten seconds, and then go to th
       reads.push((crowd[0] as Halo).get("k", { consistency: { boundedMs: second } }).then(Boolean, () => false));
     const outcomes = await Promise.all(reads);
     expect([outcomes.slice(0, 10), outcomes.slice(12)]).toEqual([Array(10).fill(false), Array(8).fill(true)]);
+  }));
+
+test("a reply says in Halo-Served-By that it has come through a relay, and a direct reply or a local hit does not", () =>
+  withLowThresholds({}, async (cluster) => {
+    const { deployment, halo } = cluster;
+    const servedBy = async (consistency: string) => {
+      const headers = { Authorization: `Bearer ${TOKEN}`, "Halo-Consistency": consistency };
+      const response = await deployment.fetch(`${ORIGIN}/v1/kv/k`, { headers });
+      expect(await response.json()).toBe(1);
+      return response.headers.get("Halo-Served-By")?.replace(/^.*index=\d+/, "");
+    };
+    await halo.set("k", 1);
+    expect(await servedBy("strong")).toBe("");
+    await untilRelayed(cluster, () => readAll(crowdOf(cluster)));
+    expect(await servedBy("strong")).toBe(", via=relay");
+    await cluster.time.pass(6_000);
+    expect(await servedBy("bounded=5000")).toBe(", via=relay");
+    expect(await servedBy("bounded=5000")).toBe(", tier=isolate");
   }));

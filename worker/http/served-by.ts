@@ -4,6 +4,7 @@
 //   Halo-Served-By: shard=0, replica=1, role=leader, term=3, index=42
 //
 // A local hit adds `tier=isolate` or `tier=data-centre`. The other members then say where its entry came from.
+// An answer that has come through a relay adds `via=relay`. A local hit never does, because it has made no call.
 // New members may be added, so readers must ignore names that they do not know.
 
 import type { NearCacheTier } from "../../common/keys/consistency-level.ts";
@@ -11,9 +12,10 @@ import type { ServedBy } from "../../durable/wire/protocol.ts";
 
 export const SERVED_BY = "Halo-Served-By";
 
-export function servedBy({ shard, replica, role, term, index }: ServedBy, tier?: NearCacheTier): string {
+export function servedBy({ shard, replica, role, term, index, isRelayed }: ServedBy, tier?: NearCacheTier): string {
   const source = `shard=${shard}, replica=${replica}, role=${role}, term=${term}, index=${index}`;
-  return tier === undefined ? source : `${source}, tier=${tier}`;
+  if (tier !== undefined) return `${source}, tier=${tier}`;
+  return isRelayed ? `${source}, via=relay` : source;
 }
 
 /** Says that the near cache has answered, without waiting for a replica. The answer may be that the key is absent. */

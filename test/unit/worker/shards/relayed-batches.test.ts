@@ -36,10 +36,11 @@ test("a relayed get keeps the batch's level and its own source, and the reply na
   expect(asked[0]?.request.read).toMatchObject({ level: "bounded", boundMs: 7, urgency: 5, nearCache: { since: 3 } });
   await reply({ result: { ...found(2), level: "bounded", clockMs: 9 } });
   direct[0]?.end({ ...MISSING, items: [{ kind: "entry" }] });
+  const from = { ...MISSING.from, isRelayed: true };
   expect(await answer).toEqual({
     items: [{ kind: "entry" }, { kind: "entry", entry: found(2).entry }],
-    sources: [MISSING, { ...MISSING, level: "bounded", clockMs: 9 }],
-    from: [MISSING.from],
+    sources: [MISSING, { ...MISSING, level: "bounded", clockMs: 9, from }],
+    from: [from],
     level: "bounded",
     clockMs: 9,
   });

@@ -2,16 +2,16 @@
 
 import { CallCounts } from "../../../../worker/shards/call-counts.ts";
 import { RelayedRequests } from "../../../../worker/shards/client/relayed-requests.ts";
-import { SHARD_CLIENT_DEFAULTS as times } from "../../../../worker/shards/client/shard-client.ts";
+import { SHARD_CLIENT_DEFAULTS } from "../../../../worker/shards/client/shard-client.ts";
 import type { ShardRequests } from "../../../../worker/shards/client/shard-requests.ts";
 import { CrowdedKeys } from "../../../../worker/shards/crowded-keys.ts";
 import type { ClientRead, FillOptions } from "../../../../worker/shards/operations.ts";
-import type { RelayNumber, RelayReply, RelayRequest } from "../../../../worker/shards/relay-protocol.ts";
+import type { RelayedResult, RelayNumber, RelayReply, RelayRequest } from "../../../../worker/shards/relay-protocol.ts";
 import { createWorld } from "../fake-world.ts";
 import { KEY, type ShardCall, scriptedRequests, TOPOLOGY } from "./relay-world.ts";
 
 /** `KEY` is crowded for this edge. */
-export function createEdge() {
+export function createEdge(times = SHARD_CLIENT_DEFAULTS) {
   const { clock, topology } = createWorld(TOPOLOGY);
   const direct: ShardCall[] = [];
   const asked: (RelayNumber & { request: RelayRequest; end(reply: RelayReply | Error): void })[] = [];
@@ -49,4 +49,9 @@ export function createEdge() {
       await clock.pass(0);
     },
   };
+}
+
+/** What an edge makes of a relay's result. */
+export function relayed(result: RelayedResult): RelayedResult {
+  return result.status === "ok" ? { ...result, from: { ...result.from, isRelayed: true } } : result;
 }

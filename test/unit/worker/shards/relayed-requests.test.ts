@@ -10,7 +10,7 @@ import { isUnderstood, RELAYS, type RelayReply } from "../../../../worker/shards
 import { TIMED_OUT } from "../../../../worker/shards/shard-answers.ts";
 import { connectionLost, from } from "../fake-world.ts";
 import { FREE, found, GRANTED, heldBy, KEY, MOVED, NEWER, TOPOLOGY } from "./relay-world.ts";
-import { createEdge } from "./relayed-edge.ts";
+import { createEdge, relayed } from "./relayed-edge.ts";
 
 const SYSTEM_KEY = systemKey("lock", "", "k");
 const OVERLOADED = { status: "overloaded", retryAfterMs: 1 } as const;
@@ -60,17 +60,30 @@ describe("an edge", () => {
     ]);
   });
 
-  it.each([found(1), TIMED_OUT, OVERLOADED])(
-    "takes $status from a relay for the answer, keeps that relay, and leaves no timer",
-    async (result) => {
+  it.each([
+    { result: found(1), next: 0 },
+    { result: OVERLOADED, next: 0 },
+    { result: TIMED_OUT, next: 1 },
+  ])(
+    "takes $result.status from a relay for the answer, leaves no timer, and then uses relay $next",
+    async ({ result, next }) => {
       const { read, reply, direct, asked, clock } = createEdge();
       const reading = read();
       await reply({ result });
-      expect([await reading, direct, clock.pending]).toEqual([result, [], 0]);
+      expect([await reading, direct, clock.pending]).toEqual([relayed(result), [], 0]);
       void read();
-      expect(asked.map(({ relay }) => relay)).toEqual([0, 0]);
+      expect(asked.map(({ relay }) => relay)).toEqual([0, next]);
     },
   );
+
+  it("leaves a relay whose answer that the shard is unavailable comes after the deadline", async () => {
+    const { read, reply, asked, clock } = createEdge({ ...times, deadlineMs: 300 });
+    void read();
+    await clock.pass(400);
+    await reply({ result: TIMED_OUT });
+    void read();
+    expect(asked.map(({ relay }) => relay)).toEqual([0, 1]);
+  });
 
   it("chooses its relay again after CHOICE_MS", async () => {
     const { read, reply, asked, world, crowded, now } = createEdge();
@@ -89,7 +102,7 @@ describe("an edge", () => {
     const [reading, result] = [read(), { ...found(1), from: { ...from(0), shard: MOVED.shard } }];
     await reply({ result, topology: NEWER, moved: MOVED });
     expect([topology.view.epoch, topology.view.ownerOf(KEY.slot).shard]).toEqual([NEWER.epoch, MOVED.shard]);
-    expect(await reading).toBe(result);
+    expect(await reading).toEqual(relayed(result));
   });
 
   it("race: drops the answer of a slot's former owner, of whose move the relay does not know", async () => {
@@ -168,7 +181,7 @@ describe("a silent relay", () => {
     const request = { fill: { holder: "me", waitMs: 0 }, deadlineMs: times.deadlineMs - 500 };
     expect(asked[1]).toMatchObject({ relay: 1, request });
     await reply({ result: GRANTED }, at);
-    expect(await filling).toBe(GRANTED);
+    expect(await filling).toEqual(relayed(GRANTED));
   });
 
   it("race: has its lease released if the second relay has answered first", async () => {
@@ -177,7 +190,7 @@ describe("a silent relay", () => {
     await clock.pass(SLOW_MS);
     await reply({ result: heldBy("other") }, 1);
     await reply({ result: GRANTED }, 0);
-    expect(offered).toEqual([[1, heldBy("other")]]);
+    expect(offered).toEqual([[1, relayed(heldBy("other"))]]);
   });
 
   it.each([0, 1])("race: and a second one end with the lease, although relay %d was refused first", async (at) => {
@@ -186,7 +199,7 @@ describe("a silent relay", () => {
     await clock.pass(SLOW_MS);
     await reply({ result: OVERLOADED }, at);
     await reply({ result: GRANTED }, 1 - at);
-    expect(await filling).toBe(GRANTED);
+    expect(await filling).toEqual(relayed(GRANTED));
   });
 
   it("race: does not keep a read from the shard if the second relay is dead", async () => {
