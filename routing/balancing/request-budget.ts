@@ -1,6 +1,6 @@
-// Pure. Limits the extra requests (retries and hedges) of an isolate to a share of its clients' requests. A few more
-// per second are allowed, so that an isolate with little traffic can retry too (Finagle's retry budget). Without the
-// limit, retries would add load to replicas that fail because of overload.
+// Pure. Limits the retries of an isolate to a share of its clients' requests. A few more per second are allowed, so that an
+// isolate with little traffic can retry too (Finagle's retry budget). It keeps one busy isolate from adding load to replicas that
+// fail because of overload. It does not limit thousands of quiet isolates, because none of them uses up its reserve.
 
 export interface BudgetLimits {
   /** Extra requests earned by each client request. */
@@ -11,11 +11,6 @@ export interface BudgetLimits {
   readonly reserve: number;
 }
 
-/**
- * Budget for hedges: 5 % of the reads, enough to hedge after the 95th percentile (Dean and Barroso, "The tail at
- * scale", 2013).
- */
-export const HEDGE_BUDGET: BudgetLimits = { share: 0.05, perSecond: 1, reserve: 100 };
 /**
  * Budget for retries: 10 % of the requests, like gRPC's default throttling. The reserve covers the requests in progress
  * when a leader dies.

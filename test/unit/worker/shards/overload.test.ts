@@ -74,12 +74,16 @@ it("suspects no leader that is working through its queue", async () => {
   expect(port.checks).toEqual([]);
 });
 
-it("lets only a few calls look for a silent leader", async () => {
+it("lets only one hedge and a few new calls look for a silent leader", async () => {
   const { clock, port, occupy, read } = setUp(1);
+  const atFollowers = () => port.asked("read").filter((replica) => replica !== 0);
   occupy(OVERDUE_MS);
   for (let count = 0; count < 10 * STALLED_SIZE; count++) void read();
-  await clock.pass(OVERDUE_MS - 1);
-  expect(port.asked("read").filter((replica) => replica !== 0)).toHaveLength(2 * STALLED_SIZE);
+  await clock.pass(OVERDUE_MS / 2);
+  expect(atFollowers()).toHaveLength(1);
+  for (let count = 0; count < 10 * STALLED_SIZE; count++) void read();
+  await clock.pass(OVERDUE_MS / 2 - 1);
+  expect(atFollowers()).toHaveLength(2 * STALLED_SIZE);
 });
 
 it("holds no call back because others wait for a lock", async () => {

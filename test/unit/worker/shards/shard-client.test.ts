@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { storedKey } from "../../../../common/keys/keyspace.ts";
 import type { KeyMutation } from "../../../../durable/store/command.ts";
 import type { BatchReply, ReadReply, WriteReply } from "../../../../durable/wire/protocol.ts";
-import { HEDGE_BUDGET, RETRY_BUDGET } from "../../../../routing/balancing/request-budget.ts";
+import { RETRY_BUDGET } from "../../../../routing/balancing/request-budget.ts";
 import { slotOf } from "../../../../routing/slots.ts";
 import { buildTopology, type Topology } from "../../../../routing/topology/topology.ts";
 import { HEDGE_AFTER_MS_MIN } from "../../../../worker/shards/call/call-round.ts";
@@ -582,14 +582,6 @@ describe("reads that any replica may serve", () => {
     expect(clock.pending).toBe(0);
   });
 
-  it("survive two frozen replicas of three in little more than a tenth of a second", async () => {
-    const { client, port, clock } = setUp();
-    port.onRead = ({ replica }) => (replica === 2 ? readOk(from(2, "follower")) : "silence");
-    const calls = [track(client.read(EVENTUAL)), track(client.read(EVENTUAL)), track(client.read(EVENTUAL))];
-    await clock.pass(100);
-    expect(calls.map(({ result }) => result?.status)).toEqual(["ok", "ok", "ok"]);
-  });
-
   it("go to the next replica at once if one cannot meet the level, and to the leader last", async () => {
     const { client, port } = setUp();
     port.onRead = ({ replica }) =>
@@ -655,21 +647,6 @@ describe("reads that any replica may serve", () => {
     expect(port.asked("read")).toHaveLength(1);
     await clock.pass(1);
     expect(port.asked("read")).toHaveLength(2);
-  });
-
-  it("are hedged within a budget, and beyond it ask another replica only after a silence", async () => {
-    const { client, port, clock } = setUp();
-    const reads = 200;
-    // All reads ask the same silent replica first. Nothing has been measured, so the policy uses the distances between
-    // regions.
-    port.onRead = ({ replica }) => (replica === 0 ? "silence" : readOk(from(replica, "follower")));
-    const calls = Array.from({ length: reads }, () => track(client.read({ ...EVENTUAL, balance: "nearest" })));
-    await clock.pass(SHARD_CLIENT_DEFAULTS.hedgeAfterMs);
-    const answered = () => calls.filter(({ result }) => result?.status === "ok").length;
-    expect(answered()).toBe(HEDGE_BUDGET.reserve);
-    expect(port.asked("read")).toHaveLength(reads + HEDGE_BUDGET.reserve);
-    await clock.pass(SHARD_CLIENT_DEFAULTS.attemptMs);
-    expect(answered()).toBe(reads);
   });
 
   it("skip a replica whose breaker is open, and try it again later with a few requests", async () => {
