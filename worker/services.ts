@@ -23,6 +23,7 @@ import { type EdgeState, EdgeTelemetry, NO_EXPORT, type TelemetryExport } from "
 
 export interface ServiceDeps extends Omit<ShardClientDeps, "options">, AdminDeps {
   readonly config: EdgeConfig;
+  readonly findTopology?: EdgeServices["findTopology"];
   /** The memory budget of the isolate. Absent: this edge has one of its own. */
   readonly budget?: MemoryBudget;
   /** The memory for the caches of the isolate. Absent: this edge has its own. */

@@ -256,7 +256,7 @@ describe.each<ClientRead>([EVENTUAL, { ...EVENTUAL, level: "bounded", boundMs: 5
 it("an edge whose writes meet only silence asks the Directory whether the replicas were replaced", async () => {
   const world = createWorld();
   let asked = 0;
-  const client = createShardClient({ ...world, findTopology: async () => void asked++ });
+  const client = createShardClient({ ...world, refreshTopology: async () => void asked++ });
   world.port.onWrite = () => "silence";
   const written = client.write(DELETE);
   await world.clock.pass(SHARD_CLIENT_DEFAULTS.deadlineMs);

@@ -775,12 +775,12 @@ describe("a topology that has moved on", () => {
 
   it("is fetched from the Directory if no known replica can serve, at a limited rate, and followed at once", async () => {
     let asked = 0;
-    const findTopology = (): Promise<unknown> => {
+    const refreshTopology = (): Promise<unknown> => {
       asked++;
       return asked < 3 ? Promise.reject(new Error("out of reach")) : Promise.resolve(newer);
     };
     const world = createWorld(older);
-    const client = createShardClient({ ...world, findTopology });
+    const client = createShardClient({ ...world, refreshTopology });
     const { port, clock } = world;
     port.onWrite = ({ shard }) => (shard === 0 ? new Error("gone") : stored(from(0, "leader", 1, 1, 1)));
     const call = track(client.write(REPEATABLE));

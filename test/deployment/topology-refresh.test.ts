@@ -1,0 +1,67 @@
+// The calls that an edge makes for the topology when its shard does not answer. One isolate stands for each of thousands.
+
+import { expect, test } from "vitest";
+import { connectionLost, overloaded } from "../simulation/call-errors.ts";
+import type { ObjectCall } from "../support/platform/deployment.ts";
+import { type Cluster, withCluster } from "../support/platform/fixture.ts";
+
+const isDirectory = ({ to }: ObjectCall) => to.endsWith(":directory");
+
+/** Lets the shards hang for the edge. Returns when it has called the Directory and asked a replica, in milliseconds from now. */
+async function searchesOf({ deployment, halo, time }: Cluster, onDirectory: () => unknown) {
+  await halo.set("k", 1);
+  await time.pass(2_000);
+  const searches = { directory: [] as number[], replicas: [] as number[] };
+  const startMs = time.nowMs;
+  deployment.onCall = (call) => {
+    if (call.from !== "edge") return undefined;
+    if (call.method === "storedTopology") return void searches.replicas.push(time.nowMs - startMs);
+    if (!isDirectory(call)) return new Promise(() => {});
+    searches.directory.push(time.nowMs - startMs);
+    return onDirectory();
+  };
+  return searches;
+}
+
+test.for([0, 1_000, 4_000])(
+  "a request that times out makes at most four calls for the topology, if the Directory takes %i ms",
+  (ms) =>
+    withCluster({ HALO_SHARDS: "8" }, async (cluster) => {
+      const { directory, replicas } = await searchesOf(cluster, () => cluster.time.pass(ms));
+      await expect(cluster.deployment.client({ retry: { attemptsMax: 1 } }).set("k", 2)).rejects.toThrow();
+      await cluster.time.pass(10_000);
+      expect(replicas).toEqual([]);
+      expect(directory.length).toBeGreaterThan(0);
+      expect(directory.length).toBeLessThanOrEqual(4);
+    }),
+);
+
+test.for([
+  ["fails", () => Promise.reject(connectionLost()), 0, 100],
+  ["hangs", () => new Promise(() => {}), 4_900, 5_100],
+  ["keeps refusing calls as overloaded", () => Promise.reject(overloaded()), 2_900, 5_100],
+] as const)("if the Directory %s, the edge also asks replicas", ([, onDirectory, earliestMs, latestMs]) =>
+  withCluster({ HALO_SHARDS: "2" }, async (cluster) => {
+    const { directory, replicas } = await searchesOf(cluster, onDirectory);
+    await expect(cluster.halo.set("k", 2)).rejects.toThrow();
+    const aloneMs = Number(replicas[0]) - Number(directory[0]);
+    expect(aloneMs).toBeGreaterThanOrEqual(earliestMs);
+    expect(aloneMs).toBeLessThanOrEqual(latestMs);
+  }),
+);
+
+test("during a long outage, an isolate still asks the Directory every few seconds, and sooner again in a later outage", () =>
+  withCluster({ HALO_SHARDS: "1" }, async (cluster) => {
+    const { directory } = await searchesOf(cluster, () => undefined);
+    const gapsDuring = async (seconds: number) => {
+      directory.length = 0;
+      const writes = [];
+      for (let at = 0; at < 4 * seconds; at++, await cluster.time.pass(250))
+        writes.push(cluster.halo.set("k", 2).catch(String));
+      await Promise.all(writes);
+      return directory.slice(1).map((ms, at) => Math.floor((ms - Number(directory[at]) + 50) / 1_000));
+    };
+    expect((await gapsDuring(12)).slice(0, 4)).toEqual([1, 2, 4, 4]);
+    await cluster.time.pass(10_000);
+    expect((await gapsDuring(3))[0]).toBe(1);
+  }));
