@@ -24,6 +24,8 @@ import { type RoutedReplica, refusalFor, refusingReplica } from "./refusing-repl
 export class ReplicaLifecycle {
   readonly #parts: ObjectParts;
   #open: OpenReplica | undefined;
+  /** The functions that reject the calls which the replica holds. */
+  readonly #held = new Set<(error: unknown) => void>();
   /** Whether the object is about to restart. If so, it serves no more requests. */
   isEnding = false;
 
@@ -120,6 +122,18 @@ export class ReplicaLifecycle {
     return this.#open.replica;
   }
 
+  /**
+   * Rejects if the replica halts before it has answered. Only a restart ends the calls of an object, so a held call would
+   * otherwise stay open, and keep the object in memory.
+   */
+  unlessHalted<Reply>(reply: Reply | Promise<Reply>): Reply | Promise<Reply> {
+    if (!(reply instanceof Promise)) return reply;
+    return new Promise((resolve, reject) => {
+      this.#held.add(reject);
+      reply.then(resolve, reject).finally(() => this.#held.delete(reject));
+    });
+  }
+
   inBackground(work: Promise<void> | undefined): void {
     if (work === undefined) return;
     this.#parts.ctx.waitUntil(work.catch((error) => this.backgroundFailed(error)));
@@ -213,7 +227,8 @@ export class ReplicaLifecycle {
     if (this.isEnding) return;
     // Bytes are decoded only after their checksum has matched, so malformed ones are those of another release too.
     if (error instanceof UnsupportedFormatError || error instanceof MalformedBytesError) {
-      this.#parts.ports.halt(new UnsupportedFormatError(error.message));
+      const cause = this.#parts.ports.halt(new UnsupportedFormatError(error.message));
+      for (const reject of this.#held) reject(cause);
       markExplained(error);
       return;
     }
