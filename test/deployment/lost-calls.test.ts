@@ -165,6 +165,10 @@ test("a follower that was cut off stops serving an old value", () =>
     await cluster.halo.set("other", 1);
     const reader = cluster.deployment.replicaReader("eeur");
     const readAll = async () => [await reader.get("key"), await reader.get("key"), await reader.get("key")];
+    await cluster.operator.until("the follower has the value", async () => {
+      const [shard] = await cluster.operator.shards();
+      return shard?.replicas.every(({ lag }) => lag === 0) === true;
+    });
     const isLost = (call: ObjectCall) => isBetweenObjects(call) && [call.from, call.to].includes(follower as string);
     await lose(cluster, isLost, async () => {
       await write(cluster);

@@ -93,6 +93,18 @@ describe("the place for hedges", () => {
     expect(openMax).toBe(1);
   });
 
+  it("is still needed after the clock was set back", async () => {
+    const { read, clock, port, calls } = setUp();
+    port.onRead = ({ replica }) => served(replica);
+    read(3, { balance: "round-robin" });
+    await clock.pass(0);
+    clock.nowMs -= 60_000;
+    port.onRead = () => "silence";
+    read(10);
+    await clock.pass(HEDGE_PLACE_MS / 2);
+    expect(calls()).toBe(3 + 11);
+  });
+
   it("is needed by a retry after an error", async () => {
     const { read, clock, port, calls } = setUp();
     let fail = () => {};
