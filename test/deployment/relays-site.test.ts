@@ -74,6 +74,36 @@ test.for([
     }),
 );
 
+test("a batch of 24 keys uses no relay, although an open circuit has refused about half of them", () =>
+  withCluster({ HALO_SHARDS: "2" }, async (cluster) => {
+    const { deployment, halo, time } = cluster;
+    const keys = Array.from({ length: 24 }, (_, at) => `product:${at}`);
+    await halo.setMany(keys.map((key) => [key, 1] as const));
+    const headers = {
+      Authorization: `Bearer ${TOKEN}`,
+      "Content-Type": "application/json",
+      "Halo-Fallback-After": "1000",
+    };
+    const body = JSON.stringify({ operations: keys.map((key) => ({ op: "get", key })) });
+    const read = async () => (await deployment.fetch(`${ORIGIN}/v1/batch`, { method: "POST", headers, body })).text();
+    let [relayed, overloadEndMs] = [0, 0];
+    deployment.onCall = ({ from, to, args }) => {
+      if (from !== "edge") return undefined;
+      if (isRelay(to)) return JSON.stringify(args).includes("product:") && relayed++;
+      if (to.includes(":s0:")) return new Promise(() => {});
+      return time.nowMs < overloadEndMs && Promise.reject(overloaded());
+    };
+    await read();
+    overloadEndMs = time.nowMs + 300;
+    await read();
+    await time.pass(2_000);
+    await read();
+    const sentMs = time.nowMs;
+    await read();
+    expect(time.nowMs - sentMs, "the open circuit refuses at once").toBeLessThan(1_000);
+    expect(relayed).toBe(0);
+  }));
+
 test("each shard with a crowded key has its own relays, and any other has none", () =>
   withLowThresholds({ HALO_SHARDS: "3", HALO_REPLICAS: "1" }, async (cluster) => {
     const crowd = crowdOf(cluster, undefined, 2);

@@ -53,7 +53,7 @@ export const batchRoutes = [
       const body = c.req.valid("json");
       const read = await Promise.all(body.operations.map((operation) => batchOperationOf(namespace, operation)));
       const operations = read.flatMap((one) => (one.ok ? [one.value] : []));
-      const batch = deps.client.batch(operations, options);
+      const batch = deps.client.batch(operations, { ...options, batchSize: operations.length });
       waitUntil(batch);
       const { items, level } = await batch;
       const areDue = items.map((item) => "kind" in item && item.kind === "entry" && item.entry?.isAccessDue);
