@@ -39,7 +39,7 @@ test.for([0, 1_000, 4_000])(
 test.for([
   ["fails", () => Promise.reject(connectionLost()), 0, 100],
   ["hangs", () => new Promise(() => {}), 4_900, 5_100],
-  ["keeps refusing calls as overloaded", () => Promise.reject(overloaded()), 2_900, 5_100],
+  ["keeps refusing calls as overloaded", () => Promise.reject(overloaded()), 900, 5_100],
 ] as const)("if the Directory %s, the edge also asks replicas", ([, onDirectory, earliestMs, latestMs]) =>
   withCluster({ HALO_SHARDS: "2" }, async (cluster) => {
     const { directory, replicas } = await searchesOf(cluster, onDirectory);
@@ -65,3 +65,33 @@ test("during a long outage, an isolate still asks the Directory every few second
     await cluster.time.pass(10_000);
     expect((await gapsDuring(3))[0]).toBe(1);
   }));
+
+test("a quiet isolate asks replicas when the Directory refuses its second call too, however late that comes", () =>
+  withCluster({ HALO_SHARDS: "2", HALO_DEADLINE_MS: "1000" }, async (cluster) => {
+    const { directory, replicas } = await searchesOf(cluster, () => Promise.reject(overloaded()));
+    const write = () => cluster.deployment.client({ retry: { attemptsMax: 1 } }).set("k", 2);
+    await expect(write()).rejects.toThrow();
+    await cluster.time.pass(60_000);
+    expect([directory.length, replicas.length]).toEqual([1, 0]);
+    await expect(write()).rejects.toThrow();
+    await cluster.time.pass(1_000);
+    expect(replicas.length).toBeGreaterThan(0);
+  }));
+
+test.for([2_000, 60_000])(
+  "an isolate's first request for a home makes four calls for the topology if the Directory takes %i ms",
+  (ms) =>
+    withCluster({ HALO_SHARDS: "8", HALO_HOME: "weur,enam" }, async ({ deployment, halo, time }) => {
+      await halo.set("k", 1);
+      let searches = 0;
+      deployment.onCall = (call) => {
+        if (call.from === "edge" && (isDirectory(call) || call.method === "storedTopology")) searches++;
+        return call.from === "edge" && isDirectory(call) && time.pass(ms);
+      };
+      const sentMs = time.nowMs;
+      expect(await deployment.client({}, "weur", 7).at("weur").get("k")).toBe(1);
+      expect(time.nowMs - sentMs).toBeLessThan(2_000);
+      await time.pass(10_000);
+      expect(searches).toBe(4);
+    }),
+);

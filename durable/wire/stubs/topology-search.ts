@@ -12,13 +12,27 @@ import { disposed } from "../disposed.ts";
 import { createDirectoryClient } from "./directory-client.ts";
 import { type HaloEnv, stubOf } from "./namespaces.ts";
 
-/**
- * How long only the Directory is asked, unless it fails.
- * - `request`: a request or a relay waits for the result.
- * - `object`: all objects of a new cluster start before its Directory has, and would only slow each other down.
- * - `refresh`: a slow shard makes thousands of isolates ask at once, and their calls wait in the Directory's queue for seconds.
- */
-const DIRECTORY_ALONE_MS = { request: 750, object: 2_000, refresh: 5_000 } as const;
+/** How long a search waits before it asks more objects. It asks all at once if the Directory has failed. */
+interface Stages {
+  /** How long only the Directory is asked. */
+  readonly aloneMs: number;
+  /** How long only the first few replicas are asked beside it. Absent: there is no such stage. */
+  readonly narrowMs?: number;
+}
+
+/** Thousands of isolates may ask the Directory at once, so that their calls wait in its queue for seconds. */
+const DIRECTORY_QUEUE_MS = 5_000;
+/** A request has already lost time, or waits for nothing else. */
+const URGENT_MS = 750;
+const STAGES = {
+  /** All objects of a new cluster start before its Directory has, and would only slow each other down. */
+  replica: { aloneMs: 2_000 },
+  otherObject: { aloneMs: URGENT_MS },
+  request: { aloneMs: URGENT_MS, narrowMs: DIRECTORY_QUEUE_MS - URGENT_MS },
+  refresh: { aloneMs: DIRECTORY_QUEUE_MS },
+} satisfies Record<string, Stages>;
+/** The replicas of the narrow stage. With the Directory, that makes four calls. */
+const NARROW_SOURCES = 3;
 /** The time from one refresh to the next doubles from `min` to `max`. After twice `max` without a refresh, it starts over. */
 const REFRESH_PAUSE_MS = { min: 1_000, max: 4_000 } as const;
 /** How long the search then waits for the Directory and the replicas. */
@@ -36,8 +50,8 @@ export class TopologySearch {
   readonly #timers: Pick<ReplicaTimers, "after" | "now">;
   /** The topology from which the latest search among the replicas began, and when. */
   #last = { known: undefined as Topology | undefined, startedAt: Number.NEGATIVE_INFINITY };
-  /** When the latest refresh began, how long the next one waits after that, and whether it has ended. */
-  #refresh = { startedAt: Number.NEGATIVE_INFINITY, pauseMs: 0, hasEnded: true };
+  /** The latest refresh: when it began, how long the next one waits after that, and what has become of it. */
+  #refresh = { startedAt: Number.NEGATIVE_INFINITY, pauseMs: 0, hasEnded: true, wasShed: false };
 
   constructor(env: HaloEnv, settings: ObjectSettings, timers: Pick<ReplicaTimers, "after" | "now">) {
     this.#env = env;
@@ -47,57 +61,91 @@ export class TopologySearch {
 
   /**
    * Returns the Directory's topology, or one of a replica that replaces `known`. Rejects if there is neither, with the
-   * Directory's error if it has thrown one. `shard`: that of the calling replica. Absent: an edge or a new home calls.
+   * Directory's error if it has thrown one. `shard`: that of the calling replica. Absent: a relay or a new home calls.
    */
   find(known: TopologyView, shard?: number): Promise<Topology> {
-    return this.#search(known, shard, DIRECTORY_ALONE_MS[shard === undefined ? "request" : "object"], () => true);
+    return this.#search(known, this.#read(known), shard === undefined ? STAGES.otherObject : STAGES.replica, shard);
+  }
+
+  /** Like `find`, for a request of an edge that cannot go on without the result. */
+  findForRequest(known: TopologyView): Promise<Topology> {
+    return this.#search(known, this.#read(known), STAGES.request);
   }
 
   /**
    * Like `find`, for an edge whose shard does not answer. Most often that shard is only slow, and all isolates notice it
    * together. So an isolate has one such call to the Directory at a time, and pauses longer after each. Returns undefined if
-   * it has not searched.
+   * it leaves the search to a later call.
    */
   async refresh(known: TopologyView): Promise<Topology | undefined> {
     const [last, startedAt] = [this.#refresh, this.#timers.now()];
     const { min, max } = REFRESH_PAUSE_MS;
     // A time limits the wait for the last refresh, because its request may have been cancelled. The clock may be set back.
     const passedMs = Math.abs(startedAt - last.startedAt);
-    if (passedMs < (last.hasEnded ? last.pauseMs : DIRECTORY_ALONE_MS.refresh)) return undefined;
-    const refresh = { startedAt, pauseMs: passedMs < 2 * max ? Math.min(2 * last.pauseMs, max) : min, hasEnded: false };
+    if (passedMs < (last.hasEnded ? last.pauseMs : DIRECTORY_QUEUE_MS)) return undefined;
+    const pauseMs = passedMs < 2 * max ? Math.min(2 * last.pauseMs, max) : min;
+    const refresh = { startedAt, pauseMs, hasEnded: false, wasShed: false };
     this.#refresh = refresh;
-    // An overloaded Directory is up, and the next refresh will probably reach it. Only later refusals count as its failure.
-    const mayWiden = (failure: unknown) => refresh.pauseMs === max || Object(failure).overloaded !== true;
-    return this.#search(known, undefined, DIRECTORY_ALONE_MS.refresh, mayWiden).finally(() => {
+    // An overloaded Directory is up, and the next call will probably reach it. So only a second refusal in a row is a failure.
+    const read = this.#read(known).catch((error) => {
+      refresh.wasShed = Object(error).overloaded === true;
+      return refresh.wasShed && !last.wasShed ? undefined : Promise.reject(error);
+    });
+    return this.#search(known, read, STAGES.refresh).finally(() => {
       refresh.hasEnded = true;
     });
   }
 
-  async #search(
+  #read(known: TopologyView): Promise<Topology> {
+    return createDirectoryClient(this.#env, known.topology.cluster).read();
+  }
+
+  /** Returns the result of `read`, or the topology of a replica if that fails or is late. */
+  async #search<Read>(
     known: TopologyView,
-    shard: number | undefined,
-    aloneMs: number,
-    mayWiden: (failure: unknown) => boolean,
-  ): Promise<Topology> {
-    let failure: unknown = new ExpectedError("the Directory did not answer in time");
-    const read = createDirectoryClient(this.#env, known.topology.cluster).read();
+    read: Promise<Read>,
+    stages: Stages,
+    shard?: number,
+  ): Promise<Read | Topology> {
+    const { HALO_STANDBY: standby, HALO_JURISDICTION: jurisdiction } = this.#settings;
+    const late = new ExpectedError("the Directory did not answer in time");
+    let failure: unknown = late;
     read.catch((error) => {
       failure = error;
     });
-    let found = await inTime(read, aloneMs, this.#timers);
+    const within = (ms: number, call: Promise<Read | Topology>) =>
+      inTime(
+        call.then((found) => ({ found })),
+        ms,
+        this.#timers,
+      );
+    const sources = () => topologySources(known, { shard, standby, jurisdiction });
+    let first = await within(stages.aloneMs, read);
     // A caller at its limit reaches no replica either, and its search would pause those of other callers.
-    if (platformLimitOf(failure) !== undefined || !mayWiden(failure)) throw failure;
-    found ??= await inTime(Promise.any([read, ...this.#askReplicas(known, shard)]), SEARCH_MS_MAX, this.#timers);
-    if (found === undefined) throw failure;
-    return found;
+    if (platformLimitOf(failure) !== undefined) throw failure;
+    if (first === undefined && failure === late && stages.narrowMs !== undefined) {
+      const narrow = Promise.any([read, ...this.#ask(sources().slice(0, NARROW_SOURCES), known)]);
+      // The race ends this stage as soon as the Directory fails.
+      first = await within(stages.narrowMs, Promise.race([read, narrow]));
+    }
+    first ??= await within(
+      SEARCH_MS_MAX,
+      Promise.any([read, ...this.#ask(this.#claimWideSearch(known) ? sources() : [], known)]),
+    );
+    if (first === undefined) throw failure;
+    return first.found;
   }
 
-  #askReplicas(known: TopologyView, shard: number | undefined): readonly Promise<Topology>[] {
+  /** Returns whether this caller is to ask all replicas. It is not if another has done that lately. */
+  #claimWideSearch({ topology }: TopologyView): boolean {
     const now = this.#timers.now();
-    if (this.#last.known === known.topology && now < this.#last.startedAt + SEARCH_PAUSE_MS) return [];
-    this.#last = { known: known.topology, startedAt: now };
-    const { HALO_STANDBY: standby, HALO_JURISDICTION: jurisdiction } = this.#settings;
-    return topologySources(known, { shard, standby, jurisdiction }).map(async (source) => {
+    if (this.#last.known === topology && now < this.#last.startedAt + SEARCH_PAUSE_MS) return false;
+    this.#last = { known: topology, startedAt: now };
+    return true;
+  }
+
+  #ask(sources: readonly ReplicaView[], known: TopologyView): readonly Promise<Topology>[] {
+    return sources.map(async (source) => {
       const stored = await storedTopologyOf(this.#env, source);
       if (stored?.cluster === known.topology.cluster && known.isReplacedBy(stored.epoch)) return stored;
       throw new ExpectedError(`${source.name} has no newer topology`);
