@@ -33,7 +33,7 @@ export interface Part extends Scenario {
   readonly goals: readonly Goal[];
   /** What was tried for a missed target. */
   readonly tried?: string;
-  /** Present: the part checks the model with a single run at this scale. */
+  /** Present: the part has a single run, at this scale. */
   readonly scale?: number;
 }
 
@@ -84,6 +84,15 @@ const SHOP = {
   riseSeconds: 4,
   warmUpSeconds: 10,
   seconds: 30,
+} as const;
+/** The shop beyond its limit, without any fault. A run that collapses takes minutes, so each of these parts has only one. */
+const LARGE_SHOP = {
+  ...SHOP,
+  perSecond: 2_500,
+  riseSeconds: 10,
+  warmUpSeconds: 0,
+  goals: [NONE_FAIL],
+  scale: 40,
 } as const;
 const FAILING_RUNS: Goal = {
   id: "failing_share",
@@ -150,6 +159,17 @@ export const PARTS = {
   },
   slow_source: { ...BUSY, title: "the page is purged, and its values load for 5 s", cause: slowDownSource },
   shop: { ...SHOP, title: "the shop, with calls held for 2 s", cause: holdCalls, goals: RECOVERS_SOON },
+  shop_2500: {
+    ...LARGE_SHOP,
+    title: "the shop rises to 2,500 requests a second",
+    shop: { departments: 10, hasHashTags: false },
+    tried: "Each request costs every shard a call, so more shards do not help. The next row has hash tags.",
+  },
+  shop_2500_tags: {
+    ...LARGE_SHOP,
+    title: "the same, with one hash tag for each list",
+    shop: { departments: 10, hasHashTags: true },
+  },
 } satisfies Record<string, Part>;
 
 export type PartName = keyof typeof PARTS;
