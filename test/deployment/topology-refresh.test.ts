@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { connectionLost, overloaded } from "../simulation/call-errors.ts";
-import type { ObjectCall } from "../support/platform/deployment.ts";
+import { type ObjectCall, ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
 const isDirectory = ({ to }: ObjectCall) => to.endsWith(":directory");
@@ -95,3 +95,32 @@ test.for([2_000, 60_000])(
       expect(searches).toBe(4);
     }),
 );
+
+test("20 first requests for a home ask three replicas in all, while the Directory is slow", () =>
+  withCluster({ HALO_HOME: "weur,enam" }, async ({ deployment, halo, time }) => {
+    await halo.set("k", 1);
+    let asked = 0;
+    deployment.onCall = (call) => {
+      if (call.from === "edge" && call.method === "storedTopology") asked++;
+      return call.from === "edge" && isDirectory(call) && time.pass(2_000);
+    };
+    const fresh = deployment.client({}, "weur", 7).at("weur");
+    expect(await Promise.all(Array.from({ length: 20 }, () => fresh.get("k")))).toEqual(Array(20).fill(1));
+    expect(asked).toBe(3);
+  }));
+
+test("an isolate keeps a topology that its search has found after the request for the status has given up", () =>
+  withCluster({ HALO_SHARDS: "2-3" }, async ({ deployment, halo, operator, time }) => {
+    await halo.set("k", 1);
+    await operator.change({ kind: "resize", shards: 3 });
+    deployment.endEdges();
+    const isSilent = (call: ObjectCall) => call.from === "edge" && (isDirectory(call) || /:s0:r\d:/.test(call.to));
+    deployment.onCall = (call) => isSilent(call) && new Promise(() => {});
+    const shards = async () => {
+      const response = await deployment.fetch(`${ORIGIN}/v1/status`, { headers: { Authorization: `Bearer ${TOKEN}` } });
+      return ((await response.json()) as { shards: unknown[] }).shards.length;
+    };
+    expect(await shards()).toBe(2);
+    await time.pass(3_000);
+    expect(await shards()).toBe(3);
+  }));

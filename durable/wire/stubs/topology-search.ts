@@ -28,7 +28,8 @@ const STAGES = {
   /** All objects of a new cluster start before its Directory has, and would only slow each other down. */
   replica: { aloneMs: 2_000 },
   otherObject: { aloneMs: URGENT_MS },
-  request: { aloneMs: URGENT_MS, narrowMs: DIRECTORY_QUEUE_MS - URGENT_MS },
+  /** A slow Directory alone never widens this search, because the first replicas answer instead. */
+  request: { aloneMs: URGENT_MS, narrowMs: 2_250 },
   refresh: { aloneMs: DIRECTORY_QUEUE_MS },
 } satisfies Record<string, Stages>;
 /** The replicas of the narrow stage. With the Directory, that makes four calls. */
@@ -48,8 +49,8 @@ export class TopologySearch {
   readonly #env: HaloEnv;
   readonly #settings: Pick<ObjectSettings, "HALO_STANDBY" | "HALO_JURISDICTION">;
   readonly #timers: Pick<ReplicaTimers, "after" | "now">;
-  /** The topology from which the latest search among the replicas began, and when. */
-  #last = { known: undefined as Topology | undefined, startedAt: Number.NEGATIVE_INFINITY };
+  /** By stage: the topology from which the latest search among its replicas began, and when. */
+  readonly #last = new Map<"narrow" | "wide", { readonly known: Topology; readonly startedAt: number }>();
   /** The latest refresh: when it began, how long the next one waits after that, and what has become of it. */
   #refresh = { startedAt: Number.NEGATIVE_INFINITY, pauseMs: 0, hasEnded: true, wasShed: false };
 
@@ -64,18 +65,18 @@ export class TopologySearch {
    * Directory's error if it has thrown one. `shard`: that of the calling replica. Absent: a relay or a new home calls.
    */
   find(known: TopologyView, shard?: number): Promise<Topology> {
-    return this.#search(known, this.#read(known), shard === undefined ? STAGES.otherObject : STAGES.replica, shard);
+    return this.#search(known, shard === undefined ? STAGES.otherObject : STAGES.replica, { shard });
   }
 
   /** Like `find`, for a request of an edge that cannot go on without the result. */
   findForRequest(known: TopologyView): Promise<Topology> {
-    return this.#search(known, this.#read(known), STAGES.request);
+    return this.#search(known, STAGES.request);
   }
 
   /**
    * Like `find`, for an edge whose shard does not answer. Most often that shard is only slow, and all isolates notice it
-   * together. So an isolate has one such call to the Directory at a time, and pauses longer after each. Returns undefined if
-   * it leaves the search to a later call.
+   * together. So an isolate has one such call to the Directory at a time, and pauses longer after each. Returns undefined
+   * during that pause.
    */
   async refresh(known: TopologyView): Promise<Topology | undefined> {
     const [last, startedAt] = [this.#refresh, this.#timers.now()];
@@ -87,60 +88,48 @@ export class TopologySearch {
     const refresh = { startedAt, pauseMs, hasEnded: false, wasShed: false };
     this.#refresh = refresh;
     // An overloaded Directory is up, and the next call will probably reach it. So only a second refusal in a row is a failure.
-    const read = this.#read(known).catch((error) => {
-      refresh.wasShed = Object(error).overloaded === true;
-      return refresh.wasShed && !last.wasShed ? undefined : Promise.reject(error);
-    });
-    return this.#search(known, read, STAGES.refresh).finally(() => {
+    const isExcused = (failure: unknown) => {
+      refresh.wasShed = Object(failure).overloaded === true;
+      return refresh.wasShed && !last.wasShed;
+    };
+    return this.#search(known, STAGES.refresh, { isExcused }).finally(() => {
       refresh.hasEnded = true;
     });
   }
 
-  #read(known: TopologyView): Promise<Topology> {
-    return createDirectoryClient(this.#env, known.topology.cluster).read();
-  }
-
-  /** Returns the result of `read`, or the topology of a replica if that fails or is late. */
-  async #search<Read>(
+  /** `isExcused`: whether this failure of the Directory ends the search, so that no replica is asked. */
+  async #search(
     known: TopologyView,
-    read: Promise<Read>,
-    stages: Stages,
-    shard?: number,
-  ): Promise<Read | Topology> {
+    { aloneMs, narrowMs }: Stages,
+    { shard, isExcused }: { readonly shard?: number | undefined; isExcused?(failure: unknown): boolean } = {},
+  ): Promise<Topology> {
     const { HALO_STANDBY: standby, HALO_JURISDICTION: jurisdiction } = this.#settings;
     const late = new ExpectedError("the Directory did not answer in time");
     let failure: unknown = late;
+    const read = createDirectoryClient(this.#env, known.topology.cluster).read();
     read.catch((error) => {
       failure = error;
     });
-    const within = (ms: number, call: Promise<Read | Topology>) =>
-      inTime(
-        call.then((found) => ({ found })),
-        ms,
-        this.#timers,
-      );
-    const sources = () => topologySources(known, { shard, standby, jurisdiction });
-    let first = await within(stages.aloneMs, read);
+    const withReplicas = (stage: "narrow" | "wide", count?: number) => {
+      const sources = this.#claim(stage, known) ? topologySources(known, { shard, standby, jurisdiction }) : [];
+      return Promise.any([read, ...this.#ask(sources.slice(0, count), known)]);
+    };
+    let found = await inTime(read, aloneMs, this.#timers);
     // A caller at its limit reaches no replica either, and its search would pause those of other callers.
-    if (platformLimitOf(failure) !== undefined) throw failure;
-    if (first === undefined && failure === late && stages.narrowMs !== undefined) {
-      const narrow = Promise.any([read, ...this.#ask(sources().slice(0, NARROW_SOURCES), known)]);
-      // The race ends this stage as soon as the Directory fails.
-      first = await within(stages.narrowMs, Promise.race([read, narrow]));
-    }
-    first ??= await within(
-      SEARCH_MS_MAX,
-      Promise.any([read, ...this.#ask(this.#claimWideSearch(known) ? sources() : [], known)]),
-    );
-    if (first === undefined) throw failure;
-    return first.found;
+    if (platformLimitOf(failure) !== undefined || isExcused?.(failure)) throw failure;
+    // The race ends this stage as soon as the Directory fails.
+    if (narrowMs !== undefined && failure === late)
+      found ??= await inTime(Promise.race([read, withReplicas("narrow", NARROW_SOURCES)]), narrowMs, this.#timers);
+    found ??= await inTime(withReplicas("wide"), SEARCH_MS_MAX, this.#timers);
+    if (found === undefined) throw failure;
+    return found;
   }
 
-  /** Returns whether this caller is to ask all replicas. It is not if another has done that lately. */
-  #claimWideSearch({ topology }: TopologyView): boolean {
-    const now = this.#timers.now();
-    if (this.#last.known === topology && now < this.#last.startedAt + SEARCH_PAUSE_MS) return false;
-    this.#last = { known: topology, startedAt: now };
+  /** Returns whether this caller is to ask the replicas of the stage. It is not if another has done that lately. */
+  #claim(stage: "narrow" | "wide", { topology }: TopologyView): boolean {
+    const [last, now] = [this.#last.get(stage), this.#timers.now()];
+    if (last?.known === topology && now < last.startedAt + SEARCH_PAUSE_MS) return false;
+    this.#last.set(stage, { known: topology, startedAt: now });
     return true;
   }
 
