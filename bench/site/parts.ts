@@ -56,8 +56,6 @@ const DEPLOYED = {
   cause: deploy,
   goals: [NONE_FAIL, worst("loads", "loads", 3)],
 } as const;
-const EMPTIED = { ...BUSY, cause: deployWithEmptyCacheApi, goals: RECOVERS_SOON } as const;
-const PURGED = { ...BUSY, through: "getOrSet", cause: purgeEverything } as const;
 const STRONG = {
   level: "strong",
   riseSeconds: STRONG_RISE_SECONDS,
@@ -114,11 +112,11 @@ export const PARTS = {
   },
   deploy_purge: { ...BUSY, title: "the same, and then a hard purge of the page", cause: deployAndPurge },
   deploy_empty: {
-    ...EMPTIED,
+    ...BUSY,
     title: "deployment with an empty Cache API",
-    tried: "Most calls are hedges, retries and pings, which a failover needs. The next row has a lower rate.",
+    cause: deployWithEmptyCacheApi,
+    goals: RECOVERS_SOON,
   },
-  deploy_empty_4000: { ...EMPTIED, title: "an empty Cache API, at 4,000 requests a second", perSecond: 4_000 },
   deploy_jurisdiction: {
     ...BUSY,
     title: "the traffic rises in 8 s, and a deployment follows, in a jurisdiction",
@@ -140,12 +138,7 @@ export const PARTS = {
     seconds: 90,
     goals: [FAILING_RUNS],
   },
-  purge: {
-    ...PURGED,
-    title: "hard purge of everything, `getOrSet`",
-    tried: "Relaying the circuits' probes cut another seed from 42 to 18 s. The next row has a lower rate.",
-  },
-  purge_4000: { ...PURGED, title: "hard purge of everything, at 4,000 requests a second", perSecond: 4_000 },
+  purge: { ...BUSY, title: "hard purge of everything, `getOrSet`", through: "getOrSet", cause: purgeEverything },
   leader: { ...BUSY, title: "a leader hangs", cause: hangLeader },
   relay: {
     ...RELAY_HANGS,
@@ -157,7 +150,12 @@ export const PARTS = {
     title: "`strong`, one of two relays hangs, at 3,000 requests a second",
     perSecond: 3_000,
   },
-  slow_source: { ...BUSY, title: "the page is purged, and its values load for 5 s", cause: slowDownSource },
+  slow_source: {
+    ...BUSY,
+    title: "the page is purged, and its values load for 5 s",
+    cause: slowDownSource,
+    tried: "The shard loses its leader before the first load is stored. An inner call that reads first does not help.",
+  },
   shop: { ...SHOP, title: "the shop, with calls held for 2 s", cause: holdCalls, goals: RECOVERS_SOON },
   shop_2500: {
     ...LARGE_SHOP,
