@@ -69,11 +69,15 @@ test.for(sweep(["fail", "hang"]))(
         if (!ORIGINAL_OR_DIRECTORY.test(to)) return undefined;
         return fault === "hang" ? time.pass(60_000) : Promise.reject(new Error("Network connection lost."));
       };
+      // An edge waits 5 s for a Directory that hangs, so its first request fails (docs/reference/edge-cases.md).
+      const options = { retry: { attemptsMax: fault === "hang" ? 2 : 1 } };
       for (const region of ["weur", "oc"] as const) {
-        expect(await deployment.client({ retry: { attemptsMax: 1 } }, region).get("k", text), region).toBe("v");
+        const sentMs = time.nowMs;
+        expect(await deployment.client(options, region).get("k", text), region).toBe("v");
+        expect(time.nowMs - sentMs, region).toBeLessThan(fault === "hang" ? 10_000 : 5_000);
         deployment.endEdges();
       }
-      await deployment.client({ retry: { attemptsMax: 1 } }).set("k", "new", text);
+      await deployment.client(options).set("k", "new", text);
     }),
 );
 
