@@ -96,18 +96,20 @@ test.for([2_000, 60_000])(
     }),
 );
 
-test("20 first requests for a home ask three replicas in all, while the Directory is slow", () =>
+test.for([2_000, 4_000])("20 first requests for a home ask three replicas in all, if the Directory takes %i ms", (ms) =>
   withCluster({ HALO_HOME: "weur,enam" }, async ({ deployment, halo, time }) => {
     await halo.set("k", 1);
     let asked = 0;
     deployment.onCall = (call) => {
       if (call.from === "edge" && call.method === "storedTopology") asked++;
-      return call.from === "edge" && isDirectory(call) && time.pass(2_000);
+      return call.from === "edge" && isDirectory(call) && time.pass(ms);
     };
     const fresh = deployment.client({}, "weur", 7).at("weur");
     expect(await Promise.all(Array.from({ length: 20 }, () => fresh.get("k")))).toEqual(Array(20).fill(1));
+    await time.pass(ms);
     expect(asked).toBe(3);
-  }));
+  }),
+);
 
 test("an isolate keeps a topology that its search has found after the request for the status has given up", () =>
   withCluster({ HALO_SHARDS: "2-3" }, async ({ deployment, halo, operator, time }) => {

@@ -28,7 +28,7 @@ const STAGES = {
   /** All objects of a new cluster start before its Directory has, and would only slow each other down. */
   replica: { aloneMs: 2_000 },
   otherObject: { aloneMs: URGENT_MS },
-  /** A slow Directory alone never widens this search, because the first replicas answer instead. */
+  /** A slow Directory does not widen this search if one of the first replicas has a newer topology. */
   request: { aloneMs: URGENT_MS, narrowMs: 2_250 },
   refresh: { aloneMs: DIRECTORY_QUEUE_MS },
 } satisfies Record<string, Stages>;
@@ -118,8 +118,11 @@ export class TopologySearch {
     // A caller at its limit reaches no replica either, and its search would pause those of other callers.
     if (platformLimitOf(failure) !== undefined || isExcused?.(failure)) throw failure;
     // The race ends this stage as soon as the Directory fails.
-    if (narrowMs !== undefined && failure === late)
-      found ??= await inTime(Promise.race([read, withReplicas("narrow", NARROW_SOURCES)]), narrowMs, this.#timers);
+    if (found === undefined && narrowMs !== undefined && failure === late) {
+      found = await inTime(Promise.race([read, withReplicas("narrow", NARROW_SOURCES)]), narrowMs, this.#timers);
+      // Searches that began beside this one have asked no replica. They would otherwise widen, although the edge has its topology.
+      if (found !== undefined) this.#claim("wide", known);
+    }
     found ??= await inTime(withReplicas("wide"), SEARCH_MS_MAX, this.#timers);
     if (found === undefined) throw failure;
     return found;
