@@ -6,6 +6,7 @@ import { Halo, text } from "../../client/index.ts";
 import { readReplicaIn } from "../../routing/topology/read-replicas.ts";
 import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
+import { STEADY_PROFILE } from "../support/platform/infrastructure.ts";
 
 const ONE_SHARD = { HALO_SHARDS: "1", HALO_STANDBY: "off" };
 const MIB = 1_048_576;
@@ -23,6 +24,21 @@ test("the first request from the other side of the planet succeeds, to a new clu
     await operator.untilHibernated();
     expect(await far.count()).toBe(1);
   }));
+
+test.each(["3", "5"])(
+  "a weaker read of %s hibernated replicas waits for one start, and not for two in a row",
+  (count) =>
+    withCluster({ ...ONE_SHARD, HALO_REPLICAS: count }, async ({ halo, operator, time }) => {
+      await halo.set("k", 1);
+      // The bounded read causes an election without an entry. The next check of a replica's state then needs every voter.
+      for (const consistency of [{ boundedMs: 1_000 }, "eventual"] as const) {
+        await operator.untilHibernated();
+        const startMs = time.nowMs;
+        expect(await halo.get("k", { consistency })).toBe(1);
+        expect(time.nowMs - startMs).toBeLessThan(2 * STEADY_PROFILE.wake.p50Ms);
+      }
+    }),
+);
 
 test("a health check of a hibernated cluster finds every replica", () =>
   withCluster({}, async ({ deployment, halo, operator }) => {

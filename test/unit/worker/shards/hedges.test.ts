@@ -5,7 +5,7 @@ import type { KeyMutation } from "../../../../durable/store/command.ts";
 import type { ReadReply } from "../../../../durable/wire/protocol.ts";
 import { buildTopology } from "../../../../routing/topology/topology.ts";
 import { createShardClient, SHARD_CLIENT_DEFAULTS as times } from "../../../../worker/shards/client/shard-client.ts";
-import { HEDGE_PLACE_MS } from "../../../../worker/shards/group/shard-group.ts";
+import { HEDGE_PLACE_MS, HIBERNATE_AFTER_MS } from "../../../../worker/shards/group/shard-group.ts";
 import type { ClientRead } from "../../../../worker/shards/operations.ts";
 import { CLUSTER, connectionLost, createWorld, from, readOk, stored } from "../fake-world.ts";
 
@@ -18,7 +18,11 @@ function setUp(topology = buildTopology(CLUSTER)) {
   const world = createWorld(topology);
   // Only the pings that wake the followers for a first write are answered, so no attempt counts as lost.
   const startMs = world.clock.nowMs;
-  const ping = () => (world.clock.nowMs === startMs ? Promise.resolve() : new Promise<void>(() => {}));
+  const pinged: number[] = [];
+  const ping = ({ replica }: { replica: number }) => {
+    pinged.push(replica);
+    return world.clock.nowMs === startMs ? Promise.resolve() : new Promise<void>(() => {});
+  };
   const health = { ping, background() {} };
   const client = createShardClient({ ...world, health });
   const statuses: string[] = [];
@@ -31,7 +35,7 @@ function setUp(topology = buildTopology(CLUSTER)) {
   const delayed = <Reply>(ms: number, reply: Reply) =>
     new Promise<Reply>((resolve) => world.clock.after(ms, () => resolve(reply)));
   world.port.onRead = () => "silence";
-  return { ...world, client, read, delayed, statuses, calls: () => world.port.calls.length };
+  return { ...world, client, read, delayed, statuses, pinged, calls: () => world.port.calls.length };
 }
 
 const served = (replica: number): ReadReply => readOk(from(replica, "follower"));
@@ -169,4 +173,37 @@ it("50 reads pass two hung replicas of three in little more than two seconds", a
   read(50);
   await clock.pass(2 * HEDGE_PLACE_MS + 4 * times.backoffMaxMs);
   expect(statuses).toEqual(Array(50).fill("ok"));
+});
+
+it("reads that wait for the place skip a second hung replica, once the third has promptly answered a later call", async () => {
+  const { read, clock, port, statuses } = setUp();
+  port.onRead = ({ replica }) => served(replica);
+  read(2, { balance: "round-robin" });
+  await clock.pass(0);
+  port.onRead = ({ replica }) => (replica === 2 ? served(2) : "silence");
+  read(10);
+  await clock.pass(2 * times.hedgeAfterMs);
+  read(1, { balance: "round-robin" });
+  expect(port.asked("read").slice(-2)).toEqual([1, 2]);
+  // The waiting reads look for the place once in this time.
+  await clock.pass(times.backoffMaxMs - times.hedgeAfterMs / 2);
+  expect(statuses).toEqual(Array(13).fill("ok"));
+});
+
+it.each([
+  ["one ping if the shard has not served this isolate for a while", HIBERNATE_AFTER_MS, [2]],
+  ["no ping if the shard has just served this isolate", 0, []],
+  ["no ping from a new isolate", undefined, []],
+])("after a late hedge, the remaining replica gets %s", async (_, idleMs, expected) => {
+  const { read, clock, port, pinged } = setUp();
+  if (idleMs !== undefined) {
+    port.onRead = ({ replica }) => served(replica);
+    read(1);
+    await clock.pass(0);
+    await clock.pass(idleMs);
+  }
+  port.onRead = () => "silence";
+  read(10);
+  await clock.pass(HEDGE_PLACE_MS / 2);
+  expect(pinged).toEqual(expected);
 });
