@@ -121,7 +121,7 @@ export class TopologySearch {
     if (found === undefined && narrowMs !== undefined && failure === late) {
       found = await inTime(Promise.race([read, withReplicas("narrow", NARROW_SOURCES)]), narrowMs, this.#timers);
       // Searches that began beside this one have asked no replica. They would otherwise widen, although the edge has its topology.
-      if (found !== undefined) this.#claim("wide", known);
+      if (found !== undefined && known.isReplacedBy(found.epoch)) this.#claim("wide", known);
     }
     found ??= await inTime(withReplicas("wide"), SEARCH_MS_MAX, this.#timers);
     if (found === undefined) throw failure;
