@@ -15,6 +15,7 @@ import {
   REFRESH_PAUSE_MS,
   RETRY_MS,
   STALE_WAIT_MS,
+  WINDOW_LAG_MS,
 } from "./tolerances.ts";
 
 interface Run {
@@ -87,7 +88,8 @@ export class LoadRules {
   #judgeLeases(runs: readonly Run[], isFailing: boolean): void {
     let coveredMs = 0;
     for (const { fill, load } of runs.filter(({ hasLease }) => hasLease)) {
-      const isAllowed = load.startMs >= coveredMs || (isFailing && this.#mayPass(load, runs));
+      const isAllowed =
+        load.startMs >= coveredMs || (isFailing && this.#mayPass(load, runs)) || this.#isAtWindowEnd(load);
       this.#site.check("calm: one loader runs", isAllowed, fill.call);
       coveredMs = isFailing ? coveredMs || load.endMs : this.#valueOf(fill, load).expiry.startMs;
     }
@@ -103,6 +105,15 @@ export class LoadRules {
     const mayBeUncovered = (one: Load) =>
       this.#key.model.at(one.startMs).some((value) => mayHide(value, keptMs(value), one));
     return this.#isPage && failed.some(mayBeUncovered);
+  }
+
+  /** Whether the shard may still be in stale-while-revalidate, although the page's own window has ended. */
+  #isAtWindowEnd({ startMs }: Load): boolean {
+    const at = { startMs, endMs: startMs };
+    const isAtEnd = (value: Value | undefined, windowMs = revalidateMs(value)) =>
+      windowMs > 0 && mayHide(value, windowMs - HTTP_ROUNDING_MS, at) && mayShow(value, windowMs + WINDOW_LAG_MS, at);
+    const isRounded = (value: Value | undefined) => value?.purge !== undefined || this.#hasLastLoadFailed;
+    return this.#isPage && this.#key.model.at(startMs).some((value) => isRounded(value) && isAtEnd(value));
   }
 
   /** Updates the model. */

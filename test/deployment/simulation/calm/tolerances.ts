@@ -15,6 +15,8 @@ export const EXTENSION_MS = 5_000;
 export const FALLBACK_MS = 1_750;
 /** docs/reference/times.md: cached responses count whole seconds. */
 export const HTTP_ROUNDING_MS = 1_000;
+/** docs/reference/edge-cases.md: how much longer a shard may stay in stale-while-revalidate than its response does. */
+export const WINDOW_LAG_MS = 2_000;
 /**
  * docs/reference/outages.md and edge-cases.md: once a shard has been silent for this long, the edge may refuse a call or answer it with a
  * stale value. The client falls back 250 ms later.
