@@ -154,7 +154,6 @@ export const PARTS = {
     ...BUSY,
     title: "the page is purged, and its values load for 5 s",
     cause: slowDownSource,
-    tried: "The shard loses its leader before the first load is stored. An inner call that reads first does not help.",
   },
   shop: { ...SHOP, title: "the shop, with calls held for 2 s", cause: holdCalls, goals: RECOVERS_SOON },
   shop_2500: {
