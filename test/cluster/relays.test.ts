@@ -17,6 +17,7 @@ import { Recorder } from "../chaos/recorder.ts";
 import { tellViolations } from "../chaos/report.ts";
 import { TIMEOUT_MS } from "../support/real-time.ts";
 import { apiOf, clientOf } from "./support/cluster.ts";
+import { isFollowerLeft } from "./support/runtime-log.ts";
 
 /** The highest limit at which two isolates are a crowd (durable/wire/hot-flows.ts). A key is then hot after 14 calls. */
 const REQUESTS_PER_SECOND = 66;
@@ -179,9 +180,9 @@ test("an edge reads directly once the process of the relays is killed, and the h
   await expectGoodHistory();
 });
 
-test("workerd has logged no warning, and no relay an error", () => {
-  // Halo's other events report the start and the faults. Every line of workerd counts, such as one about a promise that
-  // another request has resolved.
+test("workerd has logged no undocumented warning, and no relay an error", () => {
+  // Halo's other events report the start and the faults. A fault or a slow machine makes requests leave shared calls.
+  // Every other line of workerd counts, such as the stack of code that has resolved another request's promise.
   const isOtherEvent = (line: string) => line.startsWith('{"event":') && !line.includes('"unexpected_error"');
-  expect(logLines().filter((line) => line !== "" && !isOtherEvent(line))).toEqual([]);
+  expect(logLines().filter((line) => line !== "" && !isOtherEvent(line) && !isFollowerLeft(line))).toEqual([]);
 });

@@ -1,6 +1,6 @@
 // A Worker of a test's own in workerd, with one class of objects: for what the runtime does with code of Halo's that needs no cluster.
 
-import { mkdtemp, rm } from "node:fs/promises";
+import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { buildWorker } from "../../../tools/local/build.ts";
@@ -9,6 +9,8 @@ import { readWorkerConfig } from "../../../tools/local/worker-config.ts";
 
 export interface TestWorker {
   readonly url: string;
+  /** Returns the lines that workerd has logged so far. */
+  logLines(): Promise<string[]>;
   stop(): Promise<void>;
 }
 
@@ -19,6 +21,7 @@ export async function startTestWorker(
   flags: readonly string[] = [],
 ): Promise<TestWorker> {
   const directory = await mkdtemp(path.join(tmpdir(), "halo-test-"));
+  const logFile = path.join(directory, "log");
   const runtime = await Runtime.start(
     {
       ...readWorkerConfig(),
@@ -30,10 +33,11 @@ export async function startTestWorker(
       dataDir: path.join(directory, "data"),
       port: 0,
     },
-    { runDir: directory, logFile: path.join(directory, "log") },
+    { runDir: directory, logFile },
   );
   return {
     url: runtime.url,
+    logLines: async () => (await readFile(logFile, "utf8")).split("\n").filter((line) => line !== ""),
     stop: async () => {
       await runtime.stop();
       await rm(directory, { recursive: true, force: true });

@@ -17,7 +17,8 @@ function createWorld() {
     return () => clearTimeout(timer);
   };
   const deps = { timers: { after }, now: (): number => world.nowMs, background: waitUntil, deadlineMs: DEADLINE_MS };
-  return { calls: new SharedCalls<string, { sender: string }>(deps), nowMs: 0, events: new Set<string>() };
+  const calls = new SharedCalls<string, { sender: string }>(deps);
+  return { calls, nowMs: 0, events: new Set<string>(), exposed: undefined as PromiseWithResolvers<void> | undefined };
 }
 let world = createWorld();
 
@@ -38,6 +39,12 @@ export class Visitor extends WorkerEntrypoint {
 
   leave(name: string): void {
     void read(name);
+  }
+
+  /** Makes the mistake that shared calls avoid: it leaves the resolution of its own promise to another request. */
+  expose(name: string): void {
+    world.events.add(name);
+    world.exposed = Promise.withResolvers();
   }
 }
 
@@ -78,9 +85,10 @@ export default {
   async fetch(request, env): Promise<Response> {
     const scenario = new URL(request.url).pathname.slice(1);
     const object = env.OBJECT.getByName(scenario);
-    const { Visitor: visitors } = exports as unknown as { Visitor: Record<"read" | "leave", Step> };
+    const { Visitor: visitors } = exports as unknown as { Visitor: Record<"read" | "leave" | "expose", Step> };
     const visit: Step = (name) => visitors.read(name);
     const leave: Step = (name) => visitors.leave(name);
+    const expose: Step = (name) => visitors.expose(name);
     const inObject: Step = (name) => object.read(name);
     const load: Step = (name) => object.load(name);
     const block: Step = (name) => object.block(name);
@@ -89,6 +97,8 @@ export default {
       "gated-reader": [0, visit, load],
       "gated-sender": [0, load, visit],
       "sender-leaves": [0, leave, visit],
+      "follower-leaves": [0, visit, leave],
+      "foreign-promise": [0, visit, expose],
       "gate-closes": [1_000, inObject, visit, block],
       "own-gate-closes": [1_000, inObject, load],
       "sender-killed": [1_000, inObject, visit, kill],
@@ -99,6 +109,7 @@ export default {
     const senderOfB = await results[1];
     world.events.add("open");
     await Promise.all(results);
+    world.exposed?.resolve();
     return new Response(String(senderOfB));
   },
 } satisfies ExportedHandler<Env>;
