@@ -112,7 +112,9 @@ export class LoadRules {
     const at = { startMs, endMs: startMs };
     const isAtEnd = (value: Value | undefined, windowMs = revalidateMs(value)) =>
       windowMs > 0 && mayHide(value, windowMs - HTTP_ROUNDING_MS, at) && mayShow(value, windowMs + WINDOW_LAG_MS, at);
-    const isRounded = (value: Value | undefined) => value?.purge !== undefined || this.#hasLastLoadFailed;
+    // The span of a page's write already includes the second of rounding.
+    const isPurgedAtOnce = (value: Value | undefined) => value?.purge && value.purge.startMs < value.written.endMs;
+    const isRounded = (value: Value | undefined) => isPurgedAtOnce(value) || this.#hasLastLoadFailed;
     return this.#isPage && this.#key.model.at(startMs).some((value) => isRounded(value) && isAtEnd(value));
   }
 

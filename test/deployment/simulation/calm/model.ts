@@ -18,6 +18,8 @@ export interface Value {
   readonly lifetime: Lifetime;
   /** The value stops being fresh at some instant of this span. Both stale windows begin there. */
   readonly expiry: Span;
+  /** Its age counts from some instant of this span. */
+  readonly written: Span;
   /** Its first soft purge. */
   readonly purge?: Span | undefined;
 }

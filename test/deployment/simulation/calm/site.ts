@@ -149,7 +149,7 @@ export class Site {
   /** The value of a write during `span`. Without a lifetime, it gets that of its namespace. */
   written(text: string, { tags, ...given }: Lifetime & Pick<Value, "tags">, span: Span): Value {
     const lifetime = Object.keys(given).length > 0 ? given : { ttlMs: this.#defaultTtlMs };
-    return { text, tags, lifetime, expiry: expiryOf(lifetime, span) };
+    return { text, tags, lifetime, expiry: expiryOf(lifetime, span), written: span };
   }
 }
 
