@@ -37,7 +37,7 @@ export interface DriverHooks {
   turnEnded(): void;
   /** Whether clients wait for this replica. If so, their deadlines must be checked even while the core is quiescent. */
   isBusy(): boolean;
-  /** When a waiting request needs a turn. Absent: the regular turns are enough. */
+  /** Returns the time at which a waiting request needs a turn. Without this hook, only the regular turns run. */
   dueMs?(): number;
   /** Called within a turn, when the storage has refused a write and the core has become read-only. */
   limitReached?(limit: StorageLimit): void;
@@ -59,7 +59,9 @@ const ROUNDS_MAX = 1_000;
  */
 const HOUSEKEEPING_MS = 100;
 
-/** How long a peer's call waits for an answer of a later turn. Then the answer becomes a call of its own. */
+/**
+ * How long a peer's call is held open for an answer from a later turn. After that, the answer is sent in a new call.
+ */
 const LATE_ANSWER_MS = 50;
 
 /** How long a read-only replica waits before a turn tries to write again. */
@@ -85,7 +87,7 @@ export const NO_LOG: LogStorage = {
 /** The core's limits with NO_LOG: entries stay in memory until they are applied. */
 export const NO_LOG_LIMITS = { logCacheBytesMax: Number.POSITIVE_INFINITY };
 
-/** What a turn does first. Absent: only the hook `turnEnded` has something to do. */
+/** The first thing that a turn does. A turn without an action still runs the hook `turnEnded`. */
 type TurnAction = (nowMs: number) => void;
 
 export class Driver {
@@ -99,14 +101,14 @@ export class Driver {
   readonly #compatibility = new PeerCompatibility();
   /** The peer whose message is being handled. Messages to it are returned as the reply to its call. */
   #replyTo: { readonly id: string; readonly replies: PeerMessage[] } | undefined;
-  /** By peer: ends the wait for an answer of a later turn. */
+  /** For each peer whose call is held open by `lateAnswerTo`: the function that answers the call. */
   readonly #lateAnswers = new Map<string, (replies: readonly PeerMessage[]) => void>();
   #isRunning = false;
   #timer: { readonly atMs: number; readonly cancel: () => void } | undefined;
   #failed = false;
   #limit: StorageLimit | undefined;
   #retryWritesMs = 0;
-  /** Since when this replica has looked for a leader. Undefined: it knows one, or has not needed one. */
+  /** Since when this replica has looked for a leader. Undefined if it knows a leader, or has not needed one. */
   #leaderlessSinceMs: number | undefined;
   /** Number of calls made to other replicas. */
   callsSent = 0;
@@ -136,12 +138,12 @@ export class Driver {
     return this.#calls.size;
   }
 
-  /** Whether this replica has looked for a leader for longer than the election after a single failure takes. */
+  /** Whether this replica has looked for a leader for longer than an election takes after a single failure. */
   get isLeaderless(): boolean {
     return this.#timers.now() - (this.#leaderlessSinceMs ?? Number.POSITIVE_INFINITY) >= CALL_DEADLINE_MS;
   }
 
-  /** The limit that keeps this replica from writing (raft/read-only.ts). Undefined: none is known. */
+  /** The storage limit that keeps this replica from writing (raft/read-only.ts), or undefined if none is known. */
   get limit(): StorageLimit | undefined {
     return this.#limit;
   }
@@ -210,7 +212,7 @@ export class Driver {
     } finally {
       this.#replyTo = undefined;
     }
-    // The peer treats this replica as unreachable, and turns to another without waiting.
+    // Fails the call, so that the peer treats this replica as unreachable and turns to another one without waiting.
     if (refusal !== undefined) throw new ExpectedError(refusal);
     if (this.#limit !== undefined && message.kind !== "pre_vote") throw new ExpectedError(LIMIT_REASONS[this.#limit]);
     return replies;
@@ -230,7 +232,7 @@ export class Driver {
     });
   }
 
-  /** Returns the reason if this release does not understand the message. */
+  /** Handles a peer's message. If this release does not understand the message, returns the reason instead. */
   #step(message: PeerMessage, nowMs: number): string | undefined {
     const refusal = this.#compatibility.refusal(message);
     if (refusal !== undefined) this.#hooks.refused?.(refusal);
@@ -242,8 +244,8 @@ export class Driver {
   }
 
   /**
-   * Does what the core wants until it wants nothing more. Entries are shipped only then, so that everything is stored,
-   * and the fence is checked, on which the leader's lease relies.
+   * Carries out the core's `ready()` until no work is left, and only then ships entries. At that point everything is
+   * stored and the storage fence has been checked. The leader lease relies on that check.
    */
   #pump(nowMs: number): void {
     let isShipped = false;
@@ -278,7 +280,10 @@ export class Driver {
     }
   }
 
-  /** The votes and acknowledgements in `ready` are never sent. Its committed entries come again with the next one. */
+  /**
+   * Makes the core read-only, because `ready` could not be stored. Its votes and acknowledgements are never sent. The
+   * core returns its committed entries again in the next `Ready`.
+   */
   #suspendWrites(limit: StorageLimit, ready: Ready): void {
     this.#storage.assertNotFenced();
     this.#limit = limit;
@@ -307,7 +312,8 @@ export class Driver {
     const message = this.#hooks.outgoing(plain);
     const isShipped = message.kind === "ship_append";
     const answer = isShipped ? this.#lateAnswers.get(message.to) : undefined;
-    // The standby stores entries before it answers a call, but not when it gets a reply.
+    // An append for the standby always gets a call of its own. The standby stores the entries of a call before it
+    // answers, but does not do so for entries that arrive in a reply.
     if (isShipped && message.ack === "durable") this.#call(message);
     else if (this.#replyTo?.id === message.to) this.#replyTo.replies.push(message);
     else if (answer !== undefined) answer([message]);
@@ -325,8 +331,8 @@ export class Driver {
           for (const reply of replies) this.#step(reply, nowMs);
         }),
       (error) => {
-        // Race: the platform sheds a pre-vote to a leader that is only busy. That leader gets the time of a silent one,
-        // in which its next append ends the campaign.
+        // Does not report the peer as unreachable if the platform has shed a pre-vote, because the peer may be a leader
+        // that is only busy. That leader gets as much time as a silent one, so its next append can end the campaign.
         if (message.kind === "pre_vote" && Object(error).overloaded === true) return;
         this.backgroundTurn((nowMs) => this.replication.reportUnreachable(message.to, nowMs));
       },

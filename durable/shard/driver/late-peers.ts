@@ -5,11 +5,12 @@
 // Invariant: while two calls to a late peer are open, only a probe starts. Any other call waits for the peer's next
 // answer, so a short delay loses no message. It fails once the peer has been silent for CALL_DEADLINE_MS.
 //
-// Race: the open calls are lost and never end, at both ends of a link. Each end would wait for the other, so one call
-// in each interval leaves as a probe. The interval is short only if this replica cannot work without a late peer.
+// One call in each interval is sent as a probe. Otherwise, if the open calls at both ends of a link were lost and never
+// ended, each end would wait for the other. The interval is short only if this replica cannot work without a late peer.
 //
-// Race: the open calls wait at a stalled instance that the platform has replaced. A call from the peer shows that it
-// runs again, so they no longer count. This happens once per silence, because the link may work in one direction only.
+// When a late peer calls this replica, the open calls to it stop counting. The peer is running again, and those calls
+// may be waiting at a stalled instance that the platform has replaced. This happens only once per silence, because the
+// link may work in one direction only.
 
 import type { ReplicaTimers } from "../../../common/time/port.ts";
 import { ANSWER_DUE_MS_MIN } from "../../raft/config.ts";
@@ -20,7 +21,10 @@ import { CALL_DEADLINE_MS } from "./peer-calls.ts";
 export const LATE_CALLS_MAX = 2;
 /** The time between two probes. The longest reported stall, of 80 s, then adds only one call. */
 export const PROBE_MS = 60_000;
-/** The same if this replica needs its late peers. Two of these intervals and an election take less than five seconds. */
+/**
+ * Replaces PROBE_MS while this replica needs its late peers. Two of these intervals and an election take less than five
+ * seconds.
+ */
 export const URGENT_PROBE_MS = 1_500;
 /** Maximum number of open urgent probes to one peer in one outage. They last for a minute and a half. */
 export const URGENT_PROBES_MAX = 60;
@@ -30,16 +34,22 @@ export const OPEN_CALLS_MAX = 64;
 class Peer {
   readonly #timers: ReplicaTimers;
   readonly #isNeeded: () => boolean;
-  /** The open calls that are newer than the newest answered one. An older one may be lost, and the peer still be well. */
+  /**
+   * The open calls that are newer than the newest answered call. Older calls do not count, because they may have been
+   * lost although the peer is healthy.
+   */
   #open: object[] = [];
   /** Since when the peer owes an answer. */
   #silentSinceMs = 0;
   #lastCallMs = 0;
   #urgentProbes = 0;
-  /** The calls that no longer count because the peer has called. Forgotten when any other call ends, or one is answered. */
+  /**
+   * The open calls that stopped counting when the peer called this replica. The list is emptied when any call is
+   * answered, or when a call outside the list fails.
+   */
   #cleared: object[] = [];
   readonly #roundTripMs = new RecentMinimum();
-  /** Starts or fails the calls that wait, in order. */
+  /** One function for each waiting call, in order of arrival. It starts the call, or fails it with `error`. */
   readonly #waiting: ((error?: unknown) => void)[] = [];
 
   constructor(timers: ReplicaTimers, isNeeded: () => boolean) {
@@ -64,13 +74,17 @@ class Peer {
   #maybeProbe(nowMs: number): boolean {
     this.checkNeed();
     const isUrgent = this.#isNeeded() && this.#urgentProbes < URGENT_PROBES_MAX;
-    // The clock may have jumped back.
+    // Uses the absolute difference, because the clock may have jumped back.
     const isDue = Math.abs(nowMs - this.#lastCallMs) >= (isUrgent ? URGENT_PROBE_MS : PROBE_MS);
     if (isDue && isUrgent) this.#urgentProbes++;
     return isDue;
   }
 
-  /** Race: an outage ends without this peer, and two followers never call each other. The next outage needs all probes. */
+  /**
+   * Resets the count of urgent probes once this peer is not needed, so that the next outage has all of them. The answer
+   * that would reset the count may never come: an outage can end without this peer, and two followers never call each
+   * other.
+   */
   checkNeed(): void {
     if (this.#urgentProbes > 0 && !this.#isNeeded()) this.#urgentProbes = 0;
   }
@@ -90,7 +104,8 @@ class Peer {
         this.#release();
       },
       () => {
-        // Race: cleared calls fail one by one. If each failure allowed two new calls, their number would keep doubling.
+        // A cleared call that fails removes only itself from the list. If it emptied the list, each such failure would
+        // allow two new calls, and the number of open calls would keep doubling.
         this.#cleared = this.#cleared.includes(open) ? this.#cleared.filter((other) => other !== open) : [];
         this.#open = this.#open.filter((other) => other !== open);
         this.#urgentProbes = Math.min(this.#urgentProbes, this.#open.length + this.#cleared.length);
@@ -124,8 +139,8 @@ export interface LimitedTransport extends ReplicaTransport {
 }
 
 /**
- * Returns the same transport, with the limit for late peers. `isNeeded`: whether this replica needs a late peer, because it
- * cannot work with those that answer.
+ * Wraps `transport` with the limit on calls to late peers. `isNeeded` returns whether this replica needs a late peer,
+ * because the peers that answer are not enough for it to work.
  */
 export function limitLateCalls(
   transport: ReplicaTransport,

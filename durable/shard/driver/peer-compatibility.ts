@@ -30,7 +30,10 @@ const MEMBERSHIP_FIELDS: Readonly<Record<keyof SnapshotPart["meta"]["membership"
   learners: true,
 };
 
-/** A larger batch is decoded again when it is applied, because no budget counts the memory of the decoded one. */
+/**
+ * Maximum size of a batch that stays decoded until it is applied. A larger batch is decoded twice, because no budget
+ * counts the memory of decoded batches.
+ */
 const KEPT_BATCH_BYTES_MAX = 16 * 1024;
 
 /** Batches that were decoded on arrival and are not applied yet. */
@@ -61,12 +64,14 @@ export class PeerCompatibility {
       const unreadable = firstUnreadable(message.entries);
       if (unreadable !== undefined) this.#refused = { ...unreadable, leaderTerm: message.term };
       const refused = this.#refused;
-      // The leader's heartbeats are refused too. Otherwise it would stay in office, and never commit again.
+      // After refusing an entry, also refuses that leader's heartbeats. Otherwise it would stay leader, but never
+      // commit again.
       if (refused?.leaderTerm !== message.term) return undefined;
       if (message.commit >= refused.index) throw new UnsupportedFormatError(refused.reason);
       return refused.reason;
     } else if (message.kind === "pre_vote" || message.kind === "vote") {
-      // Race: the refused entry makes that leader's log the longest, so it could win every election.
+      // Refuses to vote for a candidate whose log has the refused entry. That entry makes its log the longest, so it
+      // could otherwise win every election.
       const refused = this.#refused;
       if (refused?.leaderTerm === message.lastTerm && message.lastIndex >= refused.index) return refused.reason;
     }
@@ -90,7 +95,7 @@ function firstUnreadable(entries: readonly LogEntry[]): { index: number; reason:
     try {
       assertReadable(entry);
     } catch (error) {
-      // The core refuses a damaged entry and all after it, and the leader sends them again.
+      // A damaged entry is left to the core, which refuses it and all later entries. The leader then sends them again.
       if (!isIntact(entry)) return undefined;
       return { index: entry.index, reason: `log entry ${entry.index} is unreadable (${(error as Error).message})` };
     }

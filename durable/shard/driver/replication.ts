@@ -43,7 +43,7 @@ export class Replication {
   indexesNeeded(nowMs: number): readonly number[] {
     const members = this.#core.leaderStatus(nowMs)?.members ?? [];
     const live = members.filter(({ isLive, state }) => isLive && state !== "snapshot");
-    // Race: the entries in flight may be lost, and are then sent again.
+    // Counts the entries in flight as still needed, because they may be lost and must then be sent again.
     const needed = live.map(({ match, next, state }) => (state === "replicate" && match > 0 ? match + 1 : next));
     return [...needed, ...this.shipper.indexesNeeded(nowMs)];
   }

@@ -1,5 +1,5 @@
-// Pure. The receiving side of log shipping (protocol.ts), at a read replica or the standby. It promises nothing to the
-// group and runs no timer. Its Raft core stays quiescent, and only holds the log.
+// Pure. The receiving side of log shipping (shipping-protocol.ts), at a read replica or the standby. It promises
+// nothing to the group and runs no timer. Its Raft core stays quiescent, and only holds the log.
 
 import { isIntact } from "../../raft/log/entry.ts";
 import type { RaftNode } from "../../raft/raft-node.ts";
@@ -19,7 +19,10 @@ export class LogReceiver {
   readonly #send: Send;
   #readMs: number;
   readonly #status = {
-    /** Index of the first entry in the sender's log. A restart from an earlier checkpoint would need a snapshot. */
+    /**
+     * Index of the first entry in the sender's log. If this replica restarted from a checkpoint before that entry, it
+     * would need a snapshot.
+     */
     senderFirstIndex: 0,
     damagedEntries: 0,
     /** Whether this log belongs to another history than the sender's, such as a restored one. */
@@ -41,7 +44,7 @@ export class LogReceiver {
     this.#readMs = nowMs;
   }
 
-  /** Asks a member for fresh data. It answers if it leads, and names the leader if not. */
+  /** Asks a member for fresh data. The member sends the data if it is the leader, and otherwise names the leader. */
   subscribe(to: string, nowMs: number, silentLeader?: string): void {
     this.#readMs = nowMs;
     this.#send({ kind: "ship_subscribe", to, silentLeader, ...this.#report(nowMs) });
@@ -52,10 +55,11 @@ export class LogReceiver {
       this.#core.appendCommitted(message, []);
       return;
     }
-    // A deposed leader may not know yet that there is a newer one.
+    // Ignores an append from a deposed leader, which may not know yet that there is a newer leader.
     if (message.watermark !== undefined && message.term < this.#core.status.term) return;
     const knownTerm = this.#core.metaAt(message.prevIndex)?.term;
-    // Both entries were committed, so they can differ only between two histories.
+    // The sender's entry at `prevIndex` and the local one are both committed. So if their terms differ, the two logs
+    // belong to different histories.
     this.#status.hasDiverged ||= knownTerm !== undefined && knownTerm !== message.prevTerm;
     if (this.#status.hasDiverged) return;
     const hasGap = message.prevIndex > this.#core.status.lastIndex;
@@ -69,13 +73,13 @@ export class LogReceiver {
   #accept({ entries, firstIndex, from, term, watermark }: ShipAppend, hasGap: boolean, nowMs: number): void {
     const { status } = this.#core;
     const source = { term, leader: watermark === undefined ? undefined : from };
-    // The clocks of two leaders cannot be compared.
+    // A new leader resets `leaderClock`, because the clocks of two leaders cannot be compared.
     const isNewLeader = watermark !== undefined && (term > status.term || from !== status.leader);
     const { freshAsOfMs } = status;
     const known = { freshAsOfMs, leaderClock: isNewLeader ? undefined : status.leaderClock };
     const added = entries.filter(({ index }) => index > status.lastIndex);
-    // Damaged entries are sent again for a later read or sync. Asking at once could repeat for ever, because the damage
-    // may be in the sender's log.
+    // Drops an append with damaged entries, and leaves it to a later read or sync to get them again. Asking at once
+    // could repeat for ever, because the damage may be in the sender's log.
     const isDamaged = !added.every(isIntact);
     if (isDamaged) this.#status.damagedEntries++;
     if (hasGap || isDamaged) {
@@ -91,7 +95,7 @@ export class LogReceiver {
   #noteWatermark(known: LeaderContact, watermark: Watermark, lastIndex: number, nowMs: number): LeaderContact {
     const { commit, sentAtMs } = watermark;
     const asOfMs = watermark.instance === this.#core.status.instance ? watermark.freshAsOfMs : Number.NEGATIVE_INFINITY;
-    // Without the entries up to `commit`, the log does not cover what the leader promises.
+    // The leader's promise of freshness holds only if this log has all entries up to `commit`.
     const isComplete = lastIndex >= commit;
     const isNewest = known.leaderClock === undefined || sentAtMs >= known.leaderClock.sentAtMs;
     return {

@@ -1,4 +1,4 @@
-// Pure. The sending side of log shipping (protocol.ts). It runs no timer. Two things make it send:
+// Pure. The sending side of log shipping (shipping-protocol.ts). It runs no timer. Two things make it send:
 //
 // - A subscription. The leader sends each commit, until the read replica has not been read for SUBSCRIPTION_MS.
 // - A sync of the standby. Any member can run one, even a quiescent one. It wakes the group only if the standby lacks
@@ -19,8 +19,8 @@ import {
 const SUBSCRIPTIONS_MAX = 16;
 
 /**
- * Maximum number of unacknowledged appends to one subscriber. With frequent writes, this also limits the calls to a few
- * for each round trip, because each append then contains several entries. As many fit into the reply to one call.
+ * Maximum number of unacknowledged appends to one subscriber, and of appends in the reply to one call. With frequent
+ * writes, this also limits the calls to a few for each round trip, because each append then contains several entries.
  */
 const IN_FLIGHT_MAX = 4;
 
@@ -33,8 +33,8 @@ interface Subscription {
   next: number;
   inFlight: number;
   /**
-   * The last `subscribe`, until a fresh append answers it. `readId`: the
-   * ReadIndex request that confirms the leadership for it, once there is one.
+   * The last `subscribe`, until a fresh append answers it. `readId` is set once a ReadIndex request has started to
+   * confirm the leadership for this `subscribe`.
    */
   request: { readonly clockMs: number; readId?: number } | undefined;
   /** Like `Watermark.freshAsOfMs`, for a leader without a lease. */
@@ -47,7 +47,10 @@ interface Subscription {
   expiresMs: number;
 }
 
-/** At most one append of a sync is under way. If the standby lacks earlier entries, its acknowledgement says so. */
+/**
+ * A running sync of the standby. It has at most one append in flight. If the standby lacks earlier entries, its
+ * acknowledgement says so.
+ */
 interface Sync {
   readonly id: string;
   /** The sync has succeeded once the standby has stored the state after this entry. */
@@ -64,9 +67,12 @@ export class LogShipper {
   readonly #send: Send;
   readonly #sendSnapshot: (id: string) => void;
   readonly #subscriptions = new Map<string, Subscription>();
-  /** By receiver: the term in which a snapshot to it began. A second one would replace the first, again and again. */
+  /**
+   * For each receiver of a running snapshot: the term in which that snapshot began. No second snapshot starts in that
+   * term meanwhile, because each new one would replace the one before.
+   */
   readonly #snapshots = new Map<string, number>();
-  /** Negative, so that it is none of the ids of clients' reads. */
+  /** The id of the last ReadIndex request. These ids are negative, so that they differ from those of clients' reads. */
   #lastReadId = 0;
   #sync: Sync | undefined;
   #standbyIndex = 0;
@@ -106,7 +112,7 @@ export class LogShipper {
   /** Sends what is due. Called when the core has nothing left to do. Returns whether the core may have work again. */
   flush(nowMs: number): boolean {
     if (this.#subscriptions.size === 0 && this.#sync === undefined) return false;
-    // A subscription may have come while this replica was a candidate.
+    // Confirms the leadership for any subscription that arrived while this replica was still a candidate.
     if (this.#core.status.quiescent) this.#confirmLeadership(nowMs);
     const leader = this.#core.leaderStatus(nowMs);
     for (const subscription of this.#subscriptions.values()) {
@@ -118,13 +124,16 @@ export class LogShipper {
     return true;
   }
 
-  /** Called when a majority has confirmed the leadership for a read. It may be that of a subscription. */
+  /** Called when a majority has confirmed the leadership for `readId`. Updates the subscription that asked, if any. */
   readConfirmed(readId: number): void {
     for (const one of this.#subscriptions.values())
       if (one.request?.readId === readId) one.confirmedMs = one.request.clockMs;
   }
 
-  /** Called when a call to `id` has failed. A read replica that is read subscribes again, and the alarm repeats a sync. */
+  /**
+   * Ends the subscription or sync of `id`, because a call to it has failed. A read replica subscribes again when it is
+   * read, and the alarm repeats a sync.
+   */
   reportUnreachable(id: string): void {
     if (this.#getsSnapshot(id)) return;
     this.#subscriptions.delete(id);
@@ -146,7 +155,10 @@ export class LogShipper {
     if (this.#sync?.id === id) this.#continueSync(this.#sync, index + 1, nowMs);
   }
 
-  /** The entries from `from` on that fit into one append. Undefined if they are compacted: a leader then sends a snapshot. */
+  /**
+   * Builds an append with as many entries as fit, starting at `from`. If those entries are compacted, returns
+   * undefined, and a leader starts a snapshot instead.
+   */
   #appendFrom(to: string, from: number): Omit<ShipAppend, "v" | "from" | "term" | "ack"> | undefined {
     const { commitIndex, config, firstIndex, role, term } = this.#core.status;
     const prevTerm = this.#core.metaAt(from - 1)?.term;
@@ -166,8 +178,9 @@ export class LogShipper {
   }
 
   /**
-   * The time on the scale of `LeaderStatus.quorumAckMs`. Race: after the clock has jumped back, an old confirmation of the
-   * leadership would look newer than a subscriber's message, and a deposed leader would call its data fresh.
+   * Returns the core's time, which never goes back and which `LeaderStatus.quorumAckMs` also uses. With a clock that
+   * has jumped back, an old confirmation of the leadership would look newer than a subscriber's message, and a deposed
+   * leader would call its data fresh.
    */
   #coreTimeMs(nowMs: number): number {
     return Math.max(nowMs, this.#core.status.nowMs);
@@ -230,11 +243,13 @@ export class LogShipper {
     const { id, instance, request } = subscription;
     const freshAsOfMs = freshnessOf(subscription, leader, this.#coreTimeMs(nowMs));
     const isAnswerable = request !== undefined && freshAsOfMs >= request.clockMs;
-    // A majority is about to confirm the leadership. Then one message brings the entries and the answer.
+    // Waits until a majority has confirmed the leadership, so that one message can carry both the entries and the
+    // answer to `subscribe`.
     if (subscription.isCalling && request !== undefined && !isAnswerable) return;
     const isDue = () => {
       if (subscription.next <= commitIndex) return subscription.inFlight < IN_FLIGHT_MAX;
-      // The last entries may have left before the leadership was confirmed.
+      // An open `subscribe` is answered even without new entries, because the last entries may have been sent before
+      // the leadership was confirmed.
       return isAnswerable && subscription.request !== undefined;
     };
     for (let isComplete = false; !isComplete && isDue(); ) {
@@ -263,7 +278,8 @@ export class LogShipper {
     let upTo = lastIndex;
     while (upTo > commitIndex && this.#core.entries(upTo, upTo, 0)?.[0]?.kind === "noop") upTo--;
     this.#sync = { id, upTo, from, hasEntries: false, isWaiting: false };
-    // Another member may have sent the entries that this log no longer has. The acknowledgement shows if they are missing.
+    // Starts no earlier than this log does, because another member may have sent the compacted entries. If the standby
+    // lacks them, its acknowledgement says so.
     const first = Math.max(firstIndex, Math.min(from, commitIndex + 1));
     if (!this.#getsSnapshot(id)) this.#continueSync(this.#sync, first, nowMs);
     return upTo;
@@ -284,7 +300,8 @@ export class LogShipper {
     sync.isWaiting = append === undefined && role !== "leader";
     if (append !== undefined) this.#send({ ...append, ack: "durable" });
     if (!sync.isWaiting) return;
-    // Only a leader sends a snapshot, and it may have no alarm. The group is woken too, because that leader may be gone.
+    // Asks the leader to sync, because only a leader sends a snapshot, and it may have no alarm of its own. Also wakes
+    // the group, because that leader may be gone.
     if (leader !== undefined) this.#send({ kind: "standby_behind", to: leader });
     this.#core.wake(nowMs);
   }
@@ -294,21 +311,22 @@ export class LogShipper {
     const sync = this.#sync;
     if (sync?.id !== from) return;
     this.#standbyIndex = Math.max(this.#standbyIndex, index);
-    // Without progress, the standby may have found the entries damaged. The next sync tries again.
+    // Ends the sync if the standby stored none of the entries, perhaps because they were damaged. The next sync tries
+    // again.
     const isStuck = sync.hasEntries && index + 1 === sync.from;
     if (index >= sync.upTo || isStuck) this.#sync = undefined;
     else if (index < commitIndex) this.#continueSync(sync, index + 1, nowMs);
     else {
-      // The rest of the log may be committed without this replica knowing it. Only a leader can find out. A leader with
-      // an entry of its own term is already doing so.
+      // Waits for the rest of the log, which may be committed without this replica knowing it. Only a leader can find
+      // that out, so this wakes the group. A leader with an entry of its own term is already finding out.
       this.#sync = { ...sync, from: index + 1, hasEntries: false, isWaiting: true };
       if (role !== "leader" || lastTerm < term) this.#core.wake(nowMs);
     }
   }
 
   /**
-   * Continues a sync that waits for the group. Race: a sync that ended instead would be repeated later, when the group
-   * may have hibernated again and forgotten its leader and its commit index.
+   * Continues a sync that waits for the group. If the sync ended instead of waiting, it would be repeated later. By
+   * then the group may have hibernated again, and forgotten its leader and its commit index.
    */
   #resumeSync(nowMs: number): void {
     const sync = this.#sync;
@@ -317,17 +335,18 @@ export class LogShipper {
     const needsSnapshot = sync.from < firstIndex;
     const hasOtherLeader = role === "follower" && leader !== undefined;
     if (needsSnapshot ? role === "leader" : sync.from <= commitIndex) this.#continueSync(sync, sync.from, nowMs);
-    // Another leader was asked for the snapshot, or has replaced the uncommitted entries.
+    // Ends the sync if another leader was asked for the snapshot, or has replaced the uncommitted entries.
     else if (needsSnapshot ? hasOtherLeader : sync.from > lastIndex) this.#sync = undefined;
   }
 }
 
 /** A lower bound of the subscriber's clock at the last time when this replica was certainly the only leader. */
 function freshnessOf({ clockMs, confirmedMs, heardMs }: Subscription, leader: LeaderStatus, nowMs: number): number {
-  // Its clock has gone on since its message arrived, at least at the slowest rate that a clock may have.
+  // The subscriber's clock has advanced since its message arrived, at least at the slowest rate that a clock may have.
   const clockAt = (atMs: number) => clockMs + (atMs - heardMs) * (1 - CLOCK_DRIFT_MAX);
   if (leader.leaseHeld) return clockAt(nowMs);
-  // So each write of a quiescent group makes the subscriber fresh, without another round.
+  // Any acknowledgement by a quorum since the subscriber's message also confirms the leadership. So each write of a
+  // quiescent group makes the subscriber fresh, without another round.
   const isConfirmed = leader.isReadable && leader.quorumAckMs >= heardMs;
   return isConfirmed ? Math.max(confirmedMs, clockAt(leader.quorumAckMs)) : confirmedMs;
 }

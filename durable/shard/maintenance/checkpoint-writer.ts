@@ -92,7 +92,8 @@ export function slicesOf(delta: CheckpointRows, { sliceRows, sliceBytes }: Slice
   for (const record of delta.idempotencyUpserts.toSorted((a, b) => compareRows(a, b) || byId(a, b))) {
     sliceFor(idempotencyRecordBytes(record)).idempotencyUpserts.push(record);
   }
-  // The index has its own bytes. Otherwise a checkpoint of one large value would take a second turn, while the log grows.
+  // Counts the bytes of the index separately. Otherwise a checkpoint of one large value would take a second turn,
+  // during which the log grows.
   bytes = 0;
   for (const row of delta.index) sliceFor(row.head ? headBytes(row.head) : removalBytes(row.indexKey)).index.push(row);
   return slices;

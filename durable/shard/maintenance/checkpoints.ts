@@ -42,8 +42,8 @@ const ROWS_PER_BLOB = 2;
 /** Applying this many bytes takes about as long as applying one small entry. */
 const REPLAY_BYTES_PER_ENTRY = 4 * 1024;
 /**
- * Share of `quiescentEntriesMax` for a replica that has just become quiescent or started. Each start pays for the rows
- * it reads.
+ * The share of `quiescentEntriesMax` that applies to a replica that has just become quiescent or started. It is lower,
+ * because each start is billed for the log rows that it reads.
  */
 const NEWLY_QUIESCENT_SHARE = 1 / 3;
 /** In a full database, a checkpoint is due as soon as it would free this many bytes of log and of deleted values. */
@@ -65,15 +65,24 @@ export class Checkpoints {
   /** Called when a snapshot up to `index` has replaced log and store. */
   readonly #onInstalled: (index: number) => void;
   #isDue = false;
-  /** Whether the checkpoint that is due only shortens the next start. Read replicas may still need the log before it. */
+  /**
+   * Whether the due checkpoint leaves the log uncompacted. It does so if its only purpose is to shorten the next start,
+   * because read replicas may still need the entries.
+   */
   #keepsLog = false;
-  /** Whether a checkpoint was saved in the middle of a turn, where the core's log must not change. */
+  /**
+   * Whether the log must be compacted when this turn ends. That is the case if a checkpoint was saved in the middle of
+   * the turn, where the core's log must not change.
+   */
   #isCompactionDue = false;
-  /** Size of the unwritten changes when the replica was last within its share of memory, since the last checkpoint. */
+  /**
+   * Size of the unwritten changes at the last time that the replica was within its share of memory. Each checkpoint
+   * resets it to 0.
+   */
   #fittingBytes = 0;
   #wasQuiescent = false;
   #isMerging = false;
-  /** Writes the current checkpoint. Undefined: no checkpoint is being written, or a snapshot has replaced its state. */
+  /** Writes the current checkpoint. Undefined if none is being written, or if a snapshot has replaced its state. */
   #writer: CheckpointWriter | undefined;
   /** Size of the log that the last checkpoint has kept for followers. It does not count towards the next checkpoint. */
   #logBytesKept = 0;
@@ -102,7 +111,7 @@ export class Checkpoints {
       if (value.byteLength >= blobBytes) blobs += 1;
       else bytes += key.length + value.byteLength;
     }
-    // A record has its key and id twice: in the key of its row, and in the value.
+    // An idempotency record stores its key and id twice: in the key of its row, and in the value.
     for (const { key, id, fingerprint } of unwrittenRecords) bytes += 2 * (key.length + id.length) + fingerprint.length;
     return ROWS_PER_BLOB * blobs + (WRITES_PER_CHANGE * bytes) / pageBytes;
   }
@@ -126,16 +135,17 @@ export class Checkpoints {
   }
 
   /**
-   * Called after each applied entry. One turn may apply any number of entries, after a restart or while a follower
-   * catches up, and each may leave megabytes of changes. So the memory is freed here, without waiting for a timer.
-   * `isShortOfMemory`: the replica is above its share of the isolate.
+   * Called after each applied entry. Takes a checkpoint at once if the unwritten changes use too much memory. That
+   * cannot wait for a timer: after a restart or while a follower catches up, one turn may apply any number of entries,
+   * and each may leave megabytes of changes. `isShortOfMemory` says that the replica is above its share of the isolate.
    */
   applied(index: number, isShortOfMemory = false): void {
     const { dirtyBytes } = this.#deps.store;
     if (!isShortOfMemory) this.#fittingBytes = dirtyBytes;
     if (dirtyBytes < Math.min(this.#fittingBytes + DIRTY_BYTES_MIN, dirtyBytesMax(this.#limits))) {
-      // Race: a resize lowers the shares of all replicas in an isolate at once. If each wrote its whole checkpoint in one
-      // turn, none would answer for seconds. So a replica that hardly grows writes it in slices.
+      // A replica that is short of memory but hardly grows writes its checkpoint in slices. A resize lowers the shares
+      // of all replicas in an isolate at once. If each wrote its whole checkpoint in one turn, none would answer for
+      // seconds.
       if (isShortOfMemory && !this.#isDue && !this.#isPaused) this.#schedule(true);
       return;
     }
@@ -143,10 +153,12 @@ export class Checkpoints {
       if (this.#writer !== undefined) this.#finish(this.#writer);
       this.#finish(this.#begin(index));
     };
-    // A voter applies only what fits into its log. Nothing limits the memory of a read replica, so it restarts instead.
+    // If the storage refuses the checkpoint, a voter carries on, because it applies only what fits into its log.
+    // Nothing limits the memory of a read replica, so there the error restarts the replica.
     if (this.#deps.isReadReplica) save();
     else if (this.#isPaused || this.#attempt(save) !== undefined) return;
-    // A read replica's stored log must begin at its checkpoint. Its compaction does not change the core.
+    // A read replica compacts at once, because its stored log must begin at its checkpoint. That is safe in the middle
+    // of a turn, because its compaction does not change the core.
     if (this.#deps.isReadReplica) this.#compactLog();
     else this.#isCompactionDue = true;
   }
@@ -155,7 +167,8 @@ export class Checkpoints {
   turnEnded(): void {
     const isFull = this.#deps.admission.space.isFullHere();
     this.#sender.turnEnded(isFull);
-    // The last checkpoint may have kept the log for a follower that has caught up since.
+    // A full database tries to compact its log again. The last checkpoint may have kept entries for a follower that has
+    // caught up since.
     const hasSpareLog = isFull && !this.#deps.isReadReplica && this.#logBytesKept >= FULL_GAIN_BYTES;
     if (this.#isCompactionDue || hasSpareLog) this.#compactLog();
     if (this.#deps.isReadReplica) this.#dropAppliedLog();
@@ -169,13 +182,16 @@ export class Checkpoints {
     return this.#deps.ports.timers.now() < this.#retry.atMs;
   }
 
-  /** Runs `write`. If a limit stops it, the storage has dropped all unfinished work, so this forgets that work too. */
+  /**
+   * Runs `write`, and returns the storage limit that stopped it, if any. The storage has then dropped all unfinished
+   * work, so the running checkpoint and the incoming snapshot are discarded too.
+   */
   #attempt(write: () => void): StorageLimit | undefined {
     const limit = tryWrite(write);
     if (limit === undefined) return undefined;
     const { storage, timers } = this.#deps.ports;
     const { pauseMs } = this.#retry;
-    // Not even the work that frees space fits, so there must be fewer values.
+    // The database is too full even for the work that frees space, so this asks for values to be evicted.
     if (limit === "full" && this.#hasMergedWhileFull)
       this.#deps.admission.space.cleanedUp(this.#deps.store.usage.bytes);
     this.#writer = undefined;
@@ -203,13 +219,13 @@ export class Checkpoints {
     const { dirtyKeys, dirtyBytes } = store;
     const newLogBytes = storage.logBytes - this.#logBytesKept;
     const stagger = this.#deps.isReadReplica ? 1 : 1 + CHECKPOINT_STAGGER * options.replica;
-    // A read replica continues from what it has stored after a restart. If the leader no longer had the next entry, the
-    // replica would need a snapshot of everything.
+    // A read replica takes a checkpoint once the leader has compacted the entry after its stored log. After a restart,
+    // it continues from what it has stored, and would otherwise need a snapshot of everything.
     const isLeftBehind = driver.replication.receiver.status.senderFirstIndex > storage.lastIndex + 1;
     const isDue =
       (isFull && this.#freesSpace()) ||
       dirtyKeys >= limits.dirtyKeys * stagger ||
-      // Deleted values take little memory, but keep their space until a checkpoint has the deletions.
+      // Also counts the bytes of deleted values. They take little memory, but use storage until the next checkpoint.
       Math.max(dirtyBytes, storage.checkpointState.bytes - store.usage.bytes) >= limits.dirtyBytes ||
       ((newLogBytes >= limits.logBytes || isLeftBehind) && core.status.appliedIndex > storage.checkpointIndex);
     if (this.#isDueWhileQuiescent() || isDue) this.#schedule(isDue);
@@ -251,7 +267,7 @@ export class Checkpoints {
   }
 
   #take(): void {
-    // Race: `storeAll` may have written the checkpoint that was due.
+    // Checks again, because `storeAll` may have written the checkpoint since it was scheduled.
     if (this.#writer !== undefined || !this.#isDue) return;
     this.#deps.driver.backgroundTurn(() => this.#attempt(() => this.#write(this.#begin())));
   }
@@ -263,8 +279,9 @@ export class Checkpoints {
   }
 
   /**
-   * Stores everything that is applied. The standby calls this before it replies, because its reply says what would
-   * survive. `shipped`: the entries of this sync. If they continue the stored log, they cost one row instead of a checkpoint.
+   * Stores everything that is applied. The standby calls this before it replies, because its reply says what is
+   * durable. `shipped` has the entries of this sync. If they continue the stored log, they are appended to it, which
+   * costs one row instead of a checkpoint.
    */
   storeShipped(shipped: readonly LogEntry[]): void {
     const { core, ports } = this.#deps;
@@ -306,7 +323,7 @@ export class Checkpoints {
       return;
     }
     ports.timers.after(CHECKPOINT_PAUSE_MS, () => {
-      // Race: a snapshot may have replaced the state meanwhile.
+      // Continues only if this checkpoint is still the current one. A snapshot may have replaced the state meanwhile.
       if (this.#writer === writer) driver.backgroundTurn(() => this.#attempt(() => this.#write(writer)));
     });
   }
@@ -362,9 +379,10 @@ export class Checkpoints {
     const isFull = this.#deps.admission.space.isFullHere();
     let compactTo = this.#keepingAtMost(isFull ? 0 : logBytes, storage.checkpointIndex - entriesKept);
     const standbyFrom = isFull ? Number.POSITIVE_INFINITY : this.#standby.neededFrom;
-    // The receiver of a snapshot needs the entries after it, and a busy shard takes several checkpoints between two
-    // syncs of its standby. Without these entries they would need snapshots again and again. But a replica that stays
-    // far behind must not make the log grow without limit.
+    // Keeps the entries that other replicas still need. The receiver of a snapshot needs the entries after it, and a
+    // busy shard takes several checkpoints between two syncs of its standby. Without these entries, both would need
+    // snapshots again and again. `keptBytesMax` stops a replica that stays far behind from making the log grow without
+    // limit.
     const needed = [
       ...driver.replication.indexesNeeded(ports.timers.now()),
       ...this.#sender.indexesNeeded,
@@ -378,7 +396,10 @@ export class Checkpoints {
     this.#logBytesKept = storage.logBytes - (isFull ? storage.logBytesAfter(storage.checkpointIndex) : 0);
   }
 
-  /** The lowest index from `from` on after which the log has at most `bytesMax`, but at most that of the checkpoint. */
+  /**
+   * Returns the lowest index up to which the log must be compacted to leave at most `bytesMax`. The result is between
+   * `from` and the index of the checkpoint.
+   */
   #keepingAtMost(bytesMax: number, from: number): number {
     const { storage } = this.#deps.ports;
     if (storage.logBytes <= bytesMax) return from;
@@ -409,7 +430,8 @@ export class Checkpoints {
         if (progress === "complete") this.#install(part, nowMs);
       });
       if (limit !== undefined) progress = "out_of_order";
-      // A snapshot needs space beside the data that it replaces. The standby keeps that data, for a lost home.
+      // A snapshot needs space beside the data that it replaces, so a full member deletes its data and starts over. The
+      // standby does not, because its data is needed if the home is lost.
       if (limit === "full" && !this.#deps.isReadReplica) this.#deps.admission.space.startOver();
     });
     if (progress === "damaged") {

@@ -1,6 +1,6 @@
 // Tells the autopilot in the Directory when this shard's load or data calls for more shards than the minimum. It has no
-// timer, and no request waits for it: calls end the windows of the load, and the leader's turns check the size.
-// Platform-free.
+// timer, and no request waits for it. An incoming call ends each window in which the load is measured, and the leader
+// checks the size at the end of its turns. Platform-free.
 
 import {
   causesGrowth,
@@ -18,7 +18,7 @@ import type { Options, Ports } from "../host/replica-options.ts";
 import type { Services } from "../mechanisms/services.ts";
 import type { GarbageCollector } from "./garbage-collector.ts";
 
-/** A need is reported before its time if it has risen by this factor. */
+/** A need that has risen by this factor is reported without waiting for `reportEveryMs`. */
 const RISE_FACTOR = 1.25;
 /** A report that gets no reply is repeated after this many windows. */
 const RETRY_WINDOWS = 5;
@@ -51,11 +51,12 @@ export class DemandReporter {
     this.#lasting = new LastingNeed(autopilot.thresholds);
   }
 
-  /** Counts a call from an edge. `slot`: undefined if the call covers several. */
+  /** Counts a call from an edge. `slot` is undefined if the call covers several slots. */
   noteCall({ refusals = 0 }: Pick<ShardHeader, "refusals">, slot: number | undefined): void {
     const { options, ports } = this.#deps;
     const { shard } = options;
-    // Race: after a split, outdated edges and the platform's queue still deliver calls for slots that have left.
+    // Ignores calls for slots that have left. After a split, outdated edges and the platform's queue still deliver
+    // them.
     if (slot !== undefined && !ports.ownership.lists(shard, slot)) return;
     const slots = ports.ownership.slotsOf(shard);
     if (slots === 0) return;
@@ -80,8 +81,8 @@ export class DemandReporter {
   turnEnded(now: number): void {
     const { admission, core, options, ports } = this.#deps;
     if (core.status.role !== "leader") return;
-    // Race: after a split, the rows of the slots that have left count until they are collected. Neither they nor the
-    // refusals that they cause may lead to the next split.
+    // Reports the size only once the rows of moved slots are collected, because they count towards it until then.
+    // Otherwise those rows, or the refusals that they cause, could trigger another split right after the last one.
     const isExact = !this.#collector.mayHoldMovedRows;
     admission.isSplitAwaited &&= isExact;
     this.#hasGivenSlots = !isExact && (this.#hasGivenSlots || admission.isGivingSlots);
@@ -93,7 +94,8 @@ export class DemandReporter {
     if (share <= this.#autopilot.thresholds.growStorageShare) return;
     const { shard } = options;
     if (!isExact) {
-      // Each attempt at a move would cause another pass, and keep the group awake for a target that does not answer.
+      // Asks for no garbage collection while slots are still leaving. Each attempt at a move would cause another pass,
+      // and keep the group awake for a target that does not answer.
       if (!admission.isGivingSlots && (admission.maySplit || admission.hasMovedSlots)) admission.awaitPass();
       return;
     }
@@ -102,7 +104,10 @@ export class DemandReporter {
     this.#maybeReport({ kind: "size", shard, slots: ports.ownership.slotsOf(shard), ...size }, now);
   }
 
-  /** An idle shard would keep these rows. They would then count twice, and prevent the cluster from shrinking again. */
+  /**
+   * Asks for a pass that removes the rows of moved slots. An idle shard would otherwise keep them, so they would count
+   * in two shards and prevent the cluster from shrinking again.
+   */
   #collectMovedRows(): void {
     const { admission } = this.#deps;
     const { keptBytes, budgetBytes, namespaces } = admission.storageUsage();

@@ -1,7 +1,7 @@
-// Pure. Decides when a shard has grown enough for a whole pass of garbage collection. A leader that hibernates between its
-// requests ends no pass by itself, and forgets how large the shard was after the last one. So the sizes are fixed: each is a
-// quarter above the one before. Dead data cannot accumulate without reaching the next of them, and a larger shard, whose
-// passes cost more, makes fewer.
+// Pure. Decides when a shard has grown enough for a whole pass of garbage collection. A leader that hibernates between
+// its requests finishes no pass by itself, and forgets how large the shard was after the last pass. So a pass is due at
+// fixed sizes, each a quarter above the one before. Dead data cannot accumulate without reaching the next size. A
+// larger shard, whose passes cost more, makes fewer of them.
 
 /** The first size. Less dead data than this is not worth a pass. */
 const FIRST_STEP_BYTES = 1024 * 1024;

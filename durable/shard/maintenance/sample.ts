@@ -10,9 +10,15 @@ import type { Services } from "../mechanisms/services.ts";
 
 /** Number of rows in a sample. */
 const SAMPLE_ROWS = 128;
-/** Without a write, a leader takes a sample in one of this many terms, because removals then cost rows of their own. */
+/**
+ * In a turn without a write, a leader takes a sample only once in this many terms. The removals then need a log row of
+ * their own, which is billed.
+ */
 const SAMPLE_EVERY_TERMS = 8;
-/** The multiples of this number, modulo 1, are spread evenly. So are those of every second or eighth term. */
+/**
+ * Spreads the samples over the slots. The multiples of this number, modulo 1, are evenly distributed, even if only
+ * every second or eighth multiple is used.
+ */
 const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2;
 
 type SampleDeps = Ports<"storage"> & Services<"core" | "store">;
@@ -20,20 +26,20 @@ type SampleDeps = Ports<"storage"> & Services<"core" | "store">;
 /** Whether a sample could find dead rows, and costs little in this turn. */
 export function isSampleDue({ core, store }: SampleDeps): boolean {
   if (!core.status.quiescent || store.usage.expiring + store.shardMetadata.purges === 0) return false;
-  // The removals of a write's turn share its row and its call.
+  // A sample is cheap in the turn of a write, because the removals share the write's log row and call.
   return core.status.stableIndex < core.status.lastIndex || core.status.term % SAMPLE_EVERY_TERMS === 0;
 }
 
 /** The rows of this term's sample that are purged, or have expired by `clockMs`. */
 export function deadOfSample({ core, ports, store }: SampleDeps, clockMs: number): readonly EntryHead[] {
   const { shardMetadata } = store;
-  // The terms of later incarnations are too large to leave a precise fraction.
+  // Reduces the term first, because the terms of later incarnations are too large to leave a precise fraction.
   const slot = Math.floor((((core.status.term % 2 ** 20) * GOLDEN_RATIO) % 1) * SLOT_COUNT);
   const later = ports.storage.headsAfter({ slot, key: "" }, SAMPLE_ROWS);
   const left = SAMPLE_ROWS - later.length;
   const earlier = left === 0 ? [] : ports.storage.headsAfter({ slot: -1, key: "" }, left);
   return [...later, ...earlier.filter((row) => row.slot < slot)].filter((row) => {
-    // A row may have a newer form in memory. Rows of a moving slot belong to its move.
+    // Skips rows that have a newer form in memory, and rows of a moving slot, which belong to the move.
     if (store.isUnwritten(row.key) || shardMetadata.slots.refusal(row.slot) !== undefined) return false;
     return !exists(row, clockMs) || shardMetadata.survivor(row) === undefined;
   });

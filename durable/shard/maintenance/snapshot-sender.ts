@@ -12,8 +12,8 @@ import type { Services } from "../mechanisms/services.ts";
 import { streamSnapshot } from "./snapshot-stream.ts";
 
 /**
- * How long the log keeps the entries after a snapshot that has arrived. Race: the receiver is slowest while it catches up.
- * If a checkpoint at that moment took it for silent, it would need another snapshot.
+ * How long the log keeps the entries after a snapshot that has arrived. The receiver is slowest while it catches up.
+ * Without this time, a checkpoint could treat it as silent and drop those entries, so it would need another snapshot.
  */
 export const CATCH_UP_MS = 60_000;
 
@@ -79,7 +79,8 @@ export class SnapshotSender {
       .then(
         (held) => this.#streamEnded(transfer, held),
         (error: unknown) => {
-          // The receiver never installs an incomplete snapshot, so it keeps what it has.
+          // An unreadable checkpoint only fails this transfer. The receiver never installs an incomplete snapshot, so
+          // it keeps its data.
           if (!(error instanceof UnreadableError)) throw error;
           this.#streamEnded(transfer, undefined);
         },
@@ -88,8 +89,9 @@ export class SnapshotSender {
   }
 
   /**
-   * Called at the end of a turn. A full database needs the space that snapshots keep. A snapshot of the current checkpoint
-   * keeps none and goes on, because the group may need its receiver to commit an eviction.
+   * Called at the end of a turn. Abandons all snapshots if the leadership has ended. If the database is full, abandons
+   * those that pin obsolete rows. The others continue, because the group may need their receivers to commit an
+   * eviction.
    */
   turnEnded(isFull: boolean): void {
     const { role, term } = this.#deps.core.status;
@@ -100,7 +102,7 @@ export class SnapshotSender {
     if (isFull) this.#arrived = [];
   }
 
-  /** Called when the log is deleted up to `index`. The receiver of an older snapshot could not catch up. */
+  /** Called when the log is deleted up to `index`. Abandons older snapshots, whose receivers could not catch up. */
   logCompacted(index: number): void {
     for (const transfer of this.#transfers) if (transfer.index < index) this.#end(transfer, "log_limit");
   }
@@ -111,9 +113,9 @@ export class SnapshotSender {
     this.#streams--;
     driver.backgroundTurn((nowMs) => {
       this.#end(transfer, held === undefined ? "receiver_failed" : undefined);
-      // Race: this replica may have lost and regained the leadership, and may be sending the member a new snapshot.
-      // The end of the old stream must not count as the end of the new one. Otherwise a third stream would start,
-      // and the streams would abort each other forever.
+      // Ignores the end of a stream from an earlier term. This replica may have lost and regained the leadership, and
+      // may be sending the member a new snapshot. If the end of the old stream counted as the end of the new one, a
+      // third stream would start, and the streams would abort each other forever.
       if (core.status.term !== term) return;
       this.#arrived = this.#arrived.filter((one) => one.to !== to && nowMs < one.untilMs);
       if (held !== undefined) this.#arrived = [...this.#arrived, { to, index: held, untilMs: nowMs + CATCH_UP_MS }];
@@ -131,7 +133,8 @@ export class SnapshotSender {
     const { to, parts, pinned } = transfer;
     if (this.#keepsSpace(transfer)) this.#onSpaceFreed();
     pinned.release();
-    // A replica that is down gets a first part with each heartbeat. Reporting these would flood the log.
+    // Does not report a transfer that ended at its first part. A replica that is down is sent a first part with each
+    // heartbeat, which would flood the log.
     if (reason !== undefined && parts > 1) this.#deps.ports.snapshotAbandoned?.({ to, reason, parts });
   }
 }

@@ -23,8 +23,8 @@ export const PART_DEADLINE_MS = 10_000;
 const PART_TRIES_MAX = 3;
 
 /**
- * The same for a part whose call fails. A full shard has thousands of parts, so at an error rate of a few percent, no
- * stream would finish without retries.
+ * Maximum number of times that a part is sent if its call fails. A full shard has thousands of parts, so at an error
+ * rate of a few percent, no stream would finish without retries.
  */
 export const PART_CALLS_MAX = 6;
 
@@ -42,13 +42,13 @@ interface SnapshotStream {
   readonly storage: Pick<ReplicaStorage, "exportChunk">;
   readonly transport: ReplicaTransport;
   readonly timers: ReplicaTimers;
-  /** Called before each part. False ends the stream. */
+  /** Called before each part. The stream ends if it returns false. */
   readonly mayContinue: () => boolean;
 }
 
 /**
- * Sends the checkpoint to one member. Resolves with the log index that the member then has. Undefined: the stream has
- * failed.
+ * Sends the checkpoint to one member. Resolves with the log index that the member then has, or with undefined if the
+ * stream has failed.
  */
 export async function streamSnapshot(stream: SnapshotStream): Promise<number | undefined> {
   const { meta, storage, mayContinue } = stream;
@@ -78,7 +78,7 @@ export async function streamSnapshot(stream: SnapshotStream): Promise<number | u
   return undefined;
 }
 
-/** Undefined: no answer in time. */
+/** The receiver's answer to a part, or undefined if none came in time. */
 type PartStatus = SnapshotPartReply["status"] | undefined;
 
 /** Sends a part, again if it arrives damaged or its call fails. Never rejects. */
@@ -93,7 +93,7 @@ async function sendPart(
   const deadlineMs = timers.now() + PART_DEADLINE_MS;
   for (let tries = 1; ; tries++) {
     const reply = await inTime(transport.sendSnapshotPart(message), deadlineMs - timers.now(), timers);
-    // If the first part fails, the receiver is probably down, and no work is lost.
+    // A failed call for the first part is not repeated, because the receiver is probably down, and no work is lost.
     const triesMax =
       reply?.status === "damaged" ? PART_TRIES_MAX : reply === undefined && part > 0 ? PART_CALLS_MAX : 1;
     if (tries >= triesMax || timers.now() >= deadlineMs || !mayContinue()) return reply?.status;
@@ -127,7 +127,8 @@ export class SnapshotReceiver {
     const stream = this.#stream;
     if (stream?.id !== id) return "out_of_order";
     const ahead = part.part - stream.nextPart;
-    // A part of the same checkpoint, from an attempt that was given up, has the same bytes.
+    // Accepts a part that is already staged. Even if it comes from an abandoned attempt, it is of the same checkpoint,
+    // and so has the same bytes.
     if (ahead < 0) return "staged";
     if (ahead >= PARTS_IN_FLIGHT_MAX || (part.isLast && ahead > 0)) return "out_of_order";
     stream.early.set(part.part, part.bytes);

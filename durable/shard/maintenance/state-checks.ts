@@ -72,7 +72,10 @@ export class StateChecks {
     if (this.#own.length > CHECKS_KEPT) this.#own.shift();
   }
 
-  /** Adds this replica's newest hash to a message for the leader, or the order to rebuild to a message of the leader. */
+  /**
+   * Adds the newest state hash to a message that this replica sends to its leader. On the leader, adds the order to
+   * rebuild to an append for a replica that has diverged.
+   */
   outgoing(message: PeerMessage): PeerMessage {
     if (message.kind === "append" || message.kind === "ship_append") {
       const follower = this.#followers.get(message.to);

@@ -43,9 +43,11 @@ export class GroupWaker {
     const { core, members, mover, options, ports, store } = this.#deps;
     const { slots, transactions } = store.shardMetadata;
     const { view } = ports.ownership;
-    // Race: all replicas hibernated before they stored that the last `own` is committed. Only a leader can apply it again.
+    // Slots may still count as arriving after all moves have ended, if every replica hibernated before it stored that
+    // the last `own` step is committed. Only a leader can then get that step applied again.
     const isBehind = slots.hasArriving && view.topology.moves === undefined;
-    // Race: another voter has missed the replacement of all its peers, so it cannot call any replica that could lead.
+    // Also wakes the group while the shard has former members. Another voter may have missed the replacement of all its
+    // peers, and then cannot call any replica that could lead.
     const hasFormer = core.status.isVoter && (view.shard(options.shard)?.former ?? []).length > 0;
     if (members.isSettled && mover.isSettled && transactions.isEmpty && !isBehind && !hasFormer) return;
     mover.resume();
@@ -54,8 +56,8 @@ export class GroupWaker {
   }
 
   /**
-   * Called within a turn. Race: the election of a group that has hibernated leaves its winner quiescent, and no client may
-   * come to wake it for the work of `topologyChanged`.
+   * Wakes the new leader if `topologyChanged` caused its election. Called within a turn. In a group that has
+   * hibernated, the winner would otherwise stay quiescent, and no client may come to wake it for that work.
    */
   leadershipWon(nowMs: number): void {
     if (this.#wakesWhenElected) this.#deps.core.wake(nowMs);
@@ -76,7 +78,8 @@ export class GroupWaker {
       // A follower that hears nothing cannot know whether its leader has died, so it suspects the leader. A leader that
       // was only silent answers the request for a vote.
       else if (quiescent || nowMs - heardMs >= config.electionMinMs) {
-        // Race: a replaced leader cannot reach the Directory. It is quiescent, so no append shows this replica its old epoch.
+        // Sends the topology to a leader that has been replaced, because that leader may be unable to reach the
+        // Directory. It is quiescent, so it sends no append that would show this replica its old epoch.
         if (!ports.ownership.listed(options.shard).members.includes(leader)) ports.tellTopology?.(leader);
         core.suspect(term, nowMs);
       }
@@ -88,11 +91,12 @@ export class GroupWaker {
    * Called with each request. Does nothing if this replica leads, or is awake and has heard its leader. Otherwise there
    * are two possible reasons. This replica may have been removed while it was cut off, so it asks for the newest
    * topology. Or the group became quiescent during a membership change, and clients call only replicas that do not
-   * vote. Then this replica wakes the voters. `slot`: that of the request's first key, if it has keys.
+   * vote. Then this replica wakes the voters. `slot` is the slot of the request's first key, if it has keys.
    */
   checkLeader(slot: number | undefined): void {
     const { core, isReadReplica, options, ports } = this.#deps;
-    // A leader changes members and moves slots only while it is awake. Isolated requests do not wake it.
+    // Wakes a quiescent leader that has members to change or slots to move. It does that work only while it is awake,
+    // and occasional requests do not wake it by themselves.
     const isIdle = this.#deps.members.isSettled && this.#deps.mover.isSettled;
     if (core.status.role === "leader" && core.status.quiescent && !isIdle) this.#wake();
     // A read replica learns of newer topologies from its leader.
@@ -103,8 +107,9 @@ export class GroupWaker {
     if (silentMs < core.status.config.electionMaxMs) return;
     if (silentMs >= LEADER_SILENT_MS) ports.topologySuspected?.();
     if (nowMs - this.#lastWokenMs < WAKE_INTERVAL_MS) return;
-    // Race: the newest log entries gave the slot to this shard, but all replicas restarted before they knew that these
-    // are committed. Then every replica refuses requests for the slot, and only an election can commit the entries.
+    // Wakes the group if the request's slot has not arrived yet. The newest log entries may have given the slot to this
+    // shard, and all replicas may have restarted before they knew that these are committed. Every replica would then
+    // refuse requests for the slot, until an election commits the entries.
     if (core.status.isVoter && this.#deps.guard.awaitsArrival(slot)) {
       this.#lastWokenMs = nowMs;
       this.#wake();
@@ -130,8 +135,9 @@ export class GroupWaker {
   }
 
   /**
-   * Called when a member asks for a pre-vote. Race: the topology has removed this leader, and it has quiesced because no
-   * successor answered. Clients call only listed replicas, so only their pre-votes can wake it to transfer its leadership.
+   * Called when a member asks for a pre-vote. Wakes a leader that the topology has removed, so that it transfers its
+   * leadership. Such a leader quiesces if no successor answers. Clients call only listed replicas, so nothing but the
+   * pre-votes of those replicas can wake it.
    */
   campaigning(candidate: string): void {
     const { core, options, ports } = this.#deps;
@@ -140,7 +146,10 @@ export class GroupWaker {
     if (members.includes(candidate) && !members.includes(core.status.id)) this.#wake();
   }
 
-  /** Called when a read replica subscribes. It names the leader that has not answered it, if there is one. */
+  /**
+   * Called when a read replica subscribes. If it reports that the current leader has not answered it, this replica
+   * suspects that leader.
+   */
   subscribing({ silentLeader }: Subscribe): void {
     const { leader, term } = this.#deps.core.status;
     if (silentLeader !== undefined && silentLeader === leader) this.suspect(term);

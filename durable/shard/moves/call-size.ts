@@ -14,7 +14,7 @@ export function itemsOf({ rows, removals, records }: Pick<ImportMutation, "rows"
   return rows.length + removals.length + records.length;
 }
 
-/** The share of a full call that the step takes. A step above 1 makes a call of its own. */
+/** The share of a full call that the step takes. A step with a share above 1 is sent in a call of its own. */
 export function shareOfCall({ mutation, followedBy }: TargetStep): number {
   let [bytes, items] = [0, 0];
   for (const one of followedBy === undefined ? [mutation] : [mutation, followedBy]) {

@@ -17,7 +17,7 @@ export interface Reservation {
 export class ChunkBudget {
   readonly #chunkBytes: number;
   readonly #itemBytes: number;
-  /** In order of arrival. There is at most one for each running move. */
+  /** The moves that wait for a reservation, in order of arrival. Each running move waits at most once. */
   readonly #waiting: ((reservation: Reservation) => void)[] = [];
   #reservedBytes = 0;
   #heldBytes = 0;
@@ -27,7 +27,10 @@ export class ChunkBudget {
     this.#itemBytes = chunkBytesTarget / chunkItemsMax;
   }
 
-  /** The memory in use. Small rows reserve several times as much, which must not take the share of other replicas. */
+  /**
+   * The memory that the moves really use. Small rows reserve several times as much as they use, and counting that would
+   * take memory away from other replicas.
+   */
   get heldBytes(): number {
     return this.#heldBytes;
   }

@@ -10,14 +10,14 @@ import type { Steps } from "./move-steps.ts";
 export const FREEZE_MS_FIRST = 750;
 export const FREEZE_MS_MAX = 1_500;
 /**
- * A later attempt may also take this many times as long as the target's last answer. With a fixed limit, an overloaded
- * target would get no further slot, and the resize that adds more shards could never begin.
+ * A later attempt may freeze the slot for this multiple of the target's last response time, if that is longer. With a
+ * fixed limit, an overloaded target would get no further slot, and the resize that adds more shards could never begin.
  */
 const FREEZE_PER_ANSWER = 1.5;
 /**
- * Any attempt may take this many times as long as the source's last commit. The freeze is a commit too, so a shorter limit
- * would keep an overloaded source from giving away the slots that overload it.
- * It often takes two commits, because the freezes for many targets do not all fit among the batches in flight.
+ * Any attempt may freeze the slot for this multiple of the source's last commit time, if that is longer. The freeze is
+ * a commit too, so a shorter limit would keep an overloaded source from giving away the slots that overload it. A
+ * freeze often takes two commits, because the freezes for many targets do not all fit into the batches in flight.
  */
 const FREEZE_PER_COMMIT = 4;
 

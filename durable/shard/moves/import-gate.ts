@@ -7,7 +7,10 @@ import type { ReplicaTimers } from "../../../common/time/port.ts";
 
 /** Maximum size of the calls that wait, in full calls. It bounds their memory. */
 export const WAITING_CALLS_MAX = 4;
-/** A finished call keeps its share for as long as it took, within these limits. So clients get half of the time. */
+/**
+ * A finished call keeps its share of the gate for as long again as it took, within these limits. That leaves half of
+ * the time to clients.
+ */
 const REST_MS = { min: 10, max: 1_000 };
 
 interface Call {
@@ -24,7 +27,10 @@ export class ImportGate {
     this.#timers = timers;
   }
 
-  /** Runs `work` in its turn. Undefined: it has not run, because too much waits, or `waitMs` has passed. */
+  /**
+   * Runs `work` once the call is admitted. Resolves with undefined, and does not run it, if too many calls are waiting
+   * or `waitMs` passes first.
+   */
   run<T>(share: number, waitMs: number, work: () => Promise<T>): Promise<T | undefined> {
     if (sumOf(this.#waiting) + Math.min(share, WAITING_CALLS_MAX) > WAITING_CALLS_MAX)
       return Promise.resolve(undefined);

@@ -37,7 +37,7 @@ interface QueuedStep {
   settle(reply: StepReply | undefined): void;
 }
 
-/** The steps for one target, urgent or not. */
+/** The queue of steps for one target. Urgent steps and other steps have separate lanes. */
 interface Lane {
   readonly to: number;
   /** Whether writers wait for these steps. If so, the next replica is called while a slow one has not answered. */
@@ -66,9 +66,9 @@ export class MoveCalls {
   }
 
   /**
-   * Sends a step to a shard and returns the reply. Undefined: none of the shard's replicas leads, or none has answered
-   * within `ms`. The step may arrive twice. Unless the step is urgent, `ms` begins with its call: waiting behind other
-   * rows is not a failure, and sending the step again would only add to them.
+   * Sends a step to a shard and returns the reply. Returns undefined if none of the shard's replicas leads, or none has
+   * answered within `ms`. The step may arrive twice. For a step that is not urgent, `ms` starts only when its call
+   * does. Waiting behind other rows is not a failure, and sending the step again would only lengthen the queue.
    */
   ask(to: number, step: TargetStep, isUrgent: boolean, ms: number): Promise<StepReply | undefined> {
     const { ports } = this.#deps;
@@ -107,7 +107,8 @@ export class MoveCalls {
       const steps = more.length === 0 ? first.step : { ...first.step, more: more.map(({ step }) => step) };
       const reply = await this.#callWhileBusy(lane, steps, ms);
       for (const [at, { settle }] of asked.entries()) settle(reply?.status === "each" ? reply.replies[at] : reply);
-      // The waiting steps fail too. Otherwise a silent target would cost one timeout for each of their calls.
+      // After an unanswered call, fails the waiting steps too. Otherwise a silent target would cost one timeout for
+      // each of their calls.
       if (reply === undefined && !lane.isUrgent) break;
     }
     for (const { settle } of lane.waiting.splice(0)) settle(undefined);
@@ -165,7 +166,8 @@ export class MoveCalls {
       const heard = (replica: ReplicaView, reply: MoveReply | undefined): void => {
         const leads = reply?.status === "ok" || reply?.status === "each" || reply?.status === "busy";
         if (leads) this.#first.set(to, replica.replica);
-        // Race: a replica that hangs uses up the time of the whole call, so the next call must begin with another.
+        // The next call begins with another replica. Otherwise a replica that hangs would use up the time of every
+        // call.
         else if (reply === undefined && left[0] !== undefined) this.#first.set(to, left[0].replica);
         suspectedTerm = laterTerm(suspectedTerm, reply);
         const isAnswer = leads || reply?.status === "overloaded" || reply?.status === "full";

@@ -59,10 +59,10 @@ export function moveTasks(shard: number, view: TopologyView, slots: SlotTable): 
   for (const { slot, state, move: epoch, peer } of slots.records()) {
     if (listed.has(slot)) continue;
     const move: SlotMove = { slot, from: shard, to: peer, epoch };
-    // The topology is older than the move, so it cannot say that the move is finished.
+    // A topology that is older than the move cannot show that the move is finished, so the move still needs a task.
     if (state === "moved" && view.epoch < epoch) finish.push({ kind: "finish", move });
     if (view.epoch >= epoch && (state === "copying" || state === "frozen")) others.push({ kind: "cancel", move });
-    // A removed shard can commit nothing, and is wiped as a whole.
+    // A shard that the topology has removed drops nothing. It cannot commit, and is wiped as a whole.
     if (slots.isArriving(slot) && view.shard(shard) !== undefined && isAbandoned(view, { slot, to: shard, epoch }))
       others.push({ kind: "drop", move: { slot, from: peer, to: shard, epoch } });
   }
@@ -70,8 +70,10 @@ export function moveTasks(shard: number, view: TopologyView, slots: SlotTable): 
 }
 
 /**
- * Whether the move will never bring its slot to the target. Race: a move that is listed as cancelled may have been decided,
- * and the target then has the only copy. So has a new leader that has not applied `own` yet.
+ * Whether the move will never bring its slot to the target. Two cases do not count, because the target may have the
+ * only copy of the slot:
+ * - The move is listed as cancelled. It may have been decided before the cancellation.
+ * - The topology gives the slot to the target. A new leader of the target may not have applied `own` yet.
  */
 export function isAbandoned(view: TopologyView, { slot, to, epoch }: Omit<SlotMove, "from">): boolean {
   return view.epoch >= epoch && view.openMove(slot)?.epoch !== epoch && view.topology.slots[slot] !== to;

@@ -21,7 +21,7 @@ const EAGER_REPEATS_MAX = 10;
 const LATE_REPEAT_MS = 30_000;
 
 interface Report {
-  /** A cause asks for the cancellation of the move. */
+  /** What to tell the Directory. A `CancelCause` asks it to cancel the move. */
   readonly kind: "completeMoves" | "settleCancelled" | CancelCause;
   readonly move: SlotMove;
 }
@@ -39,7 +39,10 @@ export class MoveReports {
   readonly #mover: Mover;
   /** By slot: the outcome of a move that the Directory was not told of yet. */
   readonly #reports = new Map<number, Report>();
-  /** By slot: the last report that was sent. It comes again if the call fails, or if its topology cannot be stored. */
+  /**
+   * By slot: the last report that was sent, to recognize repetitions. A report is repeated if its call fails, or if the
+   * resulting topology cannot be stored.
+   */
   readonly #sent = new Map<number, Report>();
   /** Number of consecutive calls that have carried nothing new. */
   #repeats = 0;
@@ -57,8 +60,9 @@ export class MoveReports {
   }
 
   /**
-   * Whether a waiting report makes the task unnecessary. Race: a freeze or a decision is committed after its attempt was given
-   * up. The slot's writers must not wait for the Directory then.
+   * Whether a waiting report makes the task unnecessary. A request to cancel the move replaces only `give` tasks. A
+   * freeze or a decision may be committed after its attempt was given up, and the slot's writers would then have to
+   * wait for the Directory.
    */
   covers({ kind, move }: MoveTask): boolean {
     const report = this.#reports.get(move.slot);
@@ -73,7 +77,7 @@ export class MoveReports {
     this.#isReporting = false;
   }
 
-  /** Lets the next repetition leave after the usual interval. */
+  /** Allows the next repetition of a report after REPORT_INTERVAL_MS, instead of LATE_REPEAT_MS. */
   resume(): void {
     this.#repeats = Math.min(this.#repeats, EAGER_REPEATS_MAX);
   }
@@ -120,8 +124,8 @@ export class MoveReports {
   }
 
   /**
-   * Reports moves to the Directory. False: the Directory is unreachable. The reports are sent again later, which is
-   * harmless.
+   * Reports moves to the Directory. Returns false if the Directory is unreachable. The reports are then sent again
+   * later, which is harmless.
    */
   async #send(port: MovePort, reports: readonly Report[]): Promise<boolean> {
     const { timers } = this.#deps.ports;
@@ -131,11 +135,12 @@ export class MoveReports {
       const call = isCause(kind) ? port.cancelMoves(moves, kind) : port[kind](moves);
       const reply: MovesReply | undefined = await inTime(call, STEP_MS_MAX, timers);
       if (reply === undefined) return false;
-      // The Directory has never planned one of these moves, so the tasks are planned again. The counter shows that this
-      // happened.
+      // `invalid` means that the Directory has never planned one of these moves. That is only counted, because the
+      // tasks are planned again.
       if (reply.status === "invalid") this.#deps.telemetry.count("migrations_aborted");
       else port.learned(reply.topology);
-      // A target that misses this call drops its rows after the next request or health check.
+      // Wakes the targets of cancelled moves, so that they drop their rows. A target that misses this call does so
+      // after the next request or health check.
       if (kind === "settleCancelled")
         for (const to of new Set(moves.map(({ to }) => to))) this.#deps.ports.wakeUp?.(to);
     }

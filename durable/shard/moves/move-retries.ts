@@ -8,7 +8,10 @@ import type { MoveTask } from "./move-plan.ts";
 
 /** Shortest pause after a failed task. */
 export const RETRY_MS = 500;
-/** How often that pause doubles. Writers may wait for a thaw or a cancellation, and neither calls another shard. */
+/**
+ * How often RETRY_MS may double, by kind of task. It never doubles for a thaw or a cancellation, because writers may be
+ * waiting for those, and neither calls another shard.
+ */
 const DOUBLINGS_MAX: Readonly<Record<MoveTask["kind"], number>> = { give: 3, finish: 6, thaw: 0, cancel: 0, drop: 0 };
 /**
  * Pause before a damaged slot is read again. It is longer than a group takes to become quiescent, so the group need not
@@ -17,7 +20,7 @@ const DOUBLINGS_MAX: Readonly<Record<MoveTask["kind"], number>> = { give: 3, fin
 export const DAMAGED_RETRY_MS = 30_000;
 /** A silent target is given up after this long. It is short, because each purge needs an answer from every target. */
 export const GIVE_UP_MS = 30_000;
-/** A target that answers, but takes no slot, gets this many times as long. Either shard may only be overloaded. */
+/** Multiplies GIVE_UP_MS for a target that answers but takes no slot, because either shard may only be overloaded. */
 const ANSWERING_FACTOR = 2;
 /** No target is given up before this many rounds of attempts have failed, however long they took. */
 const FAILED_ROUNDS_MIN = 3;
@@ -45,8 +48,8 @@ interface FailingTarget {
 export class MoveRetries {
   readonly #giveUp: GiveUpLimits;
   /**
-   * By slot and kind. Race: an attempt fails, and its slot is frozen or decided all the same. Writers then wait for a task
-   * of another kind, which the attempt's pause must not delay.
+   * The pauses after failures, by slot and kind of task. A failed attempt may still leave its slot frozen or decided.
+   * Writers then wait for a task of another kind, which a shared pause would delay.
    */
   readonly #pauses = new Map<number, Partial<Record<MoveTask["kind"], Pause>>>();
   /** By shard. */

@@ -82,27 +82,30 @@ export class MoveSender {
       }
       const chunk = await this.#paced(() => this.#transfer.next());
       if (chunk === undefined) return;
-      // A record that has expired meanwhile is never sent.
+      // Caps `due` at the changes that are left, because a record that has expired meanwhile is never sent.
       due = Math.min(due - itemsOf(chunk), this.#transfer.changed);
       await this.#steps.targetDone({ mutation: { kind: "import", ...this.#id, ...chunk } });
     }
   }
 
-  /** Reads of a frozen slot do not come here, because writers wait for them. The chunk budget limits those. */
+  /**
+   * Runs `read` at the pace of read-pace.ts. Reads of a frozen slot are not paced, because writers wait for them. Only
+   * the chunk budget limits those reads.
+   */
   #paced<T>(read: () => T): Promise<T> {
     return this.#pace.run(this.#transfer, () => {
-      // Race: the leadership may have ended during the pause, and a snapshot may have replaced the store.
+      // The leadership may have ended during the pause, and a snapshot may have replaced the store.
       this.#steps.check();
-      // Race: without clients, the group would become quiescent while the rows of large slots are counted.
+      // Keeps the group awake. Without clients, it would become quiescent while the rows of large slots are counted.
       this.#steps.noteProgress();
       return read();
     });
   }
 
   /**
-   * Freezes the slot, sends its last changes, and has the target seal the import. Race: a write that is in the log
-   * before the freeze must be moved too, so the freeze must be applied first. If there is no such write, the rows
-   * are final, and the rest is sent at once.
+   * Freezes the slot, sends its last changes, and has the target seal the import. If a write of the slot may come
+   * before the freeze in the log, this first waits until the freeze is applied, because that write must be moved too.
+   * Otherwise the rows are final, and the rest is sent at once.
    */
   async freeze(isInTime: () => boolean): Promise<void> {
     invariant(this.#steps.frozenUntilMs !== undefined, "every freeze has a deadline");
@@ -144,8 +147,8 @@ export class MoveSender {
   }
 
   /**
-   * The totals that the target must reach. Undefined: purged rows were deleted during the count, so there is more to
-   * send.
+   * Counts the totals that the target must reach. Returns undefined if purged rows were deleted during the count,
+   * because there is then more to send.
    */
   async #total(isInTime: () => boolean): Promise<Total | undefined> {
     invariant(this.#transfer.hasWalked && this.#transfer.changed === 0, "all rows are sent before the slot is sealed");

@@ -24,7 +24,9 @@ const RESEND_MS = 20;
 /** A step has failed, or its result is unknown. The task ends, and is planned again from what the logs say. */
 export class MoveInterrupted extends Error {}
 
-/** The target has not taken a step that was sent SENDS_MAX times, although no freeze has limited the wait. */
+/**
+ * The target has not taken a step that was sent SENDS_MAX times. Not thrown during a freeze, which shortens the wait.
+ */
 export class TargetSilent extends MoveInterrupted {}
 
 /** The target has no capacity for the slot, and `message` says why. The move is cancelled. */
@@ -42,7 +44,7 @@ export class Steps {
   readonly #calls: MoveCalls;
   readonly #move: SlotMove;
   readonly #isCurrent: () => boolean;
-  /** When the writers of the frozen slot stop waiting. No step takes longer than that. Undefined: no writer waits. */
+  /** When the writers of the frozen slot stop waiting. No step runs beyond this time. Undefined if no writer waits. */
   frozenUntilMs: number | undefined;
   /** Whether writers wait for the steps. */
   isUrgent = false;
@@ -117,7 +119,7 @@ export class Steps {
 
   #ask(step: TargetStep, ms: number): Promise<StepReply | undefined> {
     this.check();
-    // A second call would not fit into a freeze if the first one has timed out, so the first gets all of it.
+    // During a freeze, the first call may take all the remaining time. A second call after a timeout would not fit.
     const waitMs = this.#within(this.frozenUntilMs === undefined ? ms : Number.POSITIVE_INFINITY);
     return this.#calls.ask(this.#move.to, step, this.isUrgent, waitMs);
   }
@@ -131,8 +133,8 @@ export class Steps {
   }
 
   /**
-   * Progress keeps the group awake. Race: the group became quiescent while this step waited for a slow
-   * target. Without a wake-up, the finished move would not be reported.
+   * Keeps the group awake, or wakes it if it became quiescent while a step waited for a slow target. A quiescent leader
+   * would not report the finished move.
    */
   noteProgress(): void {
     const { core, driver, ports } = this.#deps;

@@ -22,8 +22,8 @@ import { ImportGate } from "./import-gate.ts";
 import { isAbandoned } from "./move-plan.ts";
 
 /**
- * Time between two calls with rows while eviction is behind. They do not stop, because rows become evictable only once their
- * whole slot has arrived.
+ * Minimum time between two calls with rows while eviction is behind. Imports slow down but do not stop, because rows
+ * become evictable only once their whole slot has arrived.
  */
 const EVICTION_WAIT_MS = 1_000;
 
@@ -99,13 +99,14 @@ export class MoveTarget {
     if (elsewhere !== undefined) return elsewhere;
     if (request.isUrgent === true) return this.#submitAll(steps, deadlineMs);
     const share = steps.reduce((sum, step) => sum + shareOfCall(step), 0);
-    // The other half of the time is for the commit.
+    // Waits at the gate for at most half of the remaining time, and leaves the other half for the commit.
     const waitMs = Math.max(0, deadlineMs - ports.timers.now()) / 2;
     const reply = await this.#gate.run(share, waitMs, async () => {
       const { role, appliedIndex, lastIndex } = core.status;
-      // Race: the leadership may have ended while the call waited.
+      // The leadership may have ended while the call waited.
       if (role !== "leader") return leadership.notLeader();
-      // Race: a call that has timed out has left the gate, but its rows are still on their way to the followers.
+      // Answers `busy` until the entries of a timed-out call are applied. That call has left the gate, but its rows are
+      // still on their way to the followers.
       if (appliedIndex < Math.min(this.#overdueIndex, lastIndex)) return undefined;
       const nowMs = ports.timers.now();
       if (this.#deps.admission.isEvictionBehind && Math.abs(nowMs - this.#lastImportMs) < EVICTION_WAIT_MS)
@@ -145,8 +146,8 @@ export class MoveTarget {
   }
 
   /**
-   * Refuses an import that does not fit. Race: two sources may ask at the same time. Nothing is awaited between the
-   * check and the reservation, so the second check counts the first reservation.
+   * Reserves space for an import, or refuses it if it does not fit. Nothing is awaited between the check and the
+   * reservation. So if two sources ask at the same time, the second check counts the first reservation.
    */
   #noCapacity({ mutation, size }: TargetStep): StepReply | undefined {
     const { slot } = mutation;
@@ -159,7 +160,7 @@ export class MoveTarget {
     const isNewShard = placement?.createdIn === mutation.move;
     const reason = admission.arrivalProblem(size, [...this.#reservations.values()], isNewShard);
     if (reason !== undefined) {
-      // Dead rows may hold the space, which the next resize then finds free.
+      // Asks for garbage collection. If dead rows hold the space, the next resize then finds it free.
       admission.requestCapacity();
       return { status: "full", reason };
     }
@@ -168,8 +169,8 @@ export class MoveTarget {
   }
 
   /**
-   * Releases the reservations of finished or abandoned imports. Race: the log may still show an earlier attempt or a
-   * dropped move while the entry that starts this import is in flight. The reservation is kept in that case.
+   * Releases the reservations of finished or abandoned imports. A reservation stays if the log shows only an earlier
+   * attempt or an earlier, dropped move, because the entry that starts its import may still be in flight.
    */
   #forgetArrived(): void {
     const { options, ports } = this.#deps;
@@ -183,7 +184,10 @@ export class MoveTarget {
     }
   }
 
-  /** Race: rows count as used only once they are applied, so they stay reserved until then. */
+  /**
+   * Subtracts applied rows from their reservation. They stay reserved until then, because only applied rows count as
+   * used.
+   */
   #noteArrival({ slot, move, attempt, rows }: ImportMutation): void {
     const reservation = this.#reservations.get(slot);
     if (reservation?.move !== move || reservation.attempt !== attempt) return;

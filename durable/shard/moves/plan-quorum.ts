@@ -9,7 +9,7 @@ import { quorumSize } from "../../../routing/topology/quorum.ts";
 import type { SlotMove } from "../../../routing/topology/topology.ts";
 import type { Options, Ports } from "../host/replica-options.ts";
 
-/** Calls wait for seconds in the queue of an overloaded replica. */
+/** How long to wait for a majority. Calls may wait for seconds in the queue of an overloaded replica. */
 const ANSWER_MS_MAX = 8_000;
 
 type PlanQuorumDeps = Options<"name"> & Ports<"hasPlan" | "ownership" | "timers">;

@@ -13,7 +13,10 @@ const PAUSE_MS = { min: 40, max: 1_000 };
  * if the machine is slow, or if several sources share its thread. Their reads then make all commits slower.
  */
 const PAUSE_PER_COMMIT = 2;
-/** How long the time of one commit counts. After that only the mean does, because that commit may have been an outlier. */
+/**
+ * How long the commit time from `noteCommit` affects the pauses. After that only the mean does, because that one commit
+ * may have been an outlier.
+ */
 const SAMPLE_MS = 5_000;
 
 interface Load {
@@ -42,7 +45,8 @@ export class ReadPace {
 
   /** Runs `step` as soon as there is no pause, and counts what it adds to `counter`. */
   async run<T>(counter: { readonly reads: number }, step: () => T): Promise<T> {
-    // Race: all waiting moves continue together, and the first of them may begin the next pause.
+    // Checks again after each pause. All waiting moves continue together, and the first of them may begin the next
+    // pause.
     while (this.#pause !== undefined) await this.#pause;
     const before = counter.reads;
     const result = step();

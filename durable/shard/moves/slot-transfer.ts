@@ -40,10 +40,10 @@ export class SlotTransfer {
   /** Keys whose current rows are to be sent. */
   readonly #changed = new Set<string>();
   readonly #changedRecords = new Map<string, RecordName>();
-  /** Where reading the table continues: the next key. Undefined: all keys were read. */
+  /** The key at which reading the table continues, or undefined once all keys were read. */
   #nextKey: string | undefined = "";
   #nextRecord: RecordName | undefined = { key: "", id: "" };
-  /** Where the check after a purge continues: the next key. Undefined: no check is under way. */
+  /** The key at which the check after a purge continues, or undefined if no check is under way. */
   #recheckKey: string | undefined;
   /** Whether a purge was applied since the last check began. */
   #isPurged = false;
@@ -78,7 +78,7 @@ export class SlotTransfer {
     return this.#nextKey === undefined && this.#nextRecord === undefined;
   }
 
-  /** Whether they were also checked after the last purge. */
+  /** Whether all rows and records were read once, and the rows were checked again after the last purge. */
   get hasWalked(): boolean {
     return this.hasReadAll && this.#recheckKey === undefined && !this.#isPurged;
   }
@@ -96,8 +96,8 @@ export class SlotTransfer {
   }
 
   /**
-   * Called after each batch, before the next one is applied. The store says which rows have changed: the key of a
-   * mutation is not always that of its row.
+   * Notes what a batch has changed in the slot. Called after each batch, before the next one is applied. The changed
+   * rows come from the store, because a mutation may change a row with another key than its own.
    */
   applied(mutations: readonly Mutation[]): void {
     for (const { slot, key } of this.#store.changedRows) if (slot === this.slot) this.#changed.add(key);
@@ -125,15 +125,16 @@ export class SlotTransfer {
   }
 
   /**
-   * Returns the next chunk, which the caller must send until it arrives. Undefined: there is nothing to send at the
-   * moment.
+   * Returns the next chunk, which the caller must send until it arrives. Returns undefined if there is nothing to send
+   * at the moment.
    */
   next(): Chunk | undefined {
     if (this.hasWalked && this.changed === 0) return undefined;
     this.#chunks += 1;
     const chunk = new ChunkBuilder(this.#chunks, this.#limits);
     this.recheckPage();
-    // The rows of a large slot fill many chunks. If changes always came last, they would overrun every attempt.
+    // Sends changes first once many have piled up. The rows of a large slot fill many chunks, so if changes always came
+    // last, they would exceed CHANGED_MAX in every attempt.
     if (this.changed > CHANGED_MAX / 2) this.#takeChanged(chunk);
     if (this.#nextKey !== undefined) this.#walkRows(chunk, this.#nextKey);
     // Records go into the same chunk if they fit, so a small slot needs only one.
@@ -162,7 +163,7 @@ export class SlotTransfer {
     return heads;
   }
 
-  /** The key at which the next page starts. Undefined: `heads` was the last page. */
+  /** Returns the key at which the next page starts, or undefined if `heads` was the last page. */
   #nextPage(heads: readonly EntryHead[]): string | undefined {
     const last = heads[this.#limits.pageRows - 1];
     return last && keyAfter(last.key);
@@ -291,9 +292,10 @@ class ChunkBuilder implements Chunk {
     this.#bytes += removalBytes(key);
   }
 
-  /** Adds an idempotency record. Undefined: the record has expired, so there is nothing to add. */
+  /** Adds an idempotency record. `record` is undefined if it has expired, and nothing is added then. */
   addRecord(record: IdempotencyRecord | undefined): void {
-    // Race: the record of a purge says that this shard has applied it. A target that got it would skip its own purge.
+    // Leaves out the record of a purge, which says that this shard has applied the purge. A target that got the record
+    // would skip that purge itself.
     if (record === undefined || record.outcome.kind === "purged") return;
     this.records.push(record);
     this.#bytes += idempotencyRecordBytes(record);

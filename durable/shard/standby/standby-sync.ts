@@ -17,16 +17,20 @@ import type { Services } from "../mechanisms/services.ts";
 
 const SECONDS_DEFAULT = 60;
 /**
- * Shares of HALO_STANDBY_SECONDS after which the alarms come. The rest is for an election, the way to the standby, and a
- * late alarm.
+ * The shares of HALO_STANDBY_SECONDS after which the leader's and the followers' alarms fire. The remaining time allows
+ * for an election, the trip to the standby, and a late alarm.
  */
 const LEADER_SYNCS_AT = 10 / 12;
 const FOLLOWER_SYNCS_AT = 11 / 12;
-/** The same share for the shortest pause after a sync that has failed. It grows with the lag, up to LEADER_SYNCS_AT. */
+/**
+ * Shortest pause after a failed sync, as a share of HALO_STANDBY_SECONDS. The pause grows with the lag, up to
+ * LEADER_SYNCS_AT.
+ */
 const RETRY_AT = 0.1;
 /**
- * A sync without a leader costs a campaign of dozens of calls. While such syncs fail, the pause is this multiple of the
- * lag beyond the limit, up to the maximum. Otherwise one replica that is cut off would use up the free plan's calls.
+ * The pause after a failed sync without a leader is `factor` times the lag beyond the limit, up to `msMax`. Each such
+ * sync costs a campaign of dozens of calls. With the usual pause, one replica that is cut off would use up the free
+ * plan's calls.
  */
 const LEADERLESS_RETRY = { factor: 4, msMax: 600_000 } as const;
 
@@ -39,9 +43,9 @@ type StandbySyncDeps = Options<"settings" | "shard" | "standbyBacklog"> &
 
 export class StandbySync {
   readonly #deps: StandbySyncDeps;
-  /** What the pending alarm is for. It covers all later writes too. Undefined: no alarm is pending. */
+  /** The backlog that the pending alarm will send, along with all later writes. Undefined if no alarm is pending. */
   #scheduled: StandbyBacklog | undefined;
-  /** What the running sync is for. Undefined: none runs. */
+  /** The backlog that the running sync sends. Undefined if no sync is running. */
   #running: StandbyBacklog | undefined;
   /** Whether this replica has looked for a leader since the last sync began. */
   #wasLeaderless = false;
@@ -52,7 +56,7 @@ export class StandbySync {
     this.#scheduled = deps.options.standbyBacklog;
   }
 
-  /** What this replica reports. Undefined: the shard has no standby. */
+  /** The standby's lag as this replica sees it, or undefined if the shard has no standby. */
   get status(): StandbyStatus | undefined {
     const standby = this.#standby();
     if (standby === undefined) return undefined;
@@ -61,18 +65,22 @@ export class StandbySync {
     return { name: standby.name, region: standby.region, behindMs, behindMsMax: this.#behindMsMax };
   }
 
-  /** Index of the first entry that the standby may lack. Infinite: this replica neither syncs it nor is about to. */
+  /**
+   * Index of the first entry that the standby may lack, or Infinity if this replica has no running or scheduled sync.
+   */
   get neededFrom(): number {
     const { standbyIndex, isSyncing } = this.#deps.driver.replication.shipper;
     return this.#scheduled !== undefined || isSyncing ? standbyIndex + 1 : Number.POSITIVE_INFINITY;
   }
 
   /**
-   * Called with entries that were just stored. Race: a replica may restart before it applies them. If a majority has them,
-   * quorum reads show them, and cause no election that would apply them. So the alarm is set now.
+   * Sets the alarm for entries that were just stored. It does not wait until they are applied, because the replica may
+   * restart before that. If a majority has the entries, quorum reads would then show them, without causing an election
+   * that applies them.
    */
   noteStored(entries: readonly LogEntry[]): void {
-    // Race: the pending alarm may be a retry after a long pause, which would be too late for these entries.
+    // The pending alarm covers these entries only if its backlog is not overdue. Otherwise it may be a retry after a
+    // long pause, which would be too late for them.
     const isCovered = this.#scheduled !== undefined && this.#excessMs(this.#scheduled) <= 0;
     if (isCovered || this.#standby() === undefined) return;
     const { commitIndex, role } = this.#deps.core.status;
@@ -85,7 +93,7 @@ export class StandbySync {
   turnEnded(): void {
     const { core, driver } = this.#deps;
     this.#wasLeaderless ||= !core.status.quiescent && core.status.leader === undefined;
-    // A read-only replica ships nothing.
+    // Also ends the exchange if this replica is read-only, because it then ships nothing.
     if (!driver.replication.shipper.isSyncing || driver.limit !== undefined) this.#exchangeEnded?.();
   }
 
@@ -114,7 +122,10 @@ export class StandbySync {
     }
   }
 
-  /** A follower first asks the standby where its log ends. Sending its newest entries might take an election. */
+  /**
+   * Whether another replica has already sent the backlog. A follower asks the standby before it sends anything, because
+   * sending its newest entries might need an election.
+   */
   async #wasShippedByAnother(standby: string, { from }: StandbyBacklog): Promise<boolean> {
     const { core, driver } = this.#deps;
     const { shipper } = driver.replication;
@@ -151,7 +162,8 @@ export class StandbySync {
     for (let from = driver.replication.shipper.standbyIndex + 1; from <= core.status.lastIndex; from++) {
       const entry = core.entries(from, from, 0)?.[0];
       if (entry !== undefined && !isWrite(entry)) continue;
-      // The stamp is of the leader's clock. An entry that is compacted or has no stamp counts as early as it can be.
+      // The stamp comes from the leader's clock. An entry that is compacted or has no stamp counts as being as old as
+      // the backlog that was just shipped.
       const stampMs = entry?.kind === "batch" && isIntact(entry) ? decodeBatch(entry.data).stampMs : 0;
       this.#scheduleInTime({ from, sinceMs: Math.min(Math.max(stampMs, shipped.sinceMs), this.#nowMs) });
       return;
@@ -159,17 +171,18 @@ export class StandbySync {
   }
 
   #scheduleRetry(backlog: StandbyBacklog): void {
-    // A removed voter may never learn whether its last entries were committed, so it would retry until it is wiped. The
-    // change of members has set an alarm at the leader.
+    // A removed voter does not retry. It may never learn whether its last entries were committed, so it would retry
+    // until it is wiped. The membership change has set an alarm at the leader instead.
     if (this.#isRemoved) return;
-    // Race: this voter, or its whole shard, may have been removed without its knowledge. Every later sync would fail too.
+    // Asks for the newest topology, because this voter or its whole shard may have been removed without its knowledge.
+    // Every later sync would then fail too.
     this.#deps.ports.topologySuspected?.();
     const usual = { factor: 1, msMax: LEADER_SYNCS_AT * this.#behindMsMax };
     const { factor, msMax } = this.#wasLeaderless ? LEADERLESS_RETRY : usual;
     this.#schedule(backlog, Math.max(Math.min(factor * this.#excessMs(backlog), msMax), RETRY_AT * this.#behindMsMax));
   }
 
-  /** By how much the backlog is older than HALO_STANDBY_SECONDS allows. Negative: it is not. */
+  /** By how much the backlog is older than HALO_STANDBY_SECONDS allows. Negative while it is within that limit. */
   #excessMs({ sinceMs }: StandbyBacklog): number {
     return this.#nowMs - sinceMs - this.#behindMsMax;
   }
@@ -212,9 +225,10 @@ export class StandbySync {
 const COLLECTING: ReadonlySet<Mutation["kind"]> = new Set(["reclaim", "forget_purges", "forget_outcomes"]);
 
 /**
- * A change of the members counts like a write: after a move or a recovery, the standby is a new, empty object. Garbage
- * collection does not, and is sent with the next write. Race: a sync may elect a leader, which collects garbage. If that
- * caused another sync, an idle shard would wake every minute for as long as its values expire.
+ * Whether the entry needs a sync of the standby. A membership change does, because after a move or a recovery the
+ * standby is a new, empty object. Garbage collection does not, and is sent with the next write. A sync may elect a
+ * leader, which collects garbage. If that caused another sync, an idle shard would wake every minute for as long as its
+ * values expire.
  */
 function isWrite(entry: LogEntry): boolean {
   if (entry.kind !== "batch" || !isIntact(entry)) return entry.kind !== "noop";

@@ -36,13 +36,13 @@ export function completeStandby<Storage extends ReplicaStorage>(standby: Storage
   return standby;
 }
 
-/** Reads a part of a completed standby. `after`: `next` of the part before. */
+/** Reads a part of a completed standby. `after` is the cursor `next` of the previous part. */
 export function standbyPart(standby: ReplicaStorage, after: SnapshotCursor | undefined): StandbyPart {
   const index = standby.checkpointIndex;
   return { index, term: standby.term(index) ?? standby.snapshot.term, ...standby.exportChunk(after) };
 }
 
-/** The only part of a standby without data. It stands in for that of an abandoned shard. */
+/** Returns the only part of an empty standby. It is used in place of the standby of an abandoned shard. */
 export function emptyStandbyPart(): StandbyPart {
   const chunk = { state: EMPTY_STORE_STATE, entries: [], idempotency: [], index: [], shardMetadata: [] };
   return { index: 0, term: 0, bytes: encodeSnapshotChunk(chunk), next: undefined };
@@ -50,7 +50,7 @@ export function emptyStandbyPart(): StandbyPart {
 
 /** The replica that takes over a standby. */
 export interface Successor {
-  /** Its id in its group. */
+  /** The replica's member id in its group. */
   readonly member: string;
   readonly shard: number;
   /** A topology of the new incarnation from its Directory. No slot of this shard can move before the shard has started. */
@@ -93,8 +93,9 @@ export async function takeOver(
 }
 
 /**
- * Versions and lock tokens continue far above all that the lost home can have given. Its last purges may be missing, so
- * they count as forgotten: values that were loaded under its fill tokens are refused.
+ * Advances the revision, so that versions and lock tokens continue far above any that the lost home can have issued.
+ * That home's last purges may be missing, so they count as forgotten. Values that were loaded with its fill tokens are
+ * then refused.
  */
 function inNewIncarnation(state: SnapshotChunk["state"], incarnation: number): SnapshotChunk["state"] {
   const revision = continuedIn(incarnation, state.revision);

@@ -10,7 +10,7 @@ export class ActivityMeter {
   #activeMs = 0;
   /** Number of pending timers and calls. */
   #pending = 0;
-  /** When the first of them began. */
+  /** When `#pending` last rose from zero. */
   #sinceMs = 0;
 
   constructor(timers: ReplicaTimers) {
@@ -54,7 +54,7 @@ export class ActivityMeter {
     return call;
   }
 
-  /** Starts a billed interval, and returns the function that ends it. Only its first call counts. */
+  /** Starts a billed interval, and returns the function that ends it. Calling that function again has no effect. */
   #begin(): () => void {
     if (this.#pending === 0) this.#sinceMs = this.#timers.now();
     this.#pending += 1;
@@ -62,7 +62,8 @@ export class ActivityMeter {
     return () => {
       if (!isPending) return;
       isPending = false;
-      // Computed before the count changes, because it includes the current span only while something is pending.
+      // Reads `activeMs` before the count drops, because it includes the current interval only while something is
+      // pending.
       const { activeMs } = this;
       this.#pending -= 1;
       if (this.#pending === 0) this.#activeMs = activeMs;

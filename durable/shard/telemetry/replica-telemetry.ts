@@ -74,8 +74,8 @@ export class ReplicaTelemetry {
   }
 
   /**
-   * Counts the writes that `reply` refuses. `key`: that of a single write. It is no outage if a caller has used up its own
-   * share of a table, or if visitors have flooded an anonymous namespace.
+   * Counts the writes that `reply` refuses. `key` is given for a single write. Two refusals do not count, because they
+   * are no outage: a caller has used up its own share of a table, or visitors have flooded an anonymous namespace.
    */
   countRefused(reply: BatchReply | PurgeReply | WriteReply, key = ""): void {
     if (reply.status === "full" && reply.isTable !== true && !isAnonymousNamespace(chargedNamespaceOf(key)))

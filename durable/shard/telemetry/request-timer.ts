@@ -8,7 +8,7 @@ import type { ReplicaTelemetry } from "./replica-telemetry.ts";
 interface TimedRequest {
   readonly operation: string;
   readonly level: string | null;
-  /** The stored key. Null: the request has no single key. */
+  /** The stored key, or null if the request has no single key. */
   readonly key: string | null;
 }
 

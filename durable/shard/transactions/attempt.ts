@@ -20,7 +20,10 @@ import { type Ballot, type Part, votesOf } from "./parts.ts";
 import { type ShardCalls, STEP_MS_MAX } from "./shard-calls.ts";
 import type { VoteSizes } from "./vote-sizes.ts";
 
-/** Each round takes a commit. With more rounds, the first intents would count as abandoned before the decision. */
+/**
+ * Maximum number of rounds in which an attempt prepares its parts. Each round takes a commit, so with more rounds the
+ * first intents would count as abandoned before the decision.
+ */
 const ROUNDS_MAX = 16;
 
 export interface Plan {
@@ -57,7 +60,7 @@ export class CommitAttempt {
   #latch: Latch | undefined;
   /** Why a participant will not take its part. */
   #refusal: Refusal | undefined;
-  /** Number of bytes of the values in the votes so far, also in those that were withheld. */
+  /** Total bytes of the values in the votes so far, including values that were withheld as too large. */
   voteBytes = 0;
 
   constructor(deps: CommitAttemptDeps, calls: ShardCalls, plan: Plan) {
@@ -67,12 +70,13 @@ export class CommitAttempt {
     this.#hasElse = plan.whole.onFailure.length > 0;
   }
 
-  /** Returns the reply for the client. Undefined: nothing was changed, and another attempt may succeed. */
+  /** Returns the reply for the client, or undefined if nothing was changed and another attempt may succeed. */
   async run(isParallel: boolean): Promise<WriteReply | undefined> {
     try {
       await (isParallel ? this.#prepareAtOnce([this.#plan.own, ...this.#plan.others]) : this.#prepareInOrder());
       const reply = await this.#decide();
-      // Race: a decision that is not known to be applied may still commit. The participants then ask for the record.
+      // Does not abort if the outcome of the decision is unknown, because it may still commit. The participants then
+      // ask for the commit record themselves.
       if (reply?.status !== "unknown") this.#abortUnlessCommitted();
       return reply;
     } finally {
@@ -119,10 +123,11 @@ export class CommitAttempt {
     const step = { kind: "prepare", attempt, transaction: part.transaction, hasElse: this.#hasElse } as const;
     const untilMs = Math.min(deadlineMs, this.#deps.ports.timers.now() + STEP_MS_MAX);
     const answer = await this.#calls.ask(part.shard, { step, mayWait, voteBytesMax, urgency }, untilMs);
-    // Race: whatever the answer, an earlier delivery of the step may have made an intent.
+    // Counts the part as prepared even after a refusal or no answer, because an earlier delivery of the step may have
+    // made an intent.
     this.#prepared.add(part);
     if (answer?.status === "ok") this.voteBytes += this.#plan.voteSizes.note(part, answer.outcome);
-    // `shedFrom` would make the edge avoid this shard, which is not overloaded.
+    // Removes `shedFrom`, which would make the edge avoid this shard. Only the participant is overloaded.
     if (answer?.status === "overloaded") this.#refusal = { ...answer, shedFrom: undefined };
     else if (answer?.status !== "ok") this.#refusal ??= answer;
     else if (answer.outcome.kind === "vote") {
@@ -146,7 +151,8 @@ export class CommitAttempt {
     }
     if (this.voteBytes > BATCH_BYTES_MAX) return TOO_LARGE;
     if (this.#latch === undefined || this.#ballots.length < others.length) return undefined;
-    // A purge that waits here may have passed the other shards before their intents were made.
+    // Gives up the attempt if a waiting request wants it aborted. A purge that waits here may have passed the other
+    // shards before their intents were made.
     if (this.#deps.locks.abortRequested()(keysOf(own.transaction))) return undefined;
     return this.#log(own.transaction, votes);
   }

@@ -6,7 +6,9 @@
 import type { TransactionMutation } from "../../store/command.ts";
 import { keysOf } from "../../store/commands/transaction.ts";
 
-/** A transaction is delayed after this many commit times. Without conflicts, it takes two or three. */
+/**
+ * A transaction counts as delayed once it has run for this many commit times. Without conflicts, it takes two or three.
+ */
 export const DELAYED_AFTER_COMMITS = 16;
 /** Number of delayed transactions that make a standing queue. A single one may just wait for a failover. */
 export const STANDING_QUEUE_MIN = 2;
@@ -31,7 +33,7 @@ export class Contention {
     const delayed: Running[] = [];
     let isRepetition = false;
     for (const other of this.#running) {
-      // Race: a retry overlaps its original. A refusal would leave the caller without the outcome.
+      // Always admits a retry whose original is still running. A refusal would leave the caller without the outcome.
       isRepetition ||= own.id !== undefined && other.id === own.id;
       const isDelayed = nowMs - other.sinceMs >= DELAYED_AFTER_COMMITS * commitMs;
       if (isDelayed && delayed.length < STANDING_QUEUE_MIN && other.keys.some((key) => wanted.has(key)))

@@ -27,7 +27,10 @@ import { VoteSizes } from "./vote-sizes.ts";
 /** Maximum number of transactions that one replica coordinates at a time, and of their bytes. */
 export const COORDINATED_MAX = 1_024;
 const COORDINATED_BYTES_MAX = 4 * 1024 * 1024;
-/** Number of bytes of values that the votes of any attempt may have. More must be reserved, out of `VOTES_BYTES_MAX`. */
+/**
+ * Bytes of values that the votes of an attempt may return without a reservation. An attempt that needs more reserves
+ * them out of `VOTES_BYTES_MAX`.
+ */
 const SMALL_VOTES_BYTES = 16 * 1024;
 const VOTES_BYTES_MAX = 4 * 1024 * 1024;
 
@@ -36,7 +39,7 @@ const CONFLICTS_BEFORE_LOCKING = 2;
 
 const OVERLOADED: Refusal = { status: "overloaded", retryAfterMs: LEADER_WAIT_MS };
 
-/** How an attempt has ended. `reply`: for the client; undefined if another attempt may succeed. */
+/** How an attempt has ended. `reply` is for the client, and is undefined if another attempt may succeed. */
 interface Tried {
   readonly reply: WriteReply | undefined;
   readonly voteBytes?: number;
@@ -61,7 +64,7 @@ export class Coordinator {
   readonly #lockedForReading = new Set<string>();
   readonly #contention = new Contention();
   #attempts = 0;
-  /** Each key of a running transaction may become a participant in a commit record. */
+  /** Number of keys in the running transactions. Each key may become a participant in a commit record. */
   #runningKeys = 0;
   running = 0;
 
@@ -89,7 +92,7 @@ export class Coordinator {
     return reply.status === "ok" ? reply : (this.#deps.writes.firstAnswer(request) ?? this.#asOwn(reply));
   }
 
-  /** A participant's `isLost` would make the edge give up this shard, which is intact. */
+  /** Replaces a participant's `isLost` refusal, which would make the edge give up this shard although it is intact. */
   #asOwn(reply: WriteReply): WriteReply {
     if (reply.status !== "unavailable" || !reply.isLost) return reply;
     const refusal = this.#deps.leadership.notApplied(reply.reason);
@@ -109,8 +112,8 @@ export class Coordinator {
     const elsewhere = await this.#deps.commits.leadFor(bytes, deadlineMs, request.urgency);
     if (elsewhere !== undefined) return elsewhere;
     const keys = keysOf(whole).length;
-    // A caller's readers have a share of their own, so they leave capacity for its writers, even those of an
-    // administrator.
+    // A caller's read-only transactions have a separate share, so that they leave capacity for its writes. That also
+    // holds for an administrator.
     const owner = isReadOnly(whole) ? `${whole.owner} reads` : whole.owner;
     if (!this.#shares.hasCapacity(owner, bytes) || !this.#hasCapacityForRecord(keys)) return OVERLOADED;
     const { commits, ports } = this.#deps;
@@ -149,7 +152,8 @@ export class Coordinator {
     const voteSizes = new VoteSizes();
     const { urgency } = request;
     for (let failed = 0; ports.timers.now() < deadlineMs; failed++) {
-      // Race: during the last attempt, a repetition may have committed, or the slot or the leadership may have moved.
+      // Checks before every attempt. During the last one, a retry of the request may have committed, or the slot or the
+      // leadership may have moved.
       const known = this.#deps.writes.firstAnswer(request) ?? this.#deps.guard.ownerRefusal(whole.slot);
       if (known !== undefined) return known;
       if (core.status.role !== "leader") return this.#deps.leadership.notLeader();
@@ -160,7 +164,7 @@ export class Coordinator {
         const id = `${options.shard}.${core.status.term}.${++this.#attempts}`;
         const attempt = { id, slot: whole.slot, since: this.#deps.store.revision };
         const plan = { attempt, whole, own: first, others, deadlineMs, urgency, voteBytesMax, voteSizes };
-        // Of the readers of a key, one at a time takes locks. So a writer never queues behind many of them.
+        // Only one read-only transaction at a time may lock a key, so that a writer never queues behind many of them.
         const mayLock =
           conflicts >= CONFLICTS_BEFORE_LOCKING && !keysOf(whole).some((key) => this.#lockedForReading.has(key));
         const tried = await this.#withCapacityForVotes(plan, () =>
@@ -169,7 +173,8 @@ export class Coordinator {
         if (tried.reply !== undefined) return tried.reply;
         if (tried.hasConflict === true) conflicts++;
         const { voteBytes = 0 } = tried;
-        // Race: the values may grow before the next attempt. Doubling keeps the attempts few.
+        // Reserves twice the size of the values, because they may grow before the next attempt. That keeps the attempts
+        // few.
         if (voteBytes > voteBytesMax) voteBytesMax = Math.min(2 * voteBytes, BATCH_BYTES_MAX);
       }
       if (failed > 0) await pause(Math.min(RESEND_MS * failed, deadlineMs - ports.timers.now()), ports.timers);

@@ -26,7 +26,7 @@ export class PartReader {
     this.#deps = deps;
   }
 
-  /** Waits for intents of the keys. */
+  /** Reads the keys of the step, after waiting for any intents on them. */
   async read(step: ReadStep): Promise<PartReply> {
     const { access } = this.#deps;
     const keys = [...new Map(targetsOf(step.transaction).map((one) => [one.key, one])).values()];
@@ -41,13 +41,15 @@ export class PartReader {
   }
 
   /**
-   * Identifies the state of a key. Race: an absent key may be written and deleted between two reads, here or at another
-   * owner of its slot. So it is identified by everything that such a write would change.
+   * Returns a value that identifies the state of a key. An absent key is identified by everything that a write would
+   * change. Otherwise it would look unchanged if it was written and deleted between two reads, here or at another owner
+   * of its slot.
    */
   #versionOf({ slot, key }: RowPosition, clockMs: number): unknown {
     const { changes, slots, transactions } = this.#deps.store.shardMetadata;
     const entry = this.#deps.locks.read(slot, key, clockMs);
-    // Race: a value may become too stale between two reads, and keep its version.
+    // Wraps the version of a value that is too stale to be visible. Otherwise a value that becomes too stale between
+    // two reads would look unchanged.
     if (entry !== undefined) return visibleAt(entry, clockMs)?.version ?? [entry.version];
     return [changes.latestOf(key), slots.arrivedAt(slot), transactions.locks.get(key)?.stamp];
   }

@@ -35,7 +35,7 @@ export class Participant {
   readonly #deps: ParticipantDeps;
   readonly #reader: PartReader;
   readonly #resolver: Resolver;
-  /** By id of the attempt. */
+  /** The running `prepare` steps, by id of their attempt. */
   readonly #preparing = new Map<string, Preparing>();
 
   constructor(deps: ParticipantDeps, reader: PartReader, resolver: Resolver) {
@@ -50,7 +50,7 @@ export class Participant {
     if (refusal !== undefined) return refusal;
     if (step.kind === "read") return withinBytes(await this.#reader.read(step), request.voteBytesMax);
     const deadlineMs = this.#deps.ports.timers.now() + request.deadlineMs;
-    // The other steps free keys, so a full queue must not refuse them.
+    // Only `prepare` needs capacity in the queue. The other steps free keys, so a full queue must not refuse them.
     const elsewhere = await (step.kind === "prepare"
       ? this.#deps.commits.leadFor(mutationBytes(step), deadlineMs, urgency)
       : this.#deps.leadership.require(deadlineMs));
@@ -61,7 +61,7 @@ export class Participant {
     }
     const preparing = this.#preparing.get(step.id);
     if (preparing !== undefined) preparing.isCancelled = true;
-    // An abort is only a hint. If no intent exists or is on its way, it needs no log entry.
+    // A `finish` without a commit only frees keys early. If no intent exists or is on its way, it needs no log entry.
     const { core, store } = this.#deps;
     const mayHaveIntent =
       preparing !== undefined ||
@@ -80,7 +80,7 @@ export class Participant {
       .find((refusal) => refusal !== undefined);
   }
 
-  /** Race: a duplicate of the step must not wait for the locks of the first. */
+  /** Prepares each attempt only once. A duplicate of the step would otherwise wait for the locks of the original. */
   async #prepareOnce(step: PrepareMutation, mayWait: boolean, deadlineMs: number): Promise<WriteReply> {
     const { id } = step.attempt;
     if (this.#deps.store.shardMetadata.transactions.intents.has(id)) return this.#answer(CONFLICT);
@@ -99,9 +99,10 @@ export class Participant {
     try {
       if (this.#preparing.get(step.attempt.id)?.isCancelled === true) return this.#answer(CONFLICT);
       if (latch.isFutile) return await this.#voteNo(step);
-      // An estimate. Race: steps that are not applied yet may take the space, so the store checks again.
+      // This check is only an estimate, because steps that are not applied yet may take the space. The store checks
+      // again.
       if (!this.#deps.store.shardMetadata.transactions.hasCapacity(step.transaction.owner, mutationBytes(step))) {
-        // Abandoned intents are recovered only in turns.
+        // Runs a turn, because only turns recover abandoned intents, which may be holding the space.
         this.#deps.driver.backgroundTurn();
         return this.#answer(CONFLICT);
       }
@@ -111,12 +112,15 @@ export class Participant {
     }
   }
 
-  /** A failed comparison promises nothing, so a strong read proves it, without a log entry. */
+  /**
+   * Votes no after a failed comparison. Such a vote promises nothing, so it needs only a strong read, and no log entry.
+   */
   async #voteNo(step: PrepareMutation): Promise<WriteReply> {
     const { expiry, locks } = this.#deps;
     const keys = keysOf(step.transaction);
     return this.#deps.access.read({ freshness: STRONG, keys: [] }, ({ level, clockMs }) => {
-      // Race: while the leadership was confirmed, keys may have been changed or locked, and slots may have moved.
+      // Checks everything again. While the leadership was being confirmed, keys may have been changed or locked, and
+      // slots may have moved.
       const isKnown =
         locks.isFree({ keys, mode: "read" }) && !keys.some((key) => expiry.isUndecided(key, { level, clockMs }));
       const fails = isKnown && failsNow(this.#deps.locks, step.transaction, clockMs);
@@ -130,7 +134,10 @@ export class Participant {
   }
 }
 
-/** Replaces a vote for which the coordinator has no capacity by its size. The coordinator then aborts the attempt. */
+/**
+ * If a vote's values exceed what the coordinator has reserved, returns only their size. The coordinator then aborts the
+ * attempt.
+ */
 function withinBytes(reply: WriteReply, bytesMax = Number.POSITIVE_INFINITY): WriteReply {
   if (reply.status !== "ok") return reply;
   const bytes = bytesReturned(reply.outcome);

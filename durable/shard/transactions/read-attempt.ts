@@ -32,7 +32,7 @@ export class ReadAttempt {
   readonly #ballots: Ballot[] = [];
   /** Why a participant will not read its part. */
   #refusal: Refusal | undefined;
-  /** Number of bytes of the values in the other shards' replies, also in those that were withheld. */
+  /** Total bytes of the values in the other shards' replies, including values that were withheld as too large. */
   voteBytes = 0;
   /** Whether a key has changed between its two reads. */
   hasConflict = false;
@@ -44,7 +44,7 @@ export class ReadAttempt {
     this.#plan = plan;
   }
 
-  /** Returns the reply for the client. Undefined: another attempt may succeed. */
+  /** Returns the reply for the client, or undefined if another attempt may succeed. */
   async run(): Promise<WriteReply | undefined> {
     const { own, others, whole } = this.#plan;
     const first = others.length > 1 ? [own, ...others] : [own];
@@ -61,7 +61,7 @@ export class ReadAttempt {
     return (await Promise.all(others.map((part) => this.#read(part, false, bytesOf(part))))).every(Boolean);
   }
 
-  /** Undefined: the attempt has failed. */
+  /** Reads one part. Returns undefined if the read fails or a key has changed, which fails the attempt. */
   async #read(part: Part, omitsResults: boolean, voteBytesMax?: number): Promise<Answered | undefined> {
     const { own, deadlineMs, urgency } = this.#plan;
     const step = { kind: "read", transaction: part.transaction, omitsResults } as const;
@@ -69,7 +69,7 @@ export class ReadAttempt {
     const answer = await (part === own
       ? this.#reader.read(step)
       : this.#calls.ask(part.shard, { step, voteBytesMax, urgency }, untilMs));
-    // `shedFrom` would make the edge avoid this shard, which may not be overloaded.
+    // Removes `shedFrom`, which would make the edge avoid this shard, although it may not be overloaded.
     if (answer?.status === "overloaded") this.#refusal = { ...answer, shedFrom: undefined };
     if (answer?.status === "invalid" || (answer?.status === "unavailable" && answer.isLost)) this.#refusal = answer;
     if (answer?.status !== "ok") return undefined;
@@ -92,7 +92,7 @@ export function replyOf(
   { from, clockMs }: Answered,
 ): WriteReply {
   const { holds, onSuccess, onFailure } = votesOf(whole, ballots);
-  // Without operations of its own, the branch only puts the results in order and checks their size.
+  // Given empty branches, `commitBranch` writes nothing. It only puts the results in order and checks their size.
   const outcome = commitBranch(store, { ...whole, onSuccess: [], onFailure: [] }, holds, holds ? onSuccess : onFailure);
   return { status: "ok", outcome, from, clockMs };
 }

@@ -1,6 +1,7 @@
-// Finishes transactions. For a commit record, the leader tells the participants, and then deletes it. For an intent
-// whose coordinator is silent, it asks the shard of the record. All that it needs is in the store, so a new leader
-// simply continues. It works in turns that have other causes, and keeps no group awake. Platform-free.
+// Finishes transactions. For a commit record, the leader tells the participants the outcome, and then deletes the
+// record. For an intent whose coordinator is silent, it asks the shard that would hold the commit record. All the state
+// is in the store, so a new leader simply continues. The resolver works in turns that have other causes, and keeps no
+// group awake. Platform-free.
 
 import { COMMIT_RECORDS_MAX, INTENT_TIMEOUT_MS } from "../../../common/keys/limits.ts";
 import { pause } from "../../../common/time/in-time.ts";
@@ -54,7 +55,7 @@ export class Resolver {
     const timeoutMs = Math.max(INTENT_TIMEOUT_MS, TIMEOUT_ROUND_TRIPS * core.status.config.roundTripMsMax);
     const isAbortRequested = locks.abortRequested();
     for (const intent of transactions.intents.values()) {
-      // The clock of the leader that made the intent may be ahead of this one.
+      // Counts from now at the latest, because the clock of the leader that made the intent may be ahead of this one.
       const sinceMs = this.#seenMs.get(intent) ?? Math.min(nowMs, intent.preparedMs);
       this.#seenMs.set(intent, sinceMs);
       if (locks.ending.has(intent)) continue;

@@ -18,7 +18,10 @@ export const RESEND_MS = 20;
 /** Maximum number of calls for one step. */
 const CALLS_MAX = 12;
 
-/** A reply that another replica of the shard would give, too. `unavailable`: most replicas have lost their storage. */
+/**
+ * A final reply, which any other replica of the shard would give too. `unavailable` means that most replicas have lost
+ * their storage.
+ */
 export type StepAnswer = Extract<WriteReply, { status: "ok" | "overloaded" | "full" | "invalid" | "unavailable" }>;
 
 type Asked = Pick<StepRequest, "step" | "mayWait" | "voteBytesMax" | "urgency">;
@@ -56,7 +59,10 @@ export class ShardCalls {
     return newest.shard;
   }
 
-  /** Sends a `finish` or `abort` step to the current owner of its slot. Undefined: the step may not be logged. */
+  /**
+   * Sends a `finish` or `abort` step to the current owner of its slot. Returns the outcome, or undefined if the step is
+   * not known to be logged.
+   */
   async tell(step: StepRequest["step"]): Promise<Extract<StepAnswer, { status: "ok" }>["outcome"] | undefined> {
     const untilMs = this.#deps.ports.timers.now() + STEP_MS_MAX;
     const slot = slotOfStep(step);
@@ -70,8 +76,8 @@ export class ShardCalls {
   }
 
   /**
-   * Sends a step to a shard. While a replica is silent, the next one is asked as well, and checks the silent one.
-   * Undefined: no leader has answered by `untilMs`, or the shard does not own the slots.
+   * Sends a step to a shard. While a replica is silent, the next one is asked as well, and checks on the silent one.
+   * Returns undefined if no leader has answered by `untilMs`, or if the shard does not own the slots.
    */
   async ask(shard: number, asked: Asked, untilMs: number): Promise<StepAnswer | undefined> {
     const { core, ports } = this.#deps;
@@ -84,7 +90,8 @@ export class ShardCalls {
     const lost = new Map<ReplicaView, StepAnswer>();
     const known = this.#leaders.get(shard);
     moveToFront(idle, ({ name }) => name === known?.name);
-    // The leader of this term is asked first. So if a call reaches a follower, that leader was tried in vain.
+    // Tells the replicas to suspect the known leader. That leader is asked first, so a call reaches a follower only
+    // after the leader was tried in vain.
     let suspectedTerm = known?.term;
     const routes = new StepRoutes(known, timers, timeoutMs);
     const send = async (to: ReplicaView, detour?: Detour) =>
@@ -94,7 +101,7 @@ export class ShardCalls {
       if (to !== undefined) open.set(to, send(to, routes.next(to)));
       const listen = () => inTime(Promise.race(open.values()), Math.min(timeoutMs, untilMs - timers.now()), timers);
       let heard = await listen();
-      // The silent replica may still lead, and only wait for a lock.
+      // Keeps waiting while followers name a silent replica as their leader, because it may only be waiting for a lock.
       while (heard !== undefined && open.size > 1 && namesOneOf(heard, open.keys())) {
         suspectedTerm = laterTerm(suspectedTerm, heard.reply);
         open.delete(heard.from);
@@ -127,7 +134,8 @@ export class ShardCalls {
     }
     this.#leaders.delete(shard);
     ports.topologySuspected?.();
-    // Race: while the voters change, a minority may serve or know a newer topology, so it was given the whole time.
+    // Reports that a majority has lost its storage only now, after the other replicas have had all their time. While
+    // the voters change, a minority may still serve, or know a newer topology.
     return lost.size > replicas / 2 ? [...lost.values()][0] : undefined;
   }
 

@@ -5,7 +5,10 @@ import type { ReplicaTimers } from "../../../common/time/port.ts";
 import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
 import type { WriteReply } from "../../wire/protocol.ts";
 
-/** A step is forwarded after this many failed calls to the leader. If only some calls are lost, a second hop loses more. */
+/**
+ * A step is forwarded after this many failed calls to the leader. One failure is not enough: if calls are only lost at
+ * random, a route with two hops loses more of them.
+ */
 const FAILURES_BEFORE_DETOUR = 2;
 /** How long later steps go through the same follower, before the direct route is tried again. */
 const DETOUR_MS = 5_000;
@@ -13,14 +16,14 @@ const DETOUR_MS = 5_000;
 /** The route to a leader through one of its followers. */
 export interface Detour {
   readonly via: ReplicaView;
-  /** Until this time, later steps take it too. */
+  /** Until this time, later steps take this route too. */
   untilMs: number;
 }
 
 export interface Heard {
   readonly from: ReplicaView;
   readonly detour: Detour | undefined;
-  /** Undefined: the call has failed. */
+  /** Undefined if the call has failed. */
   readonly reply: WriteReply | undefined;
 }
 
@@ -36,8 +39,9 @@ export class StepRoutes {
   #overloads = 0;
 
   /**
-   * `known`: the leader that has answered the last step, and by which route. Race: if only its replies are lost, a direct
-   * `prepare` locks the keys, and its forwarded copy is a conflict. So the next attempt must begin with the detour.
+   * `known` is the leader that answered the last step, with the detour that the step took. This step begins with the
+   * same detour. Otherwise, if only the leader's direct replies are lost, each direct `prepare` would lock the keys,
+   * and its forwarded copy would get a conflict.
    */
   constructor(
     known: { name: string; detour: Detour | undefined } | undefined,
@@ -49,7 +53,7 @@ export class StepRoutes {
     if (known?.detour && timers.now() < known.detour.untilMs) this.#planned.set(known.name, known.detour);
   }
 
-  /** The route of the next call. Undefined: it goes directly. */
+  /** Returns the detour for the next call to the replica, or undefined if the call goes directly. */
   next({ name }: ReplicaView): Detour | undefined {
     const detour = this.#planned.get(name);
     this.#planned.delete(name);
@@ -77,8 +81,9 @@ export class StepRoutes {
   }
 
   /**
-   * Sends a copy of an unanswered call through a follower. Resolves with the first reply. If the call fails, its copy has
-   * one more timeout. A step has one copy at a time, because the leader may only be waiting for a lock.
+   * Sends a copy of an unanswered call through a follower, and resolves with the first reply. If the original call
+   * fails, waits one more timeout for the copy. A step has only one copy at a time, because the leader may only be
+   * waiting for a lock.
    */
   hedge(first: Promise<Heard>, follower: ReplicaView, send: (detour: Detour) => Promise<Heard>): Promise<Heard> {
     if (this.#hasCopy || this.#forwarders.has(follower.name)) return first;
@@ -89,7 +94,8 @@ export class StepRoutes {
     return Promise.race([
       first.then((heard) => {
         if (heard.reply === undefined) return inTime(copy, this.#timeoutMs, this.#timers, () => heard);
-        // Race: a slow leader answers both calls, and the copy's reply arrives first. Later steps need no detour.
+        // The direct call was answered, so later steps need no detour. A slow leader answers both calls, and if the
+        // copy's reply came first, they would otherwise keep using the detour.
         detour.untilMs = this.#timers.now();
         return heard;
       }),

@@ -8,14 +8,17 @@ import type { Part } from "./parts.ts";
 export class VoteSizes {
   readonly #byShard = new Map<number, number>();
 
-  /** Returns the size of the values, also if they were withheld. */
+  /** Remembers and returns the size of the values in a part's outcome, even if they were withheld as too large. */
   note({ shard }: Part, outcome: Outcome): number {
     const bytes = outcome.kind === "too_large" ? outcome.bytes : bytesReturned(outcome);
     if (outcome.kind === "too_large" || outcome.kind === "vote") this.#byShard.set(shard, bytes);
     return bytes;
   }
 
-  /** Each part gets what it has needed before, if `bytes` is enough for that, and an equal share of the rest. */
+  /**
+   * Divides `bytes` among the parts. Each gets what it needed before, plus an equal share of the rest. If `bytes` is
+   * too small for that, all get equal shares.
+   */
   divide(bytes: number, parts: readonly Part[]): (part: Part) => number {
     const neededBy = ({ shard }: Part) => this.#byShard.get(shard) ?? 0;
     const rest = parts.reduce((left, part) => left - neededBy(part), bytes);
