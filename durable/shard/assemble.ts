@@ -57,7 +57,7 @@ export function assembleReplica(
   turnEnded: () => void,
 ): ReplicaParts {
   const activity = new ActivityMeter(given.timers);
-  // A read replica calls a member only because it needs the leader.
+  // For a read replica, every call to a peer is needed, because it calls a member only to reach the leader.
   const isNeeded = (peer: string): boolean =>
     parts.isReadReplica ||
     parts.members.needsAsSuccessor(peer, given.timers.now()) ||
@@ -65,7 +65,7 @@ export function assembleReplica(
   const limited = limitLateCalls(given.transport, given.timers, isNeeded);
   const ports = { ...given, timers: activity.timers, transport: activity.transport(limited) };
   const { storage, transport, timers } = ports;
-  // A read replica's storage lacks its recent entries, so it must keep them.
+  // A read replica caches its recent log entries even if memory is short, because they are not in its storage.
   const mayCacheLog = (): boolean => isReadReplica(options.replica) || parts.memory?.isShort !== true;
   const config = { ...raftConfig(options, ports), mayCacheLog };
   const core = new RaftNode(config, storage, storage.checkpointIndex, timers.now());
@@ -111,7 +111,7 @@ export function assembleReplica(
     dueMs: () => Math.min(parts.locks.nextDeadlineMs, parts.collector.dueMs),
     limitReached: (limit) => {
       parts.commits.limitReached(limit);
-      // A sole member has dropped its unstored entries, and with them what they allowed.
+      // A sole member has dropped its unstored entries, so the rate-limit allowances that they opened are void.
       if (core.status.role === "leader") parts.limits.abandonAllowances();
       parts.collector.leadershipChanged();
       ports.limitReached?.(limit);

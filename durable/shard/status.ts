@@ -23,7 +23,10 @@ interface StatusDeps
   readonly activity: ActivityMeter;
 }
 
-/** By store: the counts after the last tail. Repeating that work for each status would delay the election. */
+/**
+ * Caches, for each store, the usage that includes the unapplied log entries. Applying them again for each status call
+ * would delay the election.
+ */
 const tailUsages = new WeakMap<StatusDeps["store"], { readonly tail: string; readonly usage: UsageCounter }>();
 
 /**
@@ -32,9 +35,10 @@ const tailUsages = new WeakMap<StatusDeps["store"], { readonly tail: string; rea
  */
 export function latestUsage({ core, store }: StatusDeps): UsageCounter {
   const { appliedIndex, lastIndex, leader, quiescent, isReadOnly, term } = core.status;
-  // Race: a leader has just been elected, and has not committed that write again yet.
+  // A leader counts as applying only once an entry of its term is applied. A leader that was just elected may not have
+  // committed the last write again yet.
   const isApplying = leader !== undefined && !quiescent && core.metaAt(appliedIndex)?.term === term;
-  // The log of a read-only replica may end with entries that are not stored.
+  // A read-only replica ignores its unapplied entries too, because they may not be stored.
   if (appliedIndex >= lastIndex || isReadOnly || isApplying) return store.usage;
   const tail = `${appliedIndex} ${lastIndex} ${core.status.lastTerm}`;
   const known = tailUsages.get(store);
@@ -84,7 +88,7 @@ export function statusOf(
     damagedSlots: storage.damagedSlots,
     epoch: ports.ownership.epoch,
     ...(slots.isBootstrapped ? { ownedSlots: slotsToHex((slot) => slots.owns(slot)) } : {}),
-    // A replica whose replacement has not begun still has its quarantined keys.
+    // A damaged replica reports the number of its quarantined keys until it begins to receive new data.
     keys: core.status.appliedIndex === 0 ? (storage.quarantined?.keys ?? usage.keys) : usage.keys,
     bytes: usage.bytes,
     transactions: store.shardMetadata.transactions.counts,
@@ -114,9 +118,9 @@ export function statusOf(
   };
 }
 
-/** Finds out whether the storage refuses writes now. Undefined: it takes them. Must be called between turns. */
+/** Returns the limit for which the storage refuses writes now, if there is one. Must be called between turns. */
 export function testWrite({ driver, ports }: StatusDeps): StorageLimit | undefined {
-  // The turn repeats a refused write, which may be larger than that of the test.
+  // A turn first retries the refused write, because that write may be larger than the test write.
   if (driver.limit !== undefined) driver.turn();
   return driver.limit ?? tryWrite(() => ports.storage.testWrite?.());
 }

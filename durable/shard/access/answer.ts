@@ -3,8 +3,7 @@
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
 
 /**
- * Reads the store. `atMs`: the time by which it judges expiry. The read's level held at that time, which may be in the
- * past. Race: a leader may be deposed while a read waits, and its successor may extend a lifetime. So a wait never
- * advances `atMs`.
+ * Reads the store, and judges expiry by the time `atMs`. The read's level held at that time, which may be in the past.
+ * A wait never advances `atMs`, because the leader may be deposed meanwhile, and its successor may extend a lifetime.
  */
 export type Answer<T> = (level: ConsistencyLevel, atMs: number) => T | Promise<T>;

@@ -19,9 +19,14 @@ export const EVENTUAL_AGE_MS_MAX = 60_000;
 
 /** How long a check waits for a majority, whose objects may have to start cold. */
 export const MAJORITY_WAIT_MS = 1_250;
-/** How long it waits before it asks the voters beyond a majority. After a check without a majority, it waits no longer. */
+/**
+ * How long a check waits before it asks the voters beyond a majority. If the previous check reached no majority, this
+ * is the whole wait.
+ */
 export const SHORT_WAIT_MS = 250;
-/** A scan cannot name its rows in advance. So beside values with a lifetime, its state may only be this old. */
+/**
+ * Maximum age of the state for a scan, if any value has a lifetime. A scan cannot name the rows to check in advance.
+ */
 const SCAN_AGE_MS_MAX = 1_000;
 const NEVER = Number.NEGATIVE_INFINITY;
 
@@ -38,7 +43,7 @@ type ContactDeps = Ports<"timers" | "transport"> & Services<"clock" | "core" | "
 export class Contact {
   readonly #deps: ContactDeps;
   #checkedMs = NEVER;
-  /** The same instant by the shard's clock. */
+  /** The time of the last successful check, by the shard's clock. */
   #checkedClockMs = NEVER;
   #wasPartitioned = false;
   #check: Promise<Verdict> | undefined;
@@ -53,8 +58,10 @@ export class Contact {
   }
 
   /**
-   * Whether a weaker read of these keys needs a check first. A scan has none. Race: the follower of a quiescent group lacks
-   * the last extension of a sliding lifetime. Its misses would extend nothing, so the value would end while it is read.
+   * Whether a weaker read of these keys needs a check first. A scan passes no keys.
+   *
+   * A value whose sliding lifetime seems to have ended needs a check too, because the follower of a quiescent group may
+   * lack the last extension. Its misses would extend nothing, so the value would expire although it is being read.
    */
   isNeeded(keys: readonly RowPosition[], nowMs: number): boolean {
     const { clock, core, store } = this.#deps;
@@ -69,8 +76,8 @@ export class Contact {
   }
 
   /**
-   * The age of the oldest write that this replica may lack. Race: a group wakes after hours. Neither its election nor its
-   * first append shows that a replica has applied the last write.
+   * Returns the age of the oldest write that this replica may lack. A recent election or append alone does not reset
+   * the age. When a group wakes after hours, neither shows that a replica has applied the last write.
    */
   #ageAt(nowMs: number): number {
     const { core, store } = this.#deps;
@@ -99,7 +106,8 @@ export class Contact {
     const { appliedIndex, lastIndex, lastTerm, membership, term } = core.status;
     this.#wasPartitioned = pongs.length < quorumSize(membership.voters.length);
     if (this.#wasPartitioned) return "partitioned";
-    // The empty entry of an election changes no value. If it counted, each wake would cause the next election.
+    // Unapplied no-op entries of elections count as known, because they change no value. Otherwise each wake of the
+    // group would cause the next election.
     const isTailEmpty = lastTerm === term && logTail(core)?.every(({ kind }) => kind === "noop");
     const knownIndex = isTailEmpty ? lastIndex : appliedIndex;
     if (pongs.some((pong) => pong.term > term || pong.lastIndex > knownIndex)) return "behind";
@@ -110,15 +118,18 @@ export class Contact {
     return "current";
   }
 
-  /** Returns answers that include the last leader's. Undefined: there is no majority, or a silent voter may have led. */
+  /**
+   * Returns pongs among which is the last leader's. Returns undefined if no majority has answered, or if a silent voter
+   * may have led.
+   */
   #withLastLeader(pongs: readonly Received[]): readonly Received[] | undefined {
     const { lastTerm, membership, term } = this.#deps.core.status;
-    // Race: a quiescent leader may not know that it was deposed, so its answer alone proves nothing.
+    // Requires a majority even if the leader has answered, because a quiescent leader may not know that it was deposed.
     if (pongs.length < quorumSize(membership.voters.length)) return undefined;
     const leader = pongs.find(({ from, leader }) => from === leader);
     if (leader !== undefined) return [leader];
-    // The winner of a finished election has a vote in every majority. Race: a candidate restarts before it has won, and
-    // all replicas are quiescent again. So only an entry of the term shows that its election has finished.
+    // The winner of a finished election has a vote in every majority. Only an entry of the term shows that the election
+    // has finished, because a candidate may restart before it has won, and leave all replicas quiescent again.
     const isFinished = lastTerm === term;
     const votes = isFinished ? pongs.flatMap((pong) => (pong.term === term ? (pong.vote ?? []) : [])) : [];
     const hasWinner = votes.length > 0 && votes.every((vote) => pongs.some(({ from }) => from === vote));
@@ -139,7 +150,8 @@ export class Contact {
     const ask = async (from: string) => {
       const { sentAtMs = NEVER, ...pong } = from === id ? own : await ports.transport.ping(from);
       pongs.push({ ...pong, from, sentAtMs, receivedMs: ports.timers.now() });
-      // Race: distant voters always answer after the short wait, so the partition would never seem to end.
+      // A late majority ends the partition too. Otherwise it would never seem to end with distant voters, which always
+      // answer after the short wait.
       if (pongs.length >= majority) this.#wasPartitioned = false;
       if (this.#withLastLeader(pongs) !== undefined) complete.resolve();
     };

@@ -20,7 +20,10 @@ export interface KeyRead {
   readonly freshness: Freshness;
   /** Keys whose slots this shard must still own after all waits. Empty: the caller checks each slot as it reads. */
   readonly keys: readonly RowPosition[];
-  /** The locks to wait for. If it lists keys, the read also waits until their expiry is decided. Absent: it waits for neither. */
+  /**
+   * The locks to wait for. If the claim lists keys, the read also waits until their expiry is decided. Without a claim,
+   * the read waits for neither.
+   */
   readonly claim?: Claim | undefined;
   /** As in `ReadRequest`. */
   readonly maxStaleMs?: number | undefined;
@@ -55,7 +58,7 @@ export class KeyAccess {
     this.#deps = deps;
   }
 
-  /** Why this replica refuses a request for these keys, by the topology and its log. Undefined: it may serve them. */
+  /** Returns why this replica refuses these keys, by the topology and its log, or undefined if it may serve them. */
   refusal(header: ShardHeader, keys: readonly RowPosition[]): Refusal | undefined {
     const { guard } = this.#deps;
     return guard.shardRefusal(header) ?? keys.map(({ slot, key }) => guard.slotRefusal(slot, key)).find(Boolean);
@@ -70,7 +73,7 @@ export class KeyAccess {
     const { barrier, guard } = this.#deps;
     const { claim, keys } = read;
     const look = (level: ConsistencyLevel, atMs: number, hasPassedIntent = false): T | Refusal | Promise<T | Refusal> =>
-      // Race: a slot may have moved while the read waited.
+      // Checks ownership again, because a slot may have moved while the read waited.
       keys.map(({ slot }) => guard.ownerRefusal(slot)).find(Boolean) ??
       answer(this.#view(level, atMs, hasPassedIntent)) ??
       barrier.afterOpenEntries(atMs, whenFree);

@@ -1,12 +1,12 @@
 // Reads that wait for a log index to be applied, up to a deadline. Platform-free.
 
 interface WaitingRead {
-  /** Infinite: the read has requested a read index, and has not received it yet. */
+  /** The log index to wait for. It is infinite while the read waits for its read index. */
   index: number;
   readonly deadlineMs: number;
   /** Whether only the current leadership can answer the read, even if the index is applied later. */
   readonly needsLeadership: boolean;
-  /** `true`: the index is applied. `false`: the wait has ended, but the index is not applied. */
+  /** Called with true when the index is applied, or with false if the wait ends before that. */
   readonly settle: (applied: boolean) => void;
 }
 
@@ -52,10 +52,7 @@ export class ReadQueue {
     this.#settle(true, ({ index }) => index <= appliedIndex);
   }
 
-  /**
-   * Ends the wait of the reads that need the leadership, and of those that have requested a read index, because it will
-   * never come.
-   */
+  /** Fails the reads that need the leadership, and the reads that wait for a read index, which will never come. */
   leadershipLost(): void {
     this.#settle(false, ({ index, needsLeadership }) => needsLeadership || index === UNCONFIRMED);
   }

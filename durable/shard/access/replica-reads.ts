@@ -1,5 +1,5 @@
-// Reads at a read replica. It answers from memory while its data is fresh enough, and renews its subscription before it
-// is not. Platform-free.
+// Reads at a read replica. It answers from memory while its data is fresh enough, and renews its subscription before
+// the data gets too old. Platform-free.
 
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
 import { RecentMinimum } from "../../raft/recent-minimum.ts";
@@ -11,8 +11,8 @@ import type { Answer } from "./answer.ts";
 import { WAITING_READS_MAX } from "./read-queue.ts";
 
 /**
- * Greatest age of the data in any answer, `eventual` ones included. At most SUBSCRIPTION_MS: a replica that is read then
- * asks before its leader forgets it.
+ * Maximum age of the data in any answer, `eventual` ones included. It must not exceed SUBSCRIPTION_MS, so that a
+ * replica with reads renews its subscription before the leader forgets it.
  */
 export const READ_REPLICA_AGE_MS_MAX = SUBSCRIPTION_MS;
 
@@ -23,8 +23,8 @@ export const READ_REPLICA_AGE_MS_MAX = SUBSCRIPTION_MS;
 const ASK_AT_AGE = 0.5;
 
 /**
- * For `bounded` reads, the replica asks this many round trips before the data is too old, if that is later. Bounds are
- * short, so each further request would cost a noticeable number of calls.
+ * For `bounded` reads, the replica renews its subscription this many round trips before the data is too old, if that is
+ * later than ASK_AT_AGE. Bounds are short, so earlier renewals would cost a noticeable number of calls.
  */
 const ASK_AHEAD_TRIPS = 1.5;
 
@@ -94,7 +94,9 @@ export class ReplicaReads {
     return ageMs > Math.max(ageMsMax * ASK_AT_AGE, ageMsMax - aheadMs);
   }
 
-  /** Called at the end of a turn. Answers the reads for which the data is fresh enough now, and asks for the others. */
+  /**
+   * Called at the end of a turn. Answers the reads whose data is fresh enough now, and subscribes again if any remain.
+   */
   turnEnded(nowMs: number): void {
     const { core } = this.#deps;
     if (core.status.freshAsOfMs > this.#freshAsOfMs) {
@@ -134,7 +136,7 @@ export class ReplicaReads {
     const leader = core.status.leader === this.#silentLeader ? undefined : core.status.leader;
     const { members } = ports.ownership.listed(options.shard);
     const to = leader ?? members[this.#guesses++ % members.length];
-    // Race: the shard was removed while the read waited. Its deadline ends the wait.
+    // The shard may have been removed while a read waited. The read's deadline then ends its wait.
     if (to === undefined) return;
     const isRedirected = leader !== undefined && this.#asked !== undefined;
     this.#asked = { to, atMs: nowMs, isRedirected };

@@ -6,8 +6,9 @@ import type { Store } from "../../store/store.ts";
 import type { Ports } from "../host/replica-options.ts";
 
 /**
- * The longest wait. A client pauses at least this long after the retryable refusal, so its first retry gets the final answer.
- * The rate limiter's overflow, Better Auth's revocation and the alert for refused writes need that answer.
+ * How long writes wait for the collection at most. A client pauses at least this long after the retryable refusal, so
+ * its first retry gets the final answer. The rate limiter's overflow, Better Auth's revocation and the alert for
+ * refused writes need that answer.
  */
 export const COLLECTION_WAIT_MS = 1_000;
 
@@ -36,13 +37,17 @@ export class CollectionWait {
   /** Begins the wait if the shard may hold dead rows. Returns whether writes must wait now. */
   maybeWait(): boolean {
     const { usage, shardMetadata } = this.#deps.store;
-    // Parts have no counter, but each upload begins with one of the maximum size.
+    // The parts of abandoned uploads have no counter. The shard may hold some if it has the bytes of one full part,
+    // because each upload begins with one.
     const mayHoldDead = usage.expiring + shardMetadata.purges > 0 || usage.bytes >= PART_BYTES_MAX;
     if (mayHoldDead && !this.#isCollected) this.sinceMs ??= this.#deps.ports.timers.now();
     return this.isWaiting;
   }
 
-  /** Race: a pass may end just before the first refusal. It counts only if it has left no dead rows. */
+  /**
+   * Called after a pass of garbage collection, which ends the wait. A pass may also end just before the first refusal.
+   * Such a pass makes the wait unnecessary only if it has left no dead rows.
+   */
   passEnded(hasLeftDead: boolean): void {
     this.#isCollected ||= this.sinceMs !== undefined || !hasLeftDead;
   }

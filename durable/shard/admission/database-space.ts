@@ -2,8 +2,9 @@
 //
 //   full ──▶ refuse writes that add data ──▶ checkpoint, cut the log, merge ──▶ still full? evict a fifth, and repeat
 //
-// A follower reports a full database to its leader, which then acts as if its own were full (like etcd's NOSPACE alarm).
-// Eviction reaches a follower through the log. So one that has no space to catch up deletes its data, and starts over.
+// A follower reports a full database to its leader, which then acts as if its own were full (like etcd's NOSPACE
+// alarm). Eviction reaches a follower through the log. So a follower without space for the log deletes its data, and
+// starts over.
 
 import { databaseBytesMaxOf } from "../../../common/keys/budget.ts";
 import { DamagedStorageError } from "../../persistence/port/damage.ts";
@@ -13,7 +14,7 @@ import type { ShardReplicaOptions, ShardReplicaPorts } from "../host/replica-opt
 
 /** Share of the data that one round of eviction keeps. */
 const KEPT_SHARE = 4 / 5;
-/** With less data than this, eviction would free nothing worth the loss. */
+/** The least data for which a full database evicts. With less, the freed space would not be worth the lost values. */
 const EVICTED_BYTES_MIN = 1024 * 1024;
 /** How long a follower's report counts. So a follower that has stopped answering does not block writes. */
 const REPORT_MS = 10_000;
@@ -52,14 +53,17 @@ export class DatabaseSpace {
     return this.isFullHere() || this.#reported().length > 0;
   }
 
-  /** The size, as the budget counts it, to which eviction must bring the values. Infinite: no database needs that. */
+  /**
+   * The size, as the budget counts it, to which eviction must reduce the values. Infinite if no database needs
+   * eviction.
+   */
   get evictToBytes(): number {
     return Math.min(this.#evictToBytes, ...this.#reported());
   }
 
   /** Called when checkpoints and merges have freed what they can, and the database is still full with `bytes` of values. */
   cleanedUp(bytes: number): void {
-    // Quarantined data gives way by itself, and is no reason to evict values from the whole shard.
+    // Evicts nothing while data is quarantined, because the storage deletes that data first when it needs space.
     if (this.#ports.storage.quarantined !== undefined) return;
     if (bytes >= EVICTED_BYTES_MIN && bytes <= this.#evictToBytes) this.#evictToBytes = bytes * KEPT_SHARE;
   }
@@ -70,8 +74,9 @@ export class DatabaseSpace {
   }
 
   /**
-   * Ends the instance, so that the next one deletes its data without a quarantine. Call it within a turn, and only if this
-   * replica lacks a committed entry: a majority without it then has that entry and all earlier ones, so nothing is lost.
+   * Ends the instance, so that the next one deletes its data without a quarantine. Call it within a turn, and only if
+   * this replica lacks a committed entry. A majority of other replicas then has that entry and all earlier ones, so
+   * nothing is lost.
    */
   startOver(): void {
     const { storage } = this.#ports;

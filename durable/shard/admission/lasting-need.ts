@@ -1,8 +1,9 @@
-// Pure. Tells a lasting load from a burst. A need has lasted if the cluster has had at least half of its rate for
-// `lastingMs` within `historyMs`. So the top of a peak counts, but a burst on top of a steady load does not.
+// Pure. Tells a lasting load from a burst. A need for more shards has lasted if the load was at least half of the rate
+// that caused it, for `lastingMs` within `historyMs`. So the top of a peak counts, but a burst on top of a steady load
+// does not.
 //
-// Race: the resize that a load causes restarts the load meter, and lowers this shard's rate. So rates are per slot here,
-// which a resize does not change.
+// Rates are per slot here, so that a resize does not change them. The resize that a load causes restarts the load
+// meter, and would lower a rate for the whole shard.
 
 import type { LoadDemand } from "../../../routing/autopilot/demand.ts";
 import type { Thresholds } from "../../../routing/autopilot/thresholds.ts";

@@ -14,7 +14,7 @@ const SHARES: readonly number[] = [1, 1, 1, 0.9, 0.8, 0.7, 0.6, 0.5];
  * edge itself refuses most requests of the same urgency.
  */
 export const SHED_RETRY_AFTER_MS = 500;
-/** The least urgency value of a hot key's calls. So they are refused once 70 % of a limit is in use. */
+/** The urgency to which a hot key's calls are demoted. They are then refused once 70 % of a limit is in use. */
 export const HOT_KEY_URGENCY = 5;
 const WINDOW_MS = 1_000;
 
@@ -23,7 +23,7 @@ export function shareOf(urgency: number = DEFAULT_URGENCY): number {
   return SHARES[urgency] ?? 1;
 }
 
-/** Refuses a request while the share `fill` of a limit is in use. Undefined: the request is accepted. */
+/** Returns a refusal if `fill`, the used share of a limit, is too high for this urgency, and otherwise undefined. */
 export function shedAt(fill: number, urgency: number | undefined, retryAfterMs: number): Refusal | undefined {
   if (fill < shareOf(urgency)) return undefined;
   const shedFrom = SHARES.findIndex((share) => fill >= share);
@@ -41,7 +41,9 @@ export class RateGate {
     this.#perSecondMax = perSecondMax;
   }
 
-  /** Refuses a request, or accepts and counts it. Undefined: it is accepted. */
+  /**
+   * Returns a refusal if the rate is too high for this urgency. Otherwise counts the request, and returns undefined.
+   */
   refusal(nowMs: number, urgency: number | undefined): Refusal | undefined {
     const window = Math.floor(nowMs / WINDOW_MS);
     if (window !== this.#window) {
@@ -51,8 +53,8 @@ export class RateGate {
     }
     const shareOfBefore = 1 - (nowMs - window * WINDOW_MS) / WINDOW_MS;
     const rate = this.#countBefore * shareOfBefore + this.#countNow;
-    // A caller can release locks that it does not hold, as often as it likes. So finishing requests count only up to the
-    // default share, and cannot use up the capacity for urgent requests.
+    // Finishing requests are never refused, but count only up to the default share. A caller may release locks that it
+    // does not hold as often as it likes, and would otherwise use up the capacity for urgent requests.
     const isFinishing = urgency === FINISHING_URGENCY;
     const refusal = shedAt(rate / this.#perSecondMax, isFinishing ? DEFAULT_URGENCY : urgency, SHED_RETRY_AFTER_MS);
     if (refusal === undefined) this.#countNow += 1;

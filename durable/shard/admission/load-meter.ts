@@ -7,7 +7,7 @@ import type { Load } from "../../../routing/autopilot/demand.ts";
 /** A slot is hot if it gets this share of a window's calls, and this many times the mean of the shard's slots. */
 const HOT_SHARE = 0.05;
 const HOT_PER_MEAN = 4;
-/** Fewer calls may be chance. */
+/** Minimum number of calls for a hot slot. Fewer calls may be due to chance. */
 const HOT_CALLS_MIN = 5;
 
 export interface MeasuredLoad extends Load {

@@ -9,14 +9,16 @@ export interface SlotSpread {
 }
 
 export class SlotSizes {
-  /** Bytes by slot, since the start of the last whole pass. Undefined: there was none in this leadership. */
+  /**
+   * Bytes by slot: the last whole pass's count, plus later writes. Undefined until a pass has ended in this leadership.
+   */
   #counted: Map<number, number> | undefined;
-  /** The same for the pass that is under way. */
+  /** Bytes by slot, as counted so far by the pass that is under way. */
   #counting: Map<number, number> | undefined;
   /** Whether a decision rests on the result, so that passes should keep it fresh. */
   isRecountWanted = false;
 
-  /** Undefined: unknown, or the shard has no such data. */
+  /** How the unevictable data is spread over slots. Undefined if that is unknown, or if the shard has no such data. */
   get spread(): SlotSpread | undefined {
     let [largestSlot, largestBytes, allBytes] = [0, 0, 0];
     for (const [slot, bytes] of this.#counted ?? []) {
@@ -26,7 +28,7 @@ export class SlotSizes {
     return allBytes === 0 ? undefined : { largestSlot, otherBytes: allBytes - largestBytes };
   }
 
-  /** A follower sees no writes before they are in the log, so a new leader has to count again. */
+  /** Discards the counts. A follower does not count writes, so a new leader has to count again. */
   leadershipChanged(): void {
     this.#counted = undefined;
     this.#counting = undefined;
@@ -41,7 +43,7 @@ export class SlotSizes {
     add(this.#counting, slot, bytes);
   }
 
-  /** Race: the pass that is under way may have gone past the slot, so it counts the write too. */
+  /** Adds a write to both counts, because the pass that is under way may already have gone past the slot. */
   noteWrite(slot: number, bytes: number): void {
     add(this.#counted, slot, bytes);
     add(this.#counting, slot, bytes);

@@ -53,7 +53,7 @@ export class TopK {
     return counted.sort((left, right) => right.count - left.count);
   }
 
-  /** An unused counter, or else the smallest one, which its key loses. */
+  /** Returns a new counter. If the table is full, it replaces the smallest counter, and inherits that count. */
   #freeCounter() {
     if (this.#counters.size < this.#capacity) return { count: 0, error: 0 };
     const [key, { count }] = [...this.#counters].reduce((least, one) => (one[1].count < least[1].count ? one : least));

@@ -80,7 +80,10 @@ export class BatchTiming {
     return this.#lazyUntilMs - nowMs;
   }
 
-  /** The earliest timer is enough: a write that comes later completes the batch or leaves with it. */
+  /**
+   * Schedules a turn after `ms`, unless one is due earlier. A later write completes the batch or leaves with it, so the
+   * earliest timer is enough.
+   */
   #turnAfter(ms: number, nowMs: number): void {
     const { driver, ports } = this.#deps;
     if (this.#timer !== undefined && this.#timer.atMs <= nowMs + ms) return;

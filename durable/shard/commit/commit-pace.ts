@@ -53,14 +53,16 @@ const WRITERS_DECAY = 0.9;
 
 /** Size of the token bucket, in writes. */
 const BURST_WRITES = 8;
-/** Tokens that a shard can owe. Without a debt, a saturated shard would have a token again after each commit. */
+/**
+ * Maximum debt of the token bucket, in writes. Without debt, a saturated shard would have a token after each commit.
+ */
 const DEBT_WRITES_MAX = 4;
 /** The bucket gets one token in each commit time, but at most one in this time. Shorter commits are not worth overlapping. */
 const TOKEN_MS_MIN = 20;
 
 /**
- * Maximum number of batches in flight to near replicas. With more, the first is overdue. Writes then stay in the queue,
- * from where they can go to the next leader with a certain outcome.
+ * Maximum number of batches in flight to near replicas. If more were needed, the first would be overdue. Further writes
+ * stay in the queue, so they are certainly not applied, and can be sent to the next leader.
  */
 export const NEAR_IN_FLIGHT_MAX = 3;
 
@@ -73,7 +75,7 @@ export interface Commit {
   readonly waiting: number;
   /** Time from the proposal of the batch until its commit. */
   readonly tookMs: number;
-  /** Network round trip to a majority. Infinite: not known. */
+  /** Network round trip to a majority, or Infinity if it is unknown. */
   readonly roundTripMs: number;
 }
 
@@ -103,7 +105,7 @@ export class CommitPace {
     const sampleMs = Math.min(tookMs, 2 * this.commitMs);
     this.#commitMs = this.commitMs + (sampleMs - this.commitMs) * MEAN_WEIGHT;
     this.#isSteady = nowMs <= this.#lastCommitMs + RETURN_MS;
-    // After such a pause the earlier writers have left, and no batch should wait for them.
+    // After an idle period, the earlier writers have left, so no batch should wait for them.
     if (nowMs - tookMs > this.#lastCommitMs + IDLE_MS) {
       this.#lastWrites = 0;
       this.#writersMax = 0;
@@ -140,9 +142,9 @@ export class CommitPace {
   }
 
   /**
-   * When the next batch will probably have left. The leader tells the followers of a commit with the next batch, if one
-   * is expected. Undefined: none is expected, so the followers must be told at once. This is so for a single writer,
-   * because it may read from a follower next.
+   * When the next batch will probably have left. The leader tells the followers of a commit with that batch. Undefined
+   * if no batch is expected, and the followers must be told at once. That includes the case of a single writer, which
+   * may read from a follower next.
    */
   get nextExpectedMs(): number | undefined {
     return this.#isSteady && this.#writersMax > 1 ? this.#lastCommitMs + RETURN_MS : undefined;
@@ -156,11 +158,15 @@ export class CommitPace {
     return Math.max(0, this.#lastCommitMs + paceMs - nowMs, lingerMs);
   }
 
-  /** How much longer the next batch waits while others are in flight. 0: it may leave. Infinite: until a commit. */
+  /**
+   * Returns how much longer the next batch waits while other batches are in flight. The result is 0 if it may leave
+   * now, and Infinity if it must wait for a commit.
+   */
   overlapInMs(inFlight: number, nowMs: number): number {
     const isFar = Number.isFinite(this.#roundTripMs) && this.#roundTripMs >= FAR_ROUND_TRIP_MS;
     if (!isFar && (inFlight >= NEAR_IN_FLIGHT_MAX || !this.#isLight(nowMs))) return Number.POSITIVE_INFINITY;
-    // Half of a near commit is a durable write. The output gate would hold the next append for that long anyway.
+    // Near batches leave half a commit time apart. That half is a durable write, during which the output gate would
+    // hold the next append anyway.
     const intervalMs = isFar ? this.#roundTripMs / BATCHES_PER_ROUND_TRIP : this.commitMs / 2;
     return Math.max(0, this.#proposedMs + intervalMs - nowMs);
   }

@@ -25,8 +25,9 @@ export const SMALL_WRITE_BYTES_MAX = 64 * 1024;
 const LARGE_WRITES_SHARE = 2 / 3;
 
 /**
- * How long after its deadline a leader still waits for the commit of a write with an idempotency key. The edge accepts a
- * late result for about this long. After `unknown` it would repeat the write, which makes a slow shard slower.
+ * How long after its deadline a leader still waits for the commit of a write with an idempotency key. The edge accepts
+ * a late result for about this long. If the leader answered `unknown`, the edge would repeat the write, and make a slow
+ * shard slower.
  */
 export const LATE_COMMIT_MS = 4_000;
 

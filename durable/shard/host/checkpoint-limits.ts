@@ -30,8 +30,8 @@ export interface CheckpointLimits {
 
 export const DEFAULT_CHECKPOINT_LIMITS: CheckpointLimits = {
   dirtyKeys: 8_192,
-  // With small values, every replica reaches its own limit for keys first, just below this size. If this limit were lower,
-  // all replicas would reach it at the same time.
+  // Chosen so that, with small values, every replica reaches its own staggered limit for keys first. If this size were
+  // lower, all replicas would reach it, and take a checkpoint, at the same time.
   dirtyBytes: 5 * 1024 * 1024,
   sliceRows: 1_024,
   sliceBytes: 512 * 1024,
@@ -69,7 +69,7 @@ export function withinBudget(
 
 /** Pause between two turns of a checkpoint, so that requests get at least as much of the object's time. */
 export const CHECKPOINT_PAUSE_MS = 20;
-/** The same for a merge, whose turns are shorter. */
+/** Pause between two turns of a merge, which are shorter than the turns of a checkpoint. */
 export const MERGE_PAUSE_MS = 5;
 
 /**

@@ -1,13 +1,15 @@
 // The memory of all replicas that share an isolate, within the bound of common/memory-limits.ts. The platform may put
 // any number of replicas into one isolate. Platform-free.
 //
-//   caches     one for all replicas, so a replica that has ended leaves only entries that nothing uses, which go first
+//   caches     shared by all replicas; the entries of a replica that has ended are unused, so they are dropped first
 //   retained   unwritten rows, recent log entries and the like; a replica above its share frees what it can
 //   waiting    writes that wait, parts of uploads included; a replica above its share refuses further ones
 //
-// Race: an object hibernates or is reset without running any code. So a replica counts under a reservation, and nothing
-// here refers to it. The replicated state does not depend on this file: it changes only what is cached, when
-// checkpoints are taken, and which writes are refused before they are proposed.
+// A replica's memory counts under a reservation that expires, and the shared state has no reference to the replica.
+// This is because an object may hibernate or be reset without running any code.
+//
+// The replicated state does not depend on this file: it changes only what is cached, when checkpoints are taken, and
+// which writes are refused before they are proposed.
 
 import { CachePool } from "../../../common/cache-pool.ts";
 import { MemoryBudget, type MemoryReservation } from "../../../common/memory-budget.ts";
@@ -32,7 +34,7 @@ export const ISOLATE_LIMITS = {
   waiting: WAITING_BYTES_MAX,
 };
 
-/** A replica counts for this long after its last turn or call. An idle object hibernates after 10 s. */
+/** How long a replica's reservation lasts after its last turn or call. An idle object hibernates after 10 s. */
 export const MEMORY_RESERVATION_MS = 30_000;
 /** Unwritten rows that a replica may always keep. Smaller checkpoints would cost many rows and free little. */
 export const DIRTY_BYTES_MIN = 256 * 1024;
@@ -58,7 +60,7 @@ export class IsolateMemory {
     return new ReplicaMemory(this, name, deps);
   }
 
-  /** Returns an empty part of the cache of entries. No other part sees its entries, not even of the same replica. */
+  /** Returns a new, empty partition of the entry cache. Partitions never share entries, even within one replica. */
   entryCache(): EntryCache {
     return this.#entries.part<Entry>((entry, key) => entryBytes(entry) + key.length);
   }

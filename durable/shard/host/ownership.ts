@@ -22,7 +22,7 @@ export class Ownership {
   /** Number of slots, by shard. Computed on first use. */
   #slotsOf: ReadonlyMap<number, number> | undefined;
 
-  /** `guess`: as in `TopologyView`. No replica may run on a guess. */
+  /** `guess` has the same meaning as in `TopologyView`. A replica must not run on a guessed topology. */
   constructor(topology: Topology, guess?: number) {
     this.#view = new TopologyView(topology, guess);
   }
@@ -56,8 +56,8 @@ export class Ownership {
   }
 
   /**
-   * The reply to an edge that has called the wrong replica. It contains the topology. `moved`: the slots that have left
-   * by the log, but not yet by the topology.
+   * Returns the refusal for an edge that has called the wrong replica, with the topology. `moved` lists the slots that
+   * have left according to the log, but whose move the topology does not record yet.
    */
   wrongOwner(moved: readonly MovedSlot[] = []): Refusal {
     return { status: "wrong_owner", topology: this.#view.topology, ...(moved.length === 0 ? {} : { moved }) };
@@ -90,7 +90,7 @@ export class Ownership {
     return found !== undefined && memberId(found) === member ? found : undefined;
   }
 
-  /** The standby of the shard. Undefined: it has none. `setting`: HALO_STANDBY. */
+  /** Returns the standby of the shard, or undefined if it has none. `setting` is the value of HALO_STANDBY. */
   standby(shard: number, setting: StandbyRegion): ReplicaView | undefined {
     const { cluster, epoch } = this.#view.topology;
     return standbyOf(setting, { cluster, shard, epoch }, this.#view.shard(shard)?.replicas ?? []);
@@ -102,11 +102,13 @@ export class Ownership {
    * joins the existing group. So does one of the first replicas if it starts empty after the members have changed. A
    * joining replica does not vote, and listens until the leader's log or snapshot names the members.
    *
-   * Race: the first replicas start at different times and with different topologies. While `since` is the epoch of
-   * creation, all topologies list the same members, so all replicas bootstrap the same group. Later, a replica that has
-   * never started must not bootstrap with the old members, because the others have changed theirs. It can join instead:
-   * the change was published after a majority had started (topology-changes.ts), and this majority adds it. The number
-   * of a removed shard is never used again, so there is no second group with that number.
+   * The first replicas may start at different times and with different topologies, but they form only one group:
+   * - While `since` is the epoch of creation, all topologies list the same members, so all replicas bootstrap the same
+   *   group.
+   * - Later, a replica that has never started must not bootstrap with the old members, because the other replicas have
+   *   changed their membership. It can join instead: the change was published after a majority had started
+   *   (topology-changes.ts), and this majority adds it.
+   * - The number of a removed shard is never used again, so there is no second group with that number.
    */
   bootstrapMembership(shard: number): Membership {
     const { members, since } = this.listed(shard);
@@ -117,16 +119,16 @@ export class Ownership {
 }
 
 /**
- * Number of the replica with this member id. The rest of the id tells apart the objects that had this number one after
- * the other.
+ * Returns the replica number in a member id. The rest of the id distinguishes the successive objects with that number.
  */
 export function replicaOf(member: string | undefined): number | undefined {
   return member === undefined ? undefined : Number.parseInt(member, 10);
 }
 
 /**
- * The epoch in which the member was added. Edges with an older topology do not know it. For a former candidate, the result
- * is above every epoch, so edges are sent the new topology rather too early than too late.
+ * Returns the epoch in which the member was added. Edges with an older topology do not know the member. If a placement
+ * search chose the member, the result is above every epoch, so edges get the new topology too early rather than too
+ * late.
  */
 export function placedIn(member: string): number {
   return Number.parseInt(member.slice(member.indexOf(".") + 1), 10) - FIRST_GENERATION;

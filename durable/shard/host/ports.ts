@@ -24,7 +24,7 @@ export interface ReplicaTransport {
 
 /** Writes that the standby may lack. */
 export interface StandbyBacklog {
-  /** Log index of the first one. The standby says so if it lacks earlier ones, too. */
+  /** Log index of the first such write. If the standby also lacks earlier writes, it reports that itself. */
   readonly from: number;
   /** When the first one was stored, by the replica's own clock. */
   readonly sinceMs: number;

@@ -47,8 +47,8 @@ function claimOf(mutations: readonly Mutation[]): Pick<Waiter, "keys" | "mode" |
 
 export interface Latch {
   /**
-   * Whether a comparison will probably fail, and the transaction has nothing to do then. It gets no latch: on a hot key,
-   * most transactions are like this, and each would delay all others by a commit.
+   * Whether a comparison will probably fail, in a transaction without an else branch. Such a transaction gets no latch.
+   * On a hot key, most transactions are futile, and each would delay all others by a commit.
    */
   readonly isFutile: boolean;
   /** Must be called once, outside a turn. */
@@ -57,7 +57,10 @@ export interface Latch {
 
 type ClaimsDeps = Ports<"timers"> & Services<"driver" | "locks">;
 
-/** Latches the keys of a part. Undefined: they were not free by `untilMs`, or the leadership has ended. */
+/**
+ * Latches the keys of one shard's part of a transaction. Resolves to undefined if the keys were not free by `untilMs`,
+ * or if the leadership has ended.
+ */
 export function latchPart(
   deps: ClaimsDeps,
   part: TransactionMutation,

@@ -53,7 +53,7 @@ export class DamageGuard {
     return found instanceof UnreadableError ? this.#refusal(found) : undefined;
   }
 
-  /** Why steps of purges, transactions or moves must not be proposed. Undefined: they may be. */
+  /** Returns why these steps of purges, transactions or moves must not be proposed, or undefined if they may be. */
   stepProblem(mutations: readonly Mutation[]): string | undefined {
     if (!this.#isOnlyVoter) return undefined;
     const steps = mutations.filter((mutation) => !isKeyMutation(mutation));
@@ -67,7 +67,10 @@ export class DamageGuard {
     return found?.message;
   }
 
-  /** A mutation of garbage collection, without the rows that it could not read. Its scan has read their other fields. */
+  /**
+   * Removes from a garbage collection mutation the rows that would be unreadable when it is applied. The collector's
+   * scan has already read the fields that are not checked here.
+   */
   readable(mutation: Mutation): Mutation {
     if (mutation.kind !== "reclaim" || !this.#isOnlyVoter) return mutation;
     const { store } = this.#deps;

@@ -1,11 +1,10 @@
 // Finds reads whose answer depends on a log entry that is not applied yet. Platform-free.
 //
-// Race: an entry takes effect at its stamp, but is applied a commit later. If a value expires in between, a read would
-// find it gone. A touch or a conditional write in that entry would still find it, and bring it back.
+// For a strong read, a value counts as expired or stale only once no entry with an earlier stamp can change it. An
+// entry takes effect at its stamp, but is applied a commit later. If a value expired in between, a read would find it
+// gone. A touch or a conditional write in that entry would still find the value, and bring it back:
 //
 //   ── stamp of the touch ── expiry ── read ── the touch is applied ──▶
-//
-// So for a strong read, a value counts as expired or stale only once no entry with an earlier stamp can change it.
 
 import type { ConsistencyLevel } from "../../../common/keys/consistency-level.ts";
 import { slotOf } from "../../../routing/slots.ts";
@@ -65,13 +64,16 @@ export class ExpiryGuard {
     return row !== undefined && this.isRowUndecided(row, time);
   }
 
-  /** The same for a stored row that the caller has found. */
+  /** Like `isUndecided`, for a stored row that the caller has already found. */
   isRowUndecided(row: Omit<Entry, "value">, time: ReadTime): boolean {
     const finalMs = this.#finalUntilMs(row.key, time);
     return finalMs < time.clockMs && changesAfter(finalMs, aliveAt(this.#deps.store, row, finalMs), time);
   }
 
-  /** The earliest time at which an entry that is not applied here may change the key. Infinite: the read need not care. */
+  /**
+   * Returns the earliest time at which an unapplied entry may change the key, or Infinity if the read may ignore such
+   * entries.
+   */
   #finalUntilMs(key: string, { level }: ReadTime): number {
     const { core, store } = this.#deps;
     // The weaker levels promise no order between reads.

@@ -1,13 +1,16 @@
-// Pure. Decides what follows from loads of a key that have stored nothing.
+// Pure. Decides how callers proceed after loads of a key have stored nothing: they load without waiting, or back off.
 
-/** How long callers do not wait after such a load. It covers a waiting caller that is between two of its requests. */
+/**
+ * How long callers load without waiting for the lease after a load has stored nothing. This is long enough to include a
+ * waiting caller that is between two of its requests.
+ */
 export const PASS_MS = 2_000;
 /** The pause before the next refresh, which doubles with each further load that stores nothing. */
 const BACKOFF_MS_MIN = 1_000;
 export const BACKOFF_MS_MAX = 10_000;
-/** One failure may be an accident, so the next caller tries at once. Backoff begins at this number of loads. */
+/** The number of consecutive loads at which backoff begins. A single failure may be an accident. */
 const REPEATED = 2;
-/** Loads that end further apart do not count as consecutive. It exceeds the longest pause and lease together. */
+/** Maximum gap between the ends of two loads of one streak. It exceeds the longest backoff plus the longest lease. */
 const STREAK_GAP_MS_MAX = 90_000;
 
 /** Consecutive loads of one key with the same result. */
@@ -30,7 +33,10 @@ export function isPassing(streak: Streak | undefined, clockMs: number): boolean 
   return streak.result !== "failed" || streak.count >= REPEATED;
 }
 
-/** Until when the stored value is served without a refresh. `isOnlyForErrors`: it may replace only a failed load. */
+/**
+ * Returns the time until which the stored value is served without a refresh. `isOnlyForErrors` is true if the value may
+ * be served only in place of a failed load.
+ */
 export function backoffEndMs(streak: Streak | undefined, isOnlyForErrors: boolean): number {
   if (streak === undefined || streak.count < REPEATED || streak.result === "deleted") return 0;
   if (isOnlyForErrors && streak.result !== "failed") return 0;

@@ -19,8 +19,10 @@ export class KeyWatch {
 
   /**
    * Resolves with true when the key may have changed since `seen`, and after `waitMs` at the latest. Resolves with
-   * false at once if `waitMs` is 0 or this `owner` has too many waiting callers (shares.ts). Race: a caller reads a key
-   * in one turn and waits in the next, and the key may change in between.
+   * false at once if `waitMs` is 0 or this `owner` has too many waiting callers (shares.ts).
+   *
+   * The caller passes the value that `seen` had when it read the key. It starts to wait in a later turn, so it would
+   * otherwise miss a change in between.
    */
   wait(key: string, seen: number, waitMs: number, timers: ReplicaTimers, owner?: string): Promise<boolean> {
     if (seen !== this.seen) return Promise.resolve(true);

@@ -27,7 +27,7 @@ export function roleOf({ role, isVoter }: Pick<RaftNode["status"], "role" | "isV
 
 export class Leadership {
   readonly #deps: LeadershipDeps;
-  /** The term in which this replica led at the last call of `changed`. Undefined: it did not lead. */
+  /** The term in which this replica led at the last call of `changed`, or undefined if it did not lead. */
   #ledTerm: number | undefined;
   #awaiting: { readonly deadlineMs: number; readonly settle: (known: boolean) => void }[] = [];
 
@@ -55,7 +55,7 @@ export class Leadership {
 
   settle(): void {
     const { isReadOnly, role } = this.#deps.core.status;
-    // A read-only member of a group hears of no election.
+    // A read-only replica that does not lead hears of no election, so its waits end at once.
     if (isReadOnly && role !== "leader") this.expire(Number.POSITIVE_INFINITY);
     if (!this.#knowsLeader) return;
     for (const { settle } of this.#awaiting.splice(0)) settle(true);
@@ -72,13 +72,13 @@ export class Leadership {
   }
 
   /**
-   * Waits until a leader is known. Returns a refusal if another replica leads, or if no leader is elected in time.
-   * Undefined: this replica leads.
+   * Waits until a leader is known. Returns undefined if this replica leads. Returns a refusal if another replica leads,
+   * or if no leader is elected in time.
    */
   async require(deadlineMs: number): Promise<Refusal | undefined> {
     const { core } = this.#deps;
     if (this.#deps.isReadReplica) return this.notLeader();
-    // Race: the limit may have ended. Only a turn finds that out, and a quiescent follower has no other.
+    // Runs a turn to find out whether the storage limit has ended. A quiescent follower would run no other turn.
     if (this.#deps.driver.limit !== undefined) this.#deps.driver.turn();
     if (!this.#knowsLeader) {
       const waitMs = Math.min(deadlineMs, this.#deps.ports.timers.now() + LEADER_WAIT_MS);
@@ -101,8 +101,9 @@ export class Leadership {
   }
 
   /**
-   * The final refusal of a write that was not applied, if no other replica could store it either: the quota is the
-   * account's, and a read-only leader is the only member. Undefined: the write may succeed elsewhere.
+   * Returns the final refusal for a write that no other replica could store either. That is so if the account's quota
+   * is used up, or if this leader is read-only, and thus the only member. Returns undefined if the write may succeed
+   * elsewhere.
    */
   limitRefusal(): ReturnType<typeof limitRefusal> | undefined {
     const { core, driver, ports } = this.#deps;

@@ -62,13 +62,17 @@ export class LockQueue {
   /** By key: since when it is latched. */
   readonly #latched = new Map<string, number>();
   readonly #writers = new Shares(LOCK_WAITERS_MAX);
-  /** Readers have no owner, so one token could use their whole table. Writers have a separate one. */
+  /**
+   * Readers have their own limit. They have no owner, so one token could otherwise take the capacity of all writers.
+   */
   readonly #readers = new Shares(LOCK_WAITERS_MAX);
   #waiting: Waiter[] = [];
   /**
-   * Decided intents whose end is on its way into the log, with what it will change. A mutation that is queued now comes
-   * after it, and need not wait. Undefined: the intent is dropped, and readers wait until that is applied. Race: a newer
-   * leader may have committed it, and the record may be gone since.
+   * The decided intents whose `finish` is on its way into the log, with the changes that it will make. A mutation that
+   * is queued now comes after the `finish`, and need not wait.
+   *
+   * The changes are undefined if the intent is being dropped, and readers then wait until the drop is applied. A newer
+   * leader may have committed the intent, and its commit record may have been deleted since.
    */
   readonly ending = new Map<Intent, Changes | undefined>();
   /**
@@ -87,7 +91,10 @@ export class LockQueue {
     return this.#waiting.length;
   }
 
-  /** When the first wait runs out. An edge takes a later refusal for an unknown outcome. Infinity: no request waits. */
+  /**
+   * The earliest deadline of a waiting request, or Infinity if none waits. Requests must be refused by their deadline,
+   * because an edge treats a later refusal as an unknown outcome.
+   */
   get nextDeadlineMs(): number {
     return this.#waiting.reduce((first, { deadlineMs }) => Math.min(first, deadlineMs), Number.POSITIVE_INFINITY);
   }
@@ -110,7 +117,7 @@ export class LockQueue {
     );
   }
 
-  /** Like `Store.read`, but with the changes of decided intents. They are committed, whatever becomes of this leader. */
+  /** Like `Store.read`, but includes the changes of decided intents, which are committed even if this leader fails. */
   read(slot: number, key: string, nowMs: number): Entry | undefined {
     const { store } = this.#deps;
     const intent = this.ending.size === 0 ? undefined : store.shardMetadata.transactions.locks.get(key);
@@ -146,9 +153,9 @@ export class LockQueue {
   }
 
   /**
-   * Called at the end of a turn. Ends the waits that are over. Reads and writes keep no keys, so they pass before any
-   * transaction takes the keys: they wait for one holder, however many transactions are queued. Transactions follow in
-   * order of arrival.
+   * Called at the end of a turn. Ends the waits that are over. Reads and writes hold no keys, so they pass before any
+   * transaction takes the keys. They thus wait for only one holder, however many transactions are queued. Transactions
+   * follow in order of arrival.
    */
   turnEnded(nowMs: number, leads: boolean): void {
     if (this.#waiting.length === 0) return;

@@ -7,7 +7,7 @@ import type { RaftNode } from "../../raft/raft-node.ts";
 export const TAIL_ENTRIES_MAX = 8;
 const TAIL_BYTES_MAX = 2 * 1024 * 1024;
 
-/** Undefined: the entries are too many or too large. */
+/** Returns the entries that are not applied yet, or undefined if they are too many or too large. */
 export function logTail(core: RaftNode): ReturnType<RaftNode["entries"]> {
   const { appliedIndex, lastIndex } = core.status;
   const length = lastIndex - appliedIndex;

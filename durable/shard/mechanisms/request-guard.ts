@@ -40,7 +40,7 @@ export class RequestGuard {
     this.#deps = deps;
   }
 
-  /** Why this replica refuses the request. Undefined: the replica may serve it. */
+  /** Returns why this replica refuses the request, or undefined if it may serve it. */
   headerRefusal(header: RequestHeader, key: string): Refusal | undefined {
     return this.shardRefusal(header) ?? this.slotRefusal(header.slot, key);
   }
@@ -59,10 +59,10 @@ export class RequestGuard {
   }
 
   /**
-   * Why this replica does not serve the slot at this moment. Undefined: it serves the slot. The applied log decides,
+   * Returns why this replica does not serve the slot at this moment, or undefined if it does. The applied log decides,
    * not the topology.
    *
-   * Race: a slot may leave this shard and come back. A follower that has applied neither move still returns old values.
+   * A slot may leave this shard and come back, and a follower that has applied neither move still returns old values.
    * That is safe: its data is as old as its log, and each consistency level checks the age of the log.
    */
   ownerRefusal(slot: number): Refusal | undefined {
@@ -84,8 +84,9 @@ export class RequestGuard {
   }
 
   /**
-   * Whether this follower has yet to apply the arrival of `slot`, or of the slot for which it last refused a request. That
-   * may be any slot of a batch, a scan or a transaction. Each refusal counts once.
+   * Whether this follower has yet to apply the arrival of `slot`, or of the slot for which it last refused a request.
+   * The refused slot is remembered because it may be any slot of a batch, a scan or a transaction. This call forgets
+   * it.
    */
   awaitsArrival(slot: number | undefined): boolean {
     const isAwaited = [slot, this.#awaitedSlot].some(
@@ -107,7 +108,7 @@ export class RequestGuard {
     return ports.ownership.wrongOwner(records.flatMap(({ slot }) => this.#unrecordedMove(slot) ?? []));
   }
 
-  /** The topology records a move some time after the logs have made it. */
+  /** Returns the slot's move if this shard's log has completed it, but the topology does not record it yet. */
   #unrecordedMove(slot: number): MovedSlot | undefined {
     const moved = this.movedSlot(slot);
     return moved !== undefined && moved.epoch > this.#deps.ports.ownership.view.movedAt(slot) ? moved : undefined;
@@ -119,7 +120,8 @@ export class RequestGuard {
     if (source === undefined || nowMs < this.#wokenMs + WAKE_EVERY_MS) return;
     this.#wokenMs = nowMs;
     this.#deps.ports.wakeUp?.(source);
-    // Race: the move was cancelled while this shard was down, and the edge's topology is older still.
+    // Also asks for the newest topology. The move may have been cancelled while this shard was down, and the edge's
+    // topology may be even older than this replica's.
     this.#deps.ports.topologySuspected?.();
   }
 
@@ -131,8 +133,9 @@ export class RequestGuard {
   }
 
   /**
-   * Where the slot has moved, if an edge that routes by `epoch` can follow it without a newer topology. A scan or batch
-   * then serves its other slots. Race: if it were refused, more slots would move before a distant edge could ask again.
+   * Returns where the slot has moved, if an edge that routes by `epoch` can follow it without a newer topology. A scan
+   * or batch then serves its other slots. If the whole request were refused, more slots might move before a distant
+   * edge could ask again.
    */
   followableMove(slot: number, epoch: number): MovedSlot | undefined {
     const moved = this.movedSlot(slot);
@@ -143,9 +146,7 @@ export class RequestGuard {
     return isMovingAgain === true || view.movedAt(slot) > moved.epoch ? undefined : moved;
   }
 
-  /**
-   * Why an edge that routes by `epoch` should call another replica of the shard. Undefined: this replica may answer.
-   */
+  /** Returns why an edge that routes by `epoch` should call another replica, or undefined if this one may answer. */
   #placementRefusal(epoch: number): Refusal | undefined {
     const { core, options, ports } = this.#deps;
     const { members, since } = ports.ownership.listed(options.shard);
@@ -161,10 +162,11 @@ export class RequestGuard {
       if (isOver || (isLeaderNew && !leads)) return ports.ownership.wrongOwner();
     }
     const { isVoter, lost, membership } = core.status;
-    // No leader can send what the only listed replica has lost, and any key may depend on it.
+    // A shard's only replica refuses all keys after a loss: no leader can restore the data, and any key may depend on
+    // it.
     if (lost !== undefined && isVoter && membership.voters.length === 1 && members.length === 1)
       return damageRefusal(options.shard, "data that all its slots need is damaged");
-    // A learner may still lack most of the data, and so may a replica whose storage has lost some.
+    // A learner redirects to the leader, because it may lack most of the data. So does a replica that has lost data.
     return isVoter && lost === undefined ? undefined : this.#deps.leadership.notLeader();
   }
 
@@ -181,7 +183,10 @@ export class RequestGuard {
     };
   }
 
-  /** Until a shard takes part in a move, its log lists no slots. This puts the topology's list before the first step. */
+  /**
+   * Prepends a mutation that writes the topology's list of this shard's slots into the log, if the log has none. That
+   * is the case until the shard's first step of a move.
+   */
   withBootstrap(mutations: readonly Mutation[]): readonly Mutation[] {
     const { options, ports, store } = this.#deps;
     if (store.shardMetadata.slots.isBootstrapped) return mutations;

@@ -32,7 +32,7 @@ export function createServices(options: ShardReplicaOptions, ports: ShardReplica
   // of a seeded simulation.
   const seed = hash32(`${options.name} ${ports.timers.now()}`);
   const eviction = new EvictionPolicy(seed);
-  // Garbage collection runs at the end of turns, and a quiescent leader has none.
+  // Starts a turn, because garbage collection runs only at the end of turns, and a quiescent leader has none.
   const onShortage = (isUrgent: boolean): void => {
     if (core.status.quiescent || isUrgent) driver.turn((nowMs) => core.noteActivity(nowMs));
   };

@@ -17,7 +17,10 @@ export interface ClockReading {
 
 export class ShardClock {
   readonly #deps: ShardClockDeps;
-  /** It holds until the next message of a leader, which also corrects a jump of this replica's clock. */
+  /**
+   * The reading that `confirm` has adopted. It is used until the next message of a leader, which also corrects a jump
+   * of this replica's clock.
+   */
   #confirmed: { readonly reading: ClockReading | undefined; readonly replaces: ClockReading | undefined } | undefined;
 
   constructor(deps: ShardClockDeps) {
@@ -36,7 +39,7 @@ export class ShardClock {
     return Math.max(countedOn(reading, nowMs), this.#deps.store.clockMs);
   }
 
-  /** Adopts the earliest of these clocks. One of them must be that of the last leader. */
+  /** Adopts the earliest of these clock readings. They must include a reading of the last leader's clock. */
   confirm(readings: readonly ClockReading[]): void {
     const [reading] = readings.toSorted((left, right) => countedOn(left, 0) - countedOn(right, 0));
     this.#confirmed = { reading, replaces: this.#deps.core.status.leaderClock };

@@ -26,7 +26,8 @@ export class NearCacheReplies {
     if (report === undefined) return undefined;
     const { journal, options, ports, uses } = this.#deps;
     uses.note(report.hits ?? []);
-    // Race: the transaction of a passed intent may have been acknowledged, however fresh this replica is.
+    // A read that has bypassed an intent has no known staleness. The intent's transaction may have been acknowledged,
+    // however fresh this replica is.
     if (view.hasPassedIntent) return undefined;
     // A strong read includes every write from before its arrival, however long it has waited since.
     const staleMs = view.level === "strong" ? 0 : this.#staleMs();
@@ -34,11 +35,11 @@ export class NearCacheReplies {
     return { staleMs, changeList: journal.list(report.since, options.shard, ports.ownership.view.topology) };
   }
 
-  /** The age of this replica's state, by the fastest clock that an edge may have. Infinite: it is not known. */
+  /** The age of this replica's state, by the fastest clock that an edge may have, or Infinity if it is unknown. */
   #staleMs(): number {
     const { core, ports } = this.#deps;
     const nowMs = ports.timers.now();
-    // Race: the clock was set back, so old data would look fresh.
+    // If the clock was set back, the age is unknown. Old data would otherwise look fresh.
     if (nowMs < core.status.nowMs) return Number.POSITIVE_INFINITY;
     return Math.ceil(Math.max(0, nowMs - this.#freshAsOfMs(nowMs)) / (1 - CLOCK_DRIFT_MAX));
   }
@@ -46,9 +47,10 @@ export class NearCacheReplies {
   #freshAsOfMs(nowMs: number): number {
     const { core } = this.#deps;
     const leader = core.leaderStatus(nowMs);
-    // No other leader had acknowledged a write when a majority last confirmed this one.
+    // A leader is fresh as of its last confirmation by a majority. No other leader had acknowledged a write by then.
     if (leader !== undefined) return leader.isReadable ? leader.quorumAckMs : Number.NEGATIVE_INFINITY;
-    // Without the leader's clock, the reply's `clockMs` may be far behind, and an edge would keep a value too long.
+    // A follower reports no freshness until it knows the leader's clock. The reply's `clockMs` may be far behind until
+    // then, and an edge would keep a value too long.
     return core.status.leaderClock === undefined ? Number.NEGATIVE_INFINITY : core.status.freshAsOfMs;
   }
 }

@@ -33,7 +33,9 @@ interface View {
   readonly isPending: boolean;
   /** Entries that have expired by this time are absent. */
   readonly sinceMs: number;
-  /** The leader's clock shows this time at the most. Entries that change between the two times have no result. */
+  /**
+   * The latest time that the leader's clock may show. An entry that changes between `sinceMs` and then has no result.
+   */
   readonly untilMs: number;
 }
 
@@ -62,7 +64,7 @@ export class QuorumPath {
     const { core, driver, ports } = this.#deps;
     const refusal = this.#refusalOf(request);
     if (refusal !== undefined) return refusal;
-    // Race: a newer instance may have acknowledged entries that this one lacks.
+    // Throws if a newer instance has replaced this one, because it may have acknowledged entries that this one lacks.
     ports.storage.assertNotFenced();
     this.noteStrongRead();
     const nowMs = ports.timers.now();
@@ -90,15 +92,16 @@ export class QuorumPath {
   }
 
   /**
-   * Returns the fill that this replica should run before it sends `answer`. Undefined: the request has none, the value is
-   * fresh, or another replica should grant the lease. So a hit wakes no group.
+   * Returns the fill that this replica should run before it sends `answer`. Returns undefined if the request has no
+   * fill, if another replica should grant the lease, or if the value is fresh. So a hit wakes no group.
    */
   fillAfter(request: QuorumReadRequest, { hasLease, result }: QuorumAnswer): FillRequest | undefined {
     const { v, to, epoch, hints, counts, fill, keys } = request;
     const [target] = keys;
     if (fill === undefined || target === undefined) return undefined;
     const { id, leader, vote } = this.#deps.core.status;
-    // After hibernation, the last leader campaigns. In a new group, the replica that the edge takes for the leader does.
+    // Only the probable leader runs the fill. After hibernation, that is the replica that this one last voted for. In a
+    // new group, it is the replica that the edge takes for the leader.
     if ((leader ?? vote ?? (counts === undefined ? undefined : id)) !== id) return undefined;
     const entry = result?.items[0]?.entry;
     const isFresh =
@@ -117,19 +120,21 @@ export class QuorumPath {
     return entry !== undefined && !isStale(entry, view.untilMs);
   }
 
-  /** `access` also refuses for a learner, and for a replica that has lost entries. */
+  /**
+   * Returns why this replica refuses the read. `access.refusal` covers learners and replicas that have lost entries.
+   */
   #refusalOf(request: QuorumReadRequest): Refusal | undefined {
     const { access, core, isReadReplica } = this.#deps;
     const { keys } = request;
     if (keys.length === 0 || keys.length > BATCH_OPERATIONS_MAX) {
       return { status: "invalid", reason: `keys: expected 1 to ${BATCH_OPERATIONS_MAX}, got ${keys.length}` };
     }
-    // The log of a read-only replica may end with entries that are not stored.
+    // A read-only replica redirects too, because its log may end with entries that are not stored.
     if (isReadReplica || core.status.isReadOnly) return access.redirect();
     return access.refusal(request, keys);
   }
 
-  /** The applied state by the leader's clock. Undefined: an ordinary read would wait. */
+  /** Returns the applied state at the leader's time, or undefined if an ordinary read would have to wait. */
   #leasedView({ keys, maxStaleMs }: QuorumReadRequest, nowMs: number): View | undefined {
     const { access, store } = this.#deps;
     const clockMs = access.clockAt(nowMs);
@@ -138,7 +143,10 @@ export class QuorumPath {
     return { state: store, isPending: false, sinceMs: clockMs, untilMs: clockMs };
   }
 
-  /** The state after the last entry. Undefined: the unapplied entries are too many, or change members or slots. */
+  /**
+   * Returns the state after the last log entry, or undefined if the unapplied entries are too many, or change members
+   * or slots.
+   */
   #wholeLogView({ keys }: QuorumReadRequest, nowMs: number): View | undefined {
     const { access, core, store } = this.#deps;
     const tail = logTail(core);
@@ -150,7 +158,7 @@ export class QuorumPath {
       const before = summaryOf(store, keys);
       for (const { data } of batches) {
         state.apply(decodeBatch(data));
-        // Race: a later entry may undo this one, and only this one may be committed.
+        // Compares after every entry, because a later entry may undo this one, and only this one may be committed.
         isPending ||= summaryOf(state, keys) !== before;
       }
       if (state.shardMetadata.slots.dirty > 0) return undefined;
@@ -170,7 +178,7 @@ export class QuorumPath {
     const items: QuorumResult["items"][number][] = [];
     let bytesLeft = Math.min(request.valueBytesMax, BATCH_REPLY_BYTES_MAX);
     for (const { slot, key } of request.keys) {
-      // Race: the intent's transaction may be committed, and visible in another shard.
+      // A locked key has no result, because the intent's transaction may be committed, and visible in another shard.
       if (state.shardMetadata.transactions.locks.has(key)) return undefined;
       const stored = state.read(slot, key, sinceMs);
       if (changesAfter(sinceMs, stored, { clockMs: untilMs, maxStaleMs })) return undefined;
@@ -195,7 +203,7 @@ export class QuorumPath {
   }
 }
 
-/** Describes all that decides a read of the keys. A value changes only together with its version. */
+/** Serializes all state that a read of the keys depends on. A value's version stands for the value itself. */
 function summaryOf(state: Store, keys: QuorumReadRequest["keys"]): string {
   return JSON.stringify(
     keys.map(({ slot, key }) => {

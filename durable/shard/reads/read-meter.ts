@@ -30,13 +30,18 @@ export class ReadMeter {
     if (relayedReads !== undefined) this.noteRelayed(relayedReads);
   }
 
-  /** A read replica passes the count on, because the metrics cover only voters. */
+  /**
+   * Counts reads that a relay has served. A read replica passes the count on, because the metrics cover only voters.
+   */
   noteRelayed(reads: number): void {
     if (this.#deps.isReadReplica) this.#unsentRelayed += reads;
     else this.#deps.telemetry.count("reads_relayed", reads);
   }
 
-  /** Counts the hit or miss of a strong read or fill, if it is either. Edges report all others (hit-counts.ts). */
+  /**
+   * Counts a strong read or fill as a hit or miss, unless `isHit` is undefined. Edges report the results of all other
+   * reads (hit-counts.ts).
+   */
   noteResult(key: string, isHit: boolean | undefined, nowMs: number): void {
     if (isHit === undefined) return;
     const { hits, telemetry } = this.#deps;

@@ -16,8 +16,9 @@ export const EARNING_MS = 10 * 60_000;
 export const READS_MIN = 30;
 
 /**
- * Bytes of the shard for which one read pays. A new read replica copies the shard, which costs a row for each page ($1 a
- * million). So the copy costs about 0.001 cents for each read that has earned it, 20 times the read itself.
+ * A region needs one read for this many bytes of the shard to earn a read replica. A new read replica copies the shard,
+ * which costs a row for each page ($1 a million). So the copy costs about 0.001 cents for each read that has earned it,
+ * 20 times the read itself.
  */
 const BYTES_PER_READ = 10 * DEFAULT_TREE_LIMITS.pageBytes;
 
@@ -43,7 +44,7 @@ export class RegionReads {
     const allowed = options.settings?.HALO_READ_REPLICAS ?? [];
     if (allowed !== "auto") return allowed.includes(region);
     if (!regionsIn(options.settings?.HALO_JURISDICTION).includes(region)) return false;
-    // An edge that has just started does not know that its region has one. The leader does.
+    // An edge that has just started does not know that its region has a read replica, so the leader tells it at once.
     if (driver.replication.shipper.isSubscribed(memberId(readReplicaPlacedIn(region, ports.ownership.epoch))))
       return true;
     let count = this.#counts.get(region);

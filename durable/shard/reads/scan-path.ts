@@ -31,8 +31,8 @@ const ROWS_PER_LOOKUP = 16;
 /** Maximum number of turns for one page. */
 export const TURNS_MAX = 32;
 /**
- * No turn begins after this time, because each may wait for a lock or a majority. The edge waits a second longer for a
- * page than for a read. Then it discards the page, and its next attempt would be as slow.
+ * How long a page may begin new turns, each of which may wait for a lock or a majority. The edge waits only a second
+ * longer for a page than for a read. Then it discards the page, and its next attempt would be as slow.
  */
 const PAGE_MS_MAX = 500;
 
@@ -64,7 +64,7 @@ export class ScanPath {
         { ...request, position: next, limit: request.limit - items.length },
         bytesMax - bytes,
       );
-      // Race: a slot or the leadership may have moved since the last turn. The page so far is still correct.
+      // Ends the page if a slot or the leadership has moved since the last turn. The page so far is still correct.
       if (more.status !== "ok" || !isSameSlots(moved, more.moved)) break;
       const met = more.level === level ? level : request.level;
       page = { ...more, items: [...items, ...more.items], count: count + more.count, level: met };
@@ -82,7 +82,7 @@ export class ScanPath {
     return access.read(read, (view) => this.#readOwned(request, bytesMax, view));
   }
 
-  /** Checks the slots in the turn of the answer. If one had left unnoticed, the page would miss its keys. */
+  /** Checks ownership in the same turn as it reads. If a slot had left unnoticed, the page would miss its keys. */
   #readOwned(request: ScanRequest, bytesMax: number, view: KeyView): ScanReply | undefined {
     const { guard } = this.#deps;
     const owned: number[] = [];
@@ -100,7 +100,7 @@ export class ScanPath {
     return page && { ...page, moved };
   }
 
-  /** Undefined: an entry that is not applied yet may bring back a row of the page (expiry-guard.ts). */
+  /** Reads one turn's rows. Returns undefined if an unapplied entry may bring back an expired row (expiry-guard.ts). */
   #read(request: ScanRequest, bytesMax: number, view: KeyView): ScanOk | undefined {
     const { access, options, store } = this.#deps;
     const { slots, reverse = false, limit, what } = request;
@@ -144,7 +144,7 @@ export class ScanPath {
   }
 }
 
-/** Whether the page has ended only because its turn has. */
+/** Whether the page has ended only because its turn reached the limit of work. */
 function isInterrupted({ items, next, nextBytes }: ScanOk, { limit }: ScanRequest): boolean {
   return next !== undefined && nextBytes === undefined && items.length < limit;
 }

@@ -10,8 +10,10 @@ export function isOmitted(entry: Entry, request: Pick<ReadRequest, "omitValue" |
 }
 
 /**
- * The entry as the reader gets it. Undefined: the entry has been stale for longer than the reader accepts. `ownMs`: the
- * replica's own clock. A follower's `clockMs` lags, and an access that it left unrecorded would end a lifetime early.
+ * Returns the entry as the reader gets it, or undefined if it has been stale for longer than the reader accepts.
+ *
+ * `ownMs` is the replica's own clock, which also decides whether an access is due. A follower's `clockMs` lags, so with
+ * that alone an access could go unrecorded, and a sliding lifetime would end early.
  */
 export function shown(
   entry: Entry,

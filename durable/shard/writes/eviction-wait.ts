@@ -8,7 +8,7 @@ import type { KeyMutation } from "../../store/command.ts";
 import type { Ports } from "../host/replica-options.ts";
 import type { Services } from "../mechanisms/services.ts";
 
-/** Longest wait. An edge would take a longer silence (250 ms) for a dead replica. */
+/** The longest wait for eviction. It stays below the 250 ms of silence after which an edge takes a replica for dead. */
 const EVICTION_WAIT_MS = 150;
 /** Pause between two checks: about the time to commit an eviction. */
 const CHECK_INTERVAL_MS = 25;
@@ -16,8 +16,9 @@ const CHECK_INTERVAL_MS = 25;
 export const EVICTION_WAITERS_MAX = 16;
 const WAITING_BYTES_MAX = 2 * VALUE_BYTES_MAX;
 /**
- * Replaces EVICTION_WAITERS_MAX while a woken leader collects (collection-wait.ts). The burst that has woken it may exceed
- * the client's retry budget, so a refused write might never learn whether the shard is full.
+ * Replaces EVICTION_WAITERS_MAX while a woken leader collects garbage (collection-wait.ts). Refusing the burst of
+ * writes that woke it could use up the client's retry budget, and the client would never learn whether the shard is
+ * full.
  */
 const COLLECTION_WAITERS_MAX = 1_024;
 
@@ -54,7 +55,7 @@ export class EvictionWait {
     this.#bytes += bytes;
     try {
       while (ports.timers.now() + CHECK_INTERVAL_MS < endMs) {
-        // Garbage collection runs at the end of turns. Those of the first waiters are enough.
+        // Starts a turn, at whose end garbage collection runs. Only the first waiters do so, which is enough.
         if (givesTurns) driver.backgroundTurn();
         await pause(CHECK_INTERVAL_MS, ports.timers);
         if (core.status.role !== "leader" || !mutations.some((one) => admission.awaitsEviction(one))) return true;

@@ -1,10 +1,11 @@
-// Rate limits at the leader. While many requests come, most are answered from memory: the leader has logged an allowance
+// Rate limits at the leader. While many requests come, most are answered from memory: the leader has logged an
+// allowance
 // for them (limit.ts). Platform-free.
 //
 // Invariants:
 // - The leader takes nothing from an allowance once it has sent the entry that settles it. So no take is lost.
-// - Every entry of a limit settles its allowance, and no entry follows one that may open an allowance before that is
-//   applied. So an allowance counts as fully used only if its leader has died or cannot write.
+// - Every log entry of a limit settles its allowance. After an entry that may open an allowance, the limit's next entry
+//   waits until the first is applied. So an allowance counts as fully used only if its leader has died or cannot write.
 // - The leader settles an allowance before its memory becomes unreachable: before it can hibernate, before it transfers
 //   leadership, and before the slot moves.
 
@@ -29,11 +30,13 @@ const WAITING_MAX = 8_192;
 const ALLOWANCE_REQUESTS_MIN = 3;
 /** Age at which an allowance gets an entry of its own that settles it. Under steady load, a request does so earlier. */
 const SETTLE_AFTER_MS = 1.5 * ALLOWANCE_MS;
-/** Deadline of such an entry. The leader then sends another one. */
+/** Deadline of an entry that only settles an allowance. After that, the leader sends another one. */
 const SETTLE_DEADLINE_MS = 2_000;
-/** Minimum time between two such entries. */
+/** Minimum time between two attempts to settle an allowance. */
 const SETTLE_RETRY_MS = 50;
-/** Number of entries that a request waits for before it stops opening allowances, which makes others wait in turn. */
+/**
+ * A request that has waited for this many entries opens no allowance, because that would make other requests wait too.
+ */
 const WAITS_MAX = 2;
 const RATE_MS = 1_000;
 
@@ -45,8 +48,8 @@ interface Allowance {
   readonly openedMs: number;
   readonly spent: Take[];
   /**
-   * When the last entry that settles it was sent. Undefined: the leader may still take from it. Race: that entry may be
-   * applied even if its result is unknown.
+   * When the last entry that settles this allowance was sent. The leader may take from the allowance only while this is
+   * undefined, because that entry may be applied even if its result is unknown.
    */
   closedMs?: number;
 }
@@ -90,11 +93,11 @@ export class LimitPath {
     if (needsEntry) this.#demands.delete(key);
     else this.#demandOf(key).note(mutation.cost, timers.now());
     let waits = 0;
-    // Without a leader lease, another replica may lead, and may have counted the allowance as used up.
+    // Only a leader with a lease answers from memory. Another leader may have counted the allowance as used up.
     const holdsLease = () => !needsEntry && driver.serveFromLease(timers.now());
     // The check may run a turn that sends a settlement, so it comes before the lookup in `#logging`.
     let isLeased = holdsLease();
-    // Race: another request may have woken first, and be on its way into the log by now.
+    // Checks again after each wait, because another request may have woken first, and be on its way into the log.
     for (let other = this.#logging.get(key); other !== undefined; other = this.#logging.get(key)) {
       if (this.waiting >= WAITING_MAX) return { status: "overloaded", retryAfterMs: LEADER_WAIT_MS };
       this.waiting += 1;
@@ -119,20 +122,20 @@ export class LimitPath {
   }
 
   /**
-   * Has all allowances settled at the end of the turn, and opens none for a while. Returns whether none is left. Call it
-   * in each turn until it returns true.
+   * Makes the end of the turn settle all allowances, and opens no new ones for a while. Returns whether all are
+   * settled. Call it in each turn until it returns true.
    */
   closeAll(nowMs: number): boolean {
     this.#closedUntilMs = nowMs + ALLOWANCE_MS;
     return this.#allowances.size + this.#logging.size === 0;
   }
 
-  /** Called when the storage refuses writes. Trying to settle the allowances would keep the object awake. */
+  /** Drops all allowances when the storage refuses writes. Trying to settle them would keep the object awake. */
   abandonAllowances(): void {
     this.#allowances.clear();
   }
 
-  /** Whether the rows of the slot have everything that was taken. Becomes true soon after a move of the slot begins. */
+  /** Whether all allowances of the slot are settled in its rows. Becomes true soon after a move of the slot begins. */
   isSettled(slot: number): boolean {
     const open = [...this.#allowances.values()].map(({ mutation }) => mutation);
     return [...open, ...this.#logging.values()].every((one) => one.slot !== slot);
@@ -160,12 +163,12 @@ export class LimitPath {
   }
 
   /**
-   * The outcome, if the allowance covers the request, or the request takes nothing. Undefined: the request must go into
-   * the log.
+   * Returns the outcome if the allowance covers the request, or if the request takes nothing. Returns undefined if the
+   * request must go into the log.
    */
   #fromMemory(mutation: LimitMutation, key: string): Known | undefined {
     const { ports, store } = this.#deps;
-    // Race: the slot may have moved while the request waited.
+    // The slot may have moved while the request waited.
     if (!store.shardMetadata.slots.owns(mutation.slot)) return undefined;
     const clockMs = this.#deps.clock.at(ports.timers.now());
     const row = store.read(mutation.slot, key, clockMs);
@@ -184,7 +187,8 @@ export class LimitPath {
     const allowance = this.#allowances.get(key);
     if (allowance !== undefined) allowance.closedMs = this.#deps.ports.timers.now();
     const spent = allowance && { version: allowance.version, takes: encodeTakes(allowance.spent) };
-    // Registers the entry first. Race: submitting may run a turn, which would send a second settlement.
+    // Registers the entry before it submits it. Submitting may run a turn, which would otherwise send a second
+    // settlement.
     const { promise: ended, resolve } = Promise.withResolvers<void>();
     this.#logging.set(key, { slot: mutation.slot, ended });
     try {
@@ -200,11 +204,13 @@ export class LimitPath {
   #noteResult(mutation: LimitMutation, key: string, result: WriteResult): void {
     const { core, driver, ports, store } = this.#deps;
     const row = store.read(mutation.slot, key, store.clockMs);
-    // If the row is unchanged, the next entry settles the allowance: this one was lost, or repeated an earlier request.
+    // A changed row ends the allowance. If the row is unchanged, this entry was lost or repeated an earlier request,
+    // and the next entry settles the allowance.
     if (row?.version !== this.#allowances.get(key)?.version) this.#allowances.delete(key);
     if (mutation.ahead === undefined || result.status !== "applied") return;
     const hasTaken = result.outcome.kind === "limited" && result.outcome.isAllowed;
-    // Race: in a later term, the row may be that of another leader's entry, which was applied in the same turn.
+    // Opens no allowance if the term has changed, because the row may then come from another leader's entry that was
+    // applied in the same turn.
     if (!hasTaken || result.term !== core.status.term || row === undefined || !hasAllowance(row)) return;
     const openedMs = ports.timers.now();
     this.#allowances.set(key, { mutation, version: row.version, openedMs, spent: [] });

@@ -50,10 +50,10 @@ export class PurgePath {
     const lead = this.#deps.commits.leadFor(0, deadlineMs);
     const elsewhere = lead instanceof Promise ? await lead : lead;
     if (elsewhere !== undefined) return elsewhere;
-    // Checks the epoch in the turn in which the purge is proposed. Race: a caller that does not know of a move purges
-    // the source, but not the target. If the slot has already left the source, the purge would miss its rows. If the
-    // move begins after this purge, it comes later in the log and finds the rows purged. A caller with a newer topology
-    // knows every move that this shard does, so its purge does not depend on the Directory.
+    // Refuses a caller whose topology is outdated, in the turn in which the purge is proposed. A caller that does not
+    // know of a move would purge the source but not the target, and miss the rows of a slot that has already left.
+    // A move that begins after this purge comes later in the log, and finds the rows purged. A caller with a newer
+    // topology knows every move that this shard does, so its purge does not depend on the Directory.
     const { ownership } = ports;
     const { shardMetadata } = this.#deps.store;
     const { slots } = shardMetadata;

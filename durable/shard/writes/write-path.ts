@@ -64,7 +64,7 @@ export class WritePath {
     const admitted = admission.admit(filled.mutation);
     const mayWait = admitted.status === "overloaded" && !hasWaited;
     if (mayWait && (await evictionWait.wait([mutation], bytes, deadlineMs))) {
-      // Race: the leader, the slot's owner and the fill lease may have changed meanwhile, so all checks run again.
+      // All checks run again, because the leader, the slot's owner and the fill lease may have changed meanwhile.
       return this.write({ ...request, deadlineMs: Math.max(0, deadlineMs - ports.timers.now()) }, true);
     }
     if (admitted.status !== "admitted") return admitted;
@@ -78,7 +78,10 @@ export class WritePath {
     return result.status === "applied" ? this.#withRow(request, reply) : reply;
   }
 
-  /** The edge cannot derive the row, because the write may be a repetition, or be overwritten in its own log entry. */
+  /**
+   * Adds the key's current row to the reply, if the edge has asked for it. The edge cannot derive the row, because the
+   * write may be a repetition, or may have been overwritten within its own log entry.
+   */
   #withRow(request: WriteRequest, reply: Extract<WriteReply, { status: "ok" }>): WriteReply {
     const { access, store } = this.#deps;
     const { slot, key } = request.mutation;
@@ -100,9 +103,9 @@ export class WritePath {
   }
 
   /**
-   * The outcome of a write that was done before and cannot be repeated now. A refusal would wrongly say that nothing
-   * was changed. Applied entries are committed, so the outcome is true whichever replica leads. Undefined: no outcome
-   * is remembered.
+   * Returns the remembered outcome of a write that was done before and cannot be repeated now, or undefined if there is
+   * none. A refusal would wrongly say that nothing was changed. Applied entries are committed, so the outcome is true
+   * whichever replica leads.
    */
   firstAnswer(request: WriteRequest): Extract<WriteReply, { status: "ok" }> | undefined {
     const { access, store } = this.#deps;
