@@ -3,10 +3,13 @@
 import { inTime } from "../../common/time/in-time.ts";
 import type { SharedCallsDeps } from "../shards/client/shared-calls.ts";
 
-/** Enough for a distant leader that has to start. Two such waits still end before a cache falls back to its loader. */
+/**
+ * How long a weaker read waits for the leader alone. That is enough for a distant leader that has to start, and two
+ * such waits still end before a cache falls back to its loader.
+ */
 export const LEADER_PATIENCE_MS = 750;
 
-/** Returns the result of `strict`. If that is late, a result of `relaxed` also counts, unless it is undefined. */
+/** Returns the result of `strict`. If that is late, also runs `relaxed`, and returns the first defined result. */
 export async function orWithoutLeader<Result>(
   { timers, deadlineMs }: Pick<SharedCallsDeps, "timers" | "deadlineMs">,
   strict: Promise<Result>,

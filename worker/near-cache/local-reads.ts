@@ -15,8 +15,9 @@ export type MayRefresh = (entry: ReadEntry, clockMs: number) => boolean;
 
 export interface IsolateClient extends ShardClient {
   /**
-   * Answers reads below `strong`, or declines. With `mayRefresh`, the only read is that of a fill. It checks no
-   * permissions, so the client of a request does not offer it. Absent: there is no near cache.
+   * Answers reads below `strong` from memory, or returns undefined. With `mayRefresh`, `reads` is the single read of a
+   * fill. This method checks no permissions, so the client of a request does not offer it. It is absent if there is no
+   * near cache.
    */
   readonly local?: ((reads: readonly NearRead[], mayRefresh?: MayRefresh) => Found["result"][] | undefined) | undefined;
 }
@@ -38,7 +39,7 @@ export function localReads(near: NearReads, popular: PopularValues): IsolateClie
   };
 }
 
-/** Whether the fill certainly needs no lease. Only then does it count towards the value's popularity. */
+/** Whether the fill certainly needs no lease. Only such a fill counts here towards the value's popularity. */
 function endsFill(popular: PopularValues, cached: NearEntry, { key, startedMs }: Lookup, mayRefresh: MayRefresh) {
   const { entry } = cached.answer;
   if (entry === undefined || isMiss(cached, startedMs)) return false;

@@ -18,7 +18,7 @@ type Deps = Pick<NearReadsDeps, "ownWrites" | "topology" | "deadlineMs"> & { rea
 /** The subjects of a write by their outcome. */
 interface Effects {
   readonly applied?: readonly number[];
-  /** Unchanged, but the reply has told the caller something about them. */
+  /** The subjects that are unchanged, but about which the reply has told the caller something. */
   readonly compared?: readonly number[];
   readonly unknown?: readonly number[];
   /** The positions in the logs of all present owners of the keys. Undefined: they are not known. */
@@ -37,7 +37,8 @@ export function withNotedWrites(client: ShardClient, deps: Deps): ShardClient {
       return noted(deps, subjects.flat(), send, ({ items, from }) => {
         const of = (effect: keyof Effects) =>
           items.flatMap((item, at) => (effectOf(item) === effect ? (subjects[at] ?? []) : []));
-        // Race: a slot has moved between two of the shards, so the position in its former owner proves nothing.
+        // Drops the log positions if the topology has changed. A slot may have moved between two of the shards, and a
+        // position in its former owner would prove nothing.
         const places = topology.view === view ? from : undefined;
         return { applied: of("applied"), compared: of("compared"), unknown: of("unknown"), from: places };
       });
@@ -59,7 +60,10 @@ export function withNotedWrites(client: ShardClient, deps: Deps): ShardClient {
   };
 }
 
-/** Also keeps the written row, so that reading it needs no leader. It serves no read without a replica's answer. */
+/**
+ * Sends and notes a write. It also keeps the written row, so that a read of the key needs no leader. That row serves a
+ * read only together with a replica's answer.
+ */
 async function write(client: ShardClient, deps: Deps, mutation: KeyMutation, options: WriteOptions | undefined) {
   const { ownWrites, store, topology } = deps;
   const changed = subjectsOf(mutation);
@@ -71,7 +75,8 @@ async function write(client: ShardClient, deps: Deps, mutation: KeyMutation, opt
   const send = () => client.write(mutation, wantsRow ? { ...options, wantsRow } : options);
   const result: WriteResult = await noted(deps, [...changed, ...compared], send, (reply) => {
     if (reply.status !== "ok") return reply.status === "unknown" ? { unknown: changed } : {};
-    // Race: a transaction is acknowledged before its other shards have applied it, so no position covers it.
+    // The reply's log position counts only if its shard owns all keys. A transaction is acknowledged before its other
+    // shards have applied it, so no position would cover those.
     const targets = mutation.kind === "transaction" ? targetsOf(mutation) : [mutation];
     const isPlaced = targets.every(({ slot }) => topology.view.ownerOf(slot).shard === reply.from.shard);
     const from = isPlaced ? [reply.from] : undefined;
@@ -84,7 +89,8 @@ async function write(client: ShardClient, deps: Deps, mutation: KeyMutation, opt
   const isSent = rest.outcome.kind === "stored" && rest.outcome.version === row.entry?.version;
   const entry = row.entry && { ...row.entry, value: row.entry.value ?? (isSent ? sent : undefined) };
   const kept = entryOf({ ...row, entry, status: "ok", level: "strong", clockMs: rest.clockMs }, startedMs);
-  // Race: a read has begun during the write, and its reply is late. It must not replace the row.
+  // Dates the row from the end of the write. Otherwise the late reply to a read that began during the write would
+  // replace the row.
   const times = { startedMs: ownWrites.clock.now(), ownMs: startedMs };
   store.keep(mutation.key, { ...kept, ...times, view: ownWrites.idOf(topology.view) }, false);
   return rest;
@@ -111,7 +117,8 @@ async function noted<Result>(
     ownWrites.end(pending);
     ownWrites.acknowledged.note(applied, { endedMs, position }, pending.startedMs);
     ownWrites.possible.note(compared, { endedMs, position });
-    // Race: the shard applies the write after the edge has given up, and after a read has fetched the old value.
+    // A write with an unknown outcome counts as ending one deadline later. The shard may apply it after the edge has
+    // given up, and after a read has fetched the old value.
     ownWrites.possible.note(unknown, { endedMs: endedMs + deadlineMs });
   }
 }
@@ -132,7 +139,7 @@ function subjectsOfKey({ key }: { readonly key: string }): readonly number[] {
   return isSystemKey(key) ? [] : [SUBJECTS.key(key), SUBJECTS.listing(namespaceOf(key))];
 }
 
-/** Recording an access is part of a read, and only makes a value live longer. */
+/** Whether the operation counts as a write. Recording an access does not, because it only extends a lifetime. */
 function changesValue({ kind, isAccess }: { readonly kind: string; readonly isAccess?: boolean | undefined }): boolean {
   return kind !== "get" && kind !== "stage" && kind !== "release_fill" && isAccess !== true;
 }

@@ -20,7 +20,7 @@ export interface PendingWrite {
 
 export class OwnWrites {
   readonly clock: SteadyClock;
-  /** A read fails rather than lack one of these. */
+  /** The acknowledged writes. A read fails rather than return an answer that lacks one of them. */
   readonly acknowledged = new WriteTable();
   /** Unknown outcomes, and signs of other isolates' writes. A read includes these unless the leader is silent. */
   readonly possible = new WriteTable();
@@ -33,7 +33,10 @@ export class OwnWrites {
     this.clock = new SteadyClock(now);
   }
 
-  /** Views have the same id if each key has the same log in them. An outage often brings the edge a new topology. */
+  /**
+   * Returns an id that is equal for views in which each key has the same log. The id survives a new topology with the
+   * same owners, which an outage often brings.
+   */
   idOf(view: TopologyView): number {
     const { epoch, slots } = view.topology;
     const id = this.#views.get(view) ?? hash32(`${incarnationNumberOf(epoch)} ${slots}`);
@@ -59,8 +62,8 @@ export class OwnWrites {
   }
 
   /**
-   * Notes that a strong answer has shown a new version. Race: that is an own write whose request was killed, or that was
-   * applied late. No weaker read may undo it.
+   * Notes that a strong answer has shown a new version, so that no weaker read returns an older one. The version may be
+   * from an own write whose request was killed, or that was applied late.
    */
   noteShown(subject: number): void {
     if (this.isPending(subject) || this.possible.has(subject))
@@ -76,12 +79,15 @@ export class OwnWrites {
     return write;
   }
 
-  /** Ends the flight. The caller notes what the write may have changed. */
+  /** Removes the write from the writes in flight. The caller must note what the write may have changed. */
   end(write: PendingWrite): void {
     if (this.#pending.delete(write)) this.#count(write, -1);
   }
 
-  /** Race: the platform kills a request whose write has left. The shard applies it, and no reply ever arrives. */
+  /**
+   * Treats overdue writes as having an unknown outcome. The platform may kill a request after its write has left. The
+   * shard would then apply the write, but no reply would ever arrive.
+   */
   #abandonOverdue(): void {
     for (const write of this.#pending) {
       if (this.clock.now() < write.dueMs && this.#pendingSubjects <= PENDING_SUBJECTS_MAX) return;

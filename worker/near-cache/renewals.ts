@@ -12,9 +12,12 @@ import { ageOf, boundOf, type ChangeList, type Lookup, type NearEntry } from "./
 
 /** A hit starts a renewal once its entry has used this share of the read's bound. */
 const RENEW_AT = 0.6;
-/** Renewals also report hits, so even the longest bounds have one after this time. */
+/** The longest time until a renewal is due, whatever the bound. Renewals also report local hits to the shard. */
 const RENEW_AFTER_MS_MAX = 60_000;
-/** The bound of a renewal, as a share of the age at which it is due. With the read's own bound, it might gain nothing. */
+/**
+ * The bound with which a renewal reads, as a share of the age at which it is due. With the read's own bound, the
+ * renewal might return nothing fresher than the entry.
+ */
 const RENEWAL_BOUND = 0.5;
 /**
  * The most keys that are renewed singly within a pause. That covers the keys which every request of a site reads. After a
@@ -34,13 +37,14 @@ export class Renewals {
   readonly #ofShards = new Map<number, Renewal>();
   readonly #ofKeys = new Map<string, Renewal>();
 
-  /** Returns whether the hit on a due entry starts a renewal. `list`: that of `shard`, which owns the key now. */
+  /** Returns whether the hit on a due entry starts a renewal. `shard` owns the key now, and `list` is its list. */
   maybeStart(cached: NearEntry, lookup: Lookup, shard: number, list: ChangeList | undefined): boolean {
     const { key, startedMs } = lookup;
     const pauseMs = renewAfterMs(lookup) / 2;
     const isRecent = (last: Renewal | undefined) => last !== undefined && startedMs - last.startedMs < pauseMs;
     const ofShard = this.#ofShards.get(shard);
-    // Race: the shard's renewal has got its list from the data centre, and is still asking a replica for this key.
+    // A recent renewal for the shard also counts for the key that started it. It may have got its list from the data
+    // centre, and still be asking a replica for that key.
     if (isRecent(this.#ofKeys.get(key)) || (ofShard?.key === key && isRecent(ofShard))) return false;
     const renewal = { key, startedMs, endMs: startedMs + pauseMs };
     if (isPassedOver(cached, lookup, list) && this.#maybeAdd(renewal)) return true;

@@ -1,9 +1,9 @@
 // Pure. The clock of the near cache. It never goes back, and it orders events within a millisecond, because a Worker's
 // clock stands still while it computes.
 
-/** Small, but still exact when it is added to a Unix time. */
+/** The step of `tick`. It is small, but still exact when it is added to a Unix time. */
 const TICK_MS = 2 ** -10;
-/** Each request has its own view of the time, which may be a little behind that of another. */
+/** A step back of up to this size is ignored, because one request's clock may be a little behind another's. */
 const JITTER_MS_MAX = 50;
 
 export class SteadyClock {

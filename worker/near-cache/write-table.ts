@@ -17,7 +17,7 @@ const NONE: OwnWrite = { endedMs: NEVER };
 export interface WritePosition {
   /** Identifies the edge's view of the topology. Under another view, a key may have another log. */
   readonly view: number;
-  /** By shard. Other shards have none of the writes. */
+  /** The log index of the writes in each shard. A shard that is not listed has none of the writes. */
   readonly indexes: Readonly<Record<number, number>>;
   /** The position covers only the writes that have ended after this time. */
   readonly afterMs: number;
@@ -25,9 +25,9 @@ export interface WritePosition {
 
 /** One write, or several. */
 export interface OwnWrite {
-  /** It is in the future while a write with an unknown outcome may still be applied. */
+  /** When the write ended. This is in the future while a write with an unknown outcome may still be applied. */
   readonly endedMs: number;
-  /** Absent: only its time can show that an answer includes the write. */
+  /** Where the write is in the logs. If absent, only `endedMs` can show that an answer includes the write. */
   readonly position?: WritePosition | undefined;
 }
 
@@ -45,7 +45,10 @@ export const SUBJECTS = {
 export class WriteTable {
   /** Oldest first. */
   readonly #exact = new Map<number, OwnWrite>();
-  /** BUCKETS for keys, and one each for purges and listings. Keys must not count as a purge of everything. */
+  /**
+   * The times of evicted subjects: BUCKETS for keys, one for purges and one for listings. The last two are separate, so
+   * that the write of a key never counts as a purge of everything.
+   */
   #buckets: Float64Array | undefined;
   #evicted = NONE;
 
@@ -62,7 +65,8 @@ export class WriteTable {
     for (const subject of new Set(subjects)) {
       const last = this.of(subject);
       this.#exact.delete(subject);
-      // Race: overlapping writes are acknowledged in any order. Those of a listing may also be in different logs.
+      // Overlapping writes are merged, because they may be acknowledged in any order. The writes of a listing are
+      // always merged, because they may be in different logs.
       this.#exact.set(subject, startedMs >= last.endedMs && subject < LISTINGS ? write : merged(last, write));
     }
     for (const [subject, oldest] of this.#exact) {
