@@ -19,6 +19,6 @@ export class CallCounts {
   shed = 0;
   /** Reads that the near cache has answered, by tier. */
   readonly localHits = { isolate: 0, "data-centre": 0 };
-  /** The weaker and the shared reads since the last call. The next call reports them. */
+  /** Counts the weaker reads and the shared reads since the last call, so that the next call can report them. */
   readonly unreported = new HitTable();
 }

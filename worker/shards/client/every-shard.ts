@@ -125,9 +125,9 @@ export async function purgeShards(
       return Promise.all(shards.map((shard) => requests.purge(shard, view, { ...request, attempt })));
     };
     const all = await purgeAll([...new Set([...ownersIn(view), ...targets])], 0);
-    // Race: a slot may move from a shard that is not purged yet to a shard that already is. The purge then misses the
-    // rows of that slot. So the targets of moves are purged again once all shards have answered. By then, a slot that
-    // left its source before the purge has arrived. A slot that left later has taken the purge along.
+    // Purges the targets of moves again once all shards have answered. The first pass would miss the rows of a slot
+    // that moves from a shard that is not purged yet to one that already is. By the second pass, a slot that left its
+    // source before the purge has arrived. A slot that left later has taken the purge along.
     const again = await purgeAll(isPurged(all) ? targets : [], 1);
     return all.map((first) => again.find(({ shard }) => shard === first.shard) ?? first);
   };

@@ -1,11 +1,11 @@
 // Asks the leader for a value or its fill lease, and waits while another caller loads it. The concurrent fills of an
 // isolate share their calls (shared-calls.ts). Platform-free.
 //
-// Invariant: an answer meets the level of its fill. So a fill uses the result of a call that has left before it began only
-// within its bound, and a strong fill never does.
+// Invariant: an answer meets the level of its fill. So a fill uses the result of a call that has left before it began
+// only within its bound, and a strong fill never does.
 //
-// Invariant: only a caller's own call gets a lease, and no such call outlives its caller. Race: all others would wait for
-// a lease whose caller has left.
+// Invariant: only a caller's own call gets a lease, and no such call outlives its caller. Otherwise all other callers
+// could wait for a lease whose caller has left.
 
 import { CLOCK_DRIFT_MAX } from "../../../common/time/replica-timing.ts";
 import { fillCountsAsHit } from "../../../durable/wire/fill-count.ts";
@@ -16,7 +16,7 @@ import type { ShardRequests } from "./shard-requests.ts";
 import { SharedCalls } from "./shared-calls.ts";
 import { idOf, sharedRefusal, taken } from "./shared-reads.ts";
 
-/** A fill no longer waits after this many leases have ended without a value. Its time limits all other rounds. */
+/** A fill stops waiting after this many leases have ended without a value. Only its time limits other rounds. */
 const ENDED_LEASES_MAX = 12;
 /** Ends a round that has brought no answer for the fill. */
 const ASK_AGAIN = "ask again";
@@ -45,7 +45,10 @@ export class Fills {
     this.#calls = sharesCalls ? new SharedCalls({ timers, now, deadlineMs: times.deadlineMs }) : undefined;
   }
 
-  /** Race: a fill that waited longer than it has asked would make its caller take the shard for down, and load too. */
+  /**
+   * Asks for the value or its lease, and waits for a load for at most `waitMs` in all rounds together. After a longer
+   * wait, the caller would assume that the shard is down, and would load too.
+   */
   async fill(options: FillOptions): Promise<Result> {
     const { waitMs, waitedMs = 0, isEarly } = options;
     const { now } = this.#context;
@@ -70,7 +73,7 @@ export class Fills {
     const { options, isFirst, leftMs } = round;
     const { key, miss, countLabel } = options;
     const waitMs = leftMs() > 0 ? options.waitMs : 0;
-    // A later round must not join a call that has the whole wait before it.
+    // A later round follows another fill's call only for its remaining time, because that call may wait in full.
     const isShortened = !isFirst && waitMs > 0;
     let hasSent = false;
     const result = await calls.run({

@@ -14,7 +14,7 @@ import { weakest } from "../shard-answers.ts";
 export const ROUNDS_MAX = 4;
 /** Maximum number of shards that each round after the first asks. */
 export const LAGGING_MAX = 16;
-/** A page that has items is not continued with less than this share of its bytes left. A call would add too little. */
+/** A page that has items ends once less than this share of its bytes is left, because a call would add little. */
 const BYTES_LEFT_MIN = 1 / 4;
 
 /** What to ask one shard for. */

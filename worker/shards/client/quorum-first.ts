@@ -20,7 +20,10 @@ interface StrongRead extends Pick<QuorumPlan, "release"> {
   readonly shard?: number | undefined;
 }
 
-/** `accept` converts the result of a quorum read. `fallBack` makes the ordinary call, with the rest of the deadline. */
+/**
+ * Tries a quorum read, and converts its result with `accept`. If there is none, `fallBack` makes the ordinary call,
+ * with the rest of the deadline.
+ */
 export async function quorumFirst<Result>(
   { context, port }: { readonly context: CallContext; readonly port: ReplicaPort },
   { options, query, shard, release }: StrongRead,
@@ -41,9 +44,11 @@ export async function quorumFirst<Result>(
     });
   const plan = { flow, send, release, deadlineAtMs: startedMs + context.times.deadlineMs };
   let reply = await QuorumRead.run(context, group, plan);
-  // An isolate may start with a guess, so its first read often meets former replicas or owners.
+  // Tries once more if the key has another group by now. An isolate may start with a guessed topology, so its first
+  // read often meets former replicas or owners.
   const next = reply === undefined && shard === undefined ? owner() : undefined;
-  // An isolate that has learned its region meanwhile has a new group of the same replicas, which would prove no more.
+  // Compares views rather than groups. An isolate that has just learned its region has a new group of the same
+  // replicas, and a second read of those would prove no more.
   if (next?.view !== group.view && next?.allowsQuorumRead(flow, context.now()) === true)
     reply = await QuorumRead.run(context, next, plan);
   const deadlineMs = context.times.deadlineMs - Math.max(0, context.now() - startedMs);

@@ -108,7 +108,10 @@ export class Breaker {
     if (this.#tripped.successes >= PROBES_TO_CLOSE) this.reset();
   }
 
-  /** While a share of all calls fails, one error says nothing about a replica. So the first after a reply is excused. */
+  /**
+   * Whether the next error is excused, which holds for the first error after a reply. While a share of all calls fails,
+   * a single error says nothing about a replica.
+   */
   get excusesError(): boolean {
     return !this.#isErrorExcused && this.#tripped === undefined;
   }
@@ -121,7 +124,8 @@ export class Breaker {
   onFailure(kind: FailureKind, startedMs: number, nowMs: number): void {
     this.#failedMs = nowMs;
     if (kind === "refused") {
-      // Race: many calls may be in flight when a replica dies. Only the first failure opens the breaker.
+      // Only the first failure, or a failed probe, opens the breaker. Many calls may be in flight when a replica dies,
+      // and each would otherwise double the cooldown.
       if (this.#tripped === undefined || this.#tripped.isProbing) this.#open(nowMs);
       return;
     }

@@ -8,8 +8,8 @@
 import type { ReplicaAddress } from "../ports.ts";
 
 /**
- * How long a confirmed leader must stay out of reach. Race: a leader that was silent while it started is confirmed just
- * before it answers. And if only some calls are lost, a second hop would lose more.
+ * How long a confirmed leader must stay out of reach before its calls are forwarded. A leader that was silent while it
+ * started may be confirmed just before it answers. And if only some calls are lost, a second hop would lose more.
  */
 export const UNREACHED_MS = 500;
 /** How long calls are forwarded after the last failure of the direct route. */
@@ -19,7 +19,7 @@ interface Failures {
   lastMs: number;
   /** When a follower first confirmed the leader. Absent: none has. */
   confirmedMs?: number;
-  /** That follower, until a later call fails. */
+  /** The follower that first confirmed the leader. It is cleared when a later call fails. */
   confirmedBy?: ReplicaAddress | undefined;
   forwarding?: { readonly via: ReplicaAddress; readonly sinceMs: number } | undefined;
 }
@@ -45,8 +45,9 @@ export class LeaderRoute {
   }
 
   /**
-   * Returns whether the failure concerns the route in use. Pings are always direct. Race: direct calls from before the
-   * forwarding are still timing out.
+   * Records a failed call, and returns whether it concerns the route in use. While calls are forwarded, a failed ping
+   * does not, because pings are always direct. Neither does a direct call from before the forwarding, which may time
+   * out late.
    */
   onFailure(startedMs: number, nowMs: number, isPing: boolean): boolean {
     this.#failures ??= { lastMs: nowMs };

@@ -21,14 +21,15 @@ export class Leadership<Member> {
     this.#state = guess === undefined ? { name: "unknown" } : { name: "followed", member: guess, sinceMs };
   }
 
-  /** Returns the same knowledge for another list of members. Undefined: that list lacks the replica. */
+  /** Returns the same knowledge for another list of members, or undefined if that list lacks the known replica. */
   among(find: (member: Member) => Member | undefined): Leadership<Member> | undefined {
     const state = this.#state;
     const member = state.name === "unknown" ? undefined : find(state.member);
     if (member === undefined) return undefined;
     const next = new Leadership<Member>(member);
     next.#term = this.#term;
-    // Race: a call that ends in silence asks for a newer topology. A new guess would name the same silent leader again.
+    // Keeps the suspicion. A call that ends in silence asks for a newer topology, and a new guess from that topology
+    // would name the same silent leader again.
     if (state.name === "suspected") next.suspect(member);
     return next;
   }
@@ -46,7 +47,7 @@ export class Leadership<Member> {
     return this.#term;
   }
 
-  /** Returns false for the late answer of a deposed leader. */
+  /** Follows the member as the leader of `term`. Returns false, and ignores it, for a deposed leader's late answer. */
   follow(member: Member, term: number, nowMs: number): boolean {
     if (term < this.#term && this.leader !== undefined) return false;
     if (this.leader !== member || term > this.#term) this.#state = { name: "followed", member, sinceMs: nowMs };
@@ -66,7 +67,10 @@ export class Leadership<Member> {
     return false;
   }
 
-  /** `askedMs`: when the call left. Race: the replica was still a follower then, and has won the election since. */
+  /**
+   * Suspects the member if it is the followed leader. `askedMs` is when the failed call left. A call from before the
+   * edge followed this leader is ignored, because the replica may have won its election only since then.
+   */
   suspect(member: Member, askedMs = Number.POSITIVE_INFINITY): void {
     const state = this.#state;
     if (state.name === "followed" && state.member === member && askedMs >= state.sinceMs)

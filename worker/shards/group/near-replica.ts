@@ -68,7 +68,7 @@ export class NearReplica {
       this.#slowReplies = 0;
       return;
     }
-    // Race: concurrent reads all wait for the same start, or for the same call to the leader. They count once.
+    // Concurrent slow reads count once, because they may all have waited for the same start or call to the leader.
     if (startedMs < this.#judgedMs) return;
     this.#judgedMs = nowMs;
     if (wasIdle) return;

@@ -9,17 +9,26 @@
 
 import { InFlight } from "./in-flight.ts";
 
-/** Four times the shortest timeout, and three times the longest round trip between two regions. */
+/**
+ * A call is overdue after this time: four times the shortest timeout, and three times the longest round trip between
+ * two regions.
+ */
 export const OVERDUE_MS = 1_000;
-/** The size after an overdue call. Slowness alone may come from a stall or from the network, so it allows no less. */
+/**
+ * The size after an overdue call. Slowness alone shrinks the window no further, because it may come from a stall or
+ * from the network.
+ */
 export const STALLED_SIZE = 16;
 /** How long a refusal or a queue counts. It spans a pause and the next call. */
 export const MEMORY_MS = 15_000;
 /** The first pause after a refusal. Each halving about doubles it. */
 export const PAUSE_MS_MIN = 300;
-/** Behind a longer queue, replies are too rare for small steps. */
+/**
+ * If a queue exceeds its limit by more than this, the pause grows with the queue. Replies are then too rare to adjust
+ * the pause in small steps.
+ */
 const FLOOD_MS = 2_000;
-/** A queue raises the pause to at most this many times its excess. */
+/** A queue causes a pause of at most this many times the time by which it exceeds `queueMsMax`. */
 const EXCESS_FACTOR = 3;
 const SIZE_MIN = 1 / 8;
 
@@ -29,7 +38,10 @@ export interface WindowPolicy {
   readonly pauseMsMax: number;
 }
 
-/** A hot key yields before the other keys do. Its target is above the pauses of a garbage collector. */
+/**
+ * A hot key accepts a shorter queue, so it slows down before other keys. Its limit is above a garbage collector's
+ * pauses.
+ */
 export const HOT_KEY_WINDOW: WindowPolicy = { queueMsMax: 200, pauseMsMax: 10_000 };
 export const REPLICA_WINDOW: WindowPolicy = { queueMsMax: 500, pauseMsMax: 3_000 };
 
@@ -37,12 +49,15 @@ export class Window {
   readonly #policy: WindowPolicy;
   readonly #random: () => number;
   readonly #inFlight = new InFlight(2 * OVERDUE_MS);
-  /** Does not count while the window is unlimited. */
+  /** How many calls may be in flight. It is ignored while the window is unlimited. */
   #size = 0;
   #isStalled = false;
-  /** Race: the calls that were in flight together have all met the same queue. Those from before this time count no more. */
+  /**
+   * When the window last shrank. Calls that left before then do not shrink it again, because all calls that were in
+   * flight together have met the same queue.
+   */
   #shrunkMs = Number.NEGATIVE_INFINITY;
-  /** Whether a refusal has shrunk it. Even a short queue may then be full, so it ends no pause. */
+  /** Whether a refusal has shrunk the window. Even a short queue may then be full, so it does not end the pauses. */
   #wasRefused = false;
   #enteredMs = Number.NEGATIVE_INFINITY;
   #pauseMs = 0;
@@ -66,7 +81,8 @@ export class Window {
   }
 
   isFull(nowMs: number, sizeMax = Number.POSITIVE_INFINITY): boolean {
-    // Race: a lost call keeps the only place. Unless a queue explains its wait, another may leave, as by TCP's persist timer.
+    // After a refusal, another call may leave once `PAUSE_MS_MIN` has passed, as with TCP's persist timer. Otherwise a
+    // lost call could keep the only place. This does not apply if a queue explains the wait.
     const isStuck = this.#wasRefused && Math.abs(nowMs - this.#enteredMs) >= PAUSE_MS_MIN;
     return this.#inFlight.count(nowMs) >= (isStuck ? sizeMax : Math.min(this.#sizeAt(nowMs), sizeMax));
   }
@@ -79,7 +95,10 @@ export class Window {
     return keepsPlace ? this.#inFlight.begin(nowMs) : undefined;
   }
 
-  /** `queuedMs`: how long the call has waited in front of the replica. `isPrompt`: the window may double in a round trip. */
+  /**
+   * Adjusts the window to a reply. `queuedMs` is how long the call has waited in front of the replica. With `isPrompt`,
+   * the window grows by a whole call, so it may double in a round trip.
+   */
   onReply(startedMs: number, nowMs: number, queuedMs: number, isPrompt: boolean): void {
     const { queueMsMax } = this.#policy;
     if (queuedMs > queueMsMax) this.shrink(startedMs, nowMs, queuedMs - queueMsMax);
@@ -98,7 +117,7 @@ export class Window {
     // A queue that is only a little too long must not starve the calls.
     const limitMs = excessMs > 0 ? Math.max(this.#wasRefused ? this.#pauseMs : 0, EXCESS_FACTOR * excessMs) : wantedMs;
     this.#pauseMs = Math.min(wantedMs, limitMs, this.#policy.pauseMsMax);
-    // The isolates must not all return together.
+    // Adds jitter, so that the isolates do not all return together.
     this.#resumeAtMs = nowMs + this.#pauseMs * (0.75 + this.#random() / 2);
     this.#shrunkMs = nowMs;
   }
@@ -109,7 +128,10 @@ export class Window {
     this.#isStalled = true;
   }
 
-  /** A stall ends with its backlog. Otherwise one cold start would split a later burst, and each part costs a commit. */
+  /**
+   * Ends a stall once the backlog of requests is small. Otherwise one cold start would split a later burst into parts,
+   * each of which costs a commit.
+   */
   onRequest(backlog: number): void {
     if (backlog < STALLED_SIZE) this.#isStalled = false;
   }

@@ -50,7 +50,7 @@ export class Lanes<Caller extends InLanes> {
     return this.#lanes.has(name);
   }
 
-  /** The caller takes part in each further call of its lane, until it is removed. */
+  /** Adds the caller to its lane. It takes part in each further call of that lane, until it is removed. */
   add(caller: Caller, tenant: string): void {
     this.#enter(caller.lane, [caller], tenant);
     if (this.#lanes.get(caller.lane)?.isHanging) this.#enter(caller.spareLane, [caller]);
@@ -66,7 +66,7 @@ export class Lanes<Caller extends InLanes> {
     this.#enterSpareLanes(callers);
   }
 
-  /** The callers enter together, because the first call of a lane leaves at once. */
+  /** Adds all callers of a spare lane in one step, because the first call of a new lane leaves at once. */
   #enterSpareLanes(all: Iterable<Caller>): void {
     for (const [name, callers] of Map.groupBy(all, ({ spareLane }) => spareLane)) this.#enter(name, callers);
   }
@@ -93,7 +93,7 @@ export class Lanes<Caller extends InLanes> {
       await call([...lane.callers]);
       cancel();
       lane.isHanging = false;
-      // The clock may have been set back.
+      // Caps the pause, because the clock may have been set back.
       const pauseMs = Math.min(CALL_INTERVAL_MS, leftMs + CALL_INTERVAL_MS - now());
       if (pauseMs > 0) await pause(pauseMs, timers);
     }

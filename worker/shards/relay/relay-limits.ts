@@ -36,7 +36,7 @@ export class RelayLimits {
   #waitingBytes = 0;
   #replies = { sinceMs: Number.NEGATIVE_INFINITY, bytes: 0 };
 
-  /** Counts a request as waiting, and returns the function that ends that. Undefined: it would exceed a limit. */
+  /** Counts a request as waiting, and returns the function that ends its wait. Returns undefined beyond a limit. */
   tryEnter(tenant: string, isolate: string, bytes: number): (() => void) | undefined {
     const limits = new Map([
       ["all", WAITING_MAX],
@@ -50,9 +50,9 @@ export class RelayLimits {
   }
 
   /**
-   * Returns the function that counts each reply from one call. False: that reply must wait for a later call. The replies
-   * from a call take at most half of the bytes that are left, so that one large value cannot starve the other keys. Its first
-   * reply always leaves.
+   * Returns the function that counts each reply from one call. That function returns false if the reply must wait for a
+   * later call. The replies from a call take at most half of the bytes that are left, so that one large value cannot
+   * starve the other keys. The first reply from a call always leaves.
    */
   beginReplies(nowMs: number): (bytes: number) => boolean {
     if (Math.abs(nowMs - this.#replies.sinceMs) >= CALL_INTERVAL_MS) this.#replies = { sinceMs: nowMs, bytes: 0 };

@@ -18,15 +18,19 @@ import type { InLanes } from "./lanes.ts";
 export const SHARED_HITS_MAX = 16 * REPORTED_KEYS_MAX;
 
 /**
- * Reads with different bounds share a lane, but a spare lane only if their bounds are within one power of two. Race: the
- * shard has no leader, so a call with the smallest bound fails. A follower may still satisfy the larger ones.
+ * Returns a request's lane and spare lane. Reads with different bounds share a lane, but share a spare lane only if
+ * their bounds are within one power of two. Without a leader, a call with the smallest bound may fail, while a follower
+ * could still satisfy the larger ones.
  */
 export function lanesOf({ read, fill }: RelayedOperation): InLanes {
   const lane = read === undefined ? `fill ${fill.key}` : `${read.level} ${read.maxStaleMs} ${read.balance} ${read.key}`;
   return { lane, spareLane: `spare ${boundClassOf(read?.boundMs)} ${lane}` };
 }
 
-/** After its own writes, each isolate asks with another bound. With a lane for each, their reads would share no calls. */
+/**
+ * Groups bounds by powers of two. After its own writes, each isolate asks with a different bound, so with a lane for
+ * each bound their reads would share no calls.
+ */
 export function boundClassOf(boundMs = 0): number {
   return Math.ceil(Math.log2(boundMs + 1));
 }
@@ -42,7 +46,10 @@ export function sharedRead(reads: readonly RelayedRead[]): RelayedRead {
   };
 }
 
-/** A call costs the shard the same for any number of callers, so the less urgent ones are served with the others. */
+/**
+ * Returns the urgency of the most urgent request. A call costs the shard the same for any number of callers, so the
+ * less urgent requests are served with it.
+ */
 export function highestUrgency(requests: readonly Pick<RelayedRead, "urgency">[]): number {
   return Math.min(...requests.map(({ urgency = DEFAULT_URGENCY }) => urgency));
 }
