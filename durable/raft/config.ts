@@ -8,7 +8,10 @@ import { DEFAULT_TIMING, type ReplicaTiming } from "../../common/time/replica-ti
 export interface ReplicationLimits {
   /** Maximum number of unanswered appends from a leader to one follower. */
   readonly appendsInFlightMax: number;
-  /** Maximum size of the entries in one append. A single entry may be larger. Members get less (leader.ts). */
+  /**
+   * Maximum size of the entries in one append. A single entry may be larger. For the members of a group, leader.ts sets
+   * lower limits.
+   */
   readonly appendBytesMax: number;
   /** Maximum size of the uncommitted entries. The leader refuses proposals beyond it. */
   readonly uncommittedBytesMax: number;
@@ -63,8 +66,8 @@ export function timingFor({
 }
 
 /**
- * Round trip from which on a group counts as far apart: a renewal in the last third of a near lease would come too
- * late. Round trips within one region are shorter.
+ * A group counts as far apart if its round trip is at least this long. A renewal in the last third of a near lease
+ * would then arrive too late. Round trips within one region are shorter.
  */
 export const FAR_ROUND_TRIP_MS = 60;
 
@@ -98,7 +101,10 @@ export function answerEstimator({ roundTripMsMax }: ReplicationConfig): LatencyE
   return new LatencyEstimator(ANSWER_DUE_MS_MIN, roundTripMsMax + 2 * ASSUMED_WRITE_MS);
 }
 
-/** Whether the leader may skip followers and serve requests while quiescent. Distant replicas need a lease for fast reads. */
+/**
+ * Whether the replicas are near each other. Only then may the leader skip followers and serve requests while quiescent,
+ * because distant replicas need a lease for fast reads.
+ */
 export function isNearGroup({ config }: { readonly config: ReplicationConfig }): boolean {
   return config.quiescentRequestsMax > 0 && config.roundTripMsMax < FAR_ROUND_TRIP_MS;
 }

@@ -17,14 +17,14 @@ export function resetElectionTimer(replica: RaftState): void {
 }
 
 /**
- * When a replica whose caller waits asks for pre-votes. It asks before its lease grant ends, so that the replies are
- * there by then, but not before the other followers miss the leader too, because they would refuse.
+ * Returns when a replica with a waiting caller asks for pre-votes. It asks before its lease grant ends, so that the
+ * replies have arrived by then. But it waits until the other followers miss the leader too, because they would refuse.
  */
 export function earliestCampaignMs({ ballot, config, heardMs, leaseGrantedUntilMs, nowMs }: RaftState): number {
   const missedMs = heardMs + 2 * config.heartbeatMs + HEARTBEAT_SKEW_MS;
   const askMs = Math.min(Math.max(leaseGrantedUntilMs - config.leaseMs * PRE_VOTE_LEAD, missedMs), leaseGrantedUntilMs);
-  // Race: a replica that has withdrawn asks again while the replies to its last round are on their way. It would count
-  // them, become a candidate together with its rival, and split the vote.
+  // Pauses for at least a round trip between two rounds. Otherwise a replica that has withdrawn would count late
+  // replies to its last round, become a candidate together with its rival, and split the vote.
   const pauseMs = Math.max(CAMPAIGN_PAUSE_MS, config.roundTripMsMax);
   return Math.max(nowMs, askMs, ballot.startedMs + pauseMs);
 }
@@ -44,9 +44,11 @@ export function isElectable(replica: RaftState): boolean {
 }
 
 /**
- * When this pre-candidate may ask for votes. Unless all voters agree, it waits. Race: another voter's pre-vote arrives
- * before the answer of a leader that lives. Race: a voter with a newer log has refused, and is about to campaign. If the
- * voter that has agreed cannot store its vote, this replica would raise the term ahead of the better one for ever.
+ * Returns when this pre-candidate may ask for votes. Unless every voter has agreed or is late, it waits until
+ * `leaderDueMs`, for two reasons:
+ * - Another voter's pre-vote may arrive before the answer of a live leader.
+ * - A voter that has refused may have a newer log, and be about to campaign. If the voter that has agreed cannot store
+ *   its vote, this replica would keep raising the term ahead of that better candidate.
  */
 export function electableFromMs({ ballot, membership }: RaftState): number {
   const { electableMs, lateVoters, leaderDueMs, votes } = ballot;

@@ -106,10 +106,12 @@ function grantLease(replica: RaftState, askedMs: number): void {
 }
 
 /**
- * Quiesces with the leader. The leader gave up its lease before it sent this message, so the lease grant can end
- * now. Race: the message may be late. The leader may have woken since, and an earlier instance of this replica may have
- * granted it a new lease. If this instance ended that grant, it could vote too early. So the grant ends only if the
- * leader had heard from this instance before it sent the message. Otherwise the grant expires by itself.
+ * Quiesces with the leader, which gave up its lease before it sent this message. The lease grant ends now only if the
+ * leader had already heard from this instance. Otherwise the grant expires by itself, because ending it would be unsafe
+ * in this case:
+ * 1. The message is delayed, and the leader wakes again.
+ * 2. An earlier instance of this replica grants the leader a new lease, and restarts.
+ * 3. This instance receives the message. If it ended that grant, it could vote too early.
  */
 function quiesce(replica: RaftState, message: AppendMessage): void {
   replica.heardMs = replica.nowMs;

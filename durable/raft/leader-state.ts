@@ -24,7 +24,7 @@ export interface LeadingReplica {
 
 /** What the host may ask of a leader's timing. */
 export interface LeaderTiming {
-  /** Another proposal is expected by then. Before that time, the leader sends no append for the commit index alone. */
+  /** When the next proposal is expected. Until then, the leader sends no append just to update the commit index. */
   nextProposalMs: number;
   /** Whether heartbeats must show which members are alive, because the members are about to change. */
   watchesMembers: boolean;
@@ -78,9 +78,12 @@ export class LeaderState {
   /** When the newest entry was proposed. */
   #proposedMs = Number.NEGATIVE_INFINITY;
   pendingReads: PendingRead[] = [];
-  /** Who gets an append in the next flush, even without entries. A majority confirms reads and renews the lease. */
+  /**
+   * Which members get an append in the next flush, even without entries. A round to a majority confirms reads and
+   * renews the lease.
+   */
   roundWanted: "none" | "majority" | "all" = "all";
-  /** From this time on, a read renews the lease. Infinite: heartbeats do. */
+  /** From this time on, a read renews the lease. Infinite if heartbeats renew it instead. */
   renewalFromMs = Number.POSITIVE_INFINITY;
   /** When this leader last served a client. */
   usedMs = Number.NEGATIVE_INFINITY;
@@ -91,7 +94,7 @@ export class LeaderState {
    * when the term began. Each entry that is proposed while the group is quiescent raises it.
    */
   readableFrom: number;
-  /** The round that this leader runs while its group is quiescent. Undefined: it waits for none. */
+  /** The round of appends that is under way while the group is quiescent. Undefined if there is none. */
   quiescentRound: QuiescentRound | undefined;
 
   constructor(replica: LeadingReplica, leadership: LeadershipStart) {
@@ -168,7 +171,8 @@ export class LeaderState {
 
   leaseRemainingMs(replica: LeadingReplica, nowMs = replica.nowMs): number {
     if (this.leaseForfeited || replica.quiescent) return 0;
-    // Race: the stored state may say that all leases are over, and then a newer instance waits for none.
+    // A leader that cannot write holds no lease. Its stored state may still say that all leases are over, and a newer
+    // instance would then not wait for this lease to end.
     if (replica.isReadOnly) return 0;
     const untilMs = quorumValue(replica.membership.voters, (id) =>
       id === replica.id
@@ -188,7 +192,7 @@ export class LeaderState {
     if (replica.quiescent) return this.quiescentRound?.deadlineMs ?? Number.POSITIVE_INFINITY;
     const { config, lastActivityMs, nowMs } = replica;
     const quiesceMs = lastActivityMs + config.quiesceAfterMs;
-    // A group that is due to quiesce but has to wait for a member is looked at again after a heartbeat.
+    // If the group is due to quiesce but still waits for a member, the leader checks again after one heartbeat.
     let earliest = Math.min(
       this.transfer?.deadlineMs ?? Number.POSITIVE_INFINITY,
       quiesceMs > nowMs ? quiesceMs : nowMs + config.heartbeatMs,
@@ -211,10 +215,11 @@ export class LeaderState {
    */
   heartbeatDueMs(replica: LeadingReplica, progress: Progress): number {
     if (progress.isSkippable) {
-      // While another follower renews the lease, this one gets no turn. But it needs appends to serve bounded reads.
+      // A skipped follower still gets an occasional append, which it needs to serve bounded reads. Otherwise it would
+      // get no turn while another follower renews the lease.
       const overdueMs = progress.triedMs + replica.config.electionMinMs;
       if (Math.min(replica.lastActivityMs, this.selfGrantMs) > overdueMs) return overdueMs;
-      // After a pause of the writes, a skipped follower gets what the next write would have brought.
+      // Once the writes pause, a skipped follower gets the entries and the commit index that it lacks.
       const isBehind = progress.commitSent < replica.commitIndex || progress.match < replica.log.lastIndex;
       const pausedMs = Math.max(progress.triedMs, this.#proposedMs);
       return isBehind ? pausedMs + replica.config.leaseMs : Number.POSITIVE_INFINITY;
@@ -222,23 +227,24 @@ export class LeaderState {
     const nextMs = progress.triedMs + replica.config.heartbeatMs;
     const isUsed = Math.max(replica.lastActivityMs, this.usedMs) > progress.triedMs;
     if (isUsed || progress.match < replica.log.lastIndex || this.timing.watchesMembers) return nextMs;
-    // Race: no call reaches this leader, but its own calls work, and its heartbeats would end every campaign. A distant
-    // member always has one that is unanswered, so only a late answer counts.
+    // A suspected leader stops its heartbeats until it serves a client again. It may be unreachable while its own calls
+    // still work, and its heartbeats would then end every campaign. Only a member whose answer is late gets one. An
+    // unanswered append is not enough, because a distant member always has one.
     if (this.suspectedMs > this.usedMs) return Math.max(nextMs, progress.lateFromMs);
     const isNeeded = progress.unansweredSinceMs !== undefined || this.roundTripMs(replica) >= FAR_ROUND_TRIP_MS;
     return isNeeded ? nextMs : Number.POSITIVE_INFINITY;
   }
 
-  /** When the leader of a group of one must renew its own lease. Infinite: no client has used the lease since. */
+  /** When the leader of a group of one must renew its own lease. Infinite if the last grant has not been used. */
   selfGrantDueMs({ config, lastActivityMs }: LeadingReplica): number {
     const isNeeded = this.progress.size === 0 && Math.max(lastActivityMs, this.usedMs) > this.selfGrantMs;
     return isNeeded ? this.selfGrantMs + config.heartbeatMs : Number.POSITIVE_INFINITY;
   }
 
   /**
-   * Whether so many voters have left appends unanswered for an election's time that the others are no majority
-   * (check-quorum, dissertation, section 6.2). Slow voters get twice the time of their latest answer: a successor would
-   * wait for them just as long, and step down too.
+   * Whether fewer than a majority of the voters still answer (check-quorum, dissertation, section 6.2). A voter counts
+   * as silent once it has left appends unanswered for an election timeout. A slow voter gets twice the time of its
+   * latest answer, because a new leader would wait for it just as long, and would step down too.
    */
   hasLostMajority({ config, id, membership, nowMs }: LeadingReplica): boolean {
     const { voters } = membership;
@@ -276,7 +282,7 @@ export class LeaderState {
 export interface QuiescentRound {
   /** Whether the leader has asked all voters. */
   readonly hasAskedAll: boolean;
-  /** When the leader asks the others, or wakes the group if it has asked all. */
+  /** When the leader asks the remaining voters. If it has already asked all, it wakes the group at this time. */
   deadlineMs: number;
   /** The members that were asked. They get all entries that they lack. */
   readonly asked: readonly Progress[];

@@ -16,7 +16,9 @@ const QUIESCE_TIMEOUT = 3;
 
 /** Maximum size of the entries in a probe. For a member that is down, they are read and sent again with each heartbeat. */
 export const PROBE_BYTES_MAX = 64 * 1024;
-/** The same for other appends. A member that catches up applies each of them in one turn, in which it answers nothing. */
+/**
+ * Maximum size of the entries in other appends. A member applies an append in one turn, and cannot answer meanwhile.
+ */
 export const CATCH_UP_BYTES_MAX = 512 * 1024;
 
 export function addRead(replica: RaftState, leader: LeaderState, id: number): void {
@@ -129,8 +131,11 @@ export function sendMissing(replica: RaftState, leader: LeaderState, progress: P
 }
 
 /**
- * A learner gets no entries until one of this term is committed. Race: an earlier leader has begun to promote it, and this
- * leader dies. If only the learner had the newest log, it would refuse that leader its vote, and could not campaign itself.
+ * Whether the leader may send entries to this member now. A learner gets none until an entry of this term is committed.
+ * Otherwise an election could be blocked:
+ * 1. An earlier leader begins to promote the learner, and so counts it as a voter.
+ * 2. This leader's entries reach only the learner, and this leader dies.
+ * 3. The learner has the newest log, so it would refuse the earlier leader its vote. But it could not campaign itself.
  */
 function mayGetEntries({ commitIndex, config, membership }: RaftState, leader: LeaderState, to: Progress): boolean {
   const isTooEarly = commitIndex < leader.leadership.startIndex && membership.learners.includes(to.id);
@@ -176,8 +181,8 @@ function sendAppend(replica: RaftState, leader: LeaderState, progress: Progress)
 }
 
 /**
- * Grants the leader a lease by itself, as every member does. Like the members, the leader must prove that it is the
- * live instance.
+ * Records the leader's own lease grant, which counts like that of any member. Like a member, the leader must prove that
+ * it is the live instance.
  */
 export function grantSelf(replica: RaftState, leader: LeaderState): void {
   leader.selfGrantMs = replica.nowMs;

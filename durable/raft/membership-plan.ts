@@ -26,7 +26,10 @@ export interface MemberHealth {
 /** Maximum number of entries that a learner may lack to count as caught up: two windows of appends. */
 const CATCH_UP_ENTRIES_MAX = 16;
 
-/** `lastIndex`: end of the leader's log. Only an answer to a message from after `sinceMs` confirms the member. */
+/**
+ * Judges a member by its replies. `lastIndex` is the end of the leader's log. Only a reply to a message that was sent
+ * after `sinceMs` confirms the member.
+ */
 export function memberHealth(member: MemberStatus | undefined, lastIndex: number, sinceMs: number): MemberHealth {
   if (member === undefined) return { isLive: false, isCaughtUp: false, isConfirmed: false };
   const { ackedSentAtMs, isLive, match, state } = member;

@@ -30,7 +30,7 @@ export interface PreVoteReplyMessage extends MessageHeader {
   readonly grantRemainingMs: number;
   /** The replica to which the sender sends its callers, or the sender itself if it is a candidate. Only a hint. */
   readonly leader?: string | undefined;
-  /** The sender leads the group. A leader grants no pre-vote: it may have been silent for lack of requests. */
+  /** Present if the sender leads the group. A leader grants no pre-vote, because it may only have been idle. */
   readonly leads?: true | undefined;
   /** If the sender leads: the last entry that it knows to be committed. */
   readonly committed?: { readonly index: number; readonly term: number } | undefined;

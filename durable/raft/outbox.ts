@@ -18,7 +18,7 @@ function empty() {
 
 export class Outbox {
   readonly #from: string;
-  /** Undefined: nothing was added since the last `take`. */
+  /** What was added since the last `take`. Undefined if nothing was. */
   #pending: ReturnType<typeof empty> | undefined;
 
   constructor(from: string) {

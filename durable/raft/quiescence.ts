@@ -9,7 +9,7 @@ import type { RaftState } from "./raft-state.ts";
 /** Time over which `quiescentRequestsMax` counts requests. */
 const WINDOW_MS = 1_000;
 
-/** A write counts as this many requests: with a lease, the leader decides most rate limits without writing. */
+/** A write counts as this many requests, because an awake leader decides most rate limits without a write. */
 export const WRITE_WEIGHT = 4;
 
 /** Share of `quiescentRequestsMax` that keeps a group awake. It is below 1, because quiescing and waking cost rows. */
@@ -24,7 +24,10 @@ export function noteRequest(replica: RaftState, weight = 1): void {
   if (leaderState !== undefined) leaderState.usedMs = nowMs;
 }
 
-/** Returns the number of requests in the current window, including this one. Infinite: every request wakes this group. */
+/**
+ * Counts a request, and returns the total of the current window. Returns infinity unless the group is near, so that
+ * every request wakes a far group.
+ */
 function countRequest(replica: RaftState, weight = 1): number {
   if (!isNearGroup(replica)) return Number.POSITIVE_INFINITY;
   if (replica.nowMs >= replica.requests.sinceMs + WINDOW_MS) replica.requests = { sinceMs: replica.nowMs, count: 0 };
@@ -55,7 +58,7 @@ export function wakeLeader(replica: RaftState): void {
   if (replica.log.lastIndex < replica.leaderState.leadership.startIndex) openTerm(replica);
 }
 
-/** Appends an empty entry of the leader's own term. With it, the entries of earlier terms are committed. */
+/** Appends an empty entry of the leader's own term. Committing it also commits the entries of earlier terms. */
 export function openTerm(replica: RaftState): void {
   if (replica.isReadOnly && replica.leaderState !== undefined) {
     // A sole member needs no such entry: no other replica can have a log that replaces its own.

@@ -43,7 +43,7 @@ interface Position {
 /** The part of the core that changes nothing. */
 export type ReadonlyRaftNode = Pick<RaftNode, "status" | "leaderStatus" | "metaAt" | "entries">;
 
-/** Whether a received snapshot covers more than this log has or can still receive. */
+/** Whether to install a received snapshot: it ends beyond the commit index, at an entry that this log lacks. */
 export function wantsSnapshot(core: Pick<RaftNode, "status" | "metaAt">, meta: SnapshotMeta): boolean {
   return meta.index > core.status.commitIndex && core.metaAt(meta.index)?.term !== meta.term;
 }
@@ -115,8 +115,9 @@ export class RaftNode {
     const isIdle = entries.length === 0 && hardState === undefined;
     if (isIdle && committed.length === 0 && outbox.isEmpty) return undefined;
     const leaving = outbox.take();
-    // Race: a single voter wins in the turn in which it campaigns. If its append left and its term were lost in a crash,
-    // it would lead the same term again, and give the same index to another entry.
+    // Holds appends back until the term is stored, because a single voter wins in the turn in which it campaigns. If an
+    // append left and a crash then lost the term, the replica would lead the same term again, and would give the same
+    // index to another entry.
     const isTermStored = replica.term === this.#persisted.term;
     const held = isTermStored ? {} : { requests: [], messages: [...leaving.messages, ...leaving.requests] };
     return { ...leaving, ...held, hardState, entries, mustCheckFence: leaving.mustCheckFence && isIdle, committed };
@@ -134,8 +135,9 @@ export class RaftNode {
   }
 
   /**
-   * True: called in place of `advance`, because the storage has refused the writes of a ready() (read-only.ts). False:
-   * the next ready() has all that is not stored yet.
+   * Enters or leaves read-only mode (read-only.ts). The driver passes true in place of calling `advance` when the
+   * storage has refused the writes of a ready(). After it passes false, the next ready() contains all that is not
+   * stored yet.
    */
   setReadOnly(isReadOnly: boolean): void {
     if (isReadOnly) {
@@ -217,8 +219,8 @@ export class RaftNode {
   }
 
   /**
-   * Called when a caller needs a leader. Wakes the group, or keeps it awake. For `read`, a leader stays awake
-   * no longer than it takes to confirm one read.
+   * Called when a caller needs a leader. Wakes the group, or keeps it awake. If `purpose` is `read`, a leader stays
+   * awake only long enough to confirm one read.
    */
   wake(nowMs: number, purpose?: "read"): void {
     const replica = this.#change(nowMs);
@@ -245,14 +247,15 @@ export class RaftNode {
   suspect(term: number, nowMs: number): void {
     const replica = this.#change(nowMs);
     if (term < replica.term || replica.role === "leader") return;
-    // Race: before its first append, the caller has only met the election.
+    // The report counts against the leader only after its first append. Before that, the caller may only have arrived
+    // during the election.
     replica.isLeaderReported = replica.leaderSequence > 0;
     suspect(replica);
   }
 
   /**
-   * For a replica outside the group: appends entries that are known to be committed, directly after its log. `source`:
-   * the sender's term, and the leader if the sender names one. An earlier term changes neither.
+   * Appends committed entries directly after the log of a replica outside the group. `source` has the sender's term,
+   * and the leader if the sender names one. The replica adopts both, unless that term is older than its own.
    */
   appendCommitted(
     source: { readonly term: number; readonly leader?: string | undefined },
@@ -318,7 +321,10 @@ export class RaftNode {
   }
 }
 
-/** Stores nothing, and applies only what is stored. Of all messages, only the answer to a pre-vote promises nothing. */
+/**
+ * Returns the ready() of a replica that cannot write. It stores nothing, and applies only stored entries. It sends only
+ * replies to pre-votes, because every other message promises something.
+ */
 function readOnlyReady({ appliedIndex, commitIndex, log, outbox }: RaftState, stored: HardState): Ready | undefined {
   const committed = log.slice(appliedIndex + 1, Math.min(commitIndex, log.stableIndex), COMMITTED_BYTES_MAX) ?? [];
   if (committed.length === 0 && outbox.isEmpty) return undefined;
@@ -335,13 +341,14 @@ function readOnlyReady({ appliedIndex, commitIndex, log, outbox }: RaftState, st
 function append(replica: RaftState, kind: EntryKind, data: Uint8Array, isClients: boolean): Position | undefined {
   const leader = replica.leaderState;
   if (leader === undefined || replica.isReadOnly || !leader.canPropose(replica)) return undefined;
-  // Garbage collection comes with a client's request, and wakes the group no more than that does.
+  // In a near group, a batch of garbage collection wakes nothing, because it accompanies a client's request.
   if (kind !== "batch") keepAwake(replica);
   else if (isClients) noteRequest(replica, WRITE_WEIGHT);
   else if (!isNearGroup(replica)) wakeLeader(replica);
   const entry = withChecksum({ index: replica.log.lastIndex + 1, term: replica.term, kind, data });
   replica.appendToLog([entry]);
-  // Race: a quorum read may prove this entry committed, and show it, before this leader learns of the commit.
+  // A quiescent leader serves no read until this entry is committed. A quorum read may return the entry before this
+  // leader learns of the commit, and a later read from the leader would then be older.
   if (replica.quiescent) leader.readableFrom = entry.index;
   leader.noteProposed(entry.index, entryBytes(entry), replica.nowMs);
   return { index: entry.index, term: entry.term };

@@ -10,12 +10,16 @@ import { openTerm } from "./quiescence.ts";
 import type { RaftState } from "./raft-state.ts";
 import { becomeFollower } from "./transitions.ts";
 
-/** `storedIndex`: the last entry in the storage, which may have taken a part of the refused entries. */
+/**
+ * Makes the replica read-only. `storedIndex` is the index of the last entry in the storage, which may have accepted
+ * some of the entries before it refused the rest.
+ */
 export function suspendWrites(replica: RaftState, storedIndex: number): void {
   const { leaderState, log } = replica;
   replica.isReadOnly = true;
   if (!replica.isSoleMember) {
-    // Race: the append that could not be stored has renewed the contact, and bounded reads would trust it.
+    // Forgets how fresh the replica is. The append that could not be stored has advanced that time, and bounded reads
+    // would trust it.
     replica.contact = { freshAsOfMs: Number.NEGATIVE_INFINITY };
     if (replica.role !== "follower") becomeFollower(replica, replica.term, undefined);
     return;

@@ -36,8 +36,9 @@ export interface Ready {
 }
 
 /**
- * The hard state to store before the entries, if that of `ready` makes claims about them. Race: a full storage may take
- * the hard state and refuse the entries. Undefined: there are no such claims, so one write is enough.
+ * Returns a hard state to store before the entries of `ready`, without the fields that make claims about them. A full
+ * storage may accept the hard state and refuse the entries, and those claims would then be false. Returns undefined if
+ * there are no such claims, so that one write is enough.
  */
 export function interimHardState(
   { hardState, entries: [first] }: Ready,

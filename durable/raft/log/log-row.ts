@@ -43,7 +43,7 @@ export type LogRow = [last: number, kinds: string, commitIndex: number, data: Ar
 const RECORD_HEAD_BYTES = 16;
 const KINDS: Readonly<Record<string, EntryKind>> = { n: "noop", b: "batch", c: "config" };
 
-/** `records`: at least one, all with the same commit index. */
+/** Encodes `records` as one row. There must be at least one, and all must have the same commit index. */
 export function packRow(records: readonly LogRecord[]): LogRow {
   const bytes = new Uint8Array(records.reduce((sum, { data }) => sum + RECORD_HEAD_BYTES + data.length, 0));
   const view = new DataView(bytes.buffer);
@@ -61,8 +61,9 @@ export function packRow(records: readonly LogRecord[]): LogRow {
 }
 
 /**
- * The entries of a row, as views of it. The last one has the index `last`. `readRecord` refuses those that are damaged.
- * Throws UnsupportedFormatError for an intact entry of an unknown kind.
+ * Decodes the entries of a row, whose data are views of the row's buffer. The last entry has the index `last`. Damaged
+ * entries are returned too, and `readRecord` rejects them. Throws UnsupportedFormatError for an intact entry of an
+ * unknown kind.
  */
 export function unpackRow([last, kinds, commitIndex, buffer]: LogRow): LogRecord[] {
   const view = new DataView(buffer);
@@ -73,7 +74,7 @@ export function unpackRow([last, kinds, commitIndex, buffer]: LogRow): LogRecord
     const kind = KINDS[letter];
     const start = at + RECORD_HEAD_BYTES;
     const end = start > buffer.byteLength ? start : start + view.getUint32(at + 12);
-    // The checksum would not notice a fraction in the term.
+    // A term that is not an integer counts as damage below, because the checksum would not notice a fraction.
     const term = end > buffer.byteLength ? Number.NaN : view.getFloat64(at);
     let record: LogRecord | undefined;
     if (Number.isSafeInteger(term)) {

@@ -82,7 +82,8 @@ export class ReplicatedLog {
     if (from < this.firstIndex) return undefined;
     const windowFirst = this.#window[0]?.index ?? this.#lastIndex + 1;
     const stored = from < windowFirst ? this.#reader.entries(from, Math.min(to, windowFirst - 1), bytesMax) : [];
-    // After a restart, a follower lacks a stored entry and a new one. Two slices would cost two calls and two rows.
+    // Continues with the entries in memory. After a restart, a follower may lack both a stored entry and a new one, and
+    // sending them separately would cost two calls and two rows.
     const start = from + stored.length - windowFirst;
     if (start < 0) return stored;
     let bytes = stored.reduce((sum, entry) => sum + entryBytes(entry), 0);
@@ -130,7 +131,10 @@ export class ReplicatedLog {
     return this.#windowBytes;
   }
 
-  /** `keepsCache`: whether recent entries stay in memory. If not, they are read from storage when they are needed. */
+  /**
+   * Records that all entries are stored. If `keepsCache` is false, recent entries are dropped from memory too, and are
+   * read from storage when they are needed.
+   */
   markStable(keepsCache = true): void {
     this.stableIndex = this.#lastIndex;
     this.#dropWhile(() => this.#windowBytes > (keepsCache ? this.#cacheBytesMax : 0));
