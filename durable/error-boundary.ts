@@ -1,5 +1,5 @@
-// The outermost handler of a Durable Object's errors. It covers the constructor and every public method, so a new
-// method needs nothing to have its errors logged.
+// The outermost handler of a Durable Object's errors. It wraps the constructor and every public method, so the errors
+// of a new method are logged without further code.
 
 import { type ErrorContext, reported } from "../common/telemetry/error-log.ts";
 
@@ -7,14 +7,17 @@ import { type ErrorContext, reported } from "../common/telemetry/error-log.ts";
 type ObjectClass = new (...args: any[]) => object;
 
 interface Call<Instance> {
-  /** Undefined: the constructor has thrown. */
+  /** The object that was called. Undefined if its constructor has thrown. */
   readonly object: Instance | undefined;
   readonly method: string;
   readonly args: readonly unknown[];
 }
 
 interface CallContext extends ErrorContext {
-  /** Whether the caller gets the error itself, because the object has no data that it could quote. Default: false. */
+  /**
+   * Whether the caller gets the original error instead of a redacted one. This is for objects that hold no data that a
+   * message could quote. Default: false.
+   */
   readonly keepsMessage?: boolean;
 }
 
@@ -23,7 +26,7 @@ function errorForCaller(error: unknown, context: CallContext): unknown {
   return context.keepsMessage ? error : redacted;
 }
 
-/** Returns a subclass that logs unexpected errors, and throws them on with their id in place of their message. */
+/** Returns a subclass that logs each unexpected error, and rethrows it with its id in place of its message. */
 export function withErrorBoundary<Class extends ObjectClass>(
   Base: Class,
   contextOf: (call: Call<InstanceType<Class>>) => CallContext,

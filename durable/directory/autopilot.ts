@@ -48,7 +48,7 @@ export interface AutopilotPorts extends TopologyChangePorts {
 export interface AutopilotOptions {
   readonly bounds: Bounds;
   readonly thresholds: Thresholds;
-  /** The most shards with so many replicas each that the account's storage holds. */
+  /** Returns how many shards fit into the account's storage if each has this many replicas. */
   shardsOnPlan(replicas: number): number;
   /** As in `ClusterConfig`. */
   readonly regions: readonly Region[];
@@ -80,11 +80,12 @@ export class Autopilot {
     const topology = await this.#ports.read();
     const { epoch } = topology;
     const need = needOf(demand, thresholds);
-    // Race: a report may arrive after the resize that has relieved its shard, and must not cause another one.
+    // Detects a report that arrives during or after a resize of its shard, because it would cause another resize.
     const isOutdated = isResizing(topology) || slotsOfShard(topology, demand.shard).length !== demand.slots;
     const later = { epoch, isRecorded: false, retryAfterMs: thresholds.windowMs / 2 };
     if (isOutdated && demand.kind === "size") return later;
-    // Race: a load may end before the resize that it has caused. It has lasted all the same.
+    // Records the lasting need even from an outdated report. A load may end before the resize that it has caused, and
+    // that need would then be forgotten.
     const [shards, lasted] = [isOutdated ? 1 : need.shards, lastingShardsOf(demand, need)];
     const situation = this.#observe(topology, (memory, now) => withReport(memory, shards, lasted, now, thresholds));
     if (isOutdated) return later;
@@ -114,8 +115,8 @@ export class Autopilot {
     const choice = decideReplicas(situation, counts, this.#options.thresholds);
     if (choice === undefined) return;
     const plan = this.#replicasPlan(counts, choice);
-    // Race: more replicas lower the plan's maximum of shards, but shards go only once the settings have settled, and
-    // keep their rows until they are wiped.
+    // Adds replicas only if all shards still fit into the plan's storage. More replicas lower the maximum of shards.
+    // But surplus shards are removed only once the settings have settled, and keep their rows until they are wiped.
     const fitting = this.#shardsOnPlan(topology);
     if (choice.count > Math.min(...counts) && counts.length + (topology.retired?.length ?? 0) > fitting) {
       const reason = `the plan's storage holds only ${counted(fitting, "such shard")}, so the cluster must shrink first`;
@@ -123,7 +124,10 @@ export class Autopilot {
     } else await this.#carryOut(topology, plan);
   }
 
-  /** The minimum of HALO_SHARDS overrides the plan, but only for the number of replicas that is set beside it. */
+  /**
+   * Returns the most shards that the plan allows. The minimum of HALO_SHARDS overrides that limit, unless all shards
+   * still have more replicas than the settings ask for.
+   */
   #shardsOnPlan({ shards }: Topology): number {
     const { bounds, shardsOnPlan } = this.#options;
     const present = Math.min(...shards.map(({ replicas }) => replicas.length));
@@ -151,9 +155,10 @@ export class Autopilot {
     this.#ports.log({ action: `cancelled slot moves of the resize in epoch ${move.epoch}`, reason });
   }
 
-  /** Returns whether it has published the moves. */
+  /** Evens out the slots after a cancelled resize. Returns whether it has published the moves. */
   async #rebalance(topology: Topology): Promise<boolean> {
-    // The failed target of a shrink would become a source. Its moves could not be cancelled, and would block every resize.
+    // Rebalances only if a majority of every shard answers. Otherwise the failed target of a shrink would become a
+    // source, whose moves could not be cancelled and would block every resize.
     for (const { replicas } of new TopologyView(topology).shards) {
       const statuses = await Promise.all(replicas.map((replica) => this.#ports.status(replica)));
       if (statuses.filter(Boolean).length < quorumSize(replicas.length)) return false;
@@ -164,7 +169,10 @@ export class Autopilot {
     return (await this.#carryOut(topology, plan)) !== undefined;
   }
 
-  /** Updates the memory. Race: reports overlap, so nothing may be awaited between loading and storing it. */
+  /**
+   * Loads, updates and stores the autopilot's memory. It must not await in between, because overlapping reports would
+   * overwrite each other.
+   */
   #observe(topology: Topology, update: (memory: Memory, now: number) => Memory): Situation {
     const { bounds, thresholds } = this.#options;
     const now = this.#ports.now();
@@ -190,7 +198,7 @@ export class Autopilot {
       }
       stored.push(newest.usage);
     }
-    // The remembered need spares the next runs of the cron trigger this measurement.
+    // Remembers the need, so that the next runs of the cron trigger do not have to measure it again.
     const needed = needToStore(stored, thresholds);
     const situation = this.#observe(topology, (memory, now) => withNeed(memory, needed.shards, now, thresholds));
     const choice = decideShards({ ...situation, stored }, thresholds);
@@ -198,7 +206,7 @@ export class Autopilot {
     return { count: choice?.count ?? situation.shards, reason: `fewer would do, but ${needed.reason}` };
   }
 
-  /** Returns the published epoch. Undefined: nothing was published. */
+  /** Resizes the cluster to `count` shards. Returns the published epoch, or undefined if nothing was published. */
   async #resize(topology: Topology, { count, reason, isUrgent }: Choice): Promise<number | undefined> {
     const from = topology.shards.length;
     if (count === from) {
@@ -226,9 +234,9 @@ export class Autopilot {
   }
 
   /**
-   * Resolves with the epoch as soon as it is published, because telling an overloaded replica takes seconds. Undefined:
-   * nothing was published. Race: if an operator or a health check publishes first, the epoch differs and the plan is
-   * dropped.
+   * Publishes the plan, and resolves with the new epoch without waiting for the replicas, because telling an overloaded
+   * replica takes seconds. Resolves with undefined if nothing was published. If an operator or a health check publishes
+   * first, the epoch differs and the plan is dropped.
    */
   async #carryOut(topology: Topology, plan: Plan): Promise<number | undefined> {
     if (this.#isPreparing) return undefined;
@@ -245,7 +253,7 @@ export class Autopilot {
     const { promise, resolve, reject } = Promise.withResolvers<number | undefined>();
     const giveUp = (problem: string) => ports.log({ action: `did not ${intent}`, reason: problem });
     const publish: TopologyChangePorts["publish"] = async (next, expectedEpoch) => {
-      // Race: an operator may pause the cluster while its replicas are checked.
+      // Checks again, because an operator may have paused the cluster while its replicas were checked.
       if (ports.isPaused()) return { status: "invalid", problem: PAUSED };
       const reply = await ports.publish(next, expectedEpoch);
       if (reply.status !== "ok") return reply;

@@ -56,7 +56,7 @@ import { markVotersUnknown, recordVoter } from "./voter-registry.ts";
 const HEALTH_CHECK_KEY = "healthCheck";
 /** Key in the object's key-value storage: the last refused write of each shard, oldest first. */
 const REFUSED_WRITES_KEY = "refused_writes";
-/** As many as a cluster can have shards. Older reports are those of removed shards. */
+/** Maximum number of reports, one for each shard of the largest cluster. Older reports belong to removed shards. */
 const REFUSED_WRITES_MAX = 256;
 const AUTOPILOT_KEY = "autopilot";
 const DECISIONS_KEY = "decisions";
@@ -106,7 +106,8 @@ class DirectoryDocument extends createDurable({ onError: rethrow }) {
     const parsed = parseTopology(document);
     if (!parsed.ok) return { status: "invalid", problem: parsed.problem };
     const { topology } = parsed;
-    // An edge of another release may have sent it. Storing the rest would silently undo a part of its change.
+    // Refuses a document with an unknown field, which an edge of another release may send. Storing only the known
+    // fields would silently undo a part of that edge's change.
     const dropped = droppedField(document, topology);
     if (dropped !== undefined) throw new ExpectedError(`the topology has the unknown field ${dropped}`);
     if (topology.cluster !== current.cluster) {
@@ -145,8 +146,8 @@ class DirectoryDocument extends createDurable({ onError: rethrow }) {
   }
 
   /**
-   * Replaces the current document by `next` and stores it. Race: nothing may be awaited between reading the current
-   * document and replacing it.
+   * Replaces the current document by `next` and stores it. The caller must not await between reading the current
+   * document and this call, or it would overwrite a concurrent change.
    */
   async #replace(next: TopologyResult): Promise<MovesReply> {
     if (!next.ok) return { status: "invalid", problem: next.problem };
@@ -158,7 +159,8 @@ class DirectoryDocument extends createDurable({ onError: rethrow }) {
         storeFormat(this.state.storage);
         await this.persist();
       } catch (error) {
-        // The object survives a storage limit, and must not serve an epoch that it will forget.
+        // Restores the old topology. The object survives a storage limit, and must not serve an epoch that is not
+        // stored.
         this.topology = stored;
         throw error;
       }
@@ -180,7 +182,7 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
   readonly #gate: FormatGate<DirectoryDocument>;
   readonly #timers = createTimers((error) => reported(error, { operation: "directory.timer" }));
   readonly #config: ClusterConfig;
-  /** Undefined: this is the Directory of the main home. */
+  /** The home of this Directory. Undefined for the main home. */
   readonly #home: Home | undefined;
   /** The settings of the deployment, which are those of the main home. */
   readonly #deployment: ObjectSettings;
@@ -207,7 +209,7 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
     this.#gate = new FormatGate(ctx, () => new DirectoryDocument({ storage: ctx.storage } satisfies IttyState));
   }
 
-  /** Throws if this release does not support the stored format. */
+  /** The object's storage. Throws if this release does not support the stored format. */
   get #storage(): DurableObjectStorage {
     this.#gate.enter();
     return this.ctx.storage;
@@ -217,7 +219,10 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
     return (await this.#call("read", [])) as Topology;
   }
 
-  /** Logs that an empty cluster starts. After an edit of its name or jurisdiction, every key would silently be missing. */
+  /**
+   * Logs that an empty cluster starts. Otherwise an edit of the cluster's name or jurisdiction would make every key
+   * disappear without a warning.
+   */
   async #noteStart(): Promise<void> {
     const { cluster } = this.#config;
     const atMs = this.#timers.now();
@@ -250,7 +255,7 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
   /** Records the storage ID of a voter that starts for the first time. */
   async registerVoter(voter: VoterIdentity): Promise<RegistrationAnswer> {
     await this.read();
-    // Race: another epoch may have been published while that call loaded the document.
+    // Reads the document again, because another epoch may have been published during the call above.
     return recordVoter(this.#storage, this.#gate.enter().read(), voter);
   }
 
@@ -313,7 +318,7 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
    * from it, perhaps an hour later.
    */
   async noteHealthCheck(record: HealthCheckRecord): Promise<void> {
-    // Race: health checks may overlap, and the one that began first may finish last.
+    // Keeps the newer record, because health checks may overlap, and the one that began first may finish last.
     const known = this.#storage.kv.get<HealthCheckRecord>(HEALTH_CHECK_KEY);
     if (known === undefined || known.atMs <= record.atMs) putWithFormat(this.#storage, HEALTH_CHECK_KEY, record);
   }
@@ -369,14 +374,16 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
   }
 
   /**
-   * Stores the first topology. If replicas have one, this object has lost its storage. It then continues with theirs,
-   * because the variables might give slots a second owner. Race: of two concurrent calls, the first one's topology stays.
+   * Stores the first topology. If replicas already have one, this object has lost its storage. It then continues with
+   * their topology, because the variables might give slots a second owner. If two calls run at once, the topology that
+   * is stored first stays.
    */
   async #begin(): Promise<void> {
     const { number, from } = this.#incarnation;
     const { kv } = this.#storage;
     if (kv.get(BEGUN_KEY) !== undefined) return;
-    // Race: during a gradual deployment, this object may run with the variables of another cluster or incarnation.
+    // Refuses to begin with the variables of another cluster or incarnation, which this object may have during a
+    // gradual deployment.
     const { name } = this.ctx.id;
     if (name !== undefined && name !== directoryName(this.#config.cluster, number)) {
       throw new ExpectedError(`${name} cannot begin with the variables of another cluster or incarnation`);
@@ -410,8 +417,8 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
   }
 
   /**
-   * Asks the main home for its name, and rejects if it is silent or has the name of this home. The list cannot tell: a
-   * reordered one would give the main home's name to a second, empty cluster.
+   * Asks the main home for its name. Rejects if the main home is silent, or has the same name as this home. HALO_HOME
+   * cannot be trusted for this, because a reordered list would give the main home's name to a second, empty cluster.
    */
   async #readMainHome(): Promise<Home | undefined> {
     const guess = guessedView(buildTopology(clusterOf(this.#deployment)), this.#deployment.HALO_HOME[0].home);

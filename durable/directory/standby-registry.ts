@@ -9,7 +9,10 @@ import type { Topology } from "../../routing/topology/topology.ts";
 import { putWithFormat } from "../persistence/stored-format.ts";
 
 const STANDBYS_KEY = "standbys";
-/** More than the largest cluster has read replicas. A standby that does not fit keeps its alarm. */
+/**
+ * Maximum length of the list, which exceeds the read replicas of the largest cluster. A standby that does not fit keeps
+ * its alarm.
+ */
 const STANDBYS_MAX = 4_096;
 
 export function registeredStandbys({ kv }: DurableObjectStorage): readonly string[] {
@@ -29,7 +32,7 @@ export function updateStandbys(
   return all.length <= STANDBYS_MAX;
 }
 
-/** The list was lost with the Directory's storage, so any read replica may be an idle standby. */
+/** Lists every read replica after the Directory has lost its storage, because any of them may be an idle standby. */
 export function markStandbysUnknown(storage: DurableObjectStorage, topology: Topology): void {
   const { cluster, epoch, shards, retired = [] } = topology;
   const names = [...shards, ...retired].flatMap(({ shard }) =>

@@ -16,7 +16,10 @@ import { storedTopologyOf } from "../wire/stubs/topology-search.ts";
 
 /** How long the first request of a new cluster waits for a replica whose answer is not required. */
 const ROUND_MS = 1_000;
-/** How many rounds a survey waits otherwise, for one set of replicas. A later answer counts for the next survey. */
+/**
+ * How many rounds a survey waits for one set of replicas, unless the cluster is new. An answer that arrives later
+ * counts for the next survey.
+ */
 const ROUNDS_MAX = 3;
 
 export class TopologySurvey {
@@ -28,7 +31,7 @@ export class TopologySurvey {
   readonly #answers = new Map<string, boolean>();
   /** The calls of the running survey, by replica. They never reject. */
   readonly #calls = new Map<string, Promise<void>>();
-  /** The error of a call of the running survey that has met a limit of the account. */
+  /** The error of a call in the running survey that has hit one of the account's limits, if any. */
   #limit: unknown;
   #newest: TopologyView | undefined;
   #result: Promise<Topology | undefined> | undefined;
@@ -79,7 +82,10 @@ export class TopologySurvey {
     throw this.#limit ?? new ExpectedError(`the Directory has no topology, and waits for an answer from ${names}`);
   }
 
-  /** The rounds begin again when a newer topology lists further voters. Each voter is asked once, so this ends. */
+  /**
+   * Asks the voters, and waits for their answers. The rounds begin again when a newer topology lists further voters.
+   * Each voter is asked only once, so the loop ends.
+   */
   async #askVoters(): Promise<void> {
     this.#askOnce(this.#voters());
     for (let round = 1; round <= ROUNDS_MAX; round++) {
@@ -90,11 +96,11 @@ export class TopologySurvey {
     }
   }
 
-  /** Returns whether it has made a call. */
+  /** Calls those of `replicas` that have not been asked yet. Returns whether there were any. */
   #askOnce(replicas: readonly ReplicaView[]): boolean {
     const unasked = replicas.filter(({ name }) => !this.#answers.has(name) && !this.#calls.has(name));
     for (const replica of unasked) {
-      // Race: the first call may meet an instance that is ending.
+      // Retries once, because the first call may reach an instance that is shutting down.
       const call = this.#ask(replica).catch(() => this.#ask(replica));
       this.#calls.set(
         replica.name,
@@ -114,7 +120,10 @@ export class TopologySurvey {
     if (isOwn && stored.epoch > (this.#newest?.epoch ?? -1)) this.#newest = new TopologyView(stored);
   }
 
-  /** Every cluster has had the first shard, whose replicas keep a topology even after their removal. */
+  /**
+   * The shards to ask. Until a topology is found, this is only the first shard: every cluster has had it, and its
+   * replicas keep a topology even after their removal.
+   */
   #shards(): readonly ShardView[] {
     return this.#newest?.shards ?? this.#guess.shards.slice(0, 1);
   }

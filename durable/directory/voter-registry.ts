@@ -9,10 +9,15 @@ import type { RegistrationAnswer, VoterIdentity } from "../wire/voter-registrati
 
 const STORAGE_IDS_KEY = "storage_ids";
 
-/** By replica name. Null: the voter may have registered before the Directory lost its storage. */
+/**
+ * The storage ID of each voter, by name. Null if the voter may have registered before the Directory lost its storage.
+ */
 type StorageIds = Readonly<Record<string, string | null>>;
 
-/** `topology` must be the current one, because the records of replicas that it lacks are deleted. */
+/**
+ * Records a voter's storage ID, unless the voter already has one. `topology` must be the current topology, because the
+ * records of replicas that it does not list are deleted.
+ */
 export function recordVoter(
   storage: DurableObjectStorage,
   topology: Topology,
@@ -32,7 +37,7 @@ export function recordVoter(
 /** Called before a Directory that has lost its storage continues with the topology of its replicas. */
 export function markVotersUnknown(storage: DurableObjectStorage, surviving: Topology): void {
   const unknown = Object.fromEntries([...placedIn(surviving)].map((name) => [name, null]));
-  // Race: a concurrent first call has finished, and a new voter has registered since.
+  // Keeps the stored IDs, because a concurrent first call may have finished, and a new voter may have registered since.
   putWithFormat(storage, STORAGE_IDS_KEY, { ...unknown, ...storage.kv.get<StorageIds>(STORAGE_IDS_KEY) });
 }
 

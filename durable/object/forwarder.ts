@@ -10,7 +10,7 @@ import type { Refusal } from "../wire/protocol.ts";
 
 /** The estimated memory of a call in flight, beside its request. */
 const CALL_OVERHEAD_BYTES = 8 * 1024;
-/** Longer than a leader holds a request. */
+/** How long a forwarded call may take. This is longer than a leader holds any request. */
 export const FORWARD_TIMEOUT_MS = 65_000;
 
 const BUSY: Refusal = { status: "overloaded", retryAfterMs: 1_000 };
@@ -28,7 +28,8 @@ export class Forwarder {
   /** Returns the leader's reply, or a refusal if the request was not sent. Rejects if the outcome is unknown. */
   async forward(request: Packed, send: () => Promise<Packed>): Promise<Packed> {
     const bytes = CALL_OVERHEAD_BYTES + request.text.length + (request.bytes?.byteLength ?? 0);
-    // All followers of the isolate have one share. The first call of each is always sent, so that each makes progress.
+    // All followers in the isolate share one part of the memory budget. A follower with no call in flight may exceed
+    // it, so that every follower makes progress.
     const reservation = { caller: "(forwarded)", durationMs: FORWARD_TIMEOUT_MS };
     if (this.#calls === 0) this.#budget.resize(reservation, bytes);
     else if (!this.#budget.tryResize(reservation, bytes)) return pack(BUSY);
@@ -38,7 +39,7 @@ export class Forwarder {
     this.#calls--;
     this.#budget.resize(reservation, 0);
     if (!("error" in reply)) return { text: reply.text, bytes: reply.bytes };
-    // The platform's error tells the edge whether the leader is overloaded.
+    // Rethrows the platform's error, which tells the edge whether the leader is overloaded.
     throw reply.error ?? new ExpectedError("the leader did not answer a forwarded call");
   }
 }

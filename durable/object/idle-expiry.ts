@@ -9,7 +9,7 @@ export const UNREAD_MS = 24 * 3_600_000;
 /** Minimum time between two changes of the alarm, because each writes a row. */
 const POSTPONE_EVERY_MS = 3_600_000;
 
-/** Race: an alarm that is just due must not be postponed. One that is this late counts as lost. */
+/** How late an alarm must be to count as lost. Without this margin, an alarm that is just due would be postponed. */
 const OVERDUE_MS = 300_000;
 
 export type AlarmStorage = Pick<DurableObjectStorage, "getAlarm" | "setAlarm" | "deleteAlarm" | "deleteAll">;
@@ -50,7 +50,7 @@ export class IdleExpiry {
     await this.noteUse(nowMs);
   }
 
-  /** If a limit refuses the write, the next attempt follows after POSTPONE_EVERY_MS. */
+  /** Sets the alarm. If a storage limit refuses the write, the next attempt follows after POSTPONE_EVERY_MS. */
   async #setAlarm(atMs: number): Promise<void> {
     try {
       await this.#storage.setAlarm(atMs);
@@ -60,8 +60,8 @@ export class IdleExpiry {
   }
 
   /**
-   * Returns when the replica was last read. After a restart, this is up to POSTPONE_EVERY_MS too early. Undefined: the
-   * object has no data, or is a standby that this instance has seen no reads of.
+   * Returns when the replica was last read. After a restart, this is up to POSTPONE_EVERY_MS too early. Returns
+   * undefined if the object has no data, or if it is a standby and this instance has served no read.
    */
   async lastReadMs(isStandby: boolean): Promise<number | undefined> {
     if (isStandby) return this.#readMs;

@@ -34,14 +34,14 @@ export const PAUSED_KEY = "paused_until";
 export interface ObjectPorts {
   /** The format of the object's storage. */
   readonly format: number;
-  /** The name of the object. Undefined: an alarm has started an object of a local cluster. */
+  /** The name of the object. Undefined in a local cluster if an alarm has started the object. */
   readonly name: string | undefined;
   readonly timers: ObjectTimers;
   /** Makes the object refuse all later calls. Returns the error that they get. */
   readonly halt: (error: UnsupportedFormatError) => UnsupportedFormatError;
   /** Called when a message of another release was refused. */
   readonly refused: (reason: string) => void;
-  /** Undefined: the host cannot see its disk. */
+  /** Tells whether the disk is nearly full. Undefined if the host cannot see its disk. */
   readonly isDiskFull: (() => boolean) | undefined;
 }
 

@@ -16,7 +16,10 @@ export class ObservedColo {
   #attempts = 0;
   #asking: Promise<void> | undefined;
 
-  /** `url` returns a page with lines of the form `name=value`, one of them `colo`. Undefined: never ask. */
+  /**
+   * `url` returns the address of a page with lines of the form `name=value`, one of them `colo`. If it returns
+   * undefined, no request is made.
+   */
   constructor(url: () => string | undefined, request: TraceFetch, timers: Pick<ReplicaTimers, "after">) {
     this.#url = url;
     this.#fetch = request;

@@ -53,9 +53,12 @@ export class StandbyHolder {
     this.#parts = parts;
   }
 
-  /** `open`: the running replica. Undefined: none runs. `topology`: the stored one, which may be of a lost home. */
+  /**
+   * Describes the standby data in this object. `open` is the running replica, if there is one. `topology` is the stored
+   * topology, which may belong to a lost home.
+   */
   status(name: string, open: OpenReplica | undefined, topology: StoredStandby["topology"]): StoredStandby {
-    // The object has never run a replica, and may not be part of the cluster. So it stays empty.
+    // Without a topology, the object has never run a replica and may not be part of the cluster, so it stores nothing.
     if (topology === null) return { index: 0, writtenMs: 0, keys: 0, claims: [], topology };
     if (open?.isReadReplica === true) open.replica.storeAll();
     const standby = open?.storage ?? completeStandby(this.#stored(name));
@@ -65,15 +68,15 @@ export class StandbyHolder {
     return { index, writtenMs: checkpointState.clockMs, keys: checkpointState.keys, claims, topology };
   }
 
-  /** Must not be called while a replica runs here. */
+  /** Returns the part of the standby data that follows `after`. Must not be called while a replica runs here. */
   part(name: string, after: SnapshotCursor | undefined): StandbyPart {
     this.#handedOver ??= completeStandby(this.#stored(name));
     return standbyPart(this.#handedOver, after);
   }
 
   /**
-   * Pending while this object takes over a standby, which it does before its replica first runs. Undefined: it need
-   * not.
+   * Starts or joins the takeover of a standby, which must finish before this object's replica first runs. Returns
+   * undefined if no takeover is needed.
    */
   takingOver(name: string): Promise<void> | undefined {
     const { settings, storage } = this.#parts;
@@ -99,7 +102,7 @@ export class StandbyHolder {
     const successor = { member: memberId(identity), shard, topology: ownership.view.topology };
     const isAbandoned = abandoned.includes(shard);
     await takeOver(this.#stored(name), successor, async (after) => {
-      // Race: the standby may answer again by now. The owners of the slots were chosen without it, so it is not asked.
+      // Does not ask an abandoned standby, even if it answers again by now: the slots' owners were chosen without it.
       if (isAbandoned) return emptyStandbyPart();
       for (let tries = 1; ; tries++) {
         const standby = standbyIn(env, from, source);

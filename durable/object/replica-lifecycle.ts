@@ -24,7 +24,7 @@ import { type RoutedReplica, refusalFor, refusingReplica } from "./refusing-repl
 export class ReplicaLifecycle {
   readonly #parts: ObjectParts;
   #open: OpenReplica | undefined;
-  /** The functions that reject the calls which the replica holds. */
+  /** The reject functions of the calls that the replica has not answered yet. */
   readonly #held = new Set<(error: unknown) => void>();
   /** Whether the object is about to restart. If so, it serves no more requests. */
   isEnding = false;
@@ -33,7 +33,7 @@ export class ReplicaLifecycle {
     this.#parts = parts;
   }
 
-  /** Undefined: this instance of the object has opened no replica. */
+  /** The running replica. Undefined if this instance of the object has not opened one. */
   get open(): OpenReplica | undefined {
     return this.#open;
   }
@@ -56,7 +56,7 @@ export class ReplicaLifecycle {
       }
       const hasPeers = ownership.placed(parseReplicaName(name)?.shard ?? -1).length > 1;
       const refusal = limitRefusal(limit, timers.now());
-      // The other replicas may have space.
+      // If the shard has other replicas, a full database only makes this one unavailable, because they may have space.
       const isLocal = limit === "full" && hasPeers;
       return refusingReplica(isLocal ? { status: "unavailable", reason: refusal.reason, term: 0 } : refusal);
     }
@@ -76,8 +76,8 @@ export class ReplicaLifecycle {
     if (!retirement.isRetired && isUnplaced()) await topology.heard(epoch);
     const isRemoved = retirement.isRetired || (isUnplaced() && epoch <= ownership.epoch);
     if (!isRemoved) return isUnplaced() ? this.#opened(name) : this.replica(name, topology.heardFromEdge(epoch));
-    // New isolates may call this object for ever. With the newest topology, they need only one more call. A standby that
-    // was handed over keeps the topology of the lost home.
+    // Refreshes the topology for the refusal, because new isolates may call this object for ever. With the newest
+    // topology, they need only one more call. A standby that was handed over keeps the topology of the lost home.
     if (retirement.isWiped || !retirement.isRetired) topology.suspect();
     return refusingReplica(ownership.wrongOwner());
   }
@@ -88,7 +88,8 @@ export class ReplicaLifecycle {
    */
   async replica(name: string, epoch = 0): Promise<ShardReplica> {
     const { gate, ownership, retirement, standbyAlarm, standbyHolder, timers, topology, voterGate } = this.#parts;
-    // Race: the call may wait for the Directory, and go on in the callback of the timer that ends that wait.
+    // Reads the clock on arrival. The call may wait for the Directory and resume in a timer's callback, where the clock
+    // could otherwise show a time from before the call arrived (object-timers.ts).
     timers.noteArrival();
     if (this.#open === undefined) await standbyAlarm.load();
     retirement.assertNotRetired();
@@ -99,7 +100,7 @@ export class ReplicaLifecycle {
     if (this.#open === undefined && !voterGate.isOpen) await this.#register(name);
     const takingOver = this.#open === undefined ? standbyHolder.takingOver(name) : undefined;
     if (takingOver !== undefined) {
-      // The caller may give up before a large standby has arrived.
+      // Keeps the takeover running in the background, because the caller may give up before a large standby arrives.
       this.inBackground(takingOver);
       return takingOver.then(() => this.replica(name, epoch));
     }
@@ -108,7 +109,7 @@ export class ReplicaLifecycle {
 
   #opened(name: string): ShardReplica {
     const { ports, retirement, standbyAlarm, timers } = this.#parts;
-    // Race: the shard may have been removed while the Directory was asked.
+    // Checks again, because the shard may have been removed while this object waited for the Directory.
     retirement.assertNotRetired();
     if (this.isEnding) throw new ExpectedError("this replica has found its storage damaged and is about to restart");
     try {
@@ -123,8 +124,8 @@ export class ReplicaLifecycle {
   }
 
   /**
-   * Rejects if the replica halts before it has answered. Only a restart ends the calls of an object, so a held call would
-   * otherwise stay open, and keep the object in memory.
+   * Returns `reply`, but rejects if the replica halts before it has answered. A halt does not restart the object, so
+   * the call would otherwise stay open, and keep the object in memory.
    */
   unlessHalted<Reply>(reply: Reply | Promise<Reply>): Reply | Promise<Reply> {
     if (!(reply instanceof Promise)) return reply;
@@ -143,7 +144,7 @@ export class ReplicaLifecycle {
     logIfUnexpected(error, this.#errorContext("background"));
   }
 
-  /** Undefined: an object of a local cluster has opened no replica yet. */
+  /** The object's name. In a local cluster, it is undefined until the object has opened a replica. */
   get name(): string | undefined {
     return this.#open?.name ?? this.#parts.ctx.id.name;
   }
@@ -166,7 +167,10 @@ export class ReplicaLifecycle {
     return { identity, placement, shard };
   }
 
-  /** A read replica promises its group nothing, so it may start empty at any time. */
+  /**
+   * Registers this object as a voter. A read replica skips this: it promises its group nothing, so it may start empty
+   * at any time.
+   */
   async #register(name: string): Promise<void> {
     const { placement, shard } = this.#locate(name);
     if (!isReadReplica(placement.replica)) await this.#parts.voterGate.pass(shard, placement);
@@ -203,7 +207,10 @@ export class ReplicaLifecycle {
     return open;
   }
 
-  /** Every voter does this once for each change of the setting, because a group that has hibernated has no leader. */
+  /**
+   * Tells the replica if HALO_STANDBY has changed. Every voter does this once for each change, because a group that has
+   * hibernated has no leader.
+   */
   #followStandbySetting(replica: ShardReplica): void {
     const { settings, standbyAlarm } = this.#parts;
     const setting = settings.HALO_STANDBY;
@@ -225,7 +232,7 @@ export class ReplicaLifecycle {
 
   #restart(error: unknown): void {
     if (this.isEnding) return;
-    // Bytes are decoded only after their checksum has matched, so malformed ones are those of another release too.
+    // Malformed bytes count as an unsupported format. Their checksum has matched, so another release has written them.
     if (error instanceof UnsupportedFormatError || error instanceof MalformedBytesError) {
       const cause = this.#parts.ports.halt(new UnsupportedFormatError(error.message));
       for (const reject of this.#held) reject(cause);
@@ -239,7 +246,8 @@ export class ReplicaLifecycle {
       return;
     }
     const id = errorLog.record(error, this.#errorContext("replication"), "replica_restart");
-    // Calls in progress fail with this message. They must still recognize an error of the platform.
+    // Calls in progress fail with this message. An expected error keeps its text, so that their callers can still
+    // recognize an error of the platform.
     this.#parts.ctx.abort((isExpected(error) ? (error as Error) : redacted(error, id)).message);
   }
 }

@@ -29,9 +29,12 @@ export class ReplicaObject extends DurableObject<Variables> implements ReplicaRp
   readonly #gate: FormatGate<ReplicaSupervisor>;
   readonly #timers = createTimers((error) => reported(error, replicaErrorContext("timer", ReplicaObject.nameOf(this))));
   #hasLoggedRefusal = false;
-  /** Whether this instance has refused a request at the quota of rows read. Its replica does not learn of that. */
+  /**
+   * Whether this instance has refused a request because the quota of rows read is exhausted. The replica itself never
+   * sees such a request.
+   */
   #hasMetQuota = false;
-  /** The name in the first call. An object of a local cluster cannot read its own. */
+  /** The name that the first call used for this object. In a local cluster, an object cannot read its own name. */
   #calledAs: string | undefined;
 
   constructor(ctx: DurableObjectState, env: Variables) {
@@ -87,11 +90,12 @@ export class ReplicaObject extends DurableObject<Variables> implements ReplicaRp
     return this.#gate.enter();
   }
 
-  /** Why the object refuses a request before it has done anything. Undefined: it takes the request. */
+  /** Returns a refusal if the object must reject the request before doing anything, and otherwise undefined. */
   #refusal(name: string | undefined, unsupported: string | undefined, isWrite = false): Refusal | undefined {
     try {
       this.#enter(name);
-      // At the quota of rows read, this read fails. Later in the write, the same error would leave its outcome unknown.
+      // Reads the storage before a write, so that an exhausted quota of rows read causes a refusal here. Later in the
+      // write, the same error would leave the outcome unknown.
       if (isWrite) checkFormat(this.ctx.storage);
       if (unsupported === undefined) return undefined;
       throw new UnsupportedFormatError(this.#logRefusal(`a request of another release has ${unsupported}`));
@@ -118,7 +122,7 @@ export class ReplicaObject extends DurableObject<Variables> implements ReplicaRp
 
   async status(...args: Args<"status">) {
     const status = await this.#enter(args[0].to).status(...args);
-    // The quota may have been reset since.
+    // Checks the quota again, because it may have been reset since the refusal.
     this.#hasMetQuota &&= this.#refusal(args[0].to, undefined, true)?.status === "full";
     return this.#hasMetQuota ? { ...status, limit: "quota" as const } : status;
   }

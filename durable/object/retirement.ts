@@ -1,4 +1,5 @@
-// The end of an object that was removed, alone or with its shard: it deletes its data and remembers that it must not serve again.
+// Retires an object that was removed, alone or with its shard. The object deletes its data, and remembers that it must
+// not serve again.
 
 import { ExpectedError } from "../../common/expected-error.ts";
 import { putWithFormat } from "../persistence/stored-format.ts";
@@ -47,8 +48,8 @@ export class Retirement {
    * late edges are redirected.
    */
   async wipe(keep: () => void): Promise<void> {
-    // Race: the object may be stopped halfway. There is no await between the deletion and writing the record again, so
-    // the platform stores both or neither. If neither, the old record shows that the deletion is still to be done.
+    // Deletes the data and writes the record again with no await in between, because the object may be stopped halfway.
+    // The platform then stores both or neither. If neither, the old record shows that the deletion is still due.
     const alarm = this.#storage.deleteAlarm();
     const deleted = this.#storage.deleteAll();
     this.#put({ isWiped: true });

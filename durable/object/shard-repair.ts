@@ -34,7 +34,10 @@ import { EMPTY_STORE_STATE, Store } from "../store/store.ts";
 import type { StandbyPart } from "../wire/peer-message.ts";
 import type { AcceptedLoss, ShardRepairReply, ShardRepairRequest, ShardRepairResult } from "../wire/shard-repair.ts";
 
-/** Race: a voter may start an election, which it cannot win, after it has reported its term. */
+/**
+ * How far a repair raises the term. The margin is needed because a voter may start an election, which it cannot win,
+ * after it has reported its term.
+ */
 const TERM_JUMP = 16;
 
 /** Reads the standby, which must not change meanwhile. */
@@ -77,9 +80,13 @@ export class ShardRepair {
     this.#endIndex = Math.max(this.#storage.hardState.lost?.index ?? 0, this.#storage.lastIndex);
   }
 
-  /** Yields after each part of the checkpoint. A missing standby counts as empty, because a young log still has every write. */
+  /**
+   * Runs the repair, and yields after each part of the checkpoint. A missing standby counts as an empty one, because a
+   * young log still has every write.
+   */
   async *run(readStandby: ReadStandby = async () => emptyStandbyPart()): AsyncGenerator<void, ShardRepairEnd> {
-    // Race: a repair has finished since the caller asked for the status, and the group may have moved on.
+    // Leaves an intact replica alone. Another repair may have finished since the caller asked for the status, and the
+    // group may have moved on.
     if (this.#storage.hardState.lost === undefined && this.#storage.damagedSlots === undefined)
       return { status: "intact" };
     const first = await readStandby(undefined);
@@ -89,7 +96,8 @@ export class ShardRepair {
     const standbyEnd = first.index + afterStandby.length;
     this.#storage.beginImport();
     let imported: Imported;
-    // The start of a log alone would be an almost empty shard, which needs more consent than a lost block.
+    // An empty standby is used only if the log is complete. The start of a log alone would leave an almost empty shard,
+    // which needs more consent from the operator than a lost block.
     if (standbyEnd >= (first.index === 0 ? this.#endIndex : ownEnd)) {
       yield* this.#importStandby(first, readStandby);
       const source = first.index === 0 ? "replica" : "standby";
@@ -115,15 +123,16 @@ export class ShardRepair {
     const entries: LogEntry[] = [];
     for (;;) {
       const next = byIndex.get(index + entries.length + 1);
-      // A quarantined entry of an earlier term has been replaced by a leader.
+      // Stops where the term falls, because a leader has replaced that quarantined entry.
       if (next === undefined || next.term < (entries.at(-1)?.term ?? 0)) return entries;
       entries.push(next);
     }
   }
 
   /**
-   * The log after the own checkpoint, up to the first entry that needs a lost row. That entry would have another outcome
-   * now, and all later ones would give out other versions, so that their conditions could go either way.
+   * Returns the log after this replica's own checkpoint, up to the first entry that needs a lost row. That entry would
+   * now have another outcome. All later entries would then assign other versions, so their conditions could go either
+   * way.
    */
   #ownReplay(): readonly LogEntry[] {
     const own = this.#own;
@@ -162,7 +171,10 @@ export class ShardRepair {
     return { source: "replica", lostSlots, index: this.#own.saved.index, entries, unlisted: salvage.unlisted };
   }
 
-  /** Without the manifest, no row can be found. Without the shard metadata, purged values would return. */
+  /**
+   * Imports an empty state if the manifest or the shard metadata is damaged. Without the manifest, no row can be found.
+   * Without the shard metadata, purged values would return.
+   */
   #importNothing(): Imported {
     const { shard, topology } = this.#self;
     const incarnation = incarnationNumberOf(topology.epoch);
@@ -175,7 +187,10 @@ export class ShardRepair {
     return { source: "none", lostSlots: slots, index: 0, entries: [] };
   }
 
-  /** This replica becomes the only voter, as after a recovery (takeover.ts). It then adds the others. */
+  /**
+   * Installs the imported state, with this replica as the only voter, as after a recovery (takeover.ts). The replica
+   * later adds the other voters.
+   */
   #install({ index: importedIndex, entries, unlisted = [] }: Imported): StoreState {
     const storage = this.#storage;
     const term = Math.max(storage.hardState.term, this.#request.term) + TERM_JUMP;
@@ -199,13 +214,13 @@ export class ShardRepair {
     const state = { ...store.state, revision, forgottenPurge: revision };
     storage.stageRows(store.checkpointDelta());
     storage.saveCheckpoint(state, index);
-    // Without `lost`, this also deletes the quarantine.
+    // This hard state has no `lost`, so saving it also deletes the quarantine.
     storage.saveHardState({ term, quiesced: true });
     return state;
   }
 }
 
-/** Why the operator has not accepted this result. Undefined: the operator has. */
+/** Returns the reason to refuse the repair if it would lose more than the operator has accepted. */
 function refusalOf(
   { source, lostSlots, lostEntries }: Omit<ShardRepairResult, "keys">,
   accept: AcceptedLoss,

@@ -41,7 +41,7 @@ export class ShardRepairer {
     this.#parts = parts;
   }
 
-  /** Keeps replicas from starting here, also after a restart. Race: clients would start one before the next step. */
+  /** Keeps a replica from starting here, even after a restart. Otherwise a client would start one between two steps. */
   hold(): void {
     this.#parts.storage.kv.put(REPAIR_KEY, this.#parts.timers.now() + REPAIR_HOLD_MS);
   }
@@ -54,7 +54,7 @@ export class ShardRepairer {
     this.#job = undefined;
   }
 
-  /** Must not be called while a replica runs here. */
+  /** Runs the next step of the repair. Must not be called while a replica runs here. */
   async step(request: ShardRepairRequest): Promise<ShardRepairReply> {
     if (this.#isStepping) return { status: "refused", reason: "another repair of this shard is running" };
     this.#isStepping = true;
@@ -89,7 +89,7 @@ export class ShardRepairer {
     if (identity === undefined) throw new ExpectedError(`${request.to} is not the name of a replica`);
     const { shard } = identity;
     const standby = ownership.standby(shard, settings.HALO_STANDBY);
-    // A silent standby stops the repair: it may have the only intact copy, which the result would replace.
+    // A silent standby stops the repair, because it may have the only intact copy, which the repair would replace.
     const readStandby: ReadStandby | undefined =
       standby &&
       (async (after) => {

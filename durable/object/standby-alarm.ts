@@ -60,12 +60,12 @@ export class StandbyAlarm {
   }
 
   /**
-   * Reads the alarm that an earlier instance has set. Must have resolved before the replica starts, so that `schedule`
-   * can write without an await. Race: a crash during that await would keep a write and lose its alarm.
+   * Reads the alarm that an earlier instance has set. This must resolve before the replica starts, so that `schedule`
+   * can set the alarm without an await. A crash during such an await would keep a write and lose its alarm.
    */
   load(): Promise<void> {
     this.#loading ??= this.#load().catch((error) => {
-      // The quota of rows read may reset while this instance lives.
+      // Lets the next call try again, because an exhausted quota of rows read may reset while this instance lives.
       this.#loading = undefined;
       throw error;
     });
@@ -102,7 +102,9 @@ export class StandbyAlarm {
       : this.#set({ ...pending, atMs: nowMs });
   }
 
-  /** Called after each write. Sets the alarm that was refused, because the replica asks for it only once. */
+  /**
+   * Called after each write. Sets the alarm again if the storage has refused it, because the replica asks only once.
+   */
   retry(): Promise<void> | undefined {
     return this.#pending?.isRefused === true ? this.#set(this.#pending) : undefined;
   }

@@ -1,7 +1,7 @@
-// Invariant: an object votes, acknowledges and serves only by a topology that the Directory has published. Its variables
-// may have been edited since the cluster began. By those, two new followers could form an empty majority, or a shard
-// could serve slots that another shard owns. So a new object first gets a published topology, and stores it. One that
-// has stored a topology never waits again. Platform-free.
+// Invariant: an object votes, acknowledges and serves only by a topology that the Directory has published. The object's
+// variables may have been edited since the cluster began. If it relied on them, two new followers could form an empty
+// majority, or a shard could serve slots that another shard owns. So a new object first gets a published topology, and
+// stores it. An object that has stored a topology never waits again. Platform-free.
 
 import { ExpectedError } from "../../common/expected-error.ts";
 import { isQuotaError } from "../../common/plan-limits.ts";
@@ -46,7 +46,7 @@ export class TopologyGate {
     const topology = await find(name).catch((error: unknown) => {
       throw explained(error);
     });
-    // Race: a refresh may have installed a newer topology in the meantime.
+    // Installs the topology only if it is newer, because a refresh may have installed another one in the meantime.
     if (ownership.view.isReplacedBy(topology.epoch)) {
       store(topology);
       ownership.install(topology);
@@ -55,7 +55,10 @@ export class TopologyGate {
   }
 }
 
-/** The plan's limits are the account's, so the Directory's error applies to this object, too. */
+/**
+ * Turns a failed search into a NoTopologyError. A quota error is returned unchanged, because quotas apply to the whole
+ * account, and so to this object too.
+ */
 function explained(error: unknown): unknown {
   const { message = "" } = (error ?? {}) as Partial<Error>;
   if (limitOf(error) === "quota" || isQuotaError(message)) return error;

@@ -1,9 +1,11 @@
 // How a replica learns of a newer topology. Edges and other replicas send their epoch with each call. The replica also
 // asks the Directory on its own if it has no leader, or if another member does not know it. If the reply to a request
 // does not depend on the newer topology, the Directory is asked in the background. At most one call to the Directory
-// runs at a time. While the Directory does not answer, the replica keeps serving its old topology, until a peer sends it a
-// newer one. The replica stores a new topology before using it, because it must not fall back to an older one after a restart. Otherwise a removed replica
-// would serve its old data to edges with an equally old topology. Platform-free.
+// runs at a time. While the Directory does not answer, the replica keeps serving its old topology, until a peer sends
+// it a newer one.
+//
+// The replica stores a new topology before using it, so that it never falls back to an older one after a restart.
+// Otherwise a removed replica would serve its old data to edges with an equally old topology. Platform-free.
 
 import { inTime } from "../../common/time/in-time.ts";
 import type { ReplicaTimers } from "../../common/time/port.ts";
@@ -59,14 +61,15 @@ export class TopologyWatch {
    */
   async heard(epoch: number): Promise<void> {
     if (epoch > this.epoch) await this.refresh();
-    // Race: the first `refresh` may have joined a call that was already under way, and got a topology older than
-    // `epoch`.
+    // Refreshes a second time, because the first `refresh` may have joined a call that was already under way. That call
+    // may have returned a topology older than `epoch`.
     if (epoch > this.epoch) await this.refresh();
   }
 
   /**
-   * Called with the epoch of an edge's request. Returns the epoch for which the request should wait. While the Directory
-   * hangs, that is the present one, because each request would otherwise wait for a whole deadline.
+   * Called with the epoch of an edge's request. Returns the epoch for which the request should wait. While the
+   * Directory hangs, it returns the replica's current epoch, because each request would otherwise wait for a whole
+   * deadline.
    */
   heardFromEdge(epoch: number): number {
     if (epoch <= this.epoch || !this.#isDirectorySilent) return epoch;
@@ -101,7 +104,10 @@ export class TopologyWatch {
     this.#refreshInBackground();
   }
 
-  /** If the storage fails, the replica keeps its old topology. The health check reports the failing writes. */
+  /**
+   * Refreshes without waiting. If the storage fails, the replica keeps its old topology, and the health check reports
+   * the failing writes.
+   */
   #refreshInBackground(): void {
     this.refresh().catch(this.#options.onError);
   }
@@ -123,7 +129,7 @@ export class TopologyWatch {
     if (typeof found === "object") this.take(found);
   }
 
-  /** Like `take`, for a topology that another replica has sent. `name`: that of this replica. */
+  /** Like `take`, for a topology that another replica has sent. `name` is this replica's name. */
   takeFromPeer(topology: Topology, name: string): void {
     const replica = parseReplicaName(name);
     if (replica && mayTakeFromPeer(this.#options.ownership.view.topology, topology, replica)) this.take(topology);

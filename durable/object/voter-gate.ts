@@ -20,7 +20,10 @@ import {
 } from "../wire/voter-registration.ts";
 import type { Retirement } from "./retirement.ts";
 
-/** Key in the object's key-value storage. With a name after it: the ID of one of the at most four other initial voters. */
+/**
+ * Key of this object's storage ID in its key-value storage. Followed by a name, it is the key of the ID of another
+ * initial voter, of which there are at most four.
+ */
 const STORAGE_ID_KEY = "storage_id";
 const OUTCOME_KEY = "registration";
 
@@ -42,7 +45,7 @@ interface GateParts {
 
 export class VoterGate {
   readonly #parts: GateParts;
-  /** By registrar. */
+  /** The answer of each registrar, by its name. */
   readonly #answers = new Map<string, RegistrationAnswer>();
   #onAnswer: (() => void) | undefined;
   #outcome: RegistrationOutcome | undefined;
@@ -70,15 +73,18 @@ export class VoterGate {
       throw new UnregisteredError("a new replica cannot start until the Directory and its peers have registered it");
   }
 
-  /** Answers another initial voter. This object need not be registered, because all of them start together. */
+  /**
+   * Records the storage ID of another initial voter. This object need not be registered itself, because all initial
+   * voters start together.
+   */
   record({ name, storageId }: VoterIdentity): RegistrationAnswer {
     return this.#storeOnce(`${STORAGE_ID_KEY}:${name}`, storageId) === storageId ? "accepted" : "conflict";
   }
 
   async #register(shard: ShardView, voter: ReplicaView): Promise<void> {
     const { directory, env, timers } = this.#parts;
-    // Race: the object may restart after a registrar has stored the ID. The output gate holds the calls until the ID is
-    // durable, so the next instance sends the same one.
+    // Stores the ID before sending it, because the object may restart after a registrar has recorded it. The output
+    // gate holds the calls until the ID is durable, so the next instance sends the same one.
     const identity = { name: voter.name, storageId: this.#storeOnce(STORAGE_ID_KEY, crypto.randomUUID()) };
     const isInitial = isInitialVoter(shard, voter);
     const peers = [...shard.replicas, ...(shard.former ?? [])].filter(
@@ -95,7 +101,8 @@ export class VoterGate {
       });
     for (let round = 0; round < ROUNDS_MAX && decide() === undefined; round++) {
       const decided = new Promise<void>((resolve) => {
-        // Race: all voters have lost their storage, and accept each other. Only the Directory can refuse them.
+        // Ends the round early only once the Directory has answered. Voters that have all lost their storage would
+        // accept each other, and only the Directory can refuse them.
         this.#onAnswer = () => this.#answers.has(DIRECTORY) && decide() && resolve();
       });
       const asked = isInitial || this.#answers.get(DIRECTORY) === "unknown" ? peers : [];

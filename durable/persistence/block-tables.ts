@@ -33,7 +33,7 @@ export class BlockTables implements BlockStorage {
 
   read({ id, page, start, length, checksum }: BlockAddress): Uint8Array {
     const table = Math.max(0, id);
-    // Reports a missing table as corruption. As an SQLite error it would cause restarts that never fix it.
+    // Reports a missing table as corruption. An SQLite error would instead cause restarts that never fix it.
     if (!this.#tables.has(table)) throw new DamagedStorageError(`the checkpoint has lost its segment ${table}`);
     const query = `SELECT substr(data, ?, ?) AS data FROM segment_${table} WHERE page = ?`;
     const [row] = this.#sql.exec<{ data: ArrayBuffer }>(query, start + 1, length, page).toArray();

@@ -97,7 +97,7 @@ export interface CheckpointVersion {
 interface Import {
   readonly writer: RunWriter;
   readonly ranges: RangeHashes;
-  /** The state that the chunks contain. Undefined: no chunk has arrived. */
+  /** The state that the chunks contain. Undefined until the first chunk arrives. */
   state: StoreState | undefined;
 }
 
@@ -116,7 +116,10 @@ export class Checkpoint implements CheckpointReader {
   /** Whether opening found damage. The caller must then `reset` the checkpoint before it reads anything. */
   readonly isDamaged: boolean;
 
-  /** Opens the stored checkpoint. `isPinned`: whether the caller still needs a segment or blob of an earlier one. A quarantined checkpoint must only be read. */
+  /**
+   * Opens the stored checkpoint. `isPinned` tells whether the caller still needs a segment or blob of an earlier
+   * checkpoint. A quarantined checkpoint must only be read.
+   */
   constructor(
     storage: SqlPort,
     sql: MeteredSql,
@@ -179,7 +182,9 @@ export class Checkpoint implements CheckpointReader {
     return headsOf(this.#tree.scan(slotKey(ENTRIES, slot, from), slotKey(ENTRIES, slot + 1, "")), limit);
   }
 
-  /** `skipsDamage`: leaves out the rows that cannot be read, instead of throwing. */
+  /**
+   * Returns up to `limit` heads after this position. With `skipsDamage`, it skips unreadable rows instead of throwing.
+   */
   headsAfter({ slot, key }: RowPosition, limit: number, skipsDamage = false): readonly EntryHead[] {
     const from = slot < 0 ? START_OF_ENTRIES : successor(slotKey(ENTRIES, slot, key));
     const to = START_OF_RECORDS;
@@ -232,7 +237,8 @@ export class Checkpoint implements CheckpointReader {
         return this.#compactSteps(isFull);
       } catch (error) {
         if (!(error instanceof DamagedBlockError)) throw error;
-        // The transaction must commit: the tree in memory has the earlier steps.
+        // Returns the error instead of throwing it, so that the transaction commits. The tree in memory already
+        // reflects the earlier steps.
         this.#tree.freeze();
         this.#store(this.#saved);
         return error;

@@ -11,7 +11,10 @@ export class FormatGate<Content> {
   #content: Content | undefined;
   #closedBy: UnsupportedFormatError | undefined;
 
-  /** `start` creates everything that uses the storage. It runs after the check, and again if it has thrown. */
+  /**
+   * `start` creates everything that uses the storage. It runs after the format check. If it throws, the next call runs
+   * it again.
+   */
   constructor(ctx: DurableObjectState, start: (format: number) => Content) {
     this.#ctx = ctx;
     this.#start = start;

@@ -139,13 +139,15 @@ export class LogTable {
       const kept = this.#read(table, index, 1).filter((record) => record.index < index);
       const offset = this.#offsetOf(index) - dataBytes(kept);
       this.#sql.run(`DELETE FROM log_${table} WHERE last >= ?`, index);
-      // A corrupt row may overlap the previous row.
+      // Writes the kept entries again, unless the previous row has them. A corrupt row may overlap that row.
       if (kept.length > 0 && this.record(index - 1) === undefined) this.#write(table, kept, offset);
     }
     this.#measure();
   }
 
-  /** A read replica stores few entries or none, so `index` may be above the last one. */
+  /**
+   * Deletes the entries up to `index`. That may be beyond the last entry, because a read replica stores few or none.
+   */
   deleteUpTo(index: number): void {
     this.#drop((_, next) => (next === undefined ? index > this.lastIndex : next <= index + 1));
     this.#startIndex = index;
@@ -214,7 +216,7 @@ export class LogTable {
     this.#tableOffset = table === this.#tables.at(-1) ? this.#offsetOf(table ?? 0) : this.#endOffset;
   }
 
-  /** Offset at which the data of an entry begins, or ends. 0: no row has the entry. */
+  /** Returns the offset at which an entry's data begins, or with `isEnd` where it ends. 0 if no row has the entry. */
   #offsetOf(index: number, isEnd = false): number {
     const table = this.#tables.findLast((first) => first <= index);
     if (table === undefined) return 0;

@@ -31,7 +31,7 @@ export interface StoredCheckpoint extends Saved {
 
 export type ManifestName = "checkpoint" | "quarantined_checkpoint";
 
-/** Undefined: the manifest is damaged. */
+/** Reads the manifest with this name. Returns an empty one if none is stored, and undefined if it is damaged. */
 export function readManifest(meta: MetaTable, name: ManifestName): StoredCheckpoint | undefined {
   return intactOrUndefined(() => meta.get<StoredCheckpoint>(name) ?? { ...NO_CHECKPOINT, runs: [] });
 }

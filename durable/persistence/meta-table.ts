@@ -15,7 +15,10 @@ export type MetaName =
   | "full"
   /** Written by a write test, which is always rolled back. */
   | "write_test"
-  /** Set when corruption was found. The next instance starts empty. True: it quarantines the data. False: it deletes it. */
+  /**
+   * Set when corruption was found, so that the next instance starts empty. That instance quarantines the data if the
+   * value is true, and deletes it otherwise.
+   */
   | "marked_damaged"
   /** The slots in which a shard's only voter has found damaged blocks. */
   | "damaged_slots"
@@ -51,7 +54,7 @@ export class MetaTable {
     this.#sql.insert("OR REPLACE INTO meta (name, value, checksum)", name, text, hash32(text));
   }
 
-  /** Moves a value without reading it, so it may be damaged. */
+  /** Renames a value without reading it, so this also works for a damaged value. */
   rename(from: MetaName, to: MetaName): void {
     this.#sql.run("UPDATE OR REPLACE meta SET name = ? WHERE name = ?", to, from);
   }

@@ -16,7 +16,10 @@ import { numberedTables } from "./schema.ts";
 const LOG_PREFIX = "quarantined_log_";
 
 interface Contents {
-  /** Absent: only the end of the log is quarantined. `lastId`: the highest id of its segments and blobs. */
+  /**
+   * The quarantined checkpoint. `lastId` is the highest id of its segments and blobs. Absent if only the end of the log
+   * is quarantined.
+   */
   readonly checkpoint?: { readonly lastId: number; readonly keys: number };
 }
 
@@ -62,8 +65,9 @@ export class Quarantine {
   }
 
   /**
-   * Takes the checkpoint, which has `keys` keys, and the whole log. The caller opens the transaction, and then opens the
-   * log again. If a checkpoint is quarantined already, it stays: the current data is only an unfinished replacement.
+   * Quarantines the whole log and the checkpoint, which has `keys` keys. The caller opens the transaction, and then
+   * opens the log again. Does nothing if a checkpoint is already quarantined, because the current data is then only an
+   * unfinished replacement.
    */
   addAll(keys: number): void {
     if (this.keys !== undefined) return;

@@ -103,7 +103,7 @@ export class Salvage {
     }
   }
 
-  /** Undefined: the entry is lost or was removed. */
+  /** Reads the head from the entry itself instead of the index. Returns undefined if the entry is lost or removed. */
   #headNow({ slot, key }: EntryHead): EntryHead | undefined {
     const entry = intactOrUndefined(() => this.#source.entry(slot, key));
     return entry && headOf(entry);

@@ -1,6 +1,6 @@
-// Space that a database holds back for the day on which it is full at a size that Halo does not know. Deleting values
-// needs space too: for log entries, a checkpoint and a merge. So the first write that finds no space drops a table of
-// filler rows. The database then counts as full until that table fits again, with a margin.
+// Holds back space in case the database becomes full at a size that Halo does not know. Even deleting values needs
+// space: for log entries, a checkpoint and a merge. So the first write that finds no space drops a table of filler
+// rows. The database then counts as full until that table fits again, with a margin.
 
 import type { MetaTable } from "./meta-table.ts";
 import type { MeteredSql } from "./metered-sql.ts";
@@ -9,11 +9,11 @@ import { blob } from "./schema.ts";
 import type { SqlPort } from "./sql-port.ts";
 
 const ROW_BYTES = 1024 * 1024;
-/** Size of the reserve, as a share of the other data. A database of less than four rows has none. */
+/** Size of the reserve, as a share of the other data. A database smaller than four filler rows has no reserve. */
 const RESERVE_SHARE = 1 / 4;
 /**
- * The reserve must hold the changes of one checkpoint, because deletions free no space until a checkpoint has them. So it
- * has at least this many rows, unless all the data is smaller.
+ * Minimum number of filler rows, unless all the data is smaller. The reserve must hold the changes of one checkpoint,
+ * because deletions free no space until they are in a checkpoint.
  */
 const ROWS_MIN = 7;
 const ROWS_MAX = 32;
@@ -66,8 +66,8 @@ export class SpaceReserve {
   }
 
   /**
-   * Takes the reserve back if enough has been deleted, or the limit has risen. `owedBytes`: what the next checkpoint has to
-   * write. It must fit too, or the log would grow while every checkpoint fails.
+   * Writes the reserve again if enough has been deleted, or the limit has risen. `owedBytes` is what the next
+   * checkpoint has to write. Those bytes must fit too, or the log would grow while every checkpoint fails.
    */
   restore(nowMs: number, owedBytes: number): void {
     if (this.#full === undefined) return;
@@ -86,7 +86,7 @@ export class SpaceReserve {
       }),
     );
     if (limit === undefined) this.#full = undefined;
-    // If the reserve should have fitted, the limit has fallen.
+    // If the reserve should have fitted, the limit has fallen, so this lowers the recorded size.
     else this.#note({ bytes: Math.min(bytes, this.#sql.bytes + (rows + margin - 1) * ROW_BYTES), probedMs: nowMs });
   }
 
@@ -101,7 +101,9 @@ export class SpaceReserve {
     if (margin > 0 || present > rows) this.#sql.run("DELETE FROM reserve WHERE id > ?", rows);
   }
 
-  /** If not even this row fits, the next instance learns from its own first write that the database is full. */
+  /**
+   * Records that the database is full. If even this row does not fit, the next instance finds out at its first write.
+   */
   #note(full: Full): void {
     this.#full = full;
     tryWrite(() => this.#meta.set("full", full));

@@ -40,7 +40,10 @@ import type { SqlPort } from "./sql-port.ts";
 
 export const DEFAULT_STORAGE_LIMITS = { log: DEFAULT_LOG_LIMITS, checkpoint: DEFAULT_CHECKPOINT_STORAGE_LIMITS };
 
-/** Size of the row of a write test. It needs new pages, because a full database may have room in those that it has. */
+/**
+ * Size of the row that a write test writes. It must need new pages, because a full database may still have space in its
+ * existing pages.
+ */
 const WRITE_TEST_BYTES = 16 * 1024;
 
 export type StorageLimits = typeof DEFAULT_STORAGE_LIMITS & {
@@ -54,7 +57,7 @@ export interface StorageOwner {
   readonly member: string;
   /** Called when the group's only voter finds damage in further slots, or for the first time. */
   readonly onUnreadable?: (slots: readonly number[]) => void;
-  /** Whether a shard repair opens the storage. It reads the quarantine, so that must not give way to an import. */
+  /** Whether a shard repair opens the storage. A repair reads the quarantine, so its import must not delete that. */
   readonly isRepair?: boolean;
 }
 
@@ -70,7 +73,7 @@ export class SqlReplicaStorage implements ReplicaStorage {
   #damagedSlots: readonly number[] | undefined;
   #log: LogTable;
   #checkpoint: Checkpoint;
-  /** Kept here, because a refused write replaces `#checkpoint`. */
+  /** The pinned versions. `#checkpoint` cannot keep them, because it is replaced after a refused write. */
   readonly #pinned = new Set<CheckpointVersion>();
   #hardState: HardState;
   #snapshot: SnapshotMeta;
@@ -171,7 +174,7 @@ export class SqlReplicaStorage implements ReplicaStorage {
       return this.#log.entries(from, to, bytesMax);
     } catch (error) {
       if (!(error instanceof DamagedStorageError)) throw error;
-      // The next instance finds damage from the checkpoint on by itself.
+      // Only damage before the checkpoint needs handling here. The next instance finds later damage by itself.
       if (from < this.checkpointIndex && !this.#dropCheckpointedLog()) this.markDamaged();
       this.#onDamage(error);
       throw error;
@@ -261,7 +264,8 @@ export class SqlReplicaStorage implements ReplicaStorage {
   }
 
   compact(isFull = false): boolean {
-    // A read replica never saves its hard state.
+    // Clears the quarantine once the checkpoint covers the lost entries. `saveHardState` clears it too, but a read
+    // replica never saves its hard state.
     if (this.checkpointIndex >= (this.#hardState.lost?.index ?? 0)) this.#clearQuarantine();
     return this.#writeTree(() => {
       if (this.reserve.isSpent) throw new Error("SQLITE_FULL: the rest of the reserve is for the log");
@@ -278,7 +282,7 @@ export class SqlReplicaStorage implements ReplicaStorage {
     readonly bytes: Uint8Array;
     readonly next: SnapshotCursor | undefined;
   } {
-    // Every attempt would send the parts up to the damaged block again.
+    // Fails at once if a block is damaged. Otherwise every attempt would send the parts before that block again.
     if (this.#damagedSlots !== undefined && this.#isOnlyVoter()) throw new UnreadableError(this.#damagedSlots);
     return this.#checked(() => this.#checkpoint.exportChunk(version, after as Uint8Array | undefined));
   }
@@ -340,8 +344,9 @@ export class SqlReplicaStorage implements ReplicaStorage {
   }
 
   /**
-   * Runs a write of the log or the hard state. If the database is full, it may use the reserve. `isFromLeader`: the data
-   * has another copy, so the quarantine gives way first.
+   * Runs a write of the log or the hard state. If the database is full, it frees space and tries again. With
+   * `isFromLeader`, it deletes the quarantine before it releases the reserve, because the leader has a copy of the
+   * data.
    */
   #writeLog(write: () => void, isFromLeader = false): void {
     try {
@@ -371,7 +376,7 @@ export class SqlReplicaStorage implements ReplicaStorage {
     }
   }
 
-  /** Returns false if there is nothing left to free. */
+  /** Deletes the quarantine or releases the reserve. Returns false if there is nothing left to free. */
   #freeSpace(isFromLeader: boolean): boolean {
     return (isFromLeader && this.#clearQuarantine()) || this.reserve.release();
   }
@@ -381,7 +386,7 @@ export class SqlReplicaStorage implements ReplicaStorage {
     return new Checkpoint(this.#storage, this.#sql, this.#meta, this.#limits.checkpoint, isPinned);
   }
 
-  /** A rollback restores the tables, but not what `#log` knows about them. */
+  /** Opens the log again, because a rollback restores the tables but not what `#log` remembers about them. */
   #reopenLog(): void {
     this.#log = new LogTable(this.#storage, this.#sql, this.#snapshot.index, this.#limits.log);
   }
@@ -389,8 +394,8 @@ export class SqlReplicaStorage implements ReplicaStorage {
   // --- opening and recovery ---
 
   /**
-   * Stores the bootstrap configuration immediately: later starts use them, even if the deployment's settings name
-   * others by then.
+   * Stores the initial members immediately, so that later starts use them even if the deployment's settings have
+   * changed by then.
    */
   #bootstrap(membership: Membership): SnapshotMeta {
     const start: SnapshotMeta = { index: 0, term: 0, membership };
@@ -408,7 +413,7 @@ export class SqlReplicaStorage implements ReplicaStorage {
    * how far it had acknowledged entries (`HardState.lost`).
    */
   #recover(): Recovery | undefined {
-    // A replica that had to serve around damage can be rebuilt once its group has other voters.
+    // A replica that kept serving despite damaged blocks can be rebuilt once its group has other voters.
     const canBeRebuilt = this.#damagedSlots !== undefined && !this.#isOnlyVoter();
     const isMarkedDamaged = this.#meta.has("marked_damaged") || this.#checkpoint.isDamaged || canBeRebuilt;
     const decide = () =>
@@ -460,14 +465,15 @@ export class SqlReplicaStorage implements ReplicaStorage {
   }
 
   /**
-   * A group's only voter deletes the damaged log up to its checkpoint, which has the effect of these entries. A replica
-   * that lacks them gets a snapshot. Returns false for any other replica.
+   * Deletes the damaged log up to the checkpoint, which already contains the effect of those entries. Only a group's
+   * only voter does this, and any other replica returns false. A replica that later needs those entries gets a
+   * snapshot.
    */
   #dropCheckpointedLog(): boolean {
     const index = this.checkpointIndex;
     const membership = this.#isOnlyVoter() ? this.#membershipAt(index) : undefined;
     if (membership === undefined || index <= this.#snapshot.index) return false;
-    // If the entry's own term is unreadable, the next known one stands in. A standby that disagrees is rebuilt.
+    // If the entry at `index` is unreadable, uses the next known term. A standby with another term there is rebuilt.
     const { term } =
       [...this.#log.records(index)].find((record) => readRecord(record) !== undefined) ?? this.#hardState;
     this.compactLog({ index, term, membership });

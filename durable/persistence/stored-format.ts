@@ -6,7 +6,7 @@ import type { SqlDatabase } from "./sql-port.ts";
 
 export const FORMAT_KEY = "format";
 
-/** Tables of the runtime begin with an underscore. */
+/** Finds any table that Halo has created. The names of the runtime's own tables begin with an underscore. */
 const OWN_TABLE = "SELECT 1 FROM sqlite_master WHERE type = 'table' AND name NOT GLOB '_*' LIMIT 1";
 
 /** The part of `DurableObjectStorage` that is used here. */
@@ -34,7 +34,10 @@ export function checkFormat({ kv, sql }: FormattedStorage): number {
   throw new UnsupportedFormatError(`the stored data has format ${format}`);
 }
 
-/** Call this before a write that may be the object's first, without an await in between. Writes one row, once. */
+/**
+ * Stores the format number, unless it is stored already. Call this before a write that may be the object's first,
+ * without an await in between.
+ */
 export function storeFormat({ kv }: Pick<FormattedStorage, "kv">): void {
   if (kv.get(FORMAT_KEY) === undefined) kv.put(FORMAT_KEY, FORMATS.min);
 }

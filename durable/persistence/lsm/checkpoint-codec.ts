@@ -64,7 +64,7 @@ const [COUNT, BYTES] = [count(), binary()];
 /** An entry as the value of a tree row. Its key is in the row's key, and so is its slot, except in the index. */
 const STORED_ENTRY = layoutOf({
   version: COUNT,
-  /** The bytes, or their number if the value has its own block or the row is in the index. */
+  /** The value's bytes. Only its length is stored if the value has its own block, or the row is in the index. */
   value: unchecked,
   /** The content type, or its index in CONTENT_TYPES. */
   type: unchecked,

@@ -25,7 +25,7 @@ export function filterOf(hashes: readonly number[]): Uint8Array {
   return filter;
 }
 
-/** False: no key with this hash is in the filter. */
+/** Whether the filter may contain a key with this hash. A result of false is always correct. */
 export function mayContain(filter: Uint8Array, hash: number): boolean {
   for (let probe = 0; probe < PROBES; probe++) {
     const bit = bitOf(filter, hash, probe);

@@ -7,7 +7,7 @@ export type BlockAddress = Readonly<Record<"id" | "page" | "start" | "length" | 
 
 export interface Row {
   readonly key: Uint8Array;
-  /** Undefined: the row is a tombstone. It hides the rows that older runs have for the key. */
+  /** Undefined if the row is a tombstone, which hides the rows that older runs have for the key. */
   readonly value: Uint8Array | undefined;
   /** Reads the part of the value that has a block of its own, so that scans can skip it. Absent: there is none. */
   readonly body?: (() => Uint8Array) | undefined;
@@ -25,7 +25,7 @@ export function isWithin(key: Uint8Array, { from, to }: KeyRange): boolean {
   return compareBytes(from, key) <= 0 && compareBytes(key, to) < 0;
 }
 
-/** A block is damaged. `keys`: those that it may hold. */
+/** Thrown when a block is damaged. `keys` is the range of keys that the block may hold. */
 export class DamagedBlockError extends DamagedStorageError {
   readonly keys: KeyRange;
 
@@ -35,7 +35,7 @@ export class DamagedBlockError extends DamagedStorageError {
   }
 }
 
-/** Adds the keys of a block to the error of reading it. */
+/** Turns a DamagedStorageError into a DamagedBlockError with the block's key range. Returns other errors unchanged. */
 export function withKeys(error: unknown, from: Uint8Array, to: Uint8Array): unknown {
   return error instanceof DamagedStorageError ? new DamagedBlockError(error.message, { from, to }) : error;
 }
@@ -61,7 +61,7 @@ export function successor(key: Uint8Array): Uint8Array {
  * returned. `reverse`: the keys of each run descend.
  */
 export function* mergeRows(runs: readonly Iterator<Row, void>[], reverse = false): Generator<Row, void> {
-  /** The next row of each run. The last one comes first. */
+  /** The next row of each run, sorted so that the row to return next is at the end. */
   const heads: Head[] = [];
   const advance = (run: number): void => {
     const row = runs[run]?.next().value;
@@ -83,7 +83,7 @@ interface Head {
   readonly run: number;
 }
 
-/** Searches from the end, because most rows come from one large run. */
+/** Inserts `head` into the sorted `heads`. It searches from the end, because most rows come from one large run. */
 function insert(heads: Head[], head: Head, sign: number): void {
   const later = heads.findLastIndex(
     (other) => (sign * compareBytes(head.row.key, other.row.key) || head.run - other.run) < 0,

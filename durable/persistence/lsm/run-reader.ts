@@ -63,7 +63,7 @@ export class RunReader {
     this.#indexes = limits.indexes ?? indexCache(limits.indexCacheBytes);
   }
 
-  /** `runs`: newest first. */
+  /** Returns the newest row with this key, or undefined if it is missing or deleted. `runs` must be newest first. */
   get(runs: readonly Run[], key: Uint8Array): Row | undefined {
     const hash = filterHash(key);
     const next = successor(key);
@@ -150,7 +150,7 @@ export class RunReader {
       if (!isCached) return new Block(this.#storage.read(place));
       return this.#cached(this.#blocks, `${place.id} ${place.page} ${place.start}`, place);
     } catch (error) {
-      // The last row of an index is the filter.
+      // The last data block ends where the segment ends, because the index row after it is the filter.
       throw withKeys(error, listed.key, number + 2 < index.count ? index.row(number + 1).key : endOf(run, segment));
     }
   }

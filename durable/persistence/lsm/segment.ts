@@ -53,7 +53,10 @@ export interface SegmentLimits {
 export const FILTER_KEY = new Uint8Array([0xff]);
 /** Rows whose keys start with this byte are only scanned. Filters leave them out, so `Tree.get` may miss them. */
 export const UNFILTERED = 0xfe;
-/** Rows whose keys start with this byte are read at every start. They share no block with others, or its damage. */
+/**
+ * Rows whose keys start with this byte are read at every start. They get their own blocks, so that damage to other rows
+ * does not affect them.
+ */
 export const READ_AT_START = 0;
 const NOTHING = new Uint8Array(0);
 const PLACE_BYTES = 20;
@@ -63,7 +66,7 @@ export class RunWriter {
   /** The finished segments. */
   readonly segments: Segment[] = [];
   readonly #begin: () => SegmentWriter;
-  /** Undefined: the next row begins a segment. */
+  /** The unfinished segment. If it is undefined, the next row begins a new one. */
   #open: SegmentWriter | undefined;
   #lastKey: Uint8Array = NOTHING;
 

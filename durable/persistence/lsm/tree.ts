@@ -101,7 +101,7 @@ export class Tree {
   #merge: Merge | undefined;
   /** Segments and blobs that can be deleted once they are not pinned. */
   readonly #unused = new Set<number>();
-  /** 0: this instance has only read so far. */
+  /** The id of the next segment or blob. It is 0 until this instance first changes the tree. */
   #nextId = 0;
   #correction: number;
 
@@ -187,7 +187,7 @@ export class Tree {
     if (writer.segments.length > 0) this.#setRuns([{ segments: writer.segments }, ...this.#runs]);
   }
 
-  /** Replaces all rows by those of `writer`. Undefined: the tree is then empty. */
+  /** Replaces all rows by those of `writer`. Without a writer, the tree becomes empty. */
   replaceBy(writer: RunWriter | undefined): void {
     if (this.#merge !== undefined) this.discard(this.#merge.writer);
     this.#merge = undefined;
@@ -270,8 +270,8 @@ export class Tree {
   }
 
   /**
-   * Continues the merge that an earlier instance has begun, or begins one that is due. In a full database, a merge of all
-   * runs replaces a begun one, which may never fit because it lacks the newer deletions.
+   * Continues the merge that an earlier instance has begun, or begins one that is due. In a full database, a merge of
+   * all runs replaces the unfinished merge. That merge lacks the newer deletions, so its output may never fit.
    */
   #nextMerge(isFull: boolean): Merge | undefined {
     const runs = this.#runs.filter(({ isFrozen }) => isFrozen !== true);
@@ -300,7 +300,8 @@ export class Tree {
     const bytes = sumOf(runs, "bytes");
     const wastesSpace =
       (isMostlyRemoved && bytes >= this.#limits.segmentBytes) || bytes > this.#correction * this.#bytesMax();
-    // Above frozen runs, tombstones must stay, so such a merge would be due again at once.
+    // Merges for space only if no run is frozen. Otherwise the tombstones would have to stay, and the merge would be
+    // due again at once.
     if (wastesSpace && runs.length === this.#runs.length) return runs.length;
     if (runs.length < this.#limits.runsMerged) return 0;
     let [due, newer] = [0, 0];
@@ -312,7 +313,7 @@ export class Tree {
     return due;
   }
 
-  /** Replaces the inputs of a merge with its output, up to the key `from`. Undefined: completely. */
+  /** Replaces the inputs of a merge with its output, up to the key `from`. Without `from`, replaces them completely. */
   #replaceInputs({ inputs, older, written, writer }: Merge, from: Uint8Array | undefined): void {
     const runs = this.#runs;
     const end = runs.length - older;

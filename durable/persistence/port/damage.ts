@@ -3,7 +3,7 @@
 import { ExpectedError } from "../../../common/expected-error.ts";
 import { formatSlots } from "../../../routing/slots.ts";
 
-/** The replica must serve nothing that depends on the damaged data. */
+/** Thrown when stored data is damaged. The replica must serve nothing that depends on that data. */
 export class DamagedStorageError extends ExpectedError {
   override readonly name: string = "DamagedStorageError";
 }
@@ -15,7 +15,7 @@ export class DamagedStorageError extends ExpectedError {
 export class UnreadableError extends DamagedStorageError {
   override readonly name = "UnreadableError";
 
-  /** `slots`: those whose keys the block may hold, in ascending order. Empty: it holds only the index for listings. */
+  /** `slots` are the slots whose keys the block may hold, in ascending order. It is empty for a block of the index. */
   constructor(slots: readonly number[]) {
     super(`a stored block ${slots.length === 0 ? "of the key index" : `of slots ${formatSlots(slots)}`} is damaged`);
   }

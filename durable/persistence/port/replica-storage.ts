@@ -36,18 +36,21 @@ export interface ReplicaStorage extends LogReader, CheckpointReader {
    */
   appendLog(entries: readonly LogEntry[], commitIndex: number): void;
   saveHardState(state: HardState): void;
-  /** Throws if the storage refuses a small write now. Stores nothing. Absent: it never refuses one. */
+  /** Throws if the storage refuses a small write now. Stores nothing. Absent if this storage never refuses writes. */
   testWrite?(): void;
   /**
    * Marks the state as damaged: the next instance that opens this storage starts without it. That instance quarantines
    * the data until it has a complete replacement. `keepsData`: false deletes it at once. Default: true.
    */
   markDamaged(keepsData?: boolean): void;
-  /** Data that waits for its replacement. `keys`: those of its checkpoint, if it has one. Absent: there is none. */
+  /**
+   * The quarantined data, which waits for its replacement. `keys` counts the keys of its checkpoint, if it has one.
+   * Absent if nothing is quarantined.
+   */
   readonly quarantined?: { readonly keys: number | undefined } | undefined;
   /**
-   * The slots in which a shard's only voter has found damaged blocks. A read that needs one throws UnreadableError, but
-   * `headsAfter` leaves its rows out. Absent: no block is known to be damaged.
+   * The slots in which a shard's only voter has found damaged blocks. A read that needs such a block throws
+   * UnreadableError, but `headsAfter` skips the block's rows. Absent if no block is known to be damaged.
    */
   readonly damagedSlots?: readonly number[] | undefined;
   /** Damage that was found and repaired when this storage was opened. */
@@ -63,7 +66,7 @@ export interface ReplicaStorage extends LogReader, CheckpointReader {
   saveCheckpoint(state: StoreState, index: number): void;
   /**
    * Runs one short step of merging, which keeps reads fast and deletes old data. The visible state does not change.
-   * Returns whether more is due. `isFull`: even a little space is worth a merge of everything.
+   * Returns whether more is due. If `isFull` is true, all runs are merged even to free a little space.
    */
   compact(isFull?: boolean): boolean;
   /** Deletes log entries up to `meta.index`, which is at most the checkpoint's index. */
@@ -87,7 +90,7 @@ export interface ReplicaStorage extends LogReader, CheckpointReader {
 
 /** A checkpoint that later checkpoints, merges and refused writes do not change. */
 export interface PinnedCheckpoint extends Pick<ReplicaStorage, "exportChunk"> {
-  /** Whether it keeps space that `compact` could free after `release`. */
+  /** Whether this checkpoint occupies space that `compact` could free after `release`. */
   hasObsoleteRows(): boolean;
   release(): void;
 }

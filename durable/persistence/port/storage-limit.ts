@@ -4,14 +4,17 @@
 /** `full`: the database or its disk has no space. `quota`: the account has written as many rows today as its plan allows. */
 export type StorageLimit = "full" | "quota";
 
-/** The platform's errors have no code, so this goes by their text (tools/platform/profiles.ts). */
+/**
+ * Returns the limit that caused `error`, if any. It matches the text, because the platform's errors have no code
+ * (tools/platform/profiles.ts).
+ */
 export function limitOf(error: unknown): StorageLimit | undefined {
   const { message = "" } = (error ?? {}) as Partial<Error>;
   if (/SQLITE_FULL|database or disk is full/.test(message)) return "full";
   return /Exceeded allowed rows written/.test(message) ? "quota" : undefined;
 }
 
-/** Runs `write`, and returns the limit that has stopped it. Undefined: it has succeeded. Other errors are thrown. */
+/** Runs `write`. Returns the limit that stopped it, or undefined if it succeeded. Other errors are thrown. */
 export function tryWrite(write: () => void): StorageLimit | undefined {
   try {
     write();
