@@ -7,7 +7,10 @@ import { blankSlot } from "./commands/moves.ts";
 import type { MetadataRecord } from "./model/entry.ts";
 import { isSlotMetadata, type SlotRecord, SlotTable, slotBitmap } from "./state/slots.ts";
 
-/** `firstSlots`: the slots that the cluster's first topology gave the shard. They count until it takes part in a move. */
+/**
+ * Returns the slots that a shard claims in a recovery. `firstSlots` are the slots that the cluster's first topology
+ * gave the shard. They are used only if the shard has never taken part in a move.
+ */
 export function slotClaims(
   shardMetadata: readonly MetadataRecord[],
   firstSlots: readonly number[],
@@ -25,15 +28,18 @@ export function slotClaims(
 export interface Adoption {
   /** The slots that the shard owns from now on. */
   readonly slots: readonly number[];
-  /** Epoch with which the shard records every slot. Requests for all shards are refused with an earlier one. */
+  /**
+   * The epoch that the shard records for every slot. It then refuses a request to all shards that has an earlier epoch.
+   */
   readonly epoch: number;
   /** The shard's first revision in the new incarnation. */
   readonly revision: number;
 }
 
 /**
- * The metadata of a shard that owns exactly `slots`, and takes part in no move. Garbage collection deletes the rows of
- * all other slots. Their open transactions end here, because no request for these slots reaches this shard any more.
+ * Returns the metadata of a shard that owns exactly `slots`, and takes part in no move. Garbage collection later
+ * deletes the rows of all other slots. The intents and commit records of those slots are dropped now, because no
+ * request for them will reach this shard.
  */
 export function withAdoptedSlots(
   shardMetadata: readonly MetadataRecord[],

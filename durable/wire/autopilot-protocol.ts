@@ -3,7 +3,9 @@
 export interface DemandReply {
   /** The epoch of the newest topology. */
   readonly epoch: number;
-  /** False: the measurement was of an outdated topology, or of a resize in progress. */
+  /**
+   * Whether the report counts in full. It does not if it was measured under an outdated topology or during a resize.
+   */
   readonly isRecorded: boolean;
   /** Minimum time between the report and the next one. */
   readonly retryAfterMs: number;

@@ -13,8 +13,8 @@ export interface Packed {
 }
 
 /**
- * The text contains this instead of a value: it says where the value is in the bytes. Clients cannot forge one, because
- * what they send is always a string, a number or bytes in a message.
+ * A placeholder in the JSON text that says where a value is in `bytes`. Clients cannot forge one, because their input
+ * appears in a message only as a string, a number or bytes.
  */
 interface ByteSpan {
   readonly $: readonly [at: number, length: number];
@@ -24,7 +24,8 @@ export function pack(message: object): Packed {
   const values: Uint8Array[] = [];
   let byteLength = 0;
   const text = JSON.stringify(message, function (this: Record<string, unknown>, name, converted) {
-    // Not `converted`, because a Node Buffer has its own `toJSON`.
+    // Reads the original field instead of `converted`, because `toJSON` has already turned a Node Buffer into an
+    // object.
     const field = this[name];
     if (!(field instanceof Uint8Array)) return converted;
     values.push(field);
@@ -56,8 +57,8 @@ function restoreBytes(parent: Record<string, unknown>, bytes: Uint8Array): void 
 }
 
 /**
- * Copies the value, because a store or an edge may keep only this one. A view would keep the bytes of all values in
- * memory, uncounted.
+ * Copies one value out of the message's bytes. A store or an edge may keep only this value, and a view would keep all
+ * the others in memory too, without counting them.
  */
 function bytesAt([at, length]: ByteSpan["$"], bytes: Uint8Array): Uint8Array {
   return length === bytes.byteLength ? bytes : new Uint8Array(bytes.subarray(at, at + length));

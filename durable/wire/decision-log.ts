@@ -20,8 +20,9 @@ export const DECISION_TEXT_LENGTH_MAX = 300;
 export const DECISION_REPEAT_MS = 3_600_000;
 
 /**
- * Adds a decision to the log, which has the newest first. Returns `log` itself for a repetition within
- * DECISION_REPEAT_MS. A later one replaces its earlier entry, so a lasting condition displaces no other decisions.
+ * Adds a decision to the log, which has the newest first. Returns `log` unchanged if the same decision was logged
+ * within DECISION_REPEAT_MS. After that time, the repetition replaces the earlier entry, so that a lasting condition
+ * does not push other decisions out of the log.
  */
 export function withDecision(log: readonly LoggedDecision[], decision: LoggedDecision): readonly LoggedDecision[] {
   const action = decision.action.slice(0, DECISION_TEXT_LENGTH_MAX);

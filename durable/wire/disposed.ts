@@ -6,7 +6,7 @@
 
 /// <reference lib="esnext.disposable" />
 
-/** Returns `reply`. Its data stays usable. */
+/** Ends the RPC session of `reply`, and returns it. Its data stays usable. */
 export function disposed<Reply>(reply: Reply): Reply {
   (reply as Partial<Disposable> | undefined)?.[Symbol.dispose]?.();
   return reply;

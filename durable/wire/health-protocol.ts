@@ -13,16 +13,22 @@ export const ANSWER_DEADLINE_MS = 2_000;
 export const PING_DEADLINE_MS = 1_500;
 /** A test call is sent again after this time, which exceeds the round trip between any two regions. */
 export const PING_ATTEMPT_MS = 400;
-/** The attempts of a call to a replica that fails at once. They share one deadline. */
+/** Maximum number of attempts for a call to a replica, if the attempts fail at once. They share one deadline. */
 export const REPLICA_ATTEMPTS_MAX = 4;
-/** How long a status waits for the replica's data centre. A slow page must not make the replica look unreachable. */
+/**
+ * How long a status call waits for the lookup of the replica's data centre. A slow lookup must not make the replica
+ * look unreachable.
+ */
 export const COLO_WAIT_MS = 300;
 
 /**
- * What can be wrong with a replica that answers. `full`, `quota`: its storage refuses writes at that limit.
- * `write_failed`: its writes fail with another error. `lost_entries`: it has quarantined damaged data, and cannot lead
- * until it has it again. `damaged`: it is its shard's only voter, and cannot read some blocks.
- * `outbound`: it reaches no other replica. `inbound`: no other replica reaches it.
+ * What can be wrong with a replica that answers:
+ * - `full`, `quota`: its storage refuses writes at that limit.
+ * - `write_failed`: its writes fail with another error.
+ * - `lost_entries`: it has quarantined damaged data, and cannot lead until it has received that data again.
+ * - `damaged`: it is its shard's only voter, and cannot read some blocks.
+ * - `outbound`: it reaches no other replica.
+ * - `inbound`: no other replica reaches it.
  */
 export const REPLICA_FAULTS = [
   "full",
@@ -77,17 +83,23 @@ export interface HealthCheckRecord {
   readonly diverged: readonly DivergedShard[];
   /** Number of objects that are due to be wiped and may still hold data. Absent: none. */
   readonly unwiped?: number | undefined;
-  /** The epoch that last removed a shard, and when a health check first saw it. Absent: no such shard waits to be wiped. */
+  /**
+   * The epoch of the latest removal of a shard, and when a health check first saw it. Absent if no removed shard waits
+   * to be wiped.
+   */
   readonly lastRemoval?: { readonly epoch: number; readonly seenAtMs: number } | undefined;
-  /** Where the next health check continues to wipe: an index in the list of these objects. Absent: 0. */
+  /** The index, in the list of unwiped objects, at which the next health check continues to wipe. Absent: 0. */
   readonly nextWipe?: number | undefined;
-  /** The shards whose voters health checks have tried to move apart, and not found apart since. Absent: none. */
+  /**
+   * The shards whose voters a health check has tried to move to distinct data centres, so far without confirmed
+   * success. Absent if there are none.
+   */
   readonly placementAttempts?: readonly PlacementAttempts[] | undefined;
 }
 
 export interface PlacementAttempts {
   readonly shard: number;
-  /** Giving up counts as one more attempt. */
+  /** Number of attempts so far. Giving up counts as one more attempt. */
   readonly times: number;
   /** Time of the last attempt. */
   readonly triedAt: number;

@@ -1,8 +1,8 @@
 // Pure. The hit ratio of each namespace over the last minutes, and where its reads were served.
 //
-// Replicas count strong reads and fills. Edges count weaker ones, because one of those takes any number of calls, often
-// none. They also count the reads that have shared another's call. Their counts travel with messages that are sent anyway,
-// and are lost with such a message or with the isolate:
+// Replicas count strong reads and fills. Edges count weaker reads, because such a read may take any number of calls,
+// often none. Edges also count the reads that have shared another read's call. An edge's counts travel with messages
+// that are sent anyway, and are lost with such a message or with the isolate:
 //
 //   edge ── its next call ──▶ voter
 //                         ──▶ read replica ── its next message ──▶ voter
@@ -59,7 +59,7 @@ export class HitTable {
     return [...this.#rows.values()];
   }
 
-  /** Empties the table, and returns its rows. Undefined: it had none. */
+  /** Empties the table and returns its rows, or undefined if it had none. */
   take(): readonly HitCounts[] | undefined {
     if (this.#rows.size === 0) return undefined;
     const { rows } = this;

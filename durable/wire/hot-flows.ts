@@ -9,15 +9,24 @@ import { OBJECT_CALLS_PER_SECOND } from "../../routing/autopilot/thresholds.ts";
 const WINDOW_MS = 1_000;
 /** A flow is hot once its calls in this window and the last would take this share of one window's capacity. */
 const HOT_SHARE = 0.2;
-/** Fewer calls may be chance, however low the capacity is. */
+/** Minimum number of calls of a hot flow, however low the capacity is. Fewer calls may coincide by chance. */
 const HOT_CALLS_MIN = 12;
-/** A hot flow is crowded once one call from each of its isolates would make a queue of this length. A relay adds as much. */
+/**
+ * A hot flow is crowded once one call from each of its isolates would make a queue of this many milliseconds. A relay
+ * adds about the same delay.
+ */
 const CROWD_QUEUE_MS = 30;
 /** One isolate is never a crowd, however low the capacity is. */
 const CROWD_ISOLATES_MIN = 2;
-/** The same measure as `HOT_SHARE` for all other flows together. An object that writes may be at its capacity from this rate on. */
+/**
+ * An object is busy once its cold flows together have this many calls in this window and the last. An object that
+ * writes may already be at its capacity at that rate.
+ */
 const BUSY_CALLS = Math.max(HOT_CALLS_MIN, 0.5 * OBJECT_CALLS_PER_SECOND);
-/** A window counts its first flows only. A hot one is very probably among them, at the latest in its second window. */
+/**
+ * Maximum number of flows that one window counts. Later flows are ignored. A hot flow is very probably among the
+ * counted ones, at the latest in its second window.
+ */
 export const COUNTED_FLOWS_MAX = 256;
 
 export type Heat = "cold" | "hot" | "crowded";
@@ -25,7 +34,7 @@ export type Heat = "cold" | "hot" | "crowded";
 /** The calls of one flow in one window. */
 interface Tally {
   calls: number;
-  /** The senders since the flow is hot, up to the size of a crowd. */
+  /** The isolates that have called since the flow became hot. The set stops growing once the flow is crowded. */
   isolates?: Set<string>;
 }
 

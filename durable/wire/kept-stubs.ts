@@ -7,15 +7,15 @@
 
 import { disposed } from "./disposed.ts";
 
-/** How long a stub may owe an answer before further calls use a new one. */
+/** If a stub has not answered for this long after a call, further calls use a new stub. */
 export const SILENT_STUB_MS = 1_000;
 
 export class KeptStubs<Address extends { readonly name: string }, Stub> {
   readonly #create: (to: Address) => Stub;
   readonly #now: () => number;
   /**
-   * By name of the object. Has at most the replicas of the topologies that this instance has seen. `askedMs`: the time of
-   * the first call since the last answer.
+   * The stubs by object name. It holds at most the replicas of the topologies that this instance has seen. `askedMs` is
+   * the time of the stub's first call since its last answer.
    */
   readonly #stubs = new Map<string, { readonly stub: Stub; askedMs?: number | undefined }>();
 
@@ -35,7 +35,8 @@ export class KeptStubs<Address extends { readonly name: string }, Stub> {
       kept.askedMs = undefined;
       return reply;
     } catch (error) {
-      // Race: an earlier failure may have replaced the stub already.
+      // Drops the failed stub only if it is still the current one. After an earlier failure, a new stub may have
+      // replaced it.
       if (this.#stubs.get(to.name) === kept) this.#stubs.delete(to.name);
       throw error;
     }

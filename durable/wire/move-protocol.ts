@@ -29,7 +29,7 @@ export interface ArrivalSize {
   readonly bytes: number;
   /** The part of `bytes` that can never be evicted. */
   readonly keptBytes: number;
-  /** Absent: none. */
+  /** The size of each namespace in the slot. Absent if there are none. */
   readonly namespaces?: readonly ArrivingNamespace[] | undefined;
 }
 

@@ -21,13 +21,16 @@ export type PeerMessage = (Message | ShippingMessage) & {
   readonly check?: StateCheck | undefined;
   /** To the leader: the sender's database is full (`DatabaseSpace.evictToBytes`). Absent: it has space. */
   readonly evictToBytes?: number | undefined;
-  /** To the leader: reads that it has not seen (key-uses.ts). Absent: there are none. */
+  /** To the leader: reads of keys that the leader has not seen itself (key-uses.ts). Absent if there are none. */
   readonly uses?: readonly KeyReads[] | undefined;
   /** From a read replica: the reads that edges have reported to it. Absent: there are none. */
   readonly hitCounts?: readonly HitCounts[] | undefined;
   /** The number of reads that a read replica has served through relays since its last message. Absent: 0. */
   readonly relayedReads?: number | undefined;
-  /** From the leader: the instance of the receiver that must rebuild its state, because a majority has another. */
+  /**
+   * From the leader: names the instance of the receiver that must rebuild its state, because that state differs from
+   * the majority's.
+   */
   readonly rebuild?: string | undefined;
 };
 
@@ -60,9 +63,9 @@ export interface Pong {
   readonly leader?: string | undefined;
   /** Index of the last entry in the log of the answering replica. It may be uncommitted. */
   readonly lastIndex: number;
-  /** Its vote in `term`. */
+  /** The answering replica's vote in `term`. */
   readonly vote?: string | undefined;
-  /** Its own clock. */
+  /** When the answering replica sent this, by its own clock. */
   readonly sentAtMs?: number | undefined;
 }
 

@@ -23,8 +23,8 @@ export interface QuorumReadRequest
   /** If the values have more bytes than this, the answer has no result. */
   readonly valueBytesMax: number;
   /**
-   * Which reads this replica counts for eviction, hot keys and metrics. `hits`: the edge repeats a miss at the leader.
-   * Absent: none, because another replica counts them.
+   * Which reads this replica counts for eviction, hot keys and metrics. With `hits`, it does not count misses, because
+   * the edge repeats them at the leader. If the field is absent, it counts no reads, because another replica does.
    */
   readonly counts?: "all" | "hits" | undefined;
   /**
@@ -40,7 +40,7 @@ export interface QuorumResult {
   readonly items: readonly { readonly kind: "entry"; readonly entry?: ReadEntry | undefined }[];
   /** Whether an entry after the replica's commit index changes one of the keys. */
   readonly isPending: boolean;
-  /** Member ids of the voters, by a committed membership that the log does not change afterwards. */
+  /** Member ids of the voters. They come from a committed membership that no later entry of the log changes. */
   readonly voters: readonly string[];
   readonly clockMs: number;
   /** Its `index` is the replica's commit index. */
@@ -53,17 +53,23 @@ export interface QuorumAnswer {
   readonly member: string;
   /** Index and term of the last entry in the replica's log. */
   readonly last: LogPosition;
-  /** What the replica knows about that entry. `released`: see `RaftStatus.isEndReleased`. Absent: nothing. */
+  /** What the replica knows about its last entry, if anything. For `released`, see `RaftStatus.isEndReleased`. */
   readonly lastState?: "committed" | "released" | undefined;
   /** Whether the replica holds the leader lease. Its result then covers only committed entries, and needs no majority. */
   readonly hasLease?: true | undefined;
-  /** Absent: only the leader can decide, or the values are too large. The answer still counts towards a majority. */
+  /**
+   * The result of the read. Absent if only the leader can decide, or if the values are too large. The answer then still
+   * counts towards a majority.
+   */
   readonly result?: QuorumResult | undefined;
   /** The leader's reply to the request's `fill`. It needs no majority. Absent: this replica has not completed the fill. */
   readonly filled?: FillOk | undefined;
   /** For this many milliseconds, strong reads are cheaper at the leader. */
   readonly askLeaderMs: number;
-  /** Whether frequent requests keep the group awake. Followers say so too, because a read may end without the leader. */
+  /**
+   * Whether frequent requests keep the group awake. Followers report it too, because a read may finish without the
+   * leader's answer.
+   */
   readonly isBusy?: true | undefined;
   readonly role: ReplicaRole;
   readonly term: number;
@@ -82,10 +88,10 @@ export interface QuorumDecision {
 }
 
 /**
- * Returns a result that is linearizable. Undefined: these answers prove none.
+ * Returns a result that is linearizable, or undefined if the answers do not prove that for any result.
  *
- * `answers`: from distinct replicas, each to a request that was sent after the read began. `isAcknowledged`: whether
- * the edge already knows that an entry is committed.
+ * The `answers` must come from distinct replicas, each to a request that was sent after the read began.
+ * `isAcknowledged` says whether the edge already knows that an entry is committed.
  */
 export function decideQuorumRead(
   answers: readonly QuorumAnswer[],
@@ -96,10 +102,12 @@ export function decideQuorumRead(
     if (hasLease === true) return { result };
     const needed = quorumSize(result.voters.length);
     const voters = answers.filter(({ member }) => result.voters.includes(member));
-    // A log that could win an election has every entry that was committed before the read began (Raft, section 5.4.1).
+    // Skips a result unless its log is at least as new as the logs of a majority. Such a log could win an election, so
+    // it has every entry that was committed before the read began (Raft, section 5.4.1).
     if (voters.filter((other) => compareLogs(other.last, last) <= 0).length < needed) continue;
     const states = voters.filter((other) => compareLogs(other.last, last) === 0).map(({ lastState }) => lastState);
-    // Race: a later leader may replace an entry that a majority holds, unless each received it in its own term (figure 8).
+    // Counts only voters that have released the last entry, and so received it in the entry's own term. Otherwise a
+    // later leader may replace the entry although a majority holds it (Raft, figure 8).
     const isChosen = states.filter((state) => state === "released").length >= needed;
     if (isChosen || states.includes("committed") || isAcknowledged(last)) return { result, committed: last };
     if (!result.isPending) return { result };

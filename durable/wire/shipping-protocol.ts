@@ -16,7 +16,7 @@ export const SUBSCRIPTION_MS = 10_000;
 interface ReceiverReport extends MessageHeader {
   /** Index of the last entry in its log. */
   readonly index: number;
-  /** Its clock when it sent the message, and its instance. */
+  /** The read replica's clock when it sent the message, and the id of its instance. */
   readonly clockMs: number;
   readonly instance: string;
 }
@@ -35,11 +35,11 @@ export interface Watermark {
   /** The leader's clock when it sent the message. */
   readonly sentAtMs: number;
   /**
-   * A time by the subscriber's own clock: `commit` covers every write that was acknowledged before it. −Infinity: the
-   * leader has not confirmed its leadership since the subscription began.
+   * `commit` covers every write that was acknowledged before this time, by the subscriber's own clock. The time is
+   * −Infinity if the leader has not confirmed its leadership since the subscription began.
    */
   readonly freshAsOfMs: number;
-  /** The instance of the subscriber whose clock that is. */
+  /** The instance of the subscriber to whose clock `freshAsOfMs` refers. */
   readonly instance: string;
 }
 
@@ -52,7 +52,10 @@ export interface ShipAppend extends MessageHeader {
   readonly firstIndex: number;
   /** When the receiver acknowledges: only after a gap, once it has the entries, or once it has stored them. */
   readonly ack: "gap" | "received" | "durable";
-  /** Absent: the append belongs to no subscription, and its sender need not lead. */
+  /**
+   * The freshness of this append. Absent if the append belongs to no subscription, in which case any member may send
+   * it.
+   */
   readonly watermark?: Watermark | undefined;
 }
 

@@ -81,11 +81,17 @@ export interface ReplicaStatus {
   readonly limit?: "full" | "quota" | undefined;
   /** Whether the database has no space for more values. It may still store entries that delete some. */
   readonly isFull?: boolean | undefined;
-  /** Where the log ended before damaged entries were quarantined. Absent: the replica has all that it has acknowledged. */
+  /**
+   * The index at which the log ended before damaged entries were quarantined. Absent if the replica has every entry
+   * that it has acknowledged.
+   */
   readonly lostIndex?: number | undefined;
   /** Term of the entry at `lostIndex`. */
   readonly lostTerm?: number | undefined;
-  /** The slots in which a shard's only voter has found damaged blocks. Empty: only listings fail. Absent: none is known. */
+  /**
+   * The slots in which a shard's only voter has found damaged blocks. An empty list means that the damage affects only
+   * listings. Absent if no damage is known.
+   */
   readonly damagedSlots?: readonly number[] | undefined;
   readonly epoch: number;
   readonly keys: number;
@@ -171,7 +177,7 @@ export interface StorageUsage {
 export interface StandbyStatus {
   readonly name: string;
   readonly region: string;
-  /** How long ago the oldest write was stored that the standby may lack. 0: this replica knows of none. */
+  /** The age of the oldest write that the standby may lack, or 0 if this replica knows of no such write. */
   readonly behindMs: number;
   /** The limit for `behindMs`, from HALO_STANDBY_SECONDS. */
   readonly behindMsMax: number;
@@ -179,9 +185,11 @@ export interface StandbyStatus {
 
 /** What an object reports if it is a read replica that has data. */
 export interface ReadReplicaReport {
-  /** When a client last read there. After a pause, this is up to an hour too early. */
+  /**
+   * When a client last read from the read replica. If the object has restarted since, this is up to an hour too early.
+   */
   readonly readMs: number;
-  /** Absent: it is quiescent. The next read brings it up to date. */
+  /** The read replica's status. Absent while it is quiescent. The next read then brings it up to date. */
   readonly status?: ReplicaStatus | undefined;
 }
 

@@ -151,7 +151,7 @@ const RECORDS = {
 };
 
 export const METADATA_RECORD = union("kind", RECORDS);
-/** A commit record in the log of a shard that takes over its slot. */
+/** Encodes a commit record for the log of the shard that takes over the record's slot. */
 export const COMMIT_RECORD = union("kind", { 0: COMMIT });
 
 export function encodeExtras(extras: EntryExtras): Uint8Array {

@@ -18,9 +18,9 @@ import { ENTRY, ENTRY_HEAD, IDEMPOTENCY_RECORD, METADATA_RECORD } from "./entry-
 export const SNAPSHOT_CODEC_VERSION = 1;
 
 /**
- * Size at which a chunk ends, measured by `entryBytes` and the like. The row that brings the chunk to this size is its
- * last. Large chunks are few, but they must not delay heartbeats. The measured size is never far below the encoded
- * size, so a chunk stays below SNAPSHOT_CHUNK_BYTES_MAX.
+ * Size at which a chunk ends, measured by `entryBytes` and similar functions. The row that reaches this size is the
+ * chunk's last. Larger chunks would need fewer calls, but could delay heartbeats. The measured size is never far below
+ * the encoded size, so a chunk stays below SNAPSHOT_CHUNK_BYTES_MAX.
  */
 export const SNAPSHOT_CHUNK_BYTES_TARGET = 384 * 1024;
 
@@ -38,7 +38,9 @@ export interface SnapshotChunk {
   readonly entries: readonly Entry[];
   readonly idempotency: readonly IdempotencyRecord[];
   readonly shardMetadata: readonly MetadataRecord[];
-  /** Rows of the index of keys. The receiver could not sort the entries by key without holding all of them. */
+  /**
+   * Rows of the key index. They are sent too, because the receiver would have to hold all entries to sort them by key.
+   */
   readonly index: readonly EntryHead[];
 }
 

@@ -62,8 +62,8 @@ export interface Command<M extends KeyedMutation, S extends Success["kind"] = Su
   /** Keys whose waiting readers must check again after the mutation. */
   wakes(mutation: M): readonly string[];
   /**
-   * Rows whose values `apply` may load, once for each load. The leader sizes log entries by them. A comparison with
-   * `ifValue` is not listed: it loads no more bytes than the mutation has.
+   * Lists the rows whose values `apply` may load, once for each load. The leader uses the list to limit how much one
+   * log entry reads. A comparison with `ifValue` is not listed, because it loads no more bytes than the mutation has.
    */
   reads(mutation: M): readonly RowPosition[];
   /** Whether the outcome may contain stored values. The caller then needs read permission, and memory is reserved. */
@@ -120,7 +120,10 @@ export function variantOf<M extends KeyedMutation>(command: Command<M>): Variant
   return { name: command.kind, layout };
 }
 
-/** Checks key and conditions. For example, only `limit` may write a rate limit's row, because it has its own format. */
+/**
+ * Checks that the command accepts this kind of key, and the mutation's conditions. For example, only `limit` may write
+ * a rate limit's row, because that row has its own format.
+ */
 function headerProblem<M extends KeyedMutation>(
   { kind, keys, checksConditions }: Command<M>,
   mutation: M,

@@ -33,7 +33,8 @@ function apply(work: Workspace, mutation: DeleteMutation): Result<"deleted"> {
   if (refusal !== undefined) return refusal;
   if (mutation.fillToken !== undefined) {
     const since = fillRevision(mutation.fillToken, work.revision);
-    // Only the tags of a live entry count, because the result must not depend on garbage collection.
+    // Ignores the tags of an expired or purged row. Otherwise the result would depend on whether garbage collection has
+    // removed that row yet.
     if (!work.shardMetadata.isFillValid(mutation, kept?.extras?.tags ?? [], since))
       return { kind: "fill_refused", version: current?.version };
   }

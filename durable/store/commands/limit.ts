@@ -46,7 +46,7 @@ const SLACK_MS = 50;
 /** The decoded row of a rate limit. */
 interface Counted {
   readonly takes: Take[];
-  /** Size of the allowance, which its leader may use before `untilMs`. */
+  /** Size of the allowance: the cost that the leader may grant before `untilMs` without a log entry. */
   readonly ahead: number;
   readonly untilMs: number;
 }
@@ -63,9 +63,13 @@ export interface LimitDecision {
 
 type Limit = Pick<LimitMutation, "limit" | "windowMs" | "cost" | "algorithm" | "refund">;
 
-// Format of a row: the time of the first take as a double, then the size of the allowance, and its end as milliseconds
-// since that time. Then each take has its time since the first one, and its cost. All but the first have 32 bits. That
-// is enough: a window has fewer than 2³² milliseconds, and twice a limit is below 2³².
+// Format of a row:
+// 1. The time of the first take, as a double.
+// 2. The size of the allowance, and its end in milliseconds since the first take.
+// 3. For each take, its time in milliseconds since the first take, and its cost.
+//
+// The numbers in 2 and 3 have 32 bits. That is enough: a window has fewer than 2³² milliseconds, and twice a limit is
+// below 2³².
 const START_BYTES = 16;
 const TAKE_BYTES = 8;
 /** One take for each bucket of the window, plus the two partial buckets at its ends. */
@@ -79,11 +83,12 @@ const fields = {
   /** The allowance that the leader requests: what it may grant within ALLOWANCE_MS without a log entry. */
   ahead: optional(count(1, LIMIT_MAX)),
   /**
-   * Settles the allowance in the row with this `version`, even if the request is denied or costs nothing. `takes`: what
-   * the leader has granted from it (`encodeTakes`). Absent, or for another version: the whole allowance counts as used.
+   * Settles the row's allowance, even if the request is denied or costs nothing. `takes` lists what the leader has
+   * granted from the allowance (`encodeTakes`). If this field is absent, or the row has another `version`, the whole
+   * allowance counts as used.
    */
   spent: optional(row({ version: count(), takes: bytes(SPENT_BYTES_MAX) })),
-  /** Gives this much back to the budget, or all that was taken if that is less, before the request is decided. */
+  /** A cost to give back to the budget before the request is decided. At most the cost that was taken is given back. */
   refund: optional(count()),
 };
 
@@ -152,13 +157,17 @@ function allowanceEndMs({ windowMs, algorithm }: LimitMutation, nowMs: number): 
   return algorithm === "fixed_window" ? Math.min(endMs, (Math.floor(nowMs / windowMs) + 1) * windowMs) : endMs;
 }
 
-/** How takes are counted. Those within one bucket (`bucketMs`) are counted as one. Each counts for `spanMs`. */
+/**
+ * Returns the times by which takes are counted. Takes within one bucket of `bucketMs` are merged, and a take counts
+ * against the limit for `spanMs`.
+ */
 export function measuresOf({ limit, windowMs, algorithm }: Omit<Limit, "cost">): {
   readonly bucketMs: number;
   readonly spanMs: number;
 } {
   if (algorithm === "fixed_window") return { bucketMs: windowMs, spanMs: windowMs };
-  // A token bucket lists takes only within an allowance, and is full again a window after any of them.
+  // A token bucket keeps a list of takes only while an allowance lasts, so its time buckets divide ALLOWANCE_MS. The
+  // tokens of any take are refilled within one window.
   if (algorithm === "token_bucket") return { bucketMs: Math.ceil(ALLOWANCE_MS / BUCKETS_MAX), spanMs: windowMs };
   const bucketMs = limit <= BUCKETS_MAX ? 1 : Math.ceil(windowMs / BUCKETS_MAX);
   // All takes in one bucket count from the time of the last of them. So the slack is at least as long as a bucket (less
@@ -169,7 +178,8 @@ export function measuresOf({ limit, windowMs, algorithm }: Omit<Limit, "cost">):
 
 /**
  * Decides whether a request is allowed, without changing anything. The leader also calls this for requests that need no
- * log entry. `current`: the row at `limitKey`. `spent`: what was taken from its allowance. Undefined: not known.
+ * log entry. `current` is the row at `limitKey`. `spent` lists what was taken from the row's allowance. Without
+ * `spent`, the whole allowance counts as taken.
  */
 export function decideLimit(
   mutation: Limit,
@@ -190,8 +200,8 @@ export function decideLimit(
     record(takes, mutation, { atMs: nowMs, cost });
     used += cost;
   }
-  // Whether the request can be allowed later. A cost above the limit never fits. Its caller is told when the whole
-  // budget is available.
+  // A denied request can be allowed later only if its cost is within the limit, and `resetMs` is then the time at which
+  // it fits. Every other caller is told when the whole budget is available.
   const isWaiting = !isAllowed && cost <= limit;
   const resetMs = freedMs(takes, mutation, isWaiting ? limit - cost : 0, nowMs);
   return { isAllowed, remaining: Math.max(0, limit - used), resetMs, takes, left };
@@ -219,7 +229,7 @@ function freedMs(takes: readonly Take[], mutation: Limit, usedMax: number, nowMs
   return lastToLeave === undefined ? nowMs : lastToLeave.atMs + measuresOf(mutation).spanMs;
 }
 
-/** Counts a take in the takes of a row. */
+/** Adds a take to the row's list. A token bucket merges the take into its single state instead. */
 function record(takes: Take[], mutation: Limit, take: Take): void {
   if (mutation.algorithm === "token_bucket") takes[0] = withTake(mutation, takes[0], take);
   else add(takes, mutation, take);

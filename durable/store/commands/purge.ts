@@ -25,7 +25,10 @@ export const PURGE = variant("purge", {
   scope: SCOPE,
   /** Whether the entries are marked stale instead of deleted. */
   isSoft: boolean,
-  /** Id of the caller's token, whose share of the tombstone table this uses (shares.ts). Absent: an administrator. */
+  /**
+   * Id of the caller's token, absent for an administrator. The purge uses that caller's share of the tombstone table
+   * (shares.ts).
+   */
   owner,
   /** Lets the shard recognize retries. Absent: the purge is applied each time. */
   attempt: optional(new Row<PurgeAttempt>({ id: requestId, round: count() })),
@@ -35,5 +38,5 @@ export type PurgeMutation = InternalMutation<typeof PURGE>;
 /** Drops the tombstones up to this revision. The leader proposes it when they no longer cover any row. */
 export const FORGET_PURGES = variant("forget_purges", { revision: count() });
 
-/** Makes all later versions higher than `revision`. An import sends it to every shard, in the way of a purge. */
+/** Makes all later versions higher than `revision`. The import of a backup sends it to every shard, like a purge. */
 export const RAISE_REVISION = variant("raise_revision", { revision: count() });

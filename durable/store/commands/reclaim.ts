@@ -14,8 +14,8 @@ const ROW_OVERHEAD_BYTES = 24;
 
 /**
  * Deletes dead rows that the leader found. A row is deleted only if it still has the given version and is still dead.
- * Race: a concurrent touch may have extended the lifetime without a new version. The parts of an upload are dead while
- * no entry refers to them.
+ * The version alone would not be enough, because a concurrent touch may extend the lifetime without a new version. The
+ * parts of an upload are dead while no entry refers to them.
  */
 export const RECLAIM = variant("reclaim", {
   rows: listOf(row({ slot: count(), key: string, version: count() }), RECLAIM_ROWS_MAX, ROW_OVERHEAD_BYTES),
@@ -40,7 +40,7 @@ export function reclaim(work: Workspace, { rows, evicts, softens }: ReclaimMutat
     const present = work.peek(slot, key);
     if (present?.version !== version) continue;
     const survivor = softens === true ? aliveAt(work, present, work.clockMs) : undefined;
-    // A row of an arriving slot must stay as it came, because the target counts and hashes it.
+    // Leaves the rows of an arriving slot unchanged, because their count and digest must match the source's.
     const maySoften = survivor !== undefined && survivor !== present && !work.shardMetadata.slots.isArriving(slot);
     if (softens === true ? !maySoften : !mayReclaim(work, present, evicts === true)) continue;
     if (survivor === undefined) work.remove(present);
@@ -51,8 +51,8 @@ export function reclaim(work: Workspace, { rows, evicts, softens }: ReclaimMutat
 }
 
 /**
- * Whether the row may be deleted. Race: a put that names the upload may have been in flight while the leader scanned
- * its parts.
+ * Whether the row may be deleted. This repeats the leader's check when the mutation is applied, because a put that
+ * names an upload may have been in flight while the leader scanned the upload's parts.
  */
 function mayReclaim(work: Workspace, row: StoredRow, evicts: boolean): boolean {
   const { slots } = work.shardMetadata;
@@ -60,11 +60,12 @@ function mayReclaim(work: Workspace, row: StoredRow, evicts: boolean): boolean {
   // The target counts the rows of an arriving slot until the move is decided, so they must stay.
   if (slots.isArriving(row.slot)) return false;
   if (!slots.owns(row.slot)) return true;
-  // The target has every row of a frozen slot, including expired ones, except purged rows. Both sides must keep the
-  // same rows.
+  // In a frozen slot, only purged rows may be deleted. The target has all other rows, even expired ones, and source and
+  // target must keep the same rows.
   if (slots.stateOf(row.slot) === "frozen") return work.shardMetadata.survivor(row) === undefined;
   const part = parsePartKey(row.key);
-  // A transaction has read this value. It may extend its lifetime, and then needs the parts.
+  // While an intent locks a key, its value is not evicted and its parts are not deleted. The transaction has read the
+  // value and may extend its lifetime, and would then need the parts.
   if (work.shardMetadata.transactions.locks.has(part?.key ?? row.key) && (evicts || part !== undefined)) return false;
   if (part === undefined) return evicts || aliveAt(work, row, work.clockMs) === undefined;
   const owner = work.peek(row.slot, part.key);

@@ -22,8 +22,8 @@ export const stage: Command<StageMutation, "staged"> = {
   keys: ["value"],
   checksConditions: false,
   growthsOf({ slot, key, upload, value, part }) {
-    // Smallest possible size of the whole value. All earlier parts have PART_BYTES_MAX. This is checked early, because
-    // the put may come much later.
+    // Reports the smallest possible size of the whole value, in which all earlier parts have PART_BYTES_MAX. So a value
+    // that is too large is refused now, and not only at the put, which may come much later.
     const valueBytes = part * PART_BYTES_MAX + value.byteLength;
     const rowKey = partKey(key, upload, part);
     const rowBytes = accountedBytes({ key: rowKey, value, contentType: "" } as Entry);
@@ -32,7 +32,7 @@ export const stage: Command<StageMutation, "staged"> = {
   wakes: NONE,
   reads: NONE,
   returnsValues: NEVER,
-  // A part never changes once it is stored.
+  // Retries are safe, because a part never changes once it is stored.
   isIdempotent: () => true,
   apply,
 };

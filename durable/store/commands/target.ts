@@ -14,7 +14,7 @@ import type { Workspace } from "../state/workspace.ts";
 export interface Target {
   /** The stored row, even if it has expired or was purged. */
   readonly present: StoredRow | undefined;
-  /** The entry, if a reader that accepts any stale value gets it. */
+  /** The entry unless it has expired or was purged. It may be too stale for a plain read. */
   readonly kept: StoredRow | undefined;
   /** The entry, if a plain read returns it. */
   readonly current: StoredRow | undefined;
@@ -26,7 +26,7 @@ export function targetOf(work: Workspace, { slot, key }: { readonly slot: number
   return { present, kept, current: visibleAt(kept, work.clockMs) };
 }
 
-/** The entry as it is at `nowMs`, however stale. Undefined: it has expired or was purged. */
+/** Returns the entry as it is at `nowMs`, however stale, or undefined if it has expired or was purged. */
 export function aliveAt<T extends Omit<Entry, "value">>(
   { shardMetadata }: Workspace,
   entry: T,
@@ -73,8 +73,8 @@ export function rewrite(
     );
     return { kind: "stored", version, created: true, expiresMs };
   }
-  // The new value is made from the old one. If the old one was soft-purged, the entry stays stale, although its new
-  // version is above the purge: `current` reflects soft purges.
+  // Keeps the extras of `current`, which reflect soft purges. The new value is made from the old one, so a soft-purged
+  // entry must stay stale, although its new version is above the purge's revision.
   const own = withoutPurgeRevision(current.extras);
   const extras = sourceVersion === undefined ? own : { ...own, sourceVersion };
   work.put({ ...current, version, value, modifiedMs: nowMs, extras }, present);
@@ -96,7 +96,7 @@ function returnedValue({ version, value, contentType }: Entry): ReturnedValue {
   return { version, value, contentType };
 }
 
-/** The field `previous` of an outcome. Undefined: it was not requested, or the entry does not exist. */
+/** Returns the field `previous` of an outcome, or undefined if it was not requested or the entry does not exist. */
 export function returned(
   work: Workspace,
   isRequested: boolean | undefined,

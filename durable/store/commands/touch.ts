@@ -10,9 +10,15 @@ import { refusalOf, type Target, targetOf } from "./target.ts";
 
 const fields = {
   ...LIFETIME,
-  /** Records a read, which restarts a sliding lifetime. Has no effect on other entries. Excludes a new lifetime. */
+  /**
+   * Records a read, which restarts a sliding lifetime. Has no effect on other entries. Cannot be combined with a new
+   * lifetime.
+   */
   isAccess: flag,
-  /** Marks the entry stale and invalidates open fill leases, without changing its lifetime. Excludes a new lifetime. */
+  /**
+   * Marks the entry stale and invalidates open fill leases, without changing its lifetime. Cannot be combined with a
+   * new lifetime.
+   */
   softens: flag,
 };
 
@@ -40,7 +46,7 @@ export const touch: Command<TouchMutation, "touched"> = {
   // The row is written again, with its value.
   reads: ITS_ROW,
   returnsValues: NEVER,
-  // The edge sends an access after each read that extends a sliding lifetime, on behalf of the reader.
+  // An access needs only read permission, because the edge sends it for a reader, to extend a sliding lifetime.
   needsOnlyRead: ({ isAccess }) => isAccess === true,
   isIdempotent: ({ isAccess }) => isAccess === true,
   apply,
@@ -61,8 +67,7 @@ function apply(work: Workspace, mutation: TouchMutation): Result<"touched"> {
   const sliding = mutation.isAccess === true ? current.extras?.slidingMs : mutation.slidingMs;
   const times = timesFrom({ ...mutation, slidingMs: sliding }, work.clockMs);
   const { expiresMs } = times;
-  // `current.extras` reflects soft purges. With these extras in its row, the entry stays stale, whatever its new
-  // lifetime is.
+  // Writes `current.extras`, which reflect soft purges. So a soft-purged entry stays stale, whatever its new lifetime.
   work.put({ ...work.load(current), expiresMs, extras: withTimes(current.extras, times) }, present);
   return { kind: "touched", version, expiresMs };
 }

@@ -38,7 +38,10 @@ export const TRANSACTION_STEPS = [
   variant("decide", {
     attempt: ATTEMPT,
     transaction,
-    /** Absent: the other shards were not asked, because a comparison of this part fails and there is no `else`. */
+    /**
+     * The participants' votes. Absent if they were not asked, because a comparison of the coordinator's part fails and
+     * there is no `else`.
+     */
     votes: optional(votes),
   }),
   // Resolves an intent.
@@ -65,7 +68,10 @@ export function isTransactionStep(mutation: { readonly kind: string }): mutation
   return TRANSACTION_STEPS.some(({ name }) => name === mutation.kind);
 }
 
-/** The keys whose intents have ended with these outcomes. A `finish` does not name the keys that it changes. */
+/**
+ * Returns the keys that these outcomes have unlocked. They come from the outcomes, because a `finish` mutation does not
+ * name its keys.
+ */
 export function unlockedBy(outcomes: readonly Outcome[]): readonly string[] {
   return outcomes.flatMap((one) => (one.kind === "finished" ? one.keys : []));
 }

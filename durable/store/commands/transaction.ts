@@ -60,7 +60,10 @@ function isTransaction(mutation: KeyedMutation): mutation is TransactionMutation
   return mutation.kind === "transaction";
 }
 
-/** Names the first matching comparison or operation as the client wrote it, such as `then[3]`. Undefined: there is none. */
+/**
+ * Names the first matching comparison or operation as the client wrote it, such as `then[3]`. Returns undefined if none
+ * matches.
+ */
 export function placeOf(
   { compare, onSuccess, onFailure }: TransactionMutation,
   matches: (target: RowPosition, at: number, list: readonly RowPosition[]) => boolean,
@@ -123,7 +126,10 @@ export function comparisonsHold(work: Workspace, { compare }: TransactionMutatio
   return compare.every((one) => refusalOf(work, one, targetOf(work, one).kept) === undefined);
 }
 
-/** Applies all operations of a branch, or none if one of them, or of `others`, has failed. */
+/**
+ * Applies all operations of a branch. Applies none if one of them fails, or if `others`, the results from other shards,
+ * contain a failure.
+ */
 export function commitBranch(
   work: Workspace,
   { onSuccess, onFailure }: TransactionMutation,
@@ -138,7 +144,10 @@ export function commitBranch(
   return { kind: "transaction", succeeded, results };
 }
 
-/** Returns the results of a branch up to its first failure. `operations` take the positions that `others` leave free. */
+/**
+ * Runs a branch on the draft, and returns its results up to the first failure. The results from other shards (`others`)
+ * keep their positions, and the results of `operations` fill the remaining ones.
+ */
 export function runBranch(
   draft: Draft,
   operations: readonly TransactionOperation[],

@@ -31,10 +31,14 @@ const NO_CHANGES: Changes = { rows: [], removed: [], noted: [] };
 export const CONFLICT: Outcome = { kind: "conflict" };
 export const VOTE_NO: Outcome = { kind: "vote", holds: false, onSuccess: [], onFailure: [] };
 
-/** The caller has checked that the keys are here, and not locked. */
+/**
+ * Runs both branches of a participant's part, stores their changes in an intent, and returns the vote. The caller has
+ * checked that this shard owns the keys, and that they are not locked.
+ */
 export function prepare(work: Workspace, { attempt, transaction, hasElse }: PrepareMutation): Outcome {
   const { transactions } = work.shardMetadata;
-  // Race: a slot of another part may have moved here, so that two parts of one attempt reach this shard.
+  // Refuses a second part of the same attempt, because a shard holds only one intent for each attempt. Two parts may
+  // reach this shard if the slot of one has moved here.
   if (transactions.intents.has(attempt.id)) return CONFLICT;
   const holds = comparisonsHold(work, transaction);
   if (!holds && !hasElse) return VOTE_NO;
@@ -73,10 +77,14 @@ function tryBranch(
   return { results: results.with(-1, { kind: "too_large", bytes: changes.byteLength }) };
 }
 
-/** The caller has checked the keys as for `prepare`, and that no outcome is remembered for the idempotency key. */
+/**
+ * Decides the attempt: applies the coordinator's part, and writes the commit record. The caller has checked the keys as
+ * for `prepare`, and that no outcome is stored under the idempotency key.
+ */
 export function decide(work: Workspace, { attempt, transaction, votes }: DecideMutation): Outcome {
   const { slots, transactions } = work.shardMetadata;
-  // Race: the slot may have left and come back, and its other owner may have aborted the attempt.
+  // Refuses an attempt that began before the abort watermark, or before its slot arrived here. The slot may have left
+  // and come back, and the shard that owned it in between may have aborted the attempt.
   if (attempt.since < Math.max(transactions.abortedBefore, slots.arrivedAt(attempt.slot))) return CONFLICT;
   const holds = comparisonsHold(work, transaction);
   if (votes === undefined) return holds ? CONFLICT : commitBranch(work, transaction, false);
@@ -92,10 +100,11 @@ export function decide(work: Workspace, { attempt, transaction, votes }: DecideM
 
 export function finish(work: Workspace, { id, slot, commit }: FinishMutation): Outcome {
   const { slots, transactions } = work.shardMetadata;
-  // A former owner of the slot must not confirm the end of an intent that the present owner has.
+  // Only the slot's owner may answer. A former owner would confirm the end of an intent that the new owner still holds.
   if (!slots.owns(slot)) return { kind: "moved" };
   const intent = transactions.intents.get(id);
-  // Race: the slot of a part that has ended may have moved here, where another part still has its intent.
+  // Leaves an intent of another slot alone. The slot of a finished part may have moved to this shard, where another
+  // part of the same attempt still has its intent.
   if (intent?.slot !== slot) return { kind: "finished", keys: [] };
   const { rows, removed, noted } = changesOf(intent, commit) ?? NO_CHANGES;
   invariant(slots.refusal(slot) === undefined, "a slot with an intent is not frozen");
@@ -114,8 +123,9 @@ export function finish(work: Workspace, { id, slot, commit }: FinishMutation): O
 }
 
 /**
- * What the end of an intent changes. Race: a late duplicate of `prepare` makes a second intent after the first has
- * ended. It has another stamp, and changes nothing. Undefined: the intent is dropped.
+ * Returns the changes to apply when an intent ends, or undefined if it is dropped. Only the intent with the committed
+ * stamp is applied. A late duplicate of `prepare` may create a second intent after the first has ended, which would
+ * otherwise apply the part twice.
  */
 export function changesOf(intent: Intent, commit: FinishMutation["commit"]): Changes | undefined {
   if (commit === undefined || commit.stamp !== intent.stamp) return undefined;
@@ -124,15 +134,15 @@ export function changesOf(intent: Intent, commit: FinishMutation["commit"]): Cha
 }
 
 /**
- * Aborts an attempt by raising one watermark, so no abort record needs deleting. Older attempts are aborted too, and
- * retry.
+ * Aborts an attempt by raising the shard's abort watermark, so there are no abort records to delete later. This also
+ * aborts older undecided attempts, which are then retried.
  */
 export function abort(work: Workspace, { attempt }: AbortMutation): Outcome {
   const { slots, transactions } = work.shardMetadata;
   if (!slots.owns(attempt.slot)) return { kind: "moved" };
   const record = transactions.records.get(attempt.id);
   if (record === undefined && attempt.since >= transactions.abortedBefore) {
-    // The new version lets the next attempt begin above this watermark.
+    // Takes a new version, so that the next attempt begins at or above the watermark and is not aborted too.
     transactions.set({ kind: "aborts", name: "", revision: Math.min(attempt.since + 1, work.nextVersion()) });
   }
   return { kind: "decision", record };

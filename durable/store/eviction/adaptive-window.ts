@@ -11,7 +11,10 @@ const STEP_START = 0.0625;
 const STEP_DECAY = 0.98;
 /** Change of the hit ratio above which steps start at full length again, because clients' requests have changed. */
 const RESTART_CHANGE = 0.05;
-/** Number of reads between two steps, for each key. Together there are at least READS_MIN, for a meaningful ratio. */
+/**
+ * Number of reads between two steps, for each key in the shard. A step also waits for at least READS_MIN reads, so that
+ * the hit ratio is meaningful.
+ */
 const READS_PER_KEY = 4;
 const READS_MIN = 10_000;
 

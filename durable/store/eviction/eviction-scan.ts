@@ -15,7 +15,7 @@ export class EvictionScan {
   readonly #store: Store;
   readonly #reader: Pick<CheckpointReader, "headsAfter">;
   /**
-   * The store's unwritten rows that are still to be returned, including those that are added meanwhile. Undefined: the
+   * Iterates over the store's unwritten rows, including rows that are added during the pass. It is undefined once the
    * pass has reached the table.
    */
   #unwritten: Iterator<Entry> | undefined;
@@ -28,8 +28,8 @@ export class EvictionScan {
   }
 
   /**
-   * Returns the next rows, at most `limit`. Some may have been returned before. The list may be empty before the pass
-   * ends. Undefined: the pass has ended.
+   * Returns at most `limit` further rows, or undefined once the pass has ended. Some rows may have been returned
+   * before. An empty list does not mean that the pass has ended.
    */
   next(limit: number): readonly EntryHead[] | undefined {
     return this.#unwritten === undefined ? this.#nextInTable(limit) : this.#nextInMemory(this.#unwritten, limit);

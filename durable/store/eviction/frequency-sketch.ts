@@ -31,7 +31,7 @@ export const SKETCH_BYTES_MAX = BLOCKS_MAX * WORDS_PER_BLOCK * Int32Array.BYTES_
 /** Number of keys for which a block has capacity: four counters in each row for each key. */
 const KEYS_PER_BLOCK = COUNTERS_PER_ROW / 4;
 
-/** Number of accesses, for each block, after which all counters age: ten for each key, as in the paper. */
+/** All counters are halved after this many accesses for each block. That is ten for each key, as in the paper. */
 const ACCESSES_PER_BLOCK = 10 * KEYS_PER_BLOCK;
 
 /** Mask for halving eight counters at once. Clears the bits that a shift moves into the neighbouring counter. */

@@ -57,9 +57,10 @@ export class EvictionPolicy {
   }
 
   /**
-   * Chooses the worst of `rows`: up to `bytesWanted`, and at most VICTIM_SHARE of their bytes. Halo's own rows stay;
-   * parts are deleted with their value. The newest rows stay too, because they had no time to be used. Each write
-   * increases the version, so at most `share × keys` rows have a version above the limit.
+   * Chooses the rows to evict from `rows`, lowest priority first: up to `bytesWanted`, and at most VICTIM_SHARE of
+   * their bytes. Halo's own rows are never chosen, and parts are deleted with their value. The newest rows are not
+   * chosen either, because they have had no time to be used. They are those of the last `share × keys` versions, so at
+   * most that many rows are protected.
    *
    * The order `age` evicts by age times size. It is for rows that are used once, soon after they are written.
    */
@@ -80,8 +81,8 @@ export class EvictionPolicy {
         order === "use" ? this.#sketch.estimate(row.key) / freed ** SIZE_EXPONENT : (row.version - revision) * freed;
       ranked.push({ row, freed, priority });
     }
-    // Among rows of equal priority, the newest is evicted first. If it were the oldest, clients that read more keys in
-    // a loop than fit would displace every row before it is read again.
+    // Among rows of equal priority, the newest is evicted first. Otherwise, if clients loop over more keys than fit,
+    // every row would be evicted before it is read again.
     ranked.sort((one, other) => one.priority - other.priority || other.row.version - one.row.version);
     const bytesMax = Math.min(bytesWanted, bytes * VICTIM_SHARE);
     const victims: EntryHead[] = [];

@@ -9,11 +9,12 @@ import type { Comparison } from "./mutation.ts";
 import { valueSize } from "./sizes.ts";
 
 /**
- * Whether a mutation's conditions hold for an entry at `nowMs`. `kept`: undefined if the entry does not exist. `load`
- * reads its value, and is called only if that has the size of `ifValue`.
+ * Whether a mutation's conditions hold for an entry at `nowMs`. `kept` is undefined if the entry does not exist. `load`
+ * reads the entry's value, and is called only if the value has the size of `ifValue`.
  *
- * Only lists of versions and `sourceVersion` see a value that is too stale for a plain read. So its reader can replace
- * exactly that value, and an older one from the source cannot.
+ * A value that is too stale for a plain read counts as absent, except for lists of versions and for `sourceVersion`. So
+ * a caller that has read the stale value can replace exactly that version, and a write with an older `sourceVersion`
+ * still fails.
  */
 export function conditionsHold<Row extends StoredRow>(
   conditions: Conditions & Pick<Comparison, "ifExists">,

@@ -26,8 +26,8 @@ export interface EntryExtras {
    */
   readonly purgedMs?: number | undefined;
   /**
-   * The revision of this shard when the row arrived from another shard. Purges compare it instead of the version,
-   * because the other shard gave the version. Absent: the row was written here.
+   * This shard's revision when the row arrived from another shard. Purges are compared with it instead of `version`,
+   * which the other shard assigned. Absent if the row was written here.
    */
   readonly purgeRevision?: number | undefined;
 }
@@ -99,13 +99,13 @@ export interface OutcomeQueue {
   readonly end: number;
   /** Records that end at or before this position are forgotten. */
   readonly forgotten: number;
-  /** At each time, all records up to the position have expired. In ascending order. */
+  /** Pairs of a time and a position, in ascending order. At that time, all records up to the position have expired. */
   readonly expiries: readonly (readonly [atMs: number, position: number])[];
 }
 
 /**
- * How far a shard repair advances the revision: more versions than the lost entries can have given out, and a small part
- * of an incarnation's range.
+ * How far a shard repair advances the revision. This is more versions than the lost log entries can have assigned, but
+ * only a small part of an incarnation's range of versions.
  */
 export const REVISION_JUMP = 2 ** 32;
 
@@ -146,7 +146,7 @@ export type MetadataRecord =
       /** Rows in the scope with a lower version are stale since `softMs`. 0: no soft purge. */
       readonly softRevision: number;
       readonly softMs: number;
-      /** The soft purges before that one and after the hard one, oldest first. Absent: none. */
+      /** The soft purges between `hardRevision` and `softRevision`, oldest first. Absent if there are none. */
       readonly earlierSoft?: readonly SoftPurge[] | undefined;
       /** The caller of the last purge: see shares.ts. Absent: an administrator. */
       readonly owner?: string | undefined;
@@ -183,8 +183,9 @@ export type MetadataRecord =
       readonly rows: number;
       readonly digest: number;
       /**
-       * For a moved slot: this shard's revision when it gave the slot away. The new owner continues after it, so that
-       * versions never decrease. For a slot that came from another shard: the revision with which it came. 0: neither.
+       * If the slot has moved away, this is the shard's revision at that moment. The new owner continues after it, so
+       * that versions never decrease. If the slot came from another shard, this is the revision at its arrival.
+       * Otherwise it is 0.
        */
       readonly revision: number;
     };
@@ -217,7 +218,10 @@ export interface RowPosition {
 /** A row of the index of keys: see common/keys/listing.ts. */
 export interface IndexRow {
   readonly indexKey: string;
-  /** Undefined: the key was removed. Scans count such rows towards their limit of work. */
+  /**
+   * The entry without its value, or undefined if the key was removed. Scans count removed keys towards their work limit
+   * too.
+   */
   readonly head: EntryHead | undefined;
 }
 

@@ -17,21 +17,21 @@ export interface FillOrigin {
   readonly term: number;
 }
 
-/** `serial`: tells apart the leases that were granted at the same revision. */
+/** Builds a lease's token. `serial` distinguishes the leases that were granted at the same revision. */
 export function fillToken({ revision, term }: FillOrigin, serial: number): number {
   return ((revision % REVISIONS) * TERMS + (term % TERMS)) * SERIALS + 1 + (serial % (SERIALS - 1));
 }
 
 /**
- * The revision at which the token was granted: the latest one up to `current` that matches it. A token from a revision
- * that the shard has not reached therefore counts as very old, and the result may be negative.
+ * Returns the revision at which the token was granted: the latest revision up to `current` with the token's low bits.
+ * So a token from a revision that the shard has not reached counts as very old, and the result may be negative.
  */
 export function fillRevision(token: number, current: number): number {
   const age = (current - Math.floor(token / (TERMS * SERIALS))) % REVISIONS;
   return current - (age < 0 ? age + REVISIONS : age);
 }
 
-/** Whether the token may be from this term. False: another leader has granted the lease. */
+/** Whether the token may be from this term. If not, the lease was certainly granted in another term. */
 export function isOfTerm(token: number, term: number): boolean {
   return Math.floor(token / SERIALS) % TERMS === term % TERMS;
 }

@@ -119,7 +119,10 @@ export const PARTS = new Row<Parts>({
   bytes: count(1, LARGE_VALUE_BYTES_MAX),
 });
 
-/** The edge converts tags to lower case. Only ASCII is checked here, because the rest depends on the Unicode version. */
+/**
+ * A tag, which the edge has converted to lower case. Only ASCII letters are checked for that here, because the case of
+ * other letters depends on the Unicode version.
+ */
 export const tagField = text((value) => isTag(value) && !/[A-Z]/.test(value), `${TAG_EXPECTED} and upper-case letters`);
 /** Number of bytes for the length in front of each tag. */
 const TAG_OVERHEAD_BYTES = 3;

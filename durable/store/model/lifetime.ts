@@ -12,8 +12,8 @@ import type { Lifetime } from "../../../common/keys/lifetime.ts";
 import type { Entry, EntryExtras } from "./entry.ts";
 
 /**
- * Maximum number of accesses that are recorded in one sliding lifetime, because it is extended in tenths. An entry may
- * live up to a tenth longer than asked, and never shorter.
+ * A sliding lifetime is extended in this many steps, so at most this many accesses are recorded in one lifetime. An
+ * entry may live up to one step longer than requested, and never shorter.
  */
 export const SLIDING_STEPS = 10;
 
@@ -32,8 +32,8 @@ export function timesFrom(lifetime: Lifetime, nowMs: number): EntryTimes {
 }
 
 /**
- * When a sliding lifetime that starts at `nowMs` ends. It gets an additional step. So an access within one step after a
- * recorded access need not be recorded.
+ * Returns when a sliding lifetime that starts at `nowMs` ends. One step is added, so that further accesses within that
+ * step need not be recorded.
  */
 export function slidingExpiryMs(slidingMs: number, nowMs: number): number {
   return nowMs + slidingMs + slidingStepMs(slidingMs);

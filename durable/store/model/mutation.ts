@@ -18,7 +18,10 @@ export interface MutationHeader extends Conditions {
   readonly slot: number;
   readonly key: string;
   readonly idempotency?: Idempotency | undefined;
-  /** Id of the caller's token, whose share of the shard's tables this uses (shares.ts). Absent: an administrator. */
+  /**
+   * Id of the caller's token, absent for an administrator. The mutation uses that caller's share of the shard's tables
+   * (shares.ts).
+   */
   readonly owner?: string | undefined;
 }
 
@@ -30,7 +33,10 @@ export interface Parts {
 }
 
 export interface Comparison extends Conditions {
-  /** Whether a plain read must return the entry, which the versions in `ifMatch` do not imply. */
+  /**
+   * Requires that a plain read returns the entry. A version in `ifMatch` also matches a value that is too stale for
+   * that.
+   */
   readonly ifExists?: boolean | undefined;
   readonly slot: number;
   readonly key: string;

@@ -119,7 +119,10 @@ type StepOutcome =
       readonly onFailure: readonly Outcome[];
       readonly stamp?: number | undefined;
     }
-  /** Without `record`, the attempt is aborted, or all its participants have resolved their intents. */
+  /**
+   * The decision of an attempt. `record` is absent if it is aborted, or if all its participants have resolved their
+   * intents.
+   */
   | { readonly kind: "decision"; readonly record?: CommitRecord | undefined }
   /** `keys`: the keys that were unlocked, and may have changed. */
   | { readonly kind: "finished"; readonly keys: readonly string[] };
@@ -128,7 +131,10 @@ type StepOutcome =
 export type Outcome = Success | Failure | StepOutcome;
 
 const single = new Union<Outcome>("kind", OUTCOMES);
-/** The outcome of one operation. It cannot be a transaction's, so corrupt bytes cannot cause unbounded recursion. */
+/**
+ * The outcome of one operation. It excludes the outcomes of transactions, so that corrupt bytes cannot cause unbounded
+ * recursion.
+ */
 export const OPERATION_RESULT: Field<Outcome> = sized(single, outcomeBytes);
 
 // The spread comes last, so that the compiler reports a number that both tables use.

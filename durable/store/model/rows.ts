@@ -50,7 +50,10 @@ export class UnwrittenIndex {
   }
 }
 
-/** Merges the checkpoint's index with the unwritten keys, whose rows `rowOf` returns and which hide the checkpoint's. */
+/**
+ * Merges the checkpoint's index with the keys that have changed since. For a changed key, the row from `rowOf` replaces
+ * the checkpoint's row.
+ */
 export function* mergeIndex(
   written: Iterable<IndexRow>,
   unwritten: Iterator<string, void>,

@@ -19,7 +19,10 @@ export function valueSize(row: Entry | EntryHead): number {
   return "value" in row ? row.value.byteLength : row.size;
 }
 
-/** Size of a row as budgets and quotas count it. The index of keys repeats all of a user's entry but its value. */
+/**
+ * Size of a row as budgets and quotas count it. The key and attributes of a user's entry count twice, because the key
+ * index repeats them.
+ */
 export function accountedBytes(row: Entry | EntryHead): number {
   const { key, contentType, extras } = row;
   const head = utf8Length(key) + contentType.length + (extras === undefined ? 0 : extrasLength(extras));
@@ -32,8 +35,8 @@ const LIMIT_KEY_END = /(\d+) \d+ (fixed_window|sliding_window|token_bucket)$/;
 const LIMIT_ROW = { startBytes: 32, takeBytes: 8, takesMax: 260 };
 
 /**
- * The largest size that a rate limit's counter can reach; 0 for other rows. A counter counts with this size from the
- * start, because a live limit must be able to grow while its namespace is at its quota.
+ * Returns the largest size that a rate limit's counter can reach, or 0 for other rows. A counter is charged this size
+ * from the start, because it must be able to grow while its namespace is at its quota.
  */
 function reservedBytes(key: string): number {
   const match = isPinnedKey(key) ? LIMIT_KEY_END.exec(key) : null;
@@ -85,7 +88,7 @@ export function idempotencyRecordBytes(record: IdempotencyRecord): number {
   return RECORD_OVERHEAD_BYTES + outcomeBytes(outcome) + BYTES_PER_UNIT * units;
 }
 
-/** Size of an intent. Like `accountedBytes`, it affects outcomes. */
+/** Size of an intent in bytes. It affects outcomes, so all replicas must compute the same number. */
 export function intentBytes({ keys, onSuccess, onFailure }: Extract<MetadataRecord, { kind: "intent" }>): number {
   const changes = (onSuccess?.byteLength ?? 0) + (onFailure?.byteLength ?? 0);
   return keys.reduce((sum, key) => sum + utf8Length(key), RECORD_OVERHEAD_BYTES + changes);
@@ -98,7 +101,7 @@ export function metadataRecordBytes(metadataRecord: MetadataRecord): number {
   return RECORD_OVERHEAD_BYTES + purges * SOFT_PURGE_BYTES + BYTES_PER_UNIT * (metadataRecord.name.length + owner);
 }
 
-/** Bytes that an entry counts in the reply to a batch or scan: its value, if it is sent, its metadata and its tags. */
+/** Size of an entry in the reply to a batch or scan: its metadata, its tags and, if it is sent, its value. */
 export function shownBytes(entry: {
   readonly value?: Uint8Array | undefined;
   readonly extras?: EntryExtras | undefined;

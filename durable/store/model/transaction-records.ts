@@ -20,8 +20,8 @@ export interface Intent {
   /** Slot of the first key of the part. */
   readonly slot: number;
   /**
-   * Revision that tells this intent from another one of the same attempt, which a late duplicate of its `prepare`
-   * makes.
+   * The revision at which the intent was created. It distinguishes this intent from a second one of the same attempt,
+   * which a late duplicate of `prepare` may create.
    */
   readonly stamp: number;
   /** The shard's clock when the intent was made. */

@@ -22,7 +22,8 @@ export interface Field<T> {
   bytesOf(value: T): number;
   /**
    * Describes the first property or kind in `value` that has no encoding, and so comes from another release. Never
-   * throws. `tags`: properties that enclosing unions encode. Absent: the values have no properties or kinds.
+   * throws. `tags` lists the properties that enclosing unions encode. A field omits this method if its values have no
+   * properties or kinds.
    */
   unknownIn?(value: unknown, tags?: readonly string[]): string | undefined;
 }
@@ -78,7 +79,7 @@ export class Row<T extends object> implements Layout<T> {
 
   fromWire(what: string, wire: unknown): T {
     const row = asArray(what, wire);
-    // A newer release wrote the extra field. A replica that ignored it would diverge from the others.
+    // Refuses extra fields, which a newer release wrote. A replica that ignored them would diverge from the others.
     if (row.length > this.#fields.length) {
       throw new UnsupportedFormatError(`${what}: expected at most ${this.#fields.length} fields, got ${row.length}`);
     }
@@ -91,7 +92,7 @@ export class Row<T extends object> implements Layout<T> {
     return value as T;
   }
 
-  /** `what`: the object's path in error messages; empty at the top level. */
+  /** Validates each field. `what` is the object's path in error messages, and is empty at the top level. */
   problemOf(what: string, value: unknown): string | undefined {
     if (!isObject(value)) return `${what}: expected ${this.#fields.map(([name]) => name).join(", ")}`;
     for (const [name, field] of this.#fields) {
@@ -203,7 +204,9 @@ function pathOf(parent: string, name: string): string {
   return parent === "" ? name : `${parent}.${name}`;
 }
 
-/** An unknown number may come from a newer release. Anything else is corruption. */
+/**
+ * Returns the error for an unknown variant. A number may come from a newer release, and any other value is corruption.
+ */
 function unknownNumber(what: string, number: unknown): Error {
   if (typeof number === "number") return new UnsupportedFormatError(`${what}: unknown kind ${number}`);
   return new MalformedBytesError(`${what}: expected a kind number`);
@@ -360,7 +363,10 @@ export function isText(value: unknown): value is string {
   return typeof value === "string" && value.isWellFormed();
 }
 
-/** A short form of `value` for error messages. Not JSON, because a bigint or a cyclic object has none. */
+/**
+ * A short form of `value` for error messages. Only strings are shown as JSON, because `JSON.stringify` throws for a
+ * bigint or a cyclic object.
+ */
 export function shown(value: unknown): string {
   return typeof value === "string"
     ? JSON.stringify(value.slice(0, 64).toWellFormed())

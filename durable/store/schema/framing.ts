@@ -14,14 +14,15 @@ import { UnsupportedFormatError } from "../../../common/format.ts";
 import { readUtf8, toUtf8 } from "./utf8.ts";
 
 /**
- * Maximum number of items of an encoded array. A real batch has far fewer. Damaged bytes with this number still cannot
- * cause an allocation of gigabytes.
+ * Maximum number of items of an encoded array. A real batch has far fewer. The limit keeps a damaged length from
+ * causing an allocation of gigabytes.
  */
 export const WIRE_ARRAY_LENGTH_MAX = 65_536;
 
 /**
- * Size of a message after which encoder and decoder are replaced. The encoder's buffer never shrinks, and the decoder
- * keeps its last input. So one large batch would occupy memory that all objects of the isolate share.
+ * The encoder or decoder is replaced after a message of more than this many bytes. The encoder's buffer never shrinks,
+ * and the decoder keeps its last input. So one large batch would otherwise keep occupying memory that all objects of
+ * the isolate share.
  */
 const CODEC_RETAINED_BYTES_MAX = 256 * 1024;
 
@@ -47,8 +48,8 @@ let encoder = new Encoder();
 let decoder = new Decoder(DECODER_OPTIONS);
 
 /**
- * Replaces the strings that the library would alter. It passes long strings through TextEncoder, which replaces lone
- * surrogates, and TextDecoder, which removes a leading U+FEFF.
+ * Wraps the strings that the MessagePack library would alter in an extension type. The library passes long strings
+ * through TextEncoder, which replaces lone surrogates, and TextDecoder, which removes a leading U+FEFF.
  */
 function withExactStrings(wire: unknown): unknown {
   if (Array.isArray(wire)) return wire.map(withExactStrings);

@@ -1,28 +1,29 @@
-// Pure. Remembers when keys last changed, in a table of fixed size. A value that was loaded before the last change of its
-// key is refused with it, even if the newer value is gone: deleted, expired or evicted.
+// Pure. Remembers when keys last changed, in a table of fixed size. The store uses it to refuse a value that was loaded
+// before the last change of its key, even if the newer value has since been deleted, has expired or was evicted.
 //
 // This is a Bloom filter with revisions in place of bits. Each key has two cells, and a change writes its revision into
 // both. So the lower of the two is never below the revision of the key's last change. It may be above it, if other keys
-// have changed that share these cells. A loaded value is then refused without need, and the next caller loads it again.
+// have changed that share these cells. A loaded value is then refused needlessly, and the next caller loads it again.
 //
-// The leader that has granted a lease checks the changes that it has applied exactly (fill-leases.ts). So the filter judges
-// only the entries that the leader applies after it has admitted the value, or the whole load if the leader has changed.
+// The leader that granted a lease makes an exact check of the changes that it has already applied (fill-leases.ts). So
+// the filter has to cover only the log entries that are applied after the leader has admitted the value. If the leader
+// has changed, the filter covers the whole time of the load.
 
 import { invariant } from "../../../common/invariant.ts";
 import { hash32 } from "../../../routing/hash.ts";
 
 /**
- * Number of cells. If 100 keys of the shard change in the time that the filter judges, one loaded value in 400 is refused
- * without need.
+ * Number of cells. If 100 keys of the shard change in the time that the filter has to cover, one loaded value in 400 is
+ * refused needlessly.
  */
 export const CHANGE_CELLS = 4_096;
 const CELL_BITS = 12;
 
 export class LastChanges {
-  /** Undefined: no key has changed. */
+  /** The revision in each cell. It is undefined until the first key changes. */
   #cells: number[] | undefined;
 
-  /** `cells`: as `all` returned them. */
+  /** Restores the table from `cells`, an earlier result of `all()`. */
   constructor(cells: readonly number[] = []) {
     if (cells.length > 0) this.#cells = cells.slice();
   }
@@ -42,7 +43,7 @@ export class LastChanges {
     }
   }
 
-  /** Whether the key may have changed after `revision`. False: it has not. */
+  /** Whether the key may have changed after `revision`. There are false positives, but no false negatives. */
   mayHaveChangedSince(key: string, revision: number): boolean {
     return this.latestOf(key) > revision;
   }
@@ -60,7 +61,10 @@ export class LastChanges {
   }
 }
 
-/** Is 0 for an empty cell. The factor is odd and differs for each cell, so different revisions give different hashes. */
+/**
+ * Hashes one cell, and returns 0 if it is empty. The factor is odd and differs for each cell, so different revisions
+ * give different hashes.
+ */
 function hashOf(cell: number, revision: number): number {
   return Math.imul(revision, Math.imul(2 * cell + 1, 0x9e3779b1));
 }

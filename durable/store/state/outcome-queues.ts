@@ -23,8 +23,9 @@ export const OUTCOME_GROUPS = 16;
  */
 export const OUTCOME_QUEUES_MAX = 512;
 /**
- * A record above LARGE_OUTCOME_BYTES goes into its group's shared queue too, if the group has queues in this many other
- * namespaces. `trim` leaves up to one record beyond the limit in each queue, so few queues may have large ones.
+ * A group may put records above LARGE_OUTCOME_BYTES into a namespace's queue only while it has queues in fewer than
+ * this many other namespaces. Otherwise they go into its shared queue. `trim` leaves up to one record beyond the limit
+ * in each queue, so large records in many queues would add up.
  */
 const LARGE_OUTCOME_QUEUES_MAX = 4;
 const LARGE_OUTCOME_BYTES = 8 * 1024;
@@ -78,7 +79,7 @@ export class OutcomeQueues {
       expiries: [],
     };
     const end = queue.end + bytes;
-    // A moved record may expire before those in front of it.
+    // Keeps the expiry times ascending, because a record that came with a moved slot may expire before earlier ones.
     const [lastMs = 0] = queue.expiries.at(-1) ?? [];
     const atMs = Math.max(lastMs, Math.ceil(expiresMs / OUTCOME_EXPIRY_STEP_MS) * OUTCOME_EXPIRY_STEP_MS);
     this.#set({ ...queue, end, expiries: [...queue.expiries.filter(([ms]) => ms < atMs), [atMs, end]] });
@@ -92,7 +93,8 @@ export class OutcomeQueues {
   }
 
   /**
-   * Stops counting expired records. A queue is deleted only when all have expired, so its positions may begin again.
+   * Stops counting expired records. A queue is deleted only when all its records have expired, so a new queue of that
+   * name can safely start again at position 0.
    */
   expire(clockMs: number): void {
     for (const [name, queue] of this.#queues) {
@@ -144,7 +146,7 @@ export class OutcomeQueues {
     else this.#bytesByNamespace.delete(namespace);
     this.#bytes += added;
     invariant(bytes >= 0 && this.#bytes >= bytes, "the bytes of idempotency records add up");
-    // The same order of fields on every replica, because the state's hash is made from its JSON.
+    // Stores the fields in a fixed order, because the state hash covers their JSON and must be equal on all replicas.
     const { end, forgotten, expiries } = queue;
     this.#queues.set(nameOf(namespace, group), { namespace, group, end, forgotten, expiries });
   }

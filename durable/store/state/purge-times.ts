@@ -1,9 +1,9 @@
 // Pure. Upper bounds for the times of hard purges, which range tombstones do not store. A replica learns them when it applies
 // or replays its log. They differ between replicas, so the result of a mutation must never depend on them.
 
-/** For this long, a purge is told apart from the earlier ones of its scope. */
+/** How long a purge's own time is kept. After that, a further purge of its scope may drop it. */
 export const RECENT_PURGE_MS = 30_000;
-/** Maximum number of times for one scope. A purge whose time was dropped has that of the next one. */
+/** Maximum number of times kept for one scope. A purge whose time was dropped uses the time of the next purge. */
 const TIMES_MAX = 4;
 
 type Tombstone = { readonly hardRevision: number };
@@ -11,7 +11,7 @@ type PurgeTime = Tombstone & { readonly atMs: number };
 
 export class PurgeTimes {
   readonly #times = new WeakMap<Tombstone, readonly PurgeTime[]>();
-  /** The bound for the purges of the checkpoint, and for those that were repeated for arriving slots. */
+  /** Upper bound for the times of the purges in the checkpoint, and of purges that were repeated for arriving slots. */
   othersMs: number;
 
   constructor(checkpointMs: number) {
@@ -29,7 +29,7 @@ export class PurgeTimes {
     if (times.length > 0) this.#times.set(after, times);
   }
 
-  /** A time by which a row of this revision was deleted. The tombstone must delete it. */
+  /** Returns an upper bound for the time at which a row of this revision was purged. `tombstone` must cover the row. */
   deletedMs(tombstone: Tombstone, revision: number): number {
     return this.#timesOf(tombstone).find(({ hardRevision }) => hardRevision > revision)?.atMs ?? this.othersMs;
   }

@@ -33,7 +33,7 @@ export class Shares {
     return this.#all.chars;
   }
 
-  /** Whether the caller may add items to the table. `owner`: id of the caller; undefined: an administrator. */
+  /** Whether the caller may add items to the table. `owner` is the caller's id, or undefined for an administrator. */
   hasCapacity(owner: string | undefined, chars = 0, items = 1): boolean {
     const { items: allItems, chars: allChars } = this.#all;
     const [itemsLeft, charsLeft] = [this.#itemsMax - allItems - items, this.#charsMax - allChars - chars];

@@ -42,8 +42,8 @@ const NEXT_STATES: Readonly<Record<SlotState | "none", readonly SlotState[]>> = 
 
 export class SlotTable {
   /**
-   * The slots that the shard owned before its first move, as a bitmap. Undefined: no slot ever moved, and ownership is
-   * not checked.
+   * The slots that the shard owned before its first move, as a bitmap. It is undefined until that move, and ownership
+   * is not checked until then.
    */
   #bootstrap: Uint8Array | undefined;
   readonly #records = new Map<number, SlotRecord>();
@@ -93,7 +93,10 @@ export class SlotTable {
     return this.#records.values();
   }
 
-  /** State of a slot. Undefined: the slot belongs to another shard, or the log does not record slots. */
+  /**
+   * Returns the slot's state, or undefined if the slot has always belonged to other shards or the log does not record
+   * slots.
+   */
   stateOf(slot: number): SlotState | undefined {
     return this.#records.get(slot)?.state ?? (this.#isBootstrap(slot) ? "owned" : undefined);
   }
@@ -106,7 +109,7 @@ export class SlotTable {
     return this.#bootstrap === undefined || OWNED.has(this.stateOf(slot));
   }
 
-  /** Why mutations of the slot are refused. Undefined: they are allowed. */
+  /** Returns the reason why mutations of the slot are refused, or undefined if they are allowed. */
   refusal(slot: number): "moving" | "moved" | undefined {
     if (this.#bootstrap === undefined) return undefined;
     const state = this.stateOf(slot);
@@ -144,7 +147,7 @@ export class SlotTable {
     return [...this.#records.keys()].some((slot) => this.hasArrivedSince(slot, revision));
   }
 
-  /** The same for the rows of one slot. */
+  /** Whether rows of this slot may have arrived from another shard after `revision`. */
   hasArrivedSince(slot: number, revision: number): boolean {
     return this.isArriving(slot) || (this.owns(slot) && this.arrivedAt(slot) > revision);
   }
@@ -159,8 +162,8 @@ export class SlotTable {
   }
 
   /**
-   * Revision at which the oldest unfinished import began. Garbage collection skips its rows, so later purges must be
-   * remembered.
+   * Revision at which the oldest unfinished import began. Garbage collection skips the rows of such an import, so the
+   * shard must keep all purges after this revision.
    */
   get importsSince(): number {
     let since = Number.POSITIVE_INFINITY;
@@ -212,8 +215,8 @@ export function isSlotMetadata(record: MetadataRecord): record is BootstrapRecor
 }
 
 /**
- * The revision that purges compare. For a row from another shard, this is the revision at its arrival, because the
- * other shard gave the version.
+ * Returns the revision of a row that is compared with purges. This is usually its version. For a row from another
+ * shard, it is the revision at its arrival, because the other shard assigned the version.
  */
 export function revisionOf({ version, extras }: Pick<Entry, "version" | "extras">): number {
   return extras?.purgeRevision ?? version;

@@ -10,7 +10,10 @@ export class VisibleChanges {
   /** The slots that were frozen or have left. Their keys may soon change in another shard. */
   readonly departures: number[] = [];
 
-  /** No edge keeps locks, rate limits or parts, so their traffic displaces no other change. */
+  /**
+   * Records a changed key. Skips locks, rate limits and parts: no edge caches them, and they would push other changes
+   * out of the list.
+   */
   noteKey(key: string): void {
     if (!isSystemKey(key)) this.keys.add(key);
   }

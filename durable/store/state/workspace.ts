@@ -27,7 +27,9 @@ export interface Workspace {
   /** Writes `entry`. `present`: the row that it replaces, as `peek` returned it. */
   put(entry: Entry, present: StoredRow | undefined): void;
   remove(present: StoredRow): void;
-  /** Notes that the key was written, deleted or purged. Values that were loaded before `version` are refused since then. */
+  /**
+   * Records that the key was written, deleted or purged. From now on, fills that began before `version` are refused.
+   */
   noteChange(key: string, version: number): void;
 }
 

@@ -8,12 +8,13 @@ import { disposed } from "../disposed.ts";
 import type { DirectoryRpc } from "./directory-rpc.ts";
 import { areRegionsApart, directoryNamespace, type HaloEnv } from "./namespaces.ts";
 
-/** Its methods reject if the Directory does not answer. */
+/** A client of the Directory. Its methods reject if the Directory does not answer. */
 export type DirectoryClient = Omit<DirectoryRpc, keyof Rpc.DurableObjectBranded | "exchangeClusterName">;
 
 /**
- * Makes a new stub for each call, because a stub belongs to the request that created it. The runtime retries failed
- * calls, since there is no second Directory. Without the location hint, it would live near its first caller for ever.
+ * Creates a client that makes a new stub for each call, because a stub belongs to the request that created it. The
+ * runtime's retries of failed calls stay on, since there is no second Directory. Without the location hint, the
+ * Directory would be created near its first caller, and stay there for ever.
  */
 export function createDirectoryClient(env: HaloEnv, cluster: string): DirectoryClient {
   const stub = () =>
@@ -41,14 +42,18 @@ export function createDirectoryClient(env: HaloEnv, cluster: string): DirectoryC
 }
 
 /**
- * A secret that differs for each Worker, cluster, home and incarnation. Calls nothing. An id is a keyed hash of its name,
- * so computing it takes a binding to Halo's objects. No object has this id, so no log or error shows it.
+ * Returns a secret that differs for each Worker, cluster, home and incarnation, without calling an object. The secret
+ * is a Durable Object id, which is a keyed hash of a name, so only code with a binding to Halo's objects can compute
+ * it. No object has this id, so no log or error shows it.
  */
 export function cacheSecret(env: HaloEnv, cluster: string): string {
   return String(directoryNamespace(env).idFromName(`${currentName(env, cluster)}:cache`));
 }
 
-/** Differs for each Worker and incarnation, and is the same in all homes and releases. Calls nothing. */
+/**
+ * Returns an id that differs for each Worker and incarnation, and is the same in all homes and releases. Calls no
+ * object.
+ */
 export function deploymentId(env: HaloEnv): string {
   const incarnation = settingOf(env, "HALO_INCARNATION")?.number ?? 1;
   return String(directoryNamespace(env).idFromName(`halo:deployment:${incarnation}`));
@@ -60,8 +65,8 @@ function directoryId(env: HaloEnv, cluster: string): string {
 }
 
 /**
- * The home of the Directory with this id. Undefined: the main home. An object that another process of a local cluster
- * has started cannot read its name, so its id is compared with that of each home.
+ * Returns the home of the Directory with this id, or undefined for the main home. In a local cluster, an object that
+ * another process has started cannot read its name. There, the id is compared with the Directory id of each home.
  */
 export function homeOfDirectory(env: HaloEnv, mainCluster: string, id: DurableObjectId): Home | undefined {
   if (!areRegionsApart(env)) return homeOfObject(id.name);
@@ -69,15 +74,16 @@ export function homeOfDirectory(env: HaloEnv, mainCluster: string, id: DurableOb
 }
 
 /**
- * Each cluster has its own Directory, and a new one in each incarnation, because the old one may be lost with the home.
+ * Returns the name of a cluster's Directory. Each incarnation gets a new Directory, because the old one may have been
+ * lost with the home region.
  */
 export function directoryName(cluster: string, incarnation = 1): string {
   return `halo:${cluster}:directory${incarnation === 1 ? "" : `:${incarnation}`}`;
 }
 
 /**
- * Records `cluster` as this Worker's newest cluster, and returns the one before. Null: there was none. The object that
- * keeps this name belongs to no cluster, and is called only when one starts.
+ * Records `cluster` as this Worker's newest cluster, and returns the previous one, or null if there was none. The
+ * object that stores the name belongs to no cluster, and is called only when a cluster starts.
  */
 export function exchangeClusterName(env: HaloEnv, cluster: string): Promise<string | null> {
   return (
@@ -87,7 +93,7 @@ export function exchangeClusterName(env: HaloEnv, cluster: string): Promise<stri
   ).exchangeClusterName(cluster);
 }
 
-/** HALO_INCARNATION applies only to the main home. */
+/** Returns the name of the cluster's current Directory. HALO_INCARNATION applies only to the main home. */
 function currentName(env: HaloEnv, cluster: string): string {
   return directoryName(cluster, homeOfCluster(cluster) === undefined ? settingOf(env, "HALO_INCARNATION")?.number : 1);
 }
@@ -98,7 +104,7 @@ function regionOf(env: HaloEnv, cluster: string) {
   return list?.[0].region;
 }
 
-/** A setting of the Worker. Undefined: it is invalid, which is reported elsewhere. */
+/** Returns a setting of the Worker, or undefined if it is invalid. Other code reports invalid settings. */
 function settingOf<Name extends keyof Settings>(env: HaloEnv, name: Name): Settings[Name] | undefined {
   const read = readSetting(name, (env as Variables)[name]);
   return read.ok ? (read.value as Settings[Name]) : undefined;

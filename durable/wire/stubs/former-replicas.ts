@@ -6,11 +6,14 @@ import type { ShardView } from "../../../routing/topology/topology-view.ts";
 import type { ReplicaStatus } from "../protocol.ts";
 
 /**
- * Whether the shard's former replicas have left its group for good. `answers`: statuses of the listed replicas, by name.
+ * Whether the shard's former replicas have left its group for good. `answers` has the statuses of the listed replicas,
+ * by name.
  *
- * Every listed replica must report that the listed ones are the committed members, so every later leader is one of them.
- * Each must also know this list. Race: a shard that grows and shrinks again has the same list twice. A leader that knows
- * only the first may still add the replicas of the topology in between.
+ * Every listed replica must report that the listed replicas are the committed members, so that every later leader is
+ * one of them. Each must also know the epoch that introduced this list. Otherwise this could happen:
+ * 1. The shard gains replicas and loses them again, so two topologies have the same list.
+ * 2. A leader that knows only the first topology reports that list as committed.
+ * 3. That leader learns of the topology in between, and adds its replicas to the group.
  */
 export function haveFormerLeft(
   { replicas, since = 0 }: ShardView,

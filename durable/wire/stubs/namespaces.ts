@@ -72,9 +72,9 @@ export function missingClasses(env: HaloEnv): string[] {
 }
 
 /**
- * Throws if the object was created under another HALO_JURISDICTION. The same name is another object in each
- * jurisdiction. Race: after the setting has changed, an alarm or an old edge starts an object of the old cluster with
- * the new setting. It would send its log to the new cluster's replicas, and so across the border.
+ * Throws if the object was created under another HALO_JURISDICTION. The same name refers to a different object in each
+ * jurisdiction. After the setting has changed, an alarm or an old edge may start an object of the old cluster with the
+ * new setting. That object would send its log to the new cluster's replicas, and so across the border.
  */
 export function assertInJurisdiction(env: HaloEnv, id: DurableObjectId): void {
   const [own, wanted] = [id.jurisdiction ?? undefined, jurisdictionOf(env)];
@@ -84,7 +84,7 @@ export function assertInJurisdiction(env: HaloEnv, id: DurableObjectId): void {
   if (!isLocal) throw new ExpectedError(`HALO_JURISDICTION was ${own ?? "unset"} when this object was created`);
 }
 
-/** Throws if the setting is invalid, so that a typing error creates no object outside. */
+/** Reads HALO_JURISDICTION. Throws if it is invalid, so that a typo cannot create objects outside the jurisdiction. */
 export function jurisdictionOf(env: Variables): Jurisdiction | undefined {
   if (env.HALO_JURISDICTION === undefined) return undefined;
   const read = readSetting("HALO_JURISDICTION", env.HALO_JURISDICTION);
@@ -101,7 +101,8 @@ function restricted(namespace: unknown, jurisdiction: Jurisdiction | undefined):
   try {
     return (namespace as DurableObjectNamespace).jurisdiction(jurisdiction);
   } catch (error) {
-    // `wrangler dev` and tests run the production configuration on one machine.
+    // Ignores the jurisdiction on workerd, which has none. `wrangler dev` and tests run the production configuration
+    // there.
     if (String(error).includes("not implemented in workerd")) return namespace;
     throw error;
   }
@@ -122,7 +123,7 @@ function problemWith(className: string): string | undefined {
   if (found === undefined) {
     return `the Worker's entry file does not export ${className}: add \`export { ${REPLICA_CLASS}, ${DIRECTORY_CLASS}, HaloEntrypoint } from "halo-cache/worker"\``;
   }
-  // A class without storage of its own is exported too, but is no namespace.
+  // `exports` also lists a class that has no storage configured, but only a namespace has `getByName`.
   if ("getByName" in (found as object)) return undefined;
   return `${className} is not a Durable Object of this Worker: \`npx halo-cache init\` adds it to the Wrangler configuration`;
 }

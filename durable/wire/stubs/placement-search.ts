@@ -3,8 +3,9 @@
 // Platform-free.
 //
 // A candidate only answers probes, and stores nothing. Cloudflare deletes such an object when it leaves memory. So
-// candidates that are not chosen need no cleanup, however the search ends. Race: a chosen candidate may leave memory
-// before it is listed, and start in another data centre. The next health check finds that, as it finds a relocation.
+// candidates that are not chosen need no cleanup, however the search ends. A chosen candidate may also leave memory
+// before the topology lists it, and then start in another data centre. The next health check detects that like any
+// other relocation.
 
 import { candidateGeneration } from "../../../routing/topology/candidate.ts";
 import {
@@ -18,7 +19,10 @@ import { type ChosenReplica, shardsToAdd } from "../../../routing/topology/resiz
 import type { ReplicaPlacement, Topology } from "../../../routing/topology/topology.ts";
 import type { ProbeReply, ProbeRequest, ProbeTarget } from "../probe.ts";
 
-/** The most candidates of one search. With its other calls, that is below the free plan's 1,000 for an invocation. */
+/**
+ * Maximum number of candidates in one search. Together with its other calls, a search then stays below the free plan's
+ * limit of 1,000 calls in one invocation.
+ */
 export const SEARCH_CANDIDATES_MAX = 384;
 /** A search creates no further candidate after this long, because a resize waits for it. */
 export const SEARCH_MS_MAX = 3_000;
@@ -27,7 +31,7 @@ export const PROBE_DEADLINE_MS = 3_000;
 const PROBES_AT_ONCE = 48;
 /** The most pairs of data centres whose round trip is measured. A region has about six data centres. */
 const PAIRS_MAX = 28;
-/** The fastest sample counts. The first one also opens the connection. */
+/** Number of samples of each round trip. Only the fastest counts, because the first one also opens the connection. */
 const ROUND_TRIP_SAMPLES = 3;
 /** Stands for a round trip that could not be measured. It is longer than any within a region. */
 const UNKNOWN_ROUND_TRIP_MS = 200;
@@ -57,8 +61,9 @@ export type LocatedObject = ChosenReplica & ProbeTarget & Located;
 type Origin = Pick<Topology, "cluster" | "epoch">;
 
 /**
- * Returns for each shard the best object for each of its voters. Undefined: no candidate of a voter without an object
- * has named its data centre. `attempt`: from 0; each attempt of an epoch has candidates of its own.
+ * Returns, for each shard, the best object for each of its voters. A shard's result is undefined if one of its voters
+ * needs a new object, and none of that voter's candidates has reported a data centre. `attempt` counts from 0, and each
+ * attempt within an epoch uses new candidates.
  */
 export async function searchPlacement(
   ports: PlacementSearchPorts,
@@ -109,7 +114,7 @@ export async function chooseNewVoters(
   );
 }
 
-/** Asks the first replica that answers. */
+/** Whether objects can find out their data centre. Asks the first shard's replicas in turn until one answers. */
 async function knowsDataCentres({ probe }: PlacementSearchPorts, { cluster, shards }: Topology): Promise<boolean> {
   for (const { shard, replicas } of shards.slice(0, 1)) {
     for (const placed of replicas) {
@@ -143,7 +148,8 @@ async function locate<T extends ProbeTarget>(
 
 /** Measures each pair of data centres once, for all shards. A call within a data centre counts as free. */
 async function measureRoundTrips(ports: PlacementSearchPorts, objects: readonly LocatedObject[]): Promise<RoundTripMs> {
-  // Candidates come last and so are preferred: the times of a voter would include its load.
+  // Picks the last object of each data centre, which is a candidate if there is one. A running voter's load would
+  // distort the times.
   const distinct = [...new Map(objects.map((object) => [object.dataCentre, object])).values()];
   const pairs = distinct.flatMap((from, at) => distinct.slice(at + 1).map((to) => ({ from, to }))).slice(0, PAIRS_MAX);
   const keyOf = (one: string, other: string) => (one < other ? `${one}-${other}` : `${other}-${one}`);

@@ -21,8 +21,8 @@ export function standbyIn(env: HaloEnv, region: Region, shard: { cluster: string
 }
 
 /**
- * How many shard numbers beyond the known topology are tried if a shard is abandoned. Its standby may have been the only
- * one of the known shards that had heard of later shards.
+ * How many shard numbers beyond the known topology are tried if a shard is abandoned. The abandoned shard's standby may
+ * have been the only one that knew of later shards.
  */
 const UNLISTED_SHARDS_MAX = 8;
 
@@ -41,7 +41,8 @@ export async function readStandbys(
   const { cluster, epoch } = known;
   const answers = new Map<number, StoredStandby | undefined>();
   let topology = known;
-  // The first topology of an incarnation may follow from edited variables.
+  // The first topology of an incarnation is only a guess, because the variables that it follows from may have been
+  // edited.
   let isGuess = epoch === incarnationStartOf(epoch);
   const ask = async (shard: number): Promise<void> => {
     const { name, stub } = standbyIn(env, region, { cluster, shard, epoch });
@@ -66,7 +67,7 @@ export async function readStandbys(
     const length = mayMissShards() ? Math.min(4 * answers.size, UNGUESSED_SHARDS_MAX) : 0;
     return Array.from({ length }, (_, shard) => shard);
   };
-  // A newer topology may list more shards.
+  // Repeats until no shard is left to ask, because an answer may bring a newer topology that lists more shards.
   for (let hasAsked = true; hasAsked; ) {
     hasAsked = (await askAll([...listed(), ...removed(), ...unlisted()])) || (await askAll(unguessed()));
   }

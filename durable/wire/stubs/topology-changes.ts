@@ -36,7 +36,7 @@ export type TellReplica = (replica: ReplicaView, epoch: number) => Promise<boole
 export interface ChangeConditions {
   /** Replace the replica only if it does not answer now. */
   readonly onlyIfUnreachable?: boolean | undefined;
-  /** Add shards without the seconds that choosing their voters takes. A later health check moves the voters apart. */
+  /** Add shards without a placement search, which takes seconds. A later health check moves the voters apart. */
   readonly isUrgent?: boolean | undefined;
   /** Refuse regions outside this jurisdiction. */
   readonly jurisdiction?: Jurisdiction | undefined;
@@ -114,7 +114,8 @@ async function isAliveUnlisted(
 }
 
 /**
- * Why the replicas of a shard cannot be changed now. Undefined: they can be changed. A change needs two majorities.
+ * Returns the reason why a shard's replicas cannot be changed now, or undefined if they can. A change needs two
+ * majorities.
  *
  * The first is a majority of the current group (`isAlive`), because this group has to adopt the change. Voters that are
  * no longer listed count too. If the shard is unused, the calls that check its replicas bootstrap its group. After the

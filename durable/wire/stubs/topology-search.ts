@@ -20,23 +20,29 @@ interface Stages {
   readonly narrowMs?: number;
 }
 
-/** Thousands of isolates may ask the Directory at once, so that their calls wait in its queue for seconds. */
+/**
+ * How long a refresh waits for the Directory. Thousands of isolates may ask it at once, and their calls then queue for
+ * seconds.
+ */
 const DIRECTORY_QUEUE_MS = 5_000;
-/** A request has already lost time, or waits for nothing else. */
+/** How long an urgent search asks only the Directory. Its request has already lost time, or waits for nothing else. */
 const URGENT_MS = 750;
 const STAGES = {
-  /** All objects of a new cluster start before its Directory has, and would only slow each other down. */
+  /**
+   * A replica waits longer before it asks other replicas. All objects of a new cluster start before their Directory,
+   * and would only slow each other down.
+   */
   replica: { aloneMs: 2_000 },
   otherObject: { aloneMs: URGENT_MS },
-  /** A slow Directory does not widen this search if one of the first replicas has a newer topology. */
+  /** A request asks a few replicas first. If one has a newer topology, a slow Directory does not widen the search. */
   request: { aloneMs: URGENT_MS, narrowMs: 2_250 },
   refresh: { aloneMs: DIRECTORY_QUEUE_MS },
 } satisfies Record<string, Stages>;
-/** The replicas of the narrow stage. With the Directory, that makes four calls. */
+/** Number of replicas that the narrow stage asks. With the Directory, that makes four calls. */
 const NARROW_SOURCES = 3;
 /** The time from one refresh to the next doubles from `min` to `max`. After twice `max` without a refresh, it starts over. */
 const REFRESH_PAUSE_MS = { min: 1_000, max: 4_000 } as const;
-/** How long the search then waits for the Directory and the replicas. */
+/** How long the last stage of a search waits for the Directory and the replicas. */
 const SEARCH_MS_MAX = 3_000;
 /** Minimum time between two searches among the same replicas. It protects read replicas during an outage. */
 export const SEARCH_PAUSE_MS = 10_000;
@@ -61,8 +67,9 @@ export class TopologySearch {
   }
 
   /**
-   * Returns the Directory's topology, or one of a replica that replaces `known`. Rejects if there is neither, with the
-   * Directory's error if it has thrown one. `shard`: that of the calling replica. Absent: a relay or a new home calls.
+   * Returns the Directory's topology, or a replica's topology that replaces `known`. Rejects if there is neither, with
+   * the Directory's error if it has thrown one. `shard` is the calling replica's shard, and is absent if a relay or a
+   * new home calls.
    */
   find(known: TopologyView, shard?: number): Promise<Topology> {
     return this.#search(known, shard === undefined ? STAGES.otherObject : STAGES.replica, { shard });
@@ -81,13 +88,15 @@ export class TopologySearch {
   async refresh(known: TopologyView): Promise<Topology | undefined> {
     const [last, startedAt] = [this.#refresh, this.#timers.now()];
     const { min, max } = REFRESH_PAUSE_MS;
-    // A time limits the wait for the last refresh, because its request may have been cancelled. The clock may be set back.
+    // Waits for an unfinished refresh only up to a time limit, because its request may have been cancelled. Takes the
+    // absolute difference, because the clock may be set back.
     const passedMs = Math.abs(startedAt - last.startedAt);
     if (passedMs < (last.hasEnded ? last.pauseMs : DIRECTORY_QUEUE_MS)) return undefined;
     const pauseMs = passedMs < 2 * max ? Math.min(2 * last.pauseMs, max) : min;
     const refresh = { startedAt, pauseMs, hasEnded: false, wasShed: false };
     this.#refresh = refresh;
-    // An overloaded Directory is up, and the next call will probably reach it. So only a second refusal in a row is a failure.
+    // Asks no replica after the Directory's first refusal for overload, because it is up and will probably answer the
+    // next call. Only a second refusal in a row counts as a failure.
     const isExcused = (failure: unknown) => {
       refresh.wasShed = Object(failure).overloaded === true;
       return refresh.wasShed && !last.wasShed;
@@ -97,7 +106,10 @@ export class TopologySearch {
     });
   }
 
-  /** `isExcused`: whether this failure of the Directory ends the search, so that no replica is asked. */
+  /**
+   * Asks the Directory, and then more replicas in each stage. If `isExcused` returns true for the Directory's failure,
+   * the search ends without asking a replica.
+   */
   async #search(
     known: TopologyView,
     { aloneMs, narrowMs }: Stages,
@@ -115,12 +127,14 @@ export class TopologySearch {
       return Promise.any([read, ...this.#ask(sources.slice(0, count), known)]);
     };
     let found = await inTime(read, aloneMs, this.#timers);
-    // A caller at its limit reaches no replica either, and its search would pause those of other callers.
+    // Gives up if the caller has hit a platform limit. It could not reach a replica either, and its attempt would start
+    // the pause that holds back other callers' searches.
     if (platformLimitOf(failure) !== undefined || isExcused?.(failure)) throw failure;
-    // The race ends this stage as soon as the Directory fails.
+    // `Promise.race` ends the narrow stage as soon as the Directory fails.
     if (found === undefined && narrowMs !== undefined && failure === late) {
       found = await inTime(Promise.race([read, withReplicas("narrow", NARROW_SOURCES)]), narrowMs, this.#timers);
-      // Searches that began beside this one have asked no replica. They would otherwise widen, although the edge has its topology.
+      // Claims the wide stage after a success. Concurrent searches have skipped the narrow stage's replicas, and would
+      // otherwise widen although the edge already has the new topology.
       if (found !== undefined && known.isReplacedBy(found.epoch)) this.#claim("wide", known);
     }
     found ??= await inTime(withReplicas("wide"), SEARCH_MS_MAX, this.#timers);
@@ -128,7 +142,10 @@ export class TopologySearch {
     return found;
   }
 
-  /** Returns whether this caller is to ask the replicas of the stage. It is not if another has done that lately. */
+  /**
+   * Claims the stage, and returns whether this caller may ask its replicas. It may not if another search from the same
+   * topology has claimed the stage within SEARCH_PAUSE_MS.
+   */
   #claim(stage: "narrow" | "wide", { topology }: TopologyView): boolean {
     const [last, now] = [this.#last.get(stage), this.#timers.now()];
     if (last?.known === topology && now < last.startedAt + SEARCH_PAUSE_MS) return false;

@@ -11,9 +11,10 @@ import type { ReplicaStatus } from "../protocol.ts";
 export type VoterStatus = Pick<ReplicaStatus, "voters" | "commitIndex">;
 
 /**
- * Whether a majority of the group's voters answers, if some of them are replicas that the topology no longer lists.
- * False if all voters are listed: the caller then counts the listed replicas. `answers`: statuses of the listed
- * replicas, by name. A wrong result is harmless: only the group's own log changes who votes.
+ * Whether a majority of the group's voters answers, counting former replicas that the topology does not list. Returns
+ * false if all voters are listed, in which case the caller counts the listed replicas itself. `answers` has the
+ * statuses of the listed replicas, by name. A wrong result is harmless, because only the group's own log changes who
+ * votes.
  */
 export async function hasMajorityWithFormerVoters<Status extends VoterStatus>(
   { replicas, former = [] }: ShardView,
