@@ -7,7 +7,7 @@ import { createApp, type EdgeApp } from "./app-factory.ts";
 import { fromBinding } from "./auth/binding-callers.ts";
 import { serve } from "./environment.ts";
 
-/** The first call builds it, because most isolates never get one. */
+/** The application with all routes. The first call builds it, because most isolates never receive such a call. */
 let app: EdgeApp | undefined;
 
 /**
@@ -23,7 +23,7 @@ export class HaloAdmin extends WorkerEntrypoint<object> {
   /** Answers a request of the command line. A failure is a response with a problem document. */
   override async fetch({ url, method, headers, body, signal }: Request): Promise<Response> {
     app ??= createApp(ROUTES);
-    // The copy has no `cf`, which describes the operator's machine and not a visitor.
+    // Copies the request to drop its `cf`, which describes the operator's machine and not a visitor.
     const request = new Request(url, { method, headers, body, signal, duplex: "half" } as RequestInit);
     return await serve(app, fromBinding(request), this.env, this.ctx);
   }

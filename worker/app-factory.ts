@@ -27,8 +27,8 @@ export function createApp(
   identify: Identify = () => [requireBinding],
   proxy?: MiddlewareHandler<EdgeEnv>,
 ): EdgeApp {
-  // Hono's default router compiles its routes in the first request. The trie is built as they are added, and
-  // HonoBase keeps the other routers out of the bundle.
+  // Uses TrieRouter, which is built as routes are added. Hono's default router would compile them during the first
+  // request. HonoBase keeps the other routers out of the bundle.
   const app = new HonoBase<EdgeEnv>({ router: new TrieRouter(), getPath: rawPath });
   app.use(lifecycle);
   if (proxy !== undefined) app.use(proxy);
@@ -40,7 +40,7 @@ export function createApp(
     if (error instanceof ProblemError) return error.getResponse();
     const limit = platformLimitOf(error);
     if (limit === undefined) return internalErrorReply(recordError(c, error));
-    // An earlier call of this request may have changed something.
+    // For a write, the outcome is unknown, because an earlier call of this request may have changed something.
     const isRead = c.req.method === "GET" || c.req.method === "HEAD";
     return problemReply(problem(isRead ? "platform-limit" : "unknown-outcome", limit));
   });

@@ -1,5 +1,6 @@
-// Keeps what an isolate builds from its settings in step with them. A deployment that changes only variables or secrets
-// may keep running isolates, and their `env` may be a new object or the same one. So only the values count.
+// Rebuilds what an isolate derives from its settings when they change. A deployment that changes only variables or
+// secrets may keep running isolates, and their `env` may be a new object or the same one. So settings are compared by
+// value, and not by the identity of `env`.
 //
 // Invariant: a request is served with the values that its own `env` had when it arrived. Platform-free.
 
@@ -7,12 +8,13 @@ import { LruCache } from "../common/lru-cache.ts";
 import { SETTING_NAMES, type Variables } from "../settings/read.ts";
 
 /**
- * How many sets of values an isolate keeps. Race: requests from before a deployment overlap with later ones. A Worker
- * may also pass other variables to Halo's handler than `embedded` sees. Neither may cause a rebuild for each request.
+ * How many sets of values an isolate keeps. With only one, alternating sets would cause a rebuild for each request.
+ * Sets alternate when requests from before a deployment overlap with later ones, or when a Worker passes other
+ * variables to Halo's handler than `embedded` sees.
  */
 export const VARIABLE_SETS_MAX = 3;
 
-/** Equal for two environments if their settings are equal. It contains secrets. */
+/** Returns a key that is equal for two environments if their settings are equal. The key contains secrets. */
 export function settingsKey(env: Variables): string {
   return JSON.stringify(SETTING_NAMES.map((name) => env[name]));
 }

@@ -114,7 +114,8 @@ export const embedded: HaloBinding = /* @__PURE__ */ inThisIsolate({
 });
 
 function inThisIsolate(binding: HaloBinding): HaloBinding {
-  // It is not enumerable, so that a copy of the binding with another `request` gets every call.
+  // The property is not enumerable. So a copy of the binding with its own `request` has no local hits, and sees every
+  // call.
   Object.defineProperty(binding, LOCAL_HITS, { value: localHits(embeddedEdge) });
   return Object.assign(binding, { [WAIT_UNTIL]: (work: Promise<void>) => waitUntil(work) });
 }

@@ -23,14 +23,17 @@ export interface IsolateRegionPorts {
 export class IsolateRegion {
   readonly #ports: IsolateRegionPorts;
   #region: Region | undefined;
-  /** Race: the platform cancels the request that asks, and its promise never resolves. So a time guards the retry. */
+  /**
+   * The earliest time of the next attempt. A time guards the retry instead of a promise, because the platform may
+   * cancel the request that asks, and its promise would never resolve.
+   */
   #askAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(ports: IsolateRegionPorts) {
     this.#ports = ports;
   }
 
-  /** Undefined: not known, or not yet. Once known, it never changes. */
+  /** The region of this isolate, or undefined while it is unknown. Once known, it never changes. */
   get known(): Region | undefined {
     return this.#region;
   }
@@ -59,7 +62,7 @@ export class IsolateRegion {
     if (colo !== undefined) this.#settle(regionOfColo(colo));
   }
 
-  /** Undefined outside Cloudflare, where Halo calls no page unless a setting names it. */
+  /** Returns the URL of the trace page. Outside Cloudflare, there is none unless HALO_COLO_URL names one. */
   #traceUrl(env: Variables): string | undefined {
     const read = readSetting("HALO_COLO_URL", env.HALO_COLO_URL);
     const configured = read.ok ? (read.value as string | undefined) : undefined;

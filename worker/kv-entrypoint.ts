@@ -28,7 +28,7 @@ type MethodName = keyof Namespace;
 
 class KVEntrypoint extends WorkerEntrypoint<object> {
   static {
-    // Here, a bundler keeps the call for as long as the Worker exports this class.
+    // The call is in this static block, so that a bundler keeps it as long as the Worker exports this class.
     replaceKVBindings();
     for (const name of KV_METHODS)
       Object.defineProperty(KVEntrypoint.prototype, name, {
@@ -61,7 +61,10 @@ class KVEntrypoint extends WorkerEntrypoint<object> {
     return finishKVMigration(this.#client());
   }
 
-  /** For RPC, `kv.get.bind(kv)` is a call of the remote property `bind`, and it finds only a function's own properties. */
+  /**
+   * Returns the KV method, with its own `call`, `apply` and `bind`. Over RPC, `kv.get.bind(kv)` calls the remote
+   * property `bind`, and RPC finds only a function's own properties.
+   */
   #method(name: MethodName) {
     const method = (...args: readonly unknown[]): Promise<unknown> => {
       refuseStubs(name, args);
@@ -94,7 +97,10 @@ class KVEntrypoint extends WorkerEntrypoint<object> {
     return { kv, read, waitUntil: (promise) => this.ctx.waitUntil(promise) };
   }
 
-  /** A mistyped prop must not silently end the migration, or choose another namespace. */
+  /**
+   * Validates the binding's props. A mistyped prop would otherwise silently end the migration, or choose another
+   * namespace.
+   */
   #props(): Props {
     const { namespace, home, kv, read, replaces, ...others }: Props = Object(this.ctx.props);
     const isValid = Object.keys(others).length === 0 && (kv === undefined) === (read === undefined);
@@ -105,8 +111,8 @@ class KVEntrypoint extends WorkerEntrypoint<object> {
 }
 
 /**
- * RPC delivers a function or a Proxy as a stub, whose contents cannot be read. Metadata would silently become null, and
- * options would be ignored.
+ * Throws if the arguments contain an RPC stub. RPC delivers a function or a Proxy as a stub, whose contents cannot be
+ * read. Metadata would silently become null, and options would be ignored.
  */
 function refuseStubs(name: MethodName, args: readonly unknown[]): void {
   // The loop also visits the values that it adds, each once.

@@ -24,26 +24,35 @@ interface Registration {
   readonly name: string;
   /** The text of HALO_KV from which `replacement` was read. */
   readonly setting: string;
-  /** Undefined: HALO_KV does not list the binding. */
+  /** The binding's entry in HALO_KV, or undefined if it is not listed there. */
   readonly replacement: KVReplacement | undefined;
 }
 
 /**
- * Where the prototype keeps the runtime's own methods. Development servers and test runners load this module again in the
- * same isolate. That copy must not take the replacements of the first for Workers KV.
+ * The property in which the prototype keeps the runtime's own methods. Development servers and test runners load this
+ * module again in the same isolate. The second copy would otherwise mistake the replaced methods for the originals.
  */
 const ORIGINAL = Symbol.for("halo-cache.kv.original");
 
 /** The runtime's own methods of KV bindings. Undefined: they are not replaced. */
 let original: Methods | undefined;
-/** Each KV binding that was seen, also in an earlier `env`, from which a module may have stored it. */
+/**
+ * All KV bindings that this isolate has seen. That includes those of an earlier `env`, which a module may have stored.
+ */
 const registrations = new WeakMap<object, Registration>();
-/** Each binding has one view, because a migration remembers its state by that object. */
+/**
+ * For each binding, an object with its original methods. It is reused, because a migration keys its state by that
+ * object.
+ */
 const originalViews = new WeakMap<object, KVMethods>();
 
-/** Runs at start-up. Throws if HALO_KV is invalid or lists something else than a KV binding, so the deployment fails. */
+/**
+ * Replaces the methods of KV bindings at start-up. Throws if HALO_KV is invalid or lists anything but a KV binding, so
+ * that the deployment fails.
+ */
 export function replaceKVBindings(): void {
-  // Any KV binding will do, because a later deployment may list it without restarting this isolate.
+  // Replaces the methods even if HALO_KV lists no binding, because a later deployment may list one without restarting
+  // this isolate.
   const [binding] = register({ ...currentEnv });
   if (binding === undefined || original !== undefined) return;
   const prototype: Methods & { [ORIGINAL]?: Methods } = Object.getPrototypeOf(binding);
@@ -84,9 +93,11 @@ function replacementOf(binding: object): KVReplacement | undefined {
   const env = currentEnv as Env;
   const known = registrations.get(binding);
   if (known === undefined) register({ ...env });
-  // An `env` without any setting comes from the application's own `withEnv`, and says nothing about the deployment.
+  // Registers the binding again if HALO_KV has changed. An `env` without any setting is ignored: it comes from the
+  // application's own `withEnv`, and says nothing about the deployment.
   else if (known.setting !== textOf(env.HALO_KV) && hasSettings(env)) {
-    // Race: a module has stored the binding, and its isolate survives the deployment that removes it. That KV is stale.
+    // A module may have stored the binding in an isolate that survives the deployment that removes it. Its calls fail,
+    // because they would otherwise reach stale data in Workers KV.
     if (known.replacement !== undefined && !isKVBinding(env[known.name]))
       throw new TypeError(`the KV binding ${known.name} was removed: expected it to be read from the current env`);
     registrations.set(binding, registrationOf(env, known.name));

@@ -21,7 +21,10 @@ const NO_PROXY =
   'HALO_ORIGIN is set, but this handler has no proxy: import { haloProxy } from "halo-cache/proxy", and call ' +
   "createHandler({ proxy: haloProxy })";
 
-/** Refuses Halo's own paths too, because only the proxy keeps them off the hosts that serve the origin's pages. */
+/**
+ * Refuses all requests if HALO_ORIGIN is set but the handler has no proxy. That includes Halo's own paths, because only
+ * the proxy keeps them off the hosts that serve the origin's pages.
+ */
 const withoutProxy: MiddlewareHandler<EdgeEnv> = async (c, next) =>
   c.env.settings.HALO_ORIGIN === undefined ? next() : problemReply(problem("misconfigured", NO_PROXY));
 

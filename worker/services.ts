@@ -103,7 +103,7 @@ function servicesOfHome(deps: ServiceDeps, pool: CachePool, telemetryOf: (stateO
     telemetry,
     cluster: config.cluster.cluster,
     settings,
-    // Each home and each jurisdiction has a cluster of its own, with other log positions.
+    // The tag includes the jurisdiction, because each home and each jurisdiction has its own cluster and log positions.
     clusterTag: clusterTag([config.cluster.cluster, settings.HALO_JURISDICTION ?? []].flat().join(":")),
   };
 }

@@ -1,5 +1,5 @@
-// Pure. Milliseconds between two views in an event stream. Each view asks every replica. These constants are not in the
-// file of the schemas, so that the CLI and Workers without the admin routes do not load those.
+// Pure. The milliseconds between two views in an event stream. Each view calls every replica. These constants have
+// their own file, so that the CLI and Workers without the admin routes can import them without loading the schemas.
 
 export const EVENTS_INTERVAL_MS_MIN = 500;
 export const EVENTS_INTERVAL_MS_MAX = 10_000;

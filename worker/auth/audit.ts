@@ -31,7 +31,9 @@ export type Audit = (
   outcome: string,
 ) => void;
 
-/** Bounds the parts of each event that a caller chooses, and passes the event to `log`. */
+/**
+ * Returns a function that passes audit events to `log`, after limiting the size of the fields that a caller chooses.
+ */
 export function createAudit(now: () => number, log: (event: AuditEvent) => void): Audit {
   return ({ id }, action, target, detail, outcome) =>
     log({ atMs: now(), principal: shortened(id), action, target: shortened(target), detail: bounded(detail), outcome });

@@ -1,5 +1,5 @@
-// Recognises the sender of a request by its bearer token (RFC 6750). The time of a comparison depends only on what the
-// sender presents.
+// Identifies the sender of a request by its bearer token (RFC 6750). The duration of a comparison depends only on the
+// presented token, so it reveals nothing about the valid ones.
 
 import { type Parsed, parsed, refused } from "../../common/http/problem.ts";
 import { TOKEN_CHARS_MAX } from "../../settings/access.ts";

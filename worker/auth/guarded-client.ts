@@ -40,8 +40,8 @@ export function guardedClient(
   const onKey = (scope: Scope, stored: string) => keyRefusal(principal, scope, stored);
   const onPrefix = (namespace: string, prefix: string) =>
     scopeRefusal(principal, "read") ?? (principal.allowsPrefix(namespace, prefix) ? undefined : OUTSIDE_PREFIX);
-  // The owner is the token whose share of the shards' tables a request uses. Administrators have a reserved share, so
-  // they send no owner.
+  // The owner names the token whose share of the shards' tables the request uses. Administrators send no owner, because
+  // they have a reserved share.
   const owner = principal.scopes.has("admin") ? undefined : principal.id;
   const owned = <T extends object>(asked: T): T => (owner === undefined ? asked : { ...asked, owner });
   const onOperation = (operation: BatchOperation | KeyMutation) => operationRefusal(onKey, changing, operation);
@@ -80,7 +80,8 @@ export function purgeRefusal(principal: Permissions, scopes: readonly PurgeScope
   const isAllowed = scopes.every((scope) =>
     principal.allowsPrefix(scope.namespace, scope.kind === "prefix" ? scope.prefix : ""),
   );
-  // A purged lock has two holders for a while, and a purged limit allows its budget again.
+  // Purging locks and rate limits needs the admin scope. A purged lock may have two holders for a while, and a purged
+  // limit grants its whole budget again.
   const notAdmin = scopes.some(({ kind }) => kind === "locks") ? scopeRefusal(principal, "admin") : undefined;
   return scopeRefusal(principal, "purge") ?? notAdmin ?? (isAllowed ? undefined : OUTSIDE_PREFIX);
 }

@@ -40,7 +40,10 @@ export function isSignedUrl(url: string): boolean {
   return query !== -1 && url.includes("halo-signature=", query);
 }
 
-/** `home`: absent for the main home. A namespace cannot contain `@`, so the line has only one reading. */
+/**
+ * Returns the text that the signature covers. `home` is absent for the main home. A namespace cannot contain `@`, so
+ * the line with the namespace and the home is unambiguous.
+ */
 export function signedText(
   method: "GET" | "PUT",
   expires: string,

@@ -4,7 +4,10 @@
 import { type Problem, problem } from "../../common/http/problem.ts";
 import type { ScopedToken } from "./scoped-tokens.ts";
 
-/** Fractions of a token may add up to slightly less than 1, which would refuse a caller that has waited for Retry-After. */
+/**
+ * The tolerance for floating-point errors in a bucket. Fractions of a token may add up to slightly less than 1, which
+ * would refuse a caller that has waited for Retry-After.
+ */
 const ROUNDING_ERROR = 1e-9;
 
 interface Limited {
@@ -14,10 +17,10 @@ interface Limited {
 }
 
 export class TokenLimits {
-  /** By use and token id, so the number of tokens in the deployment bounds its size. */
+  /** The buckets by use and token id. The number of tokens in the deployment therefore bounds the size of this map. */
   readonly #buckets = new Map<string, { tokens: number; atMs: number }>();
 
-  /** Counts one request, and returns its refusal. Undefined: the request may pass. */
+  /** Counts one request. Returns its refusal, or undefined if the request may pass. */
   take(
     { principal, ratePerSecond }: ScopedToken,
     nowMs: number,

@@ -22,7 +22,7 @@ export interface AcceptedCredentials {
 
 interface Verifiers {
   readonly authenticate: Authenticator;
-  /** Undefined: the deployment has no signing key, so it accepts no signed URLs. */
+  /** Verifies signed URLs. It is undefined if the deployment has no signing key, and so accepts none. */
   readonly verifySignedUrl: VerifySignedUrl | undefined;
 }
 

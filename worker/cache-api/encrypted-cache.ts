@@ -21,16 +21,16 @@ export interface PlatformCache {
   put(url: string, response: Response): Promise<void>;
 }
 
-/** Each call is one subrequest, and fails or hangs if the Cache API does. */
+/** A cache of bytes. Each call is one subrequest, and fails or hangs if the Cache API does. */
 export interface ByteCache {
-  /** Undefined: the entry is absent or damaged. */
+  /** Returns the stored bytes, or undefined if the entry is absent or damaged. */
   get(name: string): Promise<Uint8Array | undefined>;
   put(name: string, bytes: Uint8Array, keepMs: number): Promise<void>;
 }
 
-/** `secret` is first called in a request, because it does not exist at start-up. */
+/** Creates the cache. It first calls `secret` during a request, because the secret is not available at start-up. */
 export function encryptedCache(secret: () => string, open: (name: string) => Promise<PlatformCache>): ByteCache {
-  // Not a promise, because the request that has made one may end before it settles.
+  // Keeps the result and not its promise, because the request that made the promise may end before it settles.
   let root: Awaited<ReturnType<typeof rootOf>> | undefined;
 
   async function locate(name: string) {
@@ -63,7 +63,7 @@ async function rootOf(secret: string) {
 }
 
 function sign(key: Key, text: string): Promise<ArrayBuffer> {
-  // JSON keeps unpaired surrogates apart, which UTF-8 would merge.
+  // Signs the text as JSON, which escapes unpaired surrogates. UTF-8 would give them all the same bytes.
   return crypto.subtle.sign("HMAC", key, new TextEncoder().encode(JSON.stringify(text)));
 }
 

@@ -8,7 +8,9 @@ export const TIMEOUT_LOG_MS = 60_000;
 
 export type TimeoutLog = (calls: CallKind, timeoutMs: number) => void;
 
-/** An isolate needs exactly one, because all its homes use the same Cache API. */
+/**
+ * Creates the function that logs timeouts. An isolate needs exactly one, because all its homes use the same Cache API.
+ */
 export function timeoutLog(now: () => number): TimeoutLog {
   let nextMs = Number.NEGATIVE_INFINITY;
   return (calls, timeoutMs) => {

@@ -9,7 +9,7 @@ import { quorumSize } from "../../routing/topology/quorum.ts";
 export interface Member {
   readonly id: string;
   readonly status: Pick<ReplicaStatus, "damagedSlots" | "lastIndex" | "limit" | "lostIndex" | "role">;
-  /** Whether its write test has failed without naming a limit. */
+  /** Whether the member's write test has failed without reporting a storage limit. */
   readonly hasFailedWrite: boolean;
   /** Ids of the other answering members that it has tried to call and not reached. */
   readonly unreached: readonly string[];
@@ -20,13 +20,13 @@ export function isStorageFault(fault: ReplicaFault | undefined): boolean {
   return fault === "full" || fault === "quota" || fault === "write_failed";
 }
 
-/** The fault that a replica knows of itself. Undefined: it knows of none. */
+/** Returns the fault that a replica reports about itself, or undefined if it reports none. */
 export function reportedFault({ damagedSlots, limit, lostIndex }: Member["status"]): ReplicaFault | undefined {
   if (damagedSlots !== undefined) return "damaged";
   return limit ?? (lostIndex === undefined ? undefined : "lost_entries");
 }
 
-/** The most serious fault of `member`, which is one of `members`. Undefined: it has none. */
+/** Returns the most serious fault of `member`, which is one of `members`, or undefined if it has none. */
 export function faultOf(member: Member, members: readonly Member[]): ReplicaFault | undefined {
   if (member.hasFailedWrite) return "write_failed";
   const reported = reportedFault(member.status);
@@ -40,8 +40,8 @@ export function faultOf(member: Member, members: readonly Member[]): ReplicaFaul
 }
 
 /**
- * Why the shard cannot commit. Undefined: a voter can lead, and reaches enough voters that store entries. A follower
- * needs no calls of its own, because it acknowledges entries in its replies.
+ * Returns why the shard cannot commit. Returns undefined if some voter can lead, and reaches a majority of voters that
+ * can store entries. A follower needs no outgoing calls, because it acknowledges entries in its replies.
  */
 export function commitProblem(voters: readonly string[], members: readonly Member[]): string | undefined {
   if (members.length === 0) return "no replica answers";
@@ -55,14 +55,18 @@ export function commitProblem(voters: readonly string[], members: readonly Membe
   return intact.some(canLead) ? undefined : "no voter with a complete log reaches a majority";
 }
 
-/** A voter that has lost entries votes only for a candidate that has them. */
+/**
+ * Whether the first member can follow the second as its leader. A voter that has lost entries votes only for a
+ * candidate that has them.
+ */
 function supports({ id, status: { lostIndex = 0 } }: Member, { status, unreached }: Member): boolean {
   return !unreached.includes(id) && (status.role === "leader" || status.lastIndex >= lostIndex);
 }
 
 /**
- * The replica from whose data an operator must rebuild the shard: the damaged one with the newest log. `statuses`: those
- * of all listed replicas. Undefined: none is damaged, or an intact one can be elected, and then restores the others.
+ * Returns the replica from whose data an operator must rebuild the shard: the damaged one with the newest log.
+ * `statuses` must cover all listed replicas. Returns undefined if no replica is damaged, or if an intact one can be
+ * elected, because that leader restores the others.
  */
 export function replicaForShardRepair(statuses: readonly ReplicaStatus[]): ReplicaStatus | undefined {
   const onlyVoter = statuses.find(({ damagedSlots, voters }) => damagedSlots !== undefined && voters.length === 1);

@@ -24,7 +24,7 @@ export interface ShardStatuses {
 }
 
 export interface Examination extends ShardStatuses {
-  /** Why the shard cannot commit. Undefined: nothing that was examined prevents it. */
+  /** Why the shard cannot commit, or undefined if the examination has found no obstacle. */
   readonly commitProblem: string | undefined;
 }
 
@@ -38,7 +38,10 @@ type WriteTestRule = (name: string, answers: ReadonlyMap<string, ReplicaStatus>)
 
 export async function examine(ports: ExaminationPorts, shard: ShardView, rule: WriteTestRule): Promise<Examination> {
   const first = await examineOnce(ports, shard, rule);
-  // Race: a successor starts too slowly to answer, but is a voter by the time at which its predecessor is asked.
+  // Examines a shard with former replicas again if it seems unable to commit. The first result may be wrong:
+  // 1. A successor starts too slowly to answer.
+  // 2. It becomes a voter.
+  // 3. Its predecessor is asked, and reports the silent successor as a voter.
   const mayHaveChanged = first.commitProblem !== undefined && (shard.former ?? []).length > 0;
   return mayHaveChanged ? examineOnce(ports, shard, rule) : first;
 }
@@ -47,8 +50,8 @@ async function examineOnce(ports: ExaminationPorts, shard: ShardView, needsWrite
   const listed = await ask(ports, shard.replicas);
   const answers = new Map(listed.map(({ replica, status }) => [replica.name, status]));
   const known = newestStatus(answers)?.voters ?? [];
-  // While members change, replicas that the topology no longer lists may still vote. Race: all listed ones are new,
-  // and know no voters yet.
+  // Also asks the former replicas that still vote, as they may during a membership change. If the listed replicas know
+  // no voters, for example because all of them are new, every former replica is asked.
   const former = (shard.former ?? []).filter((replica) => known.length === 0 || known.includes(memberId(replica)));
   const answering = [...listed, ...(await ask(ports, former))];
   const all = new Map(answering.map(({ replica, status }) => [replica.name, status]));
@@ -56,7 +59,8 @@ async function examineOnce(ports: ExaminationPorts, shard: ShardView, needsWrite
   const unreached = await testCalls(ports, answering);
   const members = await Promise.all(
     answering.map(async ({ replica, status }, at) => {
-      // A quiescent replica goes on reporting a limit that has ended, until it tries to write again.
+      // A replica that reports a limit is always tested. If it is quiescent, it would otherwise keep reporting a limit
+      // that has ended.
       const isTested = status.limit !== undefined || needsWriteTest(replica.name, answers);
       const tested = isTested ? await testWrite(ports, replica) : status;
       const found = { status: tested ?? status, hasFailedWrite: tested === undefined, unreached: unreached[at] ?? [] };
@@ -66,7 +70,8 @@ async function examineOnce(ports: ExaminationPorts, shard: ShardView, needsWrite
   const faults = new Map<string, ReplicaFault>();
   for (const member of members) {
     const fault = faultOf(member, members);
-    // Race: its peers cannot read the topology that lists it, so they would not reach its successor either.
+    // Ignores an `inbound` fault if no peer knows the topology that lists this replica. Peers that cannot read the
+    // topology would not reach a successor either.
     const isUnknown = members.every((peer) => peer === member || peer.status.epoch < (shard.since ?? 0));
     if (fault === "inbound" && isUnknown) continue;
     if (fault !== undefined && answers.has(member.name)) faults.set(member.name, fault);
@@ -79,15 +84,17 @@ async function ask(ports: ExaminationPorts, replicas: readonly ReplicaView[]): P
   return asked.filter((answer): answer is Answer => answer.status !== undefined);
 }
 
-/** Undefined: two attempts have failed. A single failure may be a lost call. */
+/**
+ * Tests a write, and returns the replica's status, or undefined if two attempts fail. One failure may be a lost call.
+ */
 async function testWrite(ports: ExaminationPorts, replica: ReplicaView): Promise<ReplicaStatus | undefined> {
   const attempt = () => ports.status(replica, { testsWrite: true });
   return (await attempt()) ?? attempt();
 }
 
 /**
- * Returns for each replica the ids of those that it does not reach. First each calls only the next one, which tests the
- * outgoing and incoming calls of all. If one of these calls fails, each replica calls all others.
+ * Returns for each replica the ids of the peers that it does not reach. First, each replica calls only the next one,
+ * which tests the outgoing and incoming calls of all replicas. If one of these calls fails, each calls all its peers.
  */
 async function testCalls(ports: ExaminationPorts, answering: readonly Answer[]): Promise<readonly string[][]> {
   const replicas = answering.map(({ replica }) => replica);
@@ -96,7 +103,8 @@ async function testCalls(ports: ExaminationPorts, answering: readonly Answer[]):
       replicas.map(async (replica, at) => {
         const others = [...replicas.slice(at + 1), ...replicas.slice(0, at)].slice(0, count).map(memberId);
         const reached = await Promise.all(others.map((other) => ports.reaches(replica, other)));
-        // If the replica does not answer, the caller's own call may have failed. That says nothing about the peer.
+        // Only `false` counts against the peer. Without an answer, the health check's own call to the replica may have
+        // failed.
         return others.filter((_, index) => reached[index] === false);
       }),
     );

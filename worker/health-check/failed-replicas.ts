@@ -36,7 +36,7 @@ interface Loss {
   readonly region: Region;
 }
 
-/** Rejects if the Directory does not answer. */
+/** Replaces at most one failed replica in each examined shard. Rejects if the Directory does not answer. */
 export async function replaceFailedReplicas(
   ports: ReplacementPorts,
   replacer: Replacer,
@@ -76,8 +76,9 @@ export async function replaceFailedReplicas(
 }
 
 /**
- * The factor by which `lost` must fail for longer. It doubles with each successor in a row that has never voted: new
- * objects then do not help, and each lengthens the list of former replicas, which forgets its oldest entries.
+ * Returns the factor by which the wait before replacing `lost` is extended. It doubles with each consecutive successor
+ * that has never become a voter. New objects evidently do not help then, and each one lengthens the list of former
+ * replicas, which drops its oldest entries.
  */
 function backoffOf({ shard: { former = [] }, answers }: ShardStatuses, lost: ReplicaView): number {
   const { voters = [] } = newestStatus(answers) ?? {};
@@ -87,21 +88,21 @@ function backoffOf({ shard: { former = [] }, answers }: ShardStatuses, lost: Rep
 }
 
 /**
- * Whether `lost` only seems to have failed, because calls to it wait behind its load. The load would follow the
- * leadership to the next replica.
+ * Whether `lost` is a leader that only seems to have failed, because calls to it queue behind its load. Replacing it
+ * would only move that load to the next leader.
  */
 function isBusyLeader({ answers }: ShardStatuses, lost: ReplicaView): boolean {
   const own = answers.get(lost.name);
   if (own !== undefined) return own.role === "leader" && own.isOverloaded === true;
   const { hearsLeader, leader, voters = [] } = newestStatus(answers) ?? {};
-  // A successor has the number of its predecessor, which may still lead.
+  // Checks that `lost` votes, because a successor has the same replica number as its predecessor, which may still lead.
   return hearsLeader === true && leader === lost.replica && voters.includes(memberId(lost));
 }
 
 /**
- * The input of the placement search that finds a successor apart from the other voters, so that the shard is not copied
- * a second time. Empty if they do not know where they run, or if the successor runs in another region than the lost
- * replica.
+ * Returns the input for a placement search, which finds a successor apart from the other voters. Otherwise a later
+ * placement might have to copy the shard again. The list is empty if the other voters do not know where they run, or if
+ * the successor goes to another region than the lost replica.
  */
 function shardsToPlace({ checked: { shard, answers }, lost, region }: Loss): ShardToPlace[] {
   const voters = shard.replicas
@@ -119,12 +120,14 @@ export function hasLearner({ shard, answers, faults }: ShardStatuses): boolean {
   return voters.length > 0 && healthy.some((replica) => !voters.includes(memberId(replica)));
 }
 
-/** The replicas that a new object may cure. It cannot cure the quota, which is the account's. */
+/**
+ * Returns the failing replicas that a replacement may fix. It cannot fix an exhausted quota, which is the account's.
+ */
 export function failingIn({ unreachable, faulty }: HealthCheckRecord): readonly UnreachableReplica[] {
   return [...unreachable, ...faulty.filter(({ fault }) => fault !== "quota")];
 }
 
-/** Whether the shard can adopt a successor of `lost`, and that would help. */
+/** Whether the shard can add a successor of `lost` to its group, and whether that would help. */
 async function isReplaceable(ports: ReplacementPorts, checked: Examination, lost: ReplicaView): Promise<boolean> {
   const { shard, answers, faults, commitProblem } = checked;
   const others = new Map([...answers].filter(([name]) => name !== lost.name && !isStorageFault(faults.get(name))));

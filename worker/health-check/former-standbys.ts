@@ -41,12 +41,12 @@ export async function expireFormerStandbys(
     if (identity === undefined || region === undefined || current.includes(name)) return [];
     return isOfIncarnation(identity, topology) ? [{ ...identity, region, name }] : [];
   });
-  // The start varies, so that objects that stay listed do not hold up the others.
+  // Starts at a varying position, so that objects that stay in the list do not keep the others from being called.
   const start = Math.floor(ports.now()) % Math.max(1, former.length);
   const chosen = [...former.slice(start), ...former.slice(0, start)].slice(0, FORMER_STANDBYS_MAX);
   const areEmpty = await Promise.all(chosen.map((one) => ports.expireStandby(one)));
   const removed = chosen.filter((_, at) => areEmpty[at]).map(({ name }) => name);
-  // A standby registers itself when its alarm fires, but the platform may lose that alarm.
+  // Adds the current standbys that the list lacks. Each registers itself in an alarm, but the platform may lose that.
   const added = current.filter((name) => !listed.includes(name));
   if (added.length + removed.length > 0) await ports.updateStandbys(added, removed);
 }

@@ -19,7 +19,10 @@ import { type ReplacementPorts, type Replacer, siteOf } from "./replacement.ts";
 export const PLACEMENT_ATTEMPTS_MAX = 3;
 /** Attempts are forgotten after this long, because regions gain data centres and the platform relocates objects. */
 export const PLACEMENT_RETRY_MS = 7 * 86_400_000;
-/** A health check asks this often, with this pause, whether a successor votes. The next one continues a slower shard. */
+/**
+ * How often a health check polls whether a successor votes, and the pause before each poll. If a shard takes longer,
+ * the next health check continues its placement.
+ */
 const SETTLE_POLLS_MAX = 10;
 const SETTLE_PAUSE_MS = 3_000;
 
@@ -40,7 +43,7 @@ export interface PlacementPlan {
   readonly attempts: readonly PlacementAttempts[];
 }
 
-/** Pure. `earlier`: the attempts of earlier health checks. `dueMax`: the most shards to place now. */
+/** Pure. Decides which shards to place now, at most `dueMax`. `earlier` has the attempts of earlier health checks. */
 export function planPlacement(
   topology: Topology,
   { atMs: nowAt, underReplicated }: HealthCheckRecord,
@@ -61,7 +64,7 @@ export function planPlacement(
       continue;
     }
     const attempt = attempts.get(shard.shard)?.times ?? 0;
-    // A replacement copies the shard, which would add to its load.
+    // A busy shard is not placed, because a replacement copies the shard and would add to its load.
     const isBusy = isResizing(topology) || [...answers.values()].some(({ isOverloaded }) => isOverloaded);
     if (isBusy || attempt > PLACEMENT_ATTEMPTS_MAX || due.length >= dueMax) continue;
     (attempt < PLACEMENT_ATTEMPTS_MAX ? due : givenUp).push({ shard, sites, attempt });
@@ -70,7 +73,7 @@ export function planPlacement(
   return { due, givenUp, attempts: [...attempts.values()] };
 }
 
-/** A shard between two of its replacements. */
+/** The state of a shard's placement between two replacements of its voters. */
 interface Progress {
   readonly shard: ShardView;
   /** The chosen candidates that are not listed yet. */
@@ -78,7 +81,7 @@ interface Progress {
   readonly reason: string;
 }
 
-/** Rejects if the Directory does not answer. */
+/** Moves apart the voters of the shards that are due. Rejects if the Directory does not answer. */
 export async function place(
   ports: ReplacementPorts,
   replacer: Replacer,
@@ -101,7 +104,10 @@ export async function place(
   }
 }
 
-/** Leaves out the shards that no candidate improves. A lower latency alone is no reason to copy a shard. */
+/**
+ * Searches for new objects for the shards' voters. Leaves out a shard unless they would be further apart, because a
+ * lower latency alone is no reason to copy a shard.
+ */
 async function chooseCandidates(
   ports: ReplacementPorts,
   topology: Topology,
@@ -125,7 +131,7 @@ function crowdingText(sites: readonly Located[]): string {
   return `its voters ran in ${sites.map(({ dataCentre }) => dataCentre).join(", ")}, and could fail together`;
 }
 
-/** Undefined: the replacement was refused. */
+/** Replaces one voter by the next candidate. Returns the new progress, or undefined if nothing was replaced. */
 async function replaceNext(
   replacer: Replacer,
   { shard, candidates: [next, ...candidates], reason }: Progress,

@@ -66,8 +66,9 @@ export class Replacer {
   ): Promise<number | undefined> {
     const ports = this.#ports;
     for (let attempt = 0; attempt < PUBLISH_ATTEMPTS_MAX && ports.now() < this.#endsAt; attempt++) {
-      // Race: an operator may have paused the cluster since the examination, or changed this shard's replicas. So may
-      // an overlapping health check. Changes of other shards do not matter.
+      // Reads the current state before each attempt. Since the examination, an operator may have paused the cluster,
+      // and an operator or an overlapping health check may have changed this shard's replicas. Changes of other shards
+      // do not matter.
       const [{ epoch, shards }, { pausedUntilMs }] = await Promise.all([ports.topology(), ports.health()]);
       const listed = shards.find((placement) => placement.shard === replacement.shard);
       if (pausedUntilMs !== undefined || listed === undefined || (listed.since ?? 0) !== (shard.since ?? 0)) break;
@@ -84,7 +85,7 @@ export class Replacer {
   }
 }
 
-/** Where a replica runs. Undefined: it has not answered, or does not know. */
+/** Returns where a replica runs, or undefined if it has not answered or does not know. */
 export function siteOf(status: Pick<ReplicaStatus, "colo" | "isolate"> | undefined): Located | undefined {
   return status?.colo === undefined ? undefined : { dataCentre: status.colo, isolate: status.isolate };
 }

@@ -8,13 +8,17 @@ import { ANSWER_DEADLINE_MS, limitOf, REPLICA_ATTEMPTS_MAX } from "../../durable
 import { classifyTransportError } from "../shards/transport-errors.ts";
 import type { ShardBudget } from "./budget.ts";
 
-/** If half of all calls fail, one request to the Directory in 1,000 does. */
+/** The most attempts of a request to the Directory. If half of all calls fail, only one request in 1,000 fails. */
 const DIRECTORY_ATTEMPTS_MAX = 10;
-/** All attempts together outlast the 30 s for which a recovery waits for a standby. */
+/** The time for one attempt. All attempts together outlast the 30 s for which a recovery waits for a standby. */
 const DIRECTORY_ATTEMPT_MS = 4_000;
-/** Repeated calls to replicas, for each shard of the budget. They count towards the plan's limit of calls. */
+/**
+ * The most retries of calls to replicas, for each shard of the budget. They count towards the plan's limit of calls.
+ */
 const RETRIES_PER_SHARD_MAX = 8;
-/** A health check waits twice for silent replicas only for this long, so that time is left for replacements. */
+/**
+ * After this long, a health check stops asking silent replicas a second time, so that time is left for replacements.
+ */
 const SECOND_WAITS_MS_MAX = 90_000;
 
 export function directoryRetry(timers: ReplicaTimers, cluster: string, attemptMs = DIRECTORY_ATTEMPT_MS): Retry {
@@ -33,14 +37,17 @@ export function twiceIfSilent(timers: ReplicaTimers): Retry {
   };
 }
 
-/** All calls of one health check share the returned function. An error of the replica's own code is its answer. */
+/**
+ * Returns a function that retries lost calls to replicas. All calls of one health check share it and its budget. An
+ * error from the replica's own code counts as an answer, and is not retried.
+ */
 export function replicaRetry(timers: ReplicaTimers, { examined }: ShardBudget): Retry {
   let retriesLeft = examined * RETRIES_PER_SHARD_MAX;
   const isLost = (error: unknown) => isTransient(error) && classifyTransportError(error).kind !== "failed";
   return retrying(timers, REPLICA_ATTEMPTS_MAX, (error) => isLost(error) && retriesLeft-- > 0);
 }
 
-/** Limits and bugs would fail the next attempt too. */
+/** Whether a retry may succeed. Limits and bugs would fail the next attempt too. */
 function isTransient(error: unknown): boolean {
   const { kind } = classifyTransportError(error);
   if (kind === "limit" || kind === "quota" || limitOf(error) !== undefined) return false;

@@ -20,7 +20,7 @@ import { type HealthCheckResult, healthCheck } from "./health-check.ts";
 import { healthCheckPorts } from "./ports.ts";
 import { directoryRetry } from "./retries.ts";
 
-/** A review may measure every shard, and place new ones. */
+/** The time for one attempt of the autopilot's review, which may measure every shard and place new ones. */
 const REVIEW_ATTEMPT_MS = 30_000;
 /** The time for all homes together. The platform ends a cron invocation after 15 minutes. */
 export const ALL_HOMES_MS_MAX = 840_000;
@@ -67,7 +67,7 @@ async function checkHomes(env: Variables, withinMs: number, onBegun: () => void)
     topology.then(onBegun, () => undefined);
     const checked = checkAndLog(env, own, topology, budget);
     if (others.length === 0) return checked;
-    // A check that overruns its share of the remaining time goes on beside the next one.
+    // If a check overruns its share of the remaining time, the next home's check starts while it is still running.
     const shareMs = (endsAt - timers.now()) / (homes.length - index);
     await within(checked, shareMs, `the health check of ${own.HALO_CLUSTER} did not end`).catch((error: unknown) => {
       log.error("health_check_failed", { cluster: own.HALO_CLUSTER });
@@ -120,7 +120,10 @@ type Findings = Pick<
   "unreachable" | "faulty" | "underReplicated" | "cannotCommit" | "replaced" | "isUnrecorded"
 >;
 
-/** At a storage limit, the Directory of a new cluster cannot store its first topology, and so no shard can start. */
+/**
+ * Turns a storage limit into a finding, and rethrows any other error. At such a limit, the Directory of a new cluster
+ * cannot store its first topology, so no shard can start.
+ */
 function notBegun(error: unknown): Findings {
   if (limitOf(error) === undefined) throw error;
   const cannotCommit = [{ shard: 0, reason: "the Directory cannot store the first topology" }];

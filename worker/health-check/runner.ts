@@ -15,13 +15,16 @@ import { ALL_HOMES_MS_MAX, runHealthCheck, validSettings } from "./run.ts";
 
 /** How long the cron trigger waits for a runner to start. A new object of a large Worker takes more than a second. */
 const START_MS_MAX = 5_000;
-/** The time for a runner's reply, after the time for its work. */
+/** How much longer the cron trigger waits for a runner's reply after the time for its work has ended. */
 const REPLY_MS_MAX = 5_000;
-/** A call that hangs must leave time for the next runner. A check begins no replacement after five minutes. */
+/**
+ * The longest wait for one runner, so that a hung call leaves time for the next runner. It exceeds the five minutes in
+ * which a health check may begin replacements.
+ */
 const RUNNER_MS_MAX = 360_000;
 
 export class DirectoryAndRunner extends Directory {
-  /** A health check may take minutes, so only this call shows early that the object hangs. */
+  /** Shows that the object responds. A health check may take minutes, so its own call would reveal a hang too late. */
   async ping(): Promise<true> {
     return true;
   }
@@ -59,12 +62,13 @@ async function delegate(env: Variables): Promise<void> {
   const endsAt = timers.now() + ALL_HOMES_MS_MAX;
   const leftMs = () => endsAt - timers.now();
   for (const [index, { region }] of [main, other].entries()) {
-    // An object stays in its first region. With the region in the name, a recovery also gets new runners.
+    // The name contains the region, because an object never leaves its first region. So a recovery gets new runners.
     const name = `halo:health-check:${region}:${index}`;
     const options = { locationHint: region, retry: { maxRetries: 0 } };
     const runner = directoryNamespace(env).getByName(name, options) as unknown as DirectoryAndRunner;
     if (await inTime(runner.ping(), START_MS_MAX, timers)) {
-      // Race: the reply is lost, and the next runner begins while this one still works. Health checks may overlap.
+      // Without a reply in this time, the next runner begins. This one may still be working, which is safe because
+      // health checks may overlap.
       const waitMs = Math.min(RUNNER_MS_MAX, leftMs() + REPLY_MS_MAX);
       const failure = await inTime(runner.runHealthCheck(leftMs()), waitMs, timers);
       if (failure === null) return;

@@ -13,11 +13,11 @@ const NAME = /^[a-z][a-z-]{0,31}$/;
 const NEAREST_TO = /^nearest=(-?\d{1,2}(?:\.\d{1,24})?), ?(-?\d{1,3}(?:\.\d{1,24})?)$/;
 
 /**
- * Returns the listed home that the header selects. Undefined: the main home, which is also the nearest one if the
- * visitor's location is unknown.
+ * Returns the listed home that the header selects, or undefined for the main home. If the visitor's location is
+ * unknown, `nearest` selects the main home.
  *
- * The distance is measured to the region that names a home, and not to where it runs now. So neither the order of the
- * list nor a move or a recovery gives a visitor another home.
+ * The distance is measured to the region after which a home is named, and not to where it runs now. So a visitor keeps
+ * the same home if the list is reordered, or if the home is moved or recovered.
  */
 export function parseHome(text: string, list: HomeList, visitor: Geolocation = {}): Parsed<Home | undefined> {
   const homes = list.map(({ home }) => home);

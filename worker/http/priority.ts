@@ -4,7 +4,7 @@
 
 import { DEFAULT_URGENCY } from "../../durable/wire/protocol.ts";
 
-/** Urgency of a purge. Otherwise, a flood of reads could keep outdated values from being removed. */
+/** Purges have the highest urgency. Otherwise, a flood of reads could keep outdated values from being removed. */
 export const PURGE_URGENCY = 0;
 
 const URGENCY = /(?:^|,)[ \t]*u=([0-7])(?=[ \t]*(?:;|,|$))/g;

@@ -26,6 +26,6 @@ export interface LocalHit {
 }
 
 export interface MaybeLocal {
-  /** Absent: a replica has answered. */
+  /** Set if the near cache has answered, and absent if a replica has. */
   readonly hit?: LocalHit | undefined;
 }

@@ -48,7 +48,9 @@ export function budgetedClient(client: ShardClient, memory: RequestMemory): Shar
   };
 }
 
-/** Reads, and keeps the result if it fits. Otherwise reads again, when the largest result fits. */
+/**
+ * Reads, and keeps the result if it fits into memory. Otherwise, reserves memory for the largest entry and reads again.
+ */
 function keeping<Result>(
   memory: RequestMemory,
   read: () => Promise<Result>,
@@ -109,7 +111,8 @@ async function batchWithin(
   const most = Math.min(REPLY_VALUE_BYTES_MAX, returning.length * ENTRY_BYTES_MAX, SHARE_BYTES_MAX - memory.held());
   const canRepeat = returning.every(({ kind }) => kind === "get");
   const bytesMax = canRepeat ? Math.min(most, Math.max(CHUNK_BYTES, memory.spareBytes)) : most;
-  // The first answer must be garbage while the second is awaited, so no variable of this function may hold it.
+  // Handles the first answer in a callback. If a variable of this function held it, its values could not be garbage
+  // collected while the second answer is awaited.
   const first = await send(operations, requested, bytesMax).then((answer) => {
     const isCut = bytesMax < most && answer.items.some((item) => "kind" in item && item.kind === "left_out");
     if (!isCut) return { answer, againBytes: 0 };
@@ -119,7 +122,7 @@ async function batchWithin(
     return { answer: { ...answer, items }, againBytes: Math.min(most, returning.length * largest) };
   });
   if (first.againBytes === 0) return first.answer;
-  // The gets of a batch see its writes, so after writes they go to the leader.
+  // If the batch had writes, the repeated gets are strong reads, because they must see those writes.
   const options: ShardCallOptions =
     returning.length === operations.length ? requested : { ...requested, level: "strong" };
   return withGets(first.answer, await send(returning, options, first.againBytes), operations);
@@ -154,7 +157,7 @@ function bytesOfItem(item: BatchItem | FinalRefusal): number {
   return item.kind === "entry" && item.entry !== undefined ? shownBytes(item.entry) : 0;
 }
 
-/** The bytes that the item has, or would have had. */
+/** Returns the size of the item's value, even if the replica has left that value out. */
 function sizeOfItem(item: BatchItem | FinalRefusal): number {
   return "kind" in item && item.kind === "left_out" ? item.size : bytesOfItem(item);
 }

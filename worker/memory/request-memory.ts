@@ -1,8 +1,9 @@
-// What one request holds of the isolate's memory budget (budget.ts), and how long its peer may make it hold that.
+// Tracks the bytes that one request holds of the isolate's memory budget (common/memory-budget.ts), and limits how long
+// a slow peer can make it hold them.
 //
 // A request reserves bytes before it reads them. If they do not fit, it waits, and reads nothing meanwhile. While it
-// holds bytes, a timer renews its reservation and checks the progress of its peer. The timer ends with the request, so the
-// reservation of a request that the runtime has dropped expires.
+// holds bytes, a timer renews its reservation and checks the progress of its peer. The timer ends with the request, so
+// the reservation of a request that the runtime has dropped expires.
 //
 // A waiting request polls with a timer of its own. A queue could grant bytes to a request that no longer exists.
 
@@ -12,7 +13,7 @@ import type { Timers } from "../shards/ports.ts";
 
 /** Bytes that are read or written at once. A peer that has moved this many has made progress. */
 export const CHUNK_BYTES = 64 * 1024;
-/** How long a peer may go without progress, and the same while another request needs its memory. */
+/** How long a peer may go without progress. The shorter limit applies while another request needs the memory. */
 export const STALL_MS_MAX = 30_000;
 export const CONTENDED_STALL_MS_MAX = 3_000;
 /** How long a request waits for memory. This outlasts a stalled peer and the reservation of a dropped request. */
@@ -76,7 +77,8 @@ export class RequestMemory {
 
   /** Reserves more bytes if they fit now. */
   tryReserve(use: Use, bytes: number): boolean {
-    // Race: requests that hold their bodies may fill the share, and each may need more to finish. Priority lets one do so.
+    // A request that already holds its body gets priority, and so does a small reply. Otherwise requests could fill the
+    // share with their bodies, and all wait for the further memory that they need to finish.
     const hasPriority = this.#held.body > 0 || (use !== "body" && this.held() + bytes <= SMALL_BYTES_MAX);
     if (!this.#deps.budget.tryResize(this.#reservation, this.held() + bytes, hasPriority)) return false;
     this.#held[use] += bytes;
@@ -84,7 +86,10 @@ export class RequestMemory {
     return true;
   }
 
-  /** Reserves more bytes, and waits until they fit. False: they did not fit in time, or too many requests wait. */
+  /**
+   * Reserves more bytes, and waits until they fit. Returns false if they do not fit in time, or if too many requests
+   * wait.
+   */
   async reserve(use: Use, bytes: number): Promise<boolean> {
     const { budget, timers } = this.#deps;
     let waitedMs = 0;
@@ -130,11 +135,14 @@ export class RequestMemory {
     this.#stopHeartbeat = undefined;
   }
 
-  /** Counts heartbeats instead of reading the clock, so that a pause of the isolate is not blamed on the peer. */
+  /**
+   * Renews the reservation, and checks whether the peer has stalled. It counts heartbeats instead of reading the clock,
+   * so that a pause of the isolate is not blamed on the peer.
+   */
   #beat(): void {
     const { budget } = this.#deps;
     this.#stopHeartbeat = undefined;
-    // Race: the reservation may have expired during a pause of the isolate. The bytes are still held, so they count again.
+    // Renews the reservation even if it has expired during a pause of the isolate, because the bytes are still held.
     budget.resize(this.#reservation, this.held());
     const onStall = this.#onStall;
     if (onStall !== undefined) {

@@ -31,8 +31,8 @@ export async function receiveBody(
   const reserve = (length: number) => memory.reserve("body", sink.memoryOf(length) - memory.held("body"));
   let length = 0;
   if (request.body !== null) {
-    // A body of unknown length is mostly small. Beyond one chunk, it reserves the maximum at once: bodies that grew
-    // step by step could fill the share and all wait for each other.
+    // A body of unknown length is usually small, so it reserves one chunk. If it outgrows that, it reserves the maximum
+    // at once. Bodies that grew step by step could fill the share, and all wait for each other.
     if (!(await reserve(announced ?? Math.min(CHUNK_BYTES, sink.bytesMax)))) return NO_MEMORY;
     const reader = new BodyReader(memory, request.body, announced);
     for (let read = await reader.read(); !read.ok || read.value !== undefined; read = await reader.read()) {
@@ -94,8 +94,8 @@ export class BodyReader {
 }
 
 /**
- * Runs a handler, and releases its memory: that of the body when the handler ends, and that of the reply when the peer
- * has taken it.
+ * Runs a handler, and releases its memory. The request body's memory is released when the handler ends, and the reply's
+ * when the peer has read the reply.
  */
 export async function releasing(memory: RequestMemory, handle: () => Promise<Response>): Promise<Response> {
   try {
@@ -114,7 +114,7 @@ export async function releasing(memory: RequestMemory, handle: () => Promise<Res
 function paced(memory: RequestMemory, reply: Response): Response {
   memory.hasReply = true;
   memory.settle("body", 0);
-  // A small reply is handed over whole: it is no larger than the chunk that the runtime holds of a large one.
+  // A small reply is passed to the runtime whole. The runtime would hold as much of a large reply anyway: one chunk.
   const isSmall = memory.held("reply") <= CHUNK_BYTES && memory.held("recording") === 0;
   if (isSmall || !(reply.body instanceof ReadableStream)) {
     memory.settle("reply", 0);
@@ -129,7 +129,10 @@ class PacedSource {
   /** A field of workerd. It gives the reply a Content-Length, by which clients recognise an incomplete body. */
   readonly expectedLength: number | undefined;
   readonly #memory: RequestMemory;
-  /** Undefined: the reply has ended, and its bytes are garbage although the runtime may keep this source. */
+  /**
+   * The reader of the reply's body. It is cleared when the reply ends, so that the bytes can be garbage collected even
+   * if the runtime keeps this object.
+   */
   #source: ChunkReader | undefined;
   #sentBytes = 0;
 
@@ -149,7 +152,7 @@ class PacedSource {
       this.cancel();
       throw error;
     });
-    // Race: the peer may have cancelled the reply during the read.
+    // The peer may have cancelled the reply during the read.
     if (this.#source === undefined) return;
     if (chunk === undefined) {
       this.cancel();
@@ -191,7 +194,7 @@ class ChunkReader {
       this.#reader = stream.getReader({ mode: "byob" });
       this.#buffer = new ArrayBuffer(chunkBytes);
     } catch {
-      // It is no byte stream.
+      // Only byte streams have a BYOB reader.
       this.#reader = stream.getReader();
     }
   }

@@ -11,7 +11,7 @@ import { bearerChallenge, orThrow, problemReply } from "../router/replies.ts";
 import type { Identify } from "./access.ts";
 import { crossOrigin } from "./cross-origin.ts";
 
-/** CORS comes first, because a preflight request has no credentials. */
+/** Returns the middleware that identifies HTTP callers. CORS comes first, because a preflight has no credentials. */
 export const byCredentials: Identify = (path, routes, methods) => [
   ...(path.startsWith("/admin/") ? [] : [crossOrigin(methods)]),
   ...(routes.some((route) => route.acceptsSignedUrl) ? [signedUrl] : []),
@@ -47,7 +47,7 @@ const signedUrl = createMiddleware<EdgeEnv>(async (c, next) => {
   const { headers } = c.res;
   headers.set("Content-Security-Policy", "sandbox; default-src 'none'");
   headers.set("Referrer-Policy", "no-referrer");
-  // A shared cache would serve the response after the URL has expired.
+  // Marks the response as private. A shared cache would otherwise serve it after the URL has expired.
   const cacheControl = headers.get("Cache-Control");
   if (cacheControl !== null && !/\b(?:private|no-store)\b/.test(cacheControl)) {
     headers.set("Cache-Control", `private, ${cacheControl}`);

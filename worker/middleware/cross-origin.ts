@@ -18,7 +18,8 @@ export function crossOrigin(allowMethods: string[]) {
       return allowed?.has(origin) ? origin : null;
     },
     allowMethods,
-    // A page's tracing library adds the last three. Halo ignores them, but the browser would block the request.
+    // Allows the three headers that tracing libraries add. Halo ignores them, but a browser would otherwise block the
+    // request.
     allowHeaders: ["Authorization", "Content-Type", ...Object.keys(HEADERS), "traceparent", "tracestate", "baggage"],
     exposeHeaders: Object.keys(HEADERS),
     maxAge: PREFLIGHT_SECONDS,

@@ -22,20 +22,23 @@ export const selectHome = (route: Route) =>
       return allowed === undefined || route.needsNoHome === true ? next() : forbidden(allowed);
     const resolve = (home: Home, fallbackMs = fallbackMsOf(raw.headers)) =>
       homes.resolveFor(home, fallbackMs, c.var.waitUntil);
-    // A single entry may have been edited. `nearest` then selects the main home by its stored name, which the client
-    // sends from then on. A route that needs no home does not wait for a silent one.
+    // If HALO_HOME has a single entry, an operator may have changed it, so the stored name is looked up. `nearest` then
+    // selects the main home by that name, which the client sends from then on. A route that needs no home does not wait
+    // for a silent one.
     const needsStoredName = homes.names.length === 1 && text !== homes.first;
     const only = needsStoredName ? await resolve(homes.first, route.needsNoHome ? 0 : undefined) : undefined;
     const stored = only && homes.unlistedMain;
     const list: HomeList = stored === undefined ? homes.list : [{ ...homes.list[0], home: stored }];
     const selected = parseHome(text, list, (raw as { cf?: Geolocation }).cf);
-    // An unlisted name may be the stored one, so an outage must not look like a mistake of the caller.
+    // If the lookup has failed, an unlisted name may still be the stored one. The reply then reports the outage,
+    // instead of blaming the caller.
     const mayBeStored = !selected.ok && stored === undefined && REGIONS.some((region) => region === text);
     if (mayBeStored && only?.ok === false) return problemReply(only.problem);
     const named = orThrow(selected);
     const home = named ?? list[0].home;
     if (allowed !== undefined && route.needsNoHome !== true && !allowed.includes(home)) return forbidden(allowed);
-    // The reply names the home, so a name that follows from the order of the list is always checked.
+    // Even a route that needs no home checks the list if the main home is selected by default. The reply names that
+    // home, and the name would be wrong if the list had been reordered.
     if (stored === undefined && (named === undefined || route.needsNoHome !== true)) {
       const found = only ?? (await resolve(home));
       if (!found.ok) return problemReply(found.problem, { [HOME_HEADER]: home });
@@ -46,7 +49,10 @@ export const selectHome = (route: Route) =>
     c.res.headers.set(HOME_HEADER, home);
   });
 
-/** A token for some homes must select one. Otherwise, its purges would cover all homes. */
+/**
+ * Refuses a token that is limited to some homes, and has selected none of them. It must always select one, or its
+ * purges would cover all homes.
+ */
 function forbidden(allowed: readonly string[]): Response {
   return problemReply(
     problem("forbidden", `the token is limited to some homes; expected ${HOME_HEADER}: ${allowed.join(" or ")}`),

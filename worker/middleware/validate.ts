@@ -22,7 +22,8 @@ export function validate({ path, query, body }: Route) {
   return createMiddleware<EdgeEnv>(async (c, next) => {
     const unknown = unknownHeaderIn(c.req.raw.headers);
     if (unknown !== undefined) return problemReply(unknown);
-    // After a key, `readTarget` refuses an unexpected query, and says how to encode "?".
+    // A route with a key and no query schema skips this check. `readTarget` refuses its query, and says how to encode
+    // "?" in a key.
     if (query !== undefined || !hasKey) {
       c.req.addValidatedData("query", orThrow(readQuery(c.req.url, query ?? noQuerySchema)) as object);
     }

@@ -10,8 +10,8 @@ import { type Fields, namesIn } from "../../client/responses/rules/fields.ts";
 import { type AddressRange, isInRanges, parseAddress } from "../../settings/address-range.ts";
 
 /**
- * Headers that an origin believes because they come from its proxy, and Halo's own. Some servers read `_` in a name as
- * `-`.
+ * Matches the headers that a client must not set: Halo's own, and those that an origin trusts because they come from
+ * its proxy. Some servers read `_` in a name as `-`.
  */
 const FORGEABLE = new RegExp(
   `^(?:${[
@@ -40,7 +40,8 @@ export interface Peer {
 
 /** Sets Accept-Encoding in `fields` to what the client accepts. It then applies to stored and bypassed responses alike. */
 export function setAcceptEncoding(fields: Map<string, string>, peer: Peer | undefined): void {
-  // A range counts encoded bytes, but the client may have received the earlier ones decoded.
+  // A range request asks for no encoding. A range counts encoded bytes, but the client may have received the earlier
+  // bytes decoded.
   const own = fields.has("range") ? "" : peer?.clientAcceptEncoding;
   if (typeof own === "string") fields.set("accept-encoding", own || "identity");
 }
@@ -58,7 +59,8 @@ export function setForwarded(
   const peerAddress = peerAddressOf(fields, peer);
   const isTrusted = peerAddress !== undefined && isInRanges(peerAddress, trusted);
   const forwarded = (name: string) => (isTrusted ? namesIn(fields.get(`x-forwarded-${name}`)) : []);
-  // Each proxy appends the address of its own peer. Members before the last untrusted one are the client's invention.
+  // The client is the last untrusted address in X-Forwarded-For. Each proxy appends the address of its own peer, so any
+  // earlier address may be forged.
   const hops = forwarded("for").map(withoutPort);
   const address = hops.findLast((hop) => !isInRanges(hop, trusted)) ?? hops[0] ?? peerAddress;
   const host = forwarded("host").at(-1) ?? url.host;
@@ -69,7 +71,8 @@ export function setForwarded(
 
   for (const name of fields.keys())
     if (FORGEABLE.test(name) && !(isTrusted && FROM_GATEWAY.test(name))) fields.delete(name);
-  // A header that Connection names ends at this hop. The client must not remove Halo's headers that way.
+  // Removes the forwarding headers from Connection. Headers that it names end at this hop, so a client could otherwise
+  // strip those that Halo sets.
   const options = namesIn(fields.get("connection"));
   if (options.length > 0) fields.set("connection", options.filter((name) => !FORGEABLE.test(name)).join(", "));
   fields.set("forwarded", `host="${site.host}";proto=${scheme}`);
@@ -85,8 +88,8 @@ export function setForwarded(
 }
 
 /**
- * Returns `sent` with the fixed address in each forwarding header that lacks the client's: because the response may be
- * stored, or because the client's address is unknown. It is the same for all requests, so it is in no cache key.
+ * Returns `sent` with FIXED_ADDRESS in each forwarding header that lacks the client's address. That address is missing
+ * if the response may be stored, or if it is unknown. The fixed address never varies, so it is in no cache key.
  */
 export function withAddress(sent: Fields): Map<string, string> {
   const fields = new Map([["x-forwarded-for", FIXED_ADDRESS], ["x-real-ip", FIXED_ADDRESS], ...sent]);
@@ -95,13 +98,16 @@ export function withAddress(sent: Fields): Map<string, string> {
   return fields.set("forwarded", [`for=${FIXED_ADDRESS}`, forwarded].filter(Boolean).join(";"));
 }
 
-/** Cloudflare overwrites CF-Connecting-IP. The bare runtime passes it on from the client, and sets `clientIp`. */
+/**
+ * Returns the address of the connection's peer. On Cloudflare, that is CF-Connecting-IP, which the platform overwrites.
+ * The bare runtime lets clients set that header, but provides `clientIp`.
+ */
 function peerAddressOf(fields: ReadonlyMap<string, string>, peer: Peer | undefined): string | undefined {
   if (typeof peer?.clientIp === "string") return withoutPort(peer.clientIp);
   return peer === undefined ? undefined : fields.get("cf-connecting-ip");
 }
 
-/** Also turns an IPv4 address that is mapped to IPv6 into its usual form. */
+/** Removes the port from an address, and turns an IPv4 address that is mapped to IPv6 into its usual form. */
 function withoutPort(node: string): string {
   const [, inBrackets, beforePort] = /^\[(.*)\](?::\d+)?$|^([^:]*):\d+$/.exec(node) ?? [];
   return (inBrackets ?? beforePort ?? node).replace(/^::ffff:(?=\d+\.)/, "");

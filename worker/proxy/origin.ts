@@ -8,7 +8,10 @@ import { ExpectedError } from "../../common/expected-error.ts";
 /** The least and the most time that a request with a body gets for its upload, beside HALO_ORIGIN_TIMEOUT_MS. */
 const UPLOAD_MS_MIN = 300_000;
 const UPLOAD_MS_MAX = 86_400_000;
-/** Between these times, a body of known length may be as slow as this: 16 kB a second. */
+/**
+ * The slowest upload that is tolerated: 16 kB a second. It sets the time for a body of known length, within those
+ * bounds.
+ */
 export const UPLOAD_BYTES_PER_MS_MIN = 16;
 /** Methods that may be sent again (RFC 9110 section 9.2.2). */
 const IDEMPOTENT_METHODS = ["GET", "HEAD", "OPTIONS", "TRACE", "QUERY", "PUT", "DELETE"];
@@ -26,7 +29,7 @@ export class OriginTimeout extends Error {}
 export async function askOrigin(request: Request, sent: OriginRequest, timeoutMs: number): Promise<Response> {
   const { method } = request;
   const isIdempotent = IDEMPOTENT_METHODS.includes(method);
-  // The body of a GET is in no key, so it must not reach the origin.
+  // Drops the body of a GET or HEAD. It is not part of the cache key, so it must not influence the response.
   const stream = method === "GET" || method === "HEAD" ? null : request.body;
   const length = Number(request.headers.get("content-length") ?? Number.NaN);
   const isSmall = length <= RETRIED_BODY_BYTES_MAX;
@@ -40,8 +43,9 @@ export async function askOrigin(request: Request, sent: OriginRequest, timeoutMs
   const attempt = () => fetchUncached(new Request(sent.url, init), false, UNDECODED);
   try {
     const response = await attempt().catch((error) => {
-      // Race: the origin closes an idle connection just as the runtime reuses it (RFC 9112 section 9.3.1). The runtime
-      // does not say whether the connection was reused, so every failure before the response's headers counts.
+      // Retries once if that is safe, because the origin may close an idle connection just as the runtime reuses it
+      // (RFC 9112 section 9.3.1). The runtime does not say whether the connection was reused, so any failure before the
+      // response's headers is retried.
       if (signal.aborted || !isIdempotent || (stream !== null && !isKept)) throw error;
       return attempt();
     });

@@ -40,14 +40,14 @@ function publicReference(reference: string, { origin, site, target }: Addresses)
   const isInsecureSite = url?.protocol === "http:" && isSameServer(url, site);
   if (url === null || !(isSameServer(url, origin) || isInsecureSite)) return reference;
   const rest = `${url.pathname}${url.search}${url.hash}`;
-  // The origin sends the client from http to https. A reference without a scheme would make it loop.
+  // A redirect from http to https keeps its scheme. Without it, the client would stay on http and loop.
   const isUpgrade = /^https:/i.test(reference) && (origin.protocol === "http:" || rest === target);
   if (isUpgrade) return `https://${site.host}${rest}`;
-  // A reference that begins with two slashes would name another host.
+  // Puts `/.` before a path that begins with two slashes, which would otherwise name another host.
   return rest.startsWith("//") ? `/.${rest}` : rest;
 }
 
-/** Ignores the scheme, because an origin may combine the public scheme with its own host and port. */
+/** Compares host and port, but not the scheme: an origin may combine the public scheme with its own host and port. */
 function isSameServer(url: URL, server: URL): boolean {
   return hostnameOf(url) === hostnameOf(server) && (url.port === server.port || portOf(url) === portOf(server));
 }

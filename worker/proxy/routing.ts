@@ -12,8 +12,8 @@ const NO_RULE: ProxyRule = { path: "/*" };
 const BYPASS: ProxyRule = { path: "/*", bypass: true };
 
 /**
- * `hosts`: HALO_ORIGIN_HOSTS. `closed`: the console on a host that also serves the origin's pages, whose scripts could
- * read the operator's token.
+ * Returns who serves a request. `hosts` is HALO_ORIGIN_HOSTS. The console is `closed` on a host that also serves the
+ * origin's pages, because their scripts could read the operator's token.
  */
 export function ownerOf(host: string, path: string, hosts: readonly string[]): "origin" | "halo" | "closed" {
   if (hosts.length > 0) return hosts.includes(host) ? "origin" : "halo";
@@ -21,7 +21,10 @@ export function ownerOf(host: string, path: string, hosts: readonly string[]): "
   return HALOS_OWN.test(path) ? "halo" : "origin";
 }
 
-/** Returns the first rule that matches. If the origin may read another path than the rules do, nothing is cached. */
+/**
+ * Returns the first rule that matches. Bypasses the cache if the origin may interpret the path differently than the
+ * rules do.
+ */
 export function ruleFor(path: string, rules: readonly ProxyRule[] = []): ProxyRule {
   if (HIDDEN_DOT_SEGMENT.test(path)) return BYPASS;
   if (rules.length === 0) return NO_RULE;
@@ -30,7 +33,7 @@ export function ruleFor(path: string, rules: readonly ProxyRule[] = []): ProxyRu
   return rule === rules.find((each) => matchesLoosely(loosely(each.path), loose)) ? (rule ?? NO_RULE) : BYPASS;
 }
 
-/** Many origins ignore a final slash. */
+/** Like `matches`, but also accepts a final slash, which many origins ignore. */
 function matchesLoosely(pattern: string, path: string): boolean {
   return matches(pattern, path) || path === `${pattern}/`;
 }

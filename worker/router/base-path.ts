@@ -6,7 +6,7 @@ import { TrieRouter } from "hono/router/trie-router";
 
 /** Returns an application that removes `base`, such as `/cache`, from the path and passes the request to `fetch`. */
 export function mountedAt(base: string, fetch: Parameters<typeof mount>[0]): Pick<Hono, "fetch"> {
-  // The URL parser resolves dot segments, which can lead out of `base`. A malformed Host makes the URL invalid.
+  // Routes by the parsed path, because dot segments can lead out of `base`. Parsing fails if Host is malformed.
   return new Hono({ router: new TrieRouter(), getPath: ({ url }) => URL.parse(url)?.pathname ?? "/" })
     .all(`${base}/*`, mount(fetch))
     .notFound((c) => c.text(`expected a path below ${base}/\n`, 404));

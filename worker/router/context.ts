@@ -44,7 +44,7 @@ export interface AdminDeps {
   readonly replicas: AdminPort;
   /** The unparsed settings, for exports. */
   readonly variables?: Variables | undefined;
-  /** Tells the exports of two Workers apart, whose clusters may have the same name. */
+  /** Returns a tag that tells the exports of two Workers apart, even if their clusters have the same name. */
   readonly deploymentTag?: (() => string) | undefined;
   /** Asks the Directory which replicas are healthy. */
   readonly readHealth?: (() => Promise<HealthView>) | undefined;

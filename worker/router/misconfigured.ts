@@ -22,7 +22,8 @@ export function createClosedEdge(
   // If HALO_TOKEN itself is invalid, it may be short enough to guess. Its holder then learns only what is wrong with
   // the token.
   const said = own.ok ? problems.join("; ") : own.problem;
-  // No caller could present a token that Halo cannot read. So all learn of that problem, which quotes no value.
+  // If HALO_TOKEN is a Secrets Store binding, Halo cannot read it, and no caller can authenticate. So every caller is
+  // told the problem, which quotes no value.
   const isUnreadable = isSecretsStoreBinding(variables.HALO_TOKEN);
   return async (request) => {
     const isTold =

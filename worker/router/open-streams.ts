@@ -10,8 +10,8 @@ export interface StreamLimits {
 }
 
 /**
- * The open streams of this isolate, with the time at which each was last read. Race: when a client disconnects, the
- * platform may drop the request without calling `cancel`. A plain counter would never free that stream's place.
+ * The open streams of this isolate. A stream expires if it is not read for a while, because the platform may drop the
+ * request of a disconnected client without calling `cancel`. A plain counter would never free that stream's place.
  */
 export class OpenStreams {
   readonly limits: StreamLimits;

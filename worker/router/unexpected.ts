@@ -14,7 +14,10 @@ export function recordError(c: Context<EdgeEnv>, error: unknown): string {
   return c.env.onInternalError(error, { operation: c.get("operation") ?? "request", shard: shardOf(c) });
 }
 
-/** The owner of the key in the request's path. Never throws, because this code may be what has failed. */
+/**
+ * Returns the shard that owns the key in the request's path. Never throws, because the error that is being logged may
+ * have come from the same lookup.
+ */
 function shardOf({ env, req }: Context<EdgeEnv>): number | undefined {
   try {
     const key = keyOf(req.url);

@@ -4,7 +4,10 @@
 import { type Problem, problem } from "../../common/http/problem.ts";
 import { HEADERS } from "./route-headers.ts";
 
-/** Includes the headers of other routes and of replies, so that a caller can send one set of headers, or pass on a reply's. */
+/**
+ * The known headers of all routes and replies. A caller may thus send the same headers to every route, or forward those
+ * of a reply.
+ */
 const KNOWN: ReadonlySet<string> = new Set(Object.keys(HEADERS).map((name) => name.toLowerCase()));
 const SHOWN_CHARS_MAX = 40;
 

@@ -13,7 +13,9 @@ import type { Timers } from "../shards/ports.ts";
 export const DISCARDED_BYTES_MAX = 100_000_000;
 /** How long the rest of a body is read. If the client still sends after this time, its connection is closed. */
 export const DISCARDING_MS_MAX = 30_000;
-/** With a large buffer, reading takes a tenth of the time. The small one is what the runtime would allocate itself. */
+/**
+ * The sizes of the read buffer. The large one makes reading ten times as fast. The small one is the runtime's default.
+ */
 const LARGE_BUFFER_BYTES = 64 * 1024;
 const SMALL_BUFFER_BYTES = 4 * 1024;
 /**
@@ -23,8 +25,8 @@ const SMALL_BUFFER_BYTES = 4 * 1024;
 export const LARGE_BUFFERS_MAX = 16;
 
 /**
- * When each large buffer is free at the latest, since the Unix epoch. Race: the runtime may drop a request without running
- * its cleanup.
+ * The large buffers in use, each with its expiry in milliseconds since the Unix epoch. Entries expire because the
+ * runtime may drop a request without running its cleanup.
  */
 const largeBuffers = new Map<symbol, number>();
 

@@ -64,7 +64,8 @@ export const batchRoutes = [
         if (item === undefined) throw new Error("halo: one item for each operation");
         return item;
       });
-      // Only writes have fill leases, and the results of reads are encoded later.
+      // Finds the refused operations, to release their fill leases. Reads are skipped: they have no leases, and their
+      // results are encoded later.
       const refused = list.map(
         (item) => !("kind" in item && item.kind === "entry") && isRefused(resultOf(item).status),
       );

@@ -1,5 +1,5 @@
-// What requests on many keys have in common: their namespace, how fresh their reads must be, the lifetimes that those
-// extend, and the headers that sum up the answers of several shards.
+// What requests on many keys have in common: their namespace and consistency level, the renewal of sliding lifetimes
+// that they read, and the headers that sum up the answers of several shards.
 
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import { parseBalance } from "../http/balance.ts";
@@ -29,7 +29,10 @@ export function manyHeaders(level: ConsistencyLevel | undefined): ReplyHeaders {
   return level === undefined ? {} : { "Halo-Consistency": level };
 }
 
-/** Renews the sliding lifetimes that `operations` have read and found due. The reply does not wait for that. */
+/**
+ * Renews the sliding lifetime of each key whose read has reported that a renewal is due. The reply does not wait for
+ * it.
+ */
 export function extendAccessed(
   { client }: KvDeps,
   operations: readonly BatchOperation[],

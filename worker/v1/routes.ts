@@ -17,7 +17,7 @@ import { touchRoutes } from "./touch.ts";
 import { transactionRoutes } from "./transactions.ts";
 import { whoAmIRoutes } from "./whoami.ts";
 
-/** What a binding reaches. */
+/** The routes that a service binding can reach. */
 export const CLIENT_ROUTES: readonly Route[] = [
   [getValue, putValue, deleteValue],
   touchRoutes,

@@ -35,7 +35,9 @@ import { conditions, keySchema, named } from "./schemas/schema-parts.ts";
 import { resultSchema } from "./schemas/schemas.ts";
 
 const comparisonSchema = named("Comparison", () => z.strictObject({ key: keySchema, ...conditions() }));
-/** The route checks this limit, because its error names the first item beyond it. */
+/**
+ * Only documents the limit in /openapi.json. The route enforces it, so that its error can name the first surplus item.
+ */
 const listLimit = { maxItems: TRANSACTION_OPERATIONS_MAX };
 const branch = z.lazy(() => z.optional(z.array(transactionOperationSchema).check(z.meta(listLimit))));
 const transactionSchema = named("TransactionRequest", () =>
@@ -95,7 +97,7 @@ export const transactionRoutes = [
   }),
 ];
 
-/** If an operation has failed, the reply has its position and its result. */
+/** Builds the reply to a failed transaction. If an operation has failed, the reply has its position and its result. */
 function abortedReply(failure: Failure, headers: ReplyHeaders): Response {
   if (failure.kind !== "transaction_failed") return failureReply(failure, headers);
   return problemReply(problemOfFailure(failure).problem, headers, {

@@ -29,7 +29,7 @@ import {
 
 export type ContentLine = ExportEntry | ExportPart;
 
-/** Confirmed lines, in order, with their digest. */
+/** The lines of one segment in their order, after their digest has been verified. */
 export interface Segment {
   readonly header: ExportHeader;
   readonly lines: readonly ContentLine[];

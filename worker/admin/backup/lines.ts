@@ -5,8 +5,8 @@ import { GrowingBytes } from "../../http/growing-bytes.ts";
 const NEWLINE = 0x0a;
 
 /**
- * Returns the lines. Each has its newline, except the last line of a stream that ends without one. `broken`: the stream
- * has failed.
+ * Yields the lines. Each has its newline, except the last line of a stream that ends without one. Ends with `too_long`
+ * if a line exceeds the limit, and with `broken` if the stream fails.
  */
 export async function* linesOf(
   body: ReadableStream<Uint8Array>,
@@ -20,7 +20,7 @@ export async function* linesOf(
       const read = await reader.read().catch(() => "broken" as const);
       if (read === "broken") return yield "broken";
       if (read.done) break;
-      // The source may reuse its buffer, and the caller keeps the lines.
+      // Copies the chunk, because the source may reuse its buffer while the caller still holds the lines.
       const chunk = new Uint8Array(read.value);
       for (let at = 0; at < chunk.byteLength; ) {
         const end = chunk.indexOf(NEWLINE, at);

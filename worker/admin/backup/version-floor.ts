@@ -5,16 +5,19 @@ import { REVISION_JUMP } from "../../../durable/wire/commands.ts";
 import type { Segment } from "./file-reader.ts";
 
 /**
- * More changes than a shard sustains. With the age of the file in the floor, a second restore of the same file also
- * continues above the first.
+ * A rate of changes that no shard sustains. The floor grows at this rate with the age of the file, so a second restore
+ * of the same file also issues higher versions than the first.
  */
 const CHANGES_PER_MS_MAX = 10;
 /**
- * Covers a shard repair since the export. It is far below INCARNATION_STRIDE, so that versions stay in the range of their
- * home and incarnation.
+ * Added to the floor, because a shard repair since the export may have made versions jump. The margin is far below
+ * INCARNATION_STRIDE, so that versions stay in the range of their home and incarnation.
  */
 const MARGIN = 2 * REVISION_JUMP;
-/** Twice the highest range (first-revision.ts). A forged file must not make versions inexact. */
+/**
+ * Caps the floor, so that a forged file cannot push versions beyond the safe integers. The cap is twice the highest
+ * range of versions (first-revision.ts).
+ */
 const FLOOR_MAX = 2 ** 49;
 
 /** The revision to which the first segment of a file raises every shard. */

@@ -52,7 +52,7 @@ export function createConsole(text: string): Hono<EdgeEnv> {
     new Hono<EdgeEnv>()
       .use("/console/*", allowMethods(["GET", "HEAD"]))
       .get("/console", file("text/html; charset=utf-8", page))
-      // With a final slash, the relative links would lead nowhere.
+      // Redirects to the path without a final slash, because the page's relative links would break with one.
       .get("/console/", (c) => c.body(null, 308, { ...HEADERS, Location: "../console" }))
       .get("/console/app.js", file("text/javascript; charset=utf-8", script))
       .get("/console/app.css", file("text/css; charset=utf-8", style))

@@ -1,5 +1,5 @@
 // POST /admin/v1/check: examines every shard now, as the health check does. For an admin token, it also commits an
-// entry in each shard, which finds causes that no examination knows of. It changes no data.
+// entry in each shard, which reveals failures that the examination does not test for. It changes no data.
 
 import { DEFAULT_NAMESPACE, systemKey } from "../../../common/keys/keyspace.ts";
 import { inTime } from "../../../common/time/in-time.ts";
@@ -16,7 +16,10 @@ import { route } from "../../router/route.ts";
 import { clusterViewSchema } from "../admin-schemas.ts";
 import { readClusterView, readTopology } from "./cluster-view.ts";
 
-/** So many test keys cover every slot. The search for them ends much earlier unless a shard has very few slots. */
+/**
+ * The most keys that `testKeys` tries, which is enough to hit every slot. The search ends much earlier unless a shard
+ * has very few slots.
+ */
 const TEST_KEYS_MAX = 16_384;
 
 export const checkRoutes = [
@@ -43,7 +46,10 @@ export const checkRoutes = [
   }),
 ];
 
-/** For each shard that owns a slot, a key that never has a row: that of a rate limit, without the suffix of `limitKey`. */
+/**
+ * Returns a test key for each shard that owns a slot. No such key ever has a row: it is the key of a rate limit, but
+ * lacks the suffix that `limitKey` adds.
+ */
 export function testKeys({ slots }: Pick<Topology, "slots">): ReadonlyMap<number, string> {
   const keys = new Map<number, string>();
   const owners = new Set(slots).size;
@@ -54,7 +60,10 @@ export function testKeys({ slots }: Pick<Topology, "slots">): ReadonlyMap<number
   return keys;
 }
 
-/** The commit comes first, because it may restore a replica that has lost entries. Its result outranks the examination. */
+/**
+ * Tests a commit if there is a `key`, and then examines the shard. The commit comes first, because it may restore a
+ * replica that has lost entries. The test, not the examination, then decides whether the shard can commit.
+ */
 async function checkShard(deps: EdgeDeps, shard: ShardView, key: string | undefined): Promise<Examination> {
   const failure = key === undefined ? undefined : await testCommit(deps, key);
   const examined = await examine(portsOf(deps, shard), shard, () => true);
@@ -62,11 +71,11 @@ async function checkShard(deps: EdgeDeps, shard: ShardView, key: string | undefi
   return { ...examined, commitProblem: failure && (examined.commitProblem ?? failure) };
 }
 
-/** Deletes the absent key, which takes a log entry. Returns why that has failed. Undefined: it is committed. */
+/** Deletes the absent key, which takes a log entry. Returns why that has failed, or undefined if it was committed. */
 async function testCommit({ unguarded }: EdgeDeps, key: string): Promise<string | undefined> {
   const attempt = () => unguarded.write({ kind: "delete", slot: slotOf(key), key }, { urgency: 0 });
   const first = await attempt();
-  // The edge does not repeat a write whose outcome is unknown, which a single lost call can cause.
+  // Repeats a write whose outcome is unknown. A single lost call can cause that, and the shard client does not retry.
   const result = first.status === "unknown" ? await attempt() : first;
   if (result.status === "ok") return undefined;
   return `a test write has failed: ${"reason" in result ? result.reason : result.status}`;

@@ -109,9 +109,11 @@ interface Failures {
 }
 
 /**
- * Returns the names of the replicas whose data differs. If most do not agree, any of them may be wrong. Race: the replicas of
- * a busy shard answer at different log indexes. So a finding of the health check stands until a comparison at its index
- * or a later one clears the replica.
+ * Returns the names of the replicas whose data differs. If no majority agrees, any of the compared replicas may be
+ * wrong, so all are returned.
+ *
+ * The replicas of a busy shard may answer at different log indexes, and then cannot be compared. So a replica that the
+ * health check has reported stays listed until it agrees in a comparison at the same index or a later one.
  */
 function divergedAmong(listed: ListedShard, reports: Findings["reports"], health: HealthView | null): string[] {
   const replicas = Array.from(answersOf(listed, reports), ([name, { states = [] }]) => ({ name, states }));
@@ -121,7 +123,10 @@ function divergedAmong(listed: ListedShard, reports: Findings["reports"], health
   return [...standing, ...differing, ...(agreeing.length > differing.length ? [] : agreeing)];
 }
 
-/** A replica knows best whether it is damaged. Other faults it may not know of, or have forgotten. */
+/**
+ * Combines the faults that replicas report with those that the examination has found, because a replica may have missed
+ * or forgotten a fault. For damage and lost entries, only the replica's own report counts.
+ */
 function faultsAmong(reports: Findings["reports"], examined: Examined | undefined): Failures["faults"] {
   const found = (examined?.faulty ?? []).filter(({ fault }) => fault !== "lost_entries" && fault !== "damaged");
   const faults = new Map(found.map(({ name, fault }) => [name, fault]));
@@ -133,9 +138,11 @@ function faultsAmong(reports: Findings["reports"], examined: Examined | undefine
 }
 
 /**
- * Compares the slots that the shards' logs own with the topology. Slots that are moving, and silent shards, are skipped.
- * Race: a replica that lags, or has hibernated and forgotten its commit index, may not have applied the last move. So
- * only a leader that has applied its whole log is judged by slots that have moved.
+ * Compares the slots that the shards' logs own with the topology. Slots that are moving, and silent shards, are
+ * skipped.
+ *
+ * Slots that have moved are compared only on a leader that has applied its whole log. A replica that lags, or has
+ * hibernated and forgotten its commit index, may not have applied the last move yet.
  */
 function ownershipAmong(view: TopologyView, reports: Findings["reports"]): Pick<ClusterView, "ownership"> {
   const { slots, moves = [], cancelled = [] } = view.topology;
@@ -195,7 +202,10 @@ function shardViewOf(
   };
 }
 
-/** What the replicas know of the standby. Each knows only of the writes that it has stored, so the oldest counts. */
+/**
+ * Returns the standby's status from the replica that reports the greatest lag, because each replica knows only of the
+ * writes that it has stored itself.
+ */
 function standbyAmong(statuses: readonly ReplicaStatus[]): ReplicaStatus["standby"] {
   return statuses.flatMap(({ standby }) => standby ?? []).toSorted((one, other) => other.behindMs - one.behindMs)[0];
 }

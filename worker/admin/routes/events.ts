@@ -19,7 +19,10 @@ export const STREAM_MS_MAX = 5 * 60_000;
 export const STREAM_CALLS_MAX = 900;
 /** Calls for one view in addition to those to the replicas: for the topology and for the health. */
 const DIRECTORY_CALLS = 2;
-/** The time that a stream waits for each of its calls on the free plan: 14,400 a day, of the account's 100,000. */
+/**
+ * On the free plan, a stream waits this long for each call that a view takes. That makes 14,400 calls a day, of the
+ * account's 100,000.
+ */
 const FREE_PLAN_MS_PER_CALL = 6_000;
 /**
  * The longest silence in a stream. After that, a comment shows that the stream is alive, because proxies close silent
@@ -65,7 +68,7 @@ export const eventRoutes = [
       return new Response(body, {
         headers: {
           "Content-Type": "text/event-stream",
-          // A compressing proxy would hold events back until it has enough of them.
+          // `no-transform` forbids compression, because a compressing proxy would buffer the events.
           "Cache-Control": "no-store, no-transform",
           "X-Content-Type-Options": "nosniff",
         },
@@ -99,7 +102,7 @@ class Watch {
   /** Waits until the next event is due, and sends it. */
   async pull(controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> {
     const text = await this.#next();
-    // Race: the client has disconnected while the replicas were asked.
+    // The client may have disconnected while the replicas were asked.
     if (this.#isCancelled) return;
     const nowMs = this.#deps.now();
     this.#sentMs = nowMs;
@@ -135,7 +138,10 @@ class Watch {
     return [...changes, event("cluster", view)].join("");
   }
 
-  /** A stream that is opened to follow a change starts fast. Its interval doubles, because the change may be stuck. */
+  /**
+   * Returns the time until the next view. On the free plan, a stream that is opened while the cluster changes starts
+   * with short intervals. They double up to the plan's interval, because the change may be stuck.
+   */
   #intervalAfter({ planIntervalMs = 0, moves, underReplicated }: ClusterView, nowMs: number): number {
     const isChanging = moves.pending.length + moves.cancelled.length + underReplicated.length > 0;
     return Math.max(this.#intervalMs, isChanging ? Math.min(planIntervalMs, nowMs - this.#startMs) : planIntervalMs);

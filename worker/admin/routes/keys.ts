@@ -67,7 +67,7 @@ export const keyRoutes = [
         key: name.key,
         namespace: name.namespace,
         slot,
-        // Race: the slot may have moved after the replicas were chosen. The shard that answered owns it.
+        // Reports the shard that answered, because the slot may have moved after the replicas were chosen.
         shard: answer.from[0]?.shard ?? shard.shard,
         entry: entry === undefined ? null : entryOf(entry, query.value === "true"),
         replicas,
@@ -106,7 +106,7 @@ function entryOf(entry: ReadEntry, wantsValue: boolean): NonNullable<KeyView["en
     tags: [...(extras?.tags ?? [])],
     metadata: extras?.metadata ?? null,
     sourceVersion: extras?.sourceVersion ?? null,
-    // A value in one row has at most VALUE_BYTES_MAX. Larger ones are in parts and are left out.
+    // Leaves out a value that is stored in parts. All other values have at most VALUE_BYTES_MAX.
     ...(wantsValue && extras?.parts === undefined && value !== undefined ? { value: valueOfBytes(value) } : {}),
   };
 }

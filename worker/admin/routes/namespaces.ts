@@ -30,8 +30,8 @@ export const namespaceRoutes = [
       const { shards } = await readTopology(deps);
       const askAll = () => Promise.all(shards.map((shard) => mostAdvanced(deps, shard)));
       let statuses = await askAll();
-      // A replica that has restarted has forgotten its commit index, and counts only a few entries beyond it. A
-      // strong read makes each shard apply them all.
+      // A restarted replica has forgotten its commit index, so its counters may lack the last entries of its log. A
+      // strong read makes each shard apply those entries.
       if (c.req.valid("query").wake === "true" && statuses.some((one) => one && one.appliedIndex < one.lastIndex)) {
         const query = { level: "strong", namespace: ALL_NAMESPACES, prefix: "", limit: 1, withValues: false } as const;
         await inTime(deps.unguarded.scan(query), WAKE_MS_MAX, deps.timers);
@@ -43,7 +43,7 @@ export const namespaceRoutes = [
   }),
 ];
 
-/** Returns the status of the replica that has applied the most. Undefined: no replica answers. */
+/** Returns the status of the replica that has applied the most entries, or undefined if no replica answers. */
 async function mostAdvanced(deps: EdgeDeps, { shard, replicas }: ShardView): Promise<ReplicaStatus | undefined> {
   const reports = await Promise.all(replicas.map((placed) => replicaReport(deps, { ...placed, shard })));
   const statuses = reports.flatMap((report) => ("error" in report ? [] : [report]));

@@ -82,7 +82,7 @@ const PROBLEM_HEADERS: Readonly<Partial<Record<ProblemSlug, readonly HeaderName[
   "plan-quota-exceeded": ["Retry-After"],
 };
 const SOURCE = ["Halo-Consistency", "Halo-Served-By"] as const;
-/** The headers of an operation's success that its problems with this status can have too, because a replica has answered. */
+/** By status: the headers of a successful response that a problem can have too, because a replica has answered. */
 const SHARED_HEADERS: Readonly<Record<number, readonly HeaderName[]>> = {
   404: [...SOURCE, ...FILL_STATE],
   409: SOURCE,
@@ -190,7 +190,7 @@ function operationObject(operation: Operation): object {
   };
 }
 
-/** The ways to authenticate, one in each element. */
+/** Returns the operation's security requirements. Each element is one way to authenticate. */
 function securityOf({ scope, acceptsSignedUrl }: Operation): readonly object[] {
   const tokens = [scope].flat().map((one) => ({ token: [one] }));
   return acceptsSignedUrl ? [...tokens, { signedUrl: [] }] : tokens;

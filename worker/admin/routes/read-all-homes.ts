@@ -1,4 +1,4 @@
-// Reads the state of every listed home. Invariant: a silent home hides no other. Platform-free.
+// Reads the state of every listed home. A home that does not answer never hides the others. Platform-free.
 
 import { inTime } from "../../../common/time/in-time.ts";
 import type { Home } from "../../../routing/regions/homes.ts";
@@ -14,11 +14,15 @@ export async function readAllHomes<Found>(
   const main = homes.opened.get(homes.first);
   const readIn = async (services: EdgeServices) => read(services === main ? services : await refreshed(services));
   const found = await homes.inEach(readIn);
-  // If no home answers, also at a quota or a spending limit, the metrics must say so.
+  // If no home confirms the list, the homes are read anyway, so that the metrics report the outage. That includes an
+  // exhausted quota or spending limit.
   return !found.ok && found.problem.slug !== "misconfigured" ? homes.inEachUnchecked(read) : orThrow(found);
 }
 
-/** An edge may never serve a far home, so no reply would tell it of that home's new shards and replicas. */
+/**
+ * Fetches the home's topology. This edge may never serve requests for a distant home, and would then not learn of its
+ * new shards and replicas.
+ */
 async function refreshed(services: EdgeServices): Promise<EdgeServices> {
   const { topology, findTopology, timers } = services;
   if (findTopology !== undefined) topology.maybeInstall(await inTime(findTopology(), STATUS_DEADLINE_MS, timers));

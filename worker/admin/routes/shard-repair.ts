@@ -11,12 +11,12 @@ import { replicaReport } from "../../v1/status.ts";
 
 /** Maximum number of calls for one repair. Each copies up to 128 parts, so the largest shard needs fewer. */
 const CALLS_MAX = 400;
-/** Maximum number of calls that may fail. One or two do, because the object restarts without its replica. */
+/** Maximum number of calls that may fail. One or two failures are normal, because the repair restarts the object. */
 const FAILED_CALLS_MAX = 5;
 const RETRY_MS = 200;
 const LOST_RESULT = "the result did not arrive: the log event shard_repaired says whether data was lost";
 
-/** The statuses of the shard's listed replicas. Undefined: one does not answer. */
+/** Returns the statuses of the shard's listed replicas, or undefined if any of them does not answer. */
 async function statusesOf(
   deps: EdgeDeps,
   { shard, replicas }: ShardView,
@@ -26,7 +26,7 @@ async function statusesOf(
   return statuses.length === replicas.length ? statuses : undefined;
 }
 
-/** Why a new replica of this shard could not get the data. Undefined: nothing is known to prevent that. */
+/** Returns why a new replica of this shard could not get the data, or undefined if no obstacle is known. */
 export async function replacementProblem(deps: EdgeDeps, shard: ShardView): Promise<string | undefined> {
   const statuses = await statusesOf(deps, shard);
   if (statuses === undefined && shard.replicas.length === 1)

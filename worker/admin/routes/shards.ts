@@ -116,7 +116,8 @@ async function transferTo(
   for (;;) {
     const leader = await deps.unguarded.leader(shard);
     if ("status" in leader) {
-      // A transfer that an earlier pass has begun may be why the shard has no leader.
+      // The problem must not say that nothing was changed. An earlier pass of this loop may have begun a transfer,
+      // which may be why the shard has no leader.
       const found = problemOfRefusal(leader);
       return { ok: false, problem: { ...found, detail: withoutUnchanged(found.detail) } };
     }

@@ -1,5 +1,5 @@
-// GET /admin/v1/standbys: what a region has of every shard. It asks only the objects there, so it also answers when the home
-// and the Directory are lost.
+// GET /admin/v1/standbys: the state of each shard's standby in one region. The route calls only the objects in that
+// region, so it also answers when the home and the Directory are lost.
 
 import { problem } from "../../../common/http/problem.ts";
 import type { StandbysRequest } from "../../../durable/wire/status.ts";
@@ -38,7 +38,8 @@ export const standbyRoutes = [
       const request = { known, region, abandoned: abandon?.split(",").map(Number) ?? [], waitMs: STANDBY_MS_MAX };
       const earlier = deployedRecovery(settings, request);
       const [current, recovered] = await Promise.all([readStandbys(request), earlier && readStandbys(earlier)]);
-      // Only a home that has moved away again has standbys in the region from which it was recovered.
+      // After a recovery from this region, the current standbys here are empty. If they have data, the home has moved
+      // away again since then, and that recovery is over.
       const isDeployed = recovered !== undefined && [...current.standbys.values()].every(({ index }) => index === 0);
       const { topology, standbys, silent } = isDeployed ? recovered : current;
       const { abandoned } = (isDeployed && earlier) || request;
@@ -63,8 +64,8 @@ export const standbyRoutes = [
 ];
 
 /**
- * The request for the standbys from which the deployed incarnation begins. That recovery may still wait for one of them.
- * Undefined: it did not begin in this region.
+ * Returns the request for the standbys from which the deployed incarnation is recovered, because that recovery may
+ * still wait for one of them. Returns undefined if the incarnation was not recovered from this region.
  */
 function deployedRecovery(
   settings: Parameters<typeof clusterOf>[0],

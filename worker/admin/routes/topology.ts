@@ -160,7 +160,7 @@ function epochConflict({ epoch }: Topology): Response {
   return problemReply(found, {}, { epoch });
 }
 
-/** Sums up the moves that the document's own epoch has planned. */
+/** Summarises the slot moves that were planned in this topology's epoch, without those of earlier epochs. */
 function planOf(topology: Topology) {
   const moves = (topology.moves ?? []).filter(({ epoch }) => epoch === topology.epoch);
   const shards = (moves.length === 0 ? [] : topology.shards).map(({ shard }) => {

@@ -63,7 +63,8 @@ export const backupRoutes = [
       );
       deps.memory.settle("reply", segment instanceof Uint8Array ? segment.byteLength : 0);
       if (!(segment instanceof Uint8Array)) return refusalReply(segment);
-      // An export changes nothing, but it is audited because it reads everything. Only its first segment counts.
+      // An export changes nothing, but it is audited because it reads everything. Only the request for its first
+      // segment logs an event.
       if (cursor === undefined) deps.audit(deps.principal, "export", requested ?? ALL_NAMESPACES, {}, "ok");
       const attachment = { "Content-Disposition": `attachment; filename="halo-${cluster}.ndjson"` };
       return uncachedReply(segment, "application/x-ndjson", attachment);
@@ -101,7 +102,7 @@ export const backupRoutes = [
       );
       const done = importer.run(fileOf(reader)).then((failure) => {
         const { confirmed: _, ...counts } = importer.progress;
-        // Of a file in many requests, only the first, the last and those that fail are audited.
+        // If a file is sent in many requests, only the first, the last and the failed requests are audited.
         const isAudited = counts.start === null || counts.complete || failure !== undefined;
         if (isAudited) deps.audit(deps.principal, "import", mode, counts, failure?.slug ?? "ok");
         return failure;

@@ -12,9 +12,12 @@ import { replicaReport, type StatusDeps } from "../../v1/status.ts";
 import { type VerifyView, verifyRequestSchema, verifyViewSchema } from "../admin-schemas.ts";
 import { readTopology } from "./cluster-view.ts";
 
-/** Maximum number of further questions to a quiescent group: one elects its leader, one wakes it, and one compares. */
+/**
+ * How often a quiescent group is asked again. The first call elects a leader, the second wakes the group, and the third
+ * compares its replicas.
+ */
 const REPEATS_MAX = 3;
-/** Time between these questions, in which a leader tells its followers what is committed. */
+/** The pause between these calls, in which the leader tells its followers what is committed. */
 const REPEAT_AFTER_MS = 500;
 
 export const verifyRoutes = [
@@ -65,7 +68,8 @@ function areComparable(known: readonly ReplicaStates[]): boolean {
 export async function verifyShard(deps: StatusDeps, view: ShardView): Promise<VerifyView["shards"][number]> {
   const { shard } = view;
   let known = await statesOf(deps, view);
-  // Single writes leave each replica of a quiescent group at another log index.
+  // Single writes can leave the replicas of a quiescent group at different log indexes. Such a group is woken and asked
+  // again until its replicas can be compared.
   const repeats = known.some(({ isQuiescent }) => isQuiescent) ? REPEATS_MAX : 0;
   for (let repeat = 0; repeat < repeats && !areComparable(known); repeat++) {
     if (repeat > 0) await new Promise<void>((resolve) => deps.timers.after(REPEAT_AFTER_MS, resolve));

@@ -23,8 +23,8 @@ export function parseIdempotencyKey(header: string): Parsed<string> {
 }
 
 /**
- * Adds the request's Idempotency-Key, if it has one, to the mutation. `digest`: that of the value, if the value is in
- * parts.
+ * Adds the request's Idempotency-Key, if it has one, to the mutation. For a value in parts, `digest` is the value's
+ * digest.
  */
 export async function withIdempotency<T extends KeyMutation>(
   mutation: T,
@@ -35,7 +35,8 @@ export async function withIdempotency<T extends KeyMutation>(
   if (header === null) return parsed(mutation);
   const id = parseIdempotencyKey(header);
   if (!id.ok) return id;
-  // A remembered outcome contains the values that were read. A token that may only read could fill the shard with them.
+  // A read-only mutation gets no idempotency key. Its remembered outcome would contain the values that were read, so a
+  // token that may only read could fill the shard.
   if (isReadOnly(mutation)) return parsed(mutation);
   return parsed({ ...mutation, idempotency: { id: id.value, fingerprint: await fingerprintOf(mutation, digest) } });
 }
@@ -54,8 +55,8 @@ export async function requestIdOf(headers: Headers, content: unknown): Promise<P
 }
 
 /**
- * Hashes everything that decides what the write does, as SHA-256 in hexadecimal. `digest`: that of the value, if the
- * value is in parts.
+ * Hashes everything that decides what the write does, as SHA-256 in hexadecimal. For a value in parts, `digest` is the
+ * value's digest.
  */
 export async function fingerprintOf(mutation: KeyMutation, digest?: string | undefined): Promise<string> {
   // The encoding of the log is complete and deterministic, so equal writes have equal bytes. Only the id of an upload

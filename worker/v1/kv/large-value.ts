@@ -112,7 +112,7 @@ export class Upload {
     if (this.#isDigested) this.#digests.push(crypto.subtle.digest("SHA-256", value));
     const part = { upload: this.#id, part: this.#count++, value };
     const sent = writeWithRetries(this.#deps, { kind: "stage", ...this.#target, ...part });
-    // The upload reads no more of the body until a place is free. So the client stops sending.
+    // If too many parts are in flight, the upload waits before it reads more of the body. That slows the client down.
     this.#inFlight.push(sent.then(problemOfStage));
     if (this.#inFlight.length < PARTS_IN_FLIGHT_MAX) return undefined;
     return this.#inFlight.shift();
@@ -139,8 +139,9 @@ export async function streamParts(
 ): Promise<ReadableStream<Uint8Array> | undefined | FinalRefusal> {
   const end = Math.floor(last / PART_BYTES_MAX);
   let next = Math.floor(first / PART_BYTES_MAX);
-  // The first part is fetched before the reply begins. So a missing value or an unreachable shard still gets its own
-  // status. The others are fetched when the client has taken the last, so that a slow client holds only one.
+  // The first part is fetched before the reply begins, so that a missing value or an unreachable shard still gets its
+  // own status. Each further part is fetched when the client has read the previous one, so a slow client holds only one
+  // part.
   const fetched = [await client.part(slot, key, upload, next)];
   if (!(fetched[0] instanceof Uint8Array)) return fetched[0];
   const source = {

@@ -22,7 +22,7 @@ export const releaseRefusedFill = createMiddleware<EdgeEnv>(async (c, next) => {
   // An unexpected query may be the reason for the refusal, so the target is read in spite of it.
   const target = readTarget(c.req.raw, "with a query");
   if (!target.ok) return;
-  // Without a limit of their own, made-up fill tokens would reach the shard at any rate.
+  // After a 429, releases have their own rate limit. Otherwise made-up fill tokens could reach the shard at any rate.
   const scoped = c.var.caller.token;
   if (c.res.status === 429 && scoped && c.env.limits.take(scoped, c.env.now(), "releases") !== undefined) return;
   await release(requestClient(c.env.unguarded, c.var.access), c.var.waitUntil, target.value, token.value);

@@ -46,7 +46,8 @@ export function comparisonOf(
 ): Parsed<Comparison> {
   const read = conditionsOf(conditions);
   if (!read.ok) return read;
-  // JSON drops `ifVersion: undefined`. Such a comparison would always hold.
+  // Refuses a comparison without a condition, which would always hold. A caller may send one by accident, because JSON
+  // drops `ifVersion: undefined`.
   if (Object.keys(read.value).length === 0)
     return refused("malformed-condition", "expected a condition, such as ifVersion or ifAbsent: true");
   const needsBoth = conditions.ifExists === true && conditions.ifVersion !== undefined;
@@ -77,7 +78,7 @@ function matchOf(versions: number | number[] | undefined): VersionMatch | undefi
   return typeof versions === "number" ? [versions] : versions;
 }
 
-/** Returns what is wrong with the mutation. Undefined: it is valid. */
+/** Returns what is wrong with the mutation, or undefined if it is valid. */
 export function mutationProblem(mutation: KeyMutation): Problem | undefined {
   const found = problemIn(mutation);
   return found === undefined ? undefined : problem("malformed-body", found);

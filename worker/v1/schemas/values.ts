@@ -48,13 +48,16 @@ export function contentTypeOf({ text, base64 }: WireValue): string {
 
 /** The most bytes by which the JSON of a text may exceed its base64. */
 const TEXT_EXCESS_BYTES_MAX = 1_024;
-/** By byte: how many bytes JSON adds to it in a string (RFC 8259, section 7). */
+/** For each byte value, the number of bytes that escaping adds in a JSON string (RFC 8259, section 7). */
 const ESCAPE_BYTES = Uint8Array.from(
   { length: 0x100 },
   (_, byte) => JSON.stringify(String.fromCharCode(byte)).length - 3,
 );
 
-/** Returns a value for a reply. Its JSON has at most 4/3 of the bytes and 1 KiB; as text, it could have six times as many. */
+/**
+ * Returns a value for a reply. Its JSON takes at most 4/3 of the bytes plus 1 KiB, because text that needs more
+ * escaping is sent as base64. Escaped text could be six times as large.
+ */
 export function valueOfBytes(bytes: Uint8Array): ReadValue {
   const value = toWire(bytes);
   if ("base64" in value) return value;
