@@ -111,6 +111,25 @@ test.for([2_000, 4_000])("20 first requests for a home ask three replicas in all
   }),
 );
 
+test("a search that gets the known topology from a slow Directory leaves all replicas to the next one", () =>
+  withCluster({ HALO_SHARDS: "2", HALO_HOME: "weur,enam" }, async ({ deployment, halo, time }) => {
+    await halo.at("enam").set("k", 1);
+    /** The metrics search for the topology of the second home. Returns the number of replicas that they have asked. */
+    const askedIf = async (onDirectory: () => unknown) => {
+      let asked = 0;
+      deployment.onCall = (call) => {
+        if (call.from === "edge" && call.method === "storedTopology") asked++;
+        return call.from === "edge" && isDirectory(call) && onDirectory();
+      };
+      await (await deployment.fetch(`${ORIGIN}/metrics`, { headers: { Authorization: `Bearer ${TOKEN}` } })).text();
+      await time.pass(1_000);
+      return asked;
+    };
+    expect(await askedIf(() => undefined)).toBe(0);
+    expect(await askedIf(() => time.pass(1_000))).toBe(3);
+    expect(await askedIf(() => Promise.reject(new Error("Network connection lost.")))).toBeGreaterThan(3);
+  }));
+
 test("an isolate keeps a topology that its search has found after the request for the status has given up", () =>
   withCluster({ HALO_SHARDS: "2-3" }, async ({ deployment, halo, operator, time }) => {
     await halo.set("k", 1);
