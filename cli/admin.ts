@@ -66,8 +66,8 @@ export class Admin {
   }
 
   /**
-   * Plans a change, or makes it. `epoch`: the change fails if the topology no longer has this epoch. Absent: the change
-   * applies to the current topology.
+   * Plans a change, or makes it. With `epoch`, the change fails if the topology no longer has that epoch. Without it,
+   * the change applies to the current topology.
    */
   async change(
     change: ChangeRequest,
@@ -79,7 +79,8 @@ export class Admin {
       try {
         return await this.post(path, { ...change, epoch: current }, changeReplySchema, { signal });
       } catch (error) {
-        // Race: between the two requests, slots finished moving, which raised the epoch.
+        // Retries an epoch conflict, because a slot move may have finished between the two requests and raised the
+        // epoch.
         const isOutdated = error instanceof HaloConflictError && error.slug === "epoch-conflict";
         if (!isOutdated || epoch !== undefined || attempt === EPOCH_ATTEMPTS_MAX) throw error;
       }

@@ -15,9 +15,11 @@ export interface Target {
   readonly namespace: string | undefined;
   /** Where the URL comes from, as messages name it. */
   readonly source: string;
-  /** The clone of Halo that runs the cluster, if the user has chosen none. */
+  /** The clone of Halo that runs the cluster. It is set only if the user has not chosen a cluster. */
   readonly clone?: string;
-  /** Sends a request through Wrangler. The URL and the token are placeholders then. Absent: requests go to the URL. */
+  /**
+   * Sends a request through Wrangler. If it is set, `url` and `token` are placeholders. Otherwise requests go to `url`.
+   */
   readonly binding?: Fetch;
 }
 
@@ -31,8 +33,10 @@ export interface TargetOptions {
 }
 
 /**
- * Whether the command uses the Wrangler project of its folder. `required`: the user has asked for it. `preferred`: if
- * there is one, it goes before a running local cluster. `unused`: the user has named another cluster.
+ * Returns whether the command uses the Wrangler project in its folder:
+ * - `required`: the user has asked for the project.
+ * - `preferred`: the project, if there is one, takes precedence over a running local cluster.
+ * - `unused`: the user has named another cluster.
  */
 export function projectUse(options: TargetOptions, environment: Environment): "required" | "preferred" | "unused" {
   if (options.local === true || options.remote === true) return "required";

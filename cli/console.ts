@@ -1,4 +1,5 @@
-// `halo-cache console`: serves the console on loopback. The page comes from this package, and its data from the cluster.
+// `halo-cache console`: serves the console on loopback. The page comes from this package, and its data from the
+// cluster.
 
 import { once } from "node:events";
 import { readFile } from "node:fs/promises";
@@ -16,7 +17,7 @@ export async function serveConsole(session: Session, { port }: ConsoleOptions): 
   const { url, token } = await session.target();
   // Makes the command fail now if the cluster does not answer or refuses the token.
   await (await session.admin()).topology({ signal });
-  // The page selects the home. A default here would limit its purges to one home.
+  // Sets no default home, because the page selects the home. A default would limit the page's purges to one home.
   const opened = await openConsole({ url, token, fetch: session.fetch }, port);
   session.defer(opened.close);
   const link = `${opened.link}${session.home === undefined ? "" : `&home=${session.home}`}`;
@@ -33,12 +34,15 @@ export async function openConsole(
 ): Promise<{ link: string; close(): Promise<void> }> {
   const app = createConsole(await consoleFiles()).get("/", (c) => c.redirect("/console"));
   const { url, token, close } = await openGateway(upstream, { port, page: (request) => app.fetch(request) });
-  // A browser sends no fragment to any server. No command starts a browser, because other users can read the arguments
-  // of a process.
+  // The token is in the fragment, which a browser never sends to a server. The command does not open the link in a
+  // browser itself, because other users could read the token in the arguments of that process.
   return { link: `${url}/console#token=${token}`, close };
 }
 
-/** A bundle contains the files. In a clone, Node runs this module as it is, and they are built first. */
+/**
+ * Returns the console's files. The bundled CLI contains them. In a clone, where Node runs this module unbundled, they
+ * are built first.
+ */
 async function consoleFiles(): Promise<string> {
   if (!import.meta.url.endsWith(".ts")) return (await import("../worker/admin/console/dist/console.txt")).default;
   // The computed name keeps esbuild out of the bundle.

@@ -37,7 +37,10 @@ export const END_SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
 const claimed = new WeakSet<object>();
 
-/** Leaves the errors of an output to the command, for data that is of no use unless all of it arrives. */
+/**
+ * Makes `endSignalOf` ignore the errors of this stream, so that the command handles them itself. Use it for data that
+ * is useless unless all of it arrives.
+ */
 export function claimErrorsOf(stream: object): void {
   claimed.add(stream);
 }
@@ -60,11 +63,13 @@ export function endSignalOf(host: Pick<NodeJS.Process, "exit" | "on" | "stderr" 
   }
   for (const stream of [host.stdout, host.stderr]) {
     stream.on("error", (error: NodeJS.ErrnoException) => {
-      // Race: Ctrl-C also ends a reader such as `tee`, and a hang-up closes the terminal. The command must still clean up.
+      // Ignores errors after a signal, so that the command can still clean up. Writes may fail then, because Ctrl-C
+      // also ends a reader such as `tee`, and a hang-up closes the terminal.
       if (asked.signal.aborted || claimed.has(stream)) return;
       // EPIPE means that the reader, such as `head`, has closed the pipe. That is a normal end.
       if (error.code !== "EPIPE") throw error;
-      // Without a reader of its progress, an import must not stop halfway and report success.
+      // Exits only if stdout was closed. If a closed stderr ended the process, an import would stop halfway and report
+      // success.
       if (stream === host.stdout) host.exit(EXIT.ok);
     });
   }

@@ -80,7 +80,10 @@ export async function openGateway(upstream: Upstream, { port = 0, page }: Gatewa
   };
 }
 
-/** If the cluster does not reply, this rejects and the connection is closed, because the outcome is unknown. */
+/**
+ * Sends a request to the cluster. Rejects if the cluster does not reply. The gateway then closes the browser's
+ * connection without a status, because the outcome is unknown.
+ */
 function forward(upstream: Upstream, request: IncomingMessage, url: URL, signal: AbortSignal): Promise<Response> {
   const { method = "GET", headers } = request;
   const hasBody = headers["transfer-encoding"] !== undefined || Number(headers["content-length"] ?? 0) > 0;
@@ -101,7 +104,7 @@ function forwarded({ headers }: IncomingMessage): Record<string, string> {
 
 async function send({ status, headers, body }: Response, response: ServerResponse): Promise<void> {
   for (const [name, value] of headers) if (!UNFORWARDED.test(name)) response.setHeader(name, value);
-  // `fetch` has decompressed the body, so that length is wrong.
+  // Removes the Content-Length of a compressed reply, because `fetch` has decompressed the body.
   if (headers.has("Content-Encoding") || headers.has("MF-Content-Encoding")) response.removeHeader("Content-Length");
   response.writeHead(status);
   if (body === null) response.end();

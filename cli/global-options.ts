@@ -15,7 +15,10 @@ const DEPLOYMENT: readonly Name[] = [...BINDING, "url"];
 const HOME: readonly Name[] = [...DEPLOYMENT, "home"];
 const NAMESPACE: readonly Name[] = [...HOME, "namespace"];
 
-/** A subcommand without a row has that of its parent. Any other command that is not listed takes no global option. */
+/**
+ * The global options of each command. A subcommand that is not listed takes its parent's options. Any other command
+ * that is not listed takes none.
+ */
 const USED: Readonly<Record<string, readonly Name[]>> = {
   get: NAMESPACE,
   set: NAMESPACE,
@@ -70,7 +73,8 @@ export function checkGlobalOptions(command: Command, given: GlobalOptions, envir
   const unused = Object.keys(given).find((name) => !usesOption(command, name));
   if (unused !== undefined)
     throw usageError(`\`${form}\` does not take --${unused}: ${ADVICE[`${word} --${unused}`] ?? "remove it"}`);
-  // HALO_URL is set for a whole shell, so a command that reaches no cluster ignores it. These would reach another one.
+  // Other commands that do not use HALO_URL ignore it, because it is set for a whole shell. The `kv` commands refuse
+  // it, because they would reach a different cluster than the one it names.
   if (word === "kv" && projectUse(given, environment) === "unused")
     throw usageError("`kv` uses the project's binding, and not HALO_URL: pass --remote or --local");
 }

@@ -1,7 +1,7 @@
 #!/usr/bin/env node
-// The `halo-cache` command. The npm package has it compiled, for every Node from 20 on. In a clone the commands are TypeScript,
-// which Node runs directly from version 22.18 on. An older Node starts the newer one that `npm ci` installs as a
-// development dependency.
+// The `halo-cache` command. The npm package has it compiled, for every Node from 20 on. In a clone the commands are
+// TypeScript, which Node runs directly from version 22.18 on. An older Node starts the newer one that `npm ci` installs
+// as a development dependency.
 
 import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";

@@ -18,7 +18,9 @@ const RETRY = "check again in a few seconds; if this persists, run `npx halo-cac
 const REPLACEMENT =
   "if this lasts, run `npx halo-cache doctor`; a deployment replaces a replica that fails for 15 minutes";
 
-/** Returns the line `health`. Unless the cluster is healthy, a line for each problem and advice for the worst follow. */
+/**
+ * Returns the line `health`. If the cluster is not healthy, adds a line for each problem, and advice for the worst one.
+ */
 export function healthOf(view: ClusterView): Pair[] {
   const outages = outagesOf(view);
   const problems = [...outages, ...replicaProblemsOf(view), ...delaysOf(view)];
@@ -31,7 +33,7 @@ export function healthOf(view: ClusterView): Pair[] {
   ];
 }
 
-/** The problems that make requests fail. Each shard counts for the first one that it has. */
+/** Returns the problems that make requests fail. A shard with several problems counts only towards the first. */
 function outagesOf(view: ClusterView): Problem[] {
   const owners = view.shards.filter(({ slots }) => slots > 0);
   const keysOf = (shards: readonly ShardView[]) => (shards.length === owners.length ? "all keys" : "some keys");
@@ -69,7 +71,7 @@ function replicaProblemsOf({ shards, underReplicated }: ClusterView): Problem[] 
   const silent = replicas.filter(({ error }) => error !== null);
   add(silent, ["does not answer", "do not answer"], REPLACEMENT);
   const answering = replicas.filter(({ error }) => error === null);
-  // Without `damagedSlots`, the description names no slots.
+  // Passes no `damagedSlots` to `problemOf`, so that the description names no slots.
   for (const [fault, found] of Map.groupBy(answering, ({ fault }) => problemOf({ error: null, fault }))) {
     if (fault !== undefined) add(found, [`is faulty (${fault})`, `are faulty (${fault})`], DOCTOR);
   }
@@ -82,7 +84,8 @@ function replicaProblemsOf({ shards, underReplicated }: ClusterView): Problem[] 
 
 function delaysOf({ decisions, moves, shards }: ClusterView): Problem[] {
   const problems: Problem[] = [];
-  // The Directory stores both the decisions and the faults that the last health check has found.
+  // The Directory stores the decisions together with the faults that the last health check has found. So if the
+  // decisions are missing, those faults are unknown too.
   if (decisions === undefined)
     problems.push({ text: "the results of the last health check cannot be read", advice: RETRY });
   if ((moves.waiting ?? []).length > 0)

@@ -13,7 +13,7 @@ export async function readHomes(session: Session): Promise<readonly HomeRow[]> {
   return (await admin.read("/admin/v1/homes", homesSchema, { signal: session.signal })).homes;
 }
 
-/** The name by which commands select and label a home. Undefined: it is the only one. */
+/** Returns the name by which commands select and label a home, or undefined if the deployment has only one home. */
 export function selectorOf(homes: readonly HomeRow[], home: Home): Home | undefined {
   return homes.length === 1 ? undefined : home;
 }

@@ -25,10 +25,12 @@ const surroundings = {
   signal: endSignalOf(process),
 };
 process.exitCode = await run(createProgram(surroundings), surroundings, process.argv.slice(2));
-// A thread that waits for the other end of a pipe blocks even `process.exit`. The default action of a signal ends it.
+// Kills an interrupted process that does not exit, with the default action of SIGINT. A thread that waits for the other
+// end of a pipe would block even `process.exit`.
 if (process.exitCode === EXIT.interrupted)
   setTimeout(() => process.removeAllListeners("SIGINT").kill(process.pid, "SIGINT"), EXIT_WAIT_MS).unref();
-// If Wrangler fails to open a binding, it leaves its runtime running, and that would keep this process for ever.
+// Forces the exit after a failure. If Wrangler fails to open a binding, it leaves its runtime running, which would keep
+// this process alive for ever.
 else if (process.exitCode !== EXIT.ok) setTimeout(exitAfterOutput, EXIT_WAIT_MS).unref();
 
 function exitAfterOutput(): void {

@@ -1,6 +1,6 @@
-// `halo-cache recover`: abandons a lost home region and starts a new incarnation (routing/topology/incarnation.ts) from the
-// standbys in another region. It changes only variables; isolates and objects that start with them do the rest, so the
-// lost region and its Directory are not needed. The command can be repeated, also after it has deployed.
+// `halo-cache recover`: abandons a lost home region and starts a new incarnation (routing/topology/incarnation.ts) from
+// the standbys in another region. It changes only variables; isolates and objects that start with them do the rest, so
+// the lost region and its Directory are not needed. The command can be repeated, also after it has deployed.
 
 import type { Region } from "../routing/regions/region.ts";
 import { formatSlots } from "../routing/slots.ts";
@@ -46,7 +46,8 @@ export async function recover(session: Session, options: RecoverOptions): Promis
   const abandon = options.abandon?.split(",").map((shard) => parseNumber(shard.trim())) ?? [];
   const target = await session.target({ readsProject: true });
   const isLocal = isLoopback(target.url);
-  // Without --env, Wrangler reads and deploys the environment in CLOUDFLARE_ENV. The variables must go into the same one.
+  // Without --env, Wrangler reads and deploys the environment in CLOUDFLARE_ENV. The variables must go into the same
+  // one.
   const environment = options.env ?? (session.surroundings.environment.CLOUDFLARE_ENV || undefined);
   const isEdited = !isLocal && options.dryRun !== true;
   const configuration = isEdited ? await findHaloConfiguration(options.config, environment) : undefined;
@@ -76,7 +77,10 @@ export async function recover(session: Session, options: RecoverOptions): Promis
   );
 }
 
-/** Returns the command with the variables. Vite and `cf` take them only from the configuration, so they get its lines. */
+/**
+ * Returns the command that starts the local cluster with the variables. Vite and `cf` read variables only from the
+ * configuration, so for them it returns the lines to add there.
+ */
 async function localStart(variables: Readonly<Record<string, string>>, config: string | undefined, isProject: boolean) {
   const entries = Object.entries(variables);
   if (!isProject) return `${entries.map((each) => each.join("=")).join(" ")} npm start`;
@@ -86,7 +90,10 @@ async function localStart(variables: Readonly<Record<string, string>>, config: s
   return `npx wrangler dev ${entries.map((each) => `--var ${each.join(":")}`).join(" ")}`;
 }
 
-/** Pure. The variables of the new incarnation. Every isolate and every object that starts with them ignores the lost home. */
+/**
+ * Pure. The variables of the new incarnation. Every isolate and every object that starts with them ignores the lost
+ * home.
+ */
 export function variablesFor(incarnation: number, region: Region, abandoned: readonly number[], homes: string) {
   if (incarnation > INCARNATIONS_MAX)
     throw new CliError(EXIT.failed, `a cluster can be recovered at most ${INCARNATIONS_MAX - 1} times`);
@@ -164,7 +171,10 @@ function refuseSilentStandbys({ silent, abandoned }: StandbysView, region: Regio
   throw new CliError(EXIT.failed, `${found}: ${advice}`);
 }
 
-/** Pure. Throws if the region has no data at all: a new home without any is a mistake, unless the operator says so. */
+/**
+ * Pure. Throws if the region has no data at all. An empty new home is a mistake, unless the operator has abandoned all
+ * shards.
+ */
 export function refuseWithoutStandbys(
   { standbys, abandoned }: Pick<StandbysView, "standbys" | "abandoned">,
   region: Region,
@@ -174,7 +184,7 @@ export function refuseWithoutStandbys(
   throw new CliError(EXIT.notFound, `${region} has no standby or read replica of any shard: ${advice}`);
 }
 
-/** Pure. What may be lost at most, for the question. */
+/** Pure. Describes the largest possible data loss, for the confirmation prompt. */
 export function lossText({
   recordedAt,
   standbys,
@@ -208,7 +218,10 @@ async function change(
   );
 }
 
-/** Always set. The others already have the right value if they are absent. */
+/**
+ * The variables that a recovery always sets. It sets the others only if they are present, because their defaults are
+ * right.
+ */
 const NEEDED: readonly string[] = ["HALO_INCARNATION", "HALO_HOME"];
 
 /** Pure. The changes of the configuration that begin the new incarnation. */
@@ -226,7 +239,10 @@ export function changesFor(
 const ATTEMPTS_MAX = 60;
 const PAUSE_MS = 1_000;
 
-/** Counts all keys, which needs every shard: its first replica then restores from the standby. */
+/**
+ * Waits until all shards answer. It counts all keys, because that request reaches every shard, and makes the shard's
+ * first replica restore from the standby.
+ */
 async function untilAllAnswer(session: Session): Promise<void> {
   const halo = await session.halo();
   for (let attempt = 1; ; attempt++) {

@@ -10,8 +10,8 @@ const ADVICE: Readonly<Record<string, (values: readonly unknown[]) => string>> =
 };
 
 /**
- * Applies the rule to the options that `command` and its subcommands have now. An option may be repeated only if its
- * parser is `collected`, or if it is a flag, which has no value to lose.
+ * Makes the current options of `command` and its subcommands refuse to be repeated. An option may be repeated only if
+ * its parser is `collected`, or if it is a flag, which has no value to lose.
  */
 export function refuseRepeatedOptions(command: Command): void {
   for (const option of command.options)
@@ -23,7 +23,8 @@ function allowOnce(command: Command, option: Option): void {
   const parse = option.parseArg?.bind(option);
   const name = option.attributeName();
   option.argParser((text, previous) => {
-    // A subcommand may declare a global option again under another letter, as `kv get -c` does for --config.
+    // Also looks at the global options, because a subcommand may declare one again under another letter, as `kv get -c`
+    // does for --config.
     if (command.getOptionValueSourceWithGlobals(name) !== "cli")
       return parse === undefined ? text : parse(text, previous);
     const advice = ADVICE[option.name()]?.([previous, text]) ?? "pass it once";

@@ -29,7 +29,10 @@ export interface GlobalOptions extends TargetOptions {
   readonly yes?: boolean | undefined;
 }
 
-/** Connects to the cluster of the command's Wrangler project. Undefined: there is none, and it is not required. */
+/**
+ * Connects to the cluster of the command's Wrangler project. Returns undefined if there is no project and none is
+ * required.
+ */
 export type ConnectToProject = (session: Session, isRequired: boolean) => Promise<Target | undefined>;
 
 interface HaloChoices {
@@ -68,7 +71,9 @@ export class Session {
     return this.options.home === undefined ? undefined : parseRegion(this.options.home);
   }
 
-  /** For commands with clients of their own. It lets `errorOf` tell whether the cluster was reached. */
+  /**
+   * The `fetch` for commands that create their own clients. It records whether the cluster was reached, for `errorOf`.
+   */
   get fetch(): Fetch {
     return this.#reach.fetch;
   }
@@ -89,8 +94,9 @@ export class Session {
   }
 
   /**
-   * Returns the command's cluster. The first call chooses it, and connects to that of a project. `readsProject`: the
-   * command has a use of its own for --env and --config, so they may come with any cluster.
+   * Returns the command's cluster. The first call chooses the cluster, and connects to it if it belongs to a project.
+   * Set `readsProject` if the command itself uses --env and --config, so that these options are allowed with any
+   * cluster.
    */
   async target({ readsProject = false } = {}): Promise<Target> {
     this.#choice ??= this.#choose(readsProject);
@@ -104,7 +110,7 @@ export class Session {
   }
 
   async close(): Promise<void> {
-    // The command has its result by now, which a failed release must not replace.
+    // Ignores a failed release, because its error must not replace the command's result.
     for (const release of this.#deferred.splice(0)) await release().catch(() => undefined);
   }
 
@@ -168,7 +174,8 @@ export class Session {
     const ofProject = use === "unused" ? undefined : await this.#connect?.(this, use === "required");
     if (ofProject !== undefined) return ofProject;
     const target = chooseTarget(options, environment, await findRunning(environment));
-    // With `--env staging`, a command must not change production because HALO_URL names it.
+    // Refuses --env and --config for a cluster outside the project. Otherwise a command with `--env staging` could
+    // change production, if HALO_URL names it.
     if (readsProject || (options.env ?? options.config) === undefined) return target;
     throw usageError(`--env and --config do not apply to ${labelOf(target)}: remove them, or pass --remote or --local`);
   }

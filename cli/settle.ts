@@ -15,7 +15,7 @@ const INTERVAL_MS = 500;
 
 /**
  * Pure. Returns how many slots have to move and how many replicas are to be added before the change of `epoch` is
- * complete. Undefined: the view is older than the change. `only`: see `Wait`.
+ * complete. Returns undefined if the view is older than the change. `Wait` explains `only`.
  */
 export function remainingWork(
   view: ClusterView,
@@ -37,7 +37,10 @@ export interface Wait {
   readonly until: "slots" | "replicas";
   /** The number of slots or replicas that this change concerns. Absent: no progress bar is shown. */
   readonly total?: number;
-  /** The replaced replica. Only its successor counts, because other replicas may stay missing. Absent: all count. */
+  /**
+   * The replaced replica. If it is set, the wait covers only its successor, because other replicas may stay missing.
+   * Otherwise the wait covers all replicas.
+   */
   readonly only?: { readonly shard: number; readonly replica: number };
 }
 

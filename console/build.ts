@@ -1,10 +1,10 @@
 // Builds the console into one text module, `worker/admin/console/dist/console.txt`: a JSON object with the page, its
-// script, its style and its icon. The Worker serves them. A text module works wherever the Worker runs, and Wrangler uploads it
-// apart from the code, so that it is not parsed as code. Static assets do not work on the direct socket of a local
-// cluster.
+// script, its style and its icon. The Worker serves them. A text module works wherever the Worker runs, and Wrangler
+// uploads it apart from the code, so that it is not parsed as code. Static assets do not work on the direct socket of a
+// local cluster.
 //
-// The file is not committed. Local clusters (tools/local/build.ts), Wrangler (`[build]` in wrangler.toml) and the tests in
-// workerd build it, sometimes at the same time. So each build replaces the whole file, and only if it has changed.
+// The file is not committed. Local clusters (tools/local/build.ts), Wrangler (`[build]` in wrangler.toml) and the tests
+// in workerd build it, sometimes at the same time. So each build replaces the whole file, and only if it has changed.
 
 import { createHash } from "node:crypto";
 import { mkdir, readFile, rename, writeFile } from "node:fs/promises";

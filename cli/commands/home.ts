@@ -41,7 +41,8 @@ async function moveHome(session: Session, home: Region, options: MoveOptions): P
   const planned = (shard: ShardView) => stepsOf(shard, regionsOfShard(home, placement, shard.replicas.length));
   const admin = await session.admin();
   const view = await admin.cluster({ signal });
-  // The cluster would refuse only the first step that leaves the jurisdiction, when others are already done.
+  // Checks all steps in advance. The cluster would refuse a step that leaves the jurisdiction only when the earlier
+  // steps are already done.
   const outside = outsideProblem(
     view.jurisdiction,
     view.shards.flatMap(planned).map(({ to }) => to),
@@ -69,7 +70,7 @@ async function moveHome(session: Session, home: Region, options: MoveOptions): P
   if (total === 0) return out.line("nothing to change: all replicas are already in place");
   if (isDryRun) return out.note("nothing was changed");
   const setting = `HALO_HOME to ${await homeSetting(session, view.cluster, home)}`;
-  // HALO_PLACEMENT describes the main home.
+  // Only the advice for the main home mentions HALO_PLACEMENT, because that setting describes the main home.
   const isMain = homeOfCluster(view.cluster) === undefined;
   const edit = isMain
     ? `${setting} and HALO_PLACEMENT to ${placement} in your configuration`
@@ -84,7 +85,7 @@ async function homeSetting(session: Session, cluster: string, region: Region): P
   return homeSettingAfterMove({ cluster }, [first, ...others], region);
 }
 
-/** Transfers the leadership of a shard whose replicas are spread to the one at home, where most writers are. */
+/** Transfers the leadership of a spread shard to its replica in the home region, where most writers are. */
 async function leadFrom(session: Session, home: Region, shard: number): Promise<void> {
   const { transferReplySchema } = await import("../../worker/admin/admin-schemas.ts");
   const { signal } = session;
@@ -110,7 +111,7 @@ async function moveReplica(session: Session, shard: number, { replica, to }: Rel
 }
 
 interface Led {
-  /** Name of the leader. Null: the group is quiescent or in an election. */
+  /** The name of the leader, or null if the group is quiescent or in an election. */
   readonly leader: string | null;
   readonly replicas: readonly { readonly name: string; readonly replica: number; readonly region: string }[];
 }

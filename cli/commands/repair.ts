@@ -12,7 +12,7 @@ interface RepairOptions {
   readonly discardAll?: boolean;
 }
 
-/** A repair copies the whole shard. */
+/** How long the command waits for a repair. The wait is long, because a repair copies the whole shard. */
 const REPAIR_WAIT_MS = 30 * 60_000;
 
 const QUESTIONS = {

@@ -23,9 +23,12 @@ export function addSelftest(program: Command, start: Start): void {
     .action(start(run));
 }
 
-/** The test names the main home, because its purges would otherwise reach all homes, and fail while one is lost. */
+/**
+ * Returns the main home if the deployment has several. The test names that home in its requests, because its purges
+ * would otherwise reach all homes, and fail while any home is lost.
+ */
 async function mainOfSeveral(session: Session): Promise<Home | undefined> {
-  // The self-test itself says what is wrong with the token or the deployment.
+  // Ignores a failure, because the self-test itself reports what is wrong with the token or the deployment.
   const homes = await readHomes(session).catch(() => []);
   return homes[0] && selectorOf(homes, homes[0].home);
 }

@@ -36,13 +36,14 @@ async function readView(session: Session, home: Home | undefined): Promise<Clust
   const { signal } = session;
   const admin = await session.admin(home);
   const first = await admin.cluster({ signal });
-  // Race: a healthy replica that has hibernated can take longer to start than the first view waits for it.
+  // Reads the view again if a shard seems down. A healthy replica that has hibernated may take longer to start than the
+  // first request waits for it.
   const view = shardsDown(first).length === 0 ? first : await admin.cluster({ signal });
   if (shardsDown(view).length > 0 && session.exitCode === EXIT.ok) session.exitCode = EXIT.unavailable;
   return view;
 }
 
-/** A home that fails hides no other. The first failure decides the exit code. */
+/** Prints the status of each home, even if another home fails. The first failure decides the exit code. */
 async function statusOfHomes(session: Session, homes: readonly HomeRow[]): Promise<void> {
   const { out, signal } = session;
   const failed = (error: unknown): string => {
@@ -110,7 +111,8 @@ const NAMESPACE_COLUMNS = [
 function printNamespaces(out: Output, { namespaces: stored, shards }: NamespacesView, { hits }: ClusterView): void {
   const read = hits.filter(({ reads }) => reads > 0);
   const ratios = new Map(read.map((one) => [one.namespace, `${((100 * one.hits) / one.reads).toFixed(1)} %`]));
-  // A namespace without data has a row if it is read. `doctor` reads that of the proxy even where there is no proxy.
+  // A namespace without data gets a row if it has reads. The proxy's namespace is the exception, because `doctor` reads
+  // it even in deployments without a proxy.
   const empty = [...ratios.keys()]
     .filter((name) => name !== PROXY_NAMESPACE && !stored.some(({ namespace }) => namespace === name))
     .map((namespace) => ({ namespace, keys: 0, bytes: 0 }));
@@ -140,7 +142,10 @@ function reachableText(view: ClusterView): string {
   return `${replicas.filter(({ error }) => error === null).length} of ${replicas.length} reachable`;
 }
 
-/** A shard of which no replica answers reports no keys, which must not look like a loss of data. */
+/**
+ * Describes the number and size of the keys. A shard reports no keys if none of its replicas answers, so the text says
+ * when the count is incomplete. It would otherwise look like a loss of data.
+ */
 function dataText({ shards }: ClusterView): string {
   const silent = shards.filter(({ replicas }) => replicas.every(({ error }) => error !== null));
   if (silent.length === shards.length) return "unknown";

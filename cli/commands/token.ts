@@ -1,5 +1,5 @@
-// `halo-cache token`: creates tokens on this machine, and sends nothing. The deployment stores only the hash of a limited
-// token. So this command prints the token once, and nothing can recover it later.
+// `halo-cache token`: creates tokens on this machine, and sends nothing. The deployment stores only the hash of a
+// limited token. So this command prints the token once, and nothing can recover it later.
 
 import { createHash } from "node:crypto";
 import { mkdir, readFile } from "node:fs/promises";
@@ -96,9 +96,11 @@ async function nextStep(list: string): Promise<string> {
   const { BESIDE_CONFIGURATION, cfWorkerIn } = await import("../project/configuration.ts");
   const { findHaloConfiguration } = await import("../wrangler/halo-project.ts");
   const withoutCommand = "Next, store its content as the secret HALO_TOKENS of the Worker that runs Halo.";
-  // The configuration of `cf` is a program. If it ran, its output would follow the token on stdout.
+  // Leaves out the command in a `cf` project. Finding it would run the configuration, which is a program whose output
+  // would follow the token on stdout.
   if ((await cfWorkerIn(".")) !== undefined) return withoutCommand;
-  // The secret has no effect in a Worker that only binds to Halo, so a removed token would stay valid.
+  // The command must target the Worker that runs Halo. In a Worker that only binds to Halo, the secret has no effect,
+  // so a removed token would stay valid.
   const found = await findHaloConfiguration(undefined, undefined).catch(() => undefined);
   if (found === undefined) return withoutCommand;
   const flags = path.resolve(found.file) === path.resolve(BESIDE_CONFIGURATION) ? ` -c ${BESIDE_CONFIGURATION}` : "";

@@ -1,6 +1,6 @@
-// `halo-cache resize` and `halo-cache replica`: change the cluster's shards and replicas. With --dry-run, they only show the plan of
-// a change. With --wait, they wait until the change is complete. The cluster decides whether a change is valid, and
-// what follows from it.
+// `halo-cache resize` and `halo-cache replica`: change the cluster's shards and replicas. With --dry-run, they only
+// show the plan of a change. With --wait, they wait until the change is complete. The cluster decides whether a change
+// is valid, and what follows from it.
 
 import type { Command } from "commander";
 import type { Region } from "../../routing/regions/region.ts";

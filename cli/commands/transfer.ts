@@ -1,5 +1,5 @@
-// `halo-cache export` and `halo-cache import`: write all data of a cluster to a file, and import such a file into any cluster
-// (docs/operate/backup.md).
+// `halo-cache export` and `halo-cache import`: write all data of a cluster to a file, and import such a file into any
+// cluster (docs/operate/backup.md).
 
 import { type Command, Option } from "commander";
 import type { Start } from "../run.ts";

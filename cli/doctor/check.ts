@@ -7,7 +7,7 @@ export type Verdict = "pass" | "warn" | "fail" | "skip";
 
 export interface Check {
   readonly name: string;
-  /** The home that was checked. Absent: there is only one, or the check is about the whole deployment. */
+  /** The home that was checked. It is absent if there is only one home, or if the check covers the whole deployment. */
   readonly home?: string;
   readonly verdict: Verdict;
   readonly text: string;
@@ -17,7 +17,10 @@ export interface Check {
   readonly exitCode?: ExitCode | undefined;
 }
 
-/** Marks a check as that of one home. The commands in its advice name the home, or they would change the main home. */
+/**
+ * Assigns a check to one home, and adds --home to the commands in its advice. They would otherwise change the main
+ * home.
+ */
 export function inHome(check: Check, home: string): Check {
   return { ...check, home, advice: check.advice?.replaceAll(/`(npx halo-cache [^`]*)`/g, `\`$1 --home ${home}\``) };
 }

@@ -1,5 +1,5 @@
-// Finds a job of the user that Halo's cron trigger would start. It matches text, in the entry file and in the files that
-// the entry file imports directly.
+// Finds a job of the user that Halo's cron trigger would start. It matches text, in the entry file and in the files
+// that the entry file imports directly.
 
 import path from "node:path";
 import { SEPARATE_CRON } from "../init/entry-lines.ts";
@@ -10,7 +10,10 @@ import { textOf } from "../project/files.ts";
 /** Code that chooses by the trigger: a comparison, a `switch`, or a lookup in a table. */
 const DISPATCH = /\bcron\s*[!=]==?|[!=]==?\s*[\w.]*\bcron\b|\bswitch\s*\([^)]*\bcron\b|\[[\w.]*\bcron\]|\.cron\.\w+\(/;
 const CALL = String.raw`\w+\.waitUntil\(\s*\w+\.scheduled\([^()]*\)\s*\)`;
-/** The line that `init` prints for a shared trigger. Without `else` or `return`, it goes on to the user's job. */
+/**
+ * Matches the line that `init` prints for a shared trigger. Unless it has `else` or `return`, the user's job runs after
+ * that line.
+ */
 const SHARING = new RegExp(
   String.raw`\bcron\s*===\s*["'][^"']*["']\s*\)\s*(?:${CALL}|\{\s*${CALL}[\s;]*\})(?![\s;]*else\b)`,
   "g",
@@ -18,8 +21,8 @@ const SHARING = new RegExp(
 const ENDINGS = ["", ".ts", ".tsx", ".js", ".mjs", "/index.ts", "/index.js"];
 
 /**
- * Returns Halo's trigger if it would also run the user's job, because the handler does not check which trigger has fired.
- * `directory`: that of the configuration.
+ * Returns Halo's trigger if it would also run the user's job, because the handler does not check which trigger has
+ * fired. `directory` is the folder of the configuration.
  */
 export async function triggerOfOwnJob(
   crons: readonly unknown[],
@@ -28,13 +31,15 @@ export async function triggerOfOwnJob(
 ): Promise<string | undefined> {
   const trigger = [SEPARATE_CRON, HEALTH_CHECK_CRON].find((cron) => crons.includes(cron));
   if (trigger === undefined || handler === "halo" || handler === "none") return undefined;
-  // With Halo's trigger alone, the job may have had one in the dashboard.
+  // The user may have a job even if Halo's trigger is the only one listed, because the job's trigger may have been set
+  // in the dashboard.
   const hasJob = crons.length > 1 || (trigger === SEPARATE_CRON && /\bscheduled\b/.test(code));
   if (!hasJob) return undefined;
   const sources = [code, ...(await importedBy(code, path.dirname(path.resolve(directory, main))))];
   const text = sources.join("\n").replaceAll(SHARING, "");
   const isNamed = (cron: unknown) => text.includes(String(cron));
-  // The job of a trigger that the code does not name is in an `else` branch, which Halo's trigger reaches too.
+  // The code must name Halo's trigger, or all other triggers. Otherwise a job would be in an `else` branch, which
+  // Halo's trigger reaches too.
   const isKeptApart = isNamed(trigger) || crons.every((cron) => cron === trigger || isNamed(cron));
   return DISPATCH.test(text) && isKeptApart ? undefined : trigger;
 }

@@ -16,14 +16,19 @@ export type PlacementSettings = Pick<Settings, "HALO_HOME" | "HALO_PLACEMENT"> &
 
 const EDIT_MOVES_NOTHING = "only `npx halo-cache home move` changes the region";
 
-/** Makes the check `home` warn of a deployed entry with the wrong name, which the local settings need not show. */
+/**
+ * Turns the check `home` into a warning if the deployed HALO_HOME has the wrong name for the main home. The local
+ * settings may not show that mistake.
+ */
 export function withDeployedHome(check: Check, main: HomeRow | undefined): Check {
   if (main?.listedAs === undefined || check.name !== "home" || ["warn", "fail"].includes(check.verdict)) return check;
   const text = `the main home is ${main.home}, but the deployed HALO_HOME names ${main.listedAs}`;
   return warn(check.name, text, `${EDIT_MOVES_NOTHING}; deploy HALO_HOME with the name ${main.home}`);
 }
 
-/** `settings`: those on this machine. Undefined: there are none, or they are invalid. */
+/**
+ * Checks that the replicas run where the local settings say. `settings` is undefined if they are missing or invalid.
+ */
 export function checkHome({ cluster, shards, mainHome }: ClusterView, settings: PlacementSettings | undefined): Check {
   const name = "home";
   const replicas = shards.flatMap((shard) => shard.replicas);
@@ -63,7 +68,10 @@ export function checkHome({ cluster, shards, mainHome }: ClusterView, settings: 
   );
 }
 
-/** Whether the next deployment from here would keep the cluster's jurisdiction. No check if neither has one. */
+/**
+ * Checks that the next deployment from this machine would keep the cluster's jurisdiction. Returns no check if neither
+ * the cluster nor the local settings have a jurisdiction.
+ */
 export function checkJurisdiction({ jurisdiction }: ClusterView, settings: PlacementSettings | undefined): Check[] {
   const name = "jurisdiction";
   const local = settings === undefined ? jurisdiction : settings.HALO_JURISDICTION;
@@ -84,7 +92,7 @@ export function checkPlacement({ shards }: ClusterView): Check {
   const shared = sharedMajorityText(shards);
   if (shared !== undefined) return warn(name, shared, PLACEMENT_ADVICE);
   const single = shards.filter(({ replicas }) => replicas.length === 1);
-  // This is no warning, because the free plan allows nothing else.
+  // A single replica causes no warning, because the free plan allows only one.
   if (single.length > 0) return skip(name, `there is no failover with one replica, as in ${shardNames(single)}`);
   if (isUnknown) return pass(name, `no voters are known to share an isolate; ${UNKNOWN_DATA_CENTRES}`);
   return pass(name, "no voters of a shard share an isolate, and no majority shares a data centre");

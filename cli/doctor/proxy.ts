@@ -6,7 +6,10 @@ import { MISS_REPORT_KEY } from "../../common/http/response-keys.ts";
 import { PROXY_NAMESPACE } from "../../common/keys/keyspace.ts";
 import { type Check, warn } from "./check.ts";
 
-/** Returns no check if there is no report, or if Halo refuses the read, as it does with a token that may only observe. */
+/**
+ * Returns a warning with the headers in the proxy's report. Returns nothing if there is no report, or if Halo refuses
+ * the read, as it does for a token that may only observe.
+ */
 export async function checkProxy(halo: Halo): Promise<Check[]> {
   const report = await new Halo(coreOf(halo).with({ namespace: PROXY_NAMESPACE }))
     .get(MISS_REPORT_KEY, text)

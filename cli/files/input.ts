@@ -10,7 +10,10 @@ import type { Session } from "../session.ts";
 import { formatBytes } from "../terminal/units.ts";
 import { OWNER_ONLY } from "./partial-file.ts";
 
-/** These paths cannot be opened if standard input is a socket, as in a child process of Node. */
+/**
+ * The names of standard input. They are not opened as files, because that fails if standard input is a socket, as in a
+ * child process of Node.
+ */
 const STANDARD_INPUT = ["-", "/dev/stdin", "/dev/fd/0", "/proc/self/fd/0"];
 const CHUNK_BYTES = 256 * 1024;
 
@@ -28,7 +31,7 @@ export async function readValue(session: Session, file: string, bytesMax: number
     if (size > bytesMax) throw usageError(`value-too-large: ${inputName(file)} exceeds ${formatBytes(bytesMax)}`);
     chunks.push(chunk);
   }
-  // A small Buffer shares its memory with others.
+  // Copies the bytes, because a small Buffer shares its memory with other Buffers.
   return new Uint8Array(Buffer.concat(chunks));
 }
 
@@ -39,8 +42,8 @@ export interface Input {
 }
 
 /**
- * Opens an input until the session ends. A pipe is first copied to a temporary file. Race: an export replaces the file
- * between two reads. Both use the same handle, so they see the same content.
+ * Opens an input until the session ends. A pipe is first copied to a temporary file. All reads use the same handle, so
+ * they see the same content even if an export replaces the file between them.
  */
 export async function openInput(session: Session, file: string): Promise<Input> {
   const fail = (error: unknown) => Promise.reject(unreadable(file, error));
@@ -49,7 +52,7 @@ export async function openInput(session: Session, file: string): Promise<Input> 
   const handle = await (isFile ? open(file).catch(fail) : open(copy, "wx+", OWNER_ONLY));
   session.defer(() => handle.close());
   if (!isFile) {
-    // Without a name, the decrypted data disappears with the process, even if that is killed.
+    // Unlinks the copy at once, so that the decrypted data disappears with the process, even if the process is killed.
     await rm(copy);
     for await (const chunk of readOnce(session, file)) {
       await handle.appendFile(chunk).catch(({ code }: NodeJS.ErrnoException) => {

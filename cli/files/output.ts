@@ -15,12 +15,15 @@ export function outputName(file: string): string {
   return STANDARD_OUTPUT.includes(file) ? "standard output" : file;
 }
 
-/** Where a command that writes to `file` prints its result, which must not become part of the data. */
+/**
+ * Returns the output for the result of a command that writes data to `file`. If the data goes to stdout, the result
+ * goes to stderr.
+ */
 export function reportOutput({ out }: Session, file: string): Output {
   return STANDARD_OUTPUT.includes(file) ? new Output({ ...out, stdout: out.stderr }) : out;
 }
 
-/** Throws a usage error for a folder. */
+/** Whether `file` names standard output, a pipe or a device. Throws a usage error for a folder. */
 export async function isStream(file: string): Promise<boolean> {
   if (STANDARD_OUTPUT.includes(file)) return true;
   const found = await stat(file).catch(ifMissing);
@@ -28,7 +31,10 @@ export async function isStream(file: string): Promise<boolean> {
   return found !== undefined && !found.isFile();
 }
 
-/** Sends what `produce` writes to a file or a stream. Each write waits for a slow reader. `mode` is that of a file. */
+/**
+ * Sends what `produce` writes to a file or a stream. Each write waits for a slow reader. `mode` sets the permissions of
+ * a file.
+ */
 export async function writeOutput(
   { out, signal }: Session,
   file: string,
@@ -49,7 +55,8 @@ export async function writeOutput(
 }
 
 async function writeFully(stream: Stream & { readonly fd?: number }, content: string | Uint8Array): Promise<void> {
-  // Node's stream for a redirected output reports success if a full disk has taken only a part.
+  // Writes directly if the output is redirected to a file. Node's stream would report success even if a full disk had
+  // taken only a part of the content.
   if (stream.fd !== undefined && fstatSync(stream.fd).isFile()) return writeFileSync(stream.fd, content);
   await new Promise<void>((resolve, reject) => stream.write(content, (error) => (error ? reject(error) : resolve())));
 }

@@ -34,7 +34,8 @@ export class PartialFile {
 
   async append(content: string | Uint8Array): Promise<void> {
     await this.#checkUnchanged();
-    // A disk that is nearly full takes only a part, and reports the error at the next write.
+    // Repeats the write until no bytes are left. A nearly full disk takes only a part, and reports the error at the
+    // next write.
     for (let rest = typeof content === "string" ? Buffer.from(content) : content; rest.length > 0; ) {
       const { bytesWritten } = await this.handle.write(rest, 0, rest.length, this.#bytes);
       this.#bytes += bytesWritten;
@@ -53,15 +54,15 @@ export class PartialFile {
     await this.handle.sync();
     await this.#checkUnchanged();
     await rename(this.#name, file);
-    // Windows and some network file systems cannot flush a folder.
+    // Ignores errors, because Windows and some network file systems cannot flush a folder.
     const folder = await open(path.dirname(file)).catch(() => undefined);
     await folder?.sync().catch(() => undefined);
     await folder?.close();
   }
 
   /**
-   * Race: a second export has replaced, continued or completed this file. The first must neither publish the incomplete
-   * file of the second, nor write into it.
+   * Throws if another export has replaced, continued or completed this file. Otherwise this export would write into the
+   * other export's file, or publish it while it is incomplete.
    */
   async #checkUnchanged(): Promise<void> {
     const [own, named] = await Promise.all([this.handle.stat(), lstat(this.#name).catch(ifMissing)]);
@@ -78,7 +79,7 @@ export async function replaceFile(file: string, produce: (write: Write) => Promi
   const partial = await PartialFile.create(name, kept === undefined ? mode : OWNER_ONLY);
   try {
     if (kept !== undefined) {
-      // Only root may give a file to another user, and some file systems have no permissions.
+      // Ignores errors, because only root may give a file to another user, and some file systems have no permissions.
       await partial.handle.chown(kept.uid, kept.gid).catch(() => undefined);
       await partial.handle.chmod(kept.mode & 0o777).catch(() => undefined);
     }

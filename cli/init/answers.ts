@@ -106,8 +106,8 @@ export class Questions {
 }
 
 /**
- * Returns the cluster's variables: the current ones with the user's answers. `isNew`: the cluster's size is not chosen
- * yet, so this asks for it.
+ * Returns the cluster's current variables, updated with the user's answers. If `isNew` is true, the cluster has no size
+ * yet, so this asks for one.
  */
 export async function chooseSize(
   questions: Questions,
@@ -134,9 +134,11 @@ export async function chooseSize(
     const value = options[option];
     if (typeof value === "string") set(name, value);
   }
-  // A later run takes a cluster without HALO_REPLICAS for a new one, and would choose its size again.
+  // A new cluster always gets HALO_REPLICAS. Otherwise a later run would treat the cluster as new, and choose its size
+  // again.
   if (isNew && vars.HALO_REPLICAS === undefined) set("HALO_REPLICAS", String(SETTINGS.HALO_REPLICAS.default));
-  // Without a terminal, the default applies, so that the same command writes the same file on every machine.
+  // Guesses the home only at a terminal. Elsewhere the default applies, so that the same command writes the same file
+  // on every machine.
   if (isNew && questions.canAsk && options.home === undefined) {
     const [regions, guessed] = [regionsOf(vars), vars.HALO_HOME ? undefined : guessedRegion()];
     const [text, guess] = [homeQuestion(regions), regions.find((region) => region === guessed)];
@@ -150,7 +152,8 @@ export async function chooseSize(
 
 /**
  * Sets the jurisdiction and the home together, because either alone may conflict with the other's old value. If the
- * default home is outside, and the user has chosen none, the home is the jurisdiction's first region.
+ * user has chosen no home, and the default home is outside the jurisdiction, the jurisdiction's first region becomes
+ * the home.
  */
 function withJurisdiction(vars: Vars, { jurisdiction, home }: SizeOptions): Vars {
   if (jurisdiction === undefined) return vars;

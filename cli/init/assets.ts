@@ -26,14 +26,20 @@ const FALLBACK_PAGES = new Map<unknown, string>([
 const NAVIGATION_DEFAULT_SINCE = "2025-04-01";
 
 export interface AssetsProblem {
-  /** Whether the CLI and the clients miss Halo. Otherwise only browsers do, or only some paths are affected. */
+  /**
+   * Whether requests of the CLI and the clients fail to reach Halo. If false, the problem affects only browsers, or
+   * only some paths.
+   */
   readonly blocksApi: boolean;
   /** What is wrong: a sentence without its full stop. */
   readonly text: string;
   readonly advice: string;
 }
 
-/** `basePath`: where the Worker serves the API. Undefined: the assets answer none of Halo's paths. */
+/**
+ * Describes how the static assets would answer requests for Halo, or returns undefined if they answer none. `basePath`
+ * is the path at which the Worker serves the API.
+ */
 export function assetsProblem(
   found: Configuration,
   environment: string | undefined,
@@ -54,9 +60,9 @@ export function assetsProblem(
   const missed = paths.filter(isMissed);
   const isExcluded = (path: string) => exclusions.some((rule) => covers(rule.slice(1), path));
 
-  // At the root, one pattern for all of Halo's paths would also cover the assets.
+  // Lists each path if Halo is served at the root, because a single pattern would also cover the assets there.
   const added = base === "" ? missed : [`${base}/*`];
-  // Wrangler refuses a list in which one pattern makes another redundant.
+  // Drops the rules that a new pattern covers, because Wrangler refuses a list with a redundant pattern.
   const value = [...rules.filter((rule) => !added.some((pattern) => covers(pattern, rule))), ...added];
   const path = [...placeOf(found.config, environment, "assets"), "run_worker_first"];
   const setList = `set ${lineFor(found.file, [{ path, value }])} in ${named(found.file)}`;
@@ -83,7 +89,10 @@ export function assetsProblem(
   };
 }
 
-/** `basePath`: undefined if the Worker serves no HTTP API. */
+/**
+ * Returns a note if static assets would answer requests for Halo. `basePath` is undefined if the Worker serves no HTTP
+ * API.
+ */
 export function assetsNotes(
   found: Configuration,
   environment: string | undefined,
@@ -106,14 +115,14 @@ function covers(pattern: string, path: string): boolean {
   return new RegExp(`^${literals.join(".*")}$`).test(path);
 }
 
-/** Whether a URL's path can match both. `path` has no `*`, except at its end. */
+/** Whether some URL path matches both `pattern` and `path`. `path` may have a `*` only at its end. */
 function overlaps(pattern: string, path: string): boolean {
   if (!path.endsWith("*")) return covers(pattern, path);
   const [head = ""] = pattern.split("*");
   return covers(path, head) || (pattern.includes("*") && path.startsWith(head));
 }
 
-/** `assetsBase`: the field `base_path`, whose first and last slash are optional. */
+/** Whether `path` lies below `assetsBase`, the value of `base_path`, whose first and last slash are optional. */
 function isBelow(assetsBase: unknown, path: string): boolean {
   const segments = (typeof assetsBase === "string" ? assetsBase : "").split("/");
   const folders = segments.filter((segment) => segment !== "" && segment !== ".");

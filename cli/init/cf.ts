@@ -14,7 +14,8 @@ import { CLASSES, TOKEN_VARIABLE } from "./requirements.ts";
 type Planner = (found: Configuration, options: InitOptions) => Promise<Plan>;
 
 export async function planForCf(found: Configuration, options: InitOptions, planner: Planner): Promise<Plan> {
-  // Only the bundler knows which folder it publishes, so a file with a token could become a static asset.
+  // Refuses to write a token, because its file could become a static asset. Only the bundler knows which folder it
+  // publishes.
   if (options.http === true)
     throw usageError(
       `--http writes no token in a project with ${CF_NAME}: add \`${TOKEN_VARIABLE}: bindings.secret()\` to its env, and follow docs/use/http-access.md`,
@@ -50,14 +51,17 @@ export function cfCommand(name: string, mode: string | undefined): string {
   return `npx cf ${name}${mode === undefined ? "" : ` --mode ${mode}`}`;
 }
 
-/** Throws unless the lines of a new installation are right without the contents of the unreadable file. */
+/**
+ * Handles a configuration that cannot be read. Throws unless `init` can safely print the lines for a new installation
+ * without knowing what the file contains.
+ */
 function refuseToGuess({ file, text }: Configuration, options: InitOptions, error: CliError): void {
   const isBeside = options.beside === true || existsSync(path.join(path.dirname(file), BESIDE_CONFIGURATION));
   if (error.exitCode === EXIT.usage || isBeside || options.replaceKv !== undefined) throw error;
-  // The variables of a new cluster would resize the existing one.
+  // Continues only if the file has no Halo variables. The variables for a new cluster would resize an existing one.
   if (!text.includes("HALO_")) return;
   if (CLASSES.every((name) => text.includes(name))) throw error;
-  // `cf migrate` keeps the variables and drops the migrations.
+  // The file has Halo's variables but lacks its classes. `cf migrate` causes that, because it drops the migrations.
   const classes = CLASSES.map((name) => ({ path: ["exports", name], value: true }));
   throw usageError(`${error.message} For Halo, its \`worker\` needs ${lineFor(file, classes)}`);
 }

@@ -1,7 +1,8 @@
 // Explains when a deployment reaches Halo's objects, for `init` and `doctor`.
 //
-// Race: by default, a busy object keeps its old version for up to five minutes, while the Worker already runs the new one.
-// So it stores the values of a new namespace without their lifetime, and may evict them.
+// Halo recommends immediate updates. By default, a busy object keeps its old version for up to five minutes, while the
+// Worker already runs the new one. Such an object would store the values of a new namespace without their lifetime, and
+// may evict them.
 
 import { CF_NAME, isCf } from "../project/cf-lines.ts";
 import { type Config, fieldAt } from "../project/change.ts";
@@ -13,7 +14,7 @@ import { hasOwnObjects, immediateStrategy, strategyOf } from "./requirements.ts"
 export interface Consequence {
   /** A sentence without its full stop. */
   readonly text: string;
-  /** How to get immediate updates. Absent: the user has chosen, or has no choice. */
+  /** How to get immediate updates. It is absent if the user has already chosen a strategy, or cannot choose one. */
   readonly advice?: string;
 }
 
@@ -22,12 +23,16 @@ export function canSetStrategy(file: string): boolean {
   return !isCf(file) && toolWithoutStrategy(file) === undefined;
 }
 
-/** Undefined: a deployment restarts Halo's objects at once, and no others. */
+/**
+ * Describes how a deployment affects the running objects. Returns undefined if it restarts Halo's objects at once, and
+ * no other objects.
+ */
 export function codeUpdates(file: string, config: Config, environment: string | undefined): Consequence | undefined {
   if (isCf(file)) return { text: deferred(`${CF_NAME} has no field for immediate updates`) };
   const strategy = strategyOf(config, environment);
   const tool = toolWithoutStrategy(file);
-  // Wrangler deploys, so an old plugin does not keep a present field from taking effect.
+  // An old plugin matters only if the field is missing. A field that is already set takes effect, because Wrangler
+  // makes the deployment.
   if (tool === "wrangler" || (tool !== undefined && strategy === undefined))
     return {
       text: deferred(`code_update_strategy needs Wrangler ${WRANGLER_IMMEDIATE_MIN} or later`),
@@ -39,7 +44,8 @@ export function codeUpdates(file: string, config: Config, environment: string | 
   if (strategy !== undefined)
     return { text: deferred("code_update_strategy is deferred", fieldAt(strategy, ["max_delay"])) };
   const line = lineFor(file, [immediateStrategy(environment)]);
-  // In JSON, a repeated key would silently replace the first, and with it the user's bindings or environments.
+  // For JSON, the advice says to merge. A repeated key would silently replace the first, and with it the user's
+  // bindings or environments.
   const set = isToml(file) ? `set ${line}` : `merge ${line} into your configuration without repeating a key`;
   return {
     text: deferred("code_update_strategy is not set"),
@@ -47,7 +53,7 @@ export function codeUpdates(file: string, config: Config, environment: string | 
   };
 }
 
-/** `config`: the configuration after the changes of `init`. */
+/** Returns the note of `init` on code updates. `config` is the configuration after the changes of `init`. */
 export function codeUpdateNotes(file: string, config: Config, environment: string | undefined): readonly string[] {
   const found = codeUpdates(file, config, environment);
   if (found === undefined) return [];

@@ -11,7 +11,10 @@ export const DATE_TESTED = "2026-11-01";
 /** Before this compatibility date, a service binding has no RPC, and `get`, `put` and `delete` send HTTP requests. */
 export const RPC_DATE_MIN = "2024-04-03";
 
-/** Cloudflare's Vitest integration always sets the opposite flag, and workerd refuses to start with both. */
+/**
+ * This flag breaks Cloudflare's Vitest integration, which always sets the opposite flag. workerd refuses to start with
+ * both.
+ */
 const PROMISE_FLAG = "handle_cross_request_promise_resolution";
 export const PROMISE_FLAG_DEFAULT_SINCE = "2024-10-14";
 export const TESTS_PROBLEM = `at this compatibility date, Halo needs the flag ${PROMISE_FLAG}, with which Cloudflare's Vitest integration does not start`;
@@ -24,7 +27,7 @@ const NEEDED_FLAGS: readonly (readonly [flag: string, defaultSince: string])[] =
   ["enable_ctx_exports", DATE_MIN],
 ];
 
-/** Returns the flags with which Halo runs at this date. Undefined: the date is missing, or too early for any flags. */
+/** Returns the flags that Halo needs at this date, or undefined if the date is missing or too early for any flags. */
 export function neededFlags(date: unknown): readonly string[] | undefined {
   if (typeof date !== "string" || date < RPC_DATE_MIN) return undefined;
   return NEEDED_FLAGS.filter(([, since]) => date < since).map(([flag]) => flag);
@@ -35,7 +38,7 @@ const NODE_DEFAULT_SINCE = "2026-08-04";
 /** From this date on, `nodejs_compat` includes `nodejs_compat_v2`, which provides that function. */
 const NODE_V2_SINCE = "2024-09-23";
 
-/** Returns the flags with which the client has `AsyncLocalStorage`. Undefined: it has that with the given ones. */
+/** Returns the flags that give the client `AsyncLocalStorage`, or undefined if the given flags already do. */
 export function flagsForNestedLoads(date: string, flags: readonly string[]): readonly string[] | undefined {
   const hasModules = (given: readonly string[]) =>
     given.includes("nodejs_compat_v2") ||
@@ -51,13 +54,13 @@ export function flagsForNestedLoads(date: string, flags: readonly string[]): rea
 export interface DateRemedies {
   /** What is wrong: a sentence without its full stop. */
   readonly text: string;
-  /** Adds the missing flags, and keeps the date. Undefined: flags do not suffice. */
+  /** Adds the missing flags, and keeps the date. It is undefined if flags are not enough. */
   readonly flags: { readonly names: readonly string[]; readonly changes: readonly Change[] } | undefined;
   /** Raises the date to DATE_MIN. */
   readonly date: readonly Change[];
 }
 
-/** Undefined: Halo runs with the environment's date and flags. */
+/** Returns the ways to correct the environment's date, or undefined if Halo runs with its date and flags. */
 export function dateRemedies(config: Config, environment: string | undefined): DateRemedies | undefined {
   const date = valueIn(config, environment, "compatibility_date");
   const listed = valueIn(config, environment, "compatibility_flags");

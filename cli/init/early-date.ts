@@ -25,8 +25,9 @@ const RAISED_NOTE =
 const TESTS_ADVICE = `raise the date to ${PROMISE_FLAG_DEFAULT_SINCE} or later and run this command again, or pass --beside`;
 
 /**
- * Offers the ways forward. Without a terminal, it chooses the flags if they suffice. It never raises the date unasked,
- * because that changes how the user's own code runs: `init` then refuses the date.
+ * Asks the user whether to add flags, raise the date, or run Halo in a separate Worker. Without a terminal, it chooses
+ * the flags if they suffice, and otherwise changes nothing, so that `init` refuses the date. It never raises the date
+ * unasked, because that changes how the user's own code runs.
  */
 export async function chooseForDate(
   questions: Questions,

@@ -26,8 +26,8 @@ export function cronFor({ scheduled }: Entry, crons: readonly unknown[]): string
 }
 
 /**
- * Returns the lines that the entry file still needs. `isOpen`: the Worker is to serve the HTTP API. `servesKV`: it is to
- * replace a KV binding.
+ * Returns the lines that the entry file still needs. `isOpen` says whether the Worker should serve the HTTP API, and
+ * `servesKV` whether it should replace a KV binding.
  */
 export function entryLines(
   entry: Entry,
@@ -44,7 +44,9 @@ export function entryLines(
   return paragraphs.filter((lines) => lines.length > 0).flatMap((lines, at) => (at === 0 ? lines : ["", ...lines]));
 }
 
-/** Whether the entry file exports HaloAdmin. A file of Halo itself, which imports nothing from the package, does. */
+/**
+ * Whether the entry file exports HaloAdmin. Halo's own entry files, which do not import the package, always export it.
+ */
 export function exportsAdmin({ code, isHalo }: Entry): boolean {
   const isOwnFile = isHalo && !/\bfrom\s*["']halo-cache\//.test(code);
   return (
@@ -78,7 +80,10 @@ const MOUNT_LINES: readonly string[] = [
   `// app.all("${BASE_PATH}/*", (c) => http.fetch(c.req.raw, c.env, c.executionCtx));`,
 ];
 
-/** The name under which an entry file should import "halo-cache/worker". Many examples call their client `halo`. */
+/**
+ * Returns the name under which the entry file should import "halo-cache/worker". It avoids `halo` if the file already
+ * has that name, which many examples give to their client.
+ */
 export function importNameIn(entry: Entry): string {
   return /\b(?:const|let|function) halo\b|\bimport \{[^}]*\bhalo\b/.test(entry.code) ? "haloWorker" : "halo";
 }
@@ -109,7 +114,7 @@ function scheduledLines(entry: Entry, crons: readonly unknown[]): readonly strin
     ...(cron === HEALTH_CHECK_CRON && crons.length > 1
       ? ["// Your own job goes on to run on this trigger. If it must not, `return` the call instead."]
       : []),
-    // A trigger that the user shares with Halo must go on to the user's job.
+    // If the user shares the trigger with Halo, the line does not return, so that the user's job still runs.
     `if (controller.cron === "${cron}") ${cron === SEPARATE_CRON ? `return ${call}` : `ctx.waitUntil(${call})`};`,
   ];
 }

@@ -1,5 +1,5 @@
-// Finds an application whose Worker lacks `AsyncLocalStorage`, with which the client recognises nested loads. `init` does
-// not add the flag itself, because it also changes how the application's own code is bundled and run.
+// Finds an application whose Worker lacks `AsyncLocalStorage`, with which the client recognises nested loads. `init`
+// does not add the flag itself, because it also changes how the application's own code is bundled and run.
 
 import { type Configuration, lineFor } from "../project/configuration.ts";
 import { ownPlaceOf, valueIn } from "../project/environments.ts";
@@ -8,7 +8,7 @@ import { flagsForNestedLoads } from "./compatibility.ts";
 
 const TEXT = "without AsyncLocalStorage, a cached page can be built from a stale value, and keep it after a purge";
 
-/** Undefined: the Worker has it, or its compatibility date is unknown. */
+/** Returns the problem and its fix, or undefined if the Worker has `AsyncLocalStorage` or its date is unknown. */
 export function nestedLoadsProblem(
   { file, config }: Configuration,
   environment: string | undefined,

@@ -19,18 +19,21 @@ export interface OldWrangler {
   /** What is wrong: a sentence without its full stop. */
   readonly text: string;
   readonly advice: string;
-  /** False: its local runtime is from before DATE_MIN, and lacks what Halo needs. */
+  /** Whether this Wrangler's local runtime supports DATE_MIN. An older runtime lacks what Halo needs. */
   readonly canRunHalo: boolean;
 }
 
-/** `file`: the configuration. Undefined: the project has a supported Wrangler, or none. */
+/**
+ * Describes the Wrangler in the project of the configuration `file` if it is too old. Returns undefined if the project
+ * has a supported Wrangler, or none.
+ */
 export function oldWrangler(file: string): OldWrangler | undefined {
   const version = manifestOf(file, "wrangler")?.version;
   if (version === undefined || isAtLeast(version, WRANGLER_MIN)) return undefined;
   return {
     text: `Wrangler ${version} is installed, and Halo supports ${WRANGLER_MIN} or later`,
     advice: installAdvice(file),
-    // Before version 4, the manifest may not name the runtime.
+    // Rules out versions before 4 by their number, because their package.json may not name the runtime's version.
     canRunHalo: !/^[1-3]\./.test(version) && runnableDate(file, DATE_MIN) === DATE_MIN,
   };
 }
@@ -51,8 +54,8 @@ export function hasTestPool(file: string): boolean {
 }
 
 /**
- * Returns a package whose Wrangler does not know `code_update_strategy`. Such a Wrangler refuses the whole configuration
- * if `durable_objects` has only that field. Undefined: there is none.
+ * Returns a package whose Wrangler does not know `code_update_strategy`, or undefined if there is none. Such a Wrangler
+ * refuses the whole configuration if `durable_objects` has only that field.
  */
 export function toolWithoutStrategy(file: string): string | undefined {
   return ["wrangler", ...POOLS, "@cloudflare/vite-plugin"].find((name) => {

@@ -1,14 +1,15 @@
 // Pure. What a change of the top level means for the named environments, which inherit classes and cron triggers.
 //
-// An environment that runs the same entry file inherits Halo, as Wrangler's users expect. Any other would fail to
-// deploy, or run its `scheduled` handler on Halo's trigger. So it gets the present values as its own.
+// An environment that runs the same entry file inherits Halo, as Wrangler's users expect. Any other environment would
+// fail to deploy, or run its `scheduled` handler on Halo's trigger. So `init` copies the current values of the top
+// level into that environment.
 
 import { type Change, type Config, changed, type Json } from "../project/change.ts";
 import { copyOfInherited, environmentsOf, inherits, ownPlaceOf, valueIn } from "../project/environments.ts";
 import { DATE_MIN } from "./compatibility.ts";
 import { hasExportedObjects, listAt, problemsOf, undeclaredClasses, variablesOf } from "./requirements.ts";
 
-/** The inherited fields that `init` changes, and the value that means the same as none. */
+/** The inherited fields that `init` changes, each with a value that has the same effect as leaving the field out. */
 const EMPTY = {
   exports: {},
   migrations: [],
@@ -21,11 +22,12 @@ const EMPTY = {
   compatibility_date: DATE_MIN,
 } as const;
 
-/** Returns the changes that keep `changes` of the top level from the environments that cannot inherit them. */
+/** Returns further changes, which stop unsuitable environments from inheriting the top level's `changes`. */
 export function shieldEnvironments(config: Config, changes: readonly Change[]): readonly Change[] {
   const after = changed(config, changes) ?? config;
   const touched = Object.entries(EMPTY).filter(([field]) => changes.some(({ path }) => path[0] === field));
-  // Older versions of workerd refuse a flag that is the default at the environment's own date.
+  // An environment with its own date must not inherit new flags. Older versions of workerd refuse a flag that is
+  // already the default at that date.
   const addsFlags = touched.some(([field]) => field === "compatibility_flags");
   const hasOwnDate = (environment: string) => !inherits(config, environment, "compatibility_date");
   return environmentsOf(config)
@@ -35,7 +37,7 @@ export function shieldEnvironments(config: Config, changes: readonly Change[]): 
         .filter(([field]) => inherits(config, environment, field))
         .flatMap(([field, value]) => {
           const present = config[field];
-          // Flags are one value, and not a list of tables.
+          // Copies the flags as one value, because `copyOfInherited` would treat them as a list of tables.
           if (field.startsWith("compatibility_") && present !== undefined)
             return [{ path: ownPlaceOf(environment, field), value: present as Json }];
           const copy = copyOfInherited(config, environment, field);
@@ -64,7 +66,7 @@ export function environmentNotes(before: Config, after: Config, environment: str
 
 /**
  * Returns a sentence for each other environment, the top level included, that runs the same entry file and would fail
- * at its first call to Halo. `command`: the one that gives it Halo.
+ * at its first call to Halo. `command` is the command that adds Halo to such an environment.
  */
 export function pendingNotes(
   config: Config,

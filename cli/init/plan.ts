@@ -18,9 +18,9 @@ import { printable } from "../terminal/escape.ts";
 import type { InitOptions, Questions } from "./answers.ts";
 
 export interface Plan {
-  /** In the order of writing. */
+  /** The edits of files, in the order in which they are written. */
   readonly edits: readonly Edit[];
-  /** The changes of the application's configuration. `edits` has them, unless that is cloudflare.config.ts. */
+  /** The changes of the application's configuration. `edits` includes them, unless the file is cloudflare.config.ts. */
   readonly changes: readonly Change[];
   /** The lines that the user adds to cloudflare.config.ts. Default: none. */
   readonly declaration?: readonly string[];
@@ -54,12 +54,18 @@ export async function planConfiguration(
   return [{ file: found.file, before: found.text, after }];
 }
 
-/** The last of the next commands. `options`: those that select the configuration, each after a space. */
+/**
+ * Returns the command that opens the console, which `init` suggests last. `options` are the options that select the
+ * configuration, each after a space.
+ */
 export function consoleCommand(options: string, tool = "wrangler"): string {
   return `npx halo-cache console${options}   # with --local for \`${tool} dev\`, like every command`;
 }
 
-/** For the plan of a new cluster. The keys of a replaced KV binding are never evicted, so it gets no such note. */
+/**
+ * Returns the note on eviction for a new cluster. It is omitted with --replace-kv, because the keys of a replaced KV
+ * binding are never evicted.
+ */
 export function evictionNotes({ replaceKv }: InitOptions): readonly string[] {
   return replaceKv === undefined ? [EVICTION_NOTE] : [];
 }
@@ -69,7 +75,7 @@ const EVICTION_NOTE =
   'To keep the values of a namespace, set HALO_NAMESPACES, as in {"sessions": {"evict": false}}. ' +
   "The namespaces kv and kv.* always keep theirs.";
 
-/** `before` and `after`: the variables of a cluster that may be deployed. */
+/** Returns a warning if the variables change the jurisdiction or the main home of a cluster that may be deployed. */
 export function relocationNotes(before: Variables, after: Variables): readonly string[] {
   if (before.HALO_JURISDICTION !== after.HALO_JURISDICTION) return [JURISDICTION_NOTE];
   const [home, next] = [before, after].map(mainHomeOf);
@@ -84,7 +90,7 @@ const JURISDICTION_NOTE =
   "With another HALO_JURISDICTION, the next deployment starts an empty cluster, and the old data stays where it is. " +
   "Export and purge it first, and import it afterwards.";
 
-/** Undefined: HALO_HOME is invalid, so no cluster has started with it. */
+/** Returns the main home, or undefined if HALO_HOME is invalid. No cluster can have started with an invalid value. */
 function mainHomeOf({ HALO_HOME }: Variables): Home | undefined {
   const read = readSettings({ HALO_HOME });
   return read.ok ? read.settings.HALO_HOME[0].home : undefined;
@@ -118,7 +124,7 @@ function show({ out }: Session, edit: Edit): void {
 }
 
 async function write(edits: readonly Edit[]): Promise<void> {
-  // Race: the user may have saved one of the files in an editor while a question was open.
+  // Checks that no file has changed, because the user may have saved one in an editor while a question was open.
   for (const { file, before } of edits) {
     if ((await textOf(file)) === before) continue;
     throw new CliError(EXIT.conflict, `${named(file)} was modified in the meantime, so nothing was written: try again`);

@@ -1,5 +1,6 @@
-// `halo-cache init --replace-kv BINDING` starts the first phase of a migration (docs/use/migrate-from-kv.md). If Halo is part of the Worker,
-// it lists the binding in HALO_KV. Otherwise it renames the binding, and gives its name to a service binding to HaloKV.
+// `halo-cache init --replace-kv BINDING` starts the first phase of a migration (docs/use/migrate-from-kv.md). If Halo
+// is part of the Worker, it lists the binding in HALO_KV. Otherwise it renames the binding, and gives its name to a
+// service binding to HaloKV.
 
 import { existsSync, readdirSync } from "node:fs";
 import path from "node:path";
@@ -21,7 +22,7 @@ export const KV_ENTRYPOINT = "HaloKV";
 export interface Replacement {
   /** The changes of the application's configuration. */
   readonly changes: readonly Change[];
-  /** The renamed KV binding, which the Worker with HaloKV needs. Absent: nothing is replaced. */
+  /** The renamed KV binding, which the Worker with HaloKV needs. It is absent if no binding is renamed. */
   readonly source?: Json;
   readonly edits: readonly Edit[];
   readonly notes: readonly string[];
@@ -29,7 +30,10 @@ export interface Replacement {
 
 const NOTHING: Replacement = { changes: [], edits: [], notes: [] };
 
-/** Returns a service binding to HaloKV for each replaced KV binding. For those in HALO_KV, only the commands use it. */
+/**
+ * Returns a service binding to HaloKV for each replaced KV binding. For an entry of HALO_KV, it builds a binding that
+ * only the commands use.
+ */
 export function kvServicesIn(config: Config, environment: string | undefined): readonly Config[] {
   const listed = Array.from(listedIn(config, environment), ([name, { namespace, home, read }]) => ({
     binding: name,
@@ -76,8 +80,9 @@ export function boundWorkers(config: Config, environment: string | undefined): r
 }
 
 /**
- * Plans the replacement of the KV binding `name`; nothing if it is undefined, or replaced already. `beside`: the separate
- * Worker that exports HaloKV; undefined: the application does. Throws a usage error if the binding cannot be replaced safely.
+ * Plans the replacement of the KV binding `name`. Plans nothing if `name` is undefined or already replaced. `beside`
+ * names the separate Worker that exports HaloKV, and is undefined if the application exports it. Throws a usage error
+ * if the binding cannot be replaced safely.
  */
 export function planReplacement(
   app: Configuration | undefined,
@@ -186,7 +191,8 @@ function assertRenamable({ file }: Configuration, name: string, kv: Config | und
         "give the Worker an entry file of your own, and run this command without --beside. " +
         "If Halo already runs beside it, see docs/use/beside.md",
     );
-  // Wrangler finds a namespace without an id by the name of its binding. It would create an empty one for the new name.
+  // Requires an id. Without one, Wrangler finds the namespace by the binding's name, and would create an empty
+  // namespace for the new name.
   if (typeof kv?.id !== "string")
     throw usageError(`the KV binding ${name} has no id: add the one that \`npx wrangler kv namespace list\` shows`);
 }

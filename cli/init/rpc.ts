@@ -10,15 +10,15 @@ import { RPC_DATE_MIN } from "./compatibility.ts";
 import { listAt } from "./requirements.ts";
 
 /**
- * Throws a usage error with the line to change, unless the application can use the binding. `client`: the binding to
- * HaloEntrypoint. `kv`: one to HaloKV, which also needs the names `get`, `put` and `delete`.
+ * Throws a usage error with the line to change, unless the application can use the binding. `client` is a binding to
+ * HaloEntrypoint. `kv` is a binding to HaloKV, which also needs RPC for the methods `get`, `put` and `delete`.
  */
 export function assertRpc(app: Configuration, environment: string | undefined, binding: "client" | "kv"): void {
   const refusal = rpcRefusal(app, environment, binding);
   if (refusal !== undefined) throw refusal;
 }
 
-/** Returns the error that `assertRpc` throws. Undefined: there is none. */
+/** Returns the error that `assertRpc` throws, or undefined if the application can use the binding. */
 export function rpcRefusal(
   app: Configuration,
   environment: string | undefined,
@@ -37,7 +37,7 @@ export function rpcRefusal(
           ["no_rpc", "fetcher_has_get_put_delete"],
         ]
       : [["rpc"], ["no_rpc"]];
-  // Without a date, Wrangler uses a recent one for development, and refuses to deploy.
+  // A missing date does not count as old. Wrangler then uses a recent date for development, and refuses to deploy.
   const isOld = String(valueIn(config, environment, "compatibility_date") ?? RPC_DATE_MIN) < RPC_DATE_MIN;
   if (isOld && !needed.every((flag) => flags.includes(flag)))
     return refusal(`and so a compatibility date of ${RPC_DATE_MIN} or later`, "compatibility_date", RPC_DATE_MIN);

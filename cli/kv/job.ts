@@ -24,7 +24,10 @@ const RESUME = "run the command again to resume";
 const SKIPPED =
   "skipped keys expire within a minute, or are too new for KV's caches and may still differ: to compare them, run the command again in two minutes";
 const TOO_RECENT = `skipped writes are too new for KV's caches: run the command again. If a busy key keeps causing them, first set "read" to "halo", and deploy`;
-/** A comparison cannot tell which store has the later entry. So this comes before any advice that overwrites Halo. */
+/**
+ * The warning that precedes any advice to overwrite Halo's entries. It is needed because a comparison cannot tell which
+ * store has the newer entry.
+ */
 const STALE_KV =
   "If you are going back from phase 4, or started on Halo, and kept the old KV namespace or skipped `kv finish`, KV is stale. " +
   "Do not run the backfill then, with or without --repair: it would lose changes that only Halo has. " +
@@ -55,7 +58,7 @@ const TITLES: Readonly<Record<Exclude<KVProgress["pass"], "done">, string>> = {
   confirm: "removing the markers of exported keys",
 };
 
-/** Sets the exit code to 1 if the stores differ at the end, or a repair has left writes for later. */
+/** Runs a job to its end. Sets the exit code to 1 if the stores still differ, or a repair has skipped writes. */
 export async function runJob(
   session: Session,
   service: Pick<MigrationService, "migrate">,
@@ -67,7 +70,8 @@ export async function runJob(
   let bar = new Progress(out, "keys");
   let shown: KVProgress["pass"] | undefined;
   try {
-    // A repair lists only what is left to do. If it resumed, it would overlook the writes that were missed meanwhile.
+    // A repair always restarts, which repeats no work, because it lists only the writes that are still missing. If it
+    // resumed, it would overlook the writes that Halo has missed in the meantime.
     let progress = await nextStep(
       session,
       service,
@@ -128,7 +132,7 @@ function report(session: Session, name: KVJob["name"], { counts, examples }: KVP
   if (counts.skipped > 0) out.note(name === "repair" ? TOO_RECENT : SKIPPED);
   for (const key of examples) out.line(`  ${printable(key)}`);
   if (examples.length === 0) return;
-  // A key whose export has failed may differ too, and Halo has its latest value.
+  // Gives no advice to overwrite Halo after a failed export. Such a key may differ too, and Halo has its latest value.
   if (counts.failed > 0) {
     out.note(EXPORT_FAILED);
     return;

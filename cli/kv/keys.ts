@@ -32,7 +32,7 @@ const COMMANDS = {
   list: { usage: "", counts: [0], run: list },
 };
 
-/** `given`: the arguments. The first is the binding's name, unless `--binding` has it. */
+/** Runs a key command with the arguments in `given`. The first is the binding's name, unless --binding is set. */
 export async function runKeyCommand(
   session: Session,
   name: KeyCommandName,
@@ -102,7 +102,10 @@ async function list({ out, signal }: Session, open: Open, _: readonly string[], 
   out.line(count === 0 ? "[]" : "\n]");
 }
 
-/** RPC keeps only the name and the message of an error. KV's messages have a status, and one below 500 is a refusal. */
+/**
+ * Runs `call`, and turns its error into a `CliError`, by default with the exit code `otherwise`. RPC keeps only the
+ * name and the message of an error, so this reads KV's status from the message. A status below 500 is a refusal.
+ */
 export async function called<T>(otherwise: CliError["exitCode"], call: () => Promise<T>): Promise<T> {
   try {
     return await call();

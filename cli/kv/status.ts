@@ -1,4 +1,5 @@
-// `halo-cache kv status`: the phase of each migration, and its next step forwards and back (docs/use/migrate-from-kv.md).
+// `halo-cache kv status`: the phase of each migration, and its next step forwards and back
+// (docs/use/migrate-from-kv.md).
 
 import type { KVMigrationStatus } from "../../client/kv/jobs.ts";
 import type { KVReplacement } from "../../settings/kv-replacements.ts";
@@ -13,8 +14,10 @@ import { openKV, replacedBindingsIn } from "./binding.ts";
 import { called } from "./keys.ts";
 
 /**
- * `kv-only`: the binding is still Workers KV. `halo-only`: it is Halo, without a migration. `markers-left`: the same, but
- * `kv finish` has not run since the migration.
+ * The state of a KV binding. Outside a migration, it is one of these:
+ * - `kv-only`: the binding is still Workers KV.
+ * - `halo-only`: the binding uses only Halo.
+ * - `markers-left`: the binding uses only Halo, but `kv finish` has not run since the migration.
  */
 export type BindingState = KVMigrationStatus | "kv-only" | "markers-left" | "halo-only";
 
@@ -30,7 +33,7 @@ export interface Report {
   readonly hasMissedWrites: boolean;
   readonly summary: string;
   readonly forwards: string;
-  /** Null: there is nothing to undo. */
+  /** The step that goes back, or null if there is nothing to undo. */
   readonly back: string | null;
 }
 
@@ -71,8 +74,9 @@ async function deployedState(session: Session, binding: string): Promise<Binding
 }
 
 /**
- * The commands in a report repeat `selection`. Without it, a copied command would act on production. `listed`: the
- * binding's entry in HALO_KV; undefined for a service binding.
+ * Describes the phase of a binding and its next steps. The suggested commands repeat the options in `selection`,
+ * because a copied command would otherwise act on production. `listed` is the binding's entry in HALO_KV, and is
+ * undefined for a service binding.
  */
 export function reportOf(
   binding: string,
@@ -94,7 +98,8 @@ export function reportOf(
   if (state === "markers-left" || state === "halo-only") {
     const last = listed === undefined ? "nothing is left to do" : lastStepOf(binding, listed);
     const forwards = state === "halo-only" ? last : `${run("kv finish")} to remove the markers`;
-    // A marker says that KV has the key, so a reconciliation would not export that key to the new namespace.
+    // The way back begins with `kv finish`. A leftover marker says that KV has the key, so a reconciliation would not
+    // export that key to the new namespace.
     const first = state === "halo-only" ? "" : `${run("kv finish")}; then `;
     const back = `${first}bind a new, empty KV namespace, set "read" to "halo", deploy, and ${run("kv reconcile")}`;
     return { ...common, reads: "halo", phase: 4, summary: "only Halo is used", forwards, back };
@@ -114,7 +119,8 @@ export function reportOf(
     ...(hasMissedWrites ? ["Halo has missed writes"] : []),
   ].join("; ");
   let forwards = 'set "read" to "halo", and deploy';
-  // Overlapping writes of a key leave new records for as long as they go to KV first.
+  // A repair may never finish while writes go to KV first, because overlapping writes of a key keep leaving new records
+  // of missed writes. So the advice also suggests reading from Halo.
   if (hasMissedWrites)
     forwards = read === "halo" ? repair : `${repair}; if it keeps skipping writes, first ${forwards}`;
   if (!isBackfilled) forwards = `once no deployed code writes only to KV, ${run("kv backfill")}`;

@@ -1,6 +1,7 @@
 // Local Workers find each other in a dev registry: a folder with one file for each running Worker, which its process
 // touches regularly. A machine has two of them. Wrangler uses its own, and Cloudflare's Vite plugin uses Miniflare's.
-// Wrangler does not export its path, and Miniflare is not a dependency of the package, so this file repeats their rules.
+// Wrangler does not export its path, and Miniflare is not a dependency of the package, so this file repeats their
+// rules.
 
 import { statSync } from "node:fs";
 import { homedir } from "node:os";
@@ -17,8 +18,8 @@ export function devRegistries(): readonly string[] {
 }
 
 /**
- * Returns the registry in which the Worker runs. Undefined: it is in none. Race: a killed server leaves its entry behind,
- * and the user starts the other tool. So the entry that was touched last decides.
+ * Returns the registry that lists the Worker, or undefined if none does. If both list it, the entry that was touched
+ * last decides, because a killed server may have left its entry behind before the user started the other tool.
  */
 export function registryOf(worker: string): string | undefined {
   const touchedAt = (folder: string) => statSync(path.join(folder, worker), { throwIfNoEntry: false })?.mtimeMs ?? 0;

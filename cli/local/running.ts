@@ -1,5 +1,5 @@
-// Lets `halo-cache` find the clusters that run on this machine. Each cluster has a file in the user's directory, named after
-// its process id. The file contains the token, so only its owner can read it.
+// Lets `halo-cache` find the clusters that run on this machine. Each cluster has a file in the user's directory, named
+// after its process id. The file contains the token, so only its owner can read it.
 
 import { mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import path from "node:path";
@@ -43,8 +43,8 @@ export async function announce({ url, token }: Endpoint, environment: Environmen
 }
 
 /**
- * Returns the cluster that was started last, by the clone that contains `cwd` if there is one. Ignores files that killed
- * processes have left behind.
+ * Returns the cluster that was started last, by the clone that contains `cwd` if there is one. Ignores files that
+ * killed processes have left behind.
  */
 export async function findRunning(environment: Environment, cwd = process.cwd()): Promise<Running | undefined> {
   const directory = directoryOf(environment);
@@ -60,7 +60,7 @@ async function endpointIn(file: string): Promise<(Running & { readonly startedMs
     const { url, token, clone, startedMs } = JSON.parse(await readFile(file, "utf8"));
     return { url: String(url), token: String(token), clone: String(clone), startedMs: Number(startedMs) };
   } catch {
-    // Race: the file is incomplete or gone, because its cluster is just starting or ending.
+    // The file may be incomplete or gone, because its cluster is just starting or ending.
     return undefined;
   }
 }

@@ -10,9 +10,9 @@ export function isCf(file: string): boolean {
 }
 
 export function cfLines(changes: readonly Change[]): readonly string[] {
-  // A mode has a whole `worker` of its own.
+  // Removes the prefix `env.<name>` from each path, because each mode of `cf` has a whole `worker` of its own.
   const own = changes.map((each) => (each.path[0] === "env" ? { ...each, path: each.path.slice(2) } : each));
-  // The options of the bundler are not part of this file.
+  // Leaves out the bundler's options, which do not belong in cloudflare.config.ts.
   const { minify: _, upload_source_maps: __, ...fields } = changed({}, own) ?? {};
   const { exports = {}, migrations = [], triggers, vars = {}, services = [], ...others } = fields as Fields;
   const classes = [...Object.keys(exports), ...migrations.flatMap((each) => each.new_sqlite_classes)];
@@ -32,7 +32,7 @@ export function cfLines(changes: readonly Change[]): readonly string[] {
   ];
 }
 
-/** The fields for which `cf` has more than another spelling. */
+/** The fields whose structure differs in `cf`. The other fields differ only in the spelling of their names. */
 interface Fields {
   readonly exports?: Config;
   readonly migrations?: readonly { readonly new_sqlite_classes: readonly string[] }[];

@@ -1,5 +1,5 @@
-// Projects of Cloudflare's command `cf`. Their configuration is a TypeScript program, so this program never edits it. The
-// project's own `cf` evaluates it, and converts the result to Wrangler's fields, which all commands understand.
+// Projects of Cloudflare's command `cf`. Their configuration is a TypeScript program, so this program never edits it.
+// The project's own `cf` evaluates it, and converts the result to Wrangler's fields, which all commands understand.
 
 import { existsSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -26,7 +26,10 @@ interface Loader {
   convertToWranglerConfig(data: unknown): Config;
 }
 
-/** For a missing `exports`, Node's own message blames the module format. */
+/**
+ * Matches the error for a missing import. It is reworded, because for `exports`, Node's message blames the module
+ * format.
+ */
 const MISSING_HELPER = /^(bindings|exports|triggers) is not defined.*/s;
 
 interface Selection {
@@ -42,17 +45,21 @@ export async function readEnvironment(file: string, { env, local }: Selection): 
   const usual = usesVite(file) ? (local === true ? "development" : "production") : undefined;
   const mode = (env ?? process.env.CLOUDFLARE_ENV) || usual;
   const config = await evaluate(file, mode);
-  // The file has no list of its modes. So a mistyped one would select the default Worker, which is often production.
+  // Refuses a mode that gives the same configuration as the default mode. The file does not list its modes, so a
+  // mistyped mode would select the default Worker, which is often production.
   if (mode !== usual && isDeepStrictEqual(config, await evaluate(file, usual).catch(() => undefined)))
     throw usageError(`${CF_NAME} has no separate configuration for the mode "${mode}": correct or remove --env`);
   return config;
 }
 
-/** Gives cloudflare.config.ts the `config` of a Wrangler file whose only environment is the mode. Throws if it fails. */
+/**
+ * Evaluates cloudflare.config.ts, and returns it in the form of a Wrangler configuration whose only environment is the
+ * mode `env`. Returns other files unchanged. Throws if the evaluation fails.
+ */
 export async function evaluated(found: Configuration, env: string | undefined): Promise<Configuration> {
   if (!isCf(found.file)) return found;
-  // The file may read these variables. `readEnvironment` must not load them: it also probes the default mode, whose
-  // account would then stay set.
+  // Loads the .env files, because the configuration may read their variables. `readEnvironment` must not load them,
+  // because it also evaluates the default mode, whose account would then stay set.
   loadEnvFiles(env);
   const config = await readEnvironment(found.file, { env });
   if (env === undefined) return { ...found, config };
@@ -73,13 +80,13 @@ async function evaluate(file: string, mode: string | undefined): Promise<Config>
       throw new Error(`cf is not installed: run \`${addCommand(directory)} -D cf\``);
     const loader = await loaderOf(file);
     const loaded = await loader.loadAndParseConfig(file, { mode, isPreview: false });
-    // Later versions of the loader throw for an invalid file.
+    // Later versions of the loader return no `result`, and throw for an invalid file instead.
     const result: Parsed = "result" in loaded ? loaded.result : { success: true, data: loaded.config };
     if (!result.success)
       throw new Error(result.error.issues.map((each) => `${each.path.join(".")}: ${each.message}`).join("; "));
     const config = loader.convertToWranglerConfig(result.data);
     if (typeof config.main !== "string") return config;
-    // An imported entry file has an absolute path.
+    // Makes `main` relative, because the loader gives an imported entry file an absolute path.
     const main = path.relative(directory, path.resolve(directory, config.main));
     return { ...config, main: main.split(path.sep).join("/") };
   } catch (error) {
@@ -91,7 +98,10 @@ async function evaluate(file: string, mode: string | undefined): Promise<Config>
   }
 }
 
-/** Searches the folders itself, because the package has no export that `require` can resolve. */
+/**
+ * Imports the project's @cloudflare/config. It searches the folders itself, because that package has no export that
+ * `require` can resolve.
+ */
 async function loaderOf(file: string): Promise<Loader> {
   const folders = createRequire(createRequire(file).resolve("cf/package.json")).resolve.paths("@cloudflare/config");
   const found = folders?.map((at) => path.join(at, "@cloudflare/config/dist/index.mjs")).find(existsSync);

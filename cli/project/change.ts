@@ -16,8 +16,8 @@ export type Change =
   | { readonly path: Path; readonly item: Json };
 
 /**
- * Returns the configuration after the changes. Undefined: a change is impossible. Its path leads through a value that
- * is not an object, or it adds an item to a value that is not a list.
+ * Returns the configuration after the changes, or undefined if a change is impossible. A change is impossible if its
+ * path leads through a value that is not an object, or if it adds an item to a value that is not a list.
  */
 export function changed(config: Config, changes: readonly Change[]): Config | undefined {
   const copy = structuredClone(config);

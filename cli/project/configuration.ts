@@ -20,15 +20,15 @@ export const BESIDE_CONFIGURATION = path.join("halo", "wrangler.jsonc");
 export interface Configuration {
   readonly file: string;
   readonly text: string;
-  /** The parsed text. Undefined: the text cannot be parsed, or is a program (cf.ts). */
+  /** The parsed text. It is undefined if the text cannot be parsed, or is a program (see cf.ts). */
   readonly config: Config | undefined;
   /** Whether the file does not exist yet. Default: false. */
   readonly isNew?: boolean;
 }
 
 /**
- * Returns the configuration in the file `given`, or else the one in the working directory. Undefined: there is none.
- * It is never a Wrangler file that cloudflare.config.ts has replaced.
+ * Returns the configuration in the file `given`, or else the one in the working directory, or undefined if there is
+ * none. It never returns a Wrangler file that cloudflare.config.ts has replaced.
  */
 export async function findConfiguration(given: string | undefined): Promise<Configuration | undefined> {
   if (given === undefined) {
@@ -49,7 +49,10 @@ export async function refuseObsolete(file: string): Promise<void> {
     throw usageError(`${named(path.resolve(file))} is obsolete: ${named(current.file)} configures this Worker`);
 }
 
-/** Ignores a cloudflare.config.ts that only selects an account: it neither names a Worker nor can import one. */
+/**
+ * Returns the folder's cloudflare.config.ts if it may define a Worker. A file that neither mentions a Worker nor could
+ * import one is ignored, because it only selects an account.
+ */
 export async function cfWorkerIn(directory: string): Promise<Configuration | undefined> {
   const found = await read(path.join(directory, CF_NAME));
   return /worker|\b(?:from|import\()\s*["'](?!cf\/config|node:|dotenv)/i.test(withoutComments(found?.text ?? ""))
@@ -77,7 +80,7 @@ function parse(file: string, text: string): Config | undefined {
   return isToml(file) ? parseToml(text) : parseJsonc(text);
 }
 
-/** Returns the text with all changes. Undefined: this program cannot make the changes in this file. */
+/** Returns the text with all changes, or undefined if this program cannot make them in this file. */
 export function editedText({ file, text, config }: Configuration, changes: readonly Change[]): string | undefined {
   if (config === undefined) return undefined;
   const wanted = changed(config, changes);
@@ -102,7 +105,10 @@ export function linesFor(file: string, changes: readonly Change[]): string {
   return changes.reduce(changeJsonc, "{\n}\n").trim().split("\n").slice(1, -1).join("\n");
 }
 
-/** Returns the changes as one line, for a message. TOML allows no key on the line of a table, so that comes last. */
+/**
+ * Returns the changes as one line, for a message. TOML allows no key on the line of a table header, so the result names
+ * the table after the key.
+ */
 export function lineFor(file: string, changes: readonly Change[]): string {
   const lines = linesFor(file, changes);
   const text = isToml(file) ? lines.replace(/^(\[[^[\n].*\])\n(.+)$/, "$2 in the table $1") : lines;

@@ -19,16 +19,19 @@ export interface Entry {
   readonly main: string;
   /** The text of the file, without comments. Empty: there is no file. */
   readonly code: string;
-  /** Why the user cannot add Halo's classes to the file, as a clause. Undefined: the user can. */
+  /** A clause that says why the user cannot add Halo's classes to the file. It is undefined if the user can. */
   readonly obstacle: string | undefined;
   /** Whether the whole Worker is Halo, with its routes, its console and its health check. */
   readonly isHalo: boolean;
   readonly exportsClasses: boolean;
-  /** The name of a class in the file that clashes with one of Halo's classes. Undefined: no name clashes. */
+  /** The name of a class in the file that clashes with one of Halo's classes, if there is one. */
   readonly ownClass: string | undefined;
   /**
-   * The Worker's `scheduled` handler. `none`: there is none. `halo`: it is Halo's. `calls-halo`: it is the user's, and
-   * calls Halo's. `own`: it is the user's, or the file does not show whether there is one.
+   * The Worker's `scheduled` handler:
+   * - `none`: there is no handler.
+   * - `halo`: the handler is Halo's.
+   * - `calls-halo`: the handler is the user's, and calls Halo's.
+   * - `own`: the handler is the user's, or the file does not show whether there is one.
    */
   readonly scheduled: "none" | "halo" | "calls-halo" | "own";
   /** The path below which the Worker serves Halo's HTTP API; undefined: it serves none. */
@@ -72,7 +75,7 @@ export function withoutComments(script: string): string {
   return script.replaceAll(STRING_OR_COMMENT, "$1");
 }
 
-/** `code`: undefined if the file does not exist. */
+/** Returns why the entry file cannot export Halo's classes. `code` is undefined if the file does not exist. */
 function obstacleIn(main: string, code: string | undefined, isUnbundled: boolean): string | undefined {
   if (main === "") return "this Worker has no entry file";
   if (code !== undefined && !SCRIPT.test(main)) return `the entry file ${main} is not JavaScript or TypeScript`;
@@ -104,9 +107,10 @@ function scheduledIn(code: string): Entry["scheduled"] {
   const has = (pattern: string) => new RegExp(pattern).test(body);
   if (handlers.some((name) => has(String.raw`\bscheduled\s*:\s*${name}\s*[,}]`))) return "halo";
   if (handlers.includes("scheduled") && has(String.raw`[{,]\s*scheduled\s*[,}]`)) return "halo";
-  // `scheduled(…) {` declares the user's own method.
+  // The pattern excludes `scheduled(…) {`, which declares the user's own method and is not a call.
   if (handlers.some((name) => has(String.raw`\b${name}\b(?!\s*:|\([^)]*\)\s*[:{])`))) return "calls-halo";
-  // Any other default export, and a spread, may bring a handler from another file.
+  // Only an object literal without a spread, or a Hono application, shows that there is no handler. Any other default
+  // export may bring one from another file.
   const isLiteral = /\bexport\s+default\s*\{(?!.*\.\.\.)/s.test(code);
   return (isLiteral || exportedHonoApp(code) !== undefined) && !/\bscheduled\b/.test(code) ? "none" : "own";
 }
@@ -114,7 +118,7 @@ function scheduledIn(code: string): Entry["scheduled"] {
 /** Returns the name of the default export if it is a Hono application that this file creates. */
 export function exportedHonoApp(code: string): string | undefined {
   const name = /\bexport\s+default\s+(\w+)\s*(?:;|$)/m.exec(code)?.[1];
-  // `Object.assign` may add a handler from another file.
+  // A file that uses `Object.assign` does not count, because that call may add a handler from another file.
   const isCreated = name !== undefined && new RegExp(String.raw`\bconst\s+${name}\s*=\s*new\s+Hono\b`).test(code);
   return isCreated && !code.includes("Object.assign") ? name : undefined;
 }

@@ -10,7 +10,9 @@ import { environmentsOf, valueIn } from "./environments.ts";
 import { type Edit, named, realPathOf, textOf } from "./files.ts";
 import { ignoring } from "./ignore-file.ts";
 
-/** Wrangler refuses to publish this file only while there is no .assetsignore. So a new one must name it. */
+/**
+ * A new .assetsignore must list this file, because Wrangler refuses to publish it only while there is no .assetsignore.
+ */
 const PAGES_WORKER = "_worker.js";
 
 /** Returns the edits after which git ignores the files, each by the .gitignore of its own folder. */
@@ -28,7 +30,7 @@ export async function hideFromGit(files: readonly string[]): Promise<readonly Ed
 export async function refuseTracked(file: string): Promise<void> {
   if (!existsSync(file)) return;
   const args = ["--literal-pathspecs", "ls-files", "--error-unmatch", "--", path.basename(file)];
-  // The command also fails without git, and outside a repository.
+  // Any failure counts as untracked, because the command also fails without git, and outside a repository.
   const isTracked = await new Promise((resolve) =>
     execFile("git", args, { cwd: path.dirname(file) }, (error) => resolve(error === null)),
   );
@@ -69,7 +71,7 @@ async function ignoreIn(directory: string, name: string, files: readonly string[
   const file = path.join(directory, name);
   const before = await textOf(file);
   const relative = files.map((each) => path.relative(directory, each).split(path.sep).join("/"));
-  // Halo's folder also has the tokens of other environments.
+  // Hides the whole .halo folder, because it also has the tokens of other environments.
   const hidden = relative.map((each) => each.replace(/(^|\/)\.halo\/.*/, "$1.halo"));
   const after = hidden.reduce((text, each) => ignoring(text, each), before ?? initial);
   return after === before ? [] : [{ file, before, after }];

@@ -18,7 +18,9 @@ export function ignoring(text: string, file: string): string {
   return `${text}${text === "" || text.endsWith("\n") ? "" : newLine}${pattern}${newLine}`;
 }
 
-/** Whether a negated pattern may apply to the file. True for every pattern with more than `*` as special character. */
+/**
+ * Whether a negated pattern may apply to the file. It assumes so if the pattern has special characters other than `*`.
+ */
 function mayInclude(pattern: string, file: string): boolean {
   const last = path.posix.basename(pattern.trim());
   return !isSimple(last) || matches(last, path.posix.basename(file));

@@ -1,8 +1,8 @@
 // The package manager of the user's project. Advice must use it: npm fails in a folder that pnpm has installed, and
 // writes a second lock file beside that of Yarn or Bun.
 //
-// Messages are written with `npx`, also those of the Worker. `withPackageManager` translates those of `init` and `doctor`,
-// and all errors. The output of other commands may contain stored values, so it is printed as it is.
+// Messages are written with `npx`, also those of the Worker. `withPackageManager` translates those of `init` and
+// `doctor`, and all errors. The output of other commands may contain stored values, so it is printed as it is.
 
 import { existsSync } from "node:fs";
 import path from "node:path";
@@ -27,7 +27,7 @@ const BY_LOCK_FILE: readonly (readonly [string, Commands])[] = [
   ["bun.lockb", BUN],
 ];
 
-/** The nearest lock file decides. */
+/** Returns the commands of the package manager whose lock file is nearest, in `directory` or above. Default: npm. */
 function commandsIn(directory: string): Commands {
   const found = BY_LOCK_FILE.find(([lock]) => existsSync(path.join(directory, lock)));
   const parent = path.dirname(directory);
@@ -40,8 +40,8 @@ export function addCommand(directory: string): string {
 }
 
 /**
- * Replaces `npx` in a message with the command of the project's package manager. `config`: the file in --config.
- * Undefined: the project is in the working directory.
+ * Replaces `npx` in a message with the command of the project's package manager. `config` is the file in --config.
+ * Without it, the project is in the working directory.
  */
 export function withPackageManager(text: string, config: string | undefined): string {
   return text.replaceAll(/\bnpx (cf init|cf|halo-cache|vite|wrangler)\b/g, (_command, program: string) => {

@@ -28,6 +28,7 @@ export function changeToml(text: string, change: Change): string {
   const { path } = change;
   const found = valueAt(top, path);
   if (found !== undefined) return changedValue(text, found, change);
+  // Finds the nearest existing value above the field. If that is an inline table, the field must go inside it, because
   // TOML allows no header for a table within an inline table.
   const depth = path.findLastIndex((_, at) => at > 0 && valueAt(top, path.slice(0, at)) !== undefined);
   const above = depth === -1 ? undefined : valueAt(top, path.slice(0, depth));
@@ -64,7 +65,9 @@ function withAssignment(text: string, top: AST.TOMLTopLevelTable, path: Path, va
   return `${text.slice(0, lineEnd + 1)}${line}${newLine}${text.slice(lineEnd + 1)}`;
 }
 
-/** Returns the table whose dotted keys define the table at `path`. TOML allows no header for that one. */
+/**
+ * Returns the table whose dotted keys define the table at `path`. TOML allows no header for a table defined that way.
+ */
 function withDottedKeys(top: AST.TOMLTopLevelTable, path: Path): Table | undefined {
   return [top, ...tablesOf(top)].find(
     (table) =>
@@ -96,7 +99,7 @@ function added(text: string, { type, range, ...node }: Container, item: string):
   return withItem(text, list, () => item, type === "TOMLInlineTable");
 }
 
-/** Returns the value of the field at `path`. Undefined: the field is missing, or is a table with its own header. */
+/** Returns the value of the field at `path`, or undefined if it is missing or is a table with its own header. */
 function valueAt(top: AST.TOMLTopLevelTable, path: Path): AST.TOMLContentNode | undefined {
   for (const table of [top, ...tablesOf(top)]) {
     const prefix = headerOf(table);

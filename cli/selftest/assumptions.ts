@@ -9,7 +9,7 @@ import { PROBE_CHAIN_MAX, PROBE_OPEN_CALLS, type WorkerPlace } from "../../worke
 /** A limit of the platform, or a lower bound of it. */
 export interface Bound {
   readonly value: number;
-  /** What ended the probe before it found the limit. Absent: `value` is the limit. */
+  /** What ended the probe before it found the limit. If this is absent, `value` is the limit itself. */
   readonly stoppedBy?: string | undefined;
 }
 
@@ -51,13 +51,19 @@ const CLOCK_NOT_HELD_BACK =
 const figure = (value: number) => value.toLocaleString("en-US");
 const textOf = ({ value, stoppedBy }: Bound) => `${stoppedBy === undefined ? "" : "at least "}${figure(value)}`;
 
-/** A lower bound can confirm that a limit is high enough, but never that it is too low. */
+/**
+ * Compares a measured limit with the needed one. A lower bound can confirm that a limit is high enough, but never that
+ * it is too low.
+ */
 function verdictOf({ value, stoppedBy }: Bound, needed: number): Finding["verdict"] {
   if (value >= needed) return "holds";
   return stoppedBy === undefined ? "differs" : "inconclusive";
 }
 
-/** `isProxied`: the request has passed through other Workers, whose invocations count towards the same limits. */
+/**
+ * Turns a limit into a lower bound if the request was proxied. It has then passed through other Workers, whose
+ * invocations count towards the same limits.
+ */
 function seenFromCaller(bound: Bound, isProxied: boolean): Bound {
   return isProxied ? { stoppedBy: THROUGH_PROXY, ...bound } : bound;
 }
@@ -132,7 +138,7 @@ export function bindingCallsFinding(found: Bound, isProxied: boolean): Finding {
   };
 }
 
-/** `colos`: what each object has learned. Undefined: nothing. */
+/** Reports whether the objects know their data centres. `colos` has undefined for each object that does not. */
 export function objectDataCentreFinding(colos: readonly (string | undefined)[]): Finding {
   const known = colos.flatMap((colo) => colo ?? []);
   const names = known.length === 0 ? "" : `: ${[...new Set(known)].sort().join(", ")}`;

@@ -5,8 +5,8 @@ import type { Bound } from "./assumptions.ts";
 import { messageOf } from "./outcome.ts";
 
 /**
- * The first request stays just above the documented limits of 32 invocations and 50 subrequests. So there is a result
- * even if the long request exceeds its CPU time.
+ * The number of calls in the first request, just above the documented limits of 32 invocations and 50 subrequests. This
+ * short request gives a result even if the long request exceeds its CPU time.
  */
 const SHORT_CALLS = 64;
 /** The most requests of each length. */
@@ -14,8 +14,9 @@ const ATTEMPTS = 3;
 export const BINDING_CALLS_TOTAL_MAX = ATTEMPTS * (SHORT_CALLS + PROBE_BINDING_CALLS_MAX);
 
 /**
- * `count` sends one request that makes up to `calls` calls. The platform's errors have no code, so a number counts as
- * the limit only if two requests fail right after it, and none gets further. Rejects if no call succeeds.
+ * Finds the limit with `count`, which sends one request that makes up to `calls` calls. The platform's errors have no
+ * code. So a number counts as the limit only if two requests fail after that many calls, and no request gets further.
+ * Rejects if no call succeeds.
  */
 export async function findBindingCalls(count: (calls: number) => Promise<BindingCalls>): Promise<Bound> {
   const results: BindingCalls[] = [];

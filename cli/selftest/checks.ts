@@ -10,7 +10,9 @@ import { expect } from "./expect.ts";
 import { failed, messageOf, notChecked, type Outcome, outcomeOf } from "./outcome.ts";
 
 const CONCURRENCY = 6;
-/** How long no replica may run a timer, make a call or write a row. Heartbeats are far more frequent. */
+/**
+ * How long all replicas must go without a timer, a call or a write to count as idle. Heartbeats are far more frequent.
+ */
 const IDLE_WINDOW_MS = 3_000;
 
 export interface ContractResult {
@@ -81,7 +83,10 @@ export async function checkLostReply(connection: Connection, namespace: string):
   return outcomeOf([], "a lost reply was reported as unknown, and the retry with an idempotency key applied once");
 }
 
-/** Two clients increment all of eight counters and read all of them. A read must show one count, and no old one. */
+/**
+ * Makes two clients increment and read eight counters in transactions. A read must show the same count in all counters,
+ * and include every acknowledged increment.
+ */
 export async function transactionProblems(connection: Connection, namespace: string): Promise<string[]> {
   const halo = connection.client(namespace);
   const keys = [..."abcdefgh"].map((name) => `counter-${name}`);
@@ -141,7 +146,7 @@ export function replicasOf({ shards }: ClusterView) {
   return shards.flatMap(({ replicas }) => replicas);
 }
 
-/** Purges the namespaces, and confirms that they are empty. `namespaces`: true if one has locks or rate limits. */
+/** Purges the namespaces, and confirms that they are empty. A namespace maps to true if it has locks or rate limits. */
 export async function cleanUp(connection: Connection, namespaces: ReadonlyMap<string, boolean>): Promise<Outcome> {
   const problems = await mapLimited([...namespaces], CONCURRENCY, async ([namespace, hasLocks]) => {
     const halo = connection.client(namespace);

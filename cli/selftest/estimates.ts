@@ -1,5 +1,5 @@
-// Pure. Turns timed calls into the figures of a platform profile (verification/platform-figures.ts). Load only adds delay, so
-// the estimates use medians and differences.
+// Pure. Turns timed calls into the figures of a platform profile (verification/platform-figures.ts). Load only adds
+// delay, so the estimates use medians and differences.
 
 import type { Latency } from "../../verification/platform-figures.ts";
 import { PROBE_OPEN_CALLS, PROBE_TIMER_MS, type TimedCall } from "../../worker/admin/probe-schemas.ts";
@@ -13,7 +13,7 @@ export interface Link {
   readonly ms: number;
 }
 
-/** How late a timer must be before its clock reading says anything. */
+/** The least delay of a late timer that makes the clock experiment conclusive. */
 const LATE_MS_MIN = 8;
 
 /** Returns the sample of the nearest rank. Throws if there are no samples. */
@@ -23,7 +23,10 @@ export function quantile(samples: readonly number[], share: number): number {
   return found;
 }
 
-/** `batches`: samples from different times. The median is that of the fastest batch, which load has delayed least. */
+/**
+ * Computes the latency from batches of samples taken at different times. The median comes from the fastest batch,
+ * because load has delayed that batch least.
+ */
 export function latencyOf(batches: readonly (readonly number[])[]): Latency {
   return { p50Ms: Math.min(...batches.map((batch) => quantile(batch, 0.5))), p99Ms: quantile(batches.flat(), 0.99) };
 }
@@ -33,7 +36,10 @@ export function workMs({ startedAt, endedAt }: TimedCall): number {
   return Math.max(0, endedAt - startedAt);
 }
 
-/** `calls`: two for each object. The first includes its start, and both include the way there. */
+/**
+ * Returns how long each object took to start, as the difference between its two calls in `calls`. Both calls include
+ * the network delay, but only the first includes the start.
+ */
 export function startTimes(calls: readonly TimedCall[]): number[] {
   return calls.flatMap(({ tookMs }, at) => (at % 2 === 0 ? Math.max(0, tookMs - (calls[at + 1]?.tookMs ?? 0)) : []));
 }
@@ -43,8 +49,8 @@ export function tally(names: readonly string[]): Record<string, number> {
 }
 
 /**
- * What a call costs on top of `roundTripMs`, by data centre. In the model, a call between two data centres costs the
- * larger of their figures. So a data centre's figure is that of the link to its nearest neighbour.
+ * Returns, for each data centre, how much longer than `roundTripMs` a call takes. In the model, a call between two data
+ * centres costs the larger of their figures. So each data centre gets the figure of the link to its nearest neighbour.
  */
 export function distancesOf(links: readonly Link[], roundTripMs: number): Record<string, number> {
   const distances: Record<string, number> = {};
@@ -56,7 +62,7 @@ export function distancesOf(links: readonly Link[], roundTripMs: number): Record
   return distances;
 }
 
-/** The most calls that were open together in any of the attempts. Null: all, so no call had to wait. */
+/** Returns the most calls that were open together in any attempt, or null if all were, so that no call had to wait. */
 export function openCallsMaxOf(attempts: readonly (readonly TimedCall[])[]): number | null {
   const together = attempts.map((calls) => {
     const firstEndMs = Math.min(...calls.map(({ endedAt }) => endedAt));
@@ -68,7 +74,7 @@ export function openCallsMaxOf(attempts: readonly (readonly TimedCall[])[]): num
 
 /**
  * Whether a late timer sees the time for which it was set. Each attempt has a call with a punctual timer and one with a
- * late timer. Undefined: the edge saw no delay, so the timer may not have been late.
+ * late timer. Returns undefined if the edge saw no delay, because the timer may then not have been late.
  */
 export function isClockHeldBackIn(attempts: readonly (readonly TimedCall[])[]): boolean | undefined {
   const pairs = attempts.flatMap(([punctual, late]) => (punctual && late ? [{ punctual, late }] : []));

@@ -66,7 +66,7 @@ class History {
   async read(client: number, halo: Halo, key: string, level: ConsistencyName): Promise<string | undefined> {
     const invocation = { op: "read", key, level, bound_ms: level === "bounded" ? BOUND_MS : undefined } as const;
     const { outcome, result } = await this.#record(client, invocation, async () => {
-      // The client refuses a reply that reports no level.
+      // `met` is always set for an entry, because the client refuses a reply that reports no level.
       const entry = await halo.getEntry(key, text, { consistency: LEVELS[level] });
       const met = entry?.consistency?.split("=")[0] as ConsistencyName | undefined;
       return { outcome: "ok", result: entry?.value ?? null, version: entry?.version, met };

@@ -19,7 +19,10 @@ export interface Timing {
   readonly clientMs: number;
 }
 
-/** A group becomes quiescent after 5 s by default, and its objects hibernate 10 s later. */
+/**
+ * The idle time before a measurement. A group becomes quiescent after 5 s by default, and its objects hibernate 10 s
+ * later.
+ */
 export const IDLE_MS = 20_000;
 const SAMPLES = 21;
 /** Requests use several keys in turn, so that they reach several shards. */

@@ -78,11 +78,14 @@ export class PlatformMeter {
     return latencyOf([startTimes(await this.#callAll(this.#adminOnce))]);
   }
 
-  /** Call this right after `starts`: a running object knows its data centre from its second call on. */
+  /**
+   * Measures the round trips and data centres of the scratch objects. Call this right after `starts`, because a running
+   * object knows its data centre only from its second call on.
+   */
   async network(): Promise<Partial<Pick<Profile, "roundTrip" | "dataCentres" | "distanceMs">>> {
     const calls = await this.#callAll(this.#admin);
     const places = this.#objects.map((name, at) => ({ name, colo: calls[2 * at + 1]?.colo }));
-    // One object of each data centre, and others that share a data centre with one of them.
+    // Selects one object of each data centre, and fills the group with objects that share a data centre with them.
     const distinct = [...new Map(places.map((place) => [place.colo, place])).values()].slice(0, LINKED_OBJECTS - 1);
     const others = places.filter((place) => !distinct.includes(place));
     const links = await this.#links([[...distinct, ...others].slice(0, LINKED_OBJECTS)]);
@@ -103,7 +106,7 @@ export class PlatformMeter {
     return this.#links(shards.slice(0, LINKED_SHARDS_MAX).map(({ replicas }) => replicas));
   }
 
-  /** Settles what Cloudflare's documentation leaves open. A figure is absent if the experiment was inconclusive. */
+  /** Measures the limits that Cloudflare does not document. A figure is absent if its experiment was inconclusive. */
   async limits(): Promise<MeasuredLimits> {
     const isAllowed = async (calls: number) => (await this.#run({ kind: "chain", calls })).length > 0;
     const calls = await largestPassing(PROBE_CHAIN_MAX, isAllowed);
@@ -127,7 +130,10 @@ export class PlatformMeter {
     });
   }
 
-  /** Uses objects of its own, because a call would end the idle time of the others. */
+  /**
+   * Asks objects and the Worker for their data centres. It uses separate objects, because a call would end the idle
+   * time of the other scratch objects.
+   */
   async dataCentres(): Promise<{ objects: (string | undefined)[]; worker: WorkerPlace }> {
     const objects = this.#objects.slice(0, PROBE_STARTS_MAX).map((name) => `${name}-locate`);
     const { calls, worker } = await this.#post({ kind: "locate", objects }, this.#admin);

@@ -34,10 +34,10 @@ export interface Report {
   readonly requests: number;
   readonly seconds: number;
   readonly checks: readonly (Outcome & { readonly name: CheckName; readonly title: string })[];
-  /** `warm`: medians. `idle`: the first request after the cluster was left alone. */
+  /** The latency of each kind of request. `warm` has medians, and `idle` the first request after an idle period. */
   readonly latency: Readonly<Record<"warm" | "idle", Partial<Record<Request, Timing>>>>;
   readonly replicas: readonly { readonly name: string; readonly region: string; readonly colo: string | null }[];
-  /** Names the shards that would stop with one data centre. Absent: none is known. */
+  /** Names the shards that would stop if one data centre failed. It is absent if no such shard is known. */
   readonly sharedMajority?: string | undefined;
   /** The round trips between the replicas of the first shards. */
   readonly roundTrips: readonly Link[];

@@ -1,8 +1,8 @@
 // Finds the call rate at which one object saturates. The load doubles until the rate stops rising.
 //
-// A rate can also stop rising because of this machine, the network, the calling Worker or the account. So a control step
-// sends half of the same load to a second object. The first object is the bottleneck only if it keeps its rate with half
-// of the load, and the two together serve clearly more. In every other case, the result is a lower bound.
+// A rate can also stop rising because of this machine, the network, the calling Worker or the account. So a control
+// step sends half of the same load to a second object. The first object is the bottleneck only if it keeps its rate
+// with half of the load, and the two together serve clearly more. In every other case, the result is a lower bound.
 
 import prices from "../../common/list-prices.json" with { type: "json" };
 import {
@@ -19,19 +19,31 @@ import { messageOf } from "./outcome.ts";
 
 /** The number of concurrent requests in each step. */
 const STEPS = [1, 2, 4, 8, 16, 32, 64];
-/** Each control step has a new second object, because two objects may share a thread. */
+/** The second objects of the control steps. Each step uses a new one, because two objects may share a thread. */
 const CONTROL_OBJECTS = ["second", "third"];
 /** A rate that grows by less than this factor, although the load has doubled, has stopped rising. */
 const RISE_MIN = 1.2;
-/** In a control step, the first object must keep this share of its rate. Behind a slow caller, it keeps half. */
+/**
+ * The share of its rate that the first object must keep in a control step. If the caller were the bottleneck, the
+ * object would keep only half.
+ */
 const KEPT_SHARE_MIN = 0.8;
-/** In a control step, both objects together must serve this many times the rate. Behind a slow caller, they serve the same. */
+/**
+ * The factor by which the combined rate of both objects must exceed the best rate in a control step. If the caller were
+ * the bottleneck, the rate would not rise.
+ */
 const COMBINED_FACTOR_MIN = 1.4;
 
-/** Enough for the start of the objects and all steps, with a control and a repetition of the last two. */
+/**
+ * The limits of this phase. They cover the start of the objects, all steps, and two control steps with a repetition
+ * each.
+ */
 export const SATURATION_LIMITS: Limits = { requests: 320, ms: 60_000 };
 const CALLS_MAX = SATURATION_LIMITS.requests * PROBE_LOAD_CALLS_MAX;
-/** Assumes a millisecond of the Worker's CPU time for each call. The requests and the objects' duration add under $0.001. */
+/**
+ * Assumes a millisecond of the Worker's CPU time for each call. The requests and the objects' duration add under
+ * $0.001.
+ */
 const USD_MAX = (CALLS_MAX * (prices.objectMillionRequests + prices.workerMillionCpuMs)) / 1e6;
 
 export const SATURATION_COST =
@@ -68,7 +80,8 @@ export async function findSaturation(connection: Connection, id: string, signal?
   async function isBottleneck(requests: number, control: string): Promise<boolean> {
     const { own, combined } = await step(requests, [target, control]);
     const holds = () => own >= KEPT_SHARE_MIN * best && combined >= COMBINED_FACTOR_MIN * best;
-    // Race: the caller was slow during the earlier steps, and has recovered since. The repetition then raises `best`.
+    // Repeats the step without the second object. The caller may have been slow during the earlier steps and have
+    // recovered since. The repetition then raises `best`, before `holds` is checked again.
     if (holds()) await step(requests, [target]);
     return best > 0 && holds();
   }

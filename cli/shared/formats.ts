@@ -4,7 +4,10 @@ import { describeFormats, formatReasonIn } from "../../common/format.ts";
 import { plural } from "../../common/plural.ts";
 import type { ReplicaView } from "../../worker/admin/admin-schemas.ts";
 
-/** One clause for each combination of a stored format and a supported range. Undefined: no replica has reported one. */
+/**
+ * Returns one clause for each combination of a stored format and a supported range, or undefined if no replica has
+ * reported a format.
+ */
 export function formatsText(replicas: readonly ReplicaView[]): string | undefined {
   const formats = replicas.flatMap(({ format }) => format ?? []);
   const groups = Map.groupBy(formats, (format) => `${format.current} (code supports ${describeFormats(format)})`);

@@ -24,7 +24,7 @@ export interface Segment {
   readonly cluster: string;
   /** Tells apart the Workers whose clusters have the same name. */
   readonly deployment?: string | undefined;
-  /** The home that the segment is from. Undefined: the main home, which the export did not name. */
+  /** The home that the segment is from. It is undefined if the export named no home, which means the main home. */
   readonly home: Home | undefined;
   /** The namespace that was exported. Undefined: all namespaces. */
   readonly namespace: string | undefined;
@@ -34,7 +34,7 @@ export interface Segment {
   readonly begins: string | null;
   /** The export cursor at which the next segment begins. Undefined: this segment is the last. */
   readonly next: string | null | undefined;
-  /** Why the next segment has to read a key again. Undefined: the export has advanced. */
+  /** Why the next segment has to read a key again. It is undefined if the export has advanced. */
   readonly stopped: string | undefined;
 }
 
@@ -45,7 +45,10 @@ export const FILE_STARTS = [HOMES_START, '{"halo":"export"'];
 /** Keeps a byte order mark, as the Worker's reader of the same lines does. */
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** The first line of a file of several homes. Without it, a file that is cut between two homes would look complete. */
+/**
+ * Returns the first line of a file of several homes, which lists them. Without that line, a file that is cut between
+ * two homes would look complete.
+ */
 export function homesLine(homes: readonly Home[]): string {
   return `${JSON.stringify({ halo: "backup", homes })}\n`;
 }
@@ -56,7 +59,7 @@ export interface Position {
   readonly cursor: string | null;
 }
 
-/** Returns where the segment after `last` must begin, in a file of these homes. Undefined: the file is complete. */
+/** Returns where the segment after `last` must begin in a file of these homes, or undefined if the file is complete. */
 export function positionAfter(homes: readonly Home[] = [], last?: Segment): Position | undefined {
   if (last === undefined) return { home: homes[0], cursor: null };
   if (last.next !== undefined) return { home: last.home, cursor: last.next };
@@ -99,7 +102,7 @@ export interface Selection {
   body(): Promise<Uint8Array>;
 }
 
-/** Selects the entries and parts of one namespace. Undefined: of all namespaces. */
+/** Selects the entries and parts of one namespace, or of all namespaces if `namespace` is undefined. */
 export function select({ lines, entries }: Segment, namespace: string | undefined): Selection {
   if (namespace === undefined) return { entries, isEmpty: lines.length === 2, body: async () => Buffer.concat(lines) };
   const [header = "", ...texts] = lines.map((line) => decoder.decode(line.subarray(0, -1)));
@@ -114,11 +117,13 @@ export function select({ lines, entries }: Segment, namespace: string | undefine
 export class SegmentReader {
   /** The number of bytes read so far. */
   bytes = 0;
-  /** The homes that a file of several homes must have, in its order. Undefined: it is the export of one. */
+  /** The homes that the file must contain, in order. It is undefined for the export of a single home. */
   homes: readonly Home[] | undefined;
   /** The last valid segment. */
   last: Segment | undefined;
-  /** What is wrong after the last valid segment, and in which line. Undefined: the file ends with that segment. */
+  /**
+   * What is wrong after the last valid segment, and in which line. It is undefined if the file ends with that segment.
+   */
   fault: string | undefined;
   /** Whether the fault is that the file ends within a line or a segment. */
   isTruncated = false;

@@ -62,7 +62,7 @@ export function parseInteger(text: string, { min, max }: { readonly min: number;
 
 /**
  * Collects the values of an option that may be repeated. An option with any other parser is refused if it is repeated.
- * An option that takes a list would also consume the arguments after it.
+ * Commander's variadic options are not used, because they would also consume the arguments after them.
  */
 export function collected(value: string, before: readonly string[] = []): readonly string[] {
   return [...before, value];

@@ -18,9 +18,9 @@ export interface FileOptions {
 
 /** How far an export has come. */
 export interface ExportState {
-  /** The homes to export, in order. None: the deployment has one home, which requests do not name. */
+  /** The homes to export, in order. It is empty if the deployment has one home, which requests do not name. */
   readonly homes: readonly Home[];
-  /** What every segment must be from, as `sourceOf` describes it. Absent: no segment has arrived yet. */
+  /** The source that all segments must share, as `sourceOf` describes it. It is absent until a segment has arrived. */
   source?: string;
   last?: Segment;
   segments: number;
@@ -52,8 +52,8 @@ export async function openExportFile(session: Session, file: string, options: Fi
   if (options.force !== true) {
     if (!resumes && (found?.size ?? 0) > 0)
       throw new CliError(EXIT.conflict, `${name} exists: pass --resume to continue it, or --force to start again`);
-    // An export that was interrupted beside an earlier backup was started with --force. Without its first segment,
-    // nothing shows that this command selects the same data.
+    // A resumed export may replace an earlier backup, because it must have been started with --force. That needs its
+    // first segment, which shows that this command selects the same data.
     if (existsSync(file) && !(resumed !== undefined && (await startsLikeExport(file)))) {
       const remark = options.resume === true && !resumes ? `, and there is no ${name} to resume` : "";
       throw new CliError(EXIT.conflict, `${file} exists${remark}: pass --force to replace it`);
@@ -67,7 +67,7 @@ export async function openExportFile(session: Session, file: string, options: Fi
   return { partial, state };
 }
 
-/** Undefined: the export was interrupted within its first segment. */
+/** Reopens a partial export after its last valid segment. Returns undefined if even the first segment is incomplete. */
 async function reopen(session: Session, name: string): Promise<ExportFile | undefined> {
   const partial = await PartialFile.reopen(name);
   session.defer(() => partial.handle.close());
@@ -99,7 +99,7 @@ async function reopen(session: Session, name: string): Promise<ExportFile | unde
   return { partial, state: { ...kept, homes, source: sourceOf(first) } };
 }
 
-/** A file that ends within its first bytes counts too. */
+/** Whether the file begins like an export. A file that is cut off within those first bytes counts too. */
 async function startsLikeExport(file: string): Promise<boolean> {
   const handle = await open(file);
   const { buffer, bytesRead } = await handle.read().finally(() => handle.close());

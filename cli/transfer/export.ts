@@ -62,11 +62,11 @@ async function toFile(session: Session, file: string, options: FileOptions): Pro
   const keptBytes = state.bytes;
   try {
     await copySegments(session, state, async (content) => {
-      // A resumed file changes only after the cluster has turned out to be the right one.
+      // Truncates a resumed file only at the first write, when a segment has shown that the cluster is the right one.
       if (state.bytes === keptBytes) await partial.truncate(keptBytes);
       await partial.append(content);
     });
-    // Race: another program has created the file during the export.
+    // Checks again, because another program may have created the file during the export.
     if (!mayReplace && existsSync(target))
       throw new CliError(EXIT.conflict, `${file} exists now: pass --resume --force to replace it`);
     await partial.commit(target);
@@ -108,7 +108,8 @@ async function copySegments(session: Session, state: ExportState, write: Write):
       state.entries += segment.entries;
       state.bytes += content.length;
       progress.at(state.entries);
-      // Race: a large value that changes faster than its parts are read would be started again for ever.
+      // Limits the restarts without a new entry. Otherwise the export would start a large value again for ever, if the
+      // value changes faster than its parts are read.
       if (segment.entries > 0) restarts = 0;
       if (segment.stopped !== undefined && ++restarts === ATTEMPTS_MAX)
         throw new CliError(EXIT.unavailable, `${segment.stopped}, ${restarts} times`);
@@ -136,7 +137,8 @@ async function requestSegment(session: Session, { home, cursor }: Position): Pro
   const query = new URLSearchParams();
   if (options.namespace !== undefined) query.set("namespace", options.namespace);
   if (cursor !== null) query.set("cursor", cursor);
-  // A streamed call listens to its signal for ever, so the session's own would collect a listener for each segment.
+  // Gives each request its own signal. A streamed call never removes its listener, so the session's signal would
+  // collect one for each segment.
   const request = new AbortController();
   const stopListening = onAbort(signal, (reason) => request.abort(reason));
   try {

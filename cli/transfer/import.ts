@@ -1,5 +1,5 @@
-// `halo-cache import`: checks the whole file, then sends one segment after another. So a file that is truncated, altered or of a
-// newer format changes nothing. After an interruption, the import can be repeated from the start.
+// `halo-cache import`: checks the whole file, then sends one segment after another. So a file that is truncated,
+// altered or of a newer format changes nothing. After an interruption, the import can be repeated from the start.
 
 import path from "node:path";
 import { sleep } from "../../client/requests/retry.ts";
@@ -116,14 +116,15 @@ async function sendFile(
   const progress = new Progress(session.out, "entries");
   const sum = { entries: 0, stored: 0, skipped: 0, expired: 0 };
   const keysByHome = new Map<Home | undefined, number>();
-  // The segments of a large value need the same key, by which its entry finds its parts.
+  // All segments share one idempotency key, because the entry of a large value finds its parts by that key.
   const common = { mode, progress, idempotencyKey: crypto.randomUUID() };
   let [segments, passed, resumeAt] = [0, 0, skip];
   try {
     for await (const segment of reader.segments(input.read())) {
       if (!isOfSelectedHome(session, reader, segment)) continue;
       const { entries, isEmpty, body } = select(segment, session.options.namespace);
-      // The first segment raises the versions, and the last is audited. So both are sent even if they are empty.
+      // Sends the first and the last segment even if they are empty. The first raises the shards' versions above the
+      // exported ones, and the last writes the import's audit event.
       if (segments++ >= skip && (!isEmpty || segment.begins === null || segment.next === undefined)) {
         progress.at(passed, total);
         const home = route(segment.home);
@@ -141,7 +142,7 @@ async function sendFile(
   } finally {
     progress.end();
   }
-  // Race: another program has written into the file since it was checked.
+  // Checks for a fault again, because another program may have written into the file since the first check.
   if (faultOf(reader) === undefined) return { sum, keysByHome };
   throw new CliError(EXIT.failed, `${input.file} changed during the import, which is incomplete: ${faultOf(reader)}`);
 }
@@ -156,14 +157,14 @@ function printChanged({ out }: Session, file: string, changed: SettingTexts): vo
     return;
   }
   for (const line of linesOf(changed)) out.line(printable(line));
-  // Race: an object that still has the old rules could evict or refuse the imported values.
+  // The user must deploy before importing. An object that still has the old rules could evict or refuse the values.
   const deploy = file.endsWith(".env") ? "deploy it" : deploymentAdvice(path.resolve(file));
   out.line(`${printable(file)} has the settings of the export: ${deploy}, then import again without --settings`);
 }
 
 /**
- * Each home receives its own data, unless --home chooses another for the export of one home. Throws a usage error if
- * the deployment lacks a home, before anything is sent.
+ * Chooses the home that receives each exported home's data. That is the same home, unless the export has a single home
+ * and --home names another. Throws a usage error, before anything is sent, if the deployment lacks a home.
  */
 async function routeOf(session: Session, file: string, { homes, first, mainHome }: Contents): Promise<Route> {
   const { home } = session;
@@ -209,7 +210,8 @@ async function oneSegment(session: Session, sending: Sending): Promise<Counts> {
     const found = await sendSegment(session, sending);
     if (!(found instanceof Error)) return found;
     const isTemporary = found.status === 503 || found instanceof HaloNetworkError;
-    // Even the first segment may be stored in part when the space runs out.
+    // Rethrows a permanent error of the first segment as it is. Status 507 is reported as an incomplete import instead,
+    // because a part of the segment may have been stored before the space ran out.
     if (!isTemporary && resumeAt === 0 && found.status !== 507) throw found;
     if (!isTemporary || attempt === ATTEMPTS_MAX) {
       const reason = withoutUnchanged(found.message);

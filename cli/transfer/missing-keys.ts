@@ -1,4 +1,5 @@
-// A shard that is too small for an import accepts each value, and evicts earlier ones. No reply to the import shows that.
+// A shard that is too small for an import accepts each value, and evicts earlier ones. No reply to the import shows
+// that.
 
 import type { Home } from "../../routing/regions/homes.ts";
 import { namespacesSchema } from "../../worker/admin/admin-schemas.ts";
@@ -6,8 +7,8 @@ import type { Session } from "../session.ts";
 import { formatCount, plural } from "../terminal/units.ts";
 
 /**
- * Warns if the home has fewer keys than the import has stored or found there. Race: keys may also expire or be deleted
- * meanwhile, so this is no error.
+ * Warns if the home has fewer keys than the import has stored or found there. It is only a warning, because keys may
+ * also have expired or been deleted in the meantime.
  */
 export async function warnOfMissingKeys(session: Session, home: Home | undefined, imported: number): Promise<void> {
   if (imported === 0) return;
@@ -21,7 +22,7 @@ export async function warnOfMissingKeys(session: Session, home: Home | undefined
   session.out.note(home === undefined ? text : `home ${home}: ${text}`);
 }
 
-/** Counts the selected namespace, or all. Undefined: the cluster or one of its shards did not answer. */
+/** Counts the keys of the selected namespace, or of all. Returns undefined if the cluster or a shard did not answer. */
 async function countKeys(session: Session, home: Home | undefined): Promise<number | undefined> {
   const { signal, options } = session;
   const admin = await session.admin(home);

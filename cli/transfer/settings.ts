@@ -1,5 +1,6 @@
-// The settings in an export. They are variables of a deployment, which no request can change. So `halo-cache import --settings`
-// writes them into the file that the cluster is deployed from, and `halo-cache import` compares them with the cluster's.
+// The settings in an export. They are variables of a deployment, which no request can change. So
+// `halo-cache import --settings` writes them into the file that the cluster is deployed from, and `halo-cache import`
+// compares them with the cluster's.
 
 import { readFile } from "node:fs/promises";
 import path from "node:path";
@@ -18,8 +19,8 @@ import { checkEnvironment, placeOf } from "../project/environments.ts";
 import type { Session } from "../session.ts";
 
 /**
- * Replaces the values that an export may have, but a deployment refuses, and tells `note` of each. The user cannot do
- * that, because the file has a digest. No replacement weakens a guarantee.
+ * Replaces the settings that an export may have but a deployment refuses, and calls `note` for each. The user cannot
+ * edit them in the file, because it has a digest. No replacement weakens a guarantee.
  */
 export function supportedSettings(exported: unknown, note: (text: string) => void): SettingTexts | undefined {
   const parsed = validate(settingsSchema, exported);
@@ -29,7 +30,7 @@ export function supportedSettings(exported: unknown, note: (text: string) => voi
     settings.HALO_DEFAULT_CONSISTENCY = "strong";
     note("the export's HALO_DEFAULT_CONSISTENCY is session, which this version lacks: strong takes its place");
   }
-  // An export has JSON without spaces.
+  // The pattern needs no spaces, because an export writes its JSON without them.
   const namespaces = settings.HALO_NAMESPACES?.replaceAll(/,"reads":"everywhere"|"reads":"everywhere",?/g, "");
   if (namespaces !== undefined && namespaces !== settings.HALO_NAMESPACES) {
     settings.HALO_NAMESPACES = namespaces;
@@ -73,7 +74,10 @@ export async function writeSettings(exported: unknown, file: string, environment
   throw usageError(`--settings is ${file}: expected a Wrangler configuration, or a name that ends in .env`);
 }
 
-/** An export has no signature. So a forged one must not be able to set a token, or any other variable. */
+/**
+ * Throws unless all exported settings are portable and valid. An export has no signature, so a forged one could
+ * otherwise set a token or any other variable.
+ */
 function checkedSettings(exported: unknown): SettingTexts {
   const refusal = (problem: string) => new CliError(EXIT.failed, `${problem}; nothing was changed`);
   const settings = validate(settingsSchema, exported);
@@ -104,7 +108,8 @@ async function writeVars(wanted: SettingTexts, file: string, environment: string
 async function writeEnvFile(wanted: SettingTexts, file: string): Promise<SettingTexts> {
   const text = (await readFile(file, "utf8").catch(ifMissing)) ?? "";
   const changed = settingsToChange(parseEnv(text), wanted);
-  // Compose would replace `$HALO_TOKEN` in a value by the token, and cut the value at ` #`. Docker would do neither.
+  // Refuses values that Compose and Docker read differently. Compose would replace `$HALO_TOKEN` in a value by the
+  // token, and cut the value at ` #`. Docker would do neither.
   const unsafe = linesOf(changed).find((line) => /\$| #/.test(line));
   if (unsafe !== undefined) throw new CliError(EXIT.failed, `${file} is not changed: quote and add ${unsafe} yourself`);
   const lines = text === "" ? [] : text.trimEnd().split("\n");

@@ -13,8 +13,8 @@ const PROBE_MS = 30_000;
 const REASON_CHARS_MAX = 300;
 
 /**
- * Connects to the project's cluster until the session ends. Undefined: there is no project, and none is required. Throws
- * a `CliError` if HaloAdmin does not answer.
+ * Connects to the project's cluster until the session ends. Returns undefined if there is no project and none is
+ * required. Throws a `CliError` if HaloAdmin does not answer.
  */
 export async function connectToProject(session: Session, isRequired: boolean): Promise<Target | undefined> {
   const project = await findProject(session.options.config, isRequired);
@@ -39,7 +39,8 @@ function fetchThrough(service: { fetch: Fetch }): Fetch {
   return async (url, init) => {
     const headers = new Headers(init.headers);
     headers.delete("Authorization");
-    // Miniflare turns every body into a stream. With the length, the edge reserves only the memory that the body needs.
+    // Sets Content-Length, which is lost because Miniflare turns every body into a stream. With the length, the edge
+    // reserves only the memory that the body needs.
     const { body } = init;
     const size = body instanceof Blob ? body.size : body instanceof Uint8Array ? body.byteLength : undefined;
     if (size !== undefined) headers.set("Content-Length", String(size));
@@ -49,14 +50,17 @@ function fetchThrough(service: { fetch: Fetch }): Fetch {
   };
 }
 
-/** Returns why the reply is not Halo's. Wrangler reports a missing Worker or entrypoint only as the reply to a request. */
+/**
+ * Sends a test request, and returns the reason if Halo does not answer it. Wrangler reports a missing Worker or
+ * entrypoint only in the reply to a request.
+ */
 async function failureOf(fetch: Fetch, url: string, signal: AbortSignal): Promise<string | undefined> {
   try {
     const response = await fetch(`${url}/healthz`, {
       signal: AbortSignal.any([signal, AbortSignal.timeout(PROBE_MS)]),
     });
     const text = await response.text();
-    // A deployment with invalid settings answers with a problem, which the command reports.
+    // A problem reply counts as an answer. A deployment with invalid settings sends one, and the command reports it.
     if (response.ok || response.headers.get("Content-Type")?.startsWith("application/problem+json")) return undefined;
     return text.trim().split("\n")[0]?.slice(0, REASON_CHARS_MAX) || `status ${response.status}`;
   } catch (error) {

@@ -1,5 +1,5 @@
-// Opens a service binding from this machine through Wrangler: to the deployment, with the user's Wrangler login, or to a
-// running `wrangler dev` or Vite. So a command needs no token of Halo and no HTTP route.
+// Opens a service binding from this machine through Wrangler: to the deployment, with the user's Wrangler login, or to
+// a running `wrangler dev` or Vite. So a command needs no token of Halo and no HTTP route.
 
 import { Console } from "node:console";
 import { randomBytes } from "node:crypto";
@@ -42,11 +42,12 @@ export async function openBinding(
   const chosen = choose(config);
   const label = `the ${isLocal ? "local" : "deployed"} Worker ${chosen.service}`;
   session.out.note(`using ${printable(label)}`);
-  // Wrangler's proxy on loopback serves a binding to every local user and web page that knows its name.
+  // The name is random, because Wrangler's proxy serves a binding to every local user and web page that knows it.
   const name = `HALO_${randomBytes(16).toString("hex")}`;
   const proxyConfig = proxyConfigOf(config, { ...chosen, binding: name, remote: !isLocal });
   const registry = isLocal ? registryOf(String(chosen.service)) : undefined;
-  // The proxy has no option for this, and would not find a Worker that runs in Vite.
+  // Selects the registry through the environment, because the proxy has no option for it. The proxy would otherwise not
+  // find a Worker that runs in Vite.
   if (registry !== undefined) process.env.WRANGLER_REGISTRY_PATH = registry;
   const env = await startProxy(session, project.file, proxyConfig).catch((error: Error) => {
     throw isLocal || error instanceof CliError ? error : unreachable(error);
@@ -58,7 +59,7 @@ export async function openBinding(
 export function proxyConfigOf(config: Config, binding: Config): Config {
   return {
     name: "halo-command",
-    // An older Wrangler does not know a recent date.
+    // Uses Halo's earliest date, because an older Wrangler does not know a recent one.
     compatibility_date: DATE_MIN,
     account_id: config.account_id,
     compliance_region: config.compliance_region,
@@ -73,7 +74,7 @@ async function startProxy(session: Session, file: string, config: Config): Promi
   const remove = () => rmSync(directory, { recursive: true, force: true });
   process.once("exit", remove);
   const { console } = globalThis;
-  // Wrangler prints its progress and the link for a login. Standard output is for the result of this command.
+  // Redirects Wrangler's progress and login link to stderr, because stdout is for the result of this command.
   globalThis.console = new Console(process.stderr) as typeof console;
   session.defer(async () => {
     globalThis.console = console;
@@ -93,9 +94,9 @@ async function startProxy(session: Session, file: string, config: Config): Promi
 }
 
 /**
- * Runs `start`, and removes the signal handlers that it adds. Those of Miniflare end the process at once, so a command
- * could not save its progress or restore the terminal. Until then a signal ends the process, because Wrangler's wait for
- * a login cannot be aborted.
+ * Runs `start`, and then removes the signal handlers that it has added. Miniflare's handlers end the process at once,
+ * so a command could not save its progress or restore the terminal. While `start` runs, a signal does end the process,
+ * because Wrangler's wait for a login cannot be aborted.
  */
 async function withOwnSignals<T>(signal: AbortSignal, start: () => Promise<T>): Promise<T> {
   signal.throwIfAborted();
@@ -111,7 +112,10 @@ async function withOwnSignals<T>(signal: AbortSignal, start: () => Promise<T>): 
   }
 }
 
-/** The innermost cause says what is wrong. The notes of an API error have the reply of Cloudflare's API. */
+/**
+ * Builds the error from the innermost cause, which says what is wrong. It adds that cause's notes, which have the reply
+ * of Cloudflare's API.
+ */
 function unreachable(error: Error): CliError {
   let inner: { readonly message?: string; readonly cause?: unknown; readonly notes?: { text: string }[] } = error;
   while (isObject(inner.cause)) inner = inner.cause;

@@ -25,11 +25,15 @@ export async function findProject(given: string | undefined, isRequired: boolean
   return (await usesHalo(found)) && path.dirname(found.file) !== path.resolve(projectRoot) ? found : undefined;
 }
 
-/** Reads the text, so that a configuration with a syntax error is reported, and no other cluster is used in its place. */
+/**
+ * Whether the configuration uses Halo. It searches the raw text, so that a configuration with a syntax error is
+ * reported, and no other cluster is used in its place.
+ */
 async function usesHalo(found: Configuration | undefined): Promise<boolean> {
   if (found === undefined) return false;
   if (!isCf(found.file)) return namesHalo(found.text);
-  // A program may import its declarations. `cf migrate` drops the classes, and keeps the variables.
+  // Also searches the evaluated configuration, because the file may import its declarations. HALO_REPLICAS counts too,
+  // because `cf migrate` drops the classes but keeps the variables.
   const config = await readEnvironment(found.file, {}).catch(() => undefined);
   const text = found.text + JSON.stringify(config);
   return config === undefined || namesHalo(text) || text.includes("HALO_REPLICAS");
@@ -40,8 +44,8 @@ function namesHalo(text: string): boolean {
 }
 
 /**
- * Returns the name of the Worker with the cluster: this one if it declares Halo's classes, or else the one that it binds
- * to. `config`: one environment, as Wrangler has read it.
+ * Returns the name of the Worker with the cluster: this one if it declares Halo's classes, or else the one that it
+ * binds to. `config`: one environment, as Wrangler has read it.
  */
 export function haloWorkerOf(config: Config): string {
   const { name } = config;
@@ -58,8 +62,9 @@ export function haloWorkerOf(config: Config): string {
 }
 
 /**
- * Returns the configuration that deploys the cluster of `findProject`, for a command that changes its variables. They
- * have no effect in a Worker that only binds to Halo, and would harm another cluster. Throws a usage error if there is none.
+ * Returns the configuration that deploys the cluster of `findProject`, for a command that changes its variables. The
+ * variables would have no effect in a Worker that only binds to Halo, and would harm another cluster. Throws a usage
+ * error if there is no such configuration.
  */
 export async function findHaloConfiguration(
   given: string | undefined,

@@ -34,7 +34,7 @@ export function disabledReason(...scopes: readonly [Scope, ...Scope[]]): string 
  * Returns the scopes of the token. If the token may not use the console, throws an error whose message the page shows.
  */
 export async function askWhoIs(bearer: string): Promise<WhoAmI> {
-  // Signing in must work while the selected home is down.
+  // Names no home, because signing in must work while the selected home is down.
   const found = await callJson<WhoAmI>("/v1/whoami", { token: bearer, home: null });
   if (found.scopes.includes("admin") || found.scopes.includes("observe")) return found;
   throw new Error(`The console requires the admin or observe scope. This token has: ${found.scopes.join(", ")}.`);

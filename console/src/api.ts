@@ -1,5 +1,5 @@
-// Calls the API with the token of this tab, and turns problem replies (RFC 9457) into errors that the page can show.
-// A typed token is kept in memory only: a mounted console shares its origin, and so its storage, with every script of the
+// Calls the API with the token of this tab, and turns problem replies (RFC 9457) into errors that the page can show. A
+// typed token is kept in memory only: a mounted console shares its origin, and so its storage, with every script of the
 // application. It travels in a header. There is no cookie, which another site could make the browser send.
 
 import { signal } from "@preact/signals";
@@ -15,7 +15,7 @@ export class ApiError extends Error {
   readonly status: number;
   /** The last path segment of the problem's type. */
   readonly slug: string;
-  /** The headers of the reply. Undefined: there was none, or the error is about one operation of a batch. */
+  /** The headers of the reply. They are undefined if there was no reply, or if one operation of a batch has failed. */
   readonly headers: Headers | undefined;
 
   constructor(status: number, slug: string, message: string, headers?: Headers) {
@@ -47,7 +47,7 @@ export interface Call {
   readonly signal?: AbortSignal;
   /** The token to send. Default: the token of this tab. */
   readonly token?: string;
-  /** The value of `Halo-Home`. Null: none, so a purge covers all homes. Default: the selected home. */
+  /** The value of `Halo-Home`. Null omits the header, so that a purge covers all homes. Default: the selected home. */
   readonly home?: string | null | undefined;
 }
 
@@ -95,13 +95,15 @@ export function signIn(accepted: string): void {
 }
 
 /**
- * Signs in with the token in the link that `npx halo-cache console` or `npm start` prints. That token ends with the
- * command, and no application shares its origin, so the tab keeps it over a reload.
+ * Signs in with the token in the link that `npx halo-cache console` or `npm start` prints. The tab keeps that token
+ * over a reload. This is safe, because the token expires when the command ends, and no application shares the page's
+ * origin.
  */
 export function signInByLink(): void {
   if (!IS_LOOPBACK) return;
   const takeToken = () => {
-    // The router checks the view and the home. Whatever they are, the token must leave the address bar.
+    // Leaves it to the router to validate the view and the home. The token must leave the address bar even if they are
+    // invalid.
     const { token: given, view = "", home } = Object.fromEntries(new URLSearchParams(location.hash.slice(1)));
     if (given !== undefined) {
       sessionStorage.setItem(LINK_TOKEN, given);
@@ -112,7 +114,7 @@ export function signInByLink(): void {
   };
   const found = takeToken() ?? sessionStorage.getItem(LINK_TOKEN);
   if (found !== null) signIn(found);
-  // With --port, the link of the next run opens in the same page.
+  // Reloads when a new link is opened in this tab. With --port, the next run's link differs only in its fragment.
   addEventListener("hashchange", () => takeToken() !== undefined && location.reload());
 }
 

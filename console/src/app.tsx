@@ -38,7 +38,8 @@ function Console() {
   const isFirst = useRef(true);
   const name = current.value;
   const Content = CONTENT[name];
-  // Race: `useEffect` runs a frame after the view has appeared, and would take the focus from a user who has moved on.
+  // A layout effect moves the focus at once. `useEffect` would run a frame after the view has appeared, and would take
+  // the focus from a user who has moved on.
   useLayoutEffect(() => {
     document.title = `${TITLES[name]} · Halo console`;
     // After navigation, the keyboard focus moves to the new view. The first view does not take the focus.

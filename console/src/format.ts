@@ -10,7 +10,7 @@ export function count(value: number | null | undefined): string {
   return value === null || value === undefined ? UNKNOWN : whole.format(value);
 }
 
-/** Formats operations per second, with at most three digits. */
+/** Formats operations per second. Rates below 10 get one decimal, and rates from 10,000 on are abbreviated. */
 export function rate(value: number | null | undefined): string {
   if (value === null || value === undefined) return UNKNOWN;
   if (value > 0 && value < 10) return value.toFixed(1);

@@ -7,12 +7,12 @@ import { callJson, linkedHome, token } from "./api.ts";
 import { slowdown } from "./live.ts";
 import { troubleOf } from "./trouble.ts";
 
-/** Each round calls every replica of the other homes. */
+/** The time between two checks of the other homes. It is long, because each check calls all their replicas. */
 const EVERY_MS = 15_000;
 
 export type HomeRow = HomesView["homes"][number];
 
-/** The main home is first. Empty: they are not known yet. */
+/** The homes of the deployment, with the main home first. The list is empty until they are known. */
 export const homes = signal<readonly HomeRow[]>([]);
 export const hasSeveralHomes = computed(() => homes.value.length > 1);
 export const selected = computed(() =>
@@ -21,7 +21,7 @@ export const selected = computed(() =>
 /** What is wrong with each unhealthy home other than the selected one. */
 export const troubles = signal<ReadonlyMap<string, string>>(new Map());
 
-/** Call this once at page load. With one home, it makes one request. */
+/** Keeps `homes` and `troubles` up to date. Call this once at page load. With one home, it makes only one request. */
 export function startHomes(): void {
   effect(() => {
     troubles.value = new Map();

@@ -32,7 +32,7 @@ export interface Latencies {
 export const latencies = signal<readonly Latencies[]>([]);
 
 effect(() => {
-  // The points belong to the home in which they were measured.
+  // Clears the points when the home changes, because they belong to the home in which they were measured.
   void linkedHome.value;
   latencies.value = [];
 });

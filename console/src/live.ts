@@ -1,5 +1,5 @@
-// Keeps the current state of the selected home for the whole page, from one stream of events. The stream is reopened when
-// it ends, and closed while the page is hidden. A view that is overdue counts as stale, whatever the reason.
+// Keeps the current state of the selected home for the whole page, from one stream of events. The stream is reopened
+// when it ends, and closed while the page is hidden. A view that is overdue counts as stale, whatever the reason.
 
 import { computed, effect, signal } from "@preact/signals";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
@@ -31,7 +31,9 @@ export const slots = signal<SlotsView | undefined>(undefined);
 export const samples = signal<readonly Sample[]>([]);
 /** The latest changes, newest first. */
 export const changes = signal<readonly ClusterChange[]>([]);
-/** Undefined: the console was not opened through `npm start` in a terminal. */
+/**
+ * The report on the sample traffic. It is undefined unless the console was opened through `npm start` in a terminal.
+ */
 export const sampleReport = signal<SampleReport | undefined>(undefined);
 export const link = signal<Link>("connecting");
 export const linkProblem = signal<string | undefined>(undefined);
@@ -43,7 +45,10 @@ const nowMs = signal(Date.now());
 const planIntervalMs = computed(() => view.value?.planIntervalMs ?? 0);
 /** The factor for all polling intervals. Polls slow down twice as much as the stream, so that they add few calls. */
 export const slowdown = computed(() => Math.max(1, (2 * planIntervalMs.value) / INTERVAL_MS));
-/** A new value reopens the stream, so that a slow one shows the operator's own change at once. */
+/**
+ * A change of this value reopens the stream. On the free plan, where views are rare, the page then shows the operator's
+ * own change at once.
+ */
 const reopenings = computed(() => (planIntervalMs.value > 0 ? adminChanges.value : 0));
 
 export const staleMs = computed(() => {
@@ -84,8 +89,8 @@ export function startLive(): void {
 }
 
 /**
- * Calls `read` at once, and then every `everyMs` times `slowdown`, until `ended`. Skips a turn while the last read still
- * runs, the page is hidden, or the cluster is unreachable. `read` must not reject.
+ * Calls `read` at once, and then every `everyMs` times `slowdown`, until `ended`. Skips a turn while the last read
+ * still runs, the page is hidden, or the cluster is unreachable. `read` must not reject.
  */
 export function poll(read: () => Promise<void>, everyMs: number, ended: AbortSignal): void {
   let isReading = false;
@@ -162,7 +167,8 @@ async function readStream(signal: AbortSignal, onEvent: () => void): Promise<num
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
     for (;;) {
       const { done, value } = await reader.read();
-      // Race: a chunk of the previous home may have arrived just before the user selected another.
+      // Drops the chunk after an abort. It may have arrived from the previous home just before the user selected
+      // another.
       if (done || signal.aborted) return retryMs;
       heard();
       parser.feed(value);
@@ -207,7 +213,8 @@ async function readSlots(): Promise<void> {
   try {
     const home = linkedHome.peek();
     const read = await callJson<SlotsView>("/admin/v1/slots");
-    // Race: the user has selected another home meanwhile, whose epoch may be the same.
+    // Drops the result if the user has selected another home meanwhile. That home may have the same epoch, so the page
+    // would keep showing the wrong slots.
     if (home === linkedHome.peek()) slots.value = read;
   } catch {
     // The next view starts another attempt.

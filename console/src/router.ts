@@ -1,5 +1,5 @@
-// The current view and home are in the URL's fragment, as in `#/keys?home=oc`, so that they have links and the browser's
-// back button works.
+// The current view and home are in the URL's fragment, as in `#/keys?home=oc`, so that they have links and the
+// browser's back button works.
 
 import { batch, computed, signal } from "@preact/signals";
 import { may, me } from "./access.ts";
@@ -28,7 +28,7 @@ export function startRouter(): void {
   addEventListener("hashchange", follow);
 }
 
-/** `home`: null for the main home. Default: the selected one. */
+/** Returns the link to a view. `home` is null for the main home, and defaults to the selected home. */
 export function linkTo(name: ViewName, home = linkedHome.value ?? null): string {
   return home === null ? `#/${name}` : `#/${name}?home=${home}`;
 }

@@ -71,8 +71,8 @@ export interface Share {
 }
 
 /**
- * Returns one segment for each shard, in the order of the shards. Its length is the shard's number of slots. In the
- * ring of slots, a shard's slots are scattered.
+ * Returns one segment for each shard, in the order of the shards, whose length is the shard's number of slots. The ring
+ * of slots does not show these shares, because a shard's slots are scattered there.
  */
 export function sharesOf(runs: ReadonlyMap<number, readonly Run[]>, slots: number, band: Band): readonly Share[] {
   const middle = (band.inner + band.outer) / 2;

@@ -15,8 +15,8 @@ interface DialogProps {
 export function Dialog({ title, onClose, children }: DialogProps) {
   const dialog = useRef<HTMLDialogElement>(null);
   const id = useId();
-  // Race: the cleanup of a `useEffect` would run after the next paint. A key that the user presses before that would act
-  // on the page as a whole.
+  // A layout effect restores the focus at once. The cleanup of a `useEffect` would run after the next paint, and a key
+  // pressed before that would act on the page as a whole.
   useLayoutEffect(() => {
     const element = dialog.current;
     const before = document.activeElement;

@@ -4,7 +4,7 @@ import { linkedHome } from "../api.ts";
 import { type HomeRow, hasSeveralHomes, homes, selected, troubles } from "../homes.ts";
 import { current, linkTo } from "../router.ts";
 
-/** The main home needs no name in a link. */
+/** Returns the link to the current view in a home. A link to the main home names no home. */
 function linkToHome({ home, isMain }: HomeRow): string {
   return linkTo(current.value, isMain ? null : home);
 }
@@ -53,7 +53,7 @@ export function UnhealthyHomes() {
   );
 }
 
-/** It also warns while the homes are not known. */
+/** Warns that a purge covers all homes. The warning also appears while the homes are not known yet. */
 export function PurgeReach() {
   return homes.value.length !== 1 ? (
     <p>

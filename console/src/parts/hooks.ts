@@ -36,7 +36,7 @@ export type Polled<T> =
   | { readonly state: "here"; readonly data: T };
 
 interface PollOptions extends Pick<Call, "home"> {
-  /** A new value reads the path again at once. */
+  /** Changing this number makes the hook read the path again at once. */
   readonly revision?: number;
 }
 

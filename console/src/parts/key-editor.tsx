@@ -18,7 +18,10 @@ interface KeyEditorProps {
 
 type Lifetime = "keep" | "default" | "seconds";
 
-/** A tag that would be read differently, such as one with a comma, is shown as in a header. */
+/**
+ * Returns a tag as the input field shows it. A tag that would be parsed differently, such as one with a comma, is
+ * encoded as in a header.
+ */
 function editableTag(tag: string): string {
   return tagsInHeader(tag)[0] === tag ? tag : tagsHeader([tag]);
 }

@@ -25,7 +25,7 @@ interface KeyPanelProps {
 
 interface Known {
   readonly entry: Lookup | undefined;
-  /** The versions of the key at the replicas. Undefined: the deployment lacks this route. */
+  /** The versions of the key at the replicas. */
   readonly where: KeyView | undefined;
 }
 

@@ -45,7 +45,7 @@ export interface Lookup {
   readonly modifiedAt: number | undefined;
   /** When the value stops being fresh. */
   readonly expiresAt: number | undefined;
-  /** Gives a new value the same lifetime. */
+  /** The options that give a new value the same lifetime as this one. */
   readonly lifetime: Lifetime;
   /** The value of the key. Undefined: it is too large to show. */
   readonly value: Value | undefined;
@@ -55,7 +55,10 @@ export function namespaceHeaders(namespace: string): Record<string, string> {
   return namespace === "" ? {} : { "Halo-Namespace": namespace };
 }
 
-/** Ignores the deployment's default level, because an edit must start from the current value. */
+/**
+ * Returns the headers for a strong read, whatever the default level is, because an edit must start from the current
+ * value.
+ */
 function strongIn(namespace: string): Record<string, string> {
   return { ...namespaceHeaders(namespace), "Halo-Consistency": "strong" };
 }

@@ -1,4 +1,4 @@
-// A panel with the data of one API route. If the deployment lacks the route, the panel says so.
+// A panel with the data of one API route. If the request fails, the panel shows the error.
 
 import type { ComponentChildren } from "preact";
 import { Problem } from "./dialog.tsx";

@@ -6,7 +6,10 @@ import { usePolled } from "./hooks.ts";
 import { Empty, Table } from "./panel.tsx";
 import { PolledPanel } from "./polled-panel.tsx";
 
-/** Each reading asks every object that can be a read replica, and the answer changes slowly. */
+/**
+ * The polling interval. It is long, because each poll asks every object that can be a read replica, and the answer
+ * changes slowly.
+ */
 const EVERY_MS = 60_000;
 
 export function Regions() {

@@ -20,7 +20,10 @@ interface Found {
   readonly prefix: string;
   readonly items: readonly Item[];
   readonly cursor: string | undefined;
-  /** The number of keys with the prefix. Undefined: the namespace's counter has it, which costs no scan. */
+  /**
+   * The number of keys with the prefix. It is undefined if the namespace's counter gives the number, which saves a
+   * scan.
+   */
   readonly total: number | undefined;
 }
 
@@ -55,8 +58,8 @@ export function KeysView() {
     list(name, "");
   };
   const mayRead = may("read");
-  // Opens the namespace with the most keys. Race: before the namespaces arrived, the user may have begun to type,
-  // or opened a dialog to purge another namespace.
+  // Opens the namespace with the most keys, unless the user has acted before the namespaces arrived. The user may have
+  // begun to type, or opened a dialog to purge another namespace.
   useEffect(() => {
     if (usage.state === "loading" || !mayRead || hasUserActed.current || dialog !== undefined) return;
     open(namespaces?.toSorted((one, other) => other.keys - one.keys)[0]?.namespace ?? "");
@@ -67,7 +70,7 @@ export function KeysView() {
       const page = await scan(found.namespace, found.prefix, found.cursor);
       setFound({ ...found, items: [...found.items, ...page.items], cursor: page.cursor });
     });
-  // A page that met only deleted keys is empty, and has a cursor.
+  // An empty page does not prove that there are no keys. A page that met only deleted keys is empty, but has a cursor.
   const isEmpty = found?.items.length === 0 && (found.cursor === undefined || found.total === 0);
   const counted = namespaces?.find((one) => one.namespace === found?.namespace)?.keys;
   const chosenItem = found?.items.find(({ key }) => key === chosen);
@@ -149,7 +152,7 @@ export function KeysView() {
   );
 }
 
-/** `counted`: the namespace's counter of keys, which includes expired and purged ones. */
+/** Says how many keys are listed. `counted` is the namespace's key counter, which includes expired and purged keys. */
 function noteOf({ items, total, namespace, cursor }: Found, counted: number | undefined): string {
   const where = namespace === "" ? "the default namespace" : `namespace ${namespace}`;
   if (cursor === undefined) return `${plural(items.length, "key")} in ${where}`;
