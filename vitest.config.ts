@@ -10,7 +10,10 @@ const TIMEOUT_MS = 900_000;
 /** At full effort, this file takes two thirds of the time of the whole run. */
 const LONGEST_FILE = "test/deployment/simulation/simulation.test.ts";
 
-/** Vitest orders new files by their size. The longest would then start late, and end while the other cores are idle. */
+/**
+ * Starts LONGEST_FILE first. Vitest orders new files by their size, so that file would otherwise start late, and still
+ * run when the other cores are idle.
+ */
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const rank = ({ moduleId }: TestSpecification) => (moduleId.endsWith(LONGEST_FILE) ? 0 : 1);
@@ -42,10 +45,11 @@ export default defineConfig({
     maxWorkers: "100%",
     // Prints the log lines of failed tests only.
     silent: "passed-only",
-    // With a sequencer, Vitest would ignore that option.
+    // Sets no sequencer if `--sequence.shuffle` is given, because Vitest would then ignore that option.
     sequence: process.argv.some((arg) => arg.startsWith("--sequence.shuffle")) ? {} : { sequencer: LongestFirst },
     projects: [
-      // The clock comes last. Vitest reloads a setup file for each test file only if `Date.now()` has changed.
+      // unit-setup.ts replaces the clock, so it must come last. Vitest reloads a setup file for each test file only if
+      // `Date.now()` has changed.
       project("unit", ["test/support/property-seed.ts", "test/support/unit-setup.ts"]),
       project("deployment"),
       project("simulation"),

@@ -22,7 +22,10 @@ const scopedTokens = [
 /** By default, `expect.poll` gives up after one second, which a busy machine may need for one request. */
 const expect = { poll: { timeout: TIMEOUT_MS } };
 
-/** These files run compilers, `promtool` or dry runs of Wrangler, and the product only in virtual time. */
+/**
+ * The test files that face no real deadline. They run compilers, `promtool` or dry runs of Wrangler, and they run Halo
+ * only in virtual time.
+ */
 const WITHOUT_DEADLINES = [
   "test/cluster/deploy.test.ts",
   "test/package/declarations.test.ts",
@@ -44,7 +47,7 @@ export default defineConfig({
           expect,
           include: WITHOUT_DEADLINES,
           setupFiles: ["test/support/property-seed.ts"],
-          // They use all cores. Vitest starts no file of another group until this one has ended.
+          // These files use all cores. They have a group of their own, so Vitest runs no other file at the same time.
           maxWorkers: "100%",
           sequence: { groupOrder: 1 },
           isolate: false,
@@ -96,7 +99,8 @@ export default defineConfig({
           name: "workerd",
           expect,
           include: ["test/workerd/**/*.test.ts"],
-          // A cached test file resolves no imports, so `prebundle` would not run, and the tests would use an old bundle.
+          // Turns the cache off. A cached test file resolves no imports, so `prebundle` would not run, and the tests
+          // would use an old bundle.
           fsModuleCache: false,
           // These only end a test that hangs.
           testTimeout: 120_000,

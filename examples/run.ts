@@ -61,7 +61,8 @@ async function runRecipe(name: string, directory: string): Promise<boolean> {
   const server = await startRecipe(path.join(examplesDir, name), path.join(directory, name), upstream);
   try {
     const { HALO_URL: url, HALO_TOKEN: token } = server.environment;
-    // On a busy machine, a cache would not wait for the cluster's first read and write, and the output would differ.
+    // Warms the cluster up with one read and one write. On a busy machine, the recipe's cache would not wait for the
+    // slow first calls, and its output would differ.
     const halo = new Halo({ url, token, deadlineMs: ALL_ANSWER_TIMEOUT_MS, onUnavailable: "throw" });
     await halo.getOrSet("ready", () => true);
     const hasPassed = await runExample(name, { ...server.environment, UPSTREAM_URL: upstream });

@@ -20,7 +20,10 @@ const nav = sidebar
     return { text: section.text ?? "", link: links[0] ?? "", activeMatch: `^(?:${links.join("|")})$` };
   });
 
-/** Vue would take any other word in angle brackets, such as `<key>`, for an element that is never closed. */
+/**
+ * Matches the inline HTML that a page may use. Other words in angle brackets, such as `<key>`, are escaped, because Vue
+ * would take them for elements that are never closed.
+ */
 const INLINE_HTML = /^<(?:!--|\/?(?:a|b|br|code|details|em|i|img|kbd|picture|source|strong|sub|summary|sup)[\s/>])/;
 
 /** Renders plain Markdown, without the templates of Vue. A `mermaid` block is a diagram, as on GitHub. */
@@ -43,7 +46,7 @@ function likeGitHub(markdown: MarkdownRenderer): void {
   }
 }
 
-/** Renders a page for the search index. With tabs, each word of a command would count twice. */
+/** Renders a page for the search index. It leaves out the npm and pnpm tabs, which would index each command twice. */
 const renderForSearch: DefaultTheme.LocalSearchOptions["_render"] = (text, env, markdown) => {
   const html = markdown.render(text, Object.assign(env, { withoutTabs: true }));
   return env.frontmatter?.search === false ? "" : html;
@@ -66,7 +69,7 @@ export default defineConfig({
     attrs: { disable: true },
     config: (markdown) => void markdown.use(likeGitHub).use(markTables).use(addCommandTabs),
   },
-  // The largest chunk is the search index, which is loaded when the search opens.
+  // Allows large chunks without a warning. The largest is the search index, which loads only when the search opens.
   vite: { build: { chunkSizeWarningLimit: 3000, reportCompressedSize: false } },
   themeConfig: {
     logo: { src: "/icon.svg", alt: "" },

@@ -31,7 +31,7 @@ if (process.argv[2] === "dev") {
   console.log("The site is in docs/.vitepress/dist.");
 }
 
-/** A link that is only half written must not end the server. */
+/** Stages the pages after an edit. It only prints errors, so that a half-written link does not end the server. */
 function stageAgain(): void {
   try {
     stage(reference);

@@ -97,7 +97,8 @@ export function searchOf(base: string): { readonly options: Options; readonly se
         if (section.titles.length > 0) return "";
         return field === "page" ? section.title : (KEYWORDS[pageOf(section.id, base)] ?? "");
       },
-      // A name such as HALO_CORS_ORIGINS is one word. The index also has its parts, but a query, which has no field, does not.
+      // Keeps a name such as HALO_CORS_ORIGINS as one word, and also indexes its parts. A query does not search for the
+      // parts: MiniSearch passes no `field` when it tokenizes a query.
       tokenize: (text: string, field?: string) =>
         text
           .split(/[^\p{L}\p{N}_]+/u)
@@ -114,7 +115,7 @@ export function searchOf(base: string): { readonly options: Options; readonly se
       boostDocument: (id: string, term: string) => {
         // The name of a setting leads to its definition.
         if (term.startsWith("halo_") && id.includes("/operate/settings.")) return 10;
-        // A main page comes before a recipe or a page in a subfolder, and both before the many sections of the reference.
+        // Ranks main pages first, then recipes and pages in subfolders, and last the many sections of the reference.
         if (/\/(?:reference|project)\//.test(id)) return 0.5;
         return /\/(?:recipes|(?:use|operate)\/[\w-]+)\//.test(id) ? 0.7 : 1;
       },

@@ -31,8 +31,8 @@ const upstream = await startUpstream(async (_, response) => {
 const rates = () => send("GET /rates/EUR");
 
 /**
- * An `eventual` read may return the previous state for a moment, so this
- * repeats it until `source` has the rate.
+ * Repeats the request until `source` answers it with the expected rate. An
+ * `eventual` read may return the previous state for a moment.
  */
 function untilFrom(source: string, expected = rate): Promise<Reply> {
   const isExpected = ({ headers, body }: Reply) =>

@@ -25,8 +25,8 @@ const answerFirst = await firstAsked.promise;
 console.log("Import A has the lock, and its download of the rate 1.08 hangs.");
 show("Import B", await runImport());
 
-// Releases A's lock behind its back. To A, this is the same as a lock lease
-// that ends during a pause.
+// Releases A's lock without telling A. For A, the effect is the same as if its
+// lock lease had expired during a pause.
 const lock = connect("jobs").lock("import-rates");
 const { HALO_URL, HALO_TOKEN } = process.env;
 const token = `${(await lock.inspect())?.token}`;

@@ -18,7 +18,10 @@ export const ADMIN: Headers = { Authorization: "Bearer local-admin-token" };
 
 const LABEL_WIDTH = 44;
 
-/** `route`: a method and a path, such as `GET /me`. Unlike `fetch`, it adds no headers that a cache would key. */
+/**
+ * Sends a request to the recipe's Worker. `route` is a method and a path, such as `GET /me`. Unlike `fetch`, this adds
+ * no headers that would become part of a cache key.
+ */
 export async function send(route: string, headers: Headers = {}, json?: object): Promise<Reply> {
   const [method, path] = route.split(" ");
   const type = json === undefined ? {} : { "Content-Type": "application/json" };

@@ -24,7 +24,10 @@ const ENTRY = `
   export * from "./src/index.ts";
   export default withControls(recipe);`;
 
-/** `root`: a temporary folder for Wrangler's files. `upstream`: the local URL that replaces the recipe's UPSTREAM_URL. */
+/**
+ * Starts the recipe in `folder`. `root` is a temporary folder for Wrangler's files. `upstream` is the local URL that
+ * replaces the recipe's UPSTREAM_URL.
+ */
 export async function startRecipe(folder: string, root: string, upstream: string): Promise<RecipeServer> {
   await cp(folder, root, {
     recursive: true,
@@ -37,7 +40,7 @@ export async function startRecipe(folder: string, root: string, upstream: string
   const secretsFile = path.join(root, ".dev.vars.example");
   const own = existsSync(secretsFile) ? parseEnv(await readFile(secretsFile, "utf8")) : {};
   const secrets = { ...own, HALO_TOKEN: newToken() };
-  // Wrangler would download a location for `request.cf`.
+  // Keeps Wrangler from downloading a location for `request.cf`.
   process.env.CLOUDFLARE_CF_FETCH_ENABLED = "false";
   const server = createTestHarness({
     root,

@@ -1,4 +1,4 @@
-// Visits a page, and says who has answered. Unlike `fetch`, it can send a Host header.
+// Requests a page, and says whether the cache or the origin has answered. Unlike `fetch`, it can send a Host header.
 
 import { once } from "node:events";
 import { get } from "node:http";

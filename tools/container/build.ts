@@ -11,7 +11,7 @@ import { projectRoot } from "../local/project.ts";
 import { readWorkerConfig } from "../local/worker-config.ts";
 import { runtimeConfig } from "./runtime-config.ts";
 
-/** A standby and read replicas would be on the same disk. */
+/** Turns off the standby and the read replicas, because they would be on the same disk as the voters. */
 const ON_ONE_MACHINE = { HALO_STANDBY: "off", HALO_READ_REPLICAS: "none" };
 
 const [directory] = process.argv.slice(2);

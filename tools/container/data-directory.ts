@@ -13,10 +13,13 @@ import { ConfigError } from "../local/config-error.ts";
 import { tryLock } from "../local/lock.ts";
 import { REGIONS_FILE } from "../local/machines.ts";
 
-/** The layout of the directory. Each database in it has its own format (common/format.ts). */
+/** The version of the directory's layout. Each database in it has a format version of its own (common/format.ts). */
 export const DATA_FORMAT = 1;
 
-/** The volume may have a `tmp/` of the user. Only a folder with this name is removed. */
+/**
+ * The folder for temporary files, which each start removes. It is not named `tmp`, because the user may have a folder
+ * of that name on the volume.
+ */
 const TEMPORARY = ".halo-tmp";
 
 /** A start needs this much free space. With less, the first writes would fail. */
@@ -51,10 +54,10 @@ export async function openDataDirectory(directory: string, shape: Shape): Promis
     const [databases, temporary] = [path.join(directory, "data/do"), path.join(directory, TEMPORARY)];
     await rm(temporary, { recursive: true, force: true });
     for (const each of [temporary, databases]) await mkdir(each, { recursive: true, mode: 0o700 });
-    // A backup that root has restored may belong to root.
+    // Checks every file, because the files of a backup that root has restored may belong to root.
     await checkAccess(databases, ["", ...(await readdir(databases, { recursive: true }))]);
     await checkSpace(temporary);
-    // From now on, an older Halo must refuse the directory.
+    // Records the current format, so that a Halo that reads only older formats refuses the directory.
     await replaceFile(path.join(directory, "format"), `${DATA_FORMAT}\n`);
     await replaceFile(path.join(directory, "shape"), `${shapeText}\n`);
     return { databases, temporary, release };
@@ -69,7 +72,7 @@ async function checkAccess(directory: string, names: readonly string[]): Promise
     await access(path.join(directory, name), constants.R_OK | constants.W_OK).catch(ignoreMissing);
 }
 
-/** Writes a file of FREE_BYTES_MIN, and removes it. That also finds quotas. */
+/** Checks for free space by writing a file of FREE_BYTES_MIN and removing it. A real write also detects a quota. */
 async function checkSpace(temporary: string): Promise<void> {
   const probe = path.join(temporary, "probe");
   await writeFile(probe, new Uint8Array(FREE_BYTES_MIN)).finally(() => rm(probe, { force: true }));
@@ -96,7 +99,10 @@ function lock(directory: string): () => void {
   throw new ConfigError(`${directory} is in use by another Halo instance: stop it first, or use a separate volume`);
 }
 
-/** Several processes have a folder each, in which one process finds nothing. */
+/**
+ * Throws if a cluster of several processes has written the data. Each of those processes has a folder of its own, where
+ * the container's single process would not find the databases.
+ */
 function checkProcesses(directory: string): void {
   if (!existsSync(path.join(directory, "data", REGIONS_FILE))) return;
   throw new ConfigError(
@@ -125,7 +131,7 @@ async function checkShape(directory: string, shape: Shape): Promise<string> {
   throw new ConfigError(`${directory} was created with ${kept}: start with this setting, or use a separate volume`);
 }
 
-/** After a crash or a power failure, the file has its old or its new text. */
+/** Replaces the file atomically: after a crash or a power failure, it has either its old or its new text. */
 async function replaceFile(file: string, text: string): Promise<void> {
   await writeFile(`${file}.partial`, text, { flush: true });
   await rename(`${file}.partial`, file);

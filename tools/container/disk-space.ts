@@ -8,7 +8,10 @@ export const DISK_CHECK_MS = 250;
 const FREE_BYTES_MAX = 16 * 1024 * 1024;
 const FREE_SHARE = 1 / 8;
 
-/** A database file never shrinks. So deletions do not free the volume, but pages that the database can use again. */
+/**
+ * Whether a database has enough free pages inside its file to take writes. The file never shrinks, so a deletion frees
+ * no space on the volume. It only frees pages that the same database can reuse.
+ */
 export function hasFreePages(fileBytes: number, usedBytes: number): boolean {
   return fileBytes - usedBytes >= Math.min(FREE_BYTES_MAX, FREE_SHARE * fileBytes);
 }

@@ -1,11 +1,11 @@
-// Tells the replicas when the volume is nearly full, by a file beside their databases (replica.ts). They must stop
-// before it is full: SQLite cannot even delete on a full disk.
+// Tells the replicas (replica.ts) when the volume is nearly full, by creating a file beside their databases. They must
+// stop taking new data before the volume is full, because SQLite cannot even delete on a full disk.
 
 import { rm, statfs, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { DISK_CHECK_MS, LOW_DISK_FILE } from "./disk-space.ts";
 
-/** Space that is left for deletions, checkpoints and merges. A small volume keeps a share of its size. */
+/** The space to keep free for deletions, checkpoints and merges. On a small volume, it is RESERVE_SHARE of the size. */
 const RESERVE_BYTES_MAX = 512 * 1024 * 1024;
 const RESERVE_SHARE = 1 / 4;
 
@@ -19,7 +19,7 @@ export async function watchDisk(databases: string, measure = (path: string) => s
     if (isLow !== wasLow) await (isLow ? writeFile(file, "") : rm(file, { force: true }));
     wasLow = isLow;
   };
-  // The next check repeats one that has failed.
+  // Ignores a failed check, because the timer soon runs the next one.
   const checkOrSkip = () => check().catch(() => undefined);
   await checkOrSkip();
   const timer = setInterval(checkOrSkip, DISK_CHECK_MS).unref();

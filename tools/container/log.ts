@@ -6,7 +6,7 @@ export function log(event: LogEventName, details: Readonly<Record<string, unknow
   console.log(JSON.stringify({ time: new Date().toISOString(), event, ...details }));
 }
 
-/** Passes a line of the runtime on. Text becomes the `message` of a record. */
+/** Logs a line of workerd's output. A JSON record keeps its fields, and plain text becomes a record's `message`. */
 export function logLine(line: string): void {
   const record = asRecord(line);
   if (record !== undefined) log("worker", record);

@@ -1,7 +1,7 @@
-// GET /readyz: whether the cluster answers reads and writes. It reads from the leader of every shard, and commits one
-// deletion of a key that does not exist. On Cloudflare this would cost money with each request, and needs no token, so
-// only the container has it. It asks only the main home, because the failure of another home must not take the others
-// out of service.
+// GET /readyz: whether the cluster answers reads and writes. The check reads from the leader of every shard, and
+// commits one deletion of a key that does not exist. Only the container has this route: it needs no token, and on
+// Cloudflare each request would cost money. The check asks only the main home, because the failure of another home must
+// not take the remaining homes out of service.
 
 import { fromBinding } from "../../worker/auth/binding-callers.ts";
 
@@ -10,7 +10,7 @@ export type Ask = (request: Request) => Promise<Response>;
 
 /** A check that succeeded is valid for this long, so that many probes cost no more than one a second. */
 const VALID_MS = 1_000;
-/** An empty range of keys. */
+/** The prefix that the check counts, and the key that it deletes. No stored key is expected to begin with it. */
 const PROBE = "halo-readyz/probe";
 
 export class Readiness {
@@ -22,7 +22,7 @@ export class Readiness {
     this.#now = now;
   }
 
-  /** Returns why the cluster is not ready. Undefined: it is ready. Probes that arrive together share one check. */
+  /** Returns why the cluster is not ready, or undefined if it is ready. Concurrent probes share one check. */
   check(ask: Ask): Promise<string | undefined> {
     if (this.#now() - this.#readyMs < VALID_MS) return Promise.resolve(undefined);
     this.#running ??= problemOf(ask).then((problem) => {
@@ -44,7 +44,7 @@ async function problemOf(ask: Ask): Promise<string | undefined> {
   return problems.length === 0 ? undefined : problems.join("; ");
 }
 
-/** Makes a request like that of a binding: it needs no token, and the proxy never takes it. */
+/** Makes a request that counts as a binding's call, so it needs no token and never goes to the reverse proxy. */
 function ownRequest(method: string, path: string, headers: Record<string, string>): Request {
   return fromBinding(new Request(`http://localhost${path}`, { method, headers }));
 }

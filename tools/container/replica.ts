@@ -10,8 +10,9 @@ interface DiskBindings {
 }
 
 /**
- * When the newest check began that found space on the volume. All replicas share this isolate, and so this value. Race:
- * a follower checks only when it is called. With its own old result, it would make the leader refuse writes again.
+ * The start time of the newest check, by any replica, that found space on the volume. All replicas run in this isolate
+ * and share this value, which overrides their older results. A follower checks only when it is called, so its own
+ * outdated result would otherwise make the leader refuse writes again.
  */
 let hadSpaceMs = Number.NEGATIVE_INFINITY;
 

@@ -1,5 +1,5 @@
-// Pure. Builds the URL of a request from its target and Host (RFC 9112 section 3.3). The runtime's own way answers a
-// malformed Host with 500, and refuses the health checks of load balancers that send none.
+// Pure. Builds the URL of a request from its target and Host (RFC 9112 section 3.3). If workerd built the URL, it would
+// answer a malformed Host with 500, and refuse the health checks of load balancers that send no Host.
 
 /** A registered name or an IP address, and a port (RFC 3986 section 3.2). */
 const HOST = /^(?:[\w.~-]+|\[[\da-f:.]+\])(?::\d*)?$/i;
@@ -7,7 +7,10 @@ const DOT_SEGMENT = /^[^?]*\/\.\.?(?:[/?]|$)/;
 const ABSOLUTE_TARGET = /^https?:\/\/([^/?#]*)(.*)$/i;
 const PROBE = /^\/(?:healthz|readyz)(?:\?|$)/;
 
-/** Undefined: the target or the host is malformed, or the host is missing. Probes need no host. */
+/**
+ * Returns the request's URL, or undefined if the target is malformed or the host is malformed or missing. Requests for
+ * /healthz and /readyz need no valid host.
+ */
 export function requestUrl(target: string, hostHeader: string | null): string | undefined {
   // The host in a target replaces the header (section 3.2.2).
   const [, host = hostHeader ?? "", rest = target] = ABSOLUTE_TARGET.exec(target) ?? [];
@@ -15,6 +18,6 @@ export function requestUrl(target: string, hostHeader: string | null): string | 
   if (!path.startsWith("/")) return undefined;
   if (!HOST.test(host) || !URL.canParse(`http://${host}`))
     return PROBE.test(path) ? `http://localhost${path}` : undefined;
-  // Other paths stay as they are, because Halo decodes keys itself.
+  // Normalizes only a path with a `.` or `..` segment. Other paths stay as they are, because Halo decodes keys itself.
   return DOT_SEGMENT.test(path) ? new URL(`http://${host}${path}`).href : `http://${host}${path}`;
 }

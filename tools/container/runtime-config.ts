@@ -5,8 +5,9 @@ import { SETTING_NAMES } from "../../settings/read.ts";
 import type { WorkerConfig } from "../local/worker-config.ts";
 
 /**
- * A Cache API that keeps nothing. Halo uses that API to share near cache entries between isolates, and a container has only one. The
- * runtime asks with GET, PUT and PURGE, and expects these replies.
+ * The source of a Worker that implements a Cache API that keeps nothing. Halo uses that API to share near cache entries
+ * between isolates, but a container has only one isolate. workerd sends GET, PUT and PURGE requests to this Worker, and
+ * expects these replies.
  */
 const EMPTY_CACHE = `export default {
   async fetch(request) {
@@ -18,12 +19,12 @@ const EMPTY_CACHE = `export default {
 
 export function runtimeConfig({ name, compatibilityDate, compatibilityFlags, classes }: WorkerConfig): string {
   const bindings = SETTING_NAMES.map((setting) => `(name = "${setting}", fromEnvironment = "${setting}")`);
-  // With these, a replica sees whether the volume is full (replica.ts).
+  // A replica uses these two bindings to check whether the volume is nearly full (replica.ts).
   bindings.push(
     '(name = "DATABASES", service = "databases")',
     `(name = "REPLICA_FOLDER", text = "${name}-HaloReplica")`,
   );
-  // The keys name the directories of the databases. They are Miniflare's, so that `npm start` can use the same data.
+  // Each `uniqueKey` names a directory of databases. Miniflare uses the same keys, so `npm start` can use this data.
   const namespaces = classes.map((each) => `(className = "${each}", uniqueKey = "${name}-${each}", enableSql = true)`);
   return `using Workerd = import "/workerd/workerd.capnp";
 

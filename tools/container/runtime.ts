@@ -1,5 +1,5 @@
-// One workerd process, with the files that build.ts has written beside this one. The container does without Miniflare,
-// which takes longer to load than Halo to start, and opens two more ports for developers' tools.
+// One workerd process, which runs the files that build.ts has written beside this one. The container does not use
+// Miniflare: loading it takes longer than starting Halo, and it opens two more ports for developer tools.
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -24,7 +24,7 @@ export class Runtime {
     const places = [`--socket-addr=http=*:${port}`, `--directory-path=databases=${data.databases}`];
     const args = ["serve", ...places, path.join(import.meta.dirname, "runtime.capnp")];
     const child = spawn(path.join(import.meta.dirname, "bin/workerd"), args, {
-      // In a process group of its own, Ctrl-C does not end it before its requests are finished.
+      // Gives workerd its own process group. Otherwise Ctrl-C would end it before its requests have finished.
       detached: true,
       env: { ...environment, TMPDIR: data.temporary },
       stdio: ["ignore", "pipe", "pipe"],

@@ -5,7 +5,10 @@ import { SETTING_NAMES } from "../../settings/read.ts";
 import { SETTINGS, type Setting } from "../../settings/table.ts";
 import { ConfigError } from "../local/config-error.ts";
 
-/** Throws a `ConfigError` if a secret's file cannot be read, or if the root token is given but empty. */
+/**
+ * Returns the settings in the environment, and reads secrets from their files. Throws a `ConfigError` if a secret's
+ * file cannot be read, or if the root token is given but empty.
+ */
 export async function variablesOf(
   environment: Readonly<Record<string, string | undefined>>,
 ): Promise<Record<string, string>> {
@@ -19,7 +22,8 @@ export async function variablesOf(
     }
     if (value !== undefined) variables[name] = value;
   }
-  // A variable that compose.yaml takes from a missing variable is empty. Creating a token instead would hide that.
+  // Refuses an empty token. Compose passes one if compose.yaml refers to an unset variable, and creating a token
+  // instead would hide that mistake.
   if (variables.HALO_TOKEN?.trim() === "") {
     throw new ConfigError("HALO_TOKEN is empty: set it to the output of `openssl rand -base64 32`, or remove it");
   }

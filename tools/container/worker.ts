@@ -17,7 +17,7 @@ export default {
   fetch(request: Request, env: object, context: ExecutionContext): Response | Promise<Response> {
     const url = requestUrl(request.url, request.headers.get("host"));
     if (url === undefined) return new Response(MALFORMED, { status: 400 });
-    // A copy of the request would have a normalized path, and would lose the body of a GET.
+    // Sets the URL in place, because a copy of the request would have a normalized path, and lose the body of a GET.
     Object.defineProperty(request, "url", { value: url });
     if (isCron(request, env)) return runHealthCheck(env).then(() => new Response(null, { status: 204 }));
     const isProbe = url.includes("/readyz") && new URL(url).pathname === "/readyz";
@@ -25,7 +25,10 @@ export default {
   },
 };
 
-/** Only the container's first process sends this request (cron.ts). Without the root token, it is an ordinary request. */
+/**
+ * Whether this is the request with which cron.ts starts the health check. Its `Halo-Cron` header must have the root
+ * token. Otherwise it is served as an ordinary request.
+ */
 function isCron({ headers }: Request, { HALO_TOKEN: token }: { readonly HALO_TOKEN?: string }): boolean {
   const presented = headers.get("Halo-Cron");
   return presented !== null && Boolean(token) && equalsInConstantTime(presented, token as string);

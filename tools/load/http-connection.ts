@@ -25,11 +25,11 @@ export class HttpConnection {
   readonly #client: Client;
   readonly #timer: NodeJS.Timeout;
   /**
-   * The socket that `open` has connected for the first request. Undefined: there is none, or the client uses it
-   * already.
+   * The socket that `open` has connected for the first request. It is undefined if `open` has not connected, and once
+   * undici has taken the socket over.
    */
   #socket: Socket | undefined;
-  /** Controls the request that waits for its reply; undefined: there is none. */
+  /** Controls the request that waits for its reply. It is undefined between requests. */
   #running: Dispatcher.DispatchController | undefined;
 
   constructor(
@@ -39,7 +39,7 @@ export class HttpConnection {
     this.#target = target;
     this.#connect = buildConnector({ timeout: timeoutMs });
     this.#client = new Client(new URL(target.url).origin, {
-      // The timer below replaces these limits, which are only accurate to a second.
+      // Turns off undici's timeouts for headers and body, which are only accurate to a second. `#timer` replaces them.
       ...{ headersTimeout: 0, bodyTimeout: 0, keepAliveTimeout: KEEP_ALIVE_MS },
       connect: (options, callback) => {
         const socket = this.#socket;

@@ -16,8 +16,8 @@ export class HttpReply {
   }
 
   /**
-   * Returns the value of a header. `name`: in upper or lower case. Undefined: the reply has no such header. Repeated
-   * headers are joined by ", ".
+   * Returns the value of a header, or undefined if the reply lacks it. `name` is case-insensitive. The values of a
+   * repeated header are joined by ", ".
    */
   header(name: string): string | undefined {
     const value = this.#headers[name.toLowerCase()];

@@ -30,7 +30,7 @@ interface ClosedLoopOptions extends LoopOptions {
 interface OpenLoopOptions extends LoopOptions {
   readonly ratePerSecond: number;
   readonly seconds: number;
-  /** How long after the end waiting requests may still be sent. The others count as errors. */
+  /** How long after the end of the run overdue requests may still be sent. Any that are left count as errors. */
   readonly drainSeconds?: number | undefined;
 }
 
@@ -38,7 +38,7 @@ const DRAIN_SECONDS_DEFAULT = 5;
 /** Pause before reconnecting after a refused connection. Without it, a dead server would keep a core busy. */
 const RECONNECT_DELAY_MS = 10;
 
-/** Waits for a connection's next turn. Returns when its request was due; undefined: the run is over. */
+/** Waits for a connection's next turn. Returns the time at which its request was due, or undefined after the run. */
 type Turn = (clock: LoadClock, recorder: LoadRecorder) => Promise<number | undefined> | number | undefined;
 
 export async function runClosedLoop<Request extends LoadRequest>(

@@ -1,5 +1,5 @@
 // The interface of a load run. A workload creates the requests and checks every reply. An unexpected reply counts as an
-// error, because errors are usually faster than right answers.
+// error. Errors are usually faster than right answers, so counting them as answers would improve the figures.
 
 import type { HttpReply } from "./http-reply.ts";
 

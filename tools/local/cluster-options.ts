@@ -26,7 +26,10 @@ export interface CheckedConfig extends WorkerConfig {
   readonly settings: Settings;
 }
 
-/** A local cluster shows sharding without load, and has no cron trigger that would shrink it again. So it is pinned. */
+/**
+ * Fixes the number of shards of a local cluster, so that it shows sharding without any load. A cluster that grew by
+ * itself would not shrink again, because it has no cron trigger locally.
+ */
 const LOCAL_VARIABLES = { HALO_SHARDS: "4" };
 
 export function clusterConfig(options: ClusterOptions): CheckedConfig {

@@ -8,7 +8,10 @@ export class UsageError extends Error {
   override readonly name = "UsageError";
 }
 
-/** Returns the options of the command line. Refuses a repeated one that takes a value, because only the last would count. */
+/**
+ * Returns the options of the command line. Throws if an option with a value is repeated, because only its last value
+ * would count.
+ */
 export function parseOptions<const Options extends ParseArgsOptionsConfig>(options: Options) {
   const { values, tokens } = parseArgs({ options, tokens: true });
   const names = tokens.flatMap((token) => (token.kind === "option" && token.value !== undefined ? [token.name] : []));

@@ -8,15 +8,15 @@ import { UsageError } from "./command.ts";
 const SQLITE_BUSY = 5;
 
 /**
- * Locks the directory, and returns a function that releases it. Undefined: another process holds the lock.
+ * Locks the directory, and returns a function that releases the lock. Returns undefined if another process holds it.
  *
  * The lock is a transaction on an empty database. The kernel ends it together with the process, even after kill -9. A
- * file with a process id would not do: each container has its own ids.
+ * file with a process id would not work, because each container has its own ids.
  */
 export function tryLock(directory: string): (() => void) | undefined {
   const database = new DatabaseSync(path.join(directory, "lock"));
   try {
-    // Without a journal on the disk, this also works on a full one.
+    // Keeps the journal in memory, so that locking also works on a full disk.
     database.exec("PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE");
   } catch (error) {
     database.close();

@@ -9,7 +9,7 @@
 import type { Region } from "../../routing/regions/region.ts";
 import { REPLICA_COUNTS } from "../../routing/topology/cluster-config.ts";
 
-/** Replica numbers from this one on are those of read replicas. A region has them on its first machine. */
+/** Voters have replica numbers below this one. Read replicas have the rest, and run on their region's first machine. */
 export const VOTER_NUMBERS_END = Math.max(...REPLICA_COUNTS);
 
 /** The file in the data directory that says for which regions it was created. The first successful start writes it. */
@@ -34,7 +34,10 @@ export function regionOf(machine: Machine): Region {
   return machine.replace(/-\d+$/, "") as Region;
 }
 
-/** Returns the machine of a replica. Undefined: it is a read replica in a region without a machine, and runs at an edge. */
+/**
+ * Returns the machine of a replica. Returns undefined for a read replica in a region without a machine, which runs at
+ * an edge.
+ */
 export function machineOf(
   machines: readonly Machine[],
   { region, replica }: { readonly region: string; readonly replica: number },

@@ -16,14 +16,14 @@ export interface Site {
 
 /** A network namespace in which processes run. */
 export interface Host {
-  /** A command that runs its further arguments there, with the same process id. */
+  /** A command that runs its further arguments in the namespace, and keeps its process id. */
   readonly launcher: readonly string[];
   /** The address at which the supervisor reaches the loopback ports of the namespace. */
   readonly address: string;
 }
 
 export interface ClusterNetwork {
-  /** Absent or undefined: the process runs beside the supervisor. */
+  /** Returns the process's network namespace. Without one, the process shares the supervisor's network. */
   hostOf?(processName: string): Host | undefined;
   /** Returns the directory of the dev registry for this process. The directory exists. */
   registryDirOf(processName: string): string;

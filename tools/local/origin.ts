@@ -10,9 +10,9 @@ export interface Origin {
   stop(): void;
 }
 
-/** `port`: 0 lets the system choose. */
+/** Starts the server. With `port` 0, the system chooses a port. */
 export async function startOrigin(answer: RequestListener, port = 0): Promise<Origin> {
-  // Race: a server that closes an idle connection breaks the request that the proxy is just sending on it.
+  // Never closes an idle connection. The proxy may be sending a request on it just then, and that request would fail.
   const server = createServer({ keepAliveTimeout: 0 }, answer).listen(port, LOOPBACK);
   await once(server, "listening");
   return {

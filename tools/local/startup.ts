@@ -37,7 +37,7 @@ export async function untilStarted(endpoint: Endpoint, timeoutMs: number): Promi
     if (last === undefined) throw error;
     const refusal = refusalOf(last);
     if (refusal !== undefined) throw new ConfigError(refusal);
-    // The deadline has only cut short the wait for the other replicas.
+    // Every shard has a majority, so the start succeeds. The timeout has only ended the wait for the other replicas.
     return last;
   });
   for (const warning of warningsOf(status)) console.error(warning);
@@ -52,7 +52,7 @@ export function warningsOf(status: ClusterStatus): string[] {
   );
 }
 
-/** Pure. Says in one line why the cluster cannot start. Undefined: every shard has a majority. */
+/** Pure. Says in one line why the cluster cannot start. Returns undefined if every shard has a majority. */
 export function refusalOf(status: ClusterStatus): string | undefined {
   const down = shardWithoutMajority(status);
   if (down === undefined) return undefined;

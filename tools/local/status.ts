@@ -27,9 +27,7 @@ export async function readStatus({ url, token }: Endpoint): Promise<ClusterStatu
   return JSON.parse(body) as ClusterStatus;
 }
 
-/**
- * Returns the statuses of the replicas that answered. `shard`: only those of this shard. Absent: those of all shards.
- */
+/** Returns the statuses of the replicas that answered, in `shard` if it is given, and otherwise in all shards. */
 export function answeringReplicas(status: ClusterStatus, shard?: number): ReplicaStatus[] {
   return status.shards
     .filter((group) => shard === undefined || group.shard === shard)

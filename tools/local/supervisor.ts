@@ -138,8 +138,8 @@ export async function startRegionCluster(options: RegionClusterOptions): Promise
 }
 
 /**
- * Returns the regions with which the data was created, or undefined if it is new. They go before the settings: each
- * machine has databases of its own, so on other machines the replicas would start without their data and their votes.
+ * Returns the regions with which the data was created, or undefined if it is new. These regions override the settings.
+ * Each machine has databases of its own, so on other machines the replicas would start without their data and votes.
  */
 async function keptRegions(file: string | undefined): Promise<readonly Region[] | undefined> {
   if (file === undefined || !existsSync(file)) return undefined;
@@ -148,7 +148,7 @@ async function keptRegions(file: string | undefined): Promise<readonly Region[] 
   throw new ConfigError(`${file} is damaged: expected the region of each replica, such as weur,weur,weur`);
 }
 
-/** By default, the standby is beside the first edge away from the home, and off if there is none. */
+/** Returns the default for HALO_STANDBY: a region that has an edge but no voter, or "off" if there is none. */
 function standbyIn(regions: readonly Region[], edges: readonly Region[]): StandbyRegion {
   const away = edges.filter((region) => !regions.includes(region));
   return STANDBY_REGIONS.find((region) => away.includes(region)) ?? "off";

@@ -6,9 +6,9 @@ interface Incoming {
 }
 
 /**
- * The depth that a new stub inherits: that of the newest incoming call that is still running. If the newest call ends
- * while timers or outgoing calls are pending, it stays current until they end or another call arrives (workerd,
- * `IoContext::getCurrentIncomingRequest` and `IncomingRequest::drain`).
+ * Tracks the call depth that a new stub inherits, which is the depth of the newest incoming call that is still running.
+ * If the newest call ends while timers or outgoing calls are pending, it stays current until they end or another call
+ * arrives (workerd, `IoContext::getCurrentIncomingRequest` and `IncomingRequest::drain`).
  */
 export class CallDepth {
   readonly #hasBackgroundWork: () => boolean;
@@ -19,7 +19,7 @@ export class CallDepth {
     this.#hasBackgroundWork = hasBackgroundWork;
   }
 
-  /** 1 in a request from outside and in an alarm. */
+  /** The depth of the current call. It is 1 in a request from outside and in an alarm. */
   get current(): number {
     const running = this.#hasBackgroundWork() ? undefined : this.#incoming.findLast(({ hasEnded }) => !hasEnded);
     return (running ?? this.#incoming.at(-1))?.depth ?? 1;
@@ -52,7 +52,7 @@ export class OpenCalls {
     this.#max = max ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Includes the calls that wait. */
+  /** The number of calls that are open or waiting. */
   get count(): number {
     return this.#count;
   }

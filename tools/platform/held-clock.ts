@@ -11,7 +11,7 @@ export interface Machine {
   after(ms: number, run: () => void): () => void;
   /** Identifies the current event. It stays the same while the event's promises settle. */
   event(): unknown;
-  /** False: the clock shows the machine's time, as in local workerd. Default: true. */
+  /** Whether pending timers hold the clock back. If false, it shows real time, as in local workerd. Default: true. */
   readonly isHeldBack?: boolean | undefined;
 }
 

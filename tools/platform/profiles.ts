@@ -10,8 +10,8 @@ export type ProfileName = (typeof PROFILE_NAMES)[number];
 /** The assumed time of a lookup in the Cache API: the cache is on another machine of the same data centre. */
 export const CACHE_MATCH_MS = 3;
 /**
- * Whether the Cache API stores anything on workers.dev. This is the cautious assumption: Cloudflare documented that it
- * does not, and removed that statement in February 2025 (cloudflare/cloudflare-docs#20411).
+ * Whether the Cache API stores anything on workers.dev. The model cautiously assumes that it does not. Cloudflare's
+ * documentation said so until February 2025, when the statement was removed (cloudflare/cloudflare-docs#20411).
  */
 export const HAS_CACHE_ON_WORKERS_DEV: boolean = false;
 

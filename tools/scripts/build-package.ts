@@ -36,13 +36,13 @@ async function writeModules(input: Record<string, string>): Promise<readonly str
     treeshake: { moduleSideEffects: false },
     optimization: { inlineConst: false },
     transform: { target: "es2022" },
-    // An import that does not resolve is only a warning by default.
+    // Turns warnings into errors, because an import that does not resolve is only a warning by default.
     onLog: (level, log, handle) => handle(level === "warn" ? "error" : level, log),
     output: {
       dir: dist,
       preserveModules: true,
       preserveModulesRoot: projectRoot,
-      // In a folder named node_modules, Node would not apply the `type` of Halo's package.json.
+      // Renames node_modules to vendor. Inside node_modules, Node would not apply the `type` of Halo's package.json.
       entryFileNames: ({ name }) => `${name.replaceAll("node_modules", "vendor")}.js`,
       sourcemap: true,
       comments: { legal: false, jsdoc: false },
@@ -73,8 +73,8 @@ function writeLicences(sources: readonly string[]): void {
 }
 
 /**
- * Writes the declarations that the entry points need to `dist/types/`, and one beside each entry point:
- * `wrangler types` refers to the module itself.
+ * Writes the declarations that the entry points need to `dist/types/`. Also writes a `.d.ts` file beside the module of
+ * each entry point, because `wrangler types` refers to the module itself.
  */
 function writeDeclarations(entryPoints: Readonly<Record<string, string>>): void {
   const all = mkdtempSync(path.join(tmpdir(), "halo-types-"));

@@ -14,7 +14,7 @@ export const FILES_WITH_EXAMPLES: readonly string[] = globSync(
   { cwd: projectRoot, exclude: (name) => /^(?:node_modules|dist)$/.test(path.basename(name)) },
 );
 
-/** The margin is that of a list, a quotation or a docstring. */
+/** Matches a code block. The first group is its margin, which it has inside a list, a quotation or a docstring. */
 const BLOCK = /^([ >*]*)```(ts|js|jsx)\n([\s\S]*?)^\1```$/gm;
 const BIOME = path.join(projectRoot, "node_modules/@biomejs/biome/bin/biome");
 

@@ -6,8 +6,8 @@ import path from "node:path";
 /** The contents of layers.json. */
 export interface Layers {
   /**
-   * By folder, such as `durable/shard/` or ROOT: its parts, lowest first. A part is the path of a folder or a file below
-   * it, or OWN_FILES. A file belongs to the first part that contains it.
+   * The parts of each folder, lowest first. A key is a folder such as `durable/shard/`, or ROOT. A part is the path of
+   * a subfolder or a file in that folder, or OWN_FILES. A file belongs to the first part that contains it.
    */
   readonly order: Readonly<Record<string, readonly string[]>>;
   /** Imports that are forbidden although the order allows them. */
@@ -43,7 +43,7 @@ export function layerProblems(layers: Layers, sources: ReadonlyMap<string, strin
   return problems;
 }
 
-/** Both paths are relative to `folder`. */
+/** Returns why the import breaks the order in `folder`, if it does. Both paths are relative to `folder`. */
 function orderProblem(layers: Layers, folder: string, file: string, imported: string): string | undefined {
   const parts = layers.order[folder] ?? [];
   const [from, to] = [partOf(parts, file), partOf(parts, imported)];

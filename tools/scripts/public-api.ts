@@ -11,7 +11,7 @@ import { projectRoot } from "../local/project.ts";
 export const REPORT_FILE = "api-report.txt";
 
 export interface PublicName {
-  /** The entry point that exports the name. Undefined: none does, but a public signature uses it. */
+  /** The entry point that exports the name. It is undefined for a name that only appears in a public signature. */
   readonly entryPoint: string | undefined;
   readonly name: string;
   /** Its statements: several for overloads, or for a value with a type of the same name. */
@@ -80,7 +80,10 @@ function byName({ name: left }: { readonly name: string }, { name: right }: { re
   return Number(left === "default") - Number(right === "default") || left.localeCompare(right, "en");
 }
 
-/** Returns the top-level statements of the package that declare the symbol. Parameters and libraries have none. */
+/**
+ * Returns the package's top-level statements that declare the symbol. The result is empty for a parameter, and for a
+ * symbol from a library.
+ */
 function statementsOf({ declarations }: TypeSymbol): readonly Node[] {
   return declarations.flatMap((handle) => {
     // The compiler writes paths in lower case on a file system that ignores case.

@@ -36,7 +36,7 @@ export function releaseOf(environment: Readonly<Record<string, string | undefine
   return { tag: checkedTag(tag), repositoryUrl: `${server}/${repository}` };
 }
 
-/** Returns `tag`. Throws if it is not that of a version. A pre-release is refused, because it would become `latest`. */
+/** Returns `tag`, or throws unless it has the form v1.2.3. It refuses a pre-release, which would become `latest`. */
 export function checkedTag(tag: string): string {
   if (!/^v\d+\.\d+\.\d+$/.test(tag)) throw new Error(`expected a tag such as v1.2.3, but got "${tag}"`);
   return tag;
@@ -97,7 +97,10 @@ export const PACKAGED_SOURCES = "{cli,client,common,console,durable,routing,sett
 
 const CITED_PAGE = /(?<![\w/.-])docs\/[\w/-]+\.md\b/g;
 
-/** Replaces each path of a page in a source's messages and comments by its address, because the package has no pages. */
+/**
+ * Replaces each path of a documentation page in a source file with the page's URL, because the package does not contain
+ * the pages.
+ */
 export function withPageAddresses(source: string, { repositoryUrl, tag }: Release): string {
   return source.replaceAll(CITED_PAGE, (page) => `${repositoryUrl}/blob/${tag}/${page}`);
 }

@@ -6,7 +6,7 @@ import { SETTING_NAMES, type SettingName } from "../../settings/read.ts";
 import { SETTINGS, type Setting } from "../../settings/table.ts";
 import { markdownTable } from "./markdown-table.ts";
 
-/** The settings that users choose, each with the page that helps them to. */
+/** The settings that users choose, each with a link to the page that explains the choice. */
 const CHOSEN: Readonly<Partial<Record<SettingName, string>>> = {
   HALO_PLAN: "[Name your plan](deploy.md#name-your-plan)",
   HALO_HOME: "[Choose the home region](../use/homes.md#choose-the-home-region)",

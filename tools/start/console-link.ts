@@ -6,7 +6,7 @@ import type { Endpoint } from "../../cli/local/running.ts";
 import type { Fetch } from "../../client/wire/transport.ts";
 import { SAMPLE_EVENT, type SampleReport } from "../../console/src/sample-report.ts";
 
-/** `report` returns undefined if there is no terminal, and so no sample traffic. */
+/** Starts the console's server. `report` returns undefined without a terminal, where no sample traffic can run. */
 export async function openConsoleLink({ url, token }: Endpoint, report: () => SampleReport | undefined) {
   const forward: Fetch = async (target, init) => {
     const response = await fetch(target, init);

@@ -30,7 +30,7 @@ export class Controls {
     return { ...this.#parts.traffic.figures, steps: this.#steps };
   }
 
-  /** What the keys can do now. */
+  /** The line of the footer that says what the keys can do now. */
   get keys(): string {
     const { processes, traffic } = this.#parts;
     if (this.#failover !== undefined) return "A failover is in progress.   [x] exit";
@@ -38,7 +38,7 @@ export class Controls {
     return `[t] ${traffic.isRunning ? "stop" : "start"} sample traffic   ${kill}[x] exit`;
   }
 
-  /** Does nothing during a failover, which needs the traffic. */
+  /** Starts or stops the sample traffic. Does nothing during a failover, which needs the traffic. */
   toggleTraffic(): void {
     const { traffic } = this.#parts;
     if (this.#failover !== undefined) return;
@@ -51,7 +51,10 @@ export class Controls {
     }
   }
 
-  /** Starts the traffic first if necessary. Does nothing during a failover, so that a majority always survives. */
+  /**
+   * Starts a failover, and the sample traffic if that is not running. Does nothing during another failover, so that a
+   * majority always survives.
+   */
   killLeader(): void {
     const { processes: cluster, traffic } = this.#parts;
     const { signal } = this.#closed;
@@ -63,7 +66,7 @@ export class Controls {
     if (!traffic.isRunning) this.toggleTraffic();
     this.#failover = showFailover({ cluster, traffic, signal, report: (kind, text) => this.#note(kind, text) })
       .catch((error: unknown) => {
-        // Later lines of the message repeat the log.
+        // Keeps only the first line of the message, because the later lines repeat the log.
         const [reason] = (error instanceof Error ? error.message : String(error)).split("\n");
         if (!signal.aborted) this.#note("error", `The failover did not finish: ${reason}`);
       })
@@ -72,7 +75,10 @@ export class Controls {
       });
   }
 
-  /** Race: a process that is being restarted would outlive the cluster's `stop`. So this waits for the failover. */
+  /**
+   * Stops the traffic, aborts a running failover, and waits for both to end. Otherwise a process that the failover is
+   * restarting would outlive the cluster's `stop`.
+   */
   async close(): Promise<void> {
     this.#closed.abort();
     await Promise.all([this.#failover, this.#parts.traffic.stop()]);

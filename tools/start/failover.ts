@@ -20,7 +20,7 @@ const WRITES_BEFORE_MIN = 100;
 
 export interface Failover {
   readonly cluster: RegionCluster;
-  /** It must be running. */
+  /** The sample traffic, which must already be running. */
   readonly traffic: SampleTraffic;
   readonly report: (kind: SampleStep["kind"], text: string) => void;
   /** Ends the failover early, and leaves the process down. */
@@ -30,7 +30,7 @@ export interface Failover {
 /** Throws if a step does not finish in time. The killed process is restarted even then. */
 export async function showFailover(failover: Failover): Promise<void> {
   const { cluster, traffic, report, signal } = failover;
-  // A process may be down because the user has killed it by hand. A second one would leave no majority.
+  // First restarts any process that the user has killed by hand. Killing a second process would leave no majority.
   for (const machine of cluster.machines.filter((one) => !cluster.isUp(one))) await restart(failover, machine);
   const before = await untilStatus(failover, "every replica answers, and every shard has a leader", (status) => {
     const isWarm = traffic.figures.acknowledgedWrites >= WRITES_BEFORE_MIN;
@@ -65,7 +65,7 @@ async function reportElections(failover: Failover, shards: readonly number[]): P
   }
 }
 
-/** Resolves when the machine's replicas have applied everything that was committed when it returned. */
+/** Restarts the machine. Resolves when its replicas have applied everything that was committed before it was back. */
 async function restart(failover: Failover, machine: Machine): Promise<void> {
   const { cluster, report } = failover;
   report("replica", `Restarting ${machine}.`);

@@ -43,7 +43,8 @@ async function main(): Promise<number> {
   const unlock = lockDataFolder(values.data);
   if (process.stdout.isTTY) console.log("Starting Halo.");
   const cluster = await Promise.race([launch(options), asked.then(() => undefined)]);
-  // A start may hang for a minute. Its processes end by themselves when this one does (runtime-child.ts).
+  // Exits without waiting for the start, which may hang for a minute. The cluster's processes end by themselves when
+  // this process does (runtime-child.ts).
   if (cluster === undefined) process.exit(EXIT.interrupted);
   const withdraw = await announce(cluster, process.env);
   try {

@@ -9,7 +9,7 @@ import path from "node:path";
 import { devRegistries } from "../../cli/local/dev-registries.ts";
 import { isAlive } from "../../cli/local/is-alive.ts";
 
-/** The entry changes when Miniflare respawns the edge's workerd. */
+/** How often the entry is copied again. It changes when Miniflare respawns the edge's workerd. */
 const REFRESH_MS = 1_000;
 /** Miniflare's WORKER_STALE_MS. */
 export const STALE_MS = 90_000;
@@ -42,7 +42,7 @@ export function mirrorEntry(source: string, target: string): () => void {
     try {
       refresh();
     } catch {
-      // Race: another process is removing or rewriting one of the files. The next turn tries again.
+      // Ignores the error, because another process may be removing or rewriting a file. The timer tries again.
     }
   };
   attempt();
@@ -53,7 +53,10 @@ export function mirrorEntry(source: string, target: string): () => void {
   };
 }
 
-/** An entry that `npm start` has left after kill -9 is replaced at once, so that a restart does not wait until it is stale. */
+/**
+ * Whether a running process owns the entry. An entry that `npm start` has left after kill -9 has a dead process id. It
+ * counts as free at once, so that a restart need not wait until it is stale.
+ */
 function hasLivingOwner(file: string): boolean {
   const touchedAt = statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0;
   const pid = /"haloPid":(\d+)/.exec(textOf(file) ?? "")?.[1];
@@ -62,7 +65,7 @@ function hasLivingOwner(file: string): boolean {
 
 function textOf(file: string): string | undefined {
   try {
-    // Race: the file is empty while its owner rewrites it.
+    // Treats an empty file as missing, because the file is empty for a moment while its owner rewrites it.
     return readFileSync(file, "utf8") || undefined;
   } catch {
     return undefined;

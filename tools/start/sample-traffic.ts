@@ -12,7 +12,7 @@ export const SAMPLE_NAMESPACE = "sample";
 /** Each writer writes a key and reads it back once in this time, so that all of them write up to 50 keys a second. */
 const TURN_MS = 100;
 const WRITERS = 5;
-/** A check covers the writes of this time. It also bounds the record. */
+/** A check reads back the writes of this many past milliseconds. Older writes are dropped from the record. */
 export const CHECK_WINDOW_MS = 120_000;
 /** Longer than the window and a check together, so that an expired key never counts as lost. */
 const TTL_MS = 5 * CHECK_WINDOW_MS;
@@ -22,7 +22,10 @@ export type SampleClient = Pick<Halo, "set" | "get" | "getMany">;
 interface Write {
   readonly key: string;
   readonly value: number;
-  /** On the wall clock, as lifetimes are: a monotonic clock may stand still while the machine sleeps. */
+  /**
+   * When the write was sent. Like TTLs, it uses the wall clock, because a monotonic clock may stand still while the
+   * machine sleeps.
+   */
   readonly sentAt: number;
 }
 
@@ -103,7 +106,7 @@ export class SampleTraffic {
     try {
       await this.#halo.set(write.key, write.value, { ttlMs: TTL_MS, signal });
     } finally {
-      // A write that fails in the end has waited too.
+      // The wait of a failed write counts as a pause too.
       const longestPauseMs = Math.max(this.#figures.longestPauseMs, Math.round(performance.now() - startedMs));
       this.#figures = { ...this.#figures, longestPauseMs };
     }

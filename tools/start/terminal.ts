@@ -31,7 +31,7 @@ export function isInteractive(): boolean {
 export interface TerminalOptions {
   /** Gets the name of each key, such as "t". */
   readonly onKey: (name: string) => void;
-  /** Ctrl-C is an ordinary key here, and sends no signal. */
+  /** Called for Ctrl-C, which sends no signal in raw mode, and when the terminal fails. */
   readonly onInterrupt: () => void;
   readonly footer: () => readonly string[];
 }
@@ -43,7 +43,7 @@ export class Terminal {
 
   constructor({ onKey, onInterrupt, footer }: TerminalOptions) {
     this.#footer = footer;
-    // A closed window fails all further input and output. The cluster must still be stopped in order.
+    // Treats an error as Ctrl-C, so that the cluster stops in order. All I/O fails once the window is closed.
     for (const stream of [process.stdin, process.stdout]) stream.on("error", onInterrupt);
     emitKeypressEvents(process.stdin);
     process.stdin.setRawMode(true).on("keypress", (_text: string, { name = "", ctrl }: Key) => {
@@ -69,7 +69,7 @@ export class Terminal {
 
   /** Writes only if the footer has changed, so that the user can select the text above it. */
   #draw(): void {
-    // A line that wraps would take more rows than `#erase` removes.
+    // Cuts each line to the terminal's width, because a line that wraps would take more rows than `#erase` removes.
     const lines = this.#footer().map((line) => line.slice(0, (process.stdout.columns || 80) - 1));
     if (lines.join("\n") === this.#shown.join("\n")) return;
     this.#erase();

@@ -1,5 +1,5 @@
-// The trial Worker's experiments on the Cache API. They use Halo's own way to that API, so they also show whether the
-// platform accepts its cache names and URLs. No request but `limit` makes more than 2 × SAMPLES subrequests.
+// The trial Worker's experiments on the Cache API. They call it through Halo's own code, so they also show whether the
+// platform accepts Halo's cache names and URLs. Only `limit` makes more than 2 × SAMPLES subrequests.
 
 import * as z from "zod/mini";
 import { type Allowance, CALLS_MAX } from "../../worker/cache-api/allowance.ts";
@@ -37,13 +37,16 @@ export interface ProbePorts {
   now(): number;
 }
 
-/** `store` reads each entry back at once. `limit` ends at the first lookup that fails. The others reject then. */
+/**
+ * Runs one experiment. `store` reads each entry back at once. When a lookup fails, `limit` stops and returns its
+ * results, whereas the other experiments reject.
+ */
 export async function runExperiment(experiment: Experiment, ports: ProbePorts): Promise<Reply> {
   const { cache, isolate, colo, now } = ports;
   const arrivedAtMs = now();
   const allowance = ports.allowance();
   const wasFull = allowance.lookups === CALLS_MAX.free;
-  // A later invocation that gets this allowance by mistake then finds it used.
+  // Uses up the allowance, so that a later invocation that gets the same one by mistake can detect that.
   allowance.lookups = 0;
 
   const storesMs: number[] = [];

@@ -51,7 +51,7 @@ export function compareSelftest(report: Report): Comparison[] {
   return [...delays, ...compareDistances(report), ...probes];
 }
 
-/** Only the median decides, because a few dozen samples say little about the 99th percentile. */
+/** Compares a measured delay with the simulator's by their medians. A few dozen samples say little about the p99. */
 function compareDelay(name: Delay, measured: Latency | undefined): Comparison {
   const text = ({ p50Ms, p99Ms }: Latency) => `p50 ${Math.round(p50Ms)}, p99 ${Math.round(p99Ms)} ms`;
   const isCovered = (measured?.p50Ms ?? 0) <= WORST[name].p50Ms;

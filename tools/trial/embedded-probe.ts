@@ -7,7 +7,10 @@ import * as z from "zod/mini";
 import type { Halo } from "../../client/index.ts";
 
 export const EMBEDDED_PROBE_PATH = "/trial/embedded";
-/** The weak reads of one request. More would be timed better, but the free plan allows only 10 ms of CPU time. */
+/**
+ * The number of weak reads in a request. More would give a more exact time, but the free plan allows only 10 ms of CPU
+ * time.
+ */
 export const WEAK_READS = 100;
 const STRONG = { consistency: "strong" } as const;
 const WEAK = { consistency: { boundedMs: 60_000 } } as const;
@@ -25,7 +28,8 @@ export const sampleSchema = z.object({
 export type Sample = z.infer<typeof sampleSchema>;
 
 export async function takeSample(halo: Halo, now: () => number): Promise<Sample> {
-  // Race: the write of a failed request may be applied late. So each request has its own key.
+  // Each request uses its own key. The write of an earlier, failed request may be applied late, and would overwrite the
+  // value of a shared key.
   const key = crypto.randomUUID();
   const counts = { localHits: 0, wrongReads: 0 };
   const read = async (level: typeof STRONG | typeof WEAK) => {

@@ -10,7 +10,10 @@ const SAMPLES = 20;
 /** A few requests may fail, as they may in the self-test, whose client retries them. */
 const FAILURES_MAX = 3;
 
-/** Adds to `samples`, so that they outlast a failure. Returns the first failure. Rejects only if `signal` has aborted. */
+/**
+ * Collects samples in the caller's `samples`, so that they survive a failure. Returns the reason if it gives up, after
+ * a wrong read or too many failed requests. Rejects only if `signal` has aborted.
+ */
 export async function measureEmbedded(
   send: () => Promise<Sample>,
   samples: Sample[],
@@ -30,7 +33,10 @@ export async function measureEmbedded(
   return undefined;
 }
 
-/** Returns the times of each operation in milliseconds. A weak read that has left the isolate spoils its sample of hits. */
+/**
+ * Returns the times of each operation in milliseconds. A sample counts for "local hit" only if the isolate's memory has
+ * served all of its weak reads.
+ */
 export function timesOf(samples: readonly Sample[]): Record<string, number[]> {
   return {
     write: samples.map(({ writeMs }) => writeMs),

@@ -26,7 +26,7 @@ export interface TrialReport extends Report {
   readonly failures: readonly string[];
 }
 
-/** Stands for a self-test that has not run. */
+/** An empty report, which is used if the self-test has not run. */
 export const NO_SELFTEST: Report = {
   namespace: "",
   requests: 0,
@@ -39,7 +39,10 @@ export const NO_SELFTEST: Report = {
   probes: [],
 };
 
-/** The message of a failed request may quote the address, whose subdomain identifies the account, or the host of a redirect. */
+/**
+ * Removes the token and host names from the report. The message of a failed request may quote the Worker's address,
+ * whose subdomain identifies the account, or the host of a redirect.
+ */
 export function withoutSecrets(report: TrialReport, token: string): TrialReport {
   const redact = (_key: string, value: unknown) =>
     typeof value === "string"
@@ -60,7 +63,7 @@ export function printTrialReport(out: Output, report: TrialReport): void {
       .join(" "),
   );
   out.line(`Start-up time of the Worker: ${startupMs === undefined ? "unknown" : `${startupMs} ms`}`);
-  // The comparisons below have the profile and the probes.
+  // Prints the self-test without its profile and probes, because the comparisons below show them.
   if (report.checks.length > 0) printReport(out, { ...report, profile: {}, probes: [] });
   printEmbedded(out, report.embedded);
   printComparisons(out, report);

@@ -27,8 +27,8 @@ async function errorIn(response: Response): Promise<HaloError> {
 const reasonOf = (error: unknown) => messageOf((error as Error).cause ?? "") || messageOf(error);
 
 /**
- * Returns a `fetch` that tells the cause of each failure that is not an answer of Halo's API. A successful retry or an
- * interruption would otherwise hide it.
+ * Returns a `fetch` that passes the cause of each failure to `onFailure`, unless Halo's API has answered. A successful
+ * retry or an interruption would otherwise hide the failure.
  */
 export function observedFetch(onFailure: (cause: string) => void): Fetch {
   return async (url, init) => {
@@ -36,7 +36,7 @@ export function observedFetch(onFailure: (cause: string) => void): Fetch {
       if (error?.name !== "AbortError") onFailure(`no reply: ${reasonOf(error)}`);
       throw error;
     });
-    // Halo's own refusal of a HEAD has no body either.
+    // Reports no failed HEAD: without a body, Halo's own refusal would look like an error page of the platform.
     if (response.ok || init.method === "HEAD") return response;
     const { slug, message } = await errorIn(response.clone());
     if (slug.startsWith("http-") || slug === "experiment-failed") onFailure(message);
@@ -44,21 +44,24 @@ export function observedFetch(onFailure: (cause: string) => void): Fetch {
   };
 }
 
-/** Whether the message is that of Cloudflare's page for an address without a Worker. The request has had no effect then. */
+/**
+ * Whether the message comes from Cloudflare's error page for an address without a Worker. Such a request has had no
+ * effect.
+ */
 export function isWorkerMissing(message: string): boolean {
   return /^http-404:|^http-500:.*Script not found/i.test(message);
 }
 
 async function hasMissedWorker(response: Response, method: string | undefined): Promise<boolean> {
   if (response.status !== 404 && response.status !== 500) return false;
-  // The reply to a HEAD has no body, but Halo's own refusals are never text.
+  // The reply to a HEAD has no body, so its content type decides. Halo's own refusals never have a text type.
   if (method === "HEAD") return response.headers.get("Content-Type")?.startsWith("text/") === true;
   return isWorkerMissing((await errorIn(response.clone())).message);
 }
 
 /**
- * Returns a `fetch` that repeats a request which has reached a machine that does not have the new Worker yet. The client
- * would take such a page for an invalid request, or for a write with an unknown outcome.
+ * Returns a `fetch` that repeats a request if it has reached a machine that does not have the new Worker yet. The
+ * client would report that machine's error page as an invalid request, or as a write with an unknown outcome.
  */
 export function repeatingFetch(fetch: Fetch, pausesMs: readonly number[] = MISSING_PAUSES_MS): Fetch {
   return async (url, init) => {
@@ -67,7 +70,8 @@ export function repeatingFetch(fetch: Fetch, pausesMs: readonly number[] = MISSI
     for (const ms of init.body instanceof ReadableStream ? [] : pausesMs) {
       if (!(await hasMissedWorker(response, init.method))) break;
       await sleep(ms, undefined, { signal: init.signal ?? undefined });
-      // The connection may be that of the failed request, which would lead all repetitions to the same machine.
+      // Closes the connection after each repetition. Otherwise all repetitions may reuse the connection of the failed
+      // request, and reach the same machine.
       const headers = { ...Object.fromEntries(new Headers(init.headers)), connection: "close" };
       response = await fetch(url, { ...init, headers });
     }

@@ -58,7 +58,10 @@ const HOME_DEFAULT = "weur";
 /** The most causes of failed requests that a report tells apart. */
 const CAUSES_MAX = 20;
 
-/** Never rejects. A measurement that differs from its assumption does not change the exit code. */
+/**
+ * Runs the trial and returns its exit code. It never rejects. A measurement that differs from its assumption does not
+ * change the exit code.
+ */
 export function runTrial(options: TrialOptions, host: TrialHost): Promise<ExitCode> {
   return new Trial(options, host).run();
 }
@@ -78,7 +81,7 @@ class Trial {
   readonly #failedRequests = new Map<string, number>();
   readonly #failures: string[] = [];
   #selftest = NO_SELFTEST;
-  /** Even a deployment that fails may have uploaded the Worker. */
+  /** Whether the Worker may exist on Cloudflare. Even a deployment that fails may have uploaded it. */
   #mayExist = false;
 
   constructor(options: TrialOptions, host: TrialHost) {
@@ -222,7 +225,8 @@ class Trial {
   }
 
   async #asksForDeletion(signal: AbortSignal): Promise<boolean> {
-    // After Ctrl-C the person is still there. After another signal, a question could keep the process from ending.
+    // Still asks after Ctrl-C, because a person is at the terminal. After any other signal, a question could keep the
+    // process from ending.
     const isUnattended = this.#signal.aborted && !String(this.#signal.reason).includes("SIGINT");
     if (!this.#hasTerminal || isUnattended) return false;
     const question = `Delete the Worker ${this.#name} and its objects now? [Y/n] `;

@@ -12,7 +12,7 @@ import { EMBEDDED_PROBE_PATH, takeSample } from "./embedded-probe.ts";
 
 export { HaloDirectory, HaloEntrypoint, HaloReplica } from "../../worker/exports.ts";
 
-/** The first experiment sets it, because the runtime allows no random numbers at start-up. */
+/** A random name of this isolate. The first experiment sets it, because Workers allow no randomness at start-up. */
 let isolate: string | undefined;
 
 /** Has neither the console nor the proxy, because a temporary account may limit a script to 1 MiB. */

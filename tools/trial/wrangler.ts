@@ -1,5 +1,5 @@
-// What the trial asks of Wrangler. For a deployment and a deletion, Wrangler has the terminal to itself. So the person
-// answers its questions, and the trial keeps nothing that has the claim URL of a temporary account, which is a secret.
+// Runs Wrangler for the trial. During a deployment or a deletion, Wrangler uses the terminal directly, so the user
+// answers its questions. The trial keeps no output that contains a temporary account's claim URL, which is a secret.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -14,7 +14,7 @@ export interface WranglerCall {
   readonly args: readonly string[];
   readonly environment: Environment;
   readonly signal: AbortSignal;
-  /** Whether the caller gets the standard output, and Wrangler no input. Default: Wrangler has the terminal. */
+  /** If true, the caller gets Wrangler's standard output, and Wrangler gets no input. Default: it uses the terminal. */
   readonly isCaptured?: boolean;
 }
 
@@ -78,7 +78,8 @@ export class TrialWorker {
     const { name, isTemporary, environment } = options;
     this.#options = options;
     this.#target = isTemporary ? ["--env=", "--temporary"] : ["--env="];
-    // WRANGLER_CI_OVERRIDE_NAME goes before the configuration, so an inherited value could name an existing Worker.
+    // Sets WRANGLER_CI_OVERRIDE_NAME to the trial's name. That variable overrides the configuration, so an inherited
+    // value could name an existing Worker.
     this.#environment = { ...environment, ...(isTemporary && NOT_IN_CI), WRANGLER_CI_OVERRIDE_NAME: name };
   }
 
@@ -101,7 +102,8 @@ export class TrialWorker {
       const environment = {
         ...this.#environment,
         WRANGLER_OUTPUT_FILE_PATH: file("output.ndjson"),
-        // The output file lacks the start-up time. The log repeats all that Wrangler prints, including the claim URL.
+        // Asks for a log, because the output file lacks the start-up time. The log has all that Wrangler prints,
+        // including the secret claim URL, so it goes into the folder that is removed below.
         WRANGLER_LOG_PATH: file("wrangler.log"),
         WRANGLER_WRITE_LOGS: "true",
       };
@@ -135,7 +137,10 @@ interface OutputEntry {
   readonly code?: number;
 }
 
-/** `output`: the file that Wrangler writes for other programs, with one JSON object on each line. */
+/**
+ * Returns the Worker's URL, or throws if the deployment has failed. `output` is the text of the file that Wrangler
+ * writes for other programs, with one JSON object on each line.
+ */
 function urlIn(output: string): string {
   const entries: OutputEntry[] = (output.match(/.+/g) ?? []).map((line) => JSON.parse(line));
   const deployed = entries.find(({ type }) => type === "deploy");

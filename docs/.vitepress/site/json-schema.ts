@@ -61,7 +61,10 @@ function labelOf({ properties = {} }: Schema, index: number): string {
   return field === undefined ? `Form ${index + 1}` : `With \`"${name}": ${JSON.stringify(field.const)}\``;
 }
 
-/** A nested field has its whole path, such as `items[].key`. An optional one ends in a question mark. */
+/**
+ * Returns a table row for each field. A nested field is named by its whole path, such as `items[].key`, and the name of
+ * an optional field ends in a question mark.
+ */
 function rowsOf(schema: Schema, at: string): string[][] {
   const { items, properties = {}, additionalProperties, required = [] } = schema;
   if (items) return rowsOf(items, `${at}[]`);

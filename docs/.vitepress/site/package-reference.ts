@@ -79,7 +79,7 @@ async function generate(): Promise<readonly Page[]> {
       splitClient(project);
       for (const { comment } of Object.values(project.reflections)) if (comment) listErrors(comment, project);
     });
-    // The priority puts it after TypeDoc has copied inherited docstrings, and before it groups the members.
+    // With this priority, the listener runs after TypeDoc copies inherited docstrings, and before it groups members.
     app.converter.on(Converter.EVENT_RESOLVE_END, ({ project }) => removeRepetitions(project), 100);
     const project = await app.convert();
     if (project !== undefined) await app.generateOutputs(project);
@@ -140,8 +140,9 @@ function listErrors(comment: Comment, project: ProjectReflection): void {
 }
 
 /**
- * Describes a method only in the class that declares it. An interface keeps its inherited properties, so that its table
- * has all options. Applications catch errors and do not construct them.
+ * Removes inherited members, so that a method is described only in the class that declares it. An interface keeps its
+ * inherited properties, so that its table has all options. Also removes the constructors of errors, because
+ * applications only catch errors.
  */
 function removeRepetitions(project: ProjectReflection): void {
   for (const member of project.getReflectionsByKind(ReflectionKind.ClassMember) as DeclarationReflection[]) {
@@ -149,7 +150,8 @@ function removeRepetitions(project: ProjectReflection): void {
     const makesError = member.kindOf(ReflectionKind.Constructor) && isError(member.parent);
     if ((member.flags.isInherited && !isOption) || makesError) project.removeReflection(member);
   }
-  // A type without a docstring gets that of the type that it extends, which does not describe it.
+  // TypeDoc gives a type without a docstring the docstring of its base type. Removes that copy, which describes the
+  // wrong type.
   const types = project.getReflectionsByKind(ReflectionKind.ClassOrInterface) as DeclarationReflection[];
   const summaryOf = (type?: Reflection) => Comment.combineDisplayParts(type?.comment?.summary);
   const inheriting = types.filter((type) =>
@@ -166,7 +168,7 @@ function withoutUnusedAnchors(pages: readonly Page[]): readonly Page[] {
   }));
 }
 
-/** Leaves a heading only to each export and each method, so that the outline and the search list just these. */
+/** Removes all headings except those of exports and methods, so that the outline and the search list only these. */
 function compact(text: string): string {
   return text
     .replace(`# ${ERRORS}\n`, `# Error classes\n\nThe client throws these errors. Import them from \`${CLIENT}\`.\n`)

@@ -1,7 +1,10 @@
 // Pure. The pages of the site and their addresses.
 
 export interface Page {
-  /** Its path in the repository, from which its relative links start. A generated page has no such file. */
+  /**
+   * The page's path in the repository, from which its relative links start. For a generated page, no file exists at
+   * this path.
+   */
   readonly file: string;
   readonly text: string;
 }
@@ -39,7 +42,7 @@ export function anchorOf(heading: string): string {
     .replaceAll(" ", "-");
 }
 
-/** Fenced blocks and code spans come first, so that a link inside them is not matched. */
+/** Matches the target of a link or an image. It also matches whole code blocks and spans, to skip the links in them. */
 const LINK =
   /^[ >]*(`{3,}).*\n[\s\S]*?^[ >]*\1$|(?<!\\)(`+)(?!`)(?:[^\n]|\n(?!\n))+?\2|(\]\(|^\[[^\]^]+\]: |\b(?:src|srcset)=")([^)\s"]+)/gm;
 

@@ -8,8 +8,8 @@ const ADD_OPTIONS = ["-D", "--save-dev", "-E", "--save-exact", "-g", "--global"]
 const IN_CLONE = /\bnpm (?:ci|start|run cluster)\b|(?<!\S)tools\//;
 
 /**
- * Returns a block of shell commands for pnpm. Undefined: it has nothing to translate, shows output after a prompt, or
- * has a command without a known equivalent, such as the repository's own `npm run`.
+ * Translates a block of shell commands to pnpm. Returns undefined if the block has nothing to translate, shows output
+ * after a prompt, or has a command without a known equivalent, such as the repository's own `npm run`.
  */
 export function withPnpm(block: string): string | undefined {
   const commands = block.match(COMMAND) ?? [];
@@ -18,7 +18,7 @@ export function withPnpm(block: string): string | undefined {
   return translated === block ? undefined : translated;
 }
 
-/** Whether a page with these blocks of commands is followed in a clone of Halo, where only npm works. */
+/** Whether the reader runs a page's command blocks in a clone of Halo, where only npm works. */
 export function isForClone(blocks: readonly string[]): boolean {
   const text = blocks.join("\n");
   return IN_CLONE.test(text) && !/\bnpm install halo-cache\b/.test(text);
@@ -29,7 +29,7 @@ function translate(command: string): string | undefined {
   const line = (...all: string[]) => ["pnpm", ...all].join(" ");
   if (program === "npx") {
     if (name.startsWith("-")) return undefined;
-    // `pnpm exec` runs only what the project has installed, and `pnpm dlx` never does.
+    // `pnpm exec` runs only packages that the project has installed. Other packages need `pnpm dlx` to download them.
     const isDownloaded = /.@|(?:^|\/)create-/.test(name) || (name === "cf" && words[0] === "init");
     return line(isDownloaded ? "dlx" : "exec", name, ...words);
   }

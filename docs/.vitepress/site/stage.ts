@@ -18,7 +18,7 @@ export interface Reference {
 
 const HOME = "docs/index.md";
 const RECIPES = "examples/README.md";
-/** The README of the template is for the repository that a user creates from it. */
+/** The site leaves out the template's README, which is written for the repository that a user creates from it. */
 const NO_RECIPE = "examples/template/README.md";
 const IMAGE = /\.(?:svg|png|webp|jpe?g|gif)$/;
 /** Files that are served as they are, by their path in the site. */
@@ -55,7 +55,7 @@ export function stage(reference: Reference): readonly string[] {
   return listed.filter((file) => !generated.has(file)).map(inRoot);
 }
 
-/** The index of the recipes gives their order. */
+/** Returns the index of the recipes, and then each recipe's page in the order in which the index links to them. */
 function recipes(): readonly string[] {
   const linked = [...read(RECIPES).matchAll(/\]\(([\w-]+)(?:\/|\/README\.md)?\)/g)];
   const files = new Set(linked.map(([, name]) => `examples/${name}/README.md`));
@@ -75,7 +75,8 @@ function assertListed(listed: readonly string[]): void {
 
 /** Returns where a link in the page `from` leads in the site. Stages the target if it is an image or a source file. */
 function addressOf(target: string, from: string, pages: ReadonlySet<string>): string {
-  // Only the home page and the generated pages, which are not read in the repository, have such links.
+  // A link from the site's root needs no change. Only the home page and the generated pages have such links, because
+  // they are not read in the repository.
   if (target.startsWith("/")) return target;
   const [relative = "", fragment] = target.split("#");
   const anchor = fragment === undefined ? "" : `#${fragment}`;
@@ -89,7 +90,7 @@ function addressOf(target: string, from: string, pages: ReadonlySet<string>): st
   }
   const isFolder = statSync(inRoot(file)).isDirectory();
   if (REPOSITORY !== undefined) return `${REPOSITORY}/${isFolder ? "tree" : "blob"}/${REVISION}/${file}${anchor}`;
-  // VitePress skips names that begin with a dot.
+  // Replaces the dots in the path, because VitePress skips names that begin with a dot.
   const route = `source/${file.replaceAll(".", "-")}.md`;
   write(route, sourcePage(file, isFolder));
   return `/${route}`;
@@ -106,7 +107,7 @@ function sourcePage(file: string, isFolder: boolean): string {
 
 function sidebarOf(item: string | Section, pages: ReadonlyMap<string, Page>): DefaultTheme.SidebarItem {
   if (typeof item !== "string") {
-    // VitePress opens the section of the current page.
+    // All sections but the first begin collapsed. VitePress opens the section of the current page by itself.
     const collapsed = item.title !== "Start";
     return { text: item.title, collapsed, items: item.items.map((each) => sidebarOf(each, pages)) };
   }

@@ -23,7 +23,7 @@ export function markTables(markdown: MarkdownRenderer): void {
       if (token.type === "table_open") mark(token, rowsOf(tokens.slice(index)));
     }
   });
-  // The rule of VitePress would drop the class.
+  // Replaces VitePress's rule for tables, which would drop the class `wide`.
   markdown.renderer.rules.table_open = (tokens, index, options, _env, renderer) => {
     tokens[index]?.attrSet("tabindex", "0");
     return renderer.renderToken(tokens, index, options);

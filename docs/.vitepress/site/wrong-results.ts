@@ -6,7 +6,10 @@ import { pathToFileURL } from "node:url";
 import MiniSearch from "minisearch";
 import { FIRST_RESULTS, pageOf, searchOf } from "../search.ts";
 
-/** Returns a line for each query that finds another page first, in the site in `folder` that is served under `base`. */
+/**
+ * Returns a line for each query of FIRST_RESULTS whose first result is not the expected page. The site is in `folder`,
+ * and is served under the path `base`.
+ */
 export async function wrongResults(folder: string, base: string): Promise<readonly string[]> {
   const [file] = globSync("assets/chunks/@localSearchIndex*.js", { cwd: folder });
   if (file === undefined) return ["The site has no search index."];

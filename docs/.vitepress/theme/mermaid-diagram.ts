@@ -73,14 +73,14 @@ export const MermaidDiagram = defineComponent({
       const isPhone = matchMedia(PHONE).matches;
       const source = decodeURIComponent(props.source);
       mermaid.initialize({ ...optionsOf(isDark.value), ...(isPhone && COMPACT) });
-      // A phone has room downwards, but not sideways.
+      // Turns a left-to-right flowchart into a top-down one on a phone, whose screen is narrow.
       const fitted = isPhone ? source.replace(/^(flowchart|graph) LR/, "$1 TB") : source;
       svg.value = (await mermaid.render(`diagram-${drawings++}`, fitted)).svg;
     }
 
     onMounted(() => watch([isDark, () => props.source], draw, { immediate: true, flush: "post" }));
     return () => {
-      // The source stands in until the diagram is drawn, and if it cannot be drawn.
+      // Shows the diagram's source until the diagram is drawn, or if it cannot be drawn.
       if (svg.value === undefined) return h("pre", { class: "diagram" }, decodeURIComponent(props.source));
       const width = Number(/max-width: ([\d.]+)px/.exec(svg.value)?.[1] ?? 0);
       return h("div", { class: "diagram", style: { "--min-width": `${width * MIN_SCALE}px` }, innerHTML: svg.value });

@@ -34,7 +34,7 @@ export function openFilesOf(pid: number): readonly string[] {
     try {
       return [readlinkSync(`/proc/${pid}/fd/${descriptor}`)];
     } catch (error) {
-      // Race: the process has closed the file since the list was read.
+      // Skips a file that the process has closed since the list was read.
       if ((error as NodeJS.ErrnoException).code === "ENOENT") return [];
       throw error;
     }

@@ -4,8 +4,8 @@
 //   edge ──▶ HALO_REPLICA_WEUR ──▶ machine weur ◀──▶ machine enam      each box is a Node process with its own workerd;
 //        ──▶ HALO_REPLICA_ENAM ──▶ machine enam ◀──▶ machine eeur      the arrows go through Miniflare's dev registry
 //
-// The Directory runs at the first edge, so that it survives the death of any machine. The relays of all regions have its
-// class, so they run there too. Reads and writes at another edge need neither.
+// The Directory runs at the first edge, so that it survives the death of any machine. The relays of all regions are
+// objects of the Directory's class, so they run there too. Reads and writes at another edge need neither.
 //
 // The machines are those of the main home. Other homes share them, so that each machine has one replica of every shard
 // of every home, and an edit of HALO_HOME moves no data. Their Directories also run at the first edge.
@@ -36,8 +36,8 @@ export interface PlanOptions {
 }
 
 /**
- * Returns the processes: first the edges, one in each of `edges`, then the machines. `regions`: those of the replicas of
- * a shard. `name`: that of the configured Worker.
+ * Returns the processes: first an edge for each region in `edges`, then the machines. `regions` has the region of each
+ * replica of a shard. `name` is the name of the configured Worker.
  */
 export function sitesOf(name: string, regions: readonly Region[], edges: readonly Region[]): readonly Site[] {
   return [
@@ -75,7 +75,7 @@ export function bindingsOf(sites: readonly Site[]): readonly ObjectBinding[] {
   return [...directory, ...REGIONS.flatMap((region) => replicaBindings(region, sites)), ...otherHomesBindings(sites)];
 }
 
-/** Other homes have only voters. Each is on the machine of its number. */
+/** Returns the bindings to the replicas of other homes. These are all voters, and replica n runs on machine n. */
 function otherHomesBindings(sites: readonly Site[]): readonly ObjectBinding[] {
   const machines = sites.filter(({ place }) => !isEdge(place));
   return Array.from({ length: VOTER_NUMBERS_END }, (_, replica) => machines[replica % machines.length]).flatMap(
@@ -87,15 +87,16 @@ function otherHomesBindings(sites: readonly Site[]): readonly ObjectBinding[] {
 }
 
 /**
- * Returns the bindings to a region's replicas. They lead to the same machines as `machineOf`. Every region needs them:
- * without a binding, each process would create an object of its own for a standby there.
+ * Returns the bindings to a region's replicas. They lead to the machines that `machineOf` returns. Even a region
+ * without a process needs them. Otherwise each process would create its own object for a standby in that region.
  */
 function replicaBindings(region: Region, sites: readonly Site[]): readonly ObjectBinding[] {
   const here = sites.filter((site) => site.region === region);
   const machines = (here.length > 0 ? here : sites).filter(({ place }) => !isEdge(place));
   // Replicas may be placed in a region that has only an edge. Their objects then run in its process.
   const hosts = machines.length === 0 ? here : machines;
-  // A region without a process has its voters on the machines of their numbers, and its standbys at the first edge.
+  // `others` hosts the standbys and read replicas. If the region has no process, that is the first edge, and each voter
+  // runs on the machine with its replica number.
   const others = here.length > 0 ? hosts[0] : sites.find(({ place }) => place === "edge");
   const numbered = Array.from(
     { length: hosts.length === 1 && hosts[0] === others ? 0 : VOTER_NUMBERS_END },

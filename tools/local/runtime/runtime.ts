@@ -73,7 +73,7 @@ export class Runtime {
       detached: true,
       execPath,
       execArgv,
-      // Windows reads TEMP.
+      // Sets both variables, because Windows reads TEMP instead of TMPDIR.
       env: { ...environment, TMPDIR: temporary, TEMP: temporary },
       stdio: ["ignore", log, log, "ipc"],
     });
@@ -136,8 +136,9 @@ export class Runtime {
   }
 
   /**
-   * The ids of the Durable Objects in memory. workerd has their databases open, and closes that of an object that
-   * hibernates. SQLite's `-shm` files cannot show this: a kill leaves them behind until the object is called again.
+   * Returns the ids of the Durable Objects in memory, by listing the databases that workerd has open. workerd closes an
+   * object's database when the object hibernates. SQLite's `-shm` files would not show this, because a kill leaves them
+   * behind until the object is called again.
    */
   objectsInMemory(): readonly string[] {
     return openFilesOf(this.workerdPid).flatMap((file) => OBJECT_DATABASE.exec(file)?.[1] ?? []);

@@ -17,7 +17,7 @@ export interface Place {
 
 export interface ObjectRecord {
   readonly place: Place;
-  /** Undefined: the object has not run since workerd started. */
+  /** When the object was last active, or undefined if it has not run since workerd started. */
   lastActiveMs: number | undefined;
   /** Whether the last instance was reset. The next one then starts cold. */
   wasReset: boolean;
@@ -44,7 +44,10 @@ export class Account {
     this.edge = { region: edgeRegion, dataCentre: largest[0] };
   }
 
-  /** Only the first call places the object, in `region`. Its id decides the data centre, so a restart moves nothing. */
+  /**
+   * Returns the object's record. The first call places the object in `region`, and later calls ignore that argument.
+   * The id decides the data centre, so a restart of workerd does not move the object.
+   */
   object(id: DurableObjectId, region: Region = this.edge.region): ObjectRecord {
     const hex = id.toString();
     let record = this.#objects.get(hex);

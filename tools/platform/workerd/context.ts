@@ -48,7 +48,7 @@ export class Context {
     this.#onEvent(this.depth.isServing || this.#hasBackgroundWork);
   }
 
-  /** Holds later messages until `atMs`. */
+  /** Closes the output gate, which holds all later outgoing messages until `atMs`. */
   closeGateUntil(atMs: number): void {
     this.#gateOpensAtMs = Math.max(this.#gateOpensAtMs, atMs);
   }
@@ -84,7 +84,8 @@ export class Context {
   #after(ms: number, run: () => void): () => void {
     const timer = runtime.setTimeout(() => {
       this.beginEvent();
-      // Releases the clock for events that the model does not see, such as the arrival of a body.
+      // Ends this timer's event in the next turn. Otherwise the clock would stay at the timer's due time during events
+      // that the model does not see, such as the arrival of a body.
       runtime.setTimeout(() => this.#event++, 0);
       run();
     }, ms);
@@ -92,12 +93,12 @@ export class Context {
   }
 }
 
-/** Undefined during start-up. */
+/** Returns the context of the running code, or undefined during start-up. */
 function currentContext(): Context | undefined {
   return Reflect.get(exports, CONTEXT_EXPORT);
 }
 
-/** The runtime calls the source of a stream outside the context that made it. This returns a source that enters it. */
+/** Wraps a stream's source so that its methods run in the current context. The runtime would call them outside it. */
 function inCurrentContext(source: object): object {
   const modelled = { ...exports };
   return new Proxy(source, {

@@ -68,7 +68,7 @@ async function inject(fault: Fault, account: Account, namespaces: Namespaces): P
     if (namespace === undefined) continue;
     if (fault.kind === "deploy") {
       const stub = namespace.get(namespace.idFromString(hex), { retry: { maxRetries: 0 } });
-      // The call fails, because it resets its own callee.
+      // Ignores the error: this call always fails, because it resets the object that it calls.
       await stub.reset().catch(() => undefined);
     } else if (record.origin?.name === fault.object) {
       record.stalledUntilMs = runtime.now() + (fault.forMs ?? account.profile.storageStallMs);

@@ -49,7 +49,7 @@ export abstract class ObjectHost extends DurableObject<object> implements HostRp
     context.beginEvent();
     const end = context.depth.arrive(depth);
     try {
-      // The runtime copies the reply at once, however long the output gate then holds it.
+      // Copies the reply now, because the real runtime also copies it before the output gate holds it.
       return structuredClone(await context.run(this.#exports, () => this.#invoke(method, args)));
     } finally {
       await context.passGate();

@@ -6,7 +6,10 @@ import type { Context } from "./context.ts";
 
 const PAGE_BYTES = 4_096;
 
-/** With the compatibility flag `experimental`, workerd sets SQLite's own limit. So SQLite itself throws SQLITE_FULL. */
+/**
+ * With the compatibility flag `experimental`, workerd has this method to set SQLite's page limit. SQLite itself then
+ * throws SQLITE_FULL.
+ */
 interface LimitedSql extends SqlStorage {
   setMaxPageCountForTest(pages: number): void;
 }
@@ -27,7 +30,8 @@ export function imposeOnStorage(storage: DurableObjectStorage, context: Context,
         if (cursor.rowsWritten > 0 || /^\s*DROP/i.test(query)) meter.write(cursor.rowsWritten);
         return cursor;
       };
-      // Only running a statement shows whether it writes. The transaction takes a refused write back.
+      // If the write quota is used up, runs the statement in a transaction, which rolls a refused write back. Only
+      // running a statement shows whether it writes.
       return meter.mayWrite ? change() : storage.transactionSync(change);
     },
   });
@@ -41,7 +45,7 @@ export function imposeOnStorage(storage: DurableObjectStorage, context: Context,
     put: rejecting(meter.writing(storage.put.bind(storage))),
     setAlarm: rejecting(meter.writing(storage.setAlarm.bind(storage))),
     deleteAlarm: rejecting(meter.writing(storage.deleteAlarm.bind(storage))),
-    // The runtime replaces the database, and the limit with it.
+    // Sets the size limit again, because `deleteAll` replaces the database, and the new one has lost that limit.
     deleteAll: () => deleteAll().then(limitSize),
     sync: () => Promise.all([sync(), context.passGate()]).then(() => context.beginEvent()),
   });
@@ -57,7 +61,7 @@ function rejecting<Args extends unknown[], Result>(method: Method<Args, Result>)
 class RowMeter {
   readonly #context: Context;
   readonly #record: ObjectRecord;
-  /** A cursor reads its rows lazily, so they are charged at the next read. */
+  /** The cursor of the last SELECT. It reads its rows lazily, so they are charged at the next read. */
   #lastCursor: { readonly rowsRead: number } | undefined;
   #lastWriteEvent: number | undefined;
 

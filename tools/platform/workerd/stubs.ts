@@ -26,7 +26,10 @@ export function modelledExports(context: Context, real: object): object {
   return Object.fromEntries(modelled);
 }
 
-/** workerd has no jurisdictions. The model puts `eu/` before a name, so that it is another object in each. */
+/**
+ * Returns the jurisdiction and the name that Halo sees in an id. workerd has no jurisdictions, so the model adds a
+ * prefix such as `eu/` to the real name. The same name then means a different object in each jurisdiction.
+ */
 export function modelledId(real: DurableObjectId): Pick<DurableObjectId, "name" | "jurisdiction"> {
   const jurisdiction = JURISDICTIONS.find((known) => real.name?.startsWith(`${known}/`));
   return { jurisdiction, name: jurisdiction === undefined ? real.name : real.name?.slice(jurisdiction.length + 1) };
@@ -61,14 +64,14 @@ export function modelledNamespace(
 function modelledStub(context: Context, to: Place, real: DurableObjectStub<HostRpc>): object {
   const { account } = context;
   const depth = context.depth.current + 1;
-  /** The calls of one stub arrive in order. */
+  /** Resolves when the previous call has arrived. Each call waits for it, so that a stub's calls arrive in order. */
   let lastArrival: Promise<unknown> = Promise.resolve();
 
   async function call(method: string, args: unknown[]): Promise<unknown> {
     if (depth > (account.profile.callDepthMax ?? depth)) throw new Error(PLATFORM_ERRORS.callDepth);
     if (account.quotas.isUsedUp("objectRequestsPerDay")) throw new Error(PLATFORM_ERRORS.objectRequests);
     if (account.quotas.isUsedUp("objectGbSecondsPerDay")) throw new Error(PLATFORM_ERRORS.duration);
-    // The runtime copies the arguments and notes the pending writes at once, however long the call then waits.
+    // Like the real runtime, copies the arguments and notes the pending writes now, however long the call then waits.
     const [sent, confirmed] = [structuredClone(args), context.passGate()];
     return await context.openCalls.run(async () => {
       const roundTripMs = account.roundTripMs(context.place, to);
