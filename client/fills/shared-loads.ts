@@ -4,10 +4,11 @@
 // Invariant: only bytes pass from one caller to another. Workers cannot use the streams of another request, and callers
 // must not get the same mutable object.
 //
-// Race: Halo acknowledges a purge or write while a load runs. As with a lease, later callers must not get its value.
+// If Halo acknowledges a purge or write while a load runs, later callers do not get that load's value, as with a lease.
 //
-// Race: Workers cancel the request that is loading, and its timers stop. Newer runtimes reject its promise, and older
-// ones leave it pending. So the loading caller counts heartbeats, and a waiting caller takes over when they stop.
+// The loading caller records heartbeats, and a waiting caller takes over when they stop. This is needed because Workers
+// may cancel the loading request, which stops its timers. Newer runtimes then reject its promise, but older ones leave
+// it pending.
 
 import { LruCache } from "../../common/lru-cache.ts";
 import { LOADS_BYTES_MAX } from "../../common/memory-limits.ts";
@@ -32,9 +33,9 @@ export interface Shared {
 interface Load {
   readonly ended: Promise<void>;
   heartbeatMs: number;
-  /** The position of the load's end in the order of `events`. Absent: it is running. */
+  /** The value of the counter `events` when the load ended. Absent while the load runs. */
   endEvent?: number;
-  /** Absent: the load is running or has failed. `unshared`: it has no value for other callers. */
+  /** The value for other callers, or `unshared` if there is none. Absent while the load runs, and after a failure. */
   result?: Shared | "unshared";
 }
 
@@ -42,7 +43,7 @@ const loads = /* @__PURE__ */ new LruCache<string, Load>(LOADS_BYTES_MAX);
 /** Orders calls and the ends of loads. The clock cannot, because it stands still while a Worker computes. */
 let events = 0;
 
-/** The state identifies the home, the namespace, the token and the deployment. */
+/** Returns a load's key in `loads`. The state's ID stands for the home, the namespace, the token and the deployment. */
 function nameOf({ id, generation }: HomeState, encodedKey: string): string {
   return `${id} ${generation} ${encodedKey}`;
 }
@@ -69,7 +70,7 @@ export class SharedLoad {
 
   /**
    * Returns the result of a load that overlaps this call, or else calls `load` and shares the bytes that `share` makes
-   * of its value. Undefined: another caller was still loading after `waitMs`.
+   * of its value. Returns undefined if another caller is still loading after `waitMs`.
    */
   async run<T>(
     waitMs: number | undefined,
@@ -83,7 +84,8 @@ export class SharedLoad {
     const endMs = nowMs() + (waitMs ?? Number.POSITIVE_INFINITY);
     const awaited = new Set<Load>();
     for (let other = loads.get(name); ; ) {
-      // Race: concurrent callers give up on Halo at different times, and a short load may have ended in between.
+      // Also uses a finished load, if it ended after this call began. Concurrent callers give up on Halo at different
+      // times, and a short load may have ended in between.
       if (other?.result !== undefined && (other.endEvent ?? 0) > this.#startEvent)
         return other.result === "unshared" ? { own: await load() } : other.result;
       if (other === undefined || other.endEvent !== undefined || nowMs() - other.heartbeatMs >= ABANDONED_MS)
@@ -93,7 +95,7 @@ export class SharedLoad {
       // Waits with a timer of this request. Workers fail a request that waits only for the promise of another.
       const ended = other.ended.catch(() => new Promise(() => {}));
       await within(ended, Math.min(HEARTBEAT_MS, endMs - nowMs()), signal);
-      // The table does not keep a result that is too large for it.
+      // Looks the load up again only if it has no result, because `loads` drops a result that is too large.
       if (other.result === undefined) other = loads.get(name);
     }
   }

@@ -13,9 +13,9 @@ import { nowMs } from "./retry.ts";
 
 /** How long calls skip Halo after a failure. */
 export const OPEN_MS = 5_000;
-/** The least time that the edge has for a ping before the circuit opens, and the least time between two pings. */
+/** The minimum time that the edge gets for a ping before the circuit opens, and the minimum time between two pings. */
 const PING_MS_MIN = 500;
-/** A ping that is answered within this many times as long closes the circuit again. */
+/** A late answer to a ping still closes the circuit, if it arrives within this multiple of the ping's timeout. */
 const PING_LATE_FACTOR = 3;
 
 /** Sends one request that needs no shard. Resolves with its reply or its error within `deadlineMs`. */
@@ -34,8 +34,8 @@ export class EdgeCircuit {
   }
 
   /**
-   * Returns the failure that has opened the circuit, or undefined if the caller may wait for Halo. A probe's turn ends
-   * after `waitMs`, even if its request is cancelled.
+   * Returns the failure that has opened the circuit, or undefined if the caller may wait for Halo. While the circuit is
+   * open, one caller at a time may probe Halo. Its turn ends after `waitMs`, even if its request is cancelled.
    */
   enter(waitMs: number): HaloError | undefined {
     if (this.#open === undefined) return undefined;
@@ -48,7 +48,10 @@ export class EdgeCircuit {
     return this.#open !== undefined;
   }
 
-  /** Returns true once in `OPEN_MS`. A failed shard leaves the circuit closed, and would log a line for every call. */
+  /**
+   * Returns true at most once in `OPEN_MS`. A failed shard leaves the circuit closed, so every call would otherwise log
+   * a line.
+   */
   mayLog(): boolean {
     if (nowMs() < this.#nextLogMs) return false;
     this.#nextLogMs = nowMs() + OPEN_MS;
@@ -61,7 +64,10 @@ export class EdgeCircuit {
     this.#probeEndMs = 0;
   }
 
-  /** A late reply ends a cold start. It does not close the circuit, because Halo may be that slow for every call. */
+  /**
+   * Lets the next call probe Halo at once, because a late reply may mark the end of a cold start. The circuit stays
+   * open, because Halo may be that slow for every call.
+   */
   answeredLate(): void {
     if (this.#open !== undefined) this.#open.untilMs = 0;
   }
@@ -90,7 +96,7 @@ export function isFromEdge(error: HaloError): boolean {
   return rootOf(error).status > 0 && !isBroken(error);
 }
 
-/** Whether the request has failed on its way to the edge. A timeout or a limit of the caller does not show that. */
+/** Whether the request has failed on its way to the edge. Timeouts and the caller's own limits do not count. */
 export function isBroken(error: HaloError): boolean {
   return /^(network$|unreachable$|http-)/.test(rootOf(error).slug);
 }

@@ -20,18 +20,20 @@ import {
 import { type EdgeCircuit, isBroken, isFromEdge, type Ping } from "./edge-circuit.ts";
 import { nowMs, withDeadline } from "./retry.ts";
 
-/** Longer than the start of a new Durable Object, which takes about 1.3 s. */
+/** The default wait for Halo. It outlasts the start of a new Durable Object, which takes about 1.3 s. */
 export const FALLBACK_AFTER_MS = 1_750;
 /** A first request may wait this long for another caller's load, however short `fallbackAfterMs` is. */
 export const BRIEF_WAIT_MS = 500;
-/** The last part of the wait, in which the client pings the edge, and the share of the wait that the ping may take. */
+/**
+ * Shares of `fallbackAfterMs`: how long before the end of the wait the client pings the edge, and the ping's timeout.
+ */
 const PING_SHARES = { start: 0.3, timeout: 0.28 };
 /** A longer wait counts as unlimited. */
 const WAIT_MS_MAX = 3_600_000;
 const CIRCUIT_OPEN = "circuit-open";
 
 export interface FallbackPolicy {
-  /** Absent: the caller runs inside the edge. */
+  /** The edge's circuit breaker, and the function that pings the edge. Absent if the caller runs inside the edge. */
   readonly edge?: { readonly circuit: EdgeCircuit; readonly ping: Ping } | undefined;
   readonly fallbackAfterMs: number;
   readonly onError?: ((error: HaloError) => void) | undefined;
@@ -45,7 +47,7 @@ export interface CacheCall {
   readonly ifOpen: "skip" | "send" | "wait";
   /** Milliseconds that the call asks Halo to wait for another caller's load. */
   readonly waitMs?: number | undefined;
-  /** Whether retries continue after the wait. Otherwise a late retry could undo a later delete. Default: false. */
+  /** Whether retries continue after the wait. Default: false, because a late retry could undo a later delete. */
   readonly retriesLate?: boolean | undefined;
 }
 
@@ -113,13 +115,13 @@ export async function callCache<T>(
   } catch (error) {
     if (signal?.aborted || !isOutage(error)) throw error;
     if (isFromEdge(error)) edge?.circuit.answered();
-    // The caller goes on, but a write still waits for its shard, because it may replace an outdated value.
+    // Sends a write again in the background, where it waits for its shard, because it may replace an outdated value.
     if (failsFast && ifOpen === "send" && isShardDown(error) && error.retryable !== false)
       return outage(policy, sentAgain(error), task(unawaited));
     return outage(policy, error, error === timeout ? running : undefined);
   } finally {
     watch.end();
-    // Race: the edge gives up on the shard after the caller has gone on. The retries of a write must then continue.
+    // Lets a write keep retrying if the edge gives up on the shard after the caller has stopped waiting.
     wait.fallbackAfterMs = undefined;
   }
 }
@@ -131,7 +133,8 @@ export async function callCache<T>(
 function timeoutOf(fallbackAfterMs: number, waitMs: number): number {
   const halfMs = fallbackAfterMs / 2;
   if (waitMs <= Math.max(BRIEF_WAIT_MS, halfMs)) return Math.max(fallbackAfterMs, waitMs + halfMs);
-  // Race: the edge repeats a lost call over a second after its wait. A caller that gave up sooner would load too.
+  // Adds the whole of `fallbackAfterMs`, because the edge repeats a lost call over a second after the wait has ended. A
+  // caller that gave up sooner would run a second load.
   return waitMs + fallbackAfterMs;
 }
 
@@ -140,14 +143,16 @@ export function isShardDown({ slug }: HaloError): boolean {
   return slug === "unavailable" || slug === "purge-incomplete";
 }
 
-/** The refusal says that nothing was changed, which is not true of the next attempt. */
+/**
+ * Turns a refusal into an unknown outcome. The refusal says that nothing has changed, but the next attempt may write.
+ */
 function sentAgain(cause: HaloError): HaloError {
   if (cause instanceof HaloUnknownOutcomeError) return cause;
   const detail = "the shard is unavailable, so the write is sent again in the background";
   return new HaloUnknownOutcomeError({ slug: "unknown-outcome", status: cause.status, detail, cause });
 }
 
-/** Has the edge pinged once if a call that waits for `ms` gets no answer. The result is known before the wait ends. */
+/** Pings the edge once if a call that waits for `ms` gets no answer. The result is known before the wait ends. */
 function watchEdge({ edge, fallbackAfterMs, waitUntil }: FallbackPolicy, ms: number) {
   const answers = edge?.circuit.answers ?? 0;
   let isWatching = edge !== undefined && ms <= WAIT_MS_MAX;
@@ -166,7 +171,8 @@ function watchEdge({ edge, fallbackAfterMs, waitUntil }: FallbackPolicy, ms: num
   const ping = () => check().catch(() => undefined);
   const timer = isWatching ? setTimeout(ping, ms - PING_SHARES.start * fallbackAfterMs) : undefined;
   const onError = async (error: unknown): Promise<never> => {
-    // Without `waitUntil`, the end of the request would cancel the ping. A caller whose deadline has passed cannot wait.
+    // Awaits the ping after a network failure, because without `waitUntil` the end of the request would cancel it.
+    // After a timeout, the caller has no time left, so the ping is not awaited.
     if (isOutage(error) && isBroken(error)) await ping();
     else if (isOutage(error) && !isFromEdge(error) && !(error instanceof HaloFullError)) void ping();
     throw error;
@@ -183,7 +189,7 @@ function outage<T>(policy: FallbackPolicy, error: HaloError, running: Promise<T>
       return value;
     },
     (lateError) => {
-      // A call that is sent while the circuit is open must not hide an error of the caller.
+      // Reports a late error that is the caller's fault. A call sent while the circuit is open would otherwise hide it.
       if (lateError?.slug !== undefined && lateError.status !== 409 && !isOutage(lateError)) report(policy, lateError);
       return undefined;
     },

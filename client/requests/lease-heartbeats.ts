@@ -8,7 +8,7 @@ import { nowMs } from "./retry.ts";
 /** Cloudflare lets an object hibernate after it has been idle for this long. */
 const IDLE_MS = 10_000;
 export const HEARTBEAT_MS = IDLE_MS / 2;
-/** A heartbeat has ended before the next one is due. */
+/** The deadline of a heartbeat, which ends it before the next one is due. */
 export const HEARTBEAT_DEADLINE_MS = HEARTBEAT_MS - 1_000;
 /**
  * The most shards that get heartbeats at the same time. The longest lease needs ten calls, so heartbeats take at most a
@@ -29,7 +29,8 @@ export class LeaseHeartbeats {
    * has a timer of its own, because Workers may cancel the request of the load that has sent the last heartbeat.
    */
   start(shard: string, leaseMs: number, send: Send): () => void {
-    // The shard has just granted a lease, so an earlier heartbeat's failure no longer counts, even if it is yet to come.
+    // Clears the failure of the last heartbeat, because the shard has just granted a lease. The record is copied, so
+    // that a heartbeat that is still in flight cannot mark it as failed.
     const last = this.#last.get(shard);
     if (last !== undefined) this.#last.set(shard, { ...last, hasFailed: false });
     let timer: ReturnType<typeof setTimeout> | undefined;

@@ -6,7 +6,7 @@ import { nowMs } from "./retry.ts";
 /** The least time between two lines with the same reason. A failing origin would otherwise log one for each key. */
 export const REFRESH_LOG_MS = 60_000;
 
-/** `reason` is a word of Halo, from a fixed set. An error's message may quote a key, a URL or a token. */
+/** Logs a failed refresh. `reason` comes from a fixed set, because an error's message may quote a key, URL or token. */
 export type RefreshLog = (reason: string) => void;
 
 export function refreshLog(namespace: string): RefreshLog {

@@ -37,9 +37,11 @@ export interface Verdict {
 }
 
 /**
- * Returns a function that classifies the failed attempts of one operation, in order. `isRepeatable`: the write is
- * idempotent. `wait`: gets each failure that is no timeout, for the message of its own timeout. `isPurge`: an attempt that
- * meets a full table may be partly applied.
+ * Returns a function that classifies the failed attempts of one operation, in order.
+ *
+ * - `isRepeatable` says that the write is idempotent.
+ * - `wait` receives each failure other than a timeout, so that its own timeout can name the cause.
+ * - `isPurge` says that an attempt that meets a full table may be partly applied.
  */
 export function failureClassifier(
   isRead: boolean,
@@ -49,19 +51,21 @@ export function failureClassifier(
 ): (found: HaloError) => Verdict {
   /** Whether an earlier attempt may have applied the write. It stays true even if a later attempt had no effect. */
   let isOpen = false;
-  /** The last reply that says where a purge has failed. A later attempt that the deadline cuts short says less. */
+  /** The last reply that says where a purge has failed. It is kept because a later timeout would say less. */
   let incomplete: HaloError | undefined;
   let cause: HaloError | undefined;
   return (failure) => {
     const { slug, status } = failure;
-    // Another refusal would say that nothing was changed, although the previous attempt has purged some shards.
+    // A purge that has met a full table may have purged some shards. So if the next attempt fails in another way, the
+    // outcome is unknown, although that error may say that nothing was changed.
     isOpen ||= isPurge && cause?.slug === "table-full" && slug !== "table-full";
     if (slug !== "timeout") cause = wait.cause = failure;
     const found = slug === "timeout" && cause ? timeoutAfter(failure.detail, cause) : failure;
     if (slug === "purge-incomplete") incomplete = found;
     // After these errors, the server has done nothing, and a later attempt may succeed.
     const isSafe = found instanceof HaloUnavailableError || slug === "unreachable";
-    // A replica without space or quota may still hold an earlier attempt, and store it later.
+    // These errors show only that this attempt had no effect. A replica without space or quota may still hold an
+    // earlier attempt, and store it later.
     const isNothingDone = isSafe || slug === "misconfigured" || found instanceof HaloFullError;
     const isUnclear = !isNothingDone && UNCLEAR.some((family) => found instanceof family);
     isOpen ||= isUnclear && !isRead;
@@ -140,13 +144,16 @@ export function sleep(ms: number, signal: AbortSignal | undefined): Promise<void
   });
 }
 
-/** The caller's signal behind each result of `following`. Node would otherwise collect it, and cancel its timeout. */
+/**
+ * Keeps the caller's signal alive for each result of `following`. Node would otherwise garbage-collect that signal, and
+ * cancel its timeout.
+ */
 const followed = /* @__PURE__ */ new WeakMap<AbortSignal, AbortSignal>();
 
 /**
  * Returns a signal that aborts with either of the two, and adds no listener to `outer`. A listener would outlast the
- * call, and in Deno it keeps the process alive until `outer` times out. Undefined: an older browser or a polyfilled signal
- * needs that listener.
+ * call, and in Deno it keeps the process alive until `outer` times out. Returns undefined in an older browser, or for a
+ * polyfilled signal. The caller then needs that listener.
  */
 function following(outer: AbortSignal | undefined, own: AbortSignal): AbortSignal | undefined {
   if (!(outer instanceof AbortSignal) || typeof AbortSignal.any !== "function") return undefined;

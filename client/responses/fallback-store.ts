@@ -5,7 +5,9 @@ import type { CacheCall, CacheResult } from "../requests/fallback.ts";
 import { ignore } from "./exchange.ts";
 import { FILL_LEASE_MS, type Store, StoreOutage } from "./store.ts";
 
-/** Runs `task` on the store as one cache call. `isUnbounded`: no caller waits for it, so it may take its time. */
+/**
+ * Runs `task` on the store as one cache call. `isUnbounded` lifts the time limit, because no caller waits for the task.
+ */
 export type StoreCaller = <T>(
   call: CacheCall,
   task: (store: Store) => Promise<T>,

@@ -6,7 +6,7 @@ import { HaloError } from "../wire/errors.ts";
 import { jsonBody } from "../wire/json.ts";
 import { StoreOutage } from "./store.ts";
 
-/** Call it after a request to the client's own home, whose reply says whether there are others. */
+/** Whether there are other homes. Call it after a request to the client's own home, whose reply says so. */
 function hasOtherHomes(core: Core): boolean {
   return core.state.hasSeveralHomes ?? core.options.home !== undefined;
 }

@@ -32,13 +32,13 @@ export class Recording {
   #isEnded = false;
   #isEvicted = false;
   #reading: Promise<void> | undefined;
-  /** The two sides, as long as they hold chunks. */
+  /** How many of the two sides, the cache and the caller, still hold chunks. */
   #holders = 2;
 
   constructor({ body, headers }: Response, memory?: BodyMemory) {
     this.#memory = memory ?? reservedMemory(() => this.#evict());
     this.#reader = body?.getReader();
-    // `fetch` decodes a body, and leaves the length of the encoded one in the headers.
+    // Ignores the length of an encoded body, because `fetch` decodes the body but leaves that length in the headers.
     const length = headers.has("content-encoding") ? null : headers.get("content-length");
     this.#length = length === null ? undefined : Number(length);
   }
@@ -55,7 +55,7 @@ export class Recording {
     await use(body).finally(() => this.#leave());
   }
 
-  /** Returns the body for the caller. `last`: the body ends only after this promise. Absent: it ends with its last byte. */
+  /** Returns the body for the caller. If `last` is given, the body ends only after that promise has settled. */
   stream(last?: Promise<void>): ByteStream {
     const source = {
       // A field of workerd, which gives the reply a Content-Length.

@@ -10,14 +10,15 @@ import { HaloNetworkError, numberOf } from "./errors.ts";
 import type { ByteStream, HaloResponse } from "./transport.ts";
 
 /**
- * workerd never cancels a body by itself, and cannot cancel one outside its request. Its own streams stay unwrapped,
- * because passing their bytes through JavaScript takes ten times the CPU time.
+ * Whether the runtime is workerd, which never cancels a body by itself, and cannot cancel one outside its request. Its
+ * streams stay unwrapped, because passing their bytes through JavaScript takes ten times the CPU time.
  */
 const isWorkerd = () => "FixedLengthStream" in globalThis;
 
 /**
- * Cancels a fetched body whose copy its caller has dropped, as Node does without the lock. The reference is weak, because a
- * handler's own stream may lead back to its copy, which would then never be collected. An open connection holds its reader.
+ * Cancels a fetched body once the caller has dropped its copy, as Node does for an unlocked body. The reference to the
+ * reader is weak, because a handler's own stream may refer to the copy, which would then never be collected. An open
+ * connection keeps its reader alive.
  */
 let dropped: FinalizationRegistry<WeakRef<ReadableStreamDefaultReader>> | undefined;
 
@@ -28,7 +29,7 @@ function cancelUnread(held: WeakRef<ReadableStreamDefaultReader>): void {
 
 /** Returns the body for a copy of the response. */
 export function bodyOf({ body, bodyUsed }: Response): ByteStream | null {
-  // The constructor of the copy refuses a used body, which would otherwise read as empty.
+  // Returns a used body as it is, so that `new Response` refuses it. A wrapped one would read as empty.
   return body === null || bodyUsed || isWorkerd() ? body : heldBody(body);
 }
 
@@ -60,7 +61,8 @@ export function heldBody(body: ByteStream, length?: number, errorOf = (cause: un
     async pull(controller: ReadableByteStreamController) {
       try {
         for (let read = await reader.read(); !read.done; read = await reader.read()) {
-          // A copy, because a byte stream takes over the buffer of each chunk. It refuses an empty one.
+          // Copies the chunk, because a byte stream takes over its buffer. Skips an empty chunk, which the stream
+          // refuses.
           const chunk = bytesOf(read.value).slice();
           size += chunk.length;
           if (chunk.length > 0) return controller.enqueue(chunk);
@@ -81,7 +83,7 @@ export function heldBody(body: ByteStream, length?: number, errorOf = (cause: un
   return new ReadableStream(source);
 }
 
-/** A handler's own stream may contain any chunk that its server can send. */
+/** Converts a chunk to bytes. A handler's own stream may contain any kind of chunk that its server can send. */
 export function bytesOf(chunk: ArrayBufferView | ArrayBuffer | string): Uint8Array {
   if (ArrayBuffer.isView(chunk)) return new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.byteLength);
   return typeof chunk === "string" ? new TextEncoder().encode(chunk) : new Uint8Array(chunk);

@@ -26,7 +26,7 @@ export function controlsOf(fields: Fields): Controls {
   const targeted = TARGETED.map((name) => parseTargeted(fields.get(name)));
   const general = parseCacheControl(fields.get("cache-control"));
   const directives = [...targeted, general].find((each) => each !== undefined) ?? NO_DIRECTIVES;
-  // An invalid targeted field is ignored, apart from what it calls private.
+  // Parses an invalid targeted field as Cache-Control, so that its `private` still counts. The rest of it is ignored.
   const all = [...TARGETED.map((name, rank) => targeted[rank] ?? parseCacheControl(fields.get(name))), general];
   const personal = all.flatMap((each) => [...namesIn(each?.get("private")), ...namesIn(each?.get("no-cache"))]);
   let veto: Veto | undefined;
@@ -49,7 +49,7 @@ export function isSurrogateVeto([name, value]: readonly [string, string]): boole
 export function coversAll(argument: string | undefined): boolean {
   if (argument === undefined) return false;
   const names = namesIn(argument);
-  // An origin that writes `private=true` means no field of this name.
+  // An argument such as that of `private=true` is not meant as a field name, so it covers the whole response.
   return names.length === 0 || names.some((name) => !FIELD_NAME.test(name) || /^(?:true|\d+)$/.test(name));
 }
 
@@ -61,9 +61,9 @@ export function withoutOverriding(stored: Fields, newer: Fields): Fields {
 }
 
 /**
- * Combines the control fields of a handler with those of earlier middleware. The handler's value wins, unless the earlier
- * one forbids storing. If either author forbids storing, the other's fields of a higher rank repeat that. Otherwise they
- * would override it, in Halo and in any CDN in front of it.
+ * Combines the control fields of a handler with those of earlier middleware. The handler's value wins, unless the
+ * earlier one forbids storing. If one side forbids storing, the other side's fields of a higher rank are changed to
+ * forbid it too. Otherwise they would override the ban, in Halo and in any CDN in front of it.
  *
  * `is304`: the handler's missing fields will be taken from the stored response.
  */
@@ -88,7 +88,7 @@ function forbids(name: string, value: string | undefined): boolean {
 function stricter(name: string, earlier: string | undefined, own: string | undefined): string | undefined {
   if (!forbids(name, earlier)) return own ?? earlier;
   if (!forbids(name, own)) return earlier;
-  // A browser needs both: `private` alone would let it keep a response that the other author has marked `no-store`.
+  // Joins both values. With `private` alone, a browser could keep a response that the other side has marked `no-store`.
   return `${own},`.startsWith(`${earlier},`) ? own : `${earlier}, ${own}`;
 }
 

@@ -21,8 +21,9 @@ const MEMBER = new RegExp(String.raw`(${KEY})(?:=(${ITEM}))?(?:; *${KEY}(?:=(?:$
 const TIMES = ["max-age", "s-maxage", "stale-while-revalidate", "stale-if-error"];
 
 /**
- * Parses Cache-Control. Undefined: it is malformed, and may hide a `private`. A directive with conflicting arguments loses
- * them: a lifetime is then invalid (section 4.2.1), and `private` covers the whole response.
+ * Parses Cache-Control. Returns undefined for a malformed field, which may hide a `private`. A directive with
+ * conflicting arguments loses them: a lifetime is then invalid (section 4.2.1), and `private` covers the whole
+ * response.
  */
 export function parseCacheControl(field: string | undefined): Directives | undefined {
   if (field === undefined) return NO_DIRECTIVES;
@@ -50,7 +51,7 @@ export function deltaSeconds(text: string | undefined): number | undefined {
   return text !== undefined && /^\d+$/.test(text) ? Math.min(Number(text), DELTA_SECONDS_MAX) : undefined;
 }
 
-/** Undefined: the members do not cover the whole field. */
+/** Splits a field into its members. Returns undefined if a part of the field does not match `member`. */
 function membersOf(field: string, member: RegExp): (readonly [name: string, argument: string])[] | undefined {
   const found = [...field.matchAll(member)];
   if (found.reduce((chars, [text]) => chars + text.length, 0) < field.length) return undefined;

@@ -19,7 +19,9 @@ export interface Selector {
   readonly ownUrl: string;
   readonly fields: Fields;
   readonly policy: ResponsePolicy;
-  /** The result of `acceptedCodings`. Absent: the transport decodes bodies, so the cache asks for none that is encoded. */
+  /**
+   * The result of `acceptedCodings`. Absent if the transport decodes bodies. The cache then asks for unencoded ones.
+   */
   readonly codings?: string | undefined;
 }
 
@@ -61,12 +63,17 @@ const OF_THE_ROUTE = anyOf([
   "cf-(?:ip(?:country|city|continent|latitude|longitude)|region|region-code|metro-code|postal-code)",
 ]);
 
-/** The members of Via by which Halo's proxies detect a loop. Others may name one of many servers, as CloudFront's do. */
+/**
+ * The members of Via by which Halo's proxies detect a loop. Only these are kept, because other members may name one of
+ * many servers, as CloudFront's do.
+ */
 const VIA_HALO = /1\.1 halo-\w+/g;
 /** The parameters of Forwarded that hold addresses (RFC 7239 section 5). */
 const FORWARDED_ADDRESSES = /(?<=^|[;,])\s*(?:for|by)=(?:"[^"]*"|[^;,]*);?/gi;
 
-/** `vary`: the fields by which the origin varies. It gets the browser's fields among them. */
+/**
+ * Returns the request that callers have in common. It has a field of the browser only if `vary` or the policy names it.
+ */
 export function sharedRequest(selector: Selector, vary: readonly string[] = []): OriginRequest {
   const isSent = (name: string) =>
     !isIn(selector.policy.ignoreHeaders, name) &&
@@ -74,14 +81,17 @@ export function sharedRequest(selector: Selector, vary: readonly string[] = []):
   return { url: selector.url, fields: keyedFields(selector, isSent) };
 }
 
-/** Undefined: the policy ignores the caller's credentials, so it asks for the anonymous response. */
+/**
+ * Returns the request with the caller's own URL and browser fields. Returns undefined if the policy ignores the
+ * caller's credentials, because the policy then asks for the anonymous response.
+ */
 export function exactRequest(selector: Selector): OriginRequest | undefined {
   const { ownUrl, fields, policy } = selector;
   if (CREDENTIALS.some((name) => fields.has(name) && isIn(policy.ignoreHeaders, name))) return undefined;
   return { url: ownUrl, fields: keyedFields(selector, () => true) };
 }
 
-/** Whether a request lacks something of the caller's own, apart from addresses and the ids of traces. */
+/** Whether `sent` lacks a part of the caller's original request, other than addresses and trace IDs. */
 export function isStripped(sent: OriginRequest, selector: Selector): boolean {
   return sent.url !== selector.ownUrl || sent.fields.size < keyedFields(selector, () => true).size;
 }
@@ -124,12 +134,13 @@ export function acceptedCodings(fields: Fields): string {
 /** Returns why the cache must leave a GET or HEAD to the origin, or undefined. */
 export function bypassReason(fields: Fields, policy: ResponsePolicy): string | undefined {
   if (fields.has("cookie") && !isNamed(policy, "cookie") && !isIn(policy.ignoreHeaders, "cookie")) return "cookie";
-  // This credential is hop-by-hop, and so in no key. Yet a middleware may have used it.
+  // Proxy-Authorization is hop-by-hop, so the key cannot include it, although a middleware may have used it.
   if (fields.has("proxy-authorization")) return "authorization";
   // Only the origin evaluates these conditions (RFC 9111 section 4.3.2).
   if (fields.has("if-match") || fields.has("if-unmodified-since")) return "condition";
   if (isWebSocket(fields)) return "upgrade";
-  // The origin must not get a field that Connection names. Yet a middleware may have used it, so no key may lack it.
+  // Bypasses the cache if Connection names a field of the request. The origin must not get that field, so the key would
+  // lack it, although a middleware may have used it.
   const isHiding = namesIn(fields.get("connection")).some((name) => fields.has(name) && !HOP_BY_HOP.includes(name));
   return isHiding ? "connection" : undefined;
 }

@@ -38,7 +38,7 @@ export function mayDiffer(
   if (REFUSALS.includes(status) && !fields.has("last-modified") && lacksRoute(sent, caller)) return true;
   if (refusesFixedAddress(caller, sent, status)) return true;
   if (reason === "vary" && variesByRoute(fields, caller.policy) && lacksRoute(sent, caller)) return true;
-  // Another variant is cacheable, and the origin does not call this one personal.
+  // A response that only lacks a lifetime suits every caller without a cookie, if another variant is cacheable.
   const isShareable = reason === "no-lifetime" && hasVariants && !caller.fields.has("cookie");
   return !isShareable && isStripped(sent, caller);
 }
