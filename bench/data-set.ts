@@ -34,9 +34,7 @@ export function startValue(number: number): string {
   return valueText(number, number + 1);
 }
 
-/**
- * Returns the sequence number in a value of this key. Undefined: the text is not a complete value of this key.
- */
+/** Returns the sequence number in `text`, or undefined if the text is not a complete value of the key `number`. */
 export function sequenceOf(number: number, text: string): number | undefined {
   const match = VALUE_PATTERN.exec(text);
   if (match === null || Number(match[1]) !== number) return undefined;

@@ -8,7 +8,10 @@ import type { Stage } from "./scenario.ts";
 const KEYS = 20_000;
 const STORED_KEYS = 2_000;
 const VALUE = "v".repeat(300);
-/** The isolates that send the unscaled load. Each has its own limit of calls in flight, so their number is scaled too. */
+/**
+ * The number of isolates that send the load, before scaling. It is scaled like the load, because each isolate has its
+ * own limit of calls in flight.
+ */
 const ISOLATES = 40;
 
 interface RunOptions {
@@ -31,7 +34,7 @@ export class Application {
     );
   }
 
-  /** Gives the platform its capacity, and stores some values. `isolates`: their unscaled number. */
+  /** Limits the capacity of the objects, and stores some values. `isolates` is the number before scaling. */
   static async start(stage: Stage, scale: number, isolates = ISOLATES): Promise<Application> {
     limitCapacity(stage.deployment, scale);
     const entries = Array.from({ length: STORED_KEYS }, (_, at) => [`value:${at}`, VALUE] as const);
@@ -39,7 +42,7 @@ export class Application {
     return new Application(stage, scale, isolates);
   }
 
-  /** `perSecond`: the unscaled rate. */
+  /** Sends requests for `seconds`. `perSecond` returns the rate of each second, before scaling. */
   run(
     seconds: number,
     perSecond: (second: number) => number,

@@ -1,6 +1,6 @@
-// The largest data centre is lost, with every object in it, which may include the Directory. Where objects run is drawn,
-// so the scenario has many clusters. It counts the requests of the first minute, long before any replica replacement,
-// without retries of the client and without the Cache API.
+// The largest data centre is lost, with every object in it, which may include the Directory. Each object gets a random
+// data centre, so the scenario runs many clusters. It counts the requests of the first minute, long before any replica
+// is replaced. The clients do not retry, and have no Cache API.
 
 import { limitCapacity } from "../../test/support/platform/capacity.ts";
 import { DataCentres } from "../../test/support/platform/data-centres.ts";
@@ -69,7 +69,7 @@ async function lose({ deployment, ledger, time }: Stage, dataCentres: DataCentre
   await runTraffic(time, 5, () => REQUESTS_PER_SECOND, send);
   dataCentres.lose(LOST_DATA_CENTRE);
   const counts = await runTraffic(time, SECONDS, () => REQUESTS_PER_SECOND, send);
-  // A shard that has lost its majority must return, so that the ledger can be read.
+  // Brings all objects back. Otherwise the ledger could not be read from a shard that has lost its majority.
   for (const object of deployment.objects.values()) object.isDown = false;
   return counts;
 }

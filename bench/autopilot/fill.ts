@@ -1,5 +1,5 @@
-// Three storage budgets are written through `haloKV` in 50 minutes. The budget is scaled down, below the least that
-// can be set.
+// Writes three times a shard's storage budget through `haloKV` in 50 minutes. The budget is scaled down, below the
+// minimum that the settings allow.
 
 import { haloKV } from "../../client/kv/index.ts";
 import { releaseWith } from "../../test/support/platform/isolate.ts";

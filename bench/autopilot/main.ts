@@ -14,7 +14,7 @@ import { step3, step10 } from "./step.ts";
 import { week } from "./week.ts";
 import { wellFilled } from "./well-filled.ts";
 
-/** By their key in the JSON. */
+/** The scenarios, by their key in the JSON. */
 const SCENARIOS: Readonly<Record<string, Scenario>> = {
   ramp,
   step3,

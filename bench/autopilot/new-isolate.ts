@@ -47,7 +47,10 @@ async function changeEverything({ deployment, ledger, operator }: Stage): Promis
   await deployment.cron();
 }
 
-/** Medians, so the one isolate that fills its data centre's cache does not count. */
+/**
+ * Times the first and the second GET of new isolates. Returns medians, which leave out the one isolate that fills its
+ * data centre's cache.
+ */
 async function measure({ deployment, time }: Stage, region: Region) {
   const timed = async (halo: Halo, key: string): Promise<number> => {
     const startedAt = time.nowMs;

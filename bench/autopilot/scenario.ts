@@ -35,9 +35,9 @@ export interface Stage {
   readonly ledger: Ledger;
 }
 
-/** As in wrangler.toml. */
+/** The interval of the cron trigger, as in wrangler.toml. */
 export const CRON_MS = 600_000;
-/** Scenarios that last days run the cron trigger once in this time, because its calls are most of their cost. */
+/** The cron interval of scenarios that last days. It is long, because the cron's calls are most of their cost. */
 export const HOUR_MS = 3_600_000;
 export const DAY_MS = 86_400_000;
 
@@ -53,7 +53,7 @@ export async function onPlatform(
   const deployment = new Deployment(time, { HALO_SHARDS: "", ...variables }, new Infrastructure(time, { profile }));
   const runCron = (): void => {
     cancelCron = time.after(cronMs, runCron);
-    // A run fails while the Directory is down, as it would on the platform.
+    // Ignores a failed cron run. A run fails while the Directory is down, as it would on the platform.
     deployment.cron().catch(() => undefined);
   };
   let cancelCron = time.after(cronMs, runCron);
@@ -68,7 +68,7 @@ export async function onPlatform(
   }
 }
 
-/** The number of shards that the autopilot last chose, and the number of its resizes, by its log. */
+/** Reads from the log how many shards the autopilot last chose, and how often it has resized the cluster. */
 export function sizeOf({ deployment }: Stage): { shards: number; resizes: number } {
   const chosen = deployment.log.flatMap((line) => /"action":"(?:grew|shrank) from \d+ to (\d+)/.exec(line)?.[1] ?? []);
   return { shards: Number(chosen.at(-1) ?? 1), resizes: chosen.length };

@@ -7,7 +7,7 @@ import { Application } from "./application.ts";
 import { onPlatform, type Scenario, type Stage, sizeOf } from "./scenario.ts";
 
 const SECONDS = 600;
-/** The default maximum of 64 would hide a step that is too large. */
+/** Allows up to 256 shards, because the default maximum of 64 would hide that the autopilot adds too many. */
 const WIDE_RANGE = { HALO_SHARDS: "1-256" };
 
 export const step3: Scenario = {
@@ -45,7 +45,7 @@ export async function measureStep(stage: Stage, application: Application, factor
   return { recovered_s: recoverySeconds(counts), seconds: counts.length, ...sizeOf(stage) };
 }
 
-/** In every later second, less than 1% of the requests that begin fail. */
+/** Returns the number of seconds until the end of the last second in which 1% or more of the requests failed. */
 function recoverySeconds(counts: readonly Second[]): number {
   return counts.findLastIndex((count) => failedShare([count]) >= 0.01) + 1;
 }

@@ -1,5 +1,5 @@
-// The step to three times the capacity, from many isolates, on a shard that holds 250 MB, and with bytes that take time
-// to send. Neither the data nor the bandwidth is scaled.
+// The load jumps to three times a shard's capacity, as in step.ts. Here it comes from many isolates, the shard holds
+// 250 MB, and sending bytes takes time. Neither the data nor the bandwidth is scaled.
 
 import { bytes } from "../../client/index.ts";
 import { STEADY_PROFILE } from "../../test/support/platform/infrastructure.ts";
@@ -13,7 +13,7 @@ const FACTOR = 3;
 const ISOLATES = 1_600;
 const VALUES = 1_000;
 const VALUE_BYTES = 250_000;
-/** It keeps the writes that fill the shard below the threshold for growth. */
+/** The pause between the writes that fill the shard. It keeps their rate below the threshold for growth. */
 const WRITE_PAUSE_MS = 200;
 /** Time between the last value and the load, so that the standby has its copy. */
 const REST_MS = 120_000;

@@ -7,7 +7,10 @@ import { buffer } from "node:stream/consumers";
 import { crc32 } from "node:zlib";
 import { sealedSegment } from "../../worker/admin/backup/segment-lines.ts";
 
-/** Each segment has one value of `valueBytes`. Commands must name a home, because it does not list any. */
+/**
+ * Starts the stand-in server. Each segment has one value of `valueBytes`. CLI commands must name a home, because the
+ * server does not list any.
+ */
 export async function startStandIn({ segments, valueBytes }: { segments: number; valueBytes: number }) {
   const value = Buffer.alloc(valueBytes, "value").toString("base64");
   const [sent, received] = [

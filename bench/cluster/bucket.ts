@@ -47,7 +47,7 @@ export async function startBucket(stage: Stage): Promise<Bucket> {
       "-volume.max=32",
     ],
     variables: { AWS_ACCESS_KEY_ID: bucket.keyId, AWS_SECRET_ACCESS_KEY: bucket.secret },
-    // SeaweedFS has no option for the place of these sockets.
+    // Removes the sockets that SeaweedFS leaves behind. It has no option to create them in another directory.
     cleanUp() {
       for (const { name, grpc } of servers) rmSync(`/tmp/seaweedfs-${name}-grpc-${grpc}.sock`, { force: true });
     },

@@ -35,7 +35,7 @@ export function startChild({ name, url, directory, program, args, variables, cle
     child.kill("SIGKILL");
     cleanUp?.();
   };
-  // A second Ctrl-C, or an uncaught error, ends the command without `stop`.
+  // Also kills the child on exit, because a second Ctrl-C or an uncaught error ends the command without `stop`.
   process.once("exit", kill);
   const stop = async () => {
     process.off("exit", kill);

@@ -1,6 +1,7 @@
-// The clients of one store, and the history that they record. Each client in turn writes a key that is never written
-// again, writes a shared key, and reads a shared key. The first kind shows every lost write, because no later write
-// hides it. The shared keys show stale reads and writes in a wrong order. No write is repeated.
+// The clients of one store, and the history that they record. Each client repeats three steps: it writes a key that is
+// never written again, writes a shared key, and reads a shared key. The keys that are written once reveal every lost
+// write, because no later write hides the loss. The shared keys reveal stale reads and writes in a wrong order. No
+// write is retried.
 
 import { Recorder } from "../../test/chaos/recorder.ts";
 import { readAnswer } from "../../test/chaos/reply.ts";
@@ -9,9 +10,9 @@ import type { LoadTarget } from "../../tools/load/workload.ts";
 import { pause, until } from "../../tools/local/until.ts";
 import type { ClientOperation } from "../../verification/checkers/client-operation.ts";
 
-/** Longer than the deadline of Halo's edge, so that the client gets the edge's own answer. */
+/** The long timeout. It exceeds the deadline of Halo's edge, so that the client gets the edge's own answer. */
 const PATIENT_MS = 8_000;
-/** Clients with this timeout notice that a store is back while the others still wait for a reply. */
+/** The short timeout. Its clients notice that a store is back while those with the long timeout still wait. */
 const RESTLESS_MS = 1_000;
 /** The pause between two operations of a client. Each write goes to the bucket, and two cores must keep up. */
 const THINK_MS = 100;
@@ -26,7 +27,7 @@ export class Clients {
   readonly #running: Promise<unknown>;
   #isStopped = false;
 
-  /** Starts a patient and a restless client for each target. */
+  /** Starts two clients for each target, one with the long timeout and one with the short timeout. */
   static async start(targets: readonly LoadTarget[]): Promise<Clients> {
     return new Clients(await Recorder.open(undefined), targets);
   }
@@ -101,8 +102,9 @@ export class Clients {
 }
 
 /**
- * After a failure, a client uses only new keys until it succeeds. Each write with an unknown outcome doubles the search
- * for an order of its key, and a long pause would put dozens of them on a shared key.
+ * Chooses a client's next operation. After a failure, the client writes only new keys until it succeeds. Otherwise a
+ * long pause would leave dozens of writes with an unknown outcome on a shared key, and each of them doubles the
+ * checker's search for a valid order.
  */
 function intentOf(client: number, step: number, hasFailed: boolean): Intent {
   const [value, key] = [`${client}-${step}`, `shared-${step % SHARED_KEYS}`];

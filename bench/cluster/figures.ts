@@ -27,7 +27,7 @@ export interface StoreFigures {
   readonly acknowledged_writes: number;
   /** The number of keys whose last read misses an acknowledged write. */
   readonly lost_writes: number;
-  /** What is wrong with the histories. Empty: they are linearizable, and every key was read back. */
+  /** What is wrong with the histories. The list is empty if they are linearizable and every key was read back. */
   readonly problems: readonly string[];
   readonly violations: readonly Violation[];
 }
@@ -41,8 +41,9 @@ export function acknowledgedWrites(history: readonly ClientOperation[]): ClientO
 }
 
 /**
- * Returns the longest time without an acknowledged write, from the last one before the kill to the end. The first
- * acknowledgement after the kill would not do: it may have been on its way, and a store may pause a second time.
+ * Returns the longest time without an acknowledged write, between the last acknowledgement before the kill and the end.
+ * Measuring only up to the first acknowledgement after the kill would be wrong: that reply may already have been on its
+ * way, and a store may pause a second time.
  */
 export function longestPauseMs({ history, killedNs, endedNs }: Observation): number {
   const times = acknowledgedWrites(history).map(({ return_ns = 0 }) => return_ns);
@@ -57,7 +58,10 @@ export function leaderAt(history: readonly ClientOperation[], timeNs: number): n
   return acknowledgedWrites(history).findLast(({ return_ns = 0 }) => return_ns <= timeNs)?.replica ?? 0;
 }
 
-/** `timed`: the kills whose pauses count. `all`: every kill, because a wrong history always counts. */
+/**
+ * Computes the figures of one store. The pauses come only from the kills in `timed`. All other figures come from `all`,
+ * because a wrong history counts even if the pause of its kill does not.
+ */
 export function figuresOf(timed: readonly Observation[], all: readonly Observation[]): StoreFigures {
   const judgements = all.map(({ history }) => judgeHistory(history));
   const writeTimes = all.flatMap(({ history, killedNs }) =>

@@ -78,7 +78,7 @@ const config :Workerd.Config = (
 `;
 }
 
-/** Halo has the settings of wrangler.toml, but always one shard. */
+/** Returns the workerd configuration of one store. Halo gets the settings of wrangler.toml, but always one shard. */
 function serviceText(store: Store, token: string): string {
   const { compatibilityDate, compatibilityFlags, classes, vars } = readWorkerConfig({
     [TOKEN_VARIABLE]: token,

@@ -28,7 +28,7 @@ export interface Programs {
   readonly versions: { readonly workerd: string; readonly seaweedfs: string };
 }
 
-/** Returns the output of a program. Undefined: it is not installed, or it fails. */
+/** Returns the output of a program, or undefined if the program is not installed or fails. */
 type Ask = (program: string, argument: string) => string | undefined;
 
 const outputOf: Ask = (program, argument) => {
@@ -56,7 +56,7 @@ export function obtainPrograms(): Programs {
 function workerdIn(directory: string): string {
   const load = createRequire(import.meta.url);
   const installed = path.join(directory, "node_modules/workerd");
-  // This script runs the program, so it also fails after an interrupted installation.
+  // Runs workerd instead of looking for its files, so that an interrupted installation is repeated too.
   if (spawnSync(process.execPath, [path.join(installed, "bin/workerd"), "--version"]).status !== 0) install(directory);
   return load(installed).default;
 }

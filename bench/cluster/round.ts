@@ -18,9 +18,12 @@ const VICTIM = 0;
 const SURVIVORS = PROCESSES.filter((process) => process !== VICTIM);
 /** Each store acknowledges this many writes before the kill, and again after it. That takes about three seconds. */
 const WRITES = 60;
-/** The limit for each wait. workerd moves the objects of a dead process after about 20 seconds. */
+/** The timeout of each wait is long, because workerd takes about 20 seconds to move a dead process's objects. */
 const WAIT = { timeoutMs: 90_000, everyMs: 100 };
-/** Makes the victim's replica the leader again. On a busy machine, another one can win an election during the start. */
+/**
+ * The request that makes the victim's replica the leader again. On a busy machine, another replica can win an election
+ * during the start.
+ */
 const TRANSFER = {
   method: "POST",
   path: "/admin/v1/shards/0/transfer",
@@ -30,7 +33,7 @@ const TRANSFER = {
 
 export interface Round {
   readonly observations: Record<Store, Observation>;
-  /** Why the pauses of this round do not count, for example because the leader had moved. Empty: they count. */
+  /** The reasons why this round's pauses do not count, such as a leader that had moved. Empty if they count. */
   readonly misplaced: readonly string[];
   /** The stores whose objects workerd could not load again. Their histories cannot be read back, and are not judged. */
   readonly stuck: readonly Store[];
@@ -44,7 +47,7 @@ export async function runRound(stage: Stage, nodes: Nodes): Promise<Round> {
   try {
     await untilWritten(nodes, clients);
     if (leaderAt(clients.apart.history, clients.apart.nowNs()) !== VICTIM) {
-      // A failed transfer shows in `misplaced`.
+      // The reply is not checked, because `misplaced` reports a leader in the wrong process.
       const connection = new HttpConnection(nodes.target("apart", VICTIM));
       await connection.request(TRANSFER);
       connection.close();
@@ -72,7 +75,7 @@ export async function runRound(stage: Stage, nodes: Nodes): Promise<Round> {
   }
 }
 
-/** An object runs in the process that calls it first. So the first calls decide the placement. */
+/** Places the objects by calling each from the intended process. An object runs in the process that calls it first. */
 async function place(nodes: Nodes): Promise<void> {
   await Promise.all(PROCESSES.map((process) => ask(nodes.target("apart", process), processRequest(process))));
   // This creates all other objects in the victim, including Halo's Directory.
@@ -103,8 +106,9 @@ async function ask(target: LoadTarget, request: LoadRequest): Promise<string> {
 }
 
 /**
- * Waits until the stores take writes again, and returns those that never do. Now and then, workerd cannot read an
- * object of the killed process from the bucket. That excuses only the stores that depend on such an object.
+ * Waits until the stores take writes again, and returns the stores that never do. Now and then, workerd cannot load an
+ * object of the killed process from the bucket. A store may stay down only if it depends on such an object. For any
+ * other store that stays down, this throws.
  */
 async function untilResumed(nodes: Nodes, clients: Record<Store, Clients>): Promise<Store[]> {
   const results = await Promise.allSettled(STORES.map((store) => untilWritten(nodes, clients, [store])));

@@ -23,7 +23,10 @@ export interface Placement {
   readonly leader: number;
 }
 
-/** Says why a kill of the process `victim` would not measure what the store's title says. Undefined: it would. */
+/**
+ * Checks that killing the process `victim` would measure what the store's title says. Returns the problem, or undefined
+ * if there is none.
+ */
 export function placementProblem(store: Store, { processes, leader }: Placement, victim: number): string | undefined {
   const expected = store === "apart" ? PROCESSES.length : 1;
   if (new Set(processes).size !== expected) return `${TITLES[store]}: the objects are in processes ${processes}`;

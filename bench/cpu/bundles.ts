@@ -1,4 +1,5 @@
-// Bundles the measured Workers. Halo takes a user's way, because the bundler's options change its CPU time.
+// Bundles the measured Workers. Halo is bundled as in a user's project, because the bundler's options change its CPU
+// time.
 
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
@@ -35,7 +36,7 @@ export function bundleHalo(directory: string): string {
   return readFileSync(path.join(app, "out/halo.js"), "utf8");
 }
 
-/** BentoCache's dependencies call `require`. */
+/** A banner that defines `require` in the bundle, because BentoCache's dependencies call it. */
 const REQUIRE = 'import { createRequire as requireAt } from "node:module"; const require = requireAt("/app.js");';
 
 export function bundleReference(name: "plain" | "bento"): string {

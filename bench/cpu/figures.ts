@@ -2,7 +2,7 @@
 
 import { figure, found, judge, type Target, target, type Verdict } from "../harness/targets.ts";
 
-/** By their name in workers/. `count`: the calls in one request. */
+/** The measured calls, by their name in workers/. `count` is the number of calls in one request. */
 export const CALLS = {
   local: { title: "`get`, a local hit", count: 500 },
   localHit: { title: "`getOrSet`, a local hit", count: 500 },
@@ -32,11 +32,11 @@ export type Times<Name extends string> = Record<string, Partial<Record<Name, num
 
 export interface Figures {
   readonly processor: string;
-  /** The Worker and its objects. Halo has three replicas. */
+  /** The CPU time of the Worker and its objects together. Halo has three replicas. */
   readonly total_ms: Times<Call>;
-  /** The Worker alone, which is what its limit counts. Halo has one replica, as on the free plan. */
+  /** The CPU time of the Worker alone, which is what its limit counts. Halo has one replica, as on the free plan. */
   readonly worker_ms: Times<Call>;
-  /** The same Worker in a new isolate. */
+  /** The CPU time of the Worker alone, in a new isolate. */
   readonly cold_ms: Times<Stage>;
 }
 

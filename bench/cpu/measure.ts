@@ -31,14 +31,14 @@ export async function measureCalls(
   return mediansOf(samples);
 }
 
-/** The objects must already have the values. */
+/** Measures the start and the first requests of new isolates. The objects must already have the values. */
 export async function measureCold(
   subjects: Record<string, readonly [Subject, objects: Workerd]>,
 ): Promise<Times<Stage>> {
   const samples: Sample<Stage>[] = [];
   for (let round = 0; round < COLD_ROUNDS; round++) {
     for (const [name, [subject, objects]] of Object.entries(subjects)) {
-      // The difference between two processes leaves out the start of workerd itself.
+      // Subtracts the time of a process with a single isolate, to leave out the start of workerd itself.
       const one = await startWorker(subject, objects);
       const many = await startWorker(subject, objects, 1 + ISOLATES);
       samples.push([name, "startup", ((await many.cpuMs()) - (await one.cpuMs())) / ISOLATES]);

@@ -18,7 +18,8 @@ export function recordCpu(figures: Figures): void {
 }
 
 export function withFigures(text: string, figures: Figures): string {
-  // The overview has other rows too, and a mark would end its table.
+  // Replaces two cells of the overview table by pattern. The table has other rows too, and a marker comment for
+  // `withParts` would end it.
   const overview = text
     .replace(/(?<=^\|\[CPU time to start\][^|]*\|)[^|]*/m, `About ${shown(figures.cold_ms.halo?.startup)}`)
     .replace(

@@ -13,7 +13,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { readWorkerConfig } from "../../tools/local/worker-config.ts";
 
 const TIMEOUT_MS = 60_000;
-/** workerd closes a connection that has been idle for five seconds. */
+/** Drops idle connections after two seconds, before workerd closes them after five. */
 const agent = new Agent({ keepAlive: true, timeout: 2_000 });
 
 export interface Subject {
@@ -57,8 +57,9 @@ export default class extends WorkerEntrypoint {
 }
 
 /**
- * Starts only the Worker, with stubs that lead to `objects`. A request evaluates its code, because a local workerd records
- * detailed stack traces at its own start. An Error at the top level would then make V8 parse the whole bundle again.
+ * Starts only the Worker, with stubs that forward its calls to `objects`. The Worker's code is evaluated in the first
+ * request, and not when workerd starts. A local workerd records detailed stack traces during its start, so an Error at
+ * the top level would make V8 parse the whole bundle again.
  */
 export async function startWorker(subject: Subject, objects: Workerd, isolates = 1): Promise<Workerd> {
   const main = `${subject.classes.map((name) => `export class ${name} {}`).join(" ")}
@@ -109,7 +110,7 @@ async function start(subject: Subject, main: string, isolates: number, objects?:
 function meterOf(pid: number | undefined, ports: readonly number[]): Pick<Workerd, "cpuMs" | "costMs"> {
   const read = (file: string) => readFileSync(`/proc/${pid}/task/${pid}/${file}`, "latin1");
   async function cpuMs(): Promise<number> {
-    // The kernel's figure lags until the thread is idle.
+    // Waits until the thread is idle, because the kernel's figure lags behind until then.
     while (/\) [RD] /.test(read("stat"))) await sleep(2);
     return Number.parseInt(read("schedstat"), 10) / 1e6;
   }

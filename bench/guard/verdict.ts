@@ -16,7 +16,7 @@ export type WorkByScenario = Readonly<Record<string, Work>>;
 
 /** The allowed growth, as a factor. Calls and rows are billed, so they get the least. */
 export const TOLERANCE: Readonly<Record<keyof Work, number>> = { calls: 1.1, rows: 1.1, bytes: 1.25, steps: 1.3 };
-/** Allowed on top, so that a count of 0 survives a single election in a scenario. */
+/** An absolute allowance on top of the tolerance. Without it, a single election would fail a recorded count of 0. */
 const SLACK = 0.05;
 
 /** Describes each count that has grown too much or that is not recorded. */

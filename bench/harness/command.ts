@@ -9,11 +9,11 @@ export class UsageError extends InvalidArgumentError {}
 
 export interface Option<T> {
   readonly help: string;
-  /** The default value. Undefined: it depends on other options, and `help` explains it. */
+  /** The default value. It is undefined if the default depends on other options, which `help` then explains. */
   readonly fallback: T;
-  /** Placeholder for the value in the help text; absent: the option is a switch without a value. */
+  /** The placeholder for the value in the help text. An option without one is a switch, and takes no value. */
   readonly placeholder?: string;
-  /** Parses the given text. Throws `UsageError` if it is invalid. Absent: the value is the text itself. */
+  /** Parses the given text, and throws `UsageError` if it is invalid. By default, the value is the text itself. */
   readonly read?: (given: string) => T;
 }
 

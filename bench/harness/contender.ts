@@ -16,7 +16,7 @@ export interface Contender {
   readonly pids: readonly number[];
   readonly workload: () => Workload;
   readonly connections: number;
-  /** Requests per second in an open loop. Absent: the path runs in a closed loop. */
+  /** Requests per second in an open loop. Without a rate, the path runs in a closed loop. */
   readonly ratePerSecond?: number | undefined;
 }
 
@@ -63,7 +63,7 @@ export class Laps {
     return spread(this.figures(id, figure));
   }
 
-  /** Returns the ratio of two paths within each round. Undefined: one of them did not run. */
+  /** Returns the ratio of two paths within each round, or undefined if one of the paths did not run. */
   ratio(id: string, baseline: string, figure: Figure): Spread | undefined {
     const [own, others] = [this.figures(id, figure), this.figures(baseline, figure)];
     return own.length === 0 || others.length === 0 ? undefined : ratioSpread(own, others);

@@ -19,7 +19,7 @@ export function factsOf(directory: string) {
   return { machine: machineOf(directory), versions: versions(), commit: commit(), command };
 }
 
-/** The number of timed writes. They are enough for a median, and take a fraction of a second. */
+/** The number of timed writes. This many are enough for a median, and take a fraction of a second. */
 const SYNCED_WRITES = 30;
 /** The size of SQLite's pages. */
 const PAGE_BYTES = 4_096;

@@ -46,7 +46,7 @@ export function slipsOf(page: string, name: string, verdicts: readonly Verdict[]
   });
 }
 
-/** `recorded`: the cell of the table. */
+/** Returns whether a result is still about as good as `recorded`, which is its cell in the table of results. */
 function holds({ bound, finding, state, isNoisy, isHigherBetter }: Verdict, recorded: string): boolean {
   if ("reason" in finding || (state === "missed" && !recorded.includes("**missed**"))) return false;
   const [before, now] = [Number.parseFloat(recorded), finding.value.median];

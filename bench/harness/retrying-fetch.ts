@@ -1,5 +1,6 @@
-// A `fetch` for commands that send one request after another. A shard may shed a request before it does anything, and
-// says when to retry. The load generator (`tools/load`) counts such replies instead.
+// A `fetch` that retries, for commands that send one request after another. An overloaded shard may shed a request
+// without executing it, and its reply says when to retry. The load generator (`tools/load`) counts such replies instead
+// of retrying.
 
 const ATTEMPTS_MAX = 10;
 

@@ -110,7 +110,10 @@ export class Stage implements Listener {
   }
 }
 
-/** Race: one follower gets the last write of a load a moment later. An `eventual` read there would count as wrong. */
+/**
+ * Writes the initial keys, and waits until the replicas have applied them. Otherwise an `eventual` read may reach a
+ * follower that still lacks the last write, and its reply would count as wrong.
+ */
 async function loadEverywhere(mix: Mix, system: System): Promise<void> {
   await mix.load(system);
   const isEverywhere = async () => {
@@ -127,7 +130,8 @@ export async function onStage(parent: string | undefined, work: (stage: Stage) =
   const stage = new Stage(path.resolve(parent ?? stateDir, `bench-${process.pid}`));
   let interruptedBy: keyof typeof EXIT_OF_SIGNAL | undefined;
   const interrupt = (signal: keyof typeof EXIT_OF_SIGNAL) => {
-    // The second Ctrl-C ends the command at once. The systems' processes notice that, or an exit handler ends them.
+    // A second Ctrl-C ends the command at once. The systems' processes then either end by themselves, or are killed by
+    // an exit handler.
     if (interruptedBy !== undefined) process.exit(EXIT_OF_SIGNAL[signal]);
     interruptedBy = signal;
     void stage.close().finally(() => process.exit(EXIT_OF_SIGNAL[signal]));

@@ -33,8 +33,8 @@ export interface System extends Service {
   readonly data: Mix;
   readonly startsEmpty: boolean;
   /**
-   * Returns the statuses of all replicas. Throws if a replica does not answer, because sums would be too low. Absent:
-   * the system is not Halo.
+   * Returns the statuses of all replicas. Throws if a replica does not answer, because sums would be too low. Only Halo
+   * has this method.
    */
   readonly replicas?: () => Promise<readonly ReplicaStatus[]>;
 }
@@ -48,7 +48,7 @@ type BaselineName = "constant" | "map-read" | "row-write" | "naive-replication";
 export type SystemName = BaselineName | "halo";
 
 const BASELINES = fileURLToPath(new URL("../baselines/", import.meta.url));
-/** Replicas of each shard of Halo, as the required values assume. */
+/** The number of replicas in each of Halo's shards. The targets assume this number. */
 export const REPLICAS = 3;
 
 export async function startSystem(name: SystemName, directory: string): Promise<System> {
@@ -144,9 +144,9 @@ export function workOf(replicas: readonly Counted[]): Work {
 }
 
 /**
- * Returns the rows that were written, plus an estimate of those that checkpoints and merges will write later. A short run
- * may see no checkpoint, or one that writes rows from before the run. Log entries are deleted with their tables, which
- * costs no rows.
+ * Returns the rows that were written, plus an estimate of the rows that checkpoints and merges will write later.
+ * Without the estimate, a short run would count no checkpoint at all, or one that writes data from before the run.
+ * Deleting log entries costs no rows, because their whole tables are dropped.
  */
 function rowsOf({ counters, rowsOwed }: Counted): number {
   return (counters.rows_written ?? Number.NaN) + rowsOwed;

@@ -9,14 +9,14 @@ export interface Target {
   /** Name in the JSON. */
   readonly id: string;
   readonly title: string;
-  /** Absent: the figure is only reported. */
+  /** The required value. A figure without one is only reported. */
   readonly bound?: Bound;
-  /** For a figure without a bound. Absent: a lower figure is better. */
+  /** Whether a higher value is better, for a figure without a bound. Default: false. */
   readonly isHigherBetter?: boolean;
   readonly unit: "×" | "ms" | "rows" | "";
   /** What was tried to meet the target. The table of results shows it while the target is missed. */
   readonly tried?: string | undefined;
-  /** Whether the result varies widely between seeds, and so with any change of the code. */
+  /** Whether the result varies widely between seeds. Any change of the code can then move it too. */
   readonly isNoisy?: boolean;
 }
 

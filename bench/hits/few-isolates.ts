@@ -1,5 +1,5 @@
-// A few isolates read one key at `strong`, often enough that 20 of them make it hot. A relay would only add a hop for them.
-// Nothing is scaled, because the number of isolates decides whether a key is crowded.
+// A few isolates read one key at `strong`. With 20 isolates, the rate is high enough to make the key hot, but a relay
+// would only add a hop. Nothing is scaled, because the number of isolates decides whether a key is crowded.
 
 import { limitCapacity } from "../../test/support/platform/capacity.ts";
 import { failedShare, runTraffic } from "../../test/support/platform/traffic.ts";

@@ -1,4 +1,4 @@
-// Pure. The acknowledged writes of a run, and how stale a read was by them.
+// Pure. Records the writes of a run, and computes from them how stale a read was.
 
 export interface Write {
   readonly startedMs: number;
@@ -17,7 +17,7 @@ export class History {
     return { write, version: writes.push(write) };
   }
 
-  /** The version of the last write that has begun. 0: the key has its first value. */
+  /** Returns the version of the last write that has begun, or 0 if the key still has its first value. */
   latest(key: string): number {
     return this.#writes.get(key)?.length ?? 0;
   }

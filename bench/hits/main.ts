@@ -14,7 +14,10 @@ import { recordHits } from "./pages.ts";
 import { measureViral } from "./viral.ts";
 import { measureZipf, ZIPF } from "./zipf.ts";
 
-/** Suits Halo badly: a few keys get most reads, but a data centre's reads are further apart than their bound. */
+/**
+ * A workload that suits Halo badly. A few keys get most reads, but the time between two reads in a data centre is
+ * longer than the staleness bound.
+ */
 const SPARSE = { ...ZIPF, exponent: 1.5, perSecond: 2, seconds: 240 };
 const PAGE = { through: "getOrSet", isolates: 1_000, perSecond: 2_500 } as const;
 const BOUNDED = { ...PAGE, boundedMs: 1_000 };
@@ -26,10 +29,13 @@ const HARD_PURGE = { ...BOUNDED, events: ["hard purge"], loaderMs: 1_000, seeds:
 const SOFT_PURGE = { ...BOUNDED, events: ["soft purge"], staleMs: 60_000, seeds: 5 } as const;
 const STALE = { ...BOUNDED, events: ["expiry"], staleMs: 60_000, loaderMs: 1_000, seeds: 5 } as const;
 
-/** Loading was tuned on the seeds 1 to 8. So the crowds that load add 100 to the seed. */
+/**
+ * Measures a crowd whose requests can run a loader. Adds 100 to the seed, because Halo's loading was tuned on the seeds
+ * 1 to 8.
+ */
 const loading = (crowd: Crowd) => (seed: number) => measureCrowd(crowd, seed + 100);
 
-/** By their key in the JSON. */
+/** The parts of the benchmark, by their key in the JSON. */
 const PARTS = {
   zipf: (seed) => measureZipf(ZIPF, seed),
   zipf_minute: (seed) => measureZipf({ ...ZIPF, boundedMs: 60_000 }, seed),

@@ -14,14 +14,17 @@ const SECONDS = 10;
 
 export interface ViralFigures {
   readonly isolates: number;
-  /** Of all requests, after the client's retries. Not rounded: a single failure must miss a target of 0. */
+  /**
+   * The share of all requests that fail after the client's retries. It is not rounded, so that a single failure misses
+   * a target of 0.
+   */
   readonly failed_share: number;
   readonly others_failed_share: number;
   readonly read_p50_ms: number;
   readonly others_p50_ms: number;
 }
 
-/** `bounded` reads use the KV interface with `cacheTtl`. */
+/** Runs the load at `level`. The `bounded` reads use the KV interface with `cacheTtl`. */
 export function measureViral(level: "strong" | "bounded", isolates: number, seed: number): Promise<ViralFigures> {
   return deployed(seed, "", async (deployment) => {
     const { time } = deployment;
@@ -31,8 +34,8 @@ export function measureViral(level: "strong" | "bounded", isolates: number, seed
       return { halo, kv: haloKV(halo) };
     });
     await (level === "strong" ? pick(users).halo.set("viral", VALUE) : pick(users).kv.put("viral", VALUE));
-    // The isolates are running, but have not read the key.
-    // A common key would become crowded, and later isolates would not meet the shard.
+    // Lets each isolate call the shard once, without reading the viral key. Each reads a key of its own, because a
+    // common key would become crowded, and later isolates would call a relay instead of the shard.
     for (const [at, { halo }] of users.entries()) await halo.get(`first:${at}`);
     const read = async ({ halo, kv } = pick(users)) => {
       const value = await (level === "strong" ? halo.get("viral") : kv.get("viral", { cacheTtl: 60 }));

@@ -76,7 +76,7 @@ class Application {
   readonly #isolates;
   readonly #history = new History();
   readonly #kv = new KvModel(this.#history);
-  /** For each key, the sum of the weights up to it. */
+  /** The cumulative weights: for each key, the sum of its own weight and the weights of all more popular keys. */
   readonly #weights: number[] = [];
 
   constructor(deployment: Deployment, workload: Workload) {

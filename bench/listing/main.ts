@@ -1,5 +1,6 @@
-// `npm run bench -- listing`: what scans cost, and what their index adds to resharding. Two shards of one replica run in
-// workerd, and their times are its CPU time. Turns are timed in this process, on one replica.
+// `npm run bench -- listing`: what scans cost, and how much their index slows down resharding. Two shards of one
+// replica each run in workerd, and scans are measured by workerd's CPU time. The turns of a scan are timed in this
+// process, on a single replica.
 
 import { Halo, text } from "../../client/index.ts";
 import { makeChange, readTopology } from "../../test/chaos/reshard/admin.ts";
@@ -20,7 +21,7 @@ const RESHARDED_KEYS = 171_075;
 const LOAD_BATCH = 1_000;
 /** A prime, whose multiples visit the keys in a scattered order. */
 const STRIDE = 611_953;
-/** CPU time that one measurement takes at least. The kernel counts in ticks of 10 ms. */
+/** Each measurement runs for at least this much CPU time, because the kernel counts in ticks of 10 ms. */
 const MEASURED_MS = 600;
 const TIMEOUT_MS = 600_000;
 

@@ -6,7 +6,7 @@ import { type Finding, found } from "../harness/targets.ts";
 import { SingleReplica } from "../storage/single-replica.ts";
 
 const KEYS = 50_000;
-/** The median of this many pages leaves out compilation and garbage collections. */
+/** The number of pages that are timed. Taking their median leaves out compilation and garbage collections. */
 const PAGES = 7;
 
 export async function longestTurn(): Promise<Finding> {

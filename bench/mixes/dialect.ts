@@ -1,4 +1,5 @@
-// How each system is asked for the value of a key. The baselines and the front of redis serve Halo's paths too.
+// The requests that read and write a key in each system. The baselines and the HTTP front of redis serve the same paths
+// as Halo.
 
 import type { HttpReply } from "../../tools/load/http-reply.ts";
 import type { LoadRequest, Workload } from "../../tools/load/workload.ts";
@@ -12,7 +13,7 @@ export interface Dialect {
   readonly written: readonly number[];
   /** The value in a reply with status 200. */
   textOf(reply: HttpReply): string;
-  /** Whether the system has Halo's batches. If so, they load the keys and read them back. */
+  /** Whether the system has Halo's batch API. If so, the keys are loaded and read back in batches. */
   readonly hasBatches?: boolean;
 }
 
@@ -25,7 +26,10 @@ export const KEY_PATHS: Dialect = {
   textOf: (reply) => reply.body.toString("latin1"),
 };
 
-/** A read that names a balance policy is never served locally, so both levels measure a replica. */
+/**
+ * The headers of each level. `eventual` names a balance policy, because such a read is never served locally. So both
+ * levels measure a replica.
+ */
 const LEVELS = {
   strong: { "Halo-Consistency": "strong" },
   eventual: { "Halo-Consistency": "eventual", "Halo-Balance": "nearest" },

@@ -16,7 +16,7 @@ export class Ledger {
   readonly #sent: number[] = [];
   /** For each key, the last sequence number that was sent before the current overlapping writes began. */
   readonly #settled: number[] = [];
-  /** For each key, the lowest sequence number that a read may return; 0: the key may be missing. */
+  /** For each key, the lowest sequence number that a read may return. While it is 0, the key may be missing. */
   readonly #floor: number[] = [];
   #lastSequence = 0;
 
@@ -41,8 +41,8 @@ export class Ledger {
   }
 
   /**
-   * Returns what is wrong with a read; undefined if nothing is. `found`: sequence number of the value; undefined: the
-   * key was missing.
+   * Returns what is wrong with a read, or undefined if the read is right. `found` is the sequence number of its value,
+   * or undefined if the key was missing.
    */
   verdict(key: number, found: number | undefined, floor: number): string | undefined {
     if (found === undefined) return floor > 0 ? `no entry, but write ${floor} or later` : undefined;

@@ -84,8 +84,8 @@ export class Mix {
   }
 
   /**
-   * Returns what is wrong with a read; undefined if nothing is. `text`: the value; undefined: the key was missing.
-   * `floor`: the ledger's floor when the read was sent.
+   * Returns what is wrong with a read, or undefined if the read is right. `text` is its value, or undefined if the key
+   * was missing. `floor` is the ledger's floor from when the read was sent.
    */
   complaintAbout(
     key: number,

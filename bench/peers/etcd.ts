@@ -48,7 +48,10 @@ export async function startEtcd(directory: string): Promise<Peer | undefined> {
   return await startMembers(directory, "etcd", []);
 }
 
-/** Pre-votes keep a returning member from causing an election. They are the default only since etcd 3.5. */
+/**
+ * Starts etcd for the failover benchmark. It turns on pre-votes, which keep a returning member from causing an
+ * election, and are the default only since etcd 3.5.
+ */
 export async function startEtcdGroup(stage: Stage, electionMs: number): Promise<Group> {
   const timeouts = [`--election-timeout=${electionMs}`, `--heartbeat-interval=${electionMs / HEARTBEATS_PER_TIMEOUT}`];
   const group = await startMembers(stage.directory, `etcd-${electionMs}`, ["--pre-vote", ...timeouts]);
@@ -81,7 +84,7 @@ async function startMembers(
         const launch = () => Number(run("etcd", [...own, ...where, ...peers, cluster, ...flags]).pid);
         members.push({ url: client, launch, pid: launch() });
       }
-      // Requests to the leader save etcd a hop. Halo's edge calls the leader directly too.
+      // Returns the leader's URL, which saves etcd a hop. That is fair, because Halo's edge calls its leader directly.
       return (await untilLeader(members)).target.url;
     },
   });

@@ -21,7 +21,7 @@ const RATES = { get: 1_000, put: 800 };
 const MANY_CONNECTIONS = 256;
 const WARMUP_SECONDS = 0.5;
 
-/** By the name of the Debian package. */
+/** The function that starts each peer, by the name of the peer's Debian package. */
 const PEERS = {
   "etcd-server": startEtcd,
   "redis-server": startRedis,
@@ -57,7 +57,7 @@ export const peers = command("peers", OPTIONS, (options) =>
     const facts = factsOf(stage.directory);
     assertRealDisk(facts.machine);
     const { only = PARTS, json } = options;
-    // Failover is first, because the systems of the other part run until the command ends.
+    // Failover runs first, because the systems that `compareRates` starts keep running until the command ends.
     const failover = only.includes("failover") ? await compareFailover(stage, options) : undefined;
     const rates = only.includes("rates") ? await compareRates(stage, options) : undefined;
     writeJson(json, { ...rates?.figures, failover: failover?.figures, ...facts });
@@ -90,7 +90,7 @@ async function startPeers(stage: Stage): Promise<readonly Peer[]> {
   return started;
 }
 
-/** Paths that are compared with each other are adjacent, so that they run at nearly the same time. */
+/** Lists the paths to measure. Paths that are compared are adjacent, so that they run at nearly the same time. */
 async function contendersOf(stage: Stage, peers: readonly Peer[]): Promise<readonly Contender[]> {
   const paths = async (...names: readonly PathName[]) => {
     const contenders: Contender[] = [];
@@ -121,7 +121,7 @@ async function contendersOf(stage: Stage, peers: readonly Peer[]): Promise<reado
   ];
 }
 
-/** Empty for the writes of a peer that only reads. */
+/** Returns the contender for a peer's reads or writes. The list is empty if the peer takes no writes. */
 function pathOf(peer: Peer, method: "get" | "put", connections: number): readonly Contender[] {
   const { name, target, pids } = peer;
   const workload = method === "get" ? peer.reads : peer.writes;

@@ -20,7 +20,7 @@ export interface Peer extends Service {
   readonly target: LoadTarget;
   readonly version: string;
   readonly reads: () => Workload;
-  /** Returns a workload of writes. Absent: the system only reads. */
+  /** Returns a workload of writes. A system that only serves reads does not have this method. */
   readonly writes?: () => Workload;
 }
 
@@ -31,7 +31,7 @@ interface PeerPlan {
   readonly versionFlag: string;
   /** Starts the processes. Resolves with the URL when the peer answers. `data`: a directory for this peer alone. */
   readonly start: (run: (program: string, args: readonly string[]) => ChildProcess, data: string) => Promise<string>;
-  /** How the peer is asked for values. Absent: it is a cache in front of the constant Worker. */
+  /** The requests that read and write the peer's values. A peer without them is a cache of the constant Worker. */
   readonly dialect?: Dialect;
 }
 
@@ -62,10 +62,11 @@ export async function startPeer(directory: string, plan: PeerPlan): Promise<Peer
     const { pid } = child;
     if (pid === undefined) throw new Error(`${program} did not start`);
     started.push(pid);
-    // The system may give the id of an ended process to another one, which `stop` must not end.
+    // Forgets a process that has ended. The system may reuse its id, and `stop` would then end an unrelated process.
     return child.once("exit", () => started.splice(started.indexOf(pid), 1));
   };
-  // Race: Ctrl-C may end the command while the peer starts, before the caller can stop it.
+  // Kills the peer's processes on exit. Otherwise they would keep running if Ctrl-C ended the command during the peer's
+  // start, before the caller can stop it.
   const killAll = () => started.forEach(killNow);
   process.once("exit", killAll);
   const stop = () => stopAll(started).finally(() => process.off("exit", killAll));

@@ -18,8 +18,8 @@ const redis = connect({ host: LOOPBACK, port: redisPort ?? 0, noDelay: true });
 let unread: Buffer = Buffer.alloc(0);
 
 /**
- * Removes the first reply from `unread` and returns its value; null: redis has no value; undefined: the reply is
- * incomplete.
+ * Removes the first reply from `unread`, and returns its value. Returns null if the reply has no value, and undefined
+ * if it is still incomplete.
  */
 function takeReply(): Buffer | null | undefined {
   const lineEnd = unread.indexOf(CRLF);

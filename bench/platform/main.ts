@@ -1,6 +1,6 @@
-// `npm run bench -- platform`: the latency comparison of `world`, in real time on workerd under `--platform paid`. For each
-// rate of traffic, Halo and the plain objects get a workerd each, and the same requests in turns. Many shards and as many
-// plain objects run side by side, because one of them gives only one cold sample in 200 s.
+// `npm run bench -- platform`: the latency comparison of `world`, in real time on workerd under `--platform paid`. For
+// each rate of traffic, Halo and the plain objects get a workerd each, and the same requests in turns. Many shards and
+// as many plain objects run side by side, because a single one would give only one cold sample in 200 s.
 
 import path from "node:path";
 import { setTimeout } from "node:timers/promises";
@@ -33,12 +33,12 @@ const SIZES = {
   busy: { shards: 1, seconds: 45, apartMs: 250 },
   steady: { shards: 16, seconds: 75, apartMs: 250 },
   hibernated: { shards: 64, seconds: 240, apartMs: 30_000 / 64 },
-  // With 200 shards or more, one may own no slot, and so no key.
+  // Stays below 200 shards. With more, a shard may own no slot, and would then get no key.
   cold: { shards: 192, seconds: 400, apartMs: 250 },
 } as const;
 /** For this long after a shard's creation, the rate rises from zero and nothing is measured, so that V8 compiles the code. */
 const WARM_UP_MS = 15_000;
-/** The way in which objects must start for every request. */
+/** The kind of start that every request must cause in the objects, by traffic. It is undefined if they stay awake. */
 const EXPECTED_START = { busy: undefined, steady: undefined, hibernated: "wake", cold: "coldStart" } as const;
 
 /** Shards that are created at the same time. More can overload the one thread of a slow machine. */
@@ -59,7 +59,8 @@ const ONLY: Option<readonly TrafficName[]> = {
 export const platform = command("platform", { only: ONLY, dir: DIR, json: JSON_FILE }, ({ only, dir, json }) =>
   onStage(dir, async (stage) => {
     const inTurn = (names: readonly TrafficName[]) => each(names, (name) => compare(stage, name));
-    // Cold traffic takes as long as all others together, and mostly waits. Busy traffic comes last, in one of its pauses.
+    // Cold traffic runs alongside the other rates, because it takes as long as all of them together, and mostly waits.
+    // Busy traffic runs last, during a pause of the cold traffic.
     const [warm, cold] = [only.filter((name) => name !== "cold"), only.filter((name) => name === "cold")];
     const results = (await Promise.all([inTurn(cold), inTurn(warm.toReversed())]))
       .flatMap(Object.entries<Pair>)
@@ -109,7 +110,10 @@ async function compare(stage: Stage, name: TrafficName) {
   return { halo, plain };
 }
 
-/** `keys`: one for each shard in turn. `voters`: the names of Halo's voters; absent: the service has plain objects. */
+/**
+ * Sends one service its traffic, and returns the figures. `keys` belong to the shards in turn. `voters` has the names
+ * of Halo's voters, and is undefined for the plain objects.
+ */
 async function measure(
   stage: Stage,
   service: Service,
@@ -183,7 +187,7 @@ function scheduleOf(name: TrafficName, shard: number) {
   }
 }
 
-/** The timer does not keep the command running after an error has stopped the systems. */
+/** Waits on an unreferenced timer, which does not keep the command running after an error has stopped the systems. */
 function sleep(ms: number): Promise<void> {
   return setTimeout(ms, undefined, { ref: false });
 }

@@ -22,7 +22,10 @@ export interface Command {
   readonly run: (send: Send, key: string, at: number) => Promise<unknown>;
   /** Largest number of runs, for commands with large values or many operations. */
   readonly operationsMax?: number;
-  /** Multiplies the number of runs. The first and last of those that come at once share few rows. Default: 1. */
+  /**
+   * Multiplies the number of runs. More runs reduce the effect of the first and last concurrent ones, which share few
+   * rows with others. Default: 1.
+   */
   readonly operationsFactor?: number;
   /** Number of operations in one run. Default: 1. */
   readonly operationsPerRun?: number;
@@ -166,7 +169,8 @@ export const COMMANDS: readonly Command[] = [
     // biome-ignore lint/suspicious/noThenProperty: the contract's name, of an array that no `await` ever sees
     return send("POST", "/v1/transactions", 200, { json: { compare, then: sets } });
   }),
-  // Comes after the writes: for some seconds after such reads, their followers get every entry at once.
+  // This runs after the writes, because for some seconds after an eventual read, the follower that served it gets every
+  // entry at once. That would change the cost of the writes.
   onValue("GET, eventual", "getValue", (send, key) =>
     send("GET", kv(key), 200, { headers: { "Halo-Consistency": "eventual", "Halo-Balance": "nearest" } }),
   ),

@@ -20,11 +20,11 @@ interface Elsewhere {
   /** Title of the command in COMMANDS. */
   readonly command: string;
   readonly isTogether?: boolean;
-  /** Rows that one Durable Object writes for the same. Absent: it has no such operation. */
+  /** The rows that one Durable Object writes for this operation. Undefined if it has no such operation. */
   readonly objectRows?: number;
-  /** Price of the operation on Workers KV. Absent: it has no such operation. */
+  /** The price of the operation on Workers KV. Undefined if KV has no such operation. */
   readonly kv?: number;
-  /** Commands that Upstash bills. A pair: the fewest and the most. */
+  /** The number of commands that Upstash bills. A pair gives the minimum and the maximum. */
   readonly upstashCommands?: number | readonly [number, number];
 }
 

@@ -19,12 +19,12 @@ import { verdictsOn } from "./targets.ts";
 const TOGETHER = 16;
 /** Size of a value that only serves to cause a checkpoint. Large ones cause it on all replicas at once. */
 const FILLER_BYTES = 900_000;
-/** Every replica takes a checkpoint after far fewer of them. */
+/** The limit on filler values. Every replica takes a checkpoint long before it is reached. */
 const FILLERS_MAX = 20;
 const SETTLED_TIMEOUT_MS = 30_000;
-/** A group that quiesces takes a checkpoint, which would count for one command. */
+/** Keeps the group from quiescing. It would then take a checkpoint, whose rows would count for one command. */
 const AWAKE = { HALO_QUIESCE_MS: "3600000" };
-/** How often a request is sent that a busy machine refuses. */
+/** The most attempts for a request that gets a 503, which happens on a busy machine. */
 const ATTEMPTS_MAX = 10;
 
 const OPTIONS = {
@@ -67,9 +67,9 @@ class Run {
       const before = await this.#checkpoints();
       const alone = await this.#measure(command, 1);
       const together = await this.#measure(command, TOGETHER);
-      // The figures include rows that the next checkpoint will write. That part is an upper bound: metadata that is set
-      // and removed before the checkpoint is never written. A checkpoint during this run would correct the bound for
-      // all earlier commands, and distort the figure of this one.
+      // Fails if a checkpoint happened during this command. The figures include an upper bound of the rows that the
+      // next checkpoint will write: metadata that is set and removed before then is never written. A checkpoint would
+      // correct that bound for all earlier commands, and so distort the figure of this command.
       if (command.makesCheckpoints !== true && sum(await this.#checkpoints()) !== sum(before))
         throw new Error("a checkpoint fell into the run; choose fewer --operations");
       costs.push({
@@ -116,7 +116,8 @@ class Run {
     }
     // Reads the whole body, because an unread one keeps its connection busy.
     const bytes = await response.arrayBuffer();
-    // Race: after an unknown outcome, the retry may find the value that the first attempt has stored.
+    // Accepts any success after an unknown outcome. The retry may find the value that the first attempt has stored, and
+    // would then get another status than the expected one.
     if (response.status === expected || (response.ok && (expected === "any" || mayBeDone))) {
       return new Response(bytes.byteLength === 0 ? null : bytes, response);
     }
@@ -138,7 +139,7 @@ class Run {
   }
 
   async #checkpoints(): Promise<readonly number[]> {
-    // On a busy machine, a replica may miss the deadline of one status.
+    // Retries, because on a busy machine a replica may miss the deadline of a status request.
     const all = await until("every replica answers", () => this.#halo.replicas(), { timeoutMs: SETTLED_TIMEOUT_MS });
     return all.map(({ counters }) => counters.checkpoints ?? 0);
   }
@@ -154,7 +155,7 @@ class Run {
         const all = await this.#halo.replicas();
         const last = Math.max(...all.map(({ lastIndex }) => lastIndex));
         const isSettled = ({ appliedIndex, quiesced, isCheckpointing }: ReplicaStatus) =>
-          // A quiescent follower gets the newest entry only with the next one.
+          // A quiescent follower may stay behind, because it gets the newest entry only together with the next one.
           (appliedIndex === last || quiesced) && !isCheckpointing;
         return all.every(isSettled) ? all : undefined;
       },

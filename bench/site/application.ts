@@ -12,7 +12,7 @@ const PAGE_URL = "https://shop.test/";
 const PAGE_TEXT = SHOWN_KEYS.map(() => VALUE).join();
 /** The tag of the page and of the values that it shows. */
 const PAGE_TAG = "page";
-/** Longer than any run. */
+/** The lifetime of all values. It is longer than any run. */
 const LIFETIME_MS = 3_600_000;
 const LOADER_MS = 200;
 /** The bound that docs/use/caching.md advises. */
@@ -39,9 +39,9 @@ export interface Site {
 }
 
 export class Application implements Site {
-  /** How long the source of the values in the page takes. */
+  /** The time that loading each of the page's two values takes. */
   shownSourceMs = LOADER_MS;
-  /** Called for each load, except for the one that a missing value needs. */
+  /** Called for each unnecessary load, which is any load except the first one of a missing value. */
   onExtraLoad = () => {};
   wrongReplies = 0;
   readonly #time: VirtualTime;
@@ -72,7 +72,7 @@ export class Application implements Site {
     });
   }
 
-  /** A hard purge. Only a site that reads through `getOrSet` gets its five keys back. */
+  /** Makes a hard purge. After a purge of everything, only a site that uses `getOrSet` reloads its five keys. */
   async purge(edge: EdgeIsolate, what: "everything" | "page"): Promise<void> {
     for (const name of [PAGE_URL, ...SHOWN_KEYS, ...(what === "everything" ? SITE_KEYS : [])]) this.#missing.add(name);
     const scope = what === "everything" ? ({ all: true } as const) : { tags: [PAGE_TAG] };
@@ -92,7 +92,7 @@ export class Application implements Site {
       const [, ...shown] = await Promise.all([this.#load(PAGE_URL, LOADER_MS), ...SHOWN_KEYS.map(show)]);
       return new Response(shown.join());
     });
-    // By default, Hono answers an error with a status of 500, which would count as a wrong reply.
+    // Rethrows errors. By default, Hono would answer with status 500, which would count as a wrong reply.
     pages.onError((error) => Promise.reject(error));
     return { halo, pages };
   }

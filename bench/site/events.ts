@@ -8,13 +8,13 @@ import { Operator } from "../../test/support/platform/operator.ts";
 import { SITE_KEYS } from "./application.ts";
 import type { Stage } from "./run.ts";
 
-/** A deployment reaches each isolate or object at a random time within this. */
+/** A deployment reaches each isolate or object at a random moment within this time. */
 const ROLLOUT_MS = 3_000;
 /** The objects restart this long after the isolates, as at the end of a deferred deployment. */
 const DEFERRAL_MS = 15_000;
-/** Shorter than a fill lease, so one load of each value is enough. */
+/** The time of a slow load. It is shorter than a fill lease, so one load of each value is enough. */
 const SLOW_SOURCE_MS = 5_000;
-/** Longer than any run. */
+/** How long an object hangs. It is longer than any run. */
 const HANG_MS = 3_600_000;
 const HICCUP_MS = 2_000;
 /** The busiest relay is the one with the most calls in this time. */
@@ -40,7 +40,7 @@ export async function deployAndPurge(stage: Stage): Promise<void> {
   await application.purge(deployment.edge(deployment.home), "page");
 }
 
-/** The new isolates find nothing that the old ones have stored in their data centre. */
+/** Clears the Cache API and deploys, so the new isolates find nothing that the old ones have stored. */
 export function deployWithEmptyCacheApi(stage: Stage): Promise<void> {
   stage.deployment.infrastructure.zone.clear();
   return deploy(stage);
@@ -55,13 +55,16 @@ export function purgeEverything({ deployment, application }: Stage): Promise<voi
   return application.purge(deployment.edge(deployment.home), "everything");
 }
 
-/** The page and the values in it are purged, so all requests wait for the slow source. */
+/** Slows down the source, and purges the page and its values, so that all requests wait for the source. */
 export function slowDownSource({ deployment, application }: Stage): Promise<void> {
   application.shownSourceMs = SLOW_SOURCE_MS;
   return application.purge(deployment.edge(deployment.home), "page");
 }
 
-/** Hits the shard of the first site-wide key. A leader that hangs takes longer to replace than one whose calls fail. */
+/**
+ * Freezes the leader of the shard that has the first site-wide key. A leader that hangs takes longer to replace than
+ * one whose calls fail.
+ */
 export async function hangLeader(stage: Stage): Promise<void> {
   const operator = new Operator(stage.deployment);
   const owner = (await operator.slots())[slotOf(storedKey("", SITE_KEYS[0]))];
@@ -69,7 +72,7 @@ export async function hangLeader(stage: Stage): Promise<void> {
   hang(stage, operator.object(shards.find(({ shard }) => shard === owner)?.leader));
 }
 
-/** Throws if no relay is in use, because the run would then show nothing. */
+/** Freezes the busiest relay. Throws if no relay is in use, because the run would then show nothing. */
 export async function hangBusiestRelay(stage: Stage): Promise<void> {
   const { objects, time } = stage.deployment;
   const before = new Map([...objects.values()].map((object) => [object, object.calls]));

@@ -33,7 +33,7 @@ export interface Part extends Scenario {
   readonly goals: readonly Goal[];
   /** What was tried for a missed target. */
   readonly tried?: string;
-  /** Present: the part has a single run, at this scale. */
+  /** If set, the part runs only once, at this scale. */
   readonly scale?: number;
 }
 
@@ -43,12 +43,13 @@ function worst(id: keyof Figures, title: string, most: number): Goal {
 
 const RECOVERS = [worst("bad_until_seconds", "seconds until the last bad one", RECOVERY_SECONDS)];
 const NONE_FAIL = worst("failed", "failed requests", 0);
-/** For events after which the near caches are all that has to be filled again. */
+/** The targets for events after which only the near caches have to be filled again. */
 const RECOVERS_SOON = [NONE_FAIL, worst("bad_until_seconds", "seconds until the last bad one", 15)];
 const BOUNDED = { through: "get", level: "bounded", seconds: 45, goals: RECOVERS } as const;
 /**
- * The site before an event. It starts with the shards that the autopilot would give it, and the marks of crowded keys from
- * its rise have time to expire. So a run shows what the event does, and not what the rise has left behind.
+ * The site in its steady state before an event. It starts with the shards that the autopilot would give it. The warm-up
+ * is long enough that keys which became crowded during the rise lose that mark. So a run shows the effects of the
+ * event, and not those of the rise.
  */
 const BUSY = { ...BOUNDED, shards: "4-64", riseSeconds: 20, warmUpSeconds: 36 } as const;
 const DEPLOYED = {
@@ -65,7 +66,7 @@ const STRONG = {
     stage.deployment.time.pass(1_000 * (STRONG_STEADY_SECOND + 5)).then(() => replaceIsolates(stage)),
   goals: [worst("failed_until_seconds", "seconds until the last failure", STRONG_STEADY_SECOND)],
 } as const;
-/** With a bound, the near caches serve a steady site, and its relays get almost no calls. So this site reads at `strong`. */
+/** This site reads at `strong`. With a bound, the near caches would serve it, and its relays would be almost idle. */
 const RELAY_HANGS = {
   ...BUSY,
   level: "strong",
@@ -83,7 +84,10 @@ const SHOP = {
   warmUpSeconds: 10,
   seconds: 30,
 } as const;
-/** The shop beyond its limit, without any fault. A run that collapses takes minutes, so each of these parts has only one. */
+/**
+ * The shop with more traffic than it can serve without hash tags. There is no fault. Each such part runs only once,
+ * because a run that collapses takes minutes.
+ */
 const LARGE_SHOP = {
   ...SHOP,
   perSecond: 2_500,
@@ -99,7 +103,7 @@ const FAILING_RUNS: Goal = {
   of: (runs) => runs.filter(({ failed }) => failed > 0).length / runs.length,
 };
 
-/** By their key in the JSON. */
+/** The parts of the benchmark, by their key in the JSON. */
 export const PARTS = {
   deploy_get: { ...DEPLOYED, title: "deployment, `get`" },
   deploy_get_many: { ...DEPLOYED, title: "deployment, `getMany`", through: "getMany" },

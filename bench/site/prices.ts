@@ -1,6 +1,7 @@
 // What the site costs in a month, at list prices. docs/pricing.md shows the table.
 //
-// A scaled run has too few writes to show how they share commits. So only the calls, shards and relays come from the runs.
+// Only the numbers of calls, shards and relays come from the runs. Writes are priced as single PUTs, because a scaled
+// run has too few of them to show how they share commits.
 
 import PRICES from "../../common/list-prices.json" with { type: "json" };
 import { RELAYS } from "../../worker/shards/relay-protocol.ts";
@@ -12,9 +13,9 @@ import type { Figures } from "./seconds.ts";
 
 const DAYS = 30;
 const MILLION_SECONDS = (DAYS * 86_400) / 1e6;
-/** A million single PUTs as in docs/reference/cost.md, without the Worker's request and the edge's call. */
+/** The price of a million single PUTs in docs/reference/cost.md, minus the Worker's request and the edge's call. */
 const WRITE_DOLLARS = 2.64 - PRICES.workerMillionRequests - PRICES.objectMillionRequests;
-/** The higher price of an active shard on that page. */
+/** The monthly price of an active shard, from the upper end of the daily range in docs/reference/cost.md. */
 const SHARD_DOLLARS = DAYS * 0.49;
 const RELAY_DOLLARS = MILLION_SECONDS * PRICES.objectGb * PRICES.objectMillionGbSeconds;
 

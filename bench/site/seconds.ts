@@ -8,7 +8,10 @@ const SLOW_MS = 1_000;
 /** The last seconds of a run stand for the site's steady state. */
 const STEADY_SECONDS = 10;
 
-/** A request belongs to the second in which it began, and a load or call to that in which it happened. */
+/**
+ * The counts of one second. A request counts in the second in which it began. A load or call counts in the second in
+ * which it happened.
+ */
 export class Second {
   /** How long each request took, also if it failed. */
   readonly timesMs: number[] = [];
@@ -19,7 +22,7 @@ export class Second {
   edgeCalls = 0;
   /** The calls of edges and relays that have arrived, by their kind. */
   readonly calls = new Map<string, number>();
-  /** The real calls for which those stand. */
+  /** The number of real calls for which the simulated `calls` stand. */
   realCalls = 0;
   /** Names each shard and region whose relays have made a call. */
   readonly relayGroups = new Set<string>();
@@ -40,7 +43,10 @@ export interface Timeline {
 
 export type Figures = ReturnType<typeof figuresOf>;
 
-/** Counts are those of the simulation. Times count from the event's start, and end with the last such second. */
+/**
+ * Computes the figures of a run. Counts are not scaled up. Each `until` figure is the time from the event's start to
+ * the end of the last second that was bad, or that had a failure.
+ */
 export function figuresOf({ warmUp, seconds }: Timeline) {
   const timesMs = seconds.flatMap((second) => second.timesMs);
   const total = (name: "failed" | "loads" | "edgeCalls") => sum(seconds.map((second) => second[name]));

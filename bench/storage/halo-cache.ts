@@ -1,5 +1,5 @@
 // Halo's eviction as a cache of fixed capacity: the production code over a table in memory. As in a replica,
-// checkpoints write rows to the table, and their size relative to the capacity is that of production.
+// checkpoints write rows to the table. A checkpoint covers the same share of the capacity as in production.
 
 import { EVICTION_START_SHARE, EVICTION_STOP_SHARE } from "../../common/keys/budget.ts";
 import { compareKeys } from "../../common/keys/keyspace.ts";

@@ -53,7 +53,10 @@ export const storage = command("storage", OPTIONS, async ({ keys, rounds, dir, j
   });
 });
 
-/** The rows of a shard whose replicas do what this one has done. Followers get log entries in turn. */
+/**
+ * Extrapolates the rows of a whole shard from those of one replica. Each log entry counts twice instead of three times,
+ * because the followers get the entries in turn.
+ */
 function shardRows({ work, replica }: SingleReplica, logRows = replica.status().lastIndex): number {
   return REPLICAS * work.rows - logRows;
 }
@@ -110,7 +113,10 @@ async function startMs(single: SingleReplica, prepare?: () => Promise<void>): Pr
   return median(times);
 }
 
-/** A write in ten seconds, with a read between two of them. Expiry costs what values with a lifetime add to that. */
+/**
+ * Measures the rows of single writes, one in ten seconds, with a read between each two. The cost of expiry is the
+ * number of additional rows when the same values have a lifetime.
+ */
 async function singleWrites(writes = 3_000): Promise<Findings> {
   const run = async (ttlMs?: number) => {
     const single = new SingleReplica();
@@ -130,7 +136,7 @@ async function singleWrites(writes = 3_000): Promise<Findings> {
   };
 }
 
-/** Eviction costs what a small budget adds to the same writes. */
+/** Measures the cost of eviction, as the additional rows that the same writes cause under a small storage budget. */
 async function eviction(keys = 60_000): Promise<Findings> {
   const [roomy, tight] = [new SingleReplica(), new SingleReplica(4 * 1024 * 1024)];
   for (const single of [roomy, tight]) await single.load(0, keys, 90);

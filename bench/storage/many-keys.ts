@@ -10,7 +10,7 @@ import { firstGetWithFullLogMs, measureWakes } from "./wake.ts";
 export const FEW_KEYS = 10_000;
 const MERGES_MS_MAX = 300_000;
 const RUN = { seconds: 2.5, warmupSeconds: 0.5 };
-/** Shipping the log to the standby would wake the group just before some of the requests. */
+/** Turns off the standby, because shipping the log to it would wake the group just before some of the requests. */
 const WITHOUT_STANDBY = { vars: { HALO_STANDBY: "off" } };
 
 export async function measureManyKeys(stage: Stage, manyKeys: number, rounds: number): Promise<Findings> {

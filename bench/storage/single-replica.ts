@@ -29,14 +29,14 @@ export function cpuMs(): number {
 
 export class SingleReplica {
   readonly clock = new ManualClock();
-  /** Milliseconds of each turn, and of each turn that has merged or deleted. */
+  /** The CPU milliseconds of each turn. `mergeTurns` has those of the turns that merged or deleted. */
   readonly turns: number[] = [];
   readonly mergeTurns: number[] = [];
   replica: ShardReplica;
   readonly #disk = new SqliteDisk();
   readonly #storageBytesMax: number;
   readonly #header = { v: PROTOCOL_VERSION, to: "", epoch: 0 };
-  /** Set during a scan. Takes the place of the timer between two of its turns. */
+  /** During a scan, this callback replaces the timer between two of the scan's turns. */
   #onPause: ((resume: () => void) => void) | undefined;
 
   constructor(storageBytesMax = DEFAULT_STORAGE_OPTIONS.storageBytesMax) {
@@ -48,7 +48,7 @@ export class SingleReplica {
     return workOf([this.replica.status()]);
   }
 
-  /** Starts an instance. The one before must have no timers. */
+  /** Starts a new instance of the replica on the same disk. The previous instance must have no pending timers. */
   start(): ShardReplica {
     const ownership = new Ownership(TOPOLOGY);
     const [placed] = ownership.placed(0);

@@ -17,7 +17,7 @@ const HIBERNATED_AFTER_MS = 18_000;
 const WARM_REQUESTS = 50;
 const WARM_GETS_ALLOWED = 3;
 const PATH = "/v1/kv/wake";
-/** Time between writes that leave a group quiescent. */
+/** The pause between two single writes. It is long enough for the group to stay quiescent. */
 const SINGLE_WRITE_MS = 150;
 
 export async function measureWakes(system: Halo, rounds: number): Promise<Findings> {
@@ -44,7 +44,10 @@ export async function measureWakes(system: Halo, rounds: number): Promise<Findin
   return { wake: { value: spread(firstMs) }, wake_vs_warm: { value: ratioSpread(firstMs, allowedMs) } };
 }
 
-/** Milliseconds of the first GET, after nearly as many single writes as a quiescent group takes without a checkpoint. */
+/**
+ * Returns the milliseconds of the first GET after hibernation, when the log is nearly full. It first sends almost as
+ * many single writes as a quiescent group takes without a checkpoint.
+ */
 export async function firstGetWithFullLogMs(system: Halo): Promise<number> {
   const { quiescentEntriesMax = 0 } = DEFAULT_CHECKPOINT_LIMITS;
   await pause(HIBERNATED_AFTER_MS);

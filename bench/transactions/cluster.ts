@@ -25,7 +25,7 @@ export class Cluster {
     this.#bill = new Bill(this.world);
   }
 
-  /** Lets virtual time go on until `work` has ended. Throws if the cluster breaks a promise. */
+  /** Advances virtual time until `work` has ended. Throws if a checker has found a violation. */
   static async run<T>(shards: number, work: (cluster: Cluster) => Promise<T>): Promise<T> {
     const cluster = new Cluster(shards);
     const { checks, loop } = cluster.world;

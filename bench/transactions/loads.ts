@@ -10,7 +10,7 @@ import { Cluster } from "./cluster.ts";
 
 export const HOT_CLIENTS = 32;
 export const HOT_KEYS = 16;
-/** Time for what follows the last answer: intents are resolved, and records are deleted. */
+/** The time for the cleanup after the last reply, in which intents are resolved and records are deleted. */
 const AFTERMATH_MS = 1_000;
 
 function put(key: string, value: number): PutMutation {
@@ -23,7 +23,7 @@ async function commits(cluster: Cluster, lists: Lists): Promise<boolean> {
   return outcome.succeeded;
 }
 
-/** For one request. */
+/** The median latency of a request, and its mean rows and calls. */
 export interface Cost {
   readonly p50_ms: number;
   readonly rows: number;
@@ -77,7 +77,7 @@ export const optimistic: Transfer = async (cluster, accounts) => {
   }
 };
 
-/** Two increments. Within one shard, these never conflict. */
+/** Transfers with two increments and no reads. Within one shard, such transfers never conflict. */
 export const blind: Transfer = (cluster, accounts) =>
   commits(cluster, {
     onSuccess: accounts.map((key, at) => ({ kind: "increment", ...target(key), by: at === 0 ? "-1" : "1" })),
@@ -89,10 +89,10 @@ function balanceOf(value: Uint8Array | undefined): number {
 
 export interface Contention {
   readonly commits_per_second: number;
-  /** From the first run of a transfer to its commit. */
+  /** The median time from a transfer's first attempt to its commit. */
   readonly p50_ms: number;
   readonly worst_ms: number;
-  /** The mean time for a transfer at the slowest client, to that at the median client. */
+  /** The slowest client's mean time for a transfer, divided by the median client's. */
   readonly worst_client_vs_median: number;
 }
 

@@ -9,7 +9,7 @@ import { blind, HOT_CLIENTS, HOT_KEYS, onHotKeys, optimistic, withoutConflicts }
 
 /** As in a new cluster. */
 const SHARDS = 4;
-/** A pause after which nothing of a request shares a log entry with the next one. */
+/** The pause between single requests. It is long enough that two requests never share a log entry. */
 const SINGLE_PAUSE_MS = 1_000;
 const HOT = `${HOT_CLIENTS} clients on ${HOT_KEYS} keys`;
 

@@ -11,7 +11,7 @@ import type { Deployment } from "../../test/support/platform/deployment.ts";
 import { round, sum } from "../harness/statistics.ts";
 
 const MILLION = 1_000_000;
-/** Setting an alarm is a row, and so is the note of what it is about (durable/object/standby-alarm.ts). */
+/** An alarm costs two rows: one to set it, and one for its purpose (durable/object/standby-alarm.ts). */
 const ROWS_PER_ALARM = 2;
 /** A quiescent group's checkpoint costs about five rows besides its data. This is each log entry's share of them. */
 const ROWS_PER_ENTRY = 5 / (DEFAULT_CHECKPOINT_LIMITS.quiescentEntriesMax ?? Number.POSITIVE_INFINITY);
@@ -97,7 +97,7 @@ export class Bill {
     };
   }
 
-  /** Adds the time since the last event for each object that was in use, and looks which ones are in use now. */
+  /** Bills the time since the last event for each object that was in use, and records which ones are in use now. */
   #look(): void {
     const { hosts, loop } = this.#world;
     const passedMs = loop.nowMs - this.#lastMs;

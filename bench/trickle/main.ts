@@ -18,7 +18,7 @@ import { Bill, dollars, type Usage } from "./bill.ts";
 
 const SHARDS = 4;
 const DAY_SECONDS = 86_400;
-/** Time between the writes that fill the cluster and the begin of the bill. */
+/** The time between the writes that fill the cluster and the start of billing. */
 const WARM_UP_SECONDS = 120;
 
 type Ask = (edge: Edge, user: User, key: string, at: number) => Promise<string>;
@@ -30,7 +30,7 @@ interface Stream {
 
 const strongGet: Stream = { everySeconds: 1, ask: (_, user, key) => user.ask("strong_get", key) };
 
-/** `put` is what the PUTs add to the strong GETs. */
+/** The measured kinds of traffic. The figures of `put` are reported without those of its strong GETs. */
 const TRICKLES: Readonly<Record<string, { readonly title: string; readonly streams: readonly Stream[] }>> = {
   strong_get: { title: "a strong GET a second", streams: [strongGet] },
   eventual_get: {

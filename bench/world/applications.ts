@@ -8,16 +8,22 @@ import { markdown } from "./markdown.ts";
 const SECONDS_PER_MONTH = 30 * 86_400;
 const WRITE_SHARE = 0.1;
 const VALUE_BYTES = 1_000;
-/** By then, nearly every isolate of the largest application has called each shard. */
+/**
+ * How long traffic runs before it is priced. By then, nearly every isolate of the largest application has called each
+ * shard.
+ */
 const LEAD_IN_SECONDS = 15;
-/** Each of these evaluates the whole Worker, so 500 would take minutes. */
+/** The number of isolates with bounded reads. Each one evaluates the whole Worker, so 500 would take minutes. */
 const BOUNDED_ISOLATES = 50;
-/** Three voters and the standby. */
+/** How often the data is stored: on three voters and the standby. */
 const COPIES = 4;
-/** For one shard; see docs/reference/cost.md, "Idle costs". */
+/** The monthly price of one shard's health checks; see docs/reference/cost.md, "Idle costs". */
 const HEALTH_CHECK_DOLLARS = 3 * 0.07;
 
-/** `shards`: as many as keep each well below the rate at which the cluster grows. `puts`: the length of the simulation. */
+/**
+ * The priced applications. Each has enough `shards` to stay well below the rate at which the cluster grows. Its
+ * simulation ends after `puts` PUTs.
+ */
 const APPLICATIONS = {
   small: {
     title: "10,000 requests a day",
@@ -55,7 +61,7 @@ const UPSTASH = {
 export interface Applications {
   readonly applications: {
     readonly halo: Readonly<Record<Name, number>>;
-    /** Of the largest application. */
+    /** The price of the largest application with bounded reads. */
     readonly halo_bounded: number;
     readonly object_per_key: number;
   };
@@ -64,7 +70,7 @@ export interface Applications {
 export async function measureApplications(): Promise<Applications> {
   const halo = await each(NAMES, (name) => strongPrice("halo", name));
   const halo_bounded = await boundedPrice();
-  // An object for each key gets requests that never overlap, whatever the size of the application.
+  // The small application gives this price for all sizes, because the requests to a key's own object never overlap.
   return { applications: { halo, halo_bounded, object_per_key: await strongPrice("plain_object", "small") } };
 }
 
@@ -81,7 +87,10 @@ function strongPrice(store: "halo" | "plain_object", name: Name): Promise<number
   return priceOf(store, setting, { gets: rate * (1 - WRITE_SHARE), puts: rate * WRITE_SHARE }, puts);
 }
 
-/** The same with a bound of one second. Local hits need the whole Worker, the Cache API, and keys of unequal popularity. */
+/**
+ * Prices one shard of the largest application with a bound of one second. It uses `measureZipf`, because local hits
+ * need the whole Worker, the Cache API, and keys of unequal popularity.
+ */
 async function boundedPrice(): Promise<number> {
   const { shards, puts } = APPLICATIONS.large;
   const perSecond = APPLICATIONS.large.perSecond / shards;

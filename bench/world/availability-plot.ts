@@ -44,7 +44,7 @@ export function availabilityPlot({ faults }: Comparison): string {
   });
   const svg = chart.renderToSVGString();
   chart.dispose();
-  // The styles are for hovering, which an image does not have.
+  // Removes the styles, which only serve hover effects that an image cannot show.
   return svg
     .replace(/<style.*<\/style>/s, "")
     .replace(">", "><title>Failed requests during a fault, simulated</title>");

@@ -64,7 +64,7 @@ const TRAFFIC_TITLES: Readonly<Record<TrafficName, string>> = {
   cold: "One request in 200 s",
 };
 
-/** A share above 0 never shows as 0%. */
+/** Formats a share as a percentage. A share above 0 never shows as 0%. */
 export function percent(share: number): string {
   if (share > 0 && share < 0.001) return "<0.1%";
   return `${(share * 100).toFixed(share > 0 && share < 0.1 ? 1 : 0)}%`;
@@ -275,6 +275,6 @@ export function comparisonPlot(comparison: Comparison): string {
   });
   const svg = chart.renderToSVGString();
   chart.dispose();
-  // The styles are for hovering, which an image does not have.
+  // Removes the styles, which only serve hover effects that an image cannot show.
   return svg.replace(/<style.*<\/style>/s, "").replace(">", "><title>Halo beside one plain object, simulated</title>");
 }

@@ -6,7 +6,7 @@ import type { Comparison } from "./comparison-report.ts";
 import type { Faults, UnderFault } from "./faults.ts";
 import type { Fault } from "./subject.ts";
 
-/** The most that three voters may take, as a multiple of the plain object's time, in the ideal world. */
+/** The latency targets for three voters in the ideal world, as multiples of the plain object's latency. */
 const RATIOS_MAX = {
   busy: { get: 1.1, getTail: undefined, put: 1.7 },
   steady: { get: 1.15, getTail: 1.2, put: 1.65 },
@@ -41,7 +41,7 @@ export function judgeLatency({ latency }: Pick<Comparison, "latency">): readonly
   return [...ofThree, ...verdictOf(oneVoter, Math.max(...ofOne))];
 }
 
-/** The most that Halo may have under a fault. */
+/** Halo's targets under each fault: the largest share of failed requests, and the longest time of a PUT. */
 const FAULTS_MAX: Readonly<Partial<Record<Fault, { readonly failed: number; readonly putMs?: number }>>> = {
   errors: { failed: 0 },
   read_only: { failed: 0, putMs: 3_000 },

@@ -35,8 +35,9 @@ export interface Setting {
 }
 
 /**
- * The world of the README's table and of all faults. Objects and isolates are in drawn data centres, and Halo's voters
- * are placed apart. `startUpMs` is a constant so that the figures are the same on every machine: bench/cpu/ measures it.
+ * The setting of the README's table and of all faults. Objects and isolates get random data centres, and Halo's voters
+ * are placed apart. `startUpMs` is a constant, so that the figures are the same on every machine. bench/cpu/ measures
+ * the actual time.
  */
 export const REALISTIC: Setting = { platform: PLATFORM, isolates: 20, startUpMs: 100 };
 /** Shows the cost of the protocol alone: any two machines are one round trip apart, and one isolate knows the leader. */
@@ -51,39 +52,45 @@ export const TRAFFIC = {
   cold: { everySeconds: 200 },
 } as const satisfies Record<string, Traffic>;
 
-/** Of GETs and of PUTs, at least. */
+/** The minimum number of measured GETs, and also of measured PUTs. */
 export const SAMPLES = 500;
 
-/** How many clusters are measured, and how many PUTs each one gets. `pricedPuts`: of the one cluster that is billed. */
+/**
+ * How many clusters are measured, and how many PUTs each one gets. The price comes from one further cluster, which gets
+ * `pricedPuts` PUTs.
+ */
 export interface Sampling {
   readonly clusters: number;
   readonly puts: number;
   readonly pricedPuts: number;
 }
 
-/** Cold starts vary so much that the p99 of SAMPLES is off by a tenth or more. */
+/**
+ * `cold` has four clusters, because cold starts vary so much that the p99 of only SAMPLES requests would be off by a
+ * tenth or more.
+ */
 const IDEAL_SAMPLING = {
   busy: { clusters: 1, puts: SAMPLES, pricedPuts: 300 },
   steady: { clusters: 1, puts: SAMPLES, pricedPuts: 40 },
   hibernated: { clusters: 1, puts: SAMPLES, pricedPuts: 40 },
   cold: { clusters: 4, puts: SAMPLES, pricedPuts: 40 },
 } as const satisfies Record<TrafficName, Sampling>;
-/** Each cluster has its own data centres, so these samples are spread over many. */
+/** Spreads the samples over many clusters, because each cluster gets its own random data centres. */
 const REALISTIC_SAMPLING = {
   busy: { clusters: 30, puts: 60, pricedPuts: 300 },
   steady: { clusters: 50, puts: 10, pricedPuts: 80 },
   hibernated: { clusters: 50, puts: 10, pricedPuts: 40 },
   cold: { clusters: 50, puts: 20, pricedPuts: 40 },
 } as const satisfies Record<TrafficName, Sampling>;
-/** Requests are not counted until this traffic has lasted for so long. By then, a busy group is awake. */
+/** How long the traffic runs before its requests count. By then, a busy group is awake. */
 const LEAD_IN_SECONDS = 2;
 /** Shards over which the loss of a data centre is counted. The share has a standard error of one percentage point. */
 const DRAWN_SHARDS = 2_000;
 export const KEYS = 5;
 const DEFAULT_SHARDS = 4;
-/** Longer than any request takes. */
+/** The wait for outstanding replies. It is longer than any request takes. */
 const DRAIN_SECONDS = DEADLINE_MS / 1_000 + 1;
-/** Longer than the standby's alarm takes to bring it up to date. */
+/** The wait before an idle hour. It is longer than the standby's alarm takes to bring the standby up to date. */
 const SETTLE_SECONDS = 150;
 
 const HOT_KEYS = 12;
@@ -152,7 +159,10 @@ export async function latencyOf(
   return { get: shares(gets), put: shares(puts), dollars_per_million };
 }
 
-/** Rows are counted on SQLite, which takes several times as long as its stand-in. So this run is shorter, on one cluster. */
+/**
+ * Returns the dollars for a million requests. Counting rows needs real SQLite, which is several times slower than its
+ * stand-in. So this run is shorter than that for latency, and uses one cluster.
+ */
 export function priceOf(store: Measured, setting: Setting, traffic: Traffic, putCount: number): Promise<number> {
   return measured(create(store, setting, 0, { storesInSqlite: true }), async (subject) => {
     await leadIn(subject, setting, traffic);
@@ -221,7 +231,7 @@ function contend(perSecond: number) {
   });
 }
 
-/** The default cluster, in the hour after the work of its last writes has ended. */
+/** Counts the calls and rows of a cluster in the hour after the work of its last writes has ended. */
 function idleHour() {
   return measured(new HaloSubject(configOf(IDEAL, 0, DEFAULT_SHARDS)), async (halo) => {
     await halo.run(SETTLE_SECONDS);
@@ -250,7 +260,7 @@ export function create(store: Measured, setting: Setting, seed: number, { stores
   if (store === "one_voter")
     return new HaloSubject({ ...config, cluster: { ...config.cluster, replicas: 1 } }, isolates, valueBytes);
   const halo = new HaloSubject(config, isolates, valueBytes);
-  // Until the first request, a world has only the voters of its one shard.
+  // These hosts are exactly the voters of the one shard, because no request has created another object yet.
   const voters = halo.world.hosts.map(({ name }) => name);
   if (store === "halo") placeVoters(halo.world.platform, voters);
   return halo;

@@ -10,7 +10,7 @@ import { found, judge, target, type Verdict } from "../harness/targets.ts";
 const [HOME, FAR] = ["weur", "oc"] as const;
 const SEED = 1;
 const MISSES = 21;
-/** At this rate, the shard is quiescent and stays in memory. */
+/** The pause between two misses. At this rate, the shard is quiescent, but does not hibernate. */
 const PAUSE_MS = 2_000;
 
 const TARGETS = [target("far_miss_round_trips", "remote: getOrSet miss ÷ round trip", { most: 1.25 })];

@@ -24,7 +24,7 @@ interface Rates {
 interface Run {
   readonly clusters: number;
   readonly before: Rates;
-  /** Pauses without requests before the fault begins. The clusters take them in turn. */
+  /** The lengths of the idle time before the fault. Each cluster uses the next one in the list. */
   readonly idleSeconds: readonly number[];
   /** Requests are sent at these rates and counted for `seconds` from the fault on. */
   readonly during: Rates;
@@ -34,8 +34,8 @@ interface Run {
 const MODERATE: Rates = { gets: 20, puts: 5 };
 const LIGHT: Rates = { gets: 1, puts: 1 };
 /**
- * The fault finds a shard awake with a leader lease, quiescent or hibernated. Each state has its own way to a new
- * leader.
+ * The run for faults that last a minute. Depending on the idle time, the fault finds the shard awake with a leader
+ * lease, quiescent or hibernated. The shard gets a new leader differently in each of these states.
  */
 const MINUTE: Run = {
   clusters: 6,
@@ -51,7 +51,7 @@ const RUNS: Readonly<Partial<Record<Fault, Run>>> = {
   data_centre: { clusters: 200, before: LIGHT, idleSeconds: [0], during: LIGHT, seconds: 2 },
 };
 const BEFORE_FAULT_SECONDS = 2;
-/** Longer than any request takes. */
+/** The wait for outstanding replies. It is longer than any request takes. */
 const DRAIN_SECONDS = DEADLINE_MS / 1_000 + 1;
 
 /** Times are over all clusters. A request that fails counts with the time until it failed. */
@@ -68,7 +68,7 @@ export interface Faults {
 }
 
 export async function compareFaults(wanted: readonly Fault[] = FAULTS): Promise<Faults> {
-  // The targets of `errors` are multiples of the baseline.
+  // `errors` also runs the baseline `none`, because its targets are multiples of the baseline's figures.
   const faults = FAULTS.filter((fault) => wanted.includes(fault) || (fault === "none" && wanted.includes("errors")));
   return { faults: await each(faults, (fault) => each(STORES, (store) => underFault(store, fault))) };
 }

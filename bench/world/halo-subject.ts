@@ -105,20 +105,20 @@ export class HaloSubject extends Subject {
     return edge;
   }
 
-  /** Every value is new: the simulator's checkers tell writes apart by it. */
+  /** Creates a PUT with a unique value, because the simulator's checkers tell writes apart by their values. */
   #putOf(key: string) {
     const value = bytesOf(`v${++this.#writes}`.padEnd(this.#valueBytes, "."));
     return { kind: "put", ...target(key), value, contentType: "text/plain" } as const;
   }
 
-  /** With an idempotency key, as the client sends it. */
+  /** Writes with an idempotency key, as the client does. */
   async #write(mutation: KeyMutation): Promise<boolean> {
     const id = `w${this.#writes}`;
     return (await this.#drawEdge().client.write({ ...mutation, idempotency: { id, fingerprint: id } })).status === "ok";
   }
 }
 
-/** Takes the replica out of memory, so that its next start finds the damage. */
+/** Corrupts the checksum of the last log row. The replica hibernates first, so that its next start finds the damage. */
 function damageLastLogRow(host: ReplicaHost): void {
   host.crash("hibernates");
   const { rows } = host.disk;

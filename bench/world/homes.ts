@@ -25,16 +25,16 @@ const ONE_HOME = ["weur"] as const;
 const OPERATIONS = ["get", "put", "limit", "miss"] as const;
 type Operation = (typeof OPERATIONS)[number];
 
-/** Requests of each operation from each region, in one deployment. An earlier round warms the home up. */
+/** How often each operation is timed from each region in one deployment, after one round that warms the home up. */
 const ROUNDS = 3;
 const PAUSE_MS = 500;
-/** Each deployment draws its own data centres, so the figures of placed voters need many. */
+/** The number of deployments with placed voters. It takes many, because each gets its own random data centres. */
 const PLACED_DEPLOYMENTS = 9;
 const REQUESTS_PER_SECOND = 20;
 const LEAD_IN_SECONDS = 10;
 const PRICED_SECONDS = 60;
 const OUTAGE_SECONDS = 5;
-/** Longer than the standby's alarm takes to bring it up to date. */
+/** The wait for background work. It is longer than the standby's alarm takes to bring the standby up to date. */
 const SETTLE_MS = 150_000;
 const HOUR_MS = 3_600_000;
 const KEYS = 1_000;
@@ -87,7 +87,7 @@ class Visitors {
     this.#homes = homes;
   }
 
-  /** Rejects unless Halo has served the request: no client retries or falls back. */
+  /** Sends one request. Rejects unless Halo has served it, because the clients neither retry nor fall back. */
   async send(region: Region, operation: Operation): Promise<void> {
     const halo = this.#client(region);
     const key = Math.floor(Math.random() * KEYS);
@@ -136,7 +136,8 @@ async function deployed<T>(
   const deployment = new Deployment(time, { HALO_HOME: homes.join(), HALO_SHARDS: "1" });
   try {
     const dataCentres = isPlaced ? new DataCentres(deployment, seed) : undefined;
-    // A few random draws would skew the medians, so the Workers of successive seeds cover the distribution evenly.
+    // Derives the Worker's data centre from the seed, so that successive seeds cover the distribution evenly. A few
+    // random draws would skew the medians.
     dataCentres?.relocate(
       "edge",
       drawDataCentre(PLATFORM, () => (seed - 0.5) / PLACED_DEPLOYMENTS),
@@ -164,7 +165,7 @@ async function placeVoters(deployment: Deployment, dataCentres: DataCentres): Pr
   }
 }
 
-/** The medians from each region, and the worst ones of the regions that have a home. */
+/** Returns the median latencies from each region, and the worst medians among the regions that have a home. */
 async function compareLayout(isPlaced: boolean) {
   const [several, one] = [await sample(HOMES, isPlaced), await sample(ONE_HOME, isPlaced)];
   const mediansOf = (of: (operation: Operation) => number) =>
@@ -178,7 +179,10 @@ async function compareLayout(isPlaced: boolean) {
   return { ...mediansOf((operation) => Math.max(...HOMES.map((home) => several.medianMs(home, operation)))), regions };
 }
 
-/** Times each operation from each region. `extraMs`: the median that the data centre of a new object adds to a call. */
+/**
+ * Times each operation from each region. The result's `extraMs` is the median time that a call to a new object takes
+ * longer because of that object's data centre.
+ */
 async function sample(homes: readonly Region[], isPlaced: boolean) {
   const timings: { readonly region: Region; readonly operation: Operation; readonly ms: number }[] = [];
   const extrasMs: number[] = [];
@@ -235,7 +239,10 @@ function bill(homes: readonly Region[]) {
   });
 }
 
-/** The larger share of failed requests from the other regions, while calls to the main home fail or hang. */
+/**
+ * Makes the calls to the main home fail in one run, and hang in another. Returns the share of failed requests from the
+ * other regions in the worse run.
+ */
 async function failedWithoutMainHome(homes: readonly Region[]): Promise<number> {
   const faults = [() => Promise.reject(new Error("Network connection lost.")), () => new Promise(() => undefined)];
   const shares: number[] = [];

@@ -72,7 +72,7 @@ const COMPARISON = {
 
 const SECTIONS = {
   regions: measureRegions,
-  // It comes before `homes`, whose JSON has the same key and includes these figures.
+  // `miss` runs before `homes`, because both use the same key in the JSON, and only `homes` has the figures of both.
   miss: async () => section(await measureFarMiss(), farMissText, judgeFarMiss),
   ...COMPARISON,
 };

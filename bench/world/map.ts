@@ -9,7 +9,10 @@ export const PLATFORM = profileNamed(DEFAULT_PLATFORM);
 
 /** Where requests come from. The round trips between all of these are known. */
 export const REGIONS: readonly Region[] = ["weur", "enam", "wnam", "apac", "sam", "oc"];
-/** Those in which Cloudflare starts Durable Objects. An object that is asked for elsewhere starts in the nearest one. */
+/**
+ * The regions in which Cloudflare starts Durable Objects. An object that is requested in another region starts in the
+ * nearest of these.
+ */
 export const OBJECT_REGIONS: readonly Region[] = ["weur", "enam", "wnam", "apac", "oc"];
 
 /** Milliseconds from one region to the other and back, without jitter. */

@@ -1,9 +1,10 @@
-// Pure. What other stores would take from the same regions, computed from the same round trips. Nothing of them is run.
+// Pure. The latencies of other stores from the same regions, computed from the same round trips. None of these stores
+// is actually run.
 
 import type { Region } from "../../routing/regions/region.ts";
 import { nearest, OBJECT_REGIONS, roundTripMs } from "./map.ts";
 
-/** Milliseconds. Undefined: the store does not offer it. */
+/** Latencies in milliseconds. A latency is undefined if the store does not offer that kind of request. */
 interface Times {
   /** A read that sees every acknowledged write. */
   readonly strong: number | undefined;
@@ -19,7 +20,7 @@ export interface Peer {
   readonly formula: string;
 }
 
-/** Cloudflare names no places. These two are the most favourable guess. */
+/** The assumed regions of KV's central stores. Cloudflare does not name them, so this is the guess that favours KV. */
 export const KV_STORES: readonly Region[] = ["weur", "enam"];
 
 export const PEERS: readonly Peer[] = [

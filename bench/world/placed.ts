@@ -1,6 +1,6 @@
-// Places the voters of a simulated shard as a resize does: the same choice, among candidates with drawn data centres.
-// The voters start in the chosen data centres, so the placement search is not simulated, and round trips are known
-// exactly.
+// Places the voters of a simulated shard with the algorithm that a resize uses, among candidates in random data
+// centres. The voters start in the chosen data centres. So the placement search is not simulated, and round trips are
+// known exactly.
 
 import { choosePlacement, OBJECTS_PER_VOTER } from "../../routing/topology/data-centres.ts";
 import type { Platform } from "../../test/simulation/platform.ts";

@@ -15,13 +15,13 @@ const RETRY_MS = 50;
 export class PlainObject extends Subject {
   readonly #residence = new Residence(this.world);
   readonly #usage = { calls: 0, billed_seconds: 0, rows: 0, rows_read: 0 };
-  /** Fails each call that waits at the output gate. */
+  /** For each call that waits at the output gate, a function that fails the call. */
   readonly #open = new Set<() => void>();
   #isInMemory = false;
   /** When the last write is durable. The output gate holds every reply until then. */
   #durableMs = 0;
   #fault: { readonly name: Fault; readonly untilMs: number } = { name: "none", untilMs: 0 };
-  /** The object has no log, so the damage is in the row of a key. Reads of it fail until the next PUT. */
+  /** The key whose reads fail until its next PUT. The fault `damaged` hits a key's row, as the object has no log. */
   #damagedKey: string | undefined;
   #downUntilMs = 0;
 
@@ -37,7 +37,7 @@ export class PlainObject extends Subject {
     return this.#request(key, true);
   }
 
-  /** `outbound` has no effect, because the object makes no calls. */
+  /** Starts the fault. `outbound` has no effect, because the object makes no calls. */
   strike(fault: Fault): void {
     const { keys, loop, platform } = this.world;
     this.#fault = { name: fault, untilMs: loop.nowMs + FAULT_MS };

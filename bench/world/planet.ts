@@ -29,7 +29,7 @@ export const DURABLE_WRITE_MS = PLATFORM.write.p50Ms;
 /** Mean of the random delay that is added to each message. */
 export const JITTER_MS = 0.5;
 const KEYS = 100;
-/** Longer than any request takes. */
+/** The wait for outstanding replies. It is longer than any request takes. */
 const DRAIN_SECONDS = 6;
 const TRANSFER_SECONDS = 2;
 
@@ -50,7 +50,7 @@ export interface Served {
   readonly rows: number;
   /** Calls between replicas. */
   readonly calls: number;
-  /** Calls between replicas of which one is in the region. */
+  /** For each region, the calls between replicas whose caller or receiver is in that region. */
   readonly callsWith: ReadonlyMap<Region, number>;
 }
 
@@ -136,7 +136,7 @@ export class Planet {
     else this.refusals.push(`${kind} from ${from}: ${status}`);
   }
 
-  /** Lets virtual time go on. Throws if the cluster has broken a promise. */
+  /** Advances virtual time. Throws if a checker has found a violation. */
   async run(seconds: number): Promise<void> {
     const { checks, loop } = this.#world;
     await loop.run(loop.nowMs + seconds * 1_000);
@@ -162,7 +162,8 @@ export class Planet {
 
   /** Makes a replica in this region the leader. Call it while the group is awake. */
   async leadFrom(region: Region): Promise<void> {
-    // Such a group may have hibernated, and then has no leader.
+    // If all voters are in the region, there is nothing to do. Such a group may have hibernated, and looking up its
+    // leader would then throw.
     if (this.#world.hosts.every((host) => isReadReplica(host.options.replica) || regionOf(host) === region)) return;
     const leader = this.#leader;
     if (regionOf(leader) === region) return;
@@ -213,7 +214,7 @@ function regionOf({ options }: ReplicaHost): Region {
   return nearest(options.region, OBJECT_REGIONS);
 }
 
-/** The region nearest to the first voter, of those without one. */
+/** Returns the standby's region: the one nearest to the first voter, among the regions without a voter. */
 function standbyFor([home = "weur", ...others]: readonly Region[]): Region {
   const away = OBJECT_REGIONS.filter((region) => region !== home && !others.includes(region));
   return nearest(home, away);

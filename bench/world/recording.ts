@@ -1,5 +1,5 @@
 // `npm run bench -- world --record`: keeps the figures of the comparison in recorded.json, and writes them into the
-// documentation. So a section can be run again alone, although a table may need several.
+// documentation. The file lets one section run again alone, even if a table needs the figures of several sections.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { availabilityPlot } from "./availability-plot.ts";

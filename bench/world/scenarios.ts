@@ -1,4 +1,4 @@
-// What happens on each planet, and the figures that come of it.
+// The scenarios that run on a simulated `Planet`, and their figures.
 
 import type { Region } from "../../routing/regions/region.ts";
 import { percentile, round, sum } from "../harness/statistics.ts";
@@ -20,13 +20,13 @@ const PUT_SECONDS = 150;
 const SILENT_SECONDS = 60;
 const FIRST_READS = 9;
 
-/** Reads of a single distant region, of which the calls are counted. */
+/** The rate of reads in `countCalls`, where only one distant region reads. */
 export const DISTANT_READS_PER_SECOND = 100;
 const TRAFFIC_SECONDS = 60;
 
 const HOUR_SECONDS = 3_600;
 export const HOUR_JITTER_MS = 20;
-/** From each region. */
+/** The rate from each region during the hour in which elections are counted. */
 const HOUR_REQUESTS_PER_SECOND = 0.5;
 
 const KILLS = 50;
@@ -42,7 +42,7 @@ export interface Latency {
   readonly p95_ms: number;
 }
 
-/** Work of all replicas for one operation. That of the PUTs beside the reads is included. */
+/** The work of all replicas for one operation. The cost of a read includes the PUTs that run alongside the reads. */
 export interface Cost {
   readonly calls_per_op: number;
   readonly rows_per_op: number;
@@ -118,11 +118,11 @@ async function measureAll(planet: Planet, leader: Region): Promise<Measured> {
 export interface Traffic {
   /** The region that reads. */
   readonly from: Region;
-  /** Calls between replicas for each read, those of the PUTs included. */
+  /** The calls between replicas for each read, including the calls that the PUTs cause. */
   readonly calls_per_read: number;
-  /** The same for a load of PUTs without reads: what the writes alone cause. */
+  /** The part of `calls_per_read` that the PUTs alone cause, measured in a run without reads. */
   readonly calls_without_reads: number;
-  /** Calls a minute with the replicas of a region without readers. The region with the most calls counts. */
+  /** The calls a minute to and from the replicas of a region without readers, for the region that has the most. */
   readonly unread_calls_per_minute: number;
 }
 
@@ -167,8 +167,8 @@ export async function countElections(voters: Voters): Promise<number> {
 }
 
 /**
- * Kills the leader again and again. Returns the milliseconds from each kill to the first reply at home to a write that
- * was sent after it: only another leader can have answered that one.
+ * Kills the leader again and again. Returns the milliseconds from each kill until a write from the home region
+ * succeeds. Only writes that were sent after the kill count, because only a new leader can have answered them.
  */
 export async function measureWriteGaps(voters: Voters): Promise<readonly number[]> {
   const planet = new Planet(voters);

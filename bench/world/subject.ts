@@ -63,8 +63,8 @@ export abstract class Subject {
   abstract strike(fault: Fault): void;
 
   /**
-   * Draws the isolate for a request. One of several isolates is replaced by a new one if it was idle for as long as an
-   * object stays on its host. A single isolate lasts for ever.
+   * Picks a random isolate for a request. An isolate counts as new if it was idle for longer than an object stays on
+   * its host. If the Worker has only one isolate, that isolate is never replaced.
    */
   protected drawIsolate(): { readonly number: number; readonly isNew: boolean } {
     if (this.#usedMs.length === 1) return { number: 0, isNew: false };
@@ -75,7 +75,7 @@ export abstract class Subject {
     return { number, isNew };
   }
 
-  /** Lets virtual time go on. Throws if Halo has broken a promise. */
+  /** Advances virtual time. Throws if a checker has found a violation. */
   async run(seconds: number): Promise<void> {
     const { checks, loop } = this.world;
     await loop.run(loop.nowMs + seconds * 1_000);

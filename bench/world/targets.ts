@@ -10,13 +10,13 @@ import type { Kind } from "./user.ts";
 export interface Figures extends Latencies {
   readonly home: Region;
   readonly elections: number;
-  /** One for each kill. */
+  /** The gap in the writes after each kill of the leader. */
   readonly writeGapsMs: readonly number[];
   readonly traffic: Traffic;
 }
 
 const CALL_MS = PLATFORM.roundTrip.p50Ms;
-/** A call to a follower, and its write. */
+/** The time of a commit: a call to a follower, and that follower's durable write. */
 const COMMIT_MS = CALL_MS + PLATFORM.write.p50Ms;
 /** What Halo may add to the times of the platform, jitter included. */
 const MARGIN_MS = 4;
@@ -72,7 +72,7 @@ export function findingsOf(figures: Figures): Findings {
   };
 }
 
-/** The region with the highest value decides. */
+/** Returns the highest value as a finding, with a note that names its region. */
 function worst(regions: readonly Region[], values: readonly number[]): Finding {
   if (regions.length === 0) return { reason: "only the home has replicas" };
   const highest = round(Math.max(...values));

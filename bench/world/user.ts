@@ -7,7 +7,7 @@ import type { Edge } from "../../test/simulation/edge.ts";
 
 interface KindOfRequest {
   readonly title: string;
-  /** Absent: it writes. */
+  /** The level and bound of a read. A kind without them is a write. */
   readonly read?: { readonly level: ConsistencyLevel; readonly boundMs?: number };
 }
 
@@ -33,7 +33,7 @@ export class User {
     this.#name = name;
   }
 
-  /** Resolves with the status of the reply. "ok": the request has succeeded. */
+  /** Sends one request. Resolves with the status of the reply, which is "ok" if the request has succeeded. */
   async ask(kind: Kind, key: string): Promise<string> {
     const { read }: KindOfRequest = KINDS[kind];
     const reply = await (read === undefined ? this.#write(key) : this.#read(read, key));
@@ -44,7 +44,7 @@ export class User {
     return this.#edge.client.read({ ...read, key, slot: slotOf(key), balance: DEFAULT_BALANCE_POLICY });
   }
 
-  /** Every value is new: the simulator's checkers tell writes apart by it. */
+  /** Writes a unique value, because the simulator's checkers tell writes apart by their values. */
   #write(key: string) {
     const value = new TextEncoder().encode(`${this.#name} ${++this.#writes}`);
     const put = { kind: "put", slot: slotOf(key), key, value, contentType: "text/plain" } as const;

@@ -26,7 +26,7 @@ export { HaloAdmin, HaloDirectory, HaloEntrypoint, HaloReplica } from "halo-cach
 const TTL = { ttlMs: 3_600_000 };
 const BOUND = { consistency: { boundedMs: 3_600_000 } };
 const BOTH = { ...TTL, ...BOUND };
-/** An entry of the near cache has a maximum age, so this share of the reads may ask a replica again. */
+/** The share of local reads that may go to a replica instead, because near cache entries have a maximum age. */
 const REMOTE_SHARE_MAX = 0.05;
 
 let remoteReadsLeft = KEYS.length;
@@ -45,7 +45,7 @@ const pages = new Hono()
   .use(cache({ halo: new Halo({ binding: embedded, ...BOUND }), ...TTL }))
   .get("*", (c) => c.html(SMALL.text));
 
-/** The time includes Hono's own work, a request and the reading of its response. */
+/** Requests the cached page. The measured time includes Hono's own work, the request and reading the response. */
 async function visitPage(): Promise<boolean> {
   const response = await pages.fetch(new Request(PAGE_URL));
   const isHit = response.headers.get("Cache-Status")?.endsWith("tier=isolate") === true;

@@ -50,7 +50,7 @@ function stub(stores: Stores, key = "") {
 const parse = (text: unknown): unknown => JSON.parse(text as string);
 const get = async (stores: Stores) => isValue(parse(await stub(stores).read(nextKey())));
 
-/** Each value differs, because SQLite skips pages that have not changed. */
+/** Writes a different value each time, because SQLite would skip a page that has not changed. */
 function put(stores: Stores, key: string, value: object): Promise<void> {
   return stub(stores, key).write(key, JSON.stringify({ ...value, id: writes++ }));
 }

@@ -15,7 +15,7 @@ export interface Group extends Service {
 }
 
 export interface Leader {
-  /** The shortest way to the leader. */
+  /** The server through which a request reaches the leader with the fewest hops. */
   readonly target: LoadTarget;
   /** The servers that take requests, and that `strike` leaves running. */
   readonly survivors: readonly LoadTarget[];

@@ -32,7 +32,7 @@ interface Options {
   readonly record: boolean;
 }
 
-/** The status is 1 if etcd is missing, or if a store lost an acknowledged write. */
+/** Measures each store in turn. The status is 1 if etcd is missing, or if a store lost an acknowledged write. */
 export async function compareFailover(
   stage: Stage,
   options: Options,

@@ -11,7 +11,7 @@ import { type Addressee, sendAll } from "../../harness/loading.ts";
 import { type Dialect, unexpected } from "../../mixes/dialect.ts";
 import type { Fault, Leader } from "./group.ts";
 
-/** The resolution of the gaps. */
+/** The time between the starts of two writes, which is also the resolution of the measured gaps. */
 const INTERVAL_MS = 10;
 /** Exceeds the stores' own deadlines. With INTERVAL_MS, it limits the writes in flight to 1,000. */
 const WRITE_TIMEOUT_MS = 10_000;
@@ -49,8 +49,8 @@ export class Writer {
   }
 
   /**
-   * Waits for one acknowledgement, and then for STEADY_WRITES more, because a store may pause a second time.
-   * Race: replies to earlier writes may still be on their way, so each step counts only writes that start during it.
+   * Waits for one acknowledgement, and then for STEADY_WRITES more, because a store may pause a second time. Each step
+   * counts only the writes that start during it. Otherwise, late replies to earlier writes could end the wait too soon.
    */
   async untilSteady(): Promise<void> {
     for (const wanted of [1, STEADY_WRITES]) {
