@@ -25,12 +25,14 @@ import type { SkippingClock } from "./clock.ts";
 import { forgetfulStorage, NO_CHECKPOINTS } from "./forgetful-storage.ts";
 import { addMissingFunctions } from "./node-20.ts";
 
-/** The most bytes of log that the replica keeps in memory: more than it can have proposed and not applied yet. */
+/**
+ * The most bytes of log that the replica keeps in memory. This exceeds all that it can have proposed but not applied.
+ */
 const LOG_BYTES_MAX = 16 * 1_048_576;
 
 addMissingFunctions();
 const app = createApp(CLIENT_ROUTES);
-/** Outside a Worker, promises continue without `waitUntil`. */
+/** An execution context that does nothing. Outside a Worker, promises continue without `waitUntil`. */
 const CONTEXT = { waitUntil() {}, passThroughOnException() {}, props: {} };
 
 /** The settings of a test Halo. Throws `HaloInvalidRequestError` if `homes` is not a list of different regions. */
@@ -58,7 +60,7 @@ function depsOf(clock: SkippingClock, settings: Settings): ServiceDeps {
     topology: new TopologyHolder(new TopologyView(topology)),
     timers: clock,
     balancer: new RoundRobin(),
-    // With timeouts, a test that skips an hour would fail every call that waits for a few seconds of that hour.
+    // Turns off the timeouts of calls. Otherwise a test that skips an hour would fail every call that is in flight.
     alwaysAnswers: true,
     // All clients share this one edge, which reads its own writes. So a local hit is never outdated.
     nearCache: { background: CONTEXT.waitUntil },
@@ -86,7 +88,7 @@ function createReplica(
     // The replica must not hold writes back to send them in larger batches: under a test's fake timers, they would
     // hang.
     gathersWrites: false,
-    // So would a scan that pauses between turns.
+    // A scan must not pause between turns, because it would hang under a test's fake timers.
     scanTurnRows: Number.POSITIVE_INFINITY,
     limits: { logCacheBytesMax: LOG_BYTES_MAX },
   };

@@ -149,9 +149,9 @@ export class Faults implements TestFaults {
 }
 
 function isMet({ key, home, on, times }: FaultOptions, request: HaloRequest, homes: readonly string[]): boolean {
-  // The ping of a client's circuit breaker fails only if the whole edge does.
+  // The ping of a client's circuit breaker is affected only by a fault without options, which covers the whole edge.
   if (request.path === "/v1/whoami") return (key ?? home ?? on ?? times) === undefined;
-  // The edge answers /v1/home without calling that home.
+  // A fault of one home does not affect /v1/home, because the edge answers that request without calling the home.
   if (home !== undefined && (!homes.includes(home) || request.path === "/v1/home")) return false;
   if (on !== undefined && on !== (isRead(request) ? "read" : "write")) return false;
   if (key === undefined) return true;

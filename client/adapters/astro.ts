@@ -20,9 +20,12 @@ export interface SessionDriverOptions {
 
 /** The value of a destroyed session. */
 const TOMBSTONE = "destroyed";
-/** The source version of a tombstone. No write has a higher one, so none replaces it. */
+/** The source version of a tombstone. No write has a higher version, so no write replaces a tombstone. */
 const DESTROYED = Number.MAX_SAFE_INTEGER;
-/** One writer wins each round, so this is also the number of simultaneous writers of a session that always succeed. */
+/**
+ * The maximum number of attempts of a write. One writer wins each round, so up to this many simultaneous writers of a
+ * session always succeed.
+ */
 const ATTEMPTS_MAX = 100;
 
 /**
@@ -56,7 +59,8 @@ export function haloSessionDriver(options: SessionDriverOptions) {
     async setItem(id: string, value: string): Promise<void> {
       const key = await keyOf(id);
       await write(halo, key, value, ttlMs).catch(async (error) => {
-        // The old data may grant what the new data takes away.
+        // Ends the session if Halo refuses the new data, because the old data may grant access that the new data
+        // removes.
         if (isRefusedValue(error)) await destroy(halo, key);
         throw error;
       });
@@ -71,8 +75,8 @@ export function haloSessionDriver(options: SessionDriverOptions) {
 }
 
 /**
- * Race: another request has destroyed the session since this one read it. The write must not undo that logout. A source
- * version ensures that in one request, for values of any size.
+ * Stores the session, unless another request has destroyed it since this request read it. Otherwise the write would
+ * undo that logout. A source version makes this check in one request, for values of any size.
  */
 async function write(halo: Halo, key: string, value: string, ttlMs: number): Promise<void> {
   let sourceVersion = Date.now();
@@ -83,7 +87,7 @@ async function write(halo: Halo, key: string, value: string, ttlMs: number): Pro
       const stored = (error as HaloPreconditionFailedError).sourceVersion;
       if (stored === DESTROYED) return;
       if (stored === undefined || attempt === ATTEMPTS_MAX) throw error;
-      // The last write wins, also if an earlier one came from a clock that is ahead.
+      // Retries with a higher version, so that the last write wins even if an earlier writer's clock was ahead.
       sourceVersion = stored + 1;
     }
   }
@@ -92,7 +96,8 @@ async function write(halo: Halo, key: string, value: string, ttlMs: number): Pro
 async function destroy(halo: Halo, key: string): Promise<void> {
   const tombstone = { ttlMs: TOMBSTONE_MS, sourceVersion: DESTROYED };
   await halo.set(key, TOMBSTONE, text, tombstone).catch(async (error) => {
-    // A full database refuses the tombstone, but also the write that could restore the session.
+    // A full database refuses the tombstone. A plain delete is enough then, because the database also refuses any write
+    // that could restore the session.
     if (isRefusedValue(error)) await halo.delete(key);
     else ignoreFailedCondition(error);
   });

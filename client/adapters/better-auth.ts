@@ -46,7 +46,10 @@ const VERIFICATION = "verification:";
 const REVOKED_BEFORE = "revoked-sessions-before-";
 /** The key of a rate limit is `<address>|<path>`. */
 const RATE_LIMIT = /^[^|]*\|\//;
-/** Ordinary verification values have about 1 KiB. A much larger one would evict those of many other visitors. */
+/**
+ * The maximum size of a verification value. Ordinary values have about 1 KiB, and a much larger one would evict the
+ * values of many other visitors.
+ */
 const VERIFICATION_BYTES_MAX = 64 * 1_024;
 
 /**
@@ -88,7 +91,8 @@ export function haloStorage(halo: Halo, options: LimitFallbackOptions & NearOpti
     getAndDelete: async (name) => textOf(await clientOf(name).getAndDelete(await keyOf(name), bytes)),
     increment: async (name, ttl) => await clientOf(name).increment(await keyOf(name), 1, { ttlMs: ttl * 1_000 }),
     async set(name, value, ttl) {
-      // Better Auth rounds down, so 0 means that less than a second is left. It must not mean "for ever".
+      // Stores the value for at least a second. Better Auth rounds down, so 0 means "less than a second", not "for
+      // ever".
       const lifetime: Lifetime = typeof ttl === "number" ? lifetimeOf(Math.max(ttl, 1) * 1_000) : {};
       if (name.startsWith(VERIFICATION)) checkVerificationSize(value);
       if (name.startsWith(SESSION_LIST)) return await sessions.addToList(name, value);
@@ -97,12 +101,14 @@ export function haloStorage(halo: Halo, options: LimitFallbackOptions & NearOpti
       await clientOf(name)
         .set(await keyOf(name), value, text, lifetime)
         .catch((error) => {
-          // Better Auth deletes the listed sessions next. This key only stops racing sign-ins, which find no space either.
+          // Ignores a full database for the revocation time, so that Better Auth goes on to delete the listed sessions.
+          // That key only stops concurrent sign-ins, and a full database refuses those anyway.
           if (!(name.startsWith(REVOKED_BEFORE) && error instanceof HaloFullError)) throw error;
         });
     },
     async delete(name) {
-      // Race: Better Auth deletes a list that it has found empty, although a sign-in may have added to it since.
+      // Ignores the deletion of a session list. Better Auth deletes a list that it has found empty, but a sign-in may
+      // have added a session since.
       if (name.startsWith(SESSION_LIST)) return;
       const [client, key] = [clientOf(name), await keyOf(name)];
       if (client !== kept) return void (await client.delete(key));

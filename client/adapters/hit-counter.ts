@@ -11,7 +11,7 @@ import { OwnClient } from "./own-client.ts";
 import { asStore, readOrMiss, withClock } from "./roles.ts";
 
 export interface Rule extends Pick<RateLimit, "windowMs" | "algorithm">, LimitFallbackOptions {
-  /** Undefined: the caller compares the hits with a limit of its own. */
+  /** The limit of the rule, or undefined if the caller compares the hits with a limit of its own. */
   readonly limit: number | undefined;
 }
 
@@ -31,7 +31,7 @@ export function clientPerRequest(halo: Halo, near: NearOption["near"]): () => Ha
 }
 
 export interface Hits {
-  /** The requests in the window. Above the limit: this request is refused. */
+  /** The number of requests in the window. A count above the limit means that this request is refused. */
   readonly count: number;
   /** When the window ends or a refused request would fit, on the clock of `Date.now()`. */
   readonly resetAt: number;
@@ -48,8 +48,8 @@ export interface HitCounter {
 }
 
 /**
- * `halo`: a client for an anonymous namespace, because callers create keys at will. `state`: pass the same object to all
- * counters of one limiter.
+ * Creates the counter for a rule. `halo` must be a client for an anonymous namespace, because callers create keys at
+ * will. Pass the same `state` to all counters of one limiter.
  */
 export function hitCounter(halo: Halo, rule: Rule, state = { hasOverflowed: false }): HitCounter {
   const { limit, windowMs, algorithm, onUnavailable = "throw" } = rule;
@@ -61,7 +61,8 @@ export function hitCounter(halo: Halo, rule: Rule, state = { hasOverflowed: fals
     const limited = onRateLimit(client, { limit: Math.floor(limit), windowMs, algorithm });
     return withOverflow(limited, counter, state);
   };
-  // Libraries subtract `Date.now()` from the reset time for Retry-After, so it must not be on the shard's clock.
+  // Converts the reset time from the shard's clock to the local one, because libraries subtract `Date.now()` from it
+  // for Retry-After.
   const addOn = async (client: Halo, key: string, cost: 0 | 1): Promise<Hits> => {
     let aheadMs = 0;
     const observed = withClock(client, (clockMs) => {
@@ -82,22 +83,23 @@ export function hitCounter(halo: Halo, rule: Rule, state = { hasOverflowed: fals
   };
 }
 
-/** A limit of 0 blocks a caller, so there is nothing to count. */
+/** Returns a counter for a limit of 0. It refuses every request, so it stores nothing. */
 function refusingAll(windowMs: number): HitCounter {
   const nothing = async () => undefined;
   return { add: async (_, cost) => ({ count: cost, resetAt: Date.now() + windowMs }), refund: nothing, reset: nothing };
 }
 
 /**
- * Rate limits are never evicted, so a flood of keys can use up their space. Further keys then get counters, for which
- * older counters are evicted. A key that changes between the two may pass its limit once more in that window.
+ * Counts in `limited`, and falls back to `overflow` if Halo has no space for another rate limit. Rate limits are never
+ * evicted, so a flood of keys can use up their space, whereas a new counter evicts older counters. A key that changes
+ * between the two may pass its limit once more in that window.
  */
 function withOverflow(limited: HitCounter, overflow: HitCounter, state: { hasOverflowed: boolean }): HitCounter {
   return {
     async add(key, cost) {
       try {
         const hits = await limited.add(key, cost);
-        // A read needs no space, so it is never refused.
+        // A read needs no space, so it never fails with 507. If it finds no hits, the key may be counted in `overflow`.
         return cost === 0 && hits.count === 0 ? await overflow.add(key, cost) : hits;
       } catch (error) {
         if (Object(error).status !== 507) throw error;
@@ -105,7 +107,8 @@ function withOverflow(limited: HitCounter, overflow: HitCounter, state: { hasOve
         return await overflow.add(key, cost);
       }
     },
-    // A refund comes from the request that was counted, so it needs a second call only after an overflow.
+    // Tries `overflow` only if this limiter has overflowed. That is enough, because a refund comes from the request
+    // that was counted.
     refund: async (key) => (state.hasOverflowed && (await overflow.refund(key))) || (await limited.refund(key)),
     reset: (key) => Promise.all([limited.reset(key), overflow.reset(key)]),
   };
@@ -125,7 +128,7 @@ function onRateLimit(halo: Halo, rule: RateLimit): HitCounter {
 function onCounter(client: OwnClient, limit: number | undefined, windowMs: number): HitCounter {
   // As with rate limits, each rule has its own count.
   const counterOf = (key: string) => `${key}:${limit ?? ""}:${windowMs}`;
-  // Without the condition, these changes would begin a window.
+  // Changes only a counter that exists. Otherwise a read or a refund would begin a window.
   const change = (key: string, by: number) =>
     client
       .incrementEntry(counterOf(key), by, { ifExists: true, min: 0, onBound: "clamp" })

@@ -52,9 +52,10 @@ export class HaloStore {
     | { readonly rule: string; readonly counterIn: (halo: Halo) => HitCounter; readonly decrements: boolean }
     | undefined;
   /**
-   * Refused requests, which Halo has not counted. With `skipSuccessfulRequests`, the middleware decrements those too. A
-   * refund would then free the place of another request, and every second request of a flood would pass. The map is
-   * keyed by the home too, because a key has a count in each home.
+   * The refused requests of each caller, which Halo has not counted. With `skipSuccessfulRequests`, the middleware
+   * decrements these requests too, and the store must not refund them. A refund would free the place of another
+   * request, and every second request of a flood would pass. The map's key includes the home, because each home has its
+   * own count.
    */
   readonly #refused = new Map<string, { count: number; readonly untilMs: number }>();
 
@@ -99,7 +100,8 @@ export class HaloStore {
    */
   init({ windowMs, limit: given, skipFailedRequests, skipSuccessfulRequests }: LimiterOptions): void {
     const limit = typeof given === "number" ? given : undefined;
-    // The store never sees the function's result, and two functions with the same text can return different limits.
+    // A limit that is a function cannot separate the counts of two limiters, so it needs a prefix. The store never sees
+    // the function's result, and two functions with the same text can return different limits.
     if (limit === undefined && this.prefix === "")
       throw new TypeError(
         'HaloStore: a limit that is a function needs its own prefix, as in new HaloStore(halo, { prefix: "login" })',
@@ -163,7 +165,7 @@ export class HaloStore {
   }
 
   #keyOf(key: string): Promise<string> {
-    // With only two colons, a key such as `12::34` is more probably a pair of ids than an address.
+    // Treats a key as an IPv6 address only if it has at least three colons. `12::34` is more probably a pair of ids.
     const caller = /^(?:[^:]*:){3}/.test(key) ? addressKey(key) : key;
     return hashedKey(`hono-rate-limiter:${this.prefix}:`, caller);
   }

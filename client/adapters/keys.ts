@@ -6,12 +6,12 @@
 // The head is a prefix of the string, so scans and purges by prefix still find the key.
 
 const KEY_BYTES_MAX = 1_024;
-/** At three bytes for each UTF-16 unit, a head of this length leaves space for the hash. */
+/** The maximum length of a head in UTF-16 units. Even at three bytes for each unit, the key has space for the hash. */
 const HEAD_CHARS_MAX = 300;
 
 const HASHED = /…[0-9a-f]{64}$/;
 const INVALID = /^$|\p{Surrogate}/u;
-/** The first character that a head must not have, and all after it. */
+/** Matches the first character that a head must not contain, and everything after it. */
 const AFTER_HEAD = /(…|\p{Surrogate}).*/su;
 
 export function isHashed(key: string): boolean {
@@ -24,7 +24,7 @@ export async function keyOf(name: string): Promise<string> {
   return fits ? name : await hashedKey(`${headOf(name)}…`, name);
 }
 
-/** Returns the prefix of `name` that the keys of `name`, and of all names that extend it, begin with. */
+/** Returns the head of `name`: the prefix that its key shares with the keys of all names that begin with `name`. */
 export function headOf(name: string): string {
   return name.slice(0, HEAD_CHARS_MAX).replace(AFTER_HEAD, "");
 }
@@ -34,7 +34,8 @@ export function headOf(name: string): string {
  * such as session ids.
  */
 export async function hashedKey(prefix: string, name: string): Promise<string> {
-  // JSON escapes lone surrogates. UTF-8 would replace them all by U+FFFD, and different names would collide.
+  // Hashes the name as JSON, which escapes lone surrogates. UTF-8 would replace them all by U+FFFD, and different names
+  // would collide.
   return prefix + (await sha256(JSON.stringify(name)));
 }
 

@@ -1,4 +1,5 @@
-// The limits of adapters that their tests also use. Whatever the file of an adapter exports is public, so they are here.
+// The limits that adapters share with their tests. They have a file of their own, because every export of an adapter's
+// file is public.
 
 /** How long a query of Drizzle is assumed to have run if its start is not known. */
 export const ASSUMED_QUERY_MS = 60_000;

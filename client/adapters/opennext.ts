@@ -13,7 +13,7 @@ import { asStore, readCache, reportTo, requireFixedHome, writeCache } from "./ro
 type CacheType = "cache" | "fetch" | "composable";
 
 interface CacheEntry {
-  /** Absent: the entry was deleted. */
+  /** The cached value. It is absent if the entry was deleted. */
   readonly value?: Json;
   /** Milliseconds since 1970. */
   readonly lastModified?: number;
@@ -31,7 +31,7 @@ export interface IncrementalCacheOptions extends TagCacheOptions {
   readonly prerendered?: { readonly name: string; get(key: string, type: CacheType): Promise<CacheEntry | null> };
 }
 
-/** Source versions for each millisecond. They let a later write of a request replace an earlier one. */
+/** The number of source versions in each millisecond, so that a later write of a request can replace an earlier one. */
 const VERSIONS_PER_MS = 1_000;
 
 /**
@@ -56,9 +56,10 @@ export function haloIncrementalCache(options: IncrementalCacheOptions) {
 
   async function write(client: Halo, key: string, value: unknown, type: CacheType): Promise<void> {
     const request = currentRequest();
-    // Race: a tag is revalidated during the rendering. With the time from before it, the entry counts as outdated.
+    // Dates the entry from before the rendering, so that it counts as outdated if a tag was revalidated in the
+    // meantime.
     const entry: CacheEntry = { value, lastModified: request.startMs };
-    // Race: a rendering that began later has finished first. The source version keeps its result.
+    // Orders writes by the start of their request. Otherwise a slow rendering would overwrite one that began later.
     const sourceVersion = request.startMs * VERSIONS_PER_MS + request.writes++;
     await client.set(await keyOf(key, type), entry, json, { sourceVersion }).catch(ignoreFailedCondition);
   }
@@ -84,7 +85,8 @@ export function haloIncrementalCache(options: IncrementalCacheOptions) {
     },
     async set(key: string, value: unknown, type: CacheType = "cache"): Promise<void> {
       const { failedRead } = currentRequest();
-      // The entry may not be missing at all. Without the build's files, its rendering may be an error page.
+      // Stores nothing after a failed read, because the entry may not be missing at all. Without the build's files, the
+      // new rendering may be an error page.
       if (failedRead !== undefined) {
         const detail = "the entry was not stored, because a read of the same request has failed";
         return reportTo(halo(), new HaloUnavailableError({ slug: "write-skipped", detail, ...failedRead }), undefined);
@@ -96,7 +98,9 @@ export function haloIncrementalCache(options: IncrementalCacheOptions) {
   };
 }
 
-/** A tag alone expires at once. `stale` and `expire` are milliseconds since 1970. */
+/**
+ * A revalidation as OpenNext passes it. A plain tag expires at once. `stale` and `expire` are milliseconds since 1970.
+ */
 type TagWrite = string | { readonly tag: string; readonly stale?: number; readonly expire?: number };
 
 /** Entries written up to `atMs` are stale. They expire at `expiresMs`: 0 means immediately, and absent means never. */
@@ -134,17 +138,24 @@ export function haloTagCache(options: TagCacheOptions) {
       const results = await asStore(requireFixedHome(halo(), "haloTagCache")).batch(
         await Promise.all(tags.map(writeOf)),
       );
-      // Race: a read of this request is still under way. It fills the old map, which later reads no longer use.
+      // Replaces the map instead of clearing it. A read that is still under way then puts its outdated result into the
+      // old map, which later reads do not use.
       currentRequest().revalidations = new Map();
       for (const result of results) if (!result.ok) ignoreFailedCondition(result.error);
     },
   };
 }
 
-/** A tag keeps its latest revalidation of each kind. So one that allows stale entries never undoes one that does not. */
+/**
+ * The kinds of revalidation. A tag keeps the latest of each kind, so a revalidation that allows stale entries never
+ * undoes one that expires them.
+ */
 const KINDS = ["expired", "stale"] as const;
 
-/** All tags share a hash tag, so one call to one shard reads those of a page. They hold for all builds. */
+/**
+ * Returns the key of a tag's revalidation, which applies to all builds. All these keys share a hash tag, so one call to
+ * one shard reads all tags of a page.
+ */
 function tagKeyOf(tag: string, kind: (typeof KINDS)[number]): Promise<string> {
   return hashedKey(`{next-tags}${kind}:`, tag);
 }
@@ -153,14 +164,17 @@ async function writeOf(write: TagWrite) {
   const { tag, stale, expire } = typeof write === "string" ? { tag: write, expire: Date.now() } : write;
   const atMs = Math.ceil(stale ?? Date.now());
   const isAtOnce = expire === undefined ? stale === undefined : expire <= atMs;
-  // JSON has no infinity.
+  // Leaves out an infinite expiry, which JSON cannot represent.
   const laterMs = Number.isFinite(expire) ? expire : undefined;
   const revalidation: Revalidation = { atMs, expiresMs: isAtOnce ? 0 : laterMs };
-  // Race: two revalidations arrive out of order. The source version keeps the later one.
+  // The source version keeps the later revalidation if two arrive out of order.
   return op.set(await tagKeyOf(tag, isAtOnce ? "expired" : "stale"), revalidation, { sourceVersion: atMs });
 }
 
-/** OpenNext looks up the same tags several times. Only the first lookup of a request goes to Halo. */
+/**
+ * Returns the revalidations of the tags. OpenNext looks up the same tags several times, so only the first lookup of a
+ * request goes to Halo.
+ */
 async function revalidationsOf(
   halo: () => Halo,
   tags: readonly string[],
@@ -169,7 +183,7 @@ async function revalidationsOf(
   const keys = await Promise.all(tags.flatMap((tag) => KINDS.map((kind) => tagKeyOf(tag, kind))));
   const missing = keys.filter((key) => !known.has(key));
   if (missing.length > 0) {
-    // Each page reads its tags, so the wait is as short as that of a cache.
+    // Waits only as long as a cache does, because every page reads its tags.
     const found = await readCache(requireFixedHome(halo(), "haloTagCache"), (cache) =>
       cache.getEntries(missing, json<Revalidation>()),
     );
@@ -190,13 +204,13 @@ interface RequestState {
   readonly startMs: number;
   writes: number;
   failedRead?: { readonly cause: unknown };
-  /** What the request has read, by key. */
+  /** The revalidations that the request has read, by key. */
   revalidations: Map<string, Revalidation | undefined>;
 }
 
 const requests = new WeakMap<object, RequestState>();
 
-/** Outside a request, each call gets a new state. */
+/** Returns the state of the current request. Outside a request, each call gets a new state. */
 function currentRequest(): RequestState {
   const store = (globalThis as OpenNextGlobals).__openNextAls?.getStore() ?? {};
   const state = requests.get(store) ?? { startMs: Date.now(), writes: 0, revalidations: new Map() };
@@ -204,7 +218,10 @@ function currentRequest(): RequestState {
   return state;
 }
 
-/** Notes the time before the rendering that may follow, and any error of `read`, which OpenNext takes for a miss. */
+/**
+ * Runs `read` with the request's state, which fixes the request's start time before any rendering. It also records an
+ * error of `read`, because OpenNext treats that error as a miss.
+ */
 function reading<T>(read: (request: RequestState) => Promise<T>): Promise<T> {
   const request = currentRequest();
   return read(request).catch((cause) => {

@@ -7,9 +7,9 @@ import { coreOf } from "./roles.ts";
 
 export class OwnClient extends Halo {
   /**
-   * `store`: the name of a store for sessions and counters. The client then reads strongly, in the namespace `kv.<store>`
-   * or `kv.<store>.<namespace of halo>`, from which nothing is evicted. A function chooses that namespace itself.
-   * Absent: the client uses the namespace and level of `halo`.
+   * `store` is the name of a store for sessions and counters. With it, the client reads strongly, in the namespace
+   * `kv.<store>` or `kv.<store>.<namespace of halo>`, from which nothing is evicted. If `store` is a function, it
+   * returns the namespace. Without `store`, the client uses the namespace and consistency level of `halo`.
    */
   constructor(halo: Halo, store?: string | ((namespace: string | undefined) => string)) {
     const core = coreOf(halo);
@@ -19,7 +19,7 @@ export class OwnClient extends Halo {
       core.with({
         ttlMs: undefined,
         earlyRefresh: undefined,
-        // Its fills only store a value under a lease, so the rules for nested loads do not apply to them.
+        // This client's fills only store a value under a lease, so the rules for nested loads do not apply to them.
         loads: undefined,
         ...(own && { namespace: own, consistency: "strong" }),
       }),
@@ -32,7 +32,10 @@ export class OwnClient extends Halo {
   }
 }
 
-/** The lifetime for a `getOrSet` that only serves to store a value under a fill lease. No caller refreshes that value. */
+/**
+ * Returns the lifetime without stale windows. It is for a `getOrSet` that only stores a value under a fill lease,
+ * because no caller refreshes such a value.
+ */
 export function withoutStaleWindows(lifetime: Lifetime): Lifetime {
   const hasEnd = (lifetime.ttlMs ?? lifetime.expiresAt) !== undefined;
   return hasEnd ? { ...lifetime, staleWhileRevalidateMs: 0, staleIfErrorMs: 0 } : lifetime;

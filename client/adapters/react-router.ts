@@ -81,7 +81,8 @@ export function haloSessionStorage<Cookie, Storage extends SessionReader>(
     ...storage,
     async getSession(header, parseOptions) {
       const session = await storage.getSession(header, parseOptions);
-      // React Router keeps the id of a session that has ended. The next login would make a stolen cookie valid again.
+      // Returns a new session in place of an empty one. React Router keeps the id of a session that has ended, so the
+      // next login would otherwise make a stolen cookie valid again.
       return Object.keys(session.data).length > 0 ? session : await storage.getSession();
     },
   };
@@ -106,11 +107,13 @@ function strategyOf<Cookie>(options: SessionStorageOptions<Cookie>): SessionStra
       return (await halo.get(await keyOf(id), json, { consistency: "strong" })) ?? null;
     },
     async updateData(id, data, expires) {
-      // Race: the session was destroyed or purged since this request read it. The write must not undo that logout.
+      // Writes only if the session still exists. Otherwise the write would undo a logout or purge since this request's
+      // read.
       const ifAlive = { ...optionsOf(data, expires), ifExists: true };
       const key = await keyOf(id);
       await halo.set(key, data, json, ifAlive).catch(async (error) => {
-        // The old data may grant what the new data takes away.
+        // Ends the session if Halo refuses the new data, because the old data may grant access that the new data
+        // removes.
         if (isRefusedValue(error)) await halo.delete(key);
         ignoreFailedCondition(error);
       });

@@ -16,7 +16,7 @@ interface Internals {
 
 /** Returns `halo`. Throws a TypeError if it is something else, such as the binding from which a client is made. */
 export function requireClient(halo: Halo): Halo {
-  // A binding answers every property access with a stub.
+  // Checks for an own property, because a binding answers every property access with a stub.
   if (typeof halo === "object" && halo !== null && Object.hasOwn(halo, "core")) return halo;
   throw new TypeError("expected a Halo client, as in new Halo({ binding })");
 }
@@ -31,8 +31,8 @@ export function coreOf(halo: Halo): Core {
 }
 
 /**
- * Throws a TypeError if `halo` comes from `near`. `user` keeps data that every visitor must see, and a change in one home
- * would not reach the visitors of the others.
+ * Returns `halo`, or throws a TypeError if it comes from `near`. `user` names the adapter in that error. Such an
+ * adapter keeps data that every visitor must see, and a change in one home would not reach the visitors of other homes.
  */
 export function requireFixedHome(halo: Halo, user: string): Halo {
   if (!coreOf(halo).options.home?.selector.startsWith("nearest")) return halo;

@@ -12,7 +12,7 @@ export const rows: Codec<unknown> = {
   decode: (stored) => unpacked(JSON.parse(fromUtf8(stored))),
 };
 
-/** Node's `Buffer`, in which drivers for Postgres and MySQL return bytes. Undefined: the runtime has none. */
+/** Returns Node's `Buffer`, if the runtime has it. Drivers for Postgres and MySQL return bytes in that class. */
 function nodeBuffer() {
   return (globalThis as { Buffer?: { isBuffer(value: unknown): boolean; from(bytes: Uint8Array): unknown } }).Buffer;
 }
@@ -24,10 +24,11 @@ function packed(value: unknown): Json {
   if (value instanceof Date) return ["Date", `${value.getTime()}`];
   if (value instanceof ArrayBuffer) return ["ArrayBuffer", toBase64(new Uint8Array(value))];
   if (value instanceof Uint8Array) return [nodeBuffer()?.isBuffer(value) ? "Buffer" : "Uint8Array", toBase64(value)];
-  // Any other view would come back as a plain object.
+  // Refuses all other views, because they would be decoded as plain objects.
   if (ArrayBuffer.isView(value))
     throw new TypeError(`got ${shown(value)}: let the driver return an array or a Uint8Array`);
-  // A row of libSQL is an object with hidden indexes and a hidden length, by which Drizzle reads it.
+  // Stores arrays and libSQL's rows as arrays. Such a row is an object with non-enumerable indexes and `length`, and
+  // Drizzle reads it by index.
   if (Object.getOwnPropertyDescriptor(value, "length")?.enumerable === false)
     return ["Array", Array.from(value as ArrayLike<unknown>, packed)];
   return mapValues(value, packed);

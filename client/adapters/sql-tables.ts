@@ -3,12 +3,18 @@
 
 /** A quoted name with its schema, a string, a word, the start of a comment, or any other character. */
 const TOKEN = /(?:(?:"[^"]*"|`[^`]*`)\.?)+|'[^']*'|\w+|--|\/\*|\S/g;
-/** Comments and escapes could hide a table from this parser. `table t` is short for `select * from t`. */
+/**
+ * Matches the tokens that could hide a table from this parser, such as comments and escapes. `table t` is short for
+ * `select * from t`.
+ */
 const OPAQUE = /^(?:--|\/\*|#|\[|table|straight_join|apply)$|\\/;
 const AFTER_FROM = /^(?:select|where|group|having|order|limit|union|intersect|except)$/;
 const NAME = /^["`]/;
 
-/** Returns the names after `from` and `join`, as `name` or `schema.name`. Undefined: the query may read others too. */
+/**
+ * Returns the tables after `from` and `join`, as `name` or `schema.name`. Returns undefined if the query may also read
+ * other tables.
+ */
 export function tablesIn(sql: string): readonly string[] | undefined {
   const tokens = (sql.match(TOKEN) ?? []).map((token) => (NAME.test(token) ? token : token.toLowerCase()));
   const tables: string[] = [];

@@ -25,12 +25,12 @@ export function nowSeconds(): number {
   return Math.floor(Date.now() / 1_000);
 }
 
-/** The runtime converts any value to a string. Halo stores only valid UTF-8, so this replaces lone surrogates. */
+/** Converts any value to a string, as the runtime does. It replaces lone surrogates, because Halo stores only UTF-8. */
 function textOf(value: unknown): string {
   return `${value}`.toWellFormed();
 }
 
-/** The runtime converts numeric options to 32-bit integers. */
+/** Converts a numeric option to a 32-bit integer, as the runtime does. */
 function integerOf(value: unknown): number | undefined {
   if (value === undefined) return undefined;
   // Unlike `Number`, the operator refuses a bigint, as the runtime does.
@@ -51,7 +51,7 @@ function wrongArgument(method: string, position: number, type: string): TypeErro
 export function requireArguments(method: string, args: readonly unknown[], ...types: readonly string[]): void {
   const missing = types[args.length];
   if (missing === undefined) return;
-  // The runtime reports an earlier argument first.
+  // Converts the given arguments first, because the runtime reports an error in one of them before a missing argument.
   for (const given of args) textOf(given);
   throw wrongArgument(method, args.length + 1, missing);
 }
@@ -60,7 +60,10 @@ function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return Object(value) === value;
 }
 
-/** Refuses a plain value. Otherwise `put(key, value, 600)` would store a key that never expires. */
+/**
+ * Returns the options as an object, and refuses a primitive. Otherwise `put(key, value, 600)` would store a key that
+ * never expires.
+ */
 function fieldsOf(options: unknown, ...argument: Parameters<typeof wrongArgument>): Readonly<Record<string, unknown>> {
   const fields = options ?? {};
   if (isObject(fields)) return fields;
@@ -122,7 +125,7 @@ export function checkBulkRead(keys: readonly string[], { type, cacheTtl }: ReadO
 export interface Listing {
   readonly limit: number;
   readonly prefix: string;
-  /** Empty: the first page. */
+  /** The cursor of the previous page. It is empty for the first page. */
   readonly cursor: string;
 }
 
@@ -149,7 +152,7 @@ export interface Put {
   readonly key: string;
   readonly value: Bytes;
   readonly expiry: Expiry;
-  /** The metadata as JSON. Undefined: there is none. */
+  /** The metadata as JSON, or undefined if there is none. */
   readonly metadata: string | undefined;
 }
 
@@ -185,7 +188,9 @@ function bodyOf(value: string | object): Bytes | ReadableStream {
   throw new TypeError("KV put() accepts only strings, ArrayBuffers, ArrayBufferViews, and ReadableStreams as values.");
 }
 
-/** Refuses a stream that was read before, as in a retry. Its rest would replace the whole value. */
+/**
+ * Refuses a stream that was read before, as in a retry. Otherwise its unread part would be stored as the whole value.
+ */
 function unused(stream: ReadableStream): ReadableStream {
   if (stream.locked) throw new TypeError("The ReadableStream has been locked to a reader.");
   try {
@@ -197,10 +202,10 @@ function unused(stream: ReadableStream): ReadableStream {
   }
 }
 
-/** Returns a copy of the bytes of a string, a buffer or a view. Undefined: the value is none of these. */
+/** Returns a copy of the bytes of a string, a buffer or a view. Returns undefined for any other value. */
 function copyOf(value: unknown): Bytes | undefined {
   if (typeof value === "string") return utf8(value);
-  // The tag also identifies the buffers of another realm, such as those of a test runner.
+  // Checks the string tag, which also identifies the buffers of another realm, such as a test runner's.
   const isBuffer = /^\[object (?:Shared)?ArrayBuffer\]$/.test(Object.prototype.toString.call(value));
   if (!isBuffer && !ArrayBuffer.isView(value)) return undefined;
   // A detached buffer has the length 0, and cannot be viewed.
@@ -212,7 +217,7 @@ function viewOf({ buffer, byteOffset, byteLength }: ArrayBufferView): Uint8Array
   return new Uint8Array(buffer, byteOffset, byteLength);
 }
 
-/** `secondsMin`: the shortest lifetime to accept. */
+/** Returns the lifetime in `options`. Throws KV's error if it is shorter than `secondsMin` seconds. */
 export function expiryOf(options: unknown, secondsMin: number): Expiry {
   const fields = fieldsOf(options, "increment", 3, "PutOptions");
   const [expiration, expirationTtl] = [integerOf(fields.expiration), integerOf(fields.expirationTtl)];
@@ -250,7 +255,7 @@ export async function readUpTo(
     length += chunk?.length ?? 0;
     if (chunk === undefined || length > bytesMax) {
       const error = chunk === undefined ? new TypeError("This ReadableStream did not return bytes.") : tooLarge(length);
-      // Not awaited: the cancellation of one branch of `tee()` waits for that of the other.
+      // Does not await the cancellation, because a branch of `tee()` waits until the other branch is cancelled too.
       reader.cancel(error).catch(() => undefined);
       throw error;
     }

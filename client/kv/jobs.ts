@@ -26,12 +26,14 @@ import type { Side } from "./pending-writes.ts";
 import { KVStore, TooLarge } from "./store.ts";
 import type { KVListKey, KVListResult, KVMigration } from "./types.ts";
 
-/** Records in a step of a repair, which takes more calls for each. */
+/**
+ * The number of pending records in one step of a repair. It is below `STEP_KEYS`, because a record takes more calls.
+ */
 const REPAIR_STEP_KEYS = 25;
 const CONCURRENT_KEYS_MAX = 16;
-/** The largest value that is handled beside others. Larger ones are handled one at a time. */
+/** The size of the largest value that is handled concurrently with others. Larger values are handled one at a time. */
 const CONCURRENT_BYTES_MAX = 1_048_576;
-/** How long a write may take from KV to its marker. */
+/** The pause before a second comparison. It gives a write that has reached KV the time to set its marker. */
 const RECHECK_MS = 1_000;
 const EXAMPLES_MAX = 10;
 
@@ -58,9 +60,9 @@ export interface KVProgress {
   readonly startedAt: number;
   /** Number of keys that this pass has seen. */
   readonly keys: number;
-  /** Where this pass continues. Empty: at its first key. */
+  /** The cursor at which this pass continues. It is empty at the start of a pass. */
   readonly cursor: string;
-  /** In the pass `wait`: the milliseconds that are left, and its end since the Unix epoch. */
+  /** Present in the pass `wait`: the milliseconds that are left, and the end in milliseconds since the Unix epoch. */
   readonly wait?: { readonly leftMs: number; readonly endsAt: number } | undefined;
   /** The number of keys of this run, by what happened to them. */
   readonly counts: Readonly<Record<NonNullable<KeyResult>, number>>;
@@ -70,7 +72,10 @@ export interface KVProgress {
 
 /** The state of a migration, as `npx halo-cache kv status` shows it. */
 export interface KVMigrationStatus {
-  /** The setting. Halo answers the reads only if it is `halo`, `isBackfilled` is true and `hasMissedWrites` is false. */
+  /**
+   * The configured `read`. Halo answers the reads only if this is `halo`, `isBackfilled` is true and `hasMissedWrites`
+   * is false.
+   */
   readonly read: KVMigration["read"];
   /** Whether a backfill has ended without differences or failures. */
   readonly isBackfilled: boolean;
@@ -156,7 +161,8 @@ export async function migrateKV(halo: Halo, options: KVMigration, job: KVJob): P
     counts: NO_COUNTS,
     examples: [],
   };
-  // A run of another phase says nothing about the writes between its interruption and the deployment.
+  // Resumes a run only in the phase in which it was saved. A run of another phase has not seen the writes between its
+  // interruption and the deployment.
   const before = saved?.read === read ? saved.progress : start;
   // An export would overwrite a missed write with Halo's older entry.
   if (before.pass.startsWith("export") && (await hasMissedWrites(migration)))
@@ -265,7 +271,8 @@ async function step(
   const keysThat = (result: KeyResult) => page.keys.filter((listed) => results.get(listed) === result);
   const different = keysThat("different");
   if (different.length > 0) {
-    // Race: a write has reached KV, and its marker is on the way. So a key counts as different only the second time.
+    // Visits the differing keys again after a pause, because a write may have reached KV while its marker is still on
+    // the way. A key counts as different only if it differs both times.
     await migration.pause(RECHECK_MS);
     const again = await visitAll(different, visitor(repair));
     for (const [listed, result] of again) results.set(listed, result);
@@ -277,7 +284,7 @@ async function step(
     keys: keys + page.keys.length,
     counts: sums,
     examples: [...new Set([...examples, ...wrong])].slice(0, EXAMPLES_MAX),
-    // KV may return an empty page before the last one.
+    // Only `list_complete` ends the pass, because KV may return an empty page before the last one.
     cursor: page.list_complete ? "" : page.cursor,
     isComplete: page.list_complete,
   };

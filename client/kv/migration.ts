@@ -6,9 +6,9 @@
 // Invariants:
 // - Halo has every write that this code has sent to KV first, or a later write of the key, or a pending record names the
 //   key (pending-writes.ts). Such a record closes the read gate (read-gate.ts) until a migration repair removes it
-//   (key-sync.ts). So isolates may change their phase at different times, and in both directions. One with `read: "kv"`
-//   may miss a write whose mirror has not arrived. One with `read: "halo"` does not, also while it waits for a repair
-//   (read-source.ts).
+//   (key-sync.ts). So isolates may change their phase at different times, and in both directions. An isolate with
+//   `read: "kv"` may miss a write whose mirror has not arrived. An isolate with `read: "halo"` sees that write, even
+//   while it waits for a repair (read-source.ts).
 // - A key has a marker before this code changes it in Halo. Markers never expire, so they outlive deleted and expired
 //   keys, which a stale read of KV would otherwise bring back. `kv finish` removes them. Only a delete on a full shard
 //   may lack its marker, and then KV has it before it is acknowledged.
@@ -46,14 +46,17 @@ const CLOCK_SKEW_MS_MAX = 1_000;
 const MIRROR_ATTEMPTS_MAX = 4;
 /** Seconds that a write may take to reach KV, which checks `expiration` against its own clock. */
 const CLOCK_MARGIN_SECONDS = 10;
-/** KV takes an `expiration` only as a 32-bit integer, which ends in 2038. A TTL may lead beyond that. */
+/** The latest `expiration` that KV accepts: a 32-bit integer, which ends in 2038. A TTL may reach beyond that. */
 const EXPIRATION_MAX = 2 ** 31 - 1;
 
-/** When this code last began to change a key in Halo, in milliseconds since the Unix epoch. Undefined: never. */
+/**
+ * The markers of a key. `kv` and `halo` say when this code last began to change the key in Halo, in milliseconds since
+ * the Unix epoch. Each is undefined if there was no such change.
+ */
 export interface Markers {
-  /** By a write that KV had accepted. */
+  /** The time of the last write that KV had already accepted. */
   readonly kv: number | undefined;
-  /** By a write that KV may lack. */
+  /** The time of the last write that went to Halo first, and that KV may lack. */
   readonly halo: number | undefined;
   /** Whether the write of the marker `kv` was a put. */
   readonly isPut: boolean;
@@ -70,7 +73,7 @@ export interface MigrationOptions extends KVMigration {
 
 export class Migration {
   readonly store: KVStore;
-  /** The markers and the progress. Their keys start with the name of `store` and a slash. */
+  /** The store for the markers and the progress of jobs. Their keys start with the name of `store` and a slash. */
   readonly records: KVStore;
   readonly pending: PendingWrites;
   readonly gate: ReadGate;
@@ -78,8 +81,8 @@ export class Migration {
   readonly kv: KVMethods;
   readonly read: KVMigration["read"];
   /**
-   * Whether only missed writes keep `read` at "kv". Writes then go to Halo first all the same. Race: otherwise, overlapping
-   * writes of a busy key would leave records faster than a repair removes them.
+   * Whether `read` is "kv" only because of missed writes. Writes then still go to Halo first. Otherwise, overlapping
+   * writes of a busy key would leave pending records faster than a repair removes them.
    */
   readonly awaitsRepair: boolean;
   readonly pause: (ms: number) => Promise<void>;
@@ -103,7 +106,8 @@ export class Migration {
 
   /** Returns the migration in the phase that is in effect: KV answers the reads while the gate is closed. */
   async inEffect(): Promise<Migration> {
-    // The isolate of a separate Worker for Halo outlives the application's deployments, and so a way back.
+    // Forgets an open gate, so that a later switch to "halo" checks again. If Halo runs in a separate Worker, its
+    // isolate outlives the application's deployments, including one that goes back to KV.
     if (this.read === "kv") {
       this.gate.forget();
       return this;
@@ -121,7 +125,8 @@ export class Migration {
   }
 
   async delete(key: string): Promise<unknown> {
-    // The gate needs space only for the backfill record of an empty KV, and then Halo has all the data.
+    // Deletes even if a full shard fails the gate's check. The check needs space only to record that KV is empty, and
+    // then Halo has all the data.
     const migration = await this.inEffect().catch((error) => (isFull(error) ? this : Promise.reject(error)));
     return await migration.#write(key, undefined);
   }
@@ -137,11 +142,11 @@ export class Migration {
   }
 
   /**
-   * Makes KV's entry equal to Halo's. Returns false if KV has refused it, or if the key kept changing. Throws `TooLarge`
-   * if the value exceeds `bytesMax`.
+   * Makes KV's entry equal to Halo's. Returns false if KV has refused it, or if the key kept changing. Throws
+   * `TooLarge` if the value exceeds `bytesMax`.
    *
-   * Race: the mirrors of two writes reach KV in the wrong order, or one is retried after the other. So each attempt sends
-   * Halo's current entry, and checks afterwards that this is still current.
+   * Each attempt sends Halo's current entry, and checks afterwards that this entry is still current. Otherwise KV could
+   * keep an old value if the mirrors of two writes arrived in the wrong order, or one was retried after the other.
    */
   async mirror(key: string, bytesMax = VALUE_BYTES_MAX): Promise<boolean> {
     for (let attempt = 0; attempt < MIRROR_ATTEMPTS_MAX; attempt++) {
@@ -182,16 +187,16 @@ export class Migration {
     const markerKey = this.#markerKey("halo", key);
     const [marker] = await this.records.readBatch([markerKey]);
     if (typeof marker !== "object") return true;
-    // Race: a late isolate marks the key again. The delete is conditional, so that marker stays.
+    // The delete is conditional, so the marker stays if a late isolate has just marked the key again.
     return (marker.modifiedAt ?? 0) <= untilMs && (await this.records.deleteVersion(markerKey, marker.version ?? 0));
   }
 
-  /** Without `put`, the write is a delete. */
+  /** Writes the key to both stores. Without `put`, the write is a delete. */
   #write(key: string, put: Put | undefined): Promise<unknown> {
     if (this.read === "halo" || this.awaitsRepair)
       return this.haloFirst(put ? "PUT" : "DELETE", key, () => this.#toHalo(key, put));
     const written = this.#kvFirst(key, put);
-    // Race: the request ends between the two stores.
+    // Keeps the write running. Otherwise it could stop between the two stores when its request ends.
     this.#waitUntil(written);
     return written;
   }
@@ -200,14 +205,20 @@ export class Migration {
     return this.records.set(this.#markerKey("halo", key), "", text);
   }
 
-  /** A write that has failed may have had an effect, so the key is mirrored. But that must not replace a missed write. */
+  /**
+   * Mirrors the key after the write, even if that has failed, because it may still have had an effect. While a repair
+   * is pending, only a successful write is mirrored. Otherwise Halo's old entry could replace a missed write in KV.
+   */
   #thenMirror<T>(key: string, written: Promise<T>): Promise<T> {
     const mirror = () => this.mirror(key);
     this.#waitUntil(this.awaitsRepair ? written.then(mirror) : written.finally(mirror));
     return written;
   }
 
-  /** The delete may free the space for its marker. Without one, nothing would show that KV lacks the delete. */
+  /**
+   * Deletes the key first and marks it afterwards, because the delete may free the space for the marker. If the marker
+   * still fails, this waits for the mirror, because nothing else would show that KV lacks the delete.
+   */
   async #deleteOnFullShard<T>(key: string, toHalo: () => Promise<T>): Promise<T> {
     const result = await toHalo();
     const isMarked = await this.#markHalo(key).then(
@@ -233,27 +244,29 @@ export class Migration {
         ? this.kv.put(key, put.value, { ...put.expiry, metadata: parseMetadata(put.metadata) })
         : this.kv.delete(key));
     } catch (error) {
-      // After any other error, KV may have the write.
+      // Removes the pending records only if KV has refused the write. After any other error, KV may have the write.
       if (isRefusal(error)) this.#waitUntil(removeRecords());
       throw error;
     }
     const applied = before ? this.#applyInOrder(key, put, before) : this.#catchUp(write, put);
     this.#waitUntil(applied.then((isApplied) => (isApplied ? removeRecords() : undefined)));
-    // An isolate that reads from Halo should see the write when the caller continues.
+    // Waits briefly for Halo, so that an isolate that reads from Halo sees the write when the caller continues.
     if (!isInKV) await this.#promptly(applied);
   }
 
   /**
-   * Gives Halo a write that KV has. Returns false or rejects if the stores may have the key's writes in different orders.
+   * Applies a write to Halo after KV has accepted it. Returns false or rejects if the stores may have the key's writes
+   * in different orders.
    *
-   * Race: two writes reach KV in one order, and Halo in the other. If both read the marker before either changed it, one
-   * fails its condition. Otherwise, KV has them in the order of their markers, and the first sees the second's marker if
-   * its own value came late.
+   * Two writes may reach KV in one order and Halo in the other. The marker detects that in both cases:
+   * - If both writes read the marker before either changed it, one of them fails its condition.
+   * - Otherwise, KV has the writes in the order of their markers. If the first write's value reaches Halo late, that
+   *   write then finds the second write's marker.
    */
   async #applyInOrder(key: string, put: Put | undefined, { version }: Markers): Promise<boolean> {
     const condition = version === undefined ? { ifAbsent: true } : { ifVersion: version };
     const marked = this.records.set(this.#markerKey("kv", key), put ? "put" : "delete", text, condition);
-    // A delete frees space even if its marker does not fit. Its record then stays.
+    // A delete goes ahead even if its marker does not fit, because it frees space. Its pending record then stays.
     const marker = await marked.catch((error) => (put || !isFull(error) ? Promise.reject(error) : undefined));
     await this.#toHalo(key, put);
     return marker !== undefined && (await this.markersOf(key)).version === marker.version;
@@ -267,14 +280,15 @@ export class Migration {
       if (markers === undefined) continue;
       const isLatest = Math.max(markers.kv ?? 0, markers.halo ?? 0) < startedAt - CLOCK_SKEW_MS_MAX;
       const hasTime = Date.now() - startedAt < WRITE_MS_MAX * (2 / 3);
-      // A TTL counts from KV's write.
+      // Converts a TTL to an absolute expiry, because the TTL began with the write to KV.
       return isLatest && hasTime && (await this.#applyInOrder(key, put && withExpiration(put, startedAt), markers));
     }
     return false;
   }
 
   async #removeRecords(id: string, recordedInHalo: Promise<void>, isInKV: boolean): Promise<void> {
-    // Race: Halo stores its record after the write has stopped waiting for it, or without a reply.
+    // Removes Halo's record only after the call that adds it has ended, and also if that call has failed. Halo may
+    // store the record after the write has stopped waiting for it, or without a reply.
     const inHalo = recordedInHalo.catch(() => undefined).then(() => this.pending.remove("halo", id));
     await Promise.allSettled([
       inHalo,
@@ -309,7 +323,9 @@ export class Migration {
     return `${this.store.name}/${kind}/${key}`;
   }
 
-  /** Returns the version that KV has now. Undefined: the key was deleted. */
+  /**
+   * Copies Halo's entry to KV, and returns its version. If Halo has none, deletes the key in KV and returns undefined.
+   */
   async #copyToKV(key: string, bytesMax: number): Promise<number | undefined> {
     const entry = await this.store.readEntry(key, bytesMax);
     if (entry === undefined) await this.kv.delete(key);
@@ -332,7 +348,10 @@ function withExpiration(put: Put, startedAt: number): Put {
   return expirationTtl ? { ...put, expiry: { expiration: Math.floor(startedAt / 1_000) + expirationTtl } } : put;
 }
 
-/** KV refuses lifetimes below a minute. Such a key lives up to a minute longer there, rather than vanish early. */
+/**
+ * Returns the expiry for KV, which refuses lifetimes below a minute. A key with a shorter lifetime lives up to a minute
+ * longer in KV, rather than vanish early.
+ */
 function expiryInKV({ expiration }: StoredEntry): Put["expiry"] {
   if (expiration === undefined) return {};
   const seconds = expiration - nowSeconds();

@@ -11,7 +11,10 @@ import { nowSeconds, type Put } from "./arguments.ts";
 import type { KVStore } from "./store.ts";
 import type { KVListOptions, KVListResult, KVMethods, KVMigration } from "./types.ts";
 
-/** The start of the keys in KV. A tilde sorts after letters and digits, so the application's pages stay full. */
+/**
+ * The prefix of the records' keys in KV. A tilde sorts after letters and digits, so the records come last in a listing,
+ * and the application's pages stay full.
+ */
 export const PENDING_PREFIX = "~halo-pending/";
 /** For this long, a record in Halo counts as a write in progress. */
 export const IN_PROGRESS_MS = 5_000;
@@ -20,7 +23,7 @@ const PAGES_MAX = 100;
 const PAGE_RECORDS = 1_000;
 /** The most records of one key that a read examines in each store. */
 const KEY_RECORDS_MAX = 25;
-/** An ID has the milliseconds until this time, which are 13 digits until the year 2255. */
+/** An ID contains the milliseconds from its write until this time. That number has 13 digits until the year 2255. */
 const ID_TIME_MAX = 9_999_999_999_999;
 
 /** One of the two stores. */
@@ -30,9 +33,9 @@ export interface PendingWrite {
   readonly key: string;
   /** In milliseconds since the Unix epoch. */
   readonly startedAt: number;
-  /** The result of `digestOf` for the value. Undefined: the write is a delete. */
+  /** The result of `digestOf` for the value, or undefined if the write is a delete. */
   readonly digest?: string | undefined;
-  /** Seconds since the Unix epoch. Undefined: the value never expires. */
+  /** When the value expires, in seconds since the Unix epoch. It is undefined if the value never expires. */
   readonly expiration?: number | undefined;
 }
 
@@ -51,17 +54,20 @@ export async function pendingWriteOf(key: string, put: Put | undefined): Promise
   };
 }
 
-/** The start of the IDs of a key's records: its FNV-1a hash, because the key itself may have KV's greatest length. */
+/**
+ * Returns the prefix of the IDs of a key's records. It is the key's FNV-1a hash, because the key itself may already
+ * have KV's maximum length.
+ */
 function idPrefixOf(key: string): string {
   return `${utf8(key).reduce((hash, byte) => Math.imul(hash ^ byte, 0x01000193), 0x811c9dc5) >>> 0}/`;
 }
 
-/** A listing has the records of a key together, and the newest of them first. */
+/** Returns an ID for a new record. The IDs of a key sort together, with the newest first. */
 export function newPendingId({ key, startedAt }: PendingWrite): string {
   return `${idPrefixOf(key)}${ID_TIME_MAX - startedAt}-${crypto.randomUUID()}`;
 }
 
-/** Whether a record shows a missed write. One in KV always does, because Halo has failed already. */
+/** Whether a record shows a missed write. A record in KV always does, because it is written only if Halo has failed. */
 export function isMissed(side: Side, id: string): boolean {
   const startedAt = ID_TIME_MAX - Number.parseInt(id.slice(id.indexOf("/") + 1), 10);
   return side === "kv" || Date.now() - startedAt >= IN_PROGRESS_MS;
@@ -93,7 +99,7 @@ export class PendingWrites {
     await (side === "kv" ? this.#kv : this.#records).delete(this.#prefixes[side] + id);
   }
 
-  /** Returns a page whose names are IDs. */
+  /** Returns a page of the records in one store. The names in the page are the records' IDs. */
   async list(side: Side, limit: number, cursor: string, idPrefix = ""): Promise<KVListResult> {
     const prefix = this.#prefixes[side] + idPrefix;
     const page = await (side === "kv"

@@ -11,14 +11,16 @@ import { digestOf, type Side } from "./pending-writes.ts";
 import { INLINE_BYTES_MAX, TooLarge } from "./store.ts";
 import type { KVListResult } from "./types.ts";
 
-/** Returns those of the keys that Halo answers for. It takes one key at a time, so it holds one value at most. */
+/**
+ * Returns the keys that must be read from Halo. It checks one key at a time, so it holds at most one value in memory.
+ */
 export async function keysFromHalo(migration: Migration, keys: readonly string[]): Promise<string[]> {
   const found = [];
   for (const key of await migration.unconfirmedOf(keys)) if (!(await isNewerInKV(migration, key))) found.push(key);
   return found;
 }
 
-/** Removes the keys whose delete KV has missed from a page of its listing. */
+/** Returns a page of KV's listing without the keys that Halo has deleted but KV still has. */
 export async function withoutDeleted(migration: Migration, page: KVListResult): Promise<KVListResult> {
   const absent = new Set(await migration.unconfirmedOf(page.keys.map(({ name }) => name)));
   if (absent.size === 0) return page;
@@ -31,7 +33,8 @@ export async function withoutDeleted(migration: Migration, page: KVListResult): 
 async function isNewerInKV(migration: Migration, key: string): Promise<boolean> {
   const markers = await migration.markersOf(key);
   const { halo: startedAt = 0 } = markers;
-  // Listings of KV are scarce. One is of no use if the stores agree, or if it might not show a later record yet.
+  // Lists the records in KV only if that can help, because KV limits listings. It cannot help if the stores agree, or
+  // if the write to Halo is so recent that KV might not show a later record yet.
   const isRecent = isWithin(KV_STALE_MS, startedAt) && !(await isOlderInHalo(migration, { key, startedAt }));
   const sides: Side[] = isRecent || (await isSameInBoth(migration, key)) ? ["halo"] : ["halo", "kv"];
   for (const side of sides) {
@@ -43,7 +46,7 @@ async function isNewerInKV(migration: Migration, key: string): Promise<boolean> 
   return false;
 }
 
-/** Large values count as different. */
+/** Whether both stores have the same value and metadata. Values above `INLINE_BYTES_MAX` count as different. */
 async function isSameInBoth(migration: Migration, key: string): Promise<boolean> {
   try {
     const entries = await Promise.all([

@@ -32,7 +32,7 @@ export interface KVListOptions {
 export interface KVListKey<Metadata = unknown, Key extends string = string> {
   /** The key. */
   name: Key;
-  /** When the key expires, in seconds since the Unix epoch. Absent: never. */
+  /** When the key expires, in seconds since the Unix epoch. It is absent if the key never expires. */
   expiration?: number;
   /** The metadata that was stored with the value. */
   metadata?: Metadata;
@@ -46,9 +46,9 @@ export type KVListResult<Metadata = unknown, Key extends string = string> = {
 
 /** A value with its metadata. */
 export interface KVEntry<Value, Metadata = unknown> {
-  /** The value. Null: the key does not exist. */
+  /** The value, or `null` if the key does not exist. */
   value: Value | null;
-  /** The metadata that was stored with the value. Null: there is none. */
+  /** The metadata that was stored with the value, or `null` if there is none. */
   metadata: Metadata | null;
   /** A field of Workers KV. It is always null. */
   cacheStatus: string | null;
@@ -56,12 +56,12 @@ export interface KVEntry<Value, Metadata = unknown> {
 
 /** A value with its metadata and version. */
 export interface KVVersionedEntry<Value, Metadata = unknown> extends KVEntry<Value, Metadata> {
-  /** The version for `compareAndSet`. Null: the key does not exist. */
+  /** The version for `compareAndSet`, or `null` if the key does not exist. */
   version: number | null;
 }
 
 interface CacheOptions {
-  /** Allows a result that is up to this many seconds stale, from 30. Default: the read is strongly consistent. */
+  /** Allows a result that is up to this many seconds stale, at least 30. Default: the read is strongly consistent. */
   readonly cacheTtl?: number | undefined;
 }
 
@@ -429,6 +429,8 @@ export interface KVMigration {
   readonly kv: KVMethods;
   /** The store that answers reads: `kv` at first, then `halo`, which takes effect once a backfill has succeeded. */
   readonly read: "kv" | "halo";
-  /** Keeps a write running after the response: pass `ctx.waitUntil`, bound, or that of `cloudflare:workers`. */
+  /**
+   * Keeps a write running after the response. Pass a bound `ctx.waitUntil`, or `waitUntil` from `cloudflare:workers`.
+   */
   readonly waitUntil: (promise: Promise<unknown>) => void;
 }

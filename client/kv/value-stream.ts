@@ -13,12 +13,15 @@ import { type Bytes, readBytes } from "../wire/transport.ts";
 import { kvError } from "./arguments.ts";
 import { CONFLICTS_MAX, INLINE_BYTES_MAX, type KVStore } from "./store.ts";
 
-/** All streams together have the share of one caller. */
+/** All streams count as this one caller in the memory budget, so together they get one share. */
 const STREAMS_CALLER = "(kv streams)";
-/** After this long without a read, a stream loses its bytes if another needs the memory. Its request may be gone. */
+/**
+ * After this long without a read, a stream drops its buffered value if the memory is needed elsewhere. The stream's
+ * request may have ended.
+ */
 const IDLE_MS_MAX = 30_000;
 
-/** Reads an entry with its value as a stream. Undefined: the key does not exist. */
+/** Reads an entry with its value as a stream. Returns undefined if the key does not exist. */
 export async function readStreamEntry(
   store: KVStore,
   key: string,
@@ -30,14 +33,15 @@ export async function readStreamEntry(
     if (entry === undefined) return undefined;
     try {
       const { value, size, version } = entry;
-      // The size is unknown if a proxy has compressed the reply. Without a version, ranges could mix two values.
+      // Reads the whole value at once if it is small, or if its size or version is unknown. The size is unknown if a
+      // proxy has compressed the reply. Without a version, ranges could mix two values.
       if (size === undefined || Number.isNaN(version) || size <= INLINE_BYTES_MAX)
         return { ...entry, value: new Response(await readBytes(value)).body as StreamEntry["value"] };
       const source = new ValueSource(size, budget, (start) => readRange(store, key, version, start, options));
       await source.readAhead(value);
       return { ...entry, value: new ReadableStream(source) };
     } catch (cause) {
-      // Race: a write has replaced the value between two of its parts. The next attempt reads the new one.
+      // Tries again, because a write may have replaced the value between two of its parts.
       if (attempt === CONFLICTS_MAX) throw kvError("GET", 503, "The value could not be read to its end.", cause);
     }
   }
@@ -55,7 +59,7 @@ async function readRange(
     if (entry?.version === version) return await readBytes(entry.value);
     await entry?.value.cancel();
   } catch (cause) {
-    // 416: a shorter value has replaced this one.
+    // Status 416 means that a shorter value has replaced this one, which is reported as a change below.
     if (Object(cause).status !== 416) throw kvError("GET", 503, "The value could not be read to its end.", cause);
   }
   throw kvError("GET", 409, "The key has changed while its value was being read. Read it again.");
@@ -68,7 +72,7 @@ class ValueSource {
   readonly #budget: MemoryBudget;
   readonly #reservation: MemoryReservation;
   readonly #readRange: (start: number) => Promise<Bytes>;
-  /** The whole value. Undefined: it does not fit into the budget. */
+  /** The whole value, or undefined if it does not fit into the budget. */
   #value: Bytes | undefined;
   #position = 0;
 
@@ -98,7 +102,7 @@ class ValueSource {
   async pull(controller: ReadableByteStreamController): Promise<void> {
     const start = this.#position;
     if (this.#value !== undefined) this.#budget.resize(this.#reservation, this.expectedLength);
-    // A copy, because a byte stream takes over the buffer of each chunk.
+    // Copies the chunk, because a byte stream detaches the buffer of each chunk.
     const chunk = this.#value?.slice(start, start + INLINE_BYTES_MAX) ?? (await this.#readRange(start));
     this.#position += chunk.length;
     controller.enqueue(chunk);

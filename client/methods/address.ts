@@ -25,7 +25,9 @@ export function addressKey(address: string | null | undefined): string {
   return numbers.flatMap((number) => [number >> 8, number & 255]).join(".");
 }
 
-/** Returns the eight groups in lower case, without leading zeros. Undefined: the text is not an IPv6 address. */
+/**
+ * Returns the eight groups of an IPv6 address, in lower case and without leading zeros, or undefined for other text.
+ */
 function groupsOf(text: string): string[] | undefined {
   const [, bracketed, address = bracketed] = IPV6.exec(text) ?? [];
   if (!address?.includes(":")) return undefined;

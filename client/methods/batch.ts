@@ -16,7 +16,10 @@ const OPERATIONS_MAX = 1_000;
 const BODY_BYTES_MAX = 8 * 1_048_576;
 /** Bytes of the JSON around the operations of a request. */
 const FRAME_BYTES = 20;
-/** The result of an operation has no Retry-After header. This is what the edge asks of a single call. */
+/**
+ * The pause before a failed operation is sent again. Its result has no Retry-After header, so this is the pause that
+ * the edge asks of a single call.
+ */
 const ITEM_RETRY_AFTER_MS = 1_000;
 
 interface Pending {
@@ -107,7 +110,7 @@ export function valuesOf<R>(results: readonly ItemResult<unknown>[]): R[] {
   });
 }
 
-/** The outcome of a request of its own, as the result of an operation. Rejects only if the caller aborts. */
+/** Converts the outcome of a single call into the result of a batch operation. Rejects only if the caller aborts. */
 export async function itemOfCall<R>(call: Promise<R>): Promise<ItemResult<R>> {
   const outcome = await settled(call);
   return outcome instanceof HaloError ? { ok: false, error: outcome } : { ok: true, value: outcome };

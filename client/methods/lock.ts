@@ -92,7 +92,8 @@ export class HaloLock {
     const ttlMs = Math.ceil(givenMs);
     const endMs = nowMs() + waitMs;
     for (;;) {
-      // Race: the visitor leaves while the lock is on its way. The pauses are not kept alive, so it stops asking there.
+      // Keeps the request alive during each attempt, because the visitor may leave while the lock is being granted. The
+      // pauses are not kept alive, so the polling for such a visitor ends at the next pause.
       const found = await settled(keptAlive(this.#core.options.waitUntil, () => this.#tryAcquire(ttlMs, limits)));
       if (!(found instanceof HaloError)) return found;
       const leftMs = endMs - nowMs();
@@ -106,7 +107,7 @@ export class HaloLock {
     const asked = readClocks();
     const found = await this.#request(ttlMs, limits);
     const lease = createLease(this.#core, this.name, found.token, ttlMs, asked);
-    // The reply took longer than the lease, so the lock may be lost. In that case, the renewal throws.
+    // Renews the lease if the reply took longer than the lease lasts. The renewal throws if the lock has been lost.
     if (lease.leftMs <= 0)
       await lease.renew(limits).catch((error) => {
         if (!(error instanceof HaloLockLostError)) this.#abandon(Promise.resolve(found));
@@ -116,8 +117,8 @@ export class HaloLock {
   }
 
   /**
-   * Asks for the lock once. Race: the caller aborts, or the deadline ends, while the request is on its way. The shard
-   * then grants a lock whose token no caller has. So the request ignores the signal, and its lock is released.
+   * Asks for the lock once. If the caller aborts or the deadline ends first, the request continues in the background,
+   * and a lock that it gets is released. Otherwise the shard could grant a lock whose token no caller has.
    */
   async #request(ttlMs: number, { signal, deadlineMs }: CallOptions): Promise<LockState> {
     signal?.throwIfAborted();
@@ -128,7 +129,8 @@ export class HaloLock {
       // The request has its own deadline, so only the signal ends this wait.
       return await withDeadline(Number.POSITIVE_INFINITY, signal, lost, () => reply);
     } catch (error) {
-      // Under the same key, a repeated request gets the token of the first. If it overtakes the first, that has no effect.
+      // After an unknown outcome, repeats the request with the same idempotency key to learn the token to release. If
+      // the repeat overtakes the first request, the first has no effect.
       const repeat = async (failure: unknown) =>
         failure instanceof HaloUnknownOutcomeError && idempotencyKey !== undefined
           ? await this.#core.json<LockState>(call, { deadlineMs: ABANDON_MS, idempotencyKey })
@@ -219,7 +221,7 @@ export interface LockLease {
   readonly token: number;
   /** The length of the lease in milliseconds. Each renewal starts it again. */
   readonly ttlMs: number;
-  /** Milliseconds for which the lock is guaranteed to be held. 0 or less: the lock may be lost. */
+  /** Milliseconds for which the lock is guaranteed to be held. At 0 or less, the lock may be lost. */
   readonly leftMs: number;
   /** The end of the lease on this machine's wall clock, in milliseconds since the Unix epoch. */
   readonly expiresAt: number;
@@ -283,13 +285,14 @@ function createLease(
     async renew(options = {}) {
       known(options, CALL);
       const renewed = readClocks();
-      // Race: the leader hangs. The edge sends the renewal to the next one only because it has an idempotency key.
+      // The call has an idempotency key. Without one, the edge would not resend it to the next leader if the leader
+      // hangs.
       const call = callOf("PUT", PREFIX, name, jsonBody({ token, ttlMs }));
       const found = await settled(core.send(call, options));
       if (found instanceof HaloLockLostError) isHeld = false;
       if (found instanceof HaloError) throw found;
       last = renewed;
-      // Race: the lock may have been released or found lost during the renewal.
+      // The lock may have been released or found lost during the renewal.
       if (this.leftMs <= 0) throw lost();
       letGo();
       letGo = keepAliveFor(core, this.leftMs);
@@ -299,7 +302,8 @@ function createLease(
       known(options, CALL);
       isHeld = false;
       const call = releaseCall(name, token);
-      // The shard's lease ends later than this one, so the request is worth sending even if the caller does not wait.
+      // Sends the release even if the client's lease is over, because the shard's lease ends later. The caller waits
+      // for the reply only while the client's lease lasts.
       const sent = keptAlive(core.options.waitUntil, () => core.send(call, options));
       letGo();
       const found = await settled(withDeadline(Math.max(0, leaseLeftMs()), undefined, lost, () => sent));
@@ -321,7 +325,7 @@ async function keepRenewed(lease: LockLease, controller: AbortController, stop: 
   const { ttlMs } = lease;
   while (!stop.aborted) {
     try {
-      // Workers round a delay down, and a timer of 0 ms does not advance their clock.
+      // Rounds the delay up, because Workers round it down, and a timer of 0 ms does not advance their clock.
       await sleep(Math.ceil(Math.min(ttlMs / CHECKS_PER_TTL, lease.leftMs)), stop);
       const { leftMs } = lease;
       if (leftMs <= 0) throw lost();

@@ -24,16 +24,16 @@ import type { ByteStream } from "../wire/transport.ts";
 export interface ByteRange {
   /** Position of the first byte. A negative number counts from the end. */
   readonly start: number;
-  /** Position of the last byte, inclusive. Absent: the last byte of the value. */
+  /** Position of the last byte, inclusive. Default: the last byte of the value. */
   readonly end?: number | undefined;
 }
 
 /** The options of a read of one key. */
 export interface GetOptions extends ReadOptions {
   /**
-   * Also accepts a stale value that Halo still keeps, for example for its `staleIfErrorMs`: any, or only one that has
-   * been stale for at most this many milliseconds, rounded down to whole seconds. Default: only values within their
-   * `staleWhileRevalidateMs`.
+   * Also accepts a stale value that Halo still keeps, for example for its `staleIfErrorMs`. `"any"` accepts every such
+   * value. A number accepts a value that has been stale for at most that many milliseconds, rounded down to whole
+   * seconds. Default: only values within their `staleWhileRevalidateMs`.
    */
   readonly maxStaleMs?: number | "any" | undefined;
 }
@@ -46,7 +46,7 @@ export interface GetStreamOptions extends GetOptions {
 
 /** A value as a stream, with its metadata. */
 export interface StreamEntry extends Entry<ByteStream> {
-  /** Bytes in the stream. Undefined: the reply does not say. */
+  /** The number of bytes in the stream, or undefined if the reply does not state it. */
   readonly size: number | undefined;
   /** The part of the value that was sent, if a range was requested. */
   readonly range: { readonly start: number; readonly end: number; readonly total: number } | undefined;
@@ -61,7 +61,7 @@ export interface SetStreamOptions extends SetOptions {
 /** Whether {@link Halo.compareAndSet} stored the value, and the version that the key has now. */
 export type CompareAndSetResult =
   | { readonly stored: true; readonly version: number }
-  /** The value was not stored. `version`: the current version; undefined: there is no entry. */
+  /** The value was not stored. `version` is the current version, or undefined if the key does not exist. */
   | { readonly stored: false; readonly version: number | undefined };
 
 export async function readEntry<T>(
@@ -110,9 +110,9 @@ export function putCall(core: Core, key: string, body: Call["body"], contentType
 }
 
 /**
- * Makes a write that returns the old value. It first reads the old value, because the write would destroy a value
- * that cannot be decoded. Race: another writer may store such a value in between. The error then has the bytes of
- * that value.
+ * Makes a write that returns the old value. It first reads the old value, because the write would destroy a value that
+ * cannot be decoded. Another writer may still store such a value in between. The error then has the bytes of that
+ * value.
  */
 export async function takePrevious<T>(
   core: Core,

@@ -9,8 +9,8 @@ export interface FallbackOptions {
   /** What a cache does while Halo is unavailable: `fallback` to the loader or a miss (default), or `throw`. */
   readonly onUnavailable?: "fallback" | "throw" | undefined;
   /**
-   * Called with each error of Halo that a cache does not throw. Its slug is `circuit-open` if the call did not wait for
-   * Halo because of a recent failure. Default: logs `cache_fallback`, for all errors but those.
+   * Called with each error of Halo that a cache does not throw. The error's slug is `circuit-open` if the call did not
+   * wait for Halo because of a recent failure. Default: logs `cache_fallback` for every error except `circuit-open`.
    */
   readonly onError?: ((error: HaloError) => void) | undefined;
 }

@@ -51,9 +51,9 @@ export interface GetOrSetOptions extends ReadOptions, StoreOptions, FallbackOpti
   /** Milliseconds that the loader may take. After that, another caller may load. Default: 10,000; at most 60,000. */
   readonly leaseMs?: number | undefined;
   /**
-   * Milliseconds to wait for another caller's loader, up to 120,000. Default: for up to two loads, each as long as its
-   * lease lasts: the current one, and the one that takes over if it fails. If a value within `staleIfErrorMs` can be
-   * returned instead, the default is 1,000.
+   * Milliseconds to wait for another caller's loader, up to 120,000. By default, the call waits for up to two loads:
+   * the current load, and the load that takes over if that fails. It waits for each as long as its lease lasts. If a
+   * value within `staleIfErrorMs` can be returned instead, the default is 1,000.
    */
   readonly waitMs?: number | undefined;
   /**
@@ -63,9 +63,10 @@ export interface GetOrSetOptions extends ReadOptions, StoreOptions, FallbackOpti
    */
   readonly onWaitTimeout?: "load" | "throw" | undefined;
   /**
-   * Keeps the call running if its visitor leaves, and lets it store and refresh after it has returned. In Workers:
-   * `(promise) => ctx.waitUntil(promise)`. Absent: the call waits for the store. It also waits for a refresh, unless the
-   * binding is `embedded`, which supplies its own. With `onUnavailable: "throw"`, a miss always waits for the store.
+   * Keeps the call running if its visitor leaves, and lets it store and refresh the value after it has returned. In
+   * Workers, pass `(promise) => ctx.waitUntil(promise)`. Without this option, the call waits until the value is stored.
+   * It then also waits for a refresh, unless the binding is `embedded`, which supplies its own `waitUntil`. With
+   * `onUnavailable: "throw"`, a miss always waits until the value is stored.
    */
   readonly waitUntil?: ((refresh: Promise<void>) => void) | undefined;
   /**
@@ -90,11 +91,11 @@ export interface Filled<T> {
    * value was not stored.
    */
   readonly source: "cache" | "stale" | "loaded" | "unstored";
-  /** Where a local hit was served. Absent: the value comes from a replica or from the loader. */
+  /** Where a local hit was served. It is absent if the value comes from a replica or from the loader. */
   readonly tier?: "isolate" | "data-centre" | undefined;
   /**
-   * Version of the entry that was read or stored. Undefined: the value was not stored, or not yet, or a proxy has
-   * removed the reply's `ETag`.
+   * The version of the entry that was read or stored. It is undefined if the value has not been stored, at least not
+   * yet, or if a proxy has removed the reply's `ETag`.
    */
   readonly version: number | undefined;
   /**

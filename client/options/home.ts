@@ -1,15 +1,16 @@
 // The home that a client uses (docs/use/homes.md, "Several homes").
 //
-// Invariant: all requests of a client go to one home. Race: a deployment changes the list of homes between two requests
-// of a lock, transaction or fill. So after its first reply, a client of the nearest home names that home.
+// Invariant: all requests of a client go to one home. So after its first reply, a client of the nearest home addresses
+// that home by name. Otherwise a deployment that changes the list of homes could send two requests of one lock,
+// transaction or fill to different homes.
 
 import { invalid, shown } from "../wire/errors.ts";
 
-/** Shared by a client and the clients that derive from it. */
+/** The home that a client has chosen. The clients that derive from that client share this object. */
 export interface HomeChoice {
   /** The value of `Halo-Home`: the name of a home, `main`, or `nearest=…`. */
   readonly selector: string;
-  /** The home's name. Absent: no reply has stated it yet. */
+  /** The home's name. It is absent until a reply has stated it. */
   name?: string | undefined;
 }
 
@@ -22,7 +23,10 @@ export function namedHome(home: string): HomeChoice {
   throw invalid("unknown-home", `the home is ${shown(home)}: expected a region in HALO_HOME, such as "weur"`);
 }
 
-/** A registered symbol, because the middleware and the client may come from different bundles. */
+/**
+ * The property in which `withHomeOf` keeps the visitor's `cf`. It is a registered symbol, because the middleware and
+ * the client may come from different bundles.
+ */
 const VISITOR_CF = /* @__PURE__ */ Symbol.for("halo-cache.visitor");
 
 function cfOf(request: Visitor): unknown {
@@ -34,13 +38,17 @@ export function withHomeOf(visitor: Request, request: Request): Request {
   return Object.defineProperty(request, VISITOR_CF, { value: cfOf(visitor) });
 }
 
-/** Throws `HaloInvalidRequestError` for a framework's wrapper of a request, which would always get the main home. */
+/**
+ * Chooses the home nearest to the visitor. Throws `HaloInvalidRequestError` for a framework's wrapper of a request,
+ * which would always get the main home.
+ */
 export function nearestHome(request: Visitor): HomeChoice {
   if (!(request instanceof Request || "cf" in Object(request)))
     throw invalid("malformed-option", "near: expected the visitor's Request, such as c.req.raw in Hono");
   const { latitude, longitude } = Object(cfOf(request));
   const place = [latitude, longitude].map(Number.parseFloat);
-  // A bare `nearest` would choose by the location of this client, not by that of the visitor.
+  // Sends `nearest=` even without coordinates. A bare `nearest` would choose by this client's location, not the
+  // visitor's.
   return { selector: `nearest=${place.every(Number.isFinite) ? place : ""}` };
 }
 
