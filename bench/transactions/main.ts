@@ -7,7 +7,6 @@ import { align, round, spread } from "../harness/statistics.ts";
 import { figure, judge, target } from "../harness/targets.ts";
 import { blind, HOT_CLIENTS, HOT_KEYS, onHotKeys, optimistic, withoutConflicts } from "./loads.ts";
 
-/** As in a new cluster. */
 const SHARDS = 4;
 /** The pause between single requests. It is long enough that two requests never share a log entry. */
 const SINGLE_PAUSE_MS = 1_000;

@@ -1,6 +1,6 @@
-// `npm run bench -- trickle`: what a small project pays. The production core runs in the deterministic simulator, as the
-// default cluster, and gets a request a second or less. `bill.ts` applies the platform's price rules. Exit status 0:
-// every target is met.
+// `npm run bench -- trickle`: what a small project pays. The production core runs in the deterministic simulator, as a
+// cluster of four shards, and gets a request a second or less. `bill.ts` applies the platform's price rules. The exit
+// status is 0 if every target is met.
 
 import { systemKey } from "../../common/keys/keyspace.ts";
 import { DEFAULT_BALANCE_POLICY } from "../../routing/balancing/balance-policy.ts";

@@ -51,7 +51,7 @@ export function watchLatencies(): () => void {
       if (before !== undefined) latencies.value = [...latencies.value, pointOf(before, after)].slice(-POINTS_MAX);
       before = after;
     } catch {
-      // The chart gets a gap here. Other parts of the page show the error.
+      // Drops the last reading, so that no point averages over the failure. Other parts of the page show the error.
       before = undefined;
     }
   };

@@ -117,7 +117,7 @@ function useCount(namespace: string, scope: Scope, text: string): number | undef
     let isGone = false;
     countKeys(namespace, prefix)
       .then((count) => !isGone && setCounted(count))
-      // A failed count needs no message: the purge will fail too, and show the error.
+      // Shows no count if counting fails. The purge does not depend on the count, and reports its own errors.
       .catch(() => undefined);
     return () => {
       isGone = true;
