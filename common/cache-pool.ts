@@ -1,5 +1,5 @@
-// Pure. Several caches with one limit and one order of eviction. A cache that is cleared or abandoned needs no cleanup:
-// nothing uses its entries any more, so they go first.
+// Pure. Several caches that share one size limit and one eviction order. A cache that is cleared or abandoned needs no
+// cleanup: its entries are never read again, so the pool evicts them first.
 
 import { LruCache } from "./lru-cache.ts";
 

@@ -13,12 +13,12 @@ export class UnsupportedFormatError extends ExpectedError {
 
 const REASON_PREFIX = "unsupported format: ";
 
-/** The text by which callers and operators learn of `error`. */
+/** Describes `error` in the words that callers and operators see. */
 export function formatReason({ message }: UnsupportedFormatError): string {
   return `${REASON_PREFIX}${message}; this release supports ${describeFormats(FORMATS)}`;
 }
 
-/** Finds a `formatReason` in an error's message, which is all that survives a call to an object. */
+/** Extracts a `formatReason` from an error message. Only the message of an error survives a call to an object. */
 export function formatReasonIn(message: string): string | undefined {
   const at = message.indexOf(REASON_PREFIX);
   return at === -1 ? undefined : message.slice(at);

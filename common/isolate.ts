@@ -12,8 +12,8 @@ export function isolateId(): string {
 }
 
 /**
- * Returns the id of this isolate for a caller in another one. Undefined if the caller is in this isolate too: on a
- * developer's machine, the edge and all objects share one, and that means nothing.
+ * Returns the id of this isolate if `caller` is the id of another one, and undefined otherwise. On a developer's
+ * machine, the edge and all objects share one isolate, so its id would say nothing about their placement.
  */
 export function isolateSeenFrom(caller: string | undefined): string | undefined {
   return caller === undefined || caller === isolateId() ? undefined : isolateId();

@@ -15,7 +15,7 @@ interface Node<Key, Value> extends Link {
 
 export class LruCache<Key, Value> {
   readonly #nodes = new Map<Key, Node<Key, Value>>();
-  /** Closes the ring: `newer` is the oldest entry, and `older` the newest. */
+  /** The sentinel that closes the ring. Its `newer` link is the oldest entry, and its `older` link is the newest. */
   readonly #end = {} as Link;
   readonly #sizeMax: number;
   readonly #sizeOf: (value: Value, key: Key) => number;

@@ -1,13 +1,13 @@
 // The memory budget of one isolate: the bytes of request bodies, stored values and replies that its requests hold.
-// request-memory.ts uses the budget for one request. Replicas have budgets of their own (isolate-memory.ts). The budgets
-// of an isolate form a group, which stays below WORKING_BYTES_MAX by the same rule.
+// request-memory.ts uses the budget for one request. Replicas have budgets of their own (isolate-memory.ts). The
+// budgets of an isolate form a group, which stays below WORKING_BYTES_MAX by the same rule.
 //
 // Invariant: a caller grows only while it then holds at most a fixed multiple of what stays free (Choudhury and Hahne,
 // "Dynamic Queue Length Thresholds for Shared-Memory Packet Switches", 1998). So the sum stays below the budget, and
 // each caller leaves memory for the next one.
 //
-// Race: when a client disconnects, the runtime may drop its request without running any of its continuations. So bytes
-// are held under a reservation, which expires unless it is renewed.
+// Bytes are held under a reservation, which expires unless it is renewed. Otherwise they would leak when a client
+// disconnects, because the runtime may then drop the request without running any of its continuations.
 
 import { REQUESTS_BYTES_MAX, WORKING_BYTES_MAX } from "./memory-limits.ts";
 
@@ -15,13 +15,16 @@ import { REQUESTS_BYTES_MAX, WORKING_BYTES_MAX } from "./memory-limits.ts";
 const SHARE_FACTOR = 2;
 /** The share of a single caller: 24 MiB. */
 export const SHARE_BYTES_MAX = (REQUESTS_BYTES_MAX * SHARE_FACTOR) / (SHARE_FACTOR + 1);
-/** The same for a reservation with priority: five sixths of the budget. */
+/** Replaces SHARE_FACTOR for a reservation with priority, which may thus take five sixths of the budget. */
 const PRIORITY_SHARE_FACTOR = 5;
-/** The same for the free bytes of the group. It lets a whole share fit beside all that replicas may retain. */
+/**
+ * A caller may hold this multiple of the free bytes of the whole group. The factor is high enough for a caller to get
+ * its full share even if the replicas retain all that they may.
+ */
 const GROUP_SHARE_FACTOR = 16;
 /** The largest value that has priority, so that large transfers do not delay the small reads of the same caller. */
 export const SMALL_BYTES_MAX = 256 * 1024;
-/** The most requests that wait for memory, of one caller and of all. */
+/** Maximum number of requests that may wait for memory: for each caller, and in total. */
 export const WAITING_OF_CALLER_MAX = 512;
 export const WAITING_MAX = 2_048;
 /** How long a refusal counts as contention. */
@@ -29,7 +32,7 @@ const CONTENTION_MS = 1_500;
 /** The shortest time between two searches for expired reservations. */
 const EXPIRY_INTERVAL_MS = 100;
 
-/** The caller for all cached responses: the visitors of the proxy have one share together. */
+/** The caller name for all cached responses, so that all visitors of the proxy count towards one share. */
 export const RESPONSES_CALLER = "(responses)";
 
 export interface MemoryReservation {
@@ -53,7 +56,7 @@ export class MemoryBudget {
   readonly #bytesMax: number;
   readonly #group: readonly MemoryBudget[];
   readonly #reservations = new Map<MemoryReservation, Readonly<Usage> & { readonly untilMs: number }>();
-  /** Has only callers with a reservation. */
+  /** The usage of each caller that has a reservation. */
   readonly #callers = new Map<string, Usage>();
   readonly #total: Usage = { bytes: 0, waiting: 0 };
   /** Of the callers that were recently refused, the one that held the fewest bytes. */
@@ -101,7 +104,7 @@ export class MemoryBudget {
     return this.#isWithinShare(reservation, 0, SHARE_FACTOR);
   }
 
-  /** Counts the reservation as waiting until its next resize, and renews it. False: too many requests wait. */
+  /** Marks the reservation as waiting until its next resize, and renews it. Returns false if too many are waiting. */
   tryWait(reservation: MemoryReservation): boolean {
     const { bytes, waiting } = this.#reservations.get(reservation) ?? NO_USAGE;
     const isFull = this.#total.waiting >= WAITING_MAX || this.#usageOf(reservation).waiting >= WAITING_OF_CALLER_MAX;
@@ -111,8 +114,8 @@ export class MemoryBudget {
   }
 
   /**
-   * The bytes that the reservation may take without needing them: a quarter of what the caller has left of half its
-   * share.
+   * The bytes that the reservation may take speculatively, as for a reply of unknown size. They are a quarter of what
+   * the caller can still take before it reaches half of its share.
    */
   spareBytes(reservation: MemoryReservation): number {
     const [own, free] = [this.#usageOf(reservation).bytes, Math.min(this.#bytesMax - this.bytes, this.#freeInGroup())];
@@ -120,7 +123,10 @@ export class MemoryBudget {
     return Math.max(0, Math.floor((share / 2 - own) / 4));
   }
 
-  /** Whether the caller of this reservation has just been refused, or another that holds no more than it does. */
+  /**
+   * Whether memory was recently refused to this reservation's caller, or to another caller that held no more bytes than
+   * this one does.
+   */
   isContended(reservation: MemoryReservation): boolean {
     const { caller, callerBytes, untilMs } = this.#contention;
     if (!this.#reservations.has(reservation) || this.#now() >= untilMs) return false;
@@ -144,7 +150,8 @@ export class MemoryBudget {
 
   #freeInGroup(): number {
     let free = WORKING_BYTES_MAX;
-    // Each replica keeps a minimum, so very many exceed their budget, as in a local cluster. That must not stop requests.
+    // Counts each budget only up to its limit. Every replica keeps a minimum of memory, so very many replicas exceed
+    // their budget, as in a local cluster. That excess would otherwise block requests.
     for (const budget of this.#group) free -= Math.min(budget.bytes, budget.#bytesMax);
     return free;
   }
@@ -162,7 +169,10 @@ export class MemoryBudget {
     else this.#reservations.set(reservation, { ...next, untilMs: this.#now() + reservation.durationMs });
   }
 
-  /** Ends the expired reservations of the group, whose other budgets may be out of use. Returns whether there were any. */
+  /**
+   * Ends the expired reservations, and returns whether there were any. It covers all budgets of the group, because an
+   * idle budget would never end its own.
+   */
   #expireReservations(): boolean {
     const nowMs = this.#now();
     if (Math.abs(nowMs - this.#expiredMs) < EXPIRY_INTERVAL_MS) return false;
@@ -180,7 +190,7 @@ export class MemoryBudget {
   }
 }
 
-/** The time for reservations. They outlive requests and objects, so they cannot use the timers of one. */
+/** The clock for reservations. They outlive requests and objects, so they cannot use the timers of either. */
 export const reservationClock = (): number => Date.now();
 
 /** The group of this isolate. */

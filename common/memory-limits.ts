@@ -5,7 +5,7 @@
 /** 64 MiB: half of an isolate. */
 export const ISOLATE_BYTES_MAX = 67_108_864;
 
-/** What requests and replicas work with. The three budgets at the end of this file share it. */
+/** The working memory of requests and replicas. The three budgets at the end of this file share it. */
 export const WORKING_BYTES_MAX = ISOLATE_BYTES_MAX * (44 / 64);
 /** The near cache, the keys that the proxy has seen, verified tokens, and the refusals of rate limits. */
 export const EDGE_CACHES_BYTES_MAX = ISOLATE_BYTES_MAX * (8 / 64);
@@ -19,7 +19,10 @@ export const LOADS_BYTES_MAX = ISOLATE_BYTES_MAX * (1 / 64);
 
 /** The bodies and replies of requests. */
 export const REQUESTS_BYTES_MAX = ISOLATE_BYTES_MAX * (36 / 64);
-/** Unwritten rows and recent log entries. An idle replica frees nothing, so the largest request must fit beside this. */
+/**
+ * The unwritten rows and recent log entries that replicas retain. An idle replica never frees them, so the largest
+ * request must fit into the rest of the working memory.
+ */
 export const RETAINED_BYTES_MAX = ISOLATE_BYTES_MAX * (18 / 64);
 /** The writes that wait in replicas, and the calls that followers forward. */
 export const WAITING_BYTES_MAX = ISOLATE_BYTES_MAX * (16 / 64);

@@ -1,5 +1,5 @@
-// Pure. The limits at which the platform refuses a call before it has left. They say nothing about the callee's health, and
-// no retry helps. The platform's errors have no code, so their messages decide.
+// Pure. Recognizes the limits at which the platform refuses a call before sending it. Such a refusal says nothing about
+// the callee's health, and a retry does not help. The platform's errors have no code, so their messages are matched.
 
 export const SUBREQUESTS_REASON = "this invocation of the Worker has reached Cloudflare's limit of subrequests";
 export const SPENDING_REASON = "the Cloudflare account has reached its spending limit for Durable Objects";
@@ -9,6 +9,6 @@ export function platformLimitOf(error: unknown): string | undefined {
   const { message, remote }: Record<string, unknown> = Object(error);
   if (typeof message !== "string") return undefined;
   if (message.includes("Exceeded the account's spending cap")) return SPENDING_REASON;
-  // With `remote`, the callee has run out of its own subrequests in mid-call.
+  // An error with `remote` comes from the callee, which has run out of its own subrequests during the call.
   return remote !== true && /^Too many (subrequests|API requests)/i.test(message) ? SUBREQUESTS_REASON : undefined;
 }

@@ -3,7 +3,10 @@
 
 const stemOf = (name: string) => name.replace(/(?:At)?(?:Ms|Millis|Milliseconds|Secs?|Seconds)?$/, "").toLowerCase();
 
-/** Says which of `names` is meant by the unknown `name`, and its unit. Undefined: it resembles no time in `names`. */
+/**
+ * Suggests which of `names` to use in place of the unknown `name`, and in which unit. Returns undefined if `name`
+ * resembles none of the durations and instants in `names`.
+ */
 export function timeHint(name: string, names: readonly string[]): string | undefined {
   // These are the names of a lifetime in Redis and in Workers KV.
   const stem = /^(?:[ep]x|expirationTtl)$/i.test(name) ? "ttl" : stemOf(name);

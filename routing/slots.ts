@@ -12,11 +12,12 @@ export const SLOT_COUNT = 1024;
 
 /**
  * Matches a name with a hash tag: one word in braces, at the start or after words that end with a colon, and no further
- * `{`. Redis Cluster takes the first braces anywhere, which puts all keys made of similar JSON, GraphQL or URL templates
- * into one slot. In doubt, a key has no tag: that costs a transaction a second shard, whereas a false tag overloads one.
+ * `{`. Redis Cluster takes the first braces anywhere, which puts all keys made of similar JSON, GraphQL or URL
+ * templates into one slot. This pattern is strict, because a missed tag only makes a transaction span a second shard,
+ * whereas a false tag overloads a shard.
  *
- * Every character outside ASCII counts as a letter. Unicode's own letters grow with each version, so an update of the
- * runtime would move stored keys to other slots.
+ * Every character outside ASCII counts as a letter. Unicode's own set of letters grows with each version, so with that
+ * set, an update of the runtime would move stored keys to other slots.
  */
 const TAGGED = /^(?:[\w.:-]*:)?\{([\w\P{ASCII}][\w\P{ASCII}.:@/+-]*)\}[^{]*$/u;
 

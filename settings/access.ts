@@ -146,7 +146,7 @@ const entrySchema = z.lazy(() =>
 export type TokenEntry = z.infer<typeof entrySchema>;
 
 /**
- * False for an `admin` or `observe` token that lists namespaces, prefixes or homes. Such limits would have no
+ * Returns false for an `admin` or `observe` token that lists namespaces, prefixes or homes. Such limits would have no
  * effect, because these tokens see the whole cluster.
  */
 export function isClusterUnlimited({
@@ -181,7 +181,7 @@ export const scopedTokens: Kind<readonly TokenEntry[]> = json(
 export const CORS_ORIGINS_MAX = 32;
 const ORIGIN_CHARS_MAX = 256;
 
-/** The origins whose pages may use the API. `*`: all origins. Undefined: none. */
+/** The origins whose pages may use the API. `*` allows all origins. If the setting is undefined, none is allowed. */
 export type CorsOrigins = "*" | ReadonlySet<string>;
 
 export const corsOrigins: Kind<CorsOrigins | undefined> = {

@@ -14,7 +14,7 @@ export interface AddressRange {
   readonly hostBits: bigint;
 }
 
-/** Returns the 128 bits of an IPv6 address, or of an IPv4 address mapped to IPv6. Undefined: the text is neither. */
+/** Returns the 128 bits of an IPv6 address, or of an IPv4 address mapped to IPv6. Returns undefined for other text. */
 export function parseAddress(text: string): bigint | undefined {
   if (!/^[\da-f:.]+$/i.test(text)) return undefined;
   try {
@@ -24,7 +24,7 @@ export function parseAddress(text: string): bigint | undefined {
   }
 }
 
-/** Parses `10.0.0.0/8`, `fd00::/8` or a single address. Undefined: the text is malformed. */
+/** Parses `10.0.0.0/8`, `fd00::/8` or a single address. Returns undefined if the text is malformed. */
 export function parseAddressRange(text: string): AddressRange | undefined {
   const [, start = "", prefixBits] = /^([^/]*)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
   const address = parseAddress(start);
@@ -32,7 +32,7 @@ export function parseAddressRange(text: string): AddressRange | undefined {
   return address === undefined || hostBits < 0 ? undefined : { address, hostBits: BigInt(hostBits) };
 }
 
-/** False if the text is no address. */
+/** Whether `text` is an address in one of the ranges. Returns false if it is not a valid address. */
 export function isInRanges(text: string, ranges: readonly AddressRange[]): boolean {
   const own = ranges.length === 0 ? undefined : parseAddress(text);
   return own !== undefined && ranges.some(({ address, hostBits }) => own >> hostBits === address >> hostBits);

@@ -40,8 +40,8 @@ interface PlanSettings extends Pick<ShapeSettings, "HALO_SHARDS" | "HALO_REPLICA
 }
 
 /**
- * The number of full shards, with replicas and standby, that fit into the plan's storage in all homes together. It may be
- * infinite. A full account refuses the writes of all shards.
+ * Returns how many full shards fit into the account's storage, counting all replicas, standbys and homes. The result is
+ * infinite if the plan has no limit. A full account would refuse the writes of all shards.
  */
 export function shardsOnPlan(settings: PlanSettings): number {
   const { HALO_PLAN: plan } = settings;
@@ -57,7 +57,7 @@ export function shardRangeOnPlan(settings: PlanSettings): ShardRange {
   return { min, max: Math.max(min, Math.min(max, shardsOnPlan(settings))) };
 }
 
-/** What the autopilot converges to. */
+/** Returns the range of shards and the number of replicas that the autopilot converges to. */
 export function boundsOf({ HALO_SHARDS, HALO_REPLICAS }: Pick<ShapeSettings, "HALO_SHARDS" | "HALO_REPLICAS">): Bounds {
   return { ...HALO_SHARDS, replicas: HALO_REPLICAS };
 }

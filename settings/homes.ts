@@ -26,8 +26,8 @@ export const homeList: Kind<HomeList> = {
 };
 
 /**
- * The settings of the cluster of `home`. Undefined stands for the main home, which has the deployment's settings. Only
- * the main home has a standby and read replicas, so only it can be recovered.
+ * Returns the settings for the cluster of `home`. If `home` is undefined, returns the deployment's settings, which
+ * apply to the main home. Only the main home has a standby and read replicas, so no other home can be recovered.
  */
 export function settingsOfHome<S extends { readonly HALO_CLUSTER: string; readonly HALO_HOME: HomeList }>(
   settings: S,

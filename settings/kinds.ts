@@ -25,7 +25,7 @@ export interface Range {
   readonly min: number;
   readonly max: number;
   /**
-   * For settings with a special meaning of 0. `means`: that meaning, as text. `value`: what the setting then returns.
+   * Gives 0 a special meaning. `means` describes that meaning in words, and `value` is what the setting returns for 0.
    */
   readonly zero?: { readonly means: string; readonly value: number };
 }
@@ -95,7 +95,7 @@ export function list<T>(item: Kind<T>, expected: string): Kind<readonly T[]> {
   };
 }
 
-/** Accepts JSON that matches the schema. It is built only if the variable is set. */
+/** Accepts JSON that matches the schema from `build`. The schema is built lazily, only if the variable is set. */
 export function json<T>(build: () => z.ZodMiniType<T>, expected: string): Kind<T> {
   const schema = z.lazy(build);
   return {

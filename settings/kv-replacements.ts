@@ -32,7 +32,10 @@ function entriesOf(text: string): [string, unknown][] | undefined {
   }
 }
 
-/** A mistyped field must not silently end the migration, or choose another namespace. */
+/**
+ * Validates one entry of HALO_KV. Unknown fields are refused, because a typo would otherwise silently end the
+ * migration, or select another namespace.
+ */
 function isReplacement(value: unknown): boolean {
   const { namespace, home, read, ...others } = Object(value);
   return (

@@ -49,7 +49,7 @@ export function withDefaultLifetime<T extends Lifetime>(written: T, settings: Na
   return { ...written, ttlMs: settings.ttlMs };
 }
 
-/** The namespace whose settings for values apply to the key. Undefined: the key is one of Halo's own. */
+/** Returns the namespace whose settings for values apply to the key, or undefined for one of Halo's own keys. */
 export function valueNamespaceOf(key: string): string | undefined {
   return isSystemKey(key) ? undefined : namespaceOf(key);
 }

@@ -1,10 +1,10 @@
-// Pure. The settings that move with a cluster's data: those that say how it behaves. Secrets stay behind, and so do the
-// settings that describe a deployment.
+// Pure. The portable settings, which move with a cluster's data because they say how the cluster behaves. Secrets and
+// the settings that describe one deployment are not portable.
 
 import { SETTING_NAMES, type SettingName, textOf, type Variables } from "./read.ts";
 import { SETTINGS, type Setting } from "./table.ts";
 
-/** A cluster's shape, its places, the timing of its network, its bindings, and the origin that it makes public. */
+/** The settings that belong to one deployment: its shape, regions, network timing, bindings and proxied origin. */
 const OF_THE_DEPLOYMENT: readonly SettingName[] = [
   "HALO_CLUSTER",
   "HALO_SHARDS",
@@ -25,7 +25,7 @@ const OF_THE_DEPLOYMENT: readonly SettingName[] = [
   "HALO_TRUSTED_PROXIES",
 ];
 
-/** Texts of one line, by the name of their setting. */
+/** The value of each setting as one line of text, by the setting's name. */
 export type SettingTexts = Readonly<Record<string, string>>;
 
 export function isPortable(name: string): name is SettingName {
@@ -46,7 +46,7 @@ export function settingsToChange(present: Variables, wanted: Variables): Setting
   return Object.fromEntries(names.map((name) => [name, to[name] ?? ""]));
 }
 
-/** JSON also loses its layout, so that a text and a table with the same content are equal. */
+/** Collapses whitespace, and minifies JSON. So a JSON text and a TOML table with the same content compare equal. */
 function oneLine(text: string): string {
   const line = text.replaceAll(/\s+/g, " ");
   try {

@@ -23,7 +23,7 @@ export interface Principal {
   readonly id: string;
   readonly kind: PrincipalKind;
   readonly scopes: ReadonlySet<Scope>;
-  /** The homes that it may use. Each of its requests must then select one. Absent: all homes. */
+  /** The homes that the principal may use. Each of its requests must then select one. If absent, all are allowed. */
   readonly homes?: readonly string[] | undefined;
   /** Whether the key, lock or limit is within the allowed namespaces and prefixes. */
   allows(namespace: string, key: string): boolean;
@@ -46,10 +46,14 @@ export interface Permissions {
 }
 
 /**
- * A token that names neither namespaces nor prefixes reaches all keys. One that names only prefixes is typically an end
- * user's, and reaches only the namespaces that a full shard evicts from. In the others, it could fill the shard for good.
- * Locks and rate limits are never evicted, and each namespace has its own share for them. So such a token has them only in
- * the default namespace. `settings`: HALO_NAMESPACES.
+ * Builds the principal for a token's permissions. `settings` is HALO_NAMESPACES.
+ *
+ * A token that names neither namespaces nor prefixes reaches all keys. A token that names only prefixes typically
+ * belongs to an end user, and has two restrictions:
+ *
+ * - It reaches only evictable namespaces. In any other namespace, it could fill a shard permanently.
+ * - It may use locks and rate limits only in the default namespace, because they are never evicted, and each namespace
+ *   has its own share for them.
  */
 export function principalWith(permissions: Permissions, settings: Namespaces): Principal {
   const { id, kind, scopes, homes, namespaces, prefixes } = permissions;

@@ -13,12 +13,15 @@ const RULES_MAX = 64;
 export interface ProxyRule extends ResponsePolicy {
   /** The path, or its beginning followed by `*`. */
   readonly path: string;
-  /** Leaves these paths to the origin. */
+  /** Sends requests for these paths straight to the origin, without caching. */
   readonly bypass?: boolean | undefined;
   readonly tags?: readonly string[] | undefined;
 }
 
-/** Accepts no path, because a request could leave it in ways that only the origin understands. */
+/**
+ * The URL of the origin. It must have no path, because a request could escape from that path in ways that only the
+ * origin understands.
+ */
 export const originUrl: Kind<string> = {
   expected: "an https or http URL without credentials, path or query",
   read: (text) => {

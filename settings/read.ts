@@ -89,8 +89,9 @@ export function isSecretSetting(name: string): boolean {
 }
 
 /**
- * Such a binding is an RPC stub, whose value only its asynchronous `get` returns. It has no own properties, so its text
- * would be "{}". A table from the configuration has no methods.
+ * Whether the variable is a Secrets Store binding. Such a binding is an RPC stub that reveals its value only through an
+ * asynchronous `get`. It has no own properties, so it would otherwise be read as "{}". The method tells it apart from a
+ * table in the configuration, which has no methods.
  */
 export function isSecretsStoreBinding(variable: unknown): boolean {
   return typeof (variable as { readonly get?: unknown } | null | undefined)?.get === "function";
@@ -103,7 +104,7 @@ export function secretsStoreProblem(name: string): string {
   );
 }
 
-/** The variable as text, without spaces and line ends around it. `echo` adds a line end to a secret. */
+/** Returns the variable as trimmed text. Trimming removes the newline that `echo` adds to a secret. */
 export function textOf(variable: unknown): string {
   if (variable === undefined || variable === null) return "";
   return (typeof variable === "object" ? JSON.stringify(variable) : String(variable)).trim();

@@ -23,8 +23,8 @@ import { addressRanges, hostList, originUrl, proxyRules } from "./proxy.ts";
 export interface Setting<T = unknown> {
   readonly kind: Kind<T>;
   /**
-   * The default, as text, for an absent or empty variable. If it is empty too, the kind or the code that uses the
-   * setting decides.
+   * The text that is used if the variable is absent or empty. If this text is empty too, the setting's `kind`, or the
+   * code that uses the setting, decides what that means.
    */
   readonly default: string;
   /**

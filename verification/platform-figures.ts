@@ -16,7 +16,7 @@ export const profileSchema = z.strictObject({
   dataCentres: z.record(z.string().regex(/^\w{1,16}$/), z.number().positive()),
   /** A call between two places in one region, without the callee's work. */
   roundTrip: latency,
-  /** What a call costs on top if a data centre is far from the others, by that data centre. */
+  /** The extra latency of a call to or from each data centre, for its distance from the others. */
   distanceMs: z.record(z.string(), ms),
   /** How long the output gate holds messages after a write. */
   write: latency,

@@ -6,7 +6,7 @@ import { isModifiedSince } from "../keys/conditions.ts";
 import { parseHttpDateMs } from "./http-date.ts";
 import { type Parsed, parsed, refused } from "./problem.ts";
 
-/** The most tags in one header. No client has more for one key. This bounds the comparisons of a replica. */
+/** Maximum number of entity tags in one header. It bounds a replica's comparisons, and no client needs more. */
 export const CONDITION_TAGS_MAX = 100;
 
 /** Matches an entity tag (section 8.8.3): optional `W/`, then etagc (%x21 / %x23-7E / obs-text) in quotes. */

@@ -21,12 +21,12 @@ const FORMS = [
 const dateAt = (ms: number) => new Date(ms);
 
 /**
- * Returns the milliseconds since the Unix epoch, negative for earlier dates. Undefined: the text is no valid date.
- * Years in the RFC 850 form have two digits, and `nowMs` decides their century.
+ * Returns the milliseconds since the Unix epoch (negative for earlier dates), or undefined if the text is not a valid
+ * date. Years in the RFC 850 form have two digits, and `nowMs` decides their century.
  */
 export function parseHttpDateMs(text: string, nowMs: number): number | undefined {
   const trimmed = text.trim();
-  // Most requests have no date. This spares an isolate's first request the compilation of the patterns.
+  // Most requests have no date. Returning early saves an isolate's first request from compiling the patterns.
   if (trimmed === "") return undefined;
   const fields = FORMS.map((form) => form.exec(trimmed)?.groups).find((groups) => groups !== undefined);
   if (fields === undefined) return undefined;

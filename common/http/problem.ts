@@ -80,7 +80,7 @@ export type ProblemSlug = keyof typeof PROBLEMS;
 export interface Problem {
   readonly slug: ProblemSlug;
   readonly detail: string;
-  /** Present if a problem that usually passes will last until an operator acts. */
+  /** Set if this kind of problem is usually temporary, but this one will last until an operator acts. */
   readonly retryable?: false;
 }
 
@@ -92,7 +92,10 @@ export function problem(slug: ProblemSlug, detail: string): Problem {
   return { slug, detail };
 }
 
-/** Removes the claim that nothing was changed from the text of one refused call, if other calls may have changed something. */
+/**
+ * Removes the words "nothing was changed" from the detail of a refused call. Use it if the same request has made other
+ * calls, which may have changed something.
+ */
 export function withoutUnchanged(detail: string): string {
   return detail.replace(/(; nothing was| before anything was) (changed|done)/, "");
 }

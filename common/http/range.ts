@@ -19,16 +19,16 @@ export interface ByteRange {
 const BYTES = /^bytes=(?:([0-9]+)-([0-9]+)?|-([0-9]+))$/i;
 
 /**
- * Whether the client may get the range that it asks for (section 13.1.5). False: the value has changed since the client
- * got its first part, so send all of it. `ifRange` is an entity tag or a date. A weak tag never matches. A date must
- * equal Last-Modified. A client may send a date only if the value cannot have changed twice in that second (section
- * 8.8.2.2).
+ * Evaluates If-Range (section 13.1.5). Returns false if the value has changed since the client got its first part. The
+ * caller must then send the whole value.
+ * `ifRange` is an entity tag or a date. A weak tag never matches. A date must equal Last-Modified. A client may send a
+ * date only if the value cannot have changed twice in that second (section 8.8.2.2).
  */
 export function isRangeWanted(ifRange: string, { version, modifiedMs }: Validators, nowMs: number): boolean {
   return ifRange.trim() === entityTag(version) || parseHttpDateMs(ifRange, nowMs) === wholeSeconds(modifiedMs);
 }
 
-/** Returns the range to send. Undefined: send the whole value. `unsatisfiable`: answer 416. */
+/** Returns the range to send, undefined to send the whole value, or `unsatisfiable` to answer with 416. */
 export function parseRange(header: string, size: number): ByteRange | "unsatisfiable" | undefined {
   const found = BYTES.exec(header.trim());
   if (found === null) return undefined;

@@ -2,15 +2,21 @@
 
 /** Durations are in milliseconds. They stand in for `Cache-Control` directives, so they are rounded up to whole seconds. */
 export interface ResponsePolicy {
-  /** The lifetime of a response that names none. Default: a tenth of the time since its `Last-Modified`, or none. */
+  /**
+   * The lifetime of a response whose headers give none. Default: a tenth of the time since its `Last-Modified`. Without
+   * that header, there is no default.
+   */
   readonly ttlMs?: number | undefined;
   /** `stale-while-revalidate` of a response that has none. Default: 0. */
   readonly staleWhileRevalidateMs?: number | undefined;
   /** `stale-if-error` of a response that has none. Default: one hour if the origin does not answer, 0 for a 5xx. */
   readonly staleIfErrorMs?: number | undefined;
-  /** Request headers that the origin gets, with a stored response for each value. Most headers are such by default. */
+  /**
+   * Request headers that affect the response. The origin gets them, and Halo stores a separate response for each of
+   * their values. Most headers are treated this way by default.
+   */
   readonly keyHeaders?: readonly string[] | undefined;
-  /** Request headers that the origin does not get if its response is for other callers too. */
+  /** Request headers that are withheld from the origin if its response will be shared with other callers. */
   readonly ignoreHeaders?: readonly string[] | undefined;
   /** Request headers that the origin gets, and that select a stored response only if its `Vary` names them. */
   readonly trustHeaders?: readonly string[] | undefined;

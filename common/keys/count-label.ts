@@ -14,8 +14,8 @@ export function labelledType(label: string | undefined): string | undefined {
 }
 
 /**
- * Whether a read counts as a hit or as a miss. Undefined: it does not count. A value with a label other than the two
- * above counts only for reads with the same label.
+ * Returns true if the read counts as a hit, false if it counts as a miss, and undefined if it does not count. A value
+ * with a label other than UNCOUNTED or MISS counts only for reads with the same label.
  */
 export function countsAsHit(found: { readonly contentType: string } | undefined, label?: string): boolean | undefined {
   if (label === UNCOUNTED) return undefined;

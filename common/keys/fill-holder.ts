@@ -1,7 +1,8 @@
-// Pure. The holder of a fill lease is the Idempotency-Key of its request. A caller that adopts an abandoned lease appends
-// a number to that key, as in `4f1c;adoption=1`, and the leader replaces the lease with a new one.
+// Pure. The holder of a fill lease is the Idempotency-Key of its request. A caller that adopts an abandoned lease
+// appends a number to that key, as in `4f1c;adoption=1`, and the leader replaces the lease with a new one.
 //
-// Race: the abandoned request arrives after that of its adopter. Its number is lower, so it cannot take the lease back.
+// Only a higher number replaces a lease. Otherwise an abandoned request that arrives after its adopter's request would
+// take the lease back.
 
 const ADOPTED = /^(.+);adoption=(\d{1,9})$/;
 

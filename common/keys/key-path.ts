@@ -13,12 +13,12 @@ export function encodeKey(key: string): string {
   return UNSAFE_SEGMENT.test(key) ? encoded : encoded.replaceAll("%2F", "/");
 }
 
-/** Reverses `encodeKey`, and accepts any other percent-encoding of UTF-8. Undefined: the encoding is invalid. */
+/** Reverses `encodeKey`, and accepts any other percent-encoding of UTF-8. Returns undefined for an invalid one. */
 export function decodeKey(path: string): string | undefined {
   return path === ",." || path === ",.." ? path.slice(1) : percentDecoded(path);
 }
 
-/** Undefined: the text has an incomplete escape, an overlong form or half a surrogate pair. */
+/** Decodes the text. Returns undefined if it has an incomplete escape, an overlong form or half a surrogate pair. */
 export function percentDecoded(raw: string): string | undefined {
   try {
     return decodeURIComponent(raw);

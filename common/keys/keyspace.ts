@@ -51,7 +51,7 @@ export interface KeyName {
   readonly key: string;
 }
 
-/** Reverses `storedKey` and `systemKey`. Undefined: neither of them returns such a key. */
+/** Reverses `storedKey` and `systemKey`. Returns undefined if neither of them can have produced `stored`. */
 export function parseKey(stored: string): KeyName | undefined {
   const first = stored.charAt(0);
   if (first !== NAMESPACE_SEPARATOR && first !== SYSTEM_PREFIX)
@@ -84,7 +84,7 @@ export function isSystemKey(stored: string): boolean {
 
 const PINNED_PREFIXES = ["lock", "limit"].map((kind) => `${SYSTEM_PREFIX}${kind}${NAMESPACE_SEPARATOR}`);
 
-/** Whether the key is that of a lock or a rate limit. Their rows are never evicted: a new one is refused instead. */
+/** Whether the key belongs to a lock or a rate limit. A full shard never evicts these, and refuses new ones. */
 export function isPinnedKey(stored: string): boolean {
   return isSystemKey(stored) && PINNED_PREFIXES.some((prefix) => stored.startsWith(prefix));
 }
@@ -101,7 +101,8 @@ export function systemKey(kind: Exclude<SystemKind, "part">, namespace: string, 
 }
 
 /**
- * The stored key of a rate limit's counter. `key`: the limit's name as a stored key, whose slot the counter shares.
+ * Returns the stored key of a rate limit's counter. `key` is the limit's name as a stored key. The counter is in the
+ * same slot as `key`.
  */
 export function limitKey({
   key,
@@ -131,7 +132,7 @@ export interface PartName {
   readonly part: number;
 }
 
-/** Splits the stored key of a part. Undefined: `stored` is not the key of a part. */
+/** Splits the stored key of a large value's part. Returns undefined for any other key. */
 export function parsePartKey(stored: string): PartName | undefined {
   const start = `${SYSTEM_PREFIX}part${NAMESPACE_SEPARATOR}`;
   if (!stored.startsWith(start)) return undefined;

@@ -18,9 +18,10 @@ export interface Lifetime {
 }
 
 /**
- * Returns what a caller has evidently given in place of an instant in milliseconds, or undefined if it is plausible.
- * Every duration up to the longest TTL, and every date in seconds, is an instant in the 1970s. A value would expire at
- * once, and without an error. 0 is the usual way to say that something has expired.
+ * Detects a number that was probably passed by mistake for an instant in milliseconds. Returns what the number looks
+ * like, or undefined if it is plausible.
+ * Read as an instant, every duration up to the longest TTL and every date in seconds falls in the 1970s, so the value
+ * would silently expire at once. 0 is accepted, because it is the usual way to say that something has expired.
  */
 export function mistakenForInstant(ms: number): "seconds" | "a duration" | undefined {
   if (!(ms > 0 && ms <= TTL_MS_MAX)) return undefined;

@@ -23,8 +23,8 @@ export interface Listing {
   /** Whether the keys come in descending order. */
   readonly reverse?: boolean | undefined;
   /**
-   * Where the listing continues: a point between two keys, written as the lowest index key above it. It can only narrow
-   * the listing. Absent: at the beginning.
+   * Where the listing continues. A position is a point between two keys, written as the lowest index key above that
+   * point. It can only narrow the listing. Without it, the listing starts at its beginning.
    */
   readonly position?: string | undefined;
   /** Also lists the values that are too stale for a plain read. */

@@ -18,7 +18,8 @@ export function metadataField(text: string): string {
 }
 
 /**
- * Reads metadata from a header value. Undefined: the value is neither a plain text nor a display string of valid UTF-8.
+ * Reads metadata from a header value. Returns undefined unless the value is plain text or a display string of valid
+ * UTF-8.
  */
 export function metadataOf(field: string): string | undefined {
   if (PLAIN.test(field)) return field;

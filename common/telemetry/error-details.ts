@@ -1,4 +1,4 @@
-// What may be said about an error. Its message never is: it can quote a key, a value or a token.
+// The details of an error that are safe to log. They never include its message, which may quote a key, value or token.
 
 import { ExpectedError } from "../expected-error.ts";
 import { platformLimitOf } from "../platform-limits.ts";
@@ -18,7 +18,7 @@ export function detailsOf(error: unknown): ErrorDetails {
   return { error: /^\w{1,64}$/.test(error.name) ? error.name : "Error", frames: framesOf(error) };
 }
 
-/** V8 begins the stack with the message, whose lines may look like frames. */
+/** Returns the error's stack frames. Skips the message, which V8 puts first, and whose lines may look like frames. */
 function framesOf({ message, stack = "" }: Error): readonly string[] {
   const start = stack.indexOf(message);
   const lines = (start < 0 ? stack : stack.slice(start + message.length)).split("\n");
@@ -36,7 +36,7 @@ export function referencedErrorId(error: unknown): string | undefined {
   return error instanceof Error ? /halo: unexpected \w+ \(error id (\w{8})\)$/.exec(error.message)?.[1] : undefined;
 }
 
-/** The messages of platform errors that have no flag. Callers tell them apart by their text. */
+/** Matches the platform's errors that have no flag such as `retryable`. Callers recognize them by their messages. */
 const PLATFORM_MESSAGES = [
   /^(Network connection lost|Durable Object |Your account is generating too much load|Worker ".*" not found)/,
   /connection (refused|reset)|ECONNREFUSED|disconnected/i,

@@ -1,8 +1,8 @@
 // Logs unexpected errors, at a limited rate, under an id that responses can carry
 // (docs/operate/runbooks/report-a-bug.md).
 //
-// The id is a hash of the logged fields. So a repetition that is not logged has the id of the event that was, and all
-// isolates agree on it.
+// The id is a hash of the logged fields. So a repeated error has the same id in every isolate, and its id leads to a
+// logged event even if the repetition itself was not logged.
 
 import { xxHash32 } from "js-xxhash";
 import { VERSION } from "../version.ts";
@@ -30,7 +30,7 @@ type ErrorEvent = "unexpected_error" | "replica_restart";
 export class ErrorLog {
   readonly #write: Log<"error">;
   readonly #now: () => number;
-  /** An error passes several handlers on its way up. The first one logs it. */
+  /** The ids of errors that are already recorded. An error passes several handlers, and only the first logs it. */
   readonly #ids = new WeakMap<object, string>();
   readonly #loggedInWindow = new Set<string>();
   #windowEndsMs = Number.NEGATIVE_INFINITY;

@@ -29,7 +29,7 @@ export class SlowLog {
   /** Number of all slow requests, including those that the ring no longer has. */
   total = 0;
 
-  /** `slowMs`: requests that take at least this long are slow. Infinite: none is. */
+  /** A request is slow if it takes at least `slowMs`. Infinity turns the log off. */
   constructor(slowMs: number) {
     this.#slowMs = slowMs;
   }

@@ -16,7 +16,8 @@ export function inTime<T, Other = undefined>(
   return new Promise((resolve) => {
     let hasFailed = false;
     const fail = (error?: unknown): void => {
-      // Race: the call may reject after the timeout. A second result of `otherwise` would have no handler.
+      // Calls `otherwise` only once, although `call` may still reject after the timeout. If a second call of
+      // `otherwise` returned a rejected promise, nothing would handle it.
       if (!hasFailed) resolve(otherwise?.(error) as Other);
       hasFailed = true;
     };

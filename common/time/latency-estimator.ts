@@ -27,8 +27,9 @@ export const RECENT_MS = 500;
 export const STALE_MS = 10_000;
 
 /**
- * The most that a stale sample with the start of an object adds to the initial timeout: about the 99th percentile of a
- * cold start. The creation of an object takes seconds, and says nothing about its next start.
+ * The most that a stale sample may add to the initial timeout, if that sample may include an object's start. This is
+ * about the 99th percentile of a cold start. The limit is needed because creating an object takes seconds, which says
+ * nothing about how long its next start will take.
  */
 export const START_MS_MAX = 700;
 
@@ -62,8 +63,9 @@ export class LatencyEstimator {
 
   /**
    * Records a reply, and ends the backoff. `latencyMs` is undefined if the reply's time is not a fair sample.
-   * `mayHaveStarted`: the time may include a cold start. The next sample without one then restarts the estimate.
-   * Otherwise the timeout would stay above a second for dozens of calls, and hide a stalled peer for that long.
+   * `mayHaveStarted` says that the time may include a cold start. The next sample without a cold start then resets the
+   * estimate. Otherwise the timeout would stay above a second for dozens of calls, and hide a stalled peer for that
+   * long.
    */
   onReply(latencyMs: number | undefined, nowMs: number, mayHaveStarted = false): void {
     this.#backoff = 1;

@@ -17,7 +17,7 @@
 
 import type { ReplicaTimers } from "./port.ts";
 
-/** A timer of 0 ms would be overdue at once, and would run before the events to which it should yield. */
+/** The shortest delay. A timer of 0 ms would be overdue at once, and run before the events that it should yield to. */
 const DELAY_MS_MIN = 1;
 
 interface Timer {
@@ -43,7 +43,7 @@ export class ObjectTimers implements ReplicaTimers {
 
   now(): number {
     let nowMs = this.#platform.now();
-    // Once a timer is cancelled, the next one may hold the clock back.
+    // Loops because, after the due timers are cancelled, the next pending timer may hold the clock back.
     while (nowMs >= this.#earliestMs) {
       this.#fireDue(nowMs);
       nowMs = this.#platform.now();
@@ -57,8 +57,8 @@ export class ObjectTimers implements ReplicaTimers {
   }
 
   after(ms: number, run: () => void): () => void {
-    // The platform drops fractions. A timer that fired before its deadline would be set again and again, each time for
-    // 0 ms, and would stop the clock.
+    // Rounds up, because the platform drops fractions. A timer that fired before its deadline would be set again and
+    // again, each time for 0 ms, and would stop the clock.
     const delayMs = Math.max(DELAY_MS_MIN, Math.ceil(ms));
     let isOver = false;
     const fire = (): void => {

@@ -8,15 +8,16 @@ export interface ReplicaTiming {
    */
   readonly heartbeatMs: number;
   /**
-   * How long a follower refuses to vote after it has heard the leader. The leader's lease is as long, less the clock
-   * drift. A group whose replicas are far apart uses longer leases, up to `electionMinMs` (see LeaderState.grantMs).
+   * How long a follower refuses to vote after it has heard from the leader. The leader's lease lasts this long, minus
+   * the clock drift. A group whose replicas are far apart uses longer leases, up to `electionMinMs` (see
+   * LeaderState.grantMs).
    */
   readonly leaseMs: number;
   /** Replaces `leaseMs` while the nearest majority answers the leader within FAR_ROUND_TRIP_MS. */
   readonly nearLeaseMs: number;
   /**
-   * Shortest time after which a replica that knows no leader campaigns. The real one is drawn each time, uniformly from
-   * here to `electionMaxMs`.
+   * The shortest election timeout, after which a replica that knows no leader campaigns. Each timeout is drawn
+   * uniformly between this value and `electionMaxMs`.
    */
   readonly electionMinMs: number;
   readonly electionMaxMs: number;
@@ -46,7 +47,8 @@ export const DEFAULT_TIMING: ReplicaTiming = {
 export const CLOCK_DRIFT_MAX = 0.05;
 
 /**
- * How far a replica's clock may be behind its leader's, in milliseconds. Quorum reads leave values to the leader that
- * expire within this time. With a larger difference, they may show a value after its expiry, but never hide one before.
+ * How far a replica's clock may be behind its leader's, in milliseconds. If a value expires within this time, a quorum
+ * read leaves the answer to the leader. With a larger skew, a quorum read may return a value after its expiry, but it
+ * never hides a value before its expiry.
  */
 export const CLOCK_SKEW_MS_MAX = 5_000;

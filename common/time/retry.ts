@@ -29,8 +29,8 @@ export function retrying(
 }
 
 /**
- * Makes `retry` also repeat a call that hangs for `attemptMs`. Its answer still counts, because the callee may only be
- * slow. `callee` names it in the error.
+ * Extends `retry` so that it also repeats a call that has not answered within `attemptMs`. A late answer to the earlier
+ * call is still used, because the callee may only be slow. `callee` is the callee's name for the timeout error.
  */
 export function hedged(retry: Retry, timers: Pick<ReplicaTimers, "after">, attemptMs: number, callee: string): Retry {
   const fail = (error: unknown) => Promise.reject(error ?? new ExpectedError(`${callee} did not answer in time`));

@@ -4,7 +4,7 @@
 import { ObjectTimers } from "./object-timers.ts";
 import type { ReplicaTimers } from "./port.ts";
 
-/** Returns the global that a fake of Vitest has replaced, because a test may fake its timers before it loads Halo. */
+/** Returns the real global, even if Vitest has replaced it. A test may install fake timers before it loads Halo. */
 function unfaked<T extends object>(name: string, global: T): T {
   return (global as { clock?: Record<string, T> }).clock?.[`_${name}`] ?? global;
 }
@@ -14,8 +14,8 @@ const setRealTimeout = unfaked("setTimeout", setTimeout);
 const clearRealTimeout = unfaked("clearTimeout", clearTimeout);
 
 /**
- * The runtime's clock and timers, as they were at start-up. In Cloudflare's Vitest plugin, an application's tests share
- * their globals with Halo. Their fake timers would run a callback outside the object or request that has set it.
+ * The runtime's real clock and timers, captured at start-up. In Cloudflare's Vitest plugin, an application's tests
+ * share their globals with Halo. A test's fake timers would run a callback outside the object or request that set it.
  */
 export const runtimeTimers: ReplicaTimers = {
   now,
@@ -26,9 +26,9 @@ export const runtimeTimers: ReplicaTimers = {
 };
 
 /**
- * Creates the clock and timers of one Durable Object, or of one invocation of a Worker. An object calls this once and
- * passes the result on: the timers of a second port would hold back the clock of the first. `mapError` gets what a
- * callback throws, and returns what the runtime sees.
+ * Creates the clock and timers of one Durable Object, or of one invocation of a Worker. An object must call this once
+ * and pass the result on, because the timers of a second instance would hold back the clock of the first. `mapError`
+ * converts an error that a callback throws into the error that the runtime sees.
  */
 export function createTimers(mapError?: (error: unknown) => unknown): ObjectTimers {
   return new ObjectTimers(runtimeTimers, mapError);

@@ -8,7 +8,7 @@ import type { SlotMove, Topology } from "../topology/topology.ts";
 const FIRST_WAIT_MS = 60_000;
 const WAIT_FACTOR = 4;
 export const WAIT_MS_MAX = 3_600_000;
-/** A cancellation counts as the first one if the last is older than this. */
+/** A cancellation starts again with the shortest wait if the previous one is older than this. */
 const SERIES_GAP_MS_MAX = 6 * WAIT_MS_MAX;
 
 /** The last resize of which moves were cancelled. Instants are by the Directory's clock. */
@@ -26,7 +26,10 @@ interface Remembered {
   readonly editedAt: number;
 }
 
-/** Race: each source reports by itself, and may repeat its report. A resize counts once. */
+/**
+ * Returns the cancellation to remember after a source has reported a cancelled move. Each resize counts only once.
+ * Otherwise the wait would grow with every report: each source reports separately, and may repeat its report.
+ */
 export function cancellationAfter(
   last: Cancellation | undefined,
   { shards }: Topology,
@@ -47,8 +50,9 @@ export function mustWait({ cancellation, editedAt }: Remembered, isGrowth: boole
 }
 
 /**
- * Whether to spread the slots over the present shards. A target that failed halfway keeps the few slots that it has, so the
- * number of shards is right, and no other resize would give it the rest.
+ * Whether to spread the slots evenly over the present shards. A target that failed halfway through a resize keeps the
+ * few slots that it has received. The number of shards is then right, so no other resize would give that target its
+ * remaining slots.
  */
 export function shouldRebalance({ cancellation }: Remembered, topology: Topology, now: number): boolean {
   if (cancellation?.cause !== "no_progress") return false;

@@ -11,15 +11,21 @@ export interface Situation {
   readonly now: number;
   readonly shards: number;
   readonly memory: Memory;
-  /** What a replica has just measured. Absent: the cron trigger asks. */
+  /** What a replica has just measured. Absent if the cron trigger asks for the decision. */
   readonly demand?: Demand | undefined;
-  /** The most shards that the account's storage holds, with the present replicas and with the wanted ones. Absent: any. */
+  /**
+   * The most shards that fit into the account's storage, both with the present number of replicas and with the wanted
+   * number. Absent if there is no limit.
+   */
   readonly shardsOnPlan?: number | undefined;
-  /** Absent: the shards count as empty. */
+  /** The data that each shard stores. If it is absent, the shards count as empty. */
   readonly stored?: Stored | undefined;
 }
 
-/** `count` may be the present number. `reason` then says why that stays, in words that do not vary with the load. */
+/**
+ * The chosen number of shards or replicas. If `count` is the present number, `reason` says why nothing changes, in
+ * words that do not vary with the load.
+ */
 export interface Choice {
   readonly count: number;
   readonly reason: string;
@@ -27,13 +33,13 @@ export interface Choice {
   readonly isUrgent?: boolean | undefined;
 }
 
-/** Undefined: the number of shards is right. */
+/** Chooses the number of shards. Returns undefined if it is right, or must not change yet. */
 export function decideShards(situation: Situation, thresholds: Thresholds): Choice | undefined {
   const { demand } = situation;
   if (demand !== undefined) return growth(situation, demand, thresholds);
   const { min, max } = situation.memory.bounds;
   if (situation.shards < min) {
-    // The surplus replicas of a lowered HALO_REPLICAS must go first.
+    // Grows only if the new shards fit. After HALO_REPLICAS was lowered, the surplus replicas may have to go first.
     const fits = min <= (situation.shardsOnPlan ?? min);
     return fits ? { count: min, reason: `HALO_SHARDS has a minimum of ${min}` } : undefined;
   }
@@ -41,7 +47,10 @@ export function decideShards(situation: Situation, thresholds: Thresholds): Choi
   return situation.shards > max ? descent(situation, thresholds) : shrinking(situation, thresholds);
 }
 
-/** `counts`: the number of replicas of each shard. Undefined: they are right, or must not change yet. */
+/**
+ * Chooses the number of replicas for each shard. `counts` has the present number of each. Returns undefined if these
+ * numbers are right, or must not change yet.
+ */
 export function decideReplicas(
   situation: Situation,
   counts: readonly number[],
@@ -74,7 +83,7 @@ function growth(
     return { count: shards, reason: `the ${what} needs more shards, but the maximum is ${max}` };
   }
   const isUrgent = need.shards >= thresholds.urgentStep * shards;
-  // A rate of two seconds is noisy, and may be too low. So a need is raised to a power of two that is near.
+  // Rounds the need up if a power of two is near, because a rate measured over two seconds may be too low.
   const rounded = need.cause === "load" ? 2 ** Math.round(Math.log2(need.shards)) : 0;
   const count = Math.min(max, Math.max(need.shards, rounded, 2 * shards));
   return { count, reason: `shard ${demand.shard} ${measured(demand)}`, isUrgent };
@@ -86,7 +95,7 @@ function measured(demand: Demand): string {
   return `gets ${Math.round(Math.max(demand.calls, demand.latest))} calls a second${refused}`;
 }
 
-/** Follows a lowered maximum, as far as the data allows. */
+/** Shrinks the cluster towards a lowered maximum of HALO_SHARDS, as far as the stored data allows. */
 function descent({ memory, stored = [] }: Situation, thresholds: Thresholds): Choice {
   const { max } = memory.bounds;
   const fitting = needToFit(stored, thresholds);
@@ -98,7 +107,8 @@ function descent({ memory, stored = [] }: Situation, thresholds: Thresholds): Ch
 function shrinking({ now, shards, memory, stored = [] }: Situation, thresholds: Thresholds): Choice | undefined {
   const { min } = memory.bounds;
   const count = Math.max(min, peakOf(memory, now), needToStore(stored, thresholds).shards, shardsAfterOneStep(stored));
-  // A smaller saving is not worth the moves, and the next rise would undo it.
+  // Shrinks only to half the size or less, or to the minimum. A smaller saving is not worth the slot moves, and the
+  // next rise in load would undo it.
   if (count >= shards || count > Math.max(min, shards / 2)) return undefined;
   return { count, reason: `the lasting load and the data need no more than ${count}` };
 }

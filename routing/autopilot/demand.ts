@@ -4,12 +4,12 @@
 import { SLOT_COUNT } from "../slots.ts";
 import type { Thresholds } from "./thresholds.ts";
 
-/** Calls to one replica, each per second. */
+/** The load on one replica, in calls per second. */
 export interface Load {
   readonly calls: number;
   /**
-   * The calls that more shards would divide evenly. Those in `busiest` and `hot` would stay with their slots, and every
-   * shard would get the calls that cover many slots.
+   * The calls that more shards would divide evenly. This excludes `busiest` and `hot`, which would stay with their
+   * slots, and the calls that cover many slots, which every shard would get.
    */
   readonly divisible: number;
   /** The calls for the busiest slot. */
@@ -18,7 +18,10 @@ export interface Load {
   readonly hot: number;
   /** The calls that the replica, or the platform in front of it, has refused as overloaded. */
   readonly refused: number;
-  /** `divisible` in the last window alone. It sets the size of a step, because the window before may predate a rise. */
+  /**
+   * The `divisible` calls of the last window alone. They determine how far the cluster grows, because the previous
+   * window may be from before the load rose.
+   */
   readonly latest: number;
 }
 
@@ -38,7 +41,10 @@ export interface LoadDemand extends Sample, Load {
 export interface Size {
   /** The share of the shard's budget that cannot be evicted. 1 if a write was refused for lack of space. */
   readonly share: number;
-  /** The slot with most of that data, and the share of the budget that the other slots have. Absent: unknown. */
+  /**
+   * The slot with the most unevictable data, and the share of the budget that such data takes in all other slots.
+   * Absent if that is unknown.
+   */
   readonly largestSlot?: { readonly slot: number; readonly otherShare: number } | undefined;
 }
 
@@ -62,7 +68,7 @@ export function needOf(demand: Demand, thresholds: Thresholds): Need {
   return demand.share > thresholds.growStorageShare ? { shards, cause: "size" } : { shards };
 }
 
-/** The need that has lasted. That of data always counts, because data does not pass like a burst. */
+/** The number of shards for a lasting need, as opposed to a burst. A need for storage always counts as lasting. */
 export function lastingShardsOf(demand: Demand, need: Need): number {
   return demand.kind === "size" ? need.shards : (demand.lastingShards ?? 1);
 }
@@ -74,7 +80,7 @@ function needOfLoad(demand: LoadDemand, thresholds: Thresholds): Need {
   const isHotKey = busiest + hot > calls / 2;
   const shardsMin = latest >= thresholds.saturatedCallsPerSecond ? thresholds.saturatedShards : 1;
   if (isRefusing && !isHotKey) {
-    // The replica serves no more than `calls`, even if that is below the guidance.
+    // The refusals show that the replica can serve only `calls`. So the target may be lower than the usual one.
     const target = Math.min(targetCallsPerSecond, calls / overloadStepMin);
     const step = Math.min((calls + refused) / target, overloadStepMax);
     return { shards: Math.max(shardsMin, shardsAt(demand, step)), cause: "overload" };
@@ -86,9 +92,11 @@ function needOfLoad(demand: LoadDemand, thresholds: Thresholds): Need {
     const apart = shardsAt(demand, (divisible + hot) / targetCallsPerSecond);
     return { shards: Math.min(apart, hotShardsMax), cause: "load" };
   }
-  // Calls that cover several slots cause no growth, but fewer shards would each get more of their work.
+  // Also counts the calls that cover several slots. They cause no growth, but they prevent shrinking, because each of
+  // fewer shards would do more work for them.
   const evenly = shardsAt(demand, Math.max(divisible, calls - busiest - hot) / targetCallsPerSecond);
-  // Race: once hot keys are apart, each looks like the only one. Shrinking would join them, and cause the same growth again.
+  // Keeps the shards that separate hot keys, although each key then looks like the only hot one. Shrinking would put
+  // the keys back into one shard, and cause the same growth again.
   const keptApart = Math.min(shardsAt(demand, Math.min(1, calls / growCallsPerSecond)), hotShardsMax);
   const shards = Math.max(evenly, keptApart);
   return isHotKey && (isRefusing || calls > growCallsPerSecond) ? { shards, cause: "hot_key" } : { shards };

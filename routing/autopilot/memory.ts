@@ -18,15 +18,18 @@ interface Peak {
 
 export interface Memory {
   readonly bounds: Bounds;
-  /** When other settings than `bounds` were last seen. */
+  /** When the Directory last saw settings that differ from `bounds`. */
   readonly editedAt: number;
-  /** The needs that are the maximum now, or will be once greater ones have expired. At most one expires per report interval. */
+  /**
+   * The remembered needs. A need is kept only if it is the maximum now, or will be once greater needs have expired. At
+   * most one expires in each report interval.
+   */
   readonly peaks: readonly Peak[];
   /** Absent: no move was ever cancelled. */
   readonly cancellation?: Cancellation | undefined;
 }
 
-/** Nothing is known about the past, so the present number of shards counts as needed. */
+/** Creates the autopilot's first memory. The past load is unknown, so the present shards count as needed. */
 export function firstMemory(bounds: Bounds, shards: number, now: number, thresholds: Thresholds): Memory {
   return withNeed({ bounds, editedAt: now, peaks: [] }, shards, now, thresholds);
 }
@@ -36,7 +39,7 @@ export function peakOf({ peaks }: Memory, now: number): number {
   return Math.max(1, ...peaks.filter(({ expiresAt }) => expiresAt > now).map(({ shards }) => shards));
 }
 
-/** Returns `memory` itself if the need adds nothing, so most reports cost no write. */
+/** Remembers a need for `shards`. Returns `memory` itself if that adds nothing, so most reports cost no write. */
 export function withNeed(memory: Memory, shards: number, now: number, thresholds: Thresholds): Memory {
   const { memoryMs, reportEveryMs } = thresholds;
   const expiresAt = Math.ceil((now + memoryMs) / reportEveryMs) * reportEveryMs;
@@ -45,7 +48,10 @@ export function withNeed(memory: Memory, shards: number, now: number, thresholds
   return { ...memory, peaks: [...others, { shards, expiresAt }] };
 }
 
-/** Remembers what a replica needs now for a short time, and the need that has `lasted` for `memoryMs`. */
+/**
+ * Remembers a replica's report: its current need (`shards`) for `burstMemoryMs`, and its lasting need (`lasted`) for
+ * `memoryMs`.
+ */
 export function withReport(
   memory: Memory,
   shards: number,
@@ -58,12 +64,13 @@ export function withReport(
 }
 
 /**
- * Notes the Directory's settings, and those of its caller. Race: during a gradual deployment the two differ, and the
- * Directory may restart with either. Each such sign restarts the wait for `settleMs`.
+ * Records the Directory's settings (`own`). Restarts the wait for `settleMs` if they have changed, or differ from its
+ * caller's settings. Otherwise the cluster could resize back and forth during a gradual deployment, in which the
+ * Directory may restart with either the old or the new settings.
  */
 export function withBounds(memory: Memory, own: Bounds, callers: Bounds, now: number, thresholds: Thresholds): Memory {
   if (isSame(memory.bounds, own)) return isSame(own, callers) ? memory : { ...memory, editedAt: now };
-  // A replica reports no need below the minimum, so the old minimum stands for those needs.
+  // Remembers the old minimum as a need, because replicas have not reported any needs below it.
   return { ...withNeed(memory, memory.bounds.min, now, thresholds), bounds: own, editedAt: now };
 }
 

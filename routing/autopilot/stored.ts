@@ -21,8 +21,8 @@ export interface DataNeed {
 
 const UNEVICTABLE = "the data that cannot be evicted needs more shards";
 /**
- * Limits the sources per target, times the cluster's data in budgets. A source sends 8 of the 1,024 slots at a time, so the
- * slots that are arriving then fill at most a quarter of a target.
+ * Upper limit of (sources per target) × (the cluster's data, measured in shard budgets). Each source sends 8 of the
+ * 1,024 slots at a time. So at this limit, the arriving slots fill at most a quarter of a target's budget.
  */
 const FAN_IN_BUDGETS_MAX = 32;
 
@@ -54,8 +54,8 @@ export function needToStore(stored: Stored, thresholds: Thresholds): DataNeed {
 }
 
 /**
- * The fewest shards that one resize may leave. A target cannot evict from a slot that is still arriving, so a large, filled
- * cache shrinks in several steps. Each at least halves it.
+ * The fewest shards that one resize may leave. A target cannot evict from a slot that is still arriving, so a large,
+ * filled cache shrinks in several steps. This limit always allows a step to halve the cluster.
  */
 export function shardsAfterOneStep(stored: Stored): number {
   const budgets = sumOf(stored.map(({ usedBytes, budgetBytes }) => usedBytes / budgetBytes));
@@ -63,8 +63,9 @@ export function shardsAfterOneStep(stored: Stored): number {
 }
 
 /**
- * The fewest of the present `shards` that hold the `shares` of one limit. What the fullest shard has more than the others
- * may be one hash tag, which stays together.
+ * Returns the fewest shards that can hold the data, but no more than the present `shards`. `shares` says how much of a
+ * per-shard limit each shard uses now. The fullest shard's excess over the others counts as indivisible, because it may
+ * belong to one hash tag.
  */
 function shardsFor(shares: readonly number[], shards: number, shareMax: number, thresholds: Thresholds): number {
   if (shards <= 1) return 1;

@@ -1,5 +1,6 @@
-// Pure. Every threshold by which a cluster sizes itself. The rates rest on Cloudflare's guidance, not on measurement: an
-// object serves about 1,000 calls a second, and 200 to 500 if they write. So refusals cause growth at lower rates too.
+// Pure. Every threshold by which a cluster sizes itself. The rates come from Cloudflare's guidance, not from
+// measurement: an object serves about 1,000 calls a second, or 200 to 500 if they write. An object may serve fewer, so
+// refused calls cause growth at lower rates too.
 
 const HOUR_MS = 3_600_000;
 
@@ -8,27 +9,34 @@ export const OBJECT_CALLS_PER_SECOND = 1_000;
 export const THRESHOLDS = {
   /** A replica counts its calls in windows of this length. The lower of the last two is its load. */
   windowMs: 2_000,
-  /** The cluster grows if one replica gets more calls than this, without those for its busiest slot. */
+  /** The cluster grows if one replica gets more calls than this, not counting the calls for its busiest slot. */
   growCallsPerSecond: 0.4 * OBJECT_CALLS_PER_SECOND,
   /** The load of each shard that a resize aims for. */
   targetCallsPerSecond: 0.2 * OBJECT_CALLS_PER_SECOND,
   /** A replica that gets this many calls may be at its capacity. The demand is then unknown. */
   saturatedCallsPerSecond: 0.8 * OBJECT_CALLS_PER_SECOND,
   /**
-   * The cluster then grows to at least this many shards, because overloaded ones take slots slowly, which delays the next
-   * resize. It is not a factor: one saturated shard among many may only be working off the backlog of the last step.
+   * If a replica is saturated, the cluster grows to at least this many shards at once. Overloaded shards take slots
+   * slowly, which would delay a second resize. This is a fixed number and not a factor, because one saturated shard
+   * among many may only be working off the backlog of the last resize.
    */
   saturatedShards: 16,
   /** A replica is overloaded if more than this share of its calls is refused, by itself or by the platform. */
   refusedShare: 0.01,
-  /** Refusals at a lower rate than this come from an incident of the platform, which more shards would not end. */
+  /**
+   * Refusals cause growth only if the replica gets at least this many calls. At lower rates, they come from an incident
+   * of the platform, which more shards would not end.
+   */
   refusingCallsPerSecondMin: 0.15 * OBJECT_CALLS_PER_SECOND,
-  /** Hot keys are no sample of the other shards. Separating them from each other justifies at most this many shards. */
+  /** The most shards to which a cluster grows to separate hot keys. One shard's hot keys say nothing about others. */
   hotShardsMax: 16,
   /** The least and the greatest factor by which an overloaded cluster grows. */
   overloadStepMin: 4,
   overloadStepMax: 16,
-  /** A need of this many times the present shards is urgent. The voters of the new shards are then placed later. */
+  /**
+   * Growth is urgent if the cluster needs this many times its present shards. The placement search for the voters of
+   * the new shards is then postponed.
+   */
   urgentStep: 2.5,
   /** The cluster grows if data that cannot be evicted fills more than this share of a shard's budget. */
   growStorageShare: 0.7,
@@ -36,7 +44,7 @@ export const THRESHOLDS = {
   divisibleStorageShareMin: 0.1,
   /** The share of each shard's budget that a resize aims for. */
   targetStorageShare: 0.35,
-  /** A load has lasted if it has filled `lastingMs` of the last `historyMs`. Any other is a burst. */
+  /** A load is lasting if it was present for `lastingMs` within the last `historyMs`. Any other load is a burst. */
   lastingMs: 30_000,
   historyMs: 120_000,
   /** How long the need of a burst is remembered. It exceeds `reportEveryMs`, so that hourly bursts keep their shards. */

@@ -109,7 +109,7 @@ export class PowerOfTwoChoices implements LoadBalancer {
 
 function loadOf({ latencyMs, inFlight = 0 }: Candidate): number {
   const expectedMs = latencyMs ?? (inFlight === 0 ? UNMEASURED_LATENCY_MS : UNMEASURED_BUSY_MS);
-  // With a latency of 0 ms, the queue length would not count.
+  // Counts a latency of at least 1 ms. With 0 ms, the product would ignore the queue length.
   return Math.max(expectedMs, UNMEASURED_LATENCY_MS) * (inFlight + 1);
 }
 

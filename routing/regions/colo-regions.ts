@@ -35,7 +35,7 @@ const COLOS: Readonly<Record<Region, string>> = {
     AMM BAH BEY BGW BSR DMM DOH DXB EBL HFA ISU JED KWI MCT NJF RUH TLV XNH ZDM`,
 };
 
-/** The region of the data centre with this code, such as `FRA`. Undefined: the table does not have it. */
+/** Returns the region of the data centre with this code, such as `FRA`, or undefined if the code is unknown. */
 export function regionOfColo(colo: string): Region | undefined {
   return /^[A-Z]{3}$/.test(colo) ? REGIONS.find((region) => COLOS[region].includes(colo)) : undefined;
 }

@@ -17,7 +17,8 @@ interface Shard<R extends string = string> {
 export function regionsOfShard(home: Region, placement: Placement, count: number): readonly Region[] {
   if (placement === "home") return new Array<Region>(count).fill(home);
   const started = new Set<Region>();
-  // Two location hints can mean the same region, whose failure would then take down two replicas.
+  // Skips a location hint that starts objects in the same region as an earlier hint. Otherwise the failure of that
+  // region would take down two replicas.
   const apart = regionsByDistance(home).filter((region) => started.size < started.add(startRegionOf(region)).size);
   return apart.slice(0, count);
 }
@@ -41,8 +42,8 @@ export function isSpread(shards: readonly Shard[]): boolean {
 }
 
 /**
- * Returns the regions of `count` new replicas for which the operator names none. They are placed like those of
- * `shards`. `present`: the other replicas of the same shard.
+ * Chooses the regions of `count` new replicas if the operator names none. The choice follows the placement of `shards`:
+ * all in the home, or spread over regions. `present` lists the other replicas of the same shard.
  */
 export function regionsOfNew(
   shards: readonly Shard<Region>[],
@@ -69,8 +70,8 @@ export interface Relocation {
 }
 
 /**
- * Returns the replicas that have to move so that the shard has one replica in each of `regions`. A region may be listed
- * several times, and there are as many as replicas. Replicas that are in one of the regions stay.
+ * Returns the replicas that have to move so that the shard has one replica in each of `regions`. That list has one
+ * entry for each replica, and may repeat a region. A replica that already matches an entry stays.
  */
 export function relocations(
   replicas: readonly { readonly replica: number; readonly region: string }[],

@@ -15,7 +15,7 @@ export interface HomeEntry {
 /** The entries of HALO_HOME. */
 export type HomeList = readonly [HomeEntry, ...HomeEntry[]];
 
-/** The list as HALO_HOME has it. */
+/** Formats the list as a value of HALO_HOME. */
 export function homeListText(list: readonly HomeEntry[]): string {
   return list.map(({ home, region }) => (home === region ? home : `${home}:${region}`)).join(",");
 }
@@ -30,18 +30,18 @@ export function clusterOfHome(mainCluster: string, home: Home): string {
   return `${mainCluster}.${home}`;
 }
 
-/** The name of the main home's cluster, from that of any home. */
+/** Returns the name of the main home's cluster, given the cluster name of any home. */
 export function mainClusterOf(cluster: string): string {
   return cluster.replace(/\..*/, "");
 }
 
-/** The home in the name of a cluster. Undefined: it is the main home's cluster. */
+/** Returns the home in the name of a cluster, or undefined for the main home's cluster. */
 export function homeOfCluster(cluster: string): Home | undefined {
   const suffix = cluster.split(".")[1];
   return REGIONS.find((region) => region === suffix);
 }
 
-/** The home in the name of a replica or a Directory. Undefined: the object belongs to the main home. */
+/** Returns the home in the name of a replica or a Directory, or undefined for an object of the main home. */
 export function homeOfObject(name: string | undefined): Home | undefined {
   return homeOfCluster(name?.split(":")[1] ?? "");
 }

@@ -7,7 +7,7 @@ import { locationOf, nearestOf } from "./region-distance.ts";
 export const JURISDICTIONS = ["eu", "us", "fedramp"] as const;
 export type Jurisdiction = (typeof JURISDICTIONS)[number];
 
-/** The two regions of each are nearest to each other, so an automatic standby stays inside. */
+/** The regions of each jurisdiction. The two are nearest to each other, so an automatic standby stays inside it. */
 const REGIONS_OF = { eu: ["weur", "eeur"], us: ["enam", "wnam"], fedramp: ["enam", "wnam"] } as const;
 
 /** The regions in which a cluster may have objects. Without a jurisdiction, these are all regions. */
@@ -20,7 +20,7 @@ export function nearestIn(jurisdiction: Jurisdiction | undefined, region: Region
   return jurisdiction === undefined ? region : (nearestOf(regionsIn(jurisdiction), locationOf(region)) ?? region);
 }
 
-/** Describes the first of `regions` that is outside the jurisdiction. Undefined: there is none. */
+/** Describes the first of `regions` that is outside the jurisdiction. Returns undefined if all are inside. */
 export function outsideProblem(jurisdiction: Jurisdiction | undefined, regions: readonly string[]): string | undefined {
   const inside: readonly string[] = regionsIn(jurisdiction);
   const outside = jurisdiction && regions.find((region) => !inside.includes(region));

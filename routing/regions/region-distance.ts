@@ -80,7 +80,10 @@ export function locationOf(region: Region): Geolocation {
   return { latitude: String(latitude), longitude: String(longitude) };
 }
 
-/** The one of `regions` that is nearest to a location, whatever their order. Undefined: it has no coordinates. */
+/**
+ * Returns the region in `regions` that is nearest to `place`, or undefined if `place` has no coordinates. The result
+ * does not depend on the order of `regions`.
+ */
 export function nearestOf(regions: readonly Region[], place: Geolocation): Region | undefined {
   const here = {
     latitude: Number.parseFloat(place.latitude ?? ""),

@@ -26,8 +26,9 @@ export function startRegionOf(region: Region): Region {
 
 /**
  * Name of the binding to a region's replicas, as in HALO_REPLICA_WEUR or HALO_REPLICA_APAC_NE. Only local clusters have
- * these bindings, since each of their regions is a Worker of its own, or several. `replica`: names the binding for the
- * replicas with this number, as in HALO_REPLICA_WEUR_1. Only regions of several Workers have such bindings.
+ * these bindings, because they run each region in one or more separate Workers.
+ * With `replica`, returns the binding for the replicas with that number, as in HALO_REPLICA_WEUR_1. Such bindings exist
+ * only if a region has several Workers.
  */
 export function replicaBindingName(region: Region, replica?: number): string {
   const name = `HALO_REPLICA_${region.toUpperCase().replaceAll("-", "_")}`;

@@ -10,7 +10,10 @@ import { TopologyView } from "./topology-view.ts";
 
 let placed: { readonly config: string; readonly topology: Topology } | undefined;
 
-/** Computed once per isolate, because the variables do not change while it lives. Callers must not modify the result. */
+/**
+ * Returns the first topology for `config`. The result is cached, because an isolate's variables never change. Callers
+ * must not modify it.
+ */
 export function bootstrapTopologyOf(config: ClusterConfig): Topology {
   const text = JSON.stringify(config);
   if (placed?.config !== text) placed = { config: text, topology: buildTopology(config) };
@@ -18,8 +21,9 @@ export function bootstrapTopologyOf(config: ClusterConfig): Topology {
 }
 
 /**
- * The view of a topology that follows from the variables alone. `mainHome`, the first entry of HALO_HOME, enters
- * only the fingerprint: replicas then correct a wrong name, and the guess does not pass for the stored name.
+ * Returns the view of a topology that is guessed from the variables alone. `mainHome` is the first entry of HALO_HOME.
+ * It goes into the fingerprint, so that replicas correct a wrong name. It stays out of the topology itself, where it
+ * would be mistaken for the stored name.
  */
 export function guessedView(bootstrap: Topology, mainHome: Home): TopologyView {
   return new TopologyView(bootstrap, fingerprintOf({ ...bootstrap, mainHome }));
@@ -42,8 +46,8 @@ export function fingerprintOf(topology: Topology): number {
 }
 
 /**
- * The topology with which an object starts: the newest that it has stored, unless that is of another cluster or of a
- * lost home.
+ * Returns the topology with which an object starts. That is its stored topology, unless that belongs to another cluster
+ * or to a lost home. In those cases, or if none is stored, it is `bootstrap`.
  */
 export function startingTopology(stored: Topology | undefined, bootstrap: Topology): Topology {
   const isCurrent = stored?.cluster === bootstrap.cluster && stored.epoch >= bootstrap.epoch;

@@ -12,7 +12,10 @@ export const CANDIDATES_MAX = 32;
 
 const FIRST_CANDIDATE = 1_000_000_000;
 
-/** `epoch`: that of the topology when the candidate is created. `number`: from 0 to below CANDIDATES_MAX. */
+/**
+ * Returns the generation of a candidate. `epoch` is the topology's epoch when the candidate is created. `number` is at
+ * least 0 and less than CANDIDATES_MAX.
+ */
 export function candidateGeneration(epoch: number, number: number): number {
   return FIRST_CANDIDATE + epoch * CANDIDATES_MAX + number;
 }

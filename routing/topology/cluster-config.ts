@@ -31,5 +31,5 @@ export const SHARDS_MAX = 256;
 export const REPLICA_COUNTS: readonly number[] = [1, 3, 5];
 /** The form of a cluster's name. The name is part of each object's name, in which `:` is the separator. */
 export const CLUSTER_NAME = /^[a-z0-9-]{1,32}$/;
-/** The form of the name of any home's cluster: that of the main home, or that followed by a dot and a home. */
+/** Matches the cluster name of any home: the main home's cluster name, optionally followed by a dot and a home. */
 export const HOME_CLUSTER_NAME = /^[a-z0-9-]{1,32}(?:\.[a-z-]{1,16})?$/;

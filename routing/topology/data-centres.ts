@@ -3,8 +3,8 @@
 import { quorumSize } from "./quorum.ts";
 
 /**
- * The number of objects among which a voter's is chosen, its present one included. With the published distribution,
- * nearly every shard finds its best set.
+ * The number of objects that a placement search compares for each voter, including the voter's present object. With the
+ * published distribution of objects over data centres, nearly every shard then finds its best placement.
  */
 export const OBJECTS_PER_VOTER = 9;
 
@@ -32,8 +32,8 @@ export function choosePlacement<T extends Located>(
   options: readonly (readonly T[])[],
   roundTripMs: RoundTripMs,
 ): readonly T[] {
-  // Objects of one data centre are equivalent, unless one shares an isolate with another voter. The first is the present
-  // one, if that runs there.
+  // Keeps only the first of each voter's equivalent objects, which is the present object if that is among them. Objects
+  // in one data centre are equivalent, unless one of them shares an isolate with another voter.
   const distinct = options.map((objects) => {
     const taken = options.flatMap((others) => (others === objects ? [] : (others[0]?.isolate ?? [])));
     const isTaken = ({ isolate }: T) => isolate !== undefined && taken.includes(isolate);
@@ -57,7 +57,7 @@ export function areApart(voters: readonly Located[]): boolean {
   return new Set(voters.map(({ dataCentre }) => dataCentre)).size === voters.length;
 }
 
-/** Whether fewer of `voters` can fail together than of `others`. */
+/** Whether `voters` are better spread over data centres and isolates than `others`, so that fewer fail together. */
 export function isFurtherApart(voters: readonly Located[], others: readonly Located[]): boolean {
   return isLower(crowdingOf(voters), crowdingOf(others));
 }
@@ -79,8 +79,8 @@ export function quorumRoundTripsMs(voters: readonly Located[], roundTripMs: Roun
 }
 
 /**
- * The data centre whose loss would leave a shard of several voters without a majority. Undefined if none is known.
- * `dataCentres`: that of each voter, or null if it is unknown.
+ * Returns the data centre whose loss would leave a shard of several voters without a majority, or undefined if none is
+ * known. `dataCentres` has the data centre of each voter, or null where it is unknown.
  */
 export function dataCentreOfMajority(dataCentres: readonly (string | null)[]): string | undefined {
   if (dataCentres.length === 1) return undefined;
@@ -92,7 +92,10 @@ function countOf<T>(one: T, all: readonly T[]): number {
   return all.filter((other) => other === one).length;
 }
 
-/** Changes later voters first, so that a tie leaves the preferred leader where it is. */
+/**
+ * Yields every way to pick one item from each list. Later lists vary first, so that among placements of equal cost, one
+ * that leaves the preferred leader in place comes first.
+ */
 function* combinations<T>([first, ...others]: readonly (readonly T[])[]): Generator<readonly T[]> {
   if (first === undefined) return yield [];
   for (const one of first) for (const rest of combinations(others)) yield [one, ...rest];

@@ -12,7 +12,7 @@ export interface MovingShards {
 
 /** A whole topology is also valid as this type. */
 export interface EdgeTopology extends Topology {
-  /** Stands for `moves` and `cancelled`. Absent: the document lists them, or there are none. */
+  /** A summary that replaces `moves` and `cancelled`. Absent if the document has those lists, or nothing is moving. */
   readonly moving?: MovingShards | undefined;
 }
 

@@ -1,9 +1,12 @@
-// Pure. Each home issues versions and tokens from a range of its own, so that those of one home match nothing in another.
+// Pure. Each home issues versions and tokens from its own range, so a version or token never matches in another home.
 
 import type { Home } from "../regions/homes.ts";
 import { INCARNATION_STRIDE, INCARNATIONS_MAX } from "./incarnation.ts";
 
-/** Stored logs are replayed from these ranges, so a number must never change. The highest possible one is 55 (fill-token.ts). */
+/**
+ * The number of each home's range. Stored logs are replayed from these ranges, so a number must never change. The
+ * highest possible number is 55 (fill-token.ts).
+ */
 const RANGES: Readonly<Record<Home, number>> = {
   wnam: 1,
   enam: 2,

@@ -27,18 +27,18 @@ const EPOCHS_RESERVED = 2 ** 14;
 export const INCARNATIONS_MAX = 200;
 
 /**
- * How far log indexes, terms and versions jump with a new incarnation. The lost home may have issued some that no
- * standby has. With a million a second, it would reach this number after 12 days.
+ * How far log indexes, terms and versions jump with a new incarnation, because the lost home may have issued values
+ * that no standby has seen. At a million a second, the lost home would need 12 days to issue this many.
  *
- * Fill tokens contain a revision modulo 2^39 (fill-token.ts). Because of the second term, no multiple of the stride up
- * to INCARNATIONS_MAX is near a multiple of 2^39. So a token of a lost home never looks like a recent one.
+ * Fill tokens contain a revision modulo 2^39 (fill-token.ts). The added 2^31 keeps every multiple of the stride, up to
+ * INCARNATIONS_MAX, far from a multiple of 2^39. So a token of a lost home never looks like a recent one.
  */
 export const INCARNATION_STRIDE = 2 ** 40 + 2 ** 31;
 
 /**
- * The value with which a log index, term or revision continues in `incarnation`. `copied`: its value in the standby.
- * That may be far below the lost home's: the standby may be empty, or of a new shard that had not yet received its
- * first slot.
+ * Returns the value with which a log index, term or revision continues in `incarnation`. `copied` is its value in the
+ * standby, and is raised to at least the start of the lost incarnation's range. It may be far below that, if the
+ * standby is empty, or belongs to a new shard that had not yet received its first slot.
  */
 export function continuedIn(incarnation: number, copied: number): number {
   return Math.max(copied, (incarnation - 2) * INCARNATION_STRIDE) + INCARNATION_STRIDE;
@@ -54,7 +54,10 @@ export function incarnationNumberOf(epoch: number): number {
   return Math.floor(epoch / EPOCHS_PER_INCARNATION) + 1;
 }
 
-/** Whether a topology change may be published as `epoch`. An epoch beyond the incarnation would name other objects. */
+/**
+ * Whether a topology change may be published as `epoch`. Epochs must stay within their incarnation, because object
+ * names are derived from them.
+ */
 export function isEpochAvailable(epoch: number): boolean {
   return epoch % EPOCHS_PER_INCARNATION < EPOCHS_PER_INCARNATION - EPOCHS_RESERVED;
 }

@@ -5,7 +5,10 @@ import { type Home, type HomeList, homeListText, homeOfCluster } from "../region
 import type { Region } from "../regions/region.ts";
 import type { Topology } from "./topology.ts";
 
-/** Says how the list contradicts the stored name. Undefined: it does not, or the name is unknown. */
+/**
+ * Describes how HALO_HOME contradicts the stored name of the main home. Returns undefined if the two agree, or if the
+ * stored name is unknown.
+ */
 export function mainHomeProblem([{ home }]: HomeList, stored: Home | undefined): string | undefined {
   if (stored === undefined || stored === home) return undefined;
   return `HALO_HOME begins with ${home}, but the main home is ${stored}: list ${stored} first, or ${stored}:<region> if it has moved`;

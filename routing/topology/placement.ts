@@ -33,7 +33,7 @@ export function ringWalk(shards: readonly number[]): (slot: number) => Iterable<
  * than half of its share.
  */
 export function placeSlots(count: number): readonly number[] {
-  // Every isolate places the slots at its start, and one shard needs no ring for that.
+  // Skips building the ring for a single shard. That saves time, because every isolate runs this at its start.
   if (count === 1) return Array(SLOT_COUNT).fill(0);
   const loads = Array<number>(count).fill(0);
   const walk = ringWalk([...loads.keys()]);
@@ -42,7 +42,8 @@ export function placeSlots(count: number): readonly number[] {
     if (load < loadBound(count)) loads[shard] = load + 1;
     return load < loadBound(count);
   };
-  // Each slot goes to the first shard on its walk around the ring. Then the slots whose shard was full walk on.
+  // Each slot goes to the first shard on its walk around the ring. If that shard is full, a second pass gives the slot
+  // to the next shard that is not.
   const firsts = Array.from({ length: SLOT_COUNT }, (_, slot) => firstOn(walk(slot), () => true));
   const slots = firsts.map(take).map((isTaken, slot) => (isTaken ? (firsts[slot] ?? 0) : firstOn(walk(slot), take)));
   raiseToHalfShares(slots, loads);
@@ -54,7 +55,10 @@ function firstOn(walk: Iterable<number>, accepts: (shard: number) => boolean): n
   throw new Error("a slot got no shard although there was capacity for all");
 }
 
-/** With a share of a few slots, the ring may give a shard none. It takes them from the shards with the most to spare. */
+/**
+ * Gives each shard at least half of its share, by taking slots from the shards that have the most. If a share is only a
+ * few slots, the ring alone may give a shard none.
+ */
 function raiseToHalfShares(slots: number[], loads: readonly number[]): void {
   const least = Math.ceil(SLOT_COUNT / loads.length / 2);
   const shards = loads.map((load, shard) => ({ shard, surplus: load - least }));

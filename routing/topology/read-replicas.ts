@@ -12,8 +12,8 @@ import type { ReplicaView } from "./topology-view.ts";
 export const FIRST_READ_REPLICA = 100;
 
 /**
- * How much nearer than the nearest listed replica a read replica must be, as a round trip in milliseconds. With less,
- * reads would gain less than they vary anyway.
+ * How many milliseconds of round trip a read replica must save, compared with the nearest listed replica. A smaller
+ * saving would be lost in the normal variation of latency.
  */
 export const READ_REPLICA_GAIN_MS = 20;
 
@@ -60,8 +60,8 @@ export function readReplicaNumbered(replica: number, shard: ShardName): ReplicaV
 }
 
 /**
- * The region whose read replica would serve readers in `from` clearly faster than the nearest of `replicas`. Undefined:
- * a listed replica is about as near.
+ * Returns the region whose read replica would serve readers in `from` clearly faster than the nearest of `replicas`.
+ * Returns undefined if one of `replicas` is about as near.
  */
 export function readRegionFor(from: Region, replicas: readonly { readonly region: Region }[]): Region | undefined {
   const region = startRegionOf(from);

@@ -8,7 +8,7 @@ import { withoutEmptyShards } from "./retired-shards.ts";
 import { movedEpochs } from "./slot-moves.ts";
 import type { SlotMove, Topology } from "./topology.ts";
 
-/** What the standby of a shard has of a slot. */
+/** The state of a slot according to one shard's standby. */
 export interface SlotClaim {
   readonly slot: number;
   /**
@@ -22,7 +22,7 @@ export interface SlotClaim {
   readonly attempt: number;
 }
 
-/** By shard. A shard without a standby has no claims. */
+/** The claims of each shard's standby, by shard number. A shard without a standby has no claims. */
 export type ClaimsByShard = ReadonlyMap<number, { readonly claims: readonly SlotClaim[] }>;
 
 export interface RecoveredSlot {
@@ -31,8 +31,8 @@ export interface RecoveredSlot {
   /** The shard to which the slot should move after the recovery. Equal to `owner` if it should stay. */
   readonly target: number;
   /**
-   * Whether the standbys disagree about the slot, so that it may lack more than the last writes of its owner. False for
-   * the slots that an abandoned shard keeps, which is reported as a whole.
+   * Whether the standbys disagree about the slot, so that it may have lost more than its owner's last writes. False for
+   * the slots that an abandoned shard keeps, because the loss of that shard is reported as a whole.
    */
   readonly mayHaveLostData: boolean;
 }
@@ -62,11 +62,13 @@ export function recoveredSlots(
   const pending = new Map(lost.moves?.map(({ slot, to }) => [slot, to]));
   return lost.slots.map((listed, slot) => {
     const current = bySlot.get(slot) ?? [];
-    // Race: a shard is removed as soon as its last slot has left, when the standby of the new owner may still lack it.
+    // Also uses the claims of removed shards, unless the new owner's standby has the slot. A shard is removed as soon
+    // as its last slot has left, so its standby may hold the only copy that survived.
     const hasArrived = current.some(({ state, move }) => state === "owned" && move >= (movedAt.get(slot) ?? 0));
     const claims = hasArrived || abandoned.includes(listed) ? current : [...current, ...(ofRemoved.get(slot) ?? [])];
     const best = bestOf(claims);
-    // A former owner keeps its claim for ever, and the rest of its rows may be of any age. So the slot begins empty.
+    // If an abandoned shard's slot has no claim, or only a former owner's, the slot begins empty. A former owner keeps
+    // its claim for ever, so any rows that it still has may be arbitrarily old.
     if (abandoned.includes(listed) && (best === undefined || best.state === "moved")) {
       return { slot, owner: listed, target: pending.get(slot) ?? listed, mayHaveLostData: false };
     }
@@ -75,7 +77,8 @@ export function recoveredSlots(
     const isUndone = best !== undefined && owner !== listed && (movedAt.get(slot) ?? -1) >= best.move;
     const owners = claims.filter(({ state }) => state === "owned");
     const isAgreed = owners.length === 1 && owners[0] === best;
-    // Without any claim, a slot that never moved belongs to a shard without a standby, which is reported as a whole.
+    // A slot without any claim is flagged only if it has moved. Otherwise it belongs to a shard without a standby,
+    // whose loss is reported as a whole.
     const mayHaveLostData = best === undefined ? movedAt.has(slot) : isUndone || !isAgreed;
     return { slot, owner, target: pending.get(slot) ?? (isUndone ? listed : owner), mayHaveLostData };
   });
@@ -110,7 +113,7 @@ export function recoveredTopology(
   if (placed === undefined) throw new Error("a topology has shards with replicas");
   const { cluster, mainHome, nextShard } = lost;
   const slots = recoveredSlots(lost, standbys, abandoned);
-  // A removed shard comes back if only its standby has a slot, and is removed again once that has moved.
+  // Brings a removed shard back if only its standby has some slot. It is removed again once that slot has moved.
   const revived = (lost.retired ?? []).filter(({ shard }) => slots.some(({ owner }) => owner === shard));
   const countOf = (shard: number) =>
     (lost.shards.find((one) => one.shard === shard) ?? lost.shards[0])?.replicas.length;

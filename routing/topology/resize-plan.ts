@@ -39,8 +39,8 @@ export function planOwners(owners: readonly number[], shards: readonly number[])
 }
 
 /**
- * How many of its slots each of `shards` keeps. None stays above the load bound, and the most loaded ones give more
- * until `needed` slots are free.
+ * Returns how many of its slots each of `shards` keeps. No shard keeps more than the load bound. The fullest shards
+ * then give up further slots, until `needed` slots are free.
  */
 function keptLoads(
   owned: ReadonlyMap<number, readonly number[]>,

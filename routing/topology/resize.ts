@@ -101,7 +101,7 @@ function resizeRefusal(topology: Topology, count: number): ChangeResult | undefi
   if (nextShardNumber(topology) + count - shards.length > SHARD_NUMBER_MAX + 1) {
     return refused("invalid", "all shard numbers are used up: no further shard can be added");
   }
-  // A new shard counts too: it is removed again if all its moves are cancelled.
+  // Shards that the resize adds count towards the limit too, because they are removed if all their moves are cancelled.
   if (retired.length + Math.abs(shards.length - count) > RETIRED_SHARDS_MAX) {
     const problem = `${retired.length} removed shards are waiting to be wiped: retry after the next health checks`;
     return refused("invalid", problem);
@@ -109,7 +109,10 @@ function resizeRefusal(topology: Topology, count: number): ChangeResult | undefi
   return undefined;
 }
 
-/** Undefined if a candidate is not valid, or is not the only one for a replica of the `added` shards. */
+/**
+ * Makes the candidates replicas of the `added` shards. Returns undefined if a candidate is invalid, matches no replica,
+ * or is not the only candidate for its replica.
+ */
 function withCandidates(
   added: readonly ShardPlacement[],
   candidates: readonly ChosenReplica[],

@@ -24,7 +24,8 @@ export interface RetiredReplica extends Pick<ReplicaPlacement, "replica" | "gene
 
 /**
  * Removes the shards that own no slot and are the target of no move, without a new epoch. Lists all their objects to be
- * wiped, including replicas that were replaced earlier. Race: a cancelled move may have been made, so its target stays.
+ * wiped, including replicas that were replaced earlier. Keeps the target of a cancelled move, because the source may
+ * have completed that move before it learned of the cancellation.
  */
 export function withoutEmptyShards(topology: Topology): Topology {
   const { epoch, slots, moves = [], cancelled = [], retired = [] } = topology;
@@ -71,7 +72,10 @@ function countUnwiped({ retired = [], shards }: Topology): number {
   return retired.flatMap(({ replicas }) => replicas).length + shards.flatMap(({ former = [] }) => former).length;
 }
 
-/** Returns why a published document must not follow `current`, or undefined if it may. Only reports remove shards. */
+/**
+ * Returns why a published document must not follow `current`, or undefined if it may. A document must not remove a
+ * shard or change the list of removed shards. Only reports of finished moves and wipes do that.
+ */
 export function retiredSuccessorProblem(current: Topology, next: Topology): string | undefined {
   const gone = current.shards.find(({ shard }) => !next.shards.some((kept) => kept.shard === shard));
   if (gone !== undefined) return `shards: expected shard ${gone.shard}: a shard is removed when its last slot has left`;

@@ -74,8 +74,9 @@ export function withLists(topology: Topology, moves: readonly SlotMove[], cancel
 }
 
 /**
- * Returns why the moves in an operator's document are wrong, or undefined if they are right. Only reports from the logs
- * change owners. If a document could, the new owner would lack the data, or a slot would have two owners.
+ * Returns why the moves in an operator's document are wrong, or undefined if they are right. Only a report from the
+ * source's log changes a slot's owner. If a document could change it, the new owner would lack the data, or the slot
+ * would have two owners.
  */
 export function movesSuccessorProblem(current: Topology, next: Topology): string | undefined {
   const slot = next.slots.findIndex((owner, index) => owner !== current.slots[index]);

@@ -29,7 +29,7 @@ export function standbyRegionOf(
   return regionsByDistance(home).find((region) => region !== home);
 }
 
-/** The standby of a shard. Undefined: it has none. */
+/** Returns the standby of a shard, or undefined if it has none. */
 export function standbyOf(
   setting: StandbyRegion,
   shard: ShardName,

@@ -44,7 +44,7 @@ export type ReplicaChange =
       readonly shard: number;
       readonly replica: number;
       readonly region: Region;
-      /** The generation of a candidate in the replica's own region. Absent: an object that does not exist yet. */
+      /** The generation of a candidate in the replica's own region. If it is absent, a new object is created. */
       readonly candidate?: number | undefined;
     };
 
@@ -117,7 +117,7 @@ function resizedReplicas(
     return refused("invalid", `replicas: expected one of ${REPLICA_COUNTS.join(", ")}, got ${change.replicas}`);
   }
   const added = Math.max(0, change.replicas - replicas.length);
-  // Regions that the operator lists take turns from shard to shard, as in epoch 0.
+  // Rotates the operator's list of regions from shard to shard, as in epoch 0.
   const regions =
     change.regions?.map((_, at, all) => turned(all, at + shard)) ??
     (added === 0 ? [] : regionsOfNew([{ replicas }], replicas, added));

@@ -29,8 +29,8 @@ export const REPLICAS_PER_SHARD_MAX = 7;
 export const FORMER_REPLICAS_MAX = 32;
 
 /**
- * The highest number of a shard. There are more numbers than shards, because those of removed shards are never reused:
- * object names contain them.
+ * The highest number of a shard. It exceeds SHARDS_MAX because object names contain the number, so the number of a
+ * removed shard is never reused.
  */
 export const SHARD_NUMBER_MAX = 65_534;
 

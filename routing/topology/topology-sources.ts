@@ -13,7 +13,7 @@ import type { ReplicaView, TopologyView } from "./topology-view.ts";
 /** Maximum number of objects that one search asks. That covers about six shards. */
 export const TOPOLOGY_SOURCES_MAX = 32;
 
-/** The first replicas that are asked although `known` may list fewer. They include a majority of any group. */
+/** The replicas of shard 0 that a search asks even if `known` lists fewer. They include a majority of any group. */
 const FIRST_REPLICAS = [0, 1, 2];
 
 export interface SourceOptions {
@@ -24,8 +24,9 @@ export interface SourceOptions {
 }
 
 /**
- * `known`: a guess, or an outdated topology. The names of shard 0's first replicas and read replicas depend on neither,
- * and read replicas are never replaced. So these are found even if all listed replicas are gone.
+ * Returns the objects to ask for the topology, in order. `known` is a guess or an outdated topology. The list includes
+ * shard 0's first replicas and its read replicas. Their names are fixed within an incarnation, and read replicas are
+ * never replaced. So the search finds these objects even if all replicas that `known` lists are gone.
  */
 export function topologySources(known: TopologyView, options: SourceOptions): readonly ReplicaView[] {
   const { cluster, epoch } = known.topology;

@@ -16,13 +16,13 @@ export interface ShardView extends ShardPlacement {
 
 export class TopologyView {
   readonly topology: Topology;
-  /** The topology's fingerprint if it follows from the variables alone. Undefined: the Directory has published it. */
+  /** The topology's fingerprint if it is guessed from the variables. Undefined if the Directory has published it. */
   readonly guess: number | undefined;
   readonly shards: readonly ShardView[];
   readonly #byNumber: ReadonlyMap<number, ShardView>;
   /** For each slot that has moved, the epoch of its latest move. Computed at its first use. */
   #movedAt: ReadonlyMap<number, number> | undefined;
-  /** By slot. Computed at its first use. */
+  /** The pending and cancelled moves, by slot. Computed at its first use. */
   #openMoves: ReadonlyMap<number, SlotMove> | undefined;
 
   constructor(topology: Topology, guess?: number) {
@@ -77,7 +77,7 @@ export class TopologyView {
     return (this.topology.cancelled ?? []).filter(({ from }) => from === shard);
   }
 
-  /** The slot's pending or cancelled move. Undefined: its source has reported the outcome of every move. */
+  /** Returns the slot's pending or cancelled move, or undefined if the outcome of all its moves has been reported. */
   openMove(slot: number): SlotMove | undefined {
     const { moves = [], cancelled = [] } = this.topology;
     this.#openMoves ??= new Map([...moves, ...cancelled].map((move) => [move.slot, move]));

@@ -107,7 +107,8 @@ export function generationIn(epoch: number): number {
 }
 
 /**
- * The first epoch of an incarnation: 0, unless the cluster has lost a home. The same config always gives the same result.
+ * Builds the first topology of an incarnation. Its epoch is 0, unless the cluster has lost a home. The same config
+ * always gives the same result.
  * Replica i of shard s is placed in regions[(i + s) mod n]. This rotation spreads the preferred leaders (see
  * `preferredLeader`) over the regions. With `leadsFromFirst`, there is no rotation.
  */
@@ -120,7 +121,8 @@ export function buildTopology(config: ClusterConfig): Topology {
       region: rotatedRegion(config.regions, replica + (config.leadsFromFirst === true ? 0 : shard)),
       generation: generationIn(epoch),
     })),
-    // The shard is older than its replicas, so they do not bootstrap it: the first one restores it from the standby.
+    // After a recovery, `since` marks the replicas as newer than their shard. So they do not bootstrap an empty shard,
+    // and the first replica restores it from the standby.
     ...(epoch === 0 ? {} : { since: epoch }),
   }));
   const first = epoch === 0 ? { firstShards: shards.length } : {};

@@ -15,7 +15,7 @@ interface Change {
   latestNs: number;
 }
 
-/** An acknowledged change, with the maxima over it and all changes that were acknowledged before it. */
+/** An acknowledged change. `latestCallNs` and `version` are the maxima over it and all earlier acknowledged ones. */
 interface Acknowledged {
   readonly returnNs: number;
   latestCallNs: number;
@@ -27,7 +27,7 @@ const NEVER = Number.NEGATIVE_INFINITY;
 export class KeyTimeline {
   readonly key: string;
   readonly operations: readonly ClientOperation[];
-  /** By value: the change that stores it. Refused changes are left out. */
+  /** The write of each value, by value. Refused writes are left out. */
   readonly #writes = new Map<string, Change>();
   readonly #refused = new Set<string>();
   readonly #deletions: Change[] = [];
@@ -117,7 +117,10 @@ export class KeyTimeline {
   }
 }
 
-/** The state that a read or a successful `cas` found. Null: no value. Undefined: the operation does not tell. */
+/**
+ * Returns the value that a read or a successful `cas` found, or null if the key had none. Returns undefined if the
+ * operation does not reveal the key's state.
+ */
 export function seenValue({ op, outcome, expected, result }: ClientOperation): string | null | undefined {
   if (outcome !== "ok") return undefined;
   if (op === "read") return result ?? null;

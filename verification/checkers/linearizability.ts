@@ -74,7 +74,7 @@ function judgedOf(line: ClientOperation, firstSeenNs: ReadonlyMap<string, number
   return [{ op: { ...operation, line }, invokedMs: call_ns, returnedMs: endNs, effect }];
 }
 
-/** The operation for the search. Undefined if it changed nothing and observed nothing. */
+/** Converts a line of the history for the search. Returns undefined if it changed nothing and observed nothing. */
 function registerOperation(line: ClientOperation): RegisterOperation | undefined {
   const { op, value, expected, outcome, result, version, met, level } = line;
   if (op === "read") {

@@ -1,5 +1,9 @@
-// Pure. Checks that log positions never go back. If an acknowledged write or strong read returned
-// before a write was called, that write has at least the same log index, and later strong reads of its key a higher one.
+// Pure. Checks that log positions never go back. If an acknowledged write or a strong read returned index N before a
+// write W was called, then:
+//
+// - W must have an index of at least N.
+// - If W has changed its key, a strong read of that key after W must have an index above N.
+//
 // Also checks that no read is answered at a weaker level than requested.
 
 import type { ClientOperation, ConsistencyName } from "./client-operation.ts";
@@ -37,9 +41,12 @@ function checkRealTime(operations: readonly ClientOperation[]): readonly Violati
   const found: Violation[] = [];
   let returned = 0;
   let highest: ClientOperation | undefined;
-  /** By write: the reply with the highest index before its call. Its own reply may name a later index than its entry. */
+  /**
+   * For each write, the operation with the highest index that returned before the write was called. Reads are compared
+   * with that index, because the write's own reply may name a later index than its log entry has.
+   */
   const before = new Map<ClientOperation, ClientOperation | undefined>();
-  /** By key: the reply with the highest index before the call of an acknowledged change of that key. */
+  /** For each key, the operation with the highest index that returned before an acknowledged change was called. */
   const beforeChange = new Map<string, ClientOperation | undefined>();
   for (const operation of byCall) {
     for (
@@ -50,8 +57,8 @@ function checkRealTime(operations: readonly ClientOperation[]): readonly Violati
       highest = higher(highest, next);
       if (hasChanged(next)) beforeChange.set(next.key, higher(beforeChange.get(next.key), before.get(next)));
     }
-    // A quorum read is current for the key that it reads. Its position may be before
-    // entries about other keys, but not before the key's last change.
+    // Compares a read only with the changes of its own key. A quorum read is current only for that key, so its position
+    // may be before entries for other keys.
     const isRead = operation.op === "read";
     const earlier = isRead ? beforeChange.get(operation.key) : highest;
     if (!isRead) before.set(operation, highest);

@@ -23,7 +23,10 @@ export function checkMonotonicReads(timeline: KeyTimeline): readonly Violation[]
   return [...byClient.values()].flatMap((operations) => checkClient(operations, timeline));
 }
 
-/** An operation must reflect those that had returned when it was called. Concurrent ones promise nothing. */
+/**
+ * Checks the operations of one client. Each must reflect the operations that had returned before it was called.
+ * Concurrent operations are not compared.
+ */
 function checkClient(operations: readonly ClientOperation[], timeline: KeyTimeline): readonly Violation[] {
   let floor: Floor | undefined;
   let running: readonly ClientOperation[] = [];

@@ -12,7 +12,7 @@ export interface Register {
 }
 
 export type RegisterOperation =
-  /** `seen`: the value that was read. Undefined: there was none. */
+  /** `seen` is the value that was read, or undefined if the key had none. */
   | { readonly kind: "read"; readonly seen?: { readonly value: string } | undefined }
   | {
       readonly kind: "put" | "create" | "cas" | "delete";
@@ -24,7 +24,7 @@ export type RegisterOperation =
       readonly result?:
         | { readonly kind: "stored"; readonly created: boolean }
         | { readonly kind: "deleted"; readonly existed: boolean }
-        /** `version`: version of the value that was found. Undefined: there was none. */
+        /** `version` is the version that the write found, or undefined if the key had no value. */
         | { readonly kind: "precondition_failed"; readonly version?: number | undefined }
         | undefined;
     };

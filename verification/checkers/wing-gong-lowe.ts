@@ -11,13 +11,13 @@ export interface TimedOperation<Op> {
   readonly returnedMs: number;
   /**
    * A guess at when the operation took effect, such as its log index. Among overlapping operations, the search tries
-   * the lowest first. A wrong guess costs time but never changes the result. Absent: tried before operations that have
-   * one.
+   * the lowest guess first. A wrong guess costs time but never changes the result. Operations without a guess are tried
+   * before all others.
    */
   readonly likelyAt?: number | undefined;
   /**
-   * Names the effect of an operation with an unknown outcome, if others have the same one. Once they are called, it does
-   * not matter which of them comes first, so the search tries only one.
+   * A label for operations that have an unknown outcome and the same effect. Once several of them have been called,
+   * their order does not matter, so the search tries only one of them at each step.
    */
   readonly effect?: string | undefined;
 }
@@ -172,8 +172,8 @@ function candidates<Op>(head: Node<Op>): readonly Node<Op>[] {
 }
 
 /**
- * The operation's place in the search order: its guess, or -1 without one. -1 is finite, because the difference of two
- * infinities is not a number.
+ * The operation's place in the search order: its `likelyAt`, or -1 if it has none. -Infinity would break the sort,
+ * because the difference of two infinities is NaN.
  */
 function placeOf<Op>({ item }: Node<Op>): number {
   return item.likelyAt ?? -1;

@@ -1,5 +1,6 @@
-// What users can expect of the client, whatever is behind it. The tests run this against the test Halo and local
-// clusters, and `halo-cache selftest` against a live deployment. So a test that passes with the one holds for the others.
+// What users can expect of the client, whatever is behind it. The tests run this contract against the test Halo and
+// local clusters, and `halo-cache selftest` runs it against a live deployment. So an application test that passes with
+// the test Halo also holds for a real cluster.
 
 import {
   bytes,
@@ -18,7 +19,10 @@ import {
 import type { Suite } from "./suite.ts";
 import { describeTransactions } from "./transaction-contract.ts";
 
-/** Longer than the default fill lease, which outlasts a failed load if its release is late. */
+/**
+ * How long a call waits for a load. It exceeds the default fill lease, because the lease of a failed load stays in
+ * force if its release is late.
+ */
 const LOAD_WAIT_MS = 20_000;
 
 async function keysOf(halo: Halo, prefix = "", options: ScanOptions = {}): Promise<string[]> {
@@ -56,7 +60,7 @@ function describeKeys({ test, expect, connect, onRefusedKey }: Suite): void {
       } catch (error) {
         if (!(onRefusedKey && error instanceof HaloError && /^http-[34]/.test(error.slug))) throw error;
         onRefusedKey(key, error);
-        // A batch has its keys in the body.
+        // Stores the key through a batch, which sends its keys in the body and not in the URL.
         await halo.batch([op.set(key, key)]);
       }
     }
@@ -98,7 +102,7 @@ function describeValues({ test, expect, connect }: Suite): void {
     await halo.setStream("large", new Blob([value], { type: "image/png" }), { ttlMs: 600_000 });
     const whole = await halo.getStreamEntry("large");
     expect([whole?.size, whole?.contentType]).toEqual([2_500_000, "image/png"]);
-    // `toEqual` would compare for seconds.
+    // Compares the bytes by hand, because `toEqual` would take seconds for a value of this size.
     const found = await bytesOf(whole?.value);
     expect([found.length, found.findIndex((byte, at) => byte !== value[at])]).toEqual([2_500_000, -1]);
     const part = await halo.getStreamEntry("large", { range: { start: 1_500_000, end: 1_500_002 } });

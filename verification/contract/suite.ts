@@ -1,5 +1,5 @@
-// What the client's contract needs from a test runner. The tests pass vitest's functions, and `halo-cache selftest`,
-// which ships without vitest, its own.
+// What the client's contract needs from a test runner. The tests pass vitest's functions. `halo-cache selftest` ships
+// without vitest, so it passes its own.
 
 import type { Halo, HaloError } from "../../client/index.ts";
 

@@ -52,8 +52,9 @@ function checkSum(snapshot: readonly Statement[], total: number): Violation[] {
 }
 
 /**
- * Returns sets of single reads, one for each account, that were all true at one moment. If two reads show the same
- * version, the account had it from the first one's return to the second one's call (Afek et al. 1993, "double collect").
+ * Returns sets of single reads, one for each account, that were all true at the same moment. If two reads of an account
+ * show the same version, the account had that version from the first read's return until the second read's call (Afek
+ * et al. 1993, "double collect").
  */
 function snapshotsOf(reads: readonly Statement[], accounts: number): readonly (readonly Statement[])[] {
   const spans = [...Map.groupBy(reads, (read) => JSON.stringify(read.accounts)).values()].map((same) => {
@@ -70,7 +71,10 @@ function snapshotsOf(reads: readonly Statement[], accounts: number): readonly (r
   return snapshots;
 }
 
-/** A read includes the transfers that were acknowledged before its call, and at most those called before its return. */
+/**
+ * Checks each balance that was read for the account. It must include all transfers that were acknowledged before the
+ * read was called, and no transfer that was called after the read returned.
+ */
 function checkBalances(account: string, { openingBalance, transfers, statements }: BankHistory): Violation[] {
   const attempts = [
     ...transfers.filter(({ from, to, outcome }) => outcome !== "fail" && (from === account || to === account)),

@@ -11,11 +11,11 @@ export interface Edge<Node> {
   readonly key?: string;
 }
 
-/** Returns the edges of a cycle, in order. Undefined: there is none. Takes time linear in the number of edges. */
+/** Returns the edges of a cycle in order, or undefined if there is none. Takes time linear in the number of edges. */
 export function findCycle<Node>(edges: readonly Edge<Node>[]): readonly Edge<Node>[] | undefined {
   const outgoing = Map.groupBy(edges, ({ from }) => from);
   const finished = new Set<Node>();
-  // The search keeps its own stack, because a history is deeper than the runtime's.
+  // The search uses an explicit stack, because recursion over a long history would overflow the call stack.
   const enter = (node: Node) => ({ node, rest: (outgoing.get(node) ?? []).values() });
   for (const root of outgoing.keys()) {
     const path = [enter(root)];
@@ -35,7 +35,7 @@ export function findCycle<Node>(edges: readonly Edge<Node>[]): readonly Edge<Nod
   return undefined;
 }
 
-/** Searches breadth first, because people read the cycle. `start` must be on one. */
+/** Returns the shortest cycle through `start`, which is the easiest for a person to read. `start` must be on one. */
 function shortestCycleThrough<Node>(start: Node, outgoing: ReadonlyMap<Node, readonly Edge<Node>[]>): Edge<Node>[] {
   const reachedBy = new Map<Node, Edge<Node>>();
   const queue = [start];

@@ -9,9 +9,9 @@ import { type Dependency, type Edge, findCycle } from "./dependency-graph.ts";
 
 /** A transaction, or a single strong read or write. */
 export interface ListTransaction extends Attempt {
-  /** By key: the list before the transaction's own append. They count only if the transaction took effect. */
+  /** The list that was read from each key, before the transaction's own append. Ignored unless it took effect. */
   readonly reads: Readonly<Record<string, readonly string[]>>;
-  /** By key: the element. No other transaction appends the same one to this key. */
+  /** The element that was appended to each key. No other transaction appends the same element to that key. */
   readonly appends: Readonly<Record<string, string>>;
 }
 
@@ -21,7 +21,7 @@ interface Read {
   readonly by: ListTransaction;
 }
 
-/** By key, then by element. */
+/** The transaction that appended each element, by key and then by element. */
 type Writers = ReadonlyMap<string, ReadonlyMap<string, ListTransaction>>;
 
 /**
@@ -43,7 +43,7 @@ export function checkStrictSerializability(
     ...observed.flatMap((read) => checkPrefix(read, longest.get(read.key) ?? read)),
     ...weakReads.flatMap((read) => checkWhole(read, writers)),
   ];
-  // Dependencies follow from the order of each key's writes. After these anomalies, there may be no such order.
+  // Skips the search for cycles. It needs the order of each key's writes, which may not exist after these anomalies.
   if (anomalies.length > 0) return anomalies;
   const orders = new Map(
     [...longest].map(([key, { list }]) => [key, list.flatMap((element) => writers.get(key)?.get(element) ?? [])]),
@@ -113,7 +113,10 @@ function checkWhole(reader: ListTransaction, writers: Writers): Violation[] {
   return [];
 }
 
-/** `orders`: by key, the writers of the longest list that was read. */
+/**
+ * Returns the dependencies between transactions. `orders` lists, for each key, the writers of the longest list that was
+ * read.
+ */
 function dependenciesOf(
   committed: readonly ListTransaction[],
   orders: ReadonlyMap<string, readonly ListTransaction[]>,
@@ -138,7 +141,10 @@ function dependenciesOf(
   return edges;
 }
 
-/** Leaves out edges that follow from others. So each transaction gets at most one for each concurrent client. */
+/**
+ * Returns edges from each transaction to those that were called after it returned. Edges that follow transitively from
+ * others are left out, so each transaction gets at most one incoming edge for each concurrent client.
+ */
 function realTimeOrderOf(committed: readonly ListTransaction[]): Edge<ListTransaction>[] {
   const predecessors = new Map<ListTransaction, readonly ListTransaction[]>();
   const latest = new Set<ListTransaction>();
