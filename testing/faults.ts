@@ -131,9 +131,9 @@ export class Faults implements TestFaults {
 
   /** Returns the effect on a request to `homes`, and counts the request against each fault that matches. */
   effectOn(request: HaloRequest, homes: readonly string[]): Effect {
+    this.#faults = this.#faults.filter(({ timesLeft }) => timesLeft > 0);
     const met = this.#faults.filter((fault) => isMet(fault, request, homes));
     for (const fault of met) fault.timesLeft--;
-    this.#faults = this.#faults.filter(({ timesLeft }) => timesLeft > 0);
     return {
       delayMs: met.reduce((sum, { delayMs = 0 }) => sum + delayMs, 0),
       refusing: homes.filter((one) => met.some(({ isRefused, home = one }) => isRefused && home === one)),

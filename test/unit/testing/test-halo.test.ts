@@ -89,6 +89,12 @@ describe("faults", () => {
     expect(await stored("k")).toBe("v");
   });
 
+  test("affect no request with `times: 0`", async () => {
+    halo.faults.unavailable({ times: 0 });
+    await halo.set("k", "v", text);
+    expect(await stored("k")).toBe("v");
+  });
+
   test("hold requests back until the clock has moved", async () => {
     vi.useFakeTimers();
     halo.faults.delay(2_000, { times: 1 });
