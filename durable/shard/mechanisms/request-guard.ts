@@ -152,7 +152,8 @@ export class RequestGuard {
     const { members, since } = ports.ownership.listed(options.shard);
     if (this.#deps.isReadReplica) return members.length === 0 ? ports.ownership.wrongOwner() : undefined;
     const leads = core.status.role === "leader";
-    // A leader that the topology no longer lists serves until it has transferred its leadership: no other replica can.
+    // Refuses if the topology no longer lists this replica. An unlisted leader keeps serving until it has transferred
+    // its leadership, because no other replica could serve in its place.
     if (!leads && !members.includes(core.status.id)) return ports.ownership.wrongOwner();
     if (epoch < since) {
       // While members change, edges with an older topology still find replicas that they know. They get the new
