@@ -1,5 +1,6 @@
 // The options, results and requests of the client's methods for a single key.
 
+import { TIME_MS_MAX } from "../../common/keys/limits.ts";
 import { GET, INCREMENT, known, WRITE } from "../options/known.ts";
 import {
   type BytesReply,
@@ -14,7 +15,7 @@ import { type Counted, countedOf, type IncrementOptions, type Stored, storedOf }
 import { nowMs } from "../requests/retry.ts";
 import { bytes, type Codec, encodeWith } from "../wire/codec.ts";
 import { decoded, type Entry, type EntryInfo, entryOf, infoOf } from "../wire/entry.ts";
-import { invalid, shown } from "../wire/errors.ts";
+import { invalid, invalidOption, shown } from "../wire/errors.ts";
 import { type SetOptions, withDefaultTtl, writeHeaders } from "../wire/headers.ts";
 import { lengthIn, rangeIn } from "../wire/held-body.ts";
 import { jsonBody } from "../wire/json.ts";
@@ -145,6 +146,8 @@ export async function addToCounter(
 }
 
 export function readCall(method: "GET" | "HEAD", key: string, { maxStaleMs }: GetOptions): Call {
+  if (typeof maxStaleMs === "number" && !(maxStaleMs >= 0 && maxStaleMs <= TIME_MS_MAX))
+    throw invalidOption("malformed-ttl", "maxStaleMs", maxStaleMs, `"any", or milliseconds from 0 to ${TIME_MS_MAX}`);
   // Rounds down, so that the value is never staler than the caller accepts.
   const stale = maxStaleMs === "any" ? "max-stale" : `max-stale=${Math.floor((maxStaleMs ?? 0) / 1_000)}`;
   const headers = { "Cache-Control": maxStaleMs === undefined ? undefined : stale };

@@ -83,7 +83,7 @@ export const CLIENT_EXPLANATIONS: Readonly<Record<string, ClientExplanation>> = 
   "malformed-header": {
     errorClass: "HaloInvalidRequestError",
     meaning: "A token or an option that is sent as a header has characters other than ASCII, or a line break.",
-    action: "Correct the value of the header in `detail`. A token that was read from a file may end with a newline.",
+    action: "Correct the value that `detail` names. A token that was read from a file may end with a newline.",
   },
   "malformed-range": {
     errorClass: "HaloInvalidRequestError",

@@ -219,7 +219,7 @@ const REQUEST = {
     meaning:
       "A header for stampede protection is invalid. These headers let one caller load a missing value while the others wait. `getOrSet` sends them for `leaseMs`, `waitMs` and `earlyRefresh`.",
     action:
-      "Keep the fill lease (`Halo-Fill: lease=<ms>`) within 1 to 60,000 ms, `Halo-Fill-Wait` within 0 to 30,000 ms, and `Halo-Fill-Early` within 0 to 100. Give `Halo-Fill-Nested` a whole number of milliseconds. Send `Halo-Fill-Token` exactly as the reply had it.",
+      "Keep `leaseMs` (`Halo-Fill: lease=<ms>`) within 1 to 60,000 ms, `Halo-Fill-Wait` within 0 to 30,000 ms, and `earlyRefresh` (`Halo-Fill-Early`) within 0 to 100. Give `Halo-Fill-Nested` a whole number of milliseconds. Send `Halo-Fill-Token` exactly as the reply had it.",
   },
   "malformed-condition": {
     meaning:
