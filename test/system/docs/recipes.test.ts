@@ -17,7 +17,7 @@ const captured = (text: string, pattern: RegExp) => [...text.matchAll(pattern)].
 const EXAMPLES = find("examples/*/main.ts").map((file) => path.dirname(file));
 const RECIPES = EXAMPLES.filter((folder) => find(`${folder}/wrangler.jsonc`).length > 0);
 
-test("there are seven recipes", () => expect(RECIPES).toHaveLength(7));
+test("there are eight recipes", () => expect(RECIPES).toHaveLength(8));
 
 test.each(EXAMPLES)("%s is in the index, and its README is up to date: `npm run generate` writes it", (folder) => {
   const page = `${folder}/README.md`;
