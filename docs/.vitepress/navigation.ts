@@ -86,7 +86,7 @@ const OPERATE: Section = {
   title: "Operate",
   items: [
     { title: "Deploy", items: inFolder("operate", ["first-deployment", "deploy", "local-clusters", "container"]) },
-    { title: "Secure", items: inFolder("operate", ["security", "tokens"]) },
+    { title: "Secure", items: inFolder("operate", ["security", "tokens", "erasure"]) },
     { title: "Watch", items: inFolder("operate", ["status", "console", "monitoring"]) },
     { title: "Protect the data", items: inFolder("operate", ["backup", "restore", "standby"]) },
     { title: "Change", items: inFolder("operate", ["upgrade", "resize"]) },

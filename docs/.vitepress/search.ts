@@ -31,6 +31,7 @@ const KEYWORDS: Readonly<Record<string, string>> = {
   "operate/resize": "scale scaling",
   "operate/status": "status doctor",
   "operate/tokens": "authentication",
+  "operate/erasure": "erasure gdpr",
   "operate/troubleshooting": "runbook",
   "operate/runbooks/lost-region": "disaster recovery",
   "understand/autopilot": "autopilot",
