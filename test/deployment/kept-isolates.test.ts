@@ -1,10 +1,18 @@
 // An isolate outlives its settings, and shares the Cache API with the other Workers of its zone.
 
 import { expect, test } from "vitest";
-import { Deployment, ORIGIN, TOKEN } from "../support/platform/deployment.ts";
+import { signUrl } from "../../client/signing.ts";
+import { DEFERRED_MS, Deployment, ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { withCluster } from "../support/platform/fixture.ts";
 import { Infrastructure } from "../support/platform/infrastructure.ts";
-import { bearer, OTHER_SIGNING_KEY, SIGNING_KEY, signed } from "../unit/worker/access/tokens.ts";
+import {
+  bearer,
+  OTHER_SIGNING_KEY,
+  SIGNING_KEY,
+  scoped,
+  signed,
+  tokensVariable,
+} from "../unit/worker/access/tokens.ts";
 
 const ONE = { HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_STANDBY: "off" };
 const KEEP = { keepsIsolates: true };
@@ -31,6 +39,25 @@ test("a signed token ends with its key, also in an isolate that has verified it 
     deployment.deploy({ HALO_SIGNING_KEY: OTHER_SIGNING_KEY }, KEEP);
     expect(await status()).toBe(401);
   }));
+
+test("a leaked credential of each kind works as the previous secret, and ends with the next request after its removal", () => {
+  const shop = scoped("shop", { scopes: ["read"] });
+  return withCluster({ ...ONE, ...tokensVariable(shop), HALO_SIGNING_KEY: SIGNING_KEY }, async ({ deployment }) => {
+    const expiresAt = Date.now() + 3_600_000;
+    const url = await signUrl({ origin: ORIGIN, method: "GET", key: "k", expiresAt, signingKey: SIGNING_KEY });
+    const tokens = [TOKEN, shop.token, await signed({ scope: "read" }, Math.floor(expiresAt / 1_000))];
+    const statuses = async () => {
+      const withTokens = tokens.map((token) => deployment.fetch(`${ORIGIN}/v1/kv/k`, { headers: bearer(token) }));
+      return (await Promise.all([...withTokens, deployment.fetch(url, {})])).map(({ status }) => status);
+    };
+    deployment.deploy({ HALO_TOKEN: `${TOKEN}-next`, HALO_TOKEN_PREVIOUS: TOKEN }, KEEP);
+    deployment.deploy({ HALO_SIGNING_KEY: OTHER_SIGNING_KEY, HALO_SIGNING_KEY_PREVIOUS: SIGNING_KEY }, KEEP);
+    expect(await statuses()).toEqual([404, 404, 404, 404]);
+    const removed = { HALO_TOKEN_PREVIOUS: "", HALO_SIGNING_KEY_PREVIOUS: "", ...tokensVariable() };
+    deployment.deploy(removed, { ...KEEP, deferredMs: DEFERRED_MS });
+    expect(await statuses()).toEqual([401, 401, 401, 401]);
+  });
+});
 
 test.for(["embedded", "entrypoint"])("a client at module scope follows a recovery (%s)", (kind) =>
   withCluster({ ...ONE, HALO_STANDBY: "enam" }, async ({ deployment, time }) => {
