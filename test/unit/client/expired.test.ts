@@ -51,6 +51,20 @@ describe.for(["expiry", "a soft purge"])("a value that is kept only for errors a
   });
 });
 
+test.for<[string, (halo: Client) => unknown]>([
+  ["a delete", (halo) => halo.delete("k")],
+  ["a purge of the key", (halo) => halo.purge({ keys: ["k"] })],
+  ["a purge of a tag", (halo) => halo.purge({ tags: ["t"] })],
+  ["an expiry", (halo) => halo.clock.advance(60_000)],
+])("%s forgets the source version, so a late write succeeds", async ([, remove]) => {
+  const halo = createTestHalo();
+  await halo.set("k", "new", { ttlMs: 60_000, sourceVersion: 5, tags: ["t"] });
+  await expect(halo.set("k", "old", { sourceVersion: 4 })).rejects.toMatchObject({ sourceVersion: 5 });
+  await remove(halo);
+  await halo.set("k", "old", { sourceVersion: 4 });
+  expect(await halo.get("k")).toBe("old");
+});
+
 test("a batch reports a lifetime without its stale windows", async () => {
   const halo = createTestHalo();
   await halo.set("k", 1, LIFETIME);
