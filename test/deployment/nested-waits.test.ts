@@ -162,3 +162,38 @@ test.for(INNERS)("a page is stored if %s stops waiting for a value that is stale
     expect(await halo.getOrSetEntry("home", menu)).toMatchObject({ value: "1", source: "loaded" });
   }),
 );
+
+describe("after a hard purge, a page whose menu hangs", () => {
+  const withHangingMenu = (inner: Through, work: (site: Site) => Promise<void>) =>
+    withSite(inner, async (site) => {
+      await site.changeDish(false);
+      site.duringLoad = () => new Promise(() => {});
+      await site.cluster.time.until(work(site));
+    });
+  const secondsOf = ({ ms }: { readonly ms: number }) => Math.floor(ms / 1_000);
+
+  test.for(sweep(INNERS))("in %s rejects when the lease of its own getOrSet ends", (inner) =>
+    withHangingMenu(inner, async (site) => {
+      const page = await site.timed(() => site.page("getOrSet", "home").catch((error) => error.name));
+      expect([page.value, secondsOf(page)]).toEqual(["HaloTimeoutError", LEASE_MS / 1_000]);
+    }),
+  );
+
+  test("in getOrSet fails behind the middleware after up to three leases", () =>
+    withHangingMenu("getOrSet", async (site) => {
+      const visit = (at: number) => site.timed(() => site.page("the middleware", `page-${at}`, at));
+      const pages = await Promise.all([0, 1, 2, 3].map(visit));
+      expect(new Set(pages.map(({ value }) => value))).toEqual(new Set(["Internal Server Error"]));
+      expect(pages.map(secondsOf).sort()).toEqual([10, 20, 30, 30]);
+    }));
+
+  test("in cache.fetch waits behind the middleware until its signal aborts", () =>
+    withHangingMenu("cache.fetch", async (site) => {
+      const fetch = ({ signal }: Request) =>
+        new Promise<Response>((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
+      const options = { ...LIFETIME, fetch, signal: AbortSignal.timeout(120_000) };
+      const menu = async () => (await httpCache(site.client()).fetch("https://site.test/menu", options)).text();
+      const page = await site.timed(() => site.cached("the middleware", "home", 0, menu));
+      expect([page.value, secondsOf(page)]).toEqual(["Internal Server Error", 120]);
+    }));
+});
