@@ -129,6 +129,8 @@ const NO_COUNTS = { copied: 0, exported: 0, failed: 0, equal: 0, skipped: 0, dif
  * Runs the next step of a job, and returns its progress. Call it until `pass` is `done`; the call after that starts a new
  * run. `npx halo-cache kv` does so for a binding.
  *
+ * Like every part of a {@link KVMigration}, this function is experimental.
+ *
  * @throws {TypeError} If the migration or the job is invalid.
  * @throws {HaloInvalidRequestError} If an option is unknown.
  * @throws {HaloError} If Halo fails. Errors of Workers KV pass through.
@@ -187,6 +189,8 @@ export async function migrateKV(halo: Halo, options: KVMigration, job: KVJob): P
 /**
  * Returns the state of a migration. It changes nothing. KV shows a missed write, and its repair, after about a minute.
  *
+ * Like every part of a {@link KVMigration}, this function is experimental.
+ *
  * @throws {TypeError} If the migration lacks `kv`, `read` or `waitUntil`.
  * @throws {HaloError} If Halo fails. Errors of Workers KV pass through.
  * @example
@@ -219,6 +223,8 @@ async function hasMissedWrites({ pending }: Migration): Promise<boolean> {
 
 /**
  * Removes the markers and the progress of a migration. Call it once no code writes to both stores.
+ *
+ * Like every part of a {@link KVMigration}, this function is experimental.
  *
  * @throws {HaloError} If the write fails. After a `HaloUnknownOutcomeError`, it may have been applied.
  * @example

@@ -423,7 +423,12 @@ export interface HaloKVNamespace<Key extends string = string> extends KVMethods<
   getAndDelete(key: Key, type: "arrayBuffer"): Promise<ArrayBuffer | null>;
 }
 
-/** A migration between Workers KV and Halo (docs/use/migrate-from-kv.md). Every write goes to both. */
+/**
+ * A migration between Workers KV and Halo (docs/use/migrate-from-kv.md). Every write goes to both.
+ *
+ * Migrations are experimental, because they have never run against the real Workers KV, and write to your data. Any
+ * release may change them.
+ */
 export interface KVMigration {
   /** The binding of the Workers KV namespace. */
   readonly kv: KVMethods;
