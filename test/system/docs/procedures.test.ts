@@ -65,7 +65,7 @@ function loseRegion({ deployment }: Cluster, alsoLost?: RegExp): void {
 test("the recovery from a lost region", () =>
   follow(RECOVERY, async (reader) => {
     const cluster = await deployWithStandby(reader);
-    await reader.run("Before you need it");
+    expect(await reader.run("Before you need it")).toMatch(/^standby +enam: up to date$/m);
     loseRegion(cluster);
     await reader.run("1. Confirm that the region is lost", EXIT.unavailable);
     await reader.run("2. See what you would lose");
@@ -77,7 +77,7 @@ test("the recovery from a lost region", () =>
     await cluster.time.pass(STANDBY_MS);
     await cluster.operator.shards();
     expect(await cluster.halo.count()).toBe(KEYS);
-    await reader.run("5. Verify the cluster");
+    expect(await reader.run("5. Verify the cluster")).toMatch(/6 of 6 reachable.*^standby +wnam: up to date$/ms);
 
     const other = await deployWithStandby(reader);
     loseRegion(other, /:s1:r\d\d+:/);
@@ -112,15 +112,15 @@ test("an upgrade and its rollback", () =>
     await cluster.time.pass(EIGHT_DAYS_MS);
     await cluster.deployment.cron();
     await cluster.operator.shards();
-    for (const step of ["1. Check the cluster", "2. Back up the data", "3. Install the release", "4. Deploy"])
-      await reader.run(step);
+    expect(await reader.run("1. Check the cluster")).toMatch(/6 of 6 reachable.*version .*^format /ms);
+    for (const step of ["2. Back up the data", "3. Install the release", "4. Deploy"]) await reader.run(step);
     await cluster.halo.set("user:1", "upgraded");
     await cluster.operator.shards();
-    await reader.run("5. Verify the upgrade");
+    expect(await reader.run("5. Verify the upgrade")).toMatch(/^✓ version .*^✓ format .*0 failed, 0 warnings/ms);
     for (const step of ["1. Choose the version", "2. Roll back the Worker", "3. Install the earlier release"])
       await reader.run(step);
     await cluster.operator.shards();
-    await reader.run("4. Verify the rollback");
+    expect(await reader.run("4. Verify the rollback")).toMatch(/6 of 6 reachable.*version /s);
     expect(await cluster.halo.get("user:1")).toBe("upgraded");
   }));
 
@@ -128,7 +128,11 @@ test("docs/operate/homes.md", () =>
   follow(["docs/operate/homes.md"], async (reader) => {
     const cluster = await reader.deploy({ ...reader.variablesUnder("The list of homes"), HALO_SHARDS: "1" });
     for (const home of ["weur", "enam", "oc"]) await clientOf(cluster, home).set("name", home, { tags: ["pages"] });
-    await reader.run("See the homes");
+    expect((await reader.run("See the homes")).match(/^home .*/gm)).toEqual([
+      "home weur (main)",
+      "home enam",
+      "home oc",
+    ]);
     await reader.run("The CLI");
     const heal = lose(cluster, "enam");
     await reader.run("When a home is lost", EXIT.unknownOutcome);
