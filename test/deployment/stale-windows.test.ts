@@ -96,3 +96,21 @@ test("the next load is stored if a refresh has failed in the last second of a so
     await page.visit();
     expect(await page.crowd()).toEqual({ texts: ["new", "new", "new"], loads: 0 });
   }));
+
+test("callers share one load after the window if a refresh has failed shortly before its end", () =>
+  withCluster(ONE_SHARD, async (cluster) => {
+    const page = await storedPage(cluster, REVALIDATED);
+    await cluster.time.pass(FRESH_MS + WINDOW_MS - 1_500);
+    await page.failRefresh(500);
+    await cluster.time.pass(3_000);
+    expect(await page.crowd()).toEqual({ texts: ["new", "new", "new"], loads: 1 });
+  }));
+
+test("the origin is not asked for five seconds after a refresh has failed early in the window", () =>
+  withCluster(ONE_SHARD, async (cluster) => {
+    const page = await storedPage(cluster, REVALIDATED);
+    await cluster.time.pass(FRESH_MS + 1_000);
+    await page.failRefresh(500);
+    await cluster.time.pass(4_000);
+    expect(await page.crowd()).toEqual({ texts: ["old", "old", "old"], loads: 0 });
+  }));
