@@ -9,7 +9,6 @@ import type { CrowdFigures } from "./overload.ts";
 import type { ViralFigures } from "./viral.ts";
 import type { ReadFigures, ZipfFigures } from "./zipf.ts";
 
-export const PAGE = projectFile("docs/understand/benchmarks.md");
 const RECORDED = new URL("recorded.json", import.meta.url);
 
 const CROWDS = {
@@ -54,19 +53,30 @@ type Recorded = Record<CrowdName, CrowdFigures> &
 /** Replaces the recorded figures of the parts in `measured`. */
 export function recordHits(measured: object): void {
   writeFileSync(RECORDED, `${JSON.stringify({ ...readRecorded(), ...measured }, undefined, 2)}\n`);
-  writeFileSync(PAGE, withRecordedHits(readFileSync(PAGE, "utf8")));
+  for (const page of PAGES) {
+    const file = projectFile(page);
+    writeFileSync(file, withRecordedHits(page, readFileSync(file, "utf8")));
+  }
 }
 
-export function withRecordedHits(text: string): string {
-  const tables = {
+/** The tables of each page. */
+const TABLES = {
+  "docs/understand/benchmarks.md": {
     hits: hitsTable,
     viral: viralTable,
-    crowds: (recorded: Recorded) => crowdsTable("Reads", CROWDS, recorded),
     sudden: (recorded: Recorded) => crowdsTable("Reads", SUDDEN, recorded),
+  },
+  "bench/README.md": {
+    crowds: (recorded: Recorded) => crowdsTable("Reads", CROWDS, recorded),
     stampedes: (recorded: Recorded) => crowdsTable("Event and interface", STAMPEDES, recorded),
     stored: storedTable,
-  };
-  return withParts(text, "hits", tables, readRecorded());
+  },
+};
+type Page = keyof typeof TABLES;
+export const PAGES = Object.keys(TABLES) as Page[];
+
+export function withRecordedHits(page: Page, text: string): string {
+  return withParts(text, "hits", TABLES[page], readRecorded());
 }
 
 function readRecorded(): Recorded {

@@ -2,7 +2,8 @@ import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";
 import { History } from "../../../bench/hits/history.ts";
 import { KvModel } from "../../../bench/hits/kv-model.ts";
-import { PAGE, withRecordedHits } from "../../../bench/hits/pages.ts";
+import { PAGES, withRecordedHits } from "../../../bench/hits/pages.ts";
+import { projectFile } from "../../../bench/world/recording.ts";
 
 it("counts staleness from the first write that certainly follows the value", () => {
   const history = new History();
@@ -23,7 +24,7 @@ it("models a KV whose data centres each keep a value for a minute", () => {
   expect(read(0, 60_000)).toMatchObject({ isLocal: false, staleMs: 0 });
 });
 
-it("has the recorded figures in the documentation", () => {
-  const text = readFileSync(PAGE, "utf8");
-  expect(text).toBe(withRecordedHits(text));
+it.each(PAGES)("%s has the recorded tables", (page) => {
+  const text = readFileSync(projectFile(page), "utf8");
+  expect(text).toBe(withRecordedHits(page, text));
 });
