@@ -10,6 +10,7 @@ import { CLIENT_ROUTES } from "../../../worker/v1/routes.ts";
 const KEEPS_VALUES = ["/v1/touch/{key}", "/v1/fills/{key}", "/v1/locks/{name}", "/v1/limits/{name}"];
 
 const paths = new Set(CLIENT_ROUTES.filter(({ method }) => method !== "GET").map(({ path }) => path));
+const writingPaths = [...paths].filter((path) => !KEEPS_VALUES.includes(path));
 
 /** Returns which shared loads end when Halo acknowledges a request to the route. */
 function endedBy(path: string): string[] {
@@ -21,7 +22,7 @@ function endedBy(path: string): string[] {
   return home.generation > 0 ? ["all"] : ended;
 }
 
-test.each([...paths.difference(new Set(KEEPS_VALUES))])("a write to %s ends the shared loads of its keys", (path) => {
+test.each(writingPaths)("a write to %s ends the shared loads of its keys", (path) => {
   const advice = "add the route to `noteWrite` in client/requests/isolate-state.ts, or to KEEPS_VALUES in this file";
   expect(endedBy(path), advice).toEqual([KEY_PARAMETER.test(path) ? "a/b" : "all"]);
 });
