@@ -117,8 +117,9 @@ export class HaloLock {
   }
 
   /**
-   * Asks for the lock once. If the caller aborts or the deadline ends first, the request continues in the background,
-   * and a lock that it gets is released. Otherwise the shard could grant a lock whose token no caller has.
+   * Asks for the lock once. The request ignores the caller's signal. If the caller aborts, or the outcome is unknown at
+   * the deadline, a lock that the shard grants is released in the background. Otherwise the shard could grant a lock
+   * whose token no caller has.
    */
   async #request(ttlMs: number, { signal, deadlineMs }: CallOptions): Promise<LockState> {
     signal?.throwIfAborted();

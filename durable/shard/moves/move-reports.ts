@@ -60,9 +60,9 @@ export class MoveReports {
   }
 
   /**
-   * Whether a waiting report makes the task unnecessary. A request to cancel the move replaces only `give` tasks. A
-   * freeze or a decision may be committed after its attempt was given up, and the slot's writers would then have to
-   * wait for the Directory.
+   * Whether a waiting report makes the task unnecessary. A request to cancel the move replaces only `give` tasks,
+   * because a freeze or a decision may be committed after its attempt was given up. If the request replaced the other
+   * tasks too, the slot's writers would have to wait for the Directory.
    */
   covers({ kind, move }: MoveTask): boolean {
     const report = this.#reports.get(move.slot);

@@ -80,7 +80,11 @@ export class Participant {
       .find((refusal) => refusal !== undefined);
   }
 
-  /** Prepares each attempt only once. A duplicate of the step would otherwise wait for the locks of the original. */
+  /**
+   * Prepares the step, unless its attempt is being prepared or still has an intent. A duplicate of the step would
+   * otherwise wait for the locks of the original. A duplicate that arrives after the intent has ended is prepared again
+   * (see `changesOf`).
+   */
   async #prepareOnce(step: PrepareMutation, mayWait: boolean, deadlineMs: number): Promise<WriteReply> {
     const { id } = step.attempt;
     if (this.#deps.store.shardMetadata.transactions.intents.has(id)) return this.#answer(CONFLICT);

@@ -81,8 +81,9 @@ export class Window {
   }
 
   isFull(nowMs: number, sizeMax = Number.POSITIVE_INFINITY): boolean {
-    // After a refusal, another call may leave once `PAUSE_MS_MIN` has passed, as with TCP's persist timer. Otherwise a
-    // lost call could keep the only place. This does not apply if a queue explains the wait.
+    // If a refusal has shrunk the window, another call may leave `PAUSE_MS_MIN` after the last call took a place, as
+    // with TCP's persist timer. Otherwise a lost call could keep the only place. This does not apply if a queue
+    // explains the wait.
     const isStuck = this.#wasRefused && Math.abs(nowMs - this.#enteredMs) >= PAUSE_MS_MIN;
     return this.#inFlight.count(nowMs) >= (isStuck ? sizeMax : Math.min(this.#sizeAt(nowMs), sizeMax));
   }
