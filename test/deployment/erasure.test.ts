@@ -92,7 +92,11 @@ test("the page's encryption keeps a value out of all objects, but not its name",
     const { halo, time } = cluster;
     const code = blocksOf("docs/operate/erasure.md").find(({ language }) => language === "ts")?.code;
     type Key = Awaited<ReturnType<typeof crypto.subtle.importKey>>;
-    const { save, load } = (await runBlock(`${code}\nexport default { save, load };`, {}, { halo, bytes })) as {
+    const { save, load } = (await runBlock(
+      `${code}\nexport default { save, load };`,
+      { "halo-cache": { bytes } },
+      { halo },
+    )) as {
       save(name: string, key: Key, value: string): Promise<void>;
       load(name: string, key: Key): Promise<string | undefined>;
     };
