@@ -50,7 +50,7 @@ export class LateLeases {
     return sent;
   }
 
-  /** Notes the result of the call, and returns it. */
+  /** Notes the result that the caller has got, and returns it. */
   end(result: Result): Result {
     this.#ended.resolve({ result, atMs: this.#context.now() });
     if (result.status === "ok" && this.#open.size > 0) this.#context.background?.(Promise.all(this.#open));

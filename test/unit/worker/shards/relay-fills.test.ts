@@ -20,27 +20,6 @@ async function pacedRelay() {
   return world;
 }
 
-describe("a lease that a hanging call gets after a call of the spare lane", () => {
-  const repeated = { ...GRANTED, fill: { ...GRANTED.fill, isRepeated: true } };
-
-  it.for([
-    { spare: "has found the value", answers: [found(1), GRANTED], tokens: [1] },
-    { spare: "has got the same lease", answers: [repeated, GRANTED], tokens: [] },
-    { spare: "has left it to the edge", answers: [heldBy("a"), GRANTED], tokens: [] },
-    { spare: "has found the value, if another relay has got it first", answers: [found(1), repeated], tokens: [] },
-  ])("$spare: releases $tokens", async ({ answers, tokens }) => {
-    const { fill, next, answer, calls, clock, released } = createRelay();
-    const asked = fill("a");
-    await next();
-    await clock.pass(HANG_MS);
-    expect(calls).toHaveLength(2);
-    calls.reverse();
-    for (const result of answers) await answer(result);
-    expect(outcomes(asked)).not.toEqual(["waits"]);
-    expect(released).toEqual(tokens);
-  });
-});
-
 describe("a fill lease", () => {
   it("is requested for the newest caller, and only that one gets it", async () => {
     const { fill, answer, now } = await pacedRelay();

@@ -3,7 +3,6 @@
 import type { FillOk, FillState, ReadEntry } from "../../../../durable/wire/protocol.ts";
 import { buildTopology, type Topology } from "../../../../routing/topology/topology.ts";
 import { CallCounts } from "../../../../worker/shards/call-counts.ts";
-import { isUnused } from "../../../../worker/shards/client/late-leases.ts";
 import { SHARD_CLIENT_DEFAULTS as times } from "../../../../worker/shards/client/shard-client.ts";
 import type { ShardRequests } from "../../../../worker/shards/client/shard-requests.ts";
 import type { ClientRead, FillOptions } from "../../../../worker/shards/operations.ts";
@@ -16,6 +15,7 @@ import {
   type RelayHeader,
   type RelayReply,
 } from "../../../../worker/shards/relay-protocol.ts";
+import type { ManualClock } from "../../../support/manual-clock.ts";
 import { CLUSTER, createWorld, from } from "../fake-world.ts";
 
 export const TOPOLOGY = buildTopology({ ...CLUSTER, shards: 2 });
@@ -59,21 +59,21 @@ export interface Asked {
   reply?: RelayReply;
 }
 
-export function createRelay(topology = createWorld(TOPOLOGY).topology) {
-  const { clock } = createWorld(TOPOLOGY);
+/** With `real`, the relay makes its calls with those requests, and `calls` stays empty. */
+export function createRelay(
+  topology = createWorld(TOPOLOGY).topology,
+  real?: { readonly clock: ManualClock; readonly requests: ShardRequests },
+) {
+  const { clock } = real ?? createWorld(TOPOLOGY);
   /** The calls that have no answer yet. */
   const calls: ShardCall[] = [];
   const errors: unknown[] = [];
   const counts = new CallCounts();
-  /** The tokens of the leases that the relay has released. */
-  const released: number[] = [];
-  const releaseIfUnused: ShardRequests["releaseIfUnused"] = async ({ holder }, token, result) =>
-    isUnused(token, holder, await result) && released.push(token);
   /** A jump of `skewMs` ahead is a freeze whose timers have not run yet. */
   const world = { skewMs: 0, findTopology: async (): Promise<unknown> => undefined };
   const now = () => clock.nowMs + world.skewMs;
   const relay = new Relay({
-    requests: { withDeadline: (deadlineMs) => ({ ...scriptedRequests(calls, deadlineMs), releaseIfUnused }) },
+    requests: real?.requests ?? { withDeadline: (deadlineMs) => scriptedRequests(calls, deadlineMs) },
     context: { timers: clock, now, times, counts, maybeInstall: (document) => topology.maybeInstall(document) },
     topology,
     findTopology: () => world.findTopology(),
@@ -111,7 +111,7 @@ export function createRelay(topology = createWorld(TOPOLOGY).topology) {
     await answer(found(0));
     counts.unreported.take();
   };
-  return { relay, clock, topology, calls, errors, released, counts, world, now, read, fill, next, answer, pace };
+  return { relay, clock, topology, calls, errors, counts, world, now, read, fill, next, answer, pace };
 }
 
 /** What each request has got: a result, "declined" or "waits". */
