@@ -63,10 +63,6 @@ export class LateLeases {
     if (fill?.state !== "granted" || fill.isRepeated === true) return void this.#open.delete(handled);
     const arrivedMs = this.#context.now();
     const { result, atMs } = await this.#ended.promise;
-    // A relay's later attempt asks for no lease, so it sees this one as `held`, `pass` or `backoff`, with the same end. Only
-    // the reply was late then, and the caller may have got the lease through another call.
-    const seen = result.status === "ok" ? result.fill : undefined;
-    if (seen?.state !== "granted" && seen?.untilMs === fill.untilMs) return;
     if (isUnused(fill.token, this.#holder, result, arrivedMs - atMs)) await this.#release(fill.token);
   }
 }

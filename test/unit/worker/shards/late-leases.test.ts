@@ -11,7 +11,7 @@ const OVERLOADED = { status: "overloaded", retryAfterMs: 1_000 } as const;
 const LATE = { state: "granted", token: LATE_TOKEN, untilMs: 9_500 } as const;
 const replyWith = (fill: FillState) => ({ ...MISSING, fill });
 /** The late lease, as an attempt sees it that has asked for none. */
-const seenAs = (state: "held" | "pass" | "backoff") => replyWith({ state, untilMs: LATE.untilMs });
+const seenAs = (state: "pass" | "backoff") => replyWith({ state, untilMs: LATE.untilMs });
 
 /** A call whose first attempt has no reply yet. */
 function delayedCall() {
@@ -29,9 +29,8 @@ test.for([
   { served: "the wait for another holder", result: heldBy("other"), lateMs: 0, isReleased: true },
   { served: "the same lease", result: replyWith(LATE), lateMs: 8_000, isReleased: false },
   { served: "a refusal", result: OVERLOADED, lateMs: 8_000, isReleased: false },
-  { served: "the same lease as held", result: seenAs("held"), lateMs: 8_000, isReleased: false },
-  { served: "the same lease as pass", result: seenAs("pass"), lateMs: 0, isReleased: false },
-  { served: "the same lease as backoff", result: seenAs("backoff"), lateMs: 0, isReleased: false },
+  { served: "the same lease as pass", result: seenAs("pass"), lateMs: 0, isReleased: true },
+  { served: "the same lease as backoff", result: seenAs("backoff"), lateMs: 0, isReleased: true },
   { served: "an earlier lease of its own as held", result: heldBy("own"), lateMs: 8_000, isReleased: true },
   // After these two, the caller asks again at once, and would get the late lease.
   { served: "free", result: FREE, lateMs: ASK_AGAIN_MS, isReleased: false },

@@ -10,6 +10,7 @@ import { createWorld, from } from "../fake-world.ts";
 import { createRelay, FREE, found, GRANTED, heldBy, outcomes, TOPOLOGY } from "./relay-world.ts";
 
 const REPEATED = { ...GRANTED, fill: { state: "granted", token: 1, untilMs: 9_000, isRepeated: true } } as const;
+const PASS = { ...GRANTED, fill: { state: "pass", untilMs: 9_000 } } as const;
 
 /** A relay at which the first attempt for the caller "a" hangs, and the spare lane's call gets `spare`. */
 async function servedBySpareLane(spare: FillReply) {
@@ -42,6 +43,7 @@ async function servedBySpareLane(spare: FillReply) {
 describe("a lease that a hanging call gets after a call of the spare lane", () => {
   it.for([
     { spare: "has found the value", first: found(1), late: GRANTED, tokens: [1] },
+    { spare: "has seen it as `pass`", first: PASS, late: GRANTED, tokens: [1] },
     { spare: "has got the same lease", first: REPEATED, late: GRANTED, tokens: [] },
     { spare: "has left it to the edge", first: heldBy("a"), late: GRANTED, tokens: [] },
     { spare: "has found the value, if another relay has got it first", first: found(1), late: REPEATED, tokens: [] },
