@@ -3,7 +3,8 @@
 //
 // A lease that the caller uses must not be released. The caller may have got it through another attempt, or through a
 // later call with the same holder. The leader marks a repeated grant, which covers every such call that arrives before the
-// delayed attempt. One that arrives after it is expected within ASK_AGAIN_MS of the result.
+// delayed attempt. One that arrives after it is expected within ASK_AGAIN_MS of the result. In a relay, another call
+// may serve the caller, so the caller's answer counts as the result. Invariant 4 of relays in ../README.md has the limits.
 //
 // Invariant: a request stays alive for its unanswered attempts only if it has been served. After a refusal, those attempts
 // wait at an overloaded shard, and keeping their requests alive would prolong the overload.

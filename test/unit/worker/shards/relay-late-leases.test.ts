@@ -30,7 +30,7 @@ async function servedBySpareLane(spare: FillReply) {
   await clock.pass(1);
   expect(attempts).toHaveLength(hanging + 1);
   attempts.pop()?.(spare);
-  await clock.pass(1);
+  await clock.pass(0);
   expect(outcomes(asked)).not.toEqual(["waits"]);
   const grantLate = async (reply: FillReply = GRANTED) => {
     attempts[0]?.(reply);
@@ -45,7 +45,7 @@ describe("a lease that a hanging call gets after a call of the spare lane", () =
     { spare: "has found the value", first: found(1), late: GRANTED, tokens: [1] },
     { spare: "has seen it as `pass`", first: PASS, late: GRANTED, tokens: [1] },
     { spare: "has got the same lease", first: REPEATED, late: GRANTED, tokens: [] },
-    { spare: "has left it to the edge", first: heldBy("a"), late: GRANTED, tokens: [] },
+    { spare: "has seen it as `held` by its caller", first: heldBy("a"), late: GRANTED, tokens: [] },
     { spare: "has found the value, if another relay has got it first", first: found(1), late: REPEATED, tokens: [] },
   ])("$spare: releases $tokens", async ({ first, late, tokens }) => {
     const { grantLate } = await servedBySpareLane(first);
@@ -53,8 +53,8 @@ describe("a lease that a hanging call gets after a call of the spare lane", () =
   });
 
   it.for([
-    { lateMs: 0, tokens: [] },
-    { lateMs: ASK_AGAIN_MS, tokens: [1] },
+    { lateMs: ASK_AGAIN_MS, tokens: [] },
+    { lateMs: ASK_AGAIN_MS + 1, tokens: [1] },
   ])("has answered `free`, $lateMs ms earlier: releases $tokens", async ({ lateMs, tokens }) => {
     const { clock, grantLate } = await servedBySpareLane(FREE);
     await clock.pass(lateMs);
@@ -65,7 +65,7 @@ describe("a lease that a hanging call gets after a call of the spare lane", () =
   it.for([
     { end: "`free`", reply: FREE, waitMs: 1 },
     { end: "its deadline", reply: undefined, waitMs: 8_000 },
-  ])("has found the value is released, although the hanging call has ended with $end", async ({ reply, waitMs }) => {
+  ])("has found the value: releases it, although the hanging call has ended with $end", async ({ reply, waitMs }) => {
     const { clock, attempts, grantLate } = await servedBySpareLane(found(1));
     expect(attempts.length).toBeGreaterThan(1);
     if (reply !== undefined) attempts.at(-1)?.(reply);
