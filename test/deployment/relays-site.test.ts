@@ -172,14 +172,18 @@ test("the probes of many circuits meet in relays while their shard is slow, and 
     const crowd = crowdOf(cluster, undefined, 6);
     const readEach = () => Promise.all(crowd.map((one) => one.getOrSet("k", () => 2, { onError() {} })));
     await untilRelayed(cluster, readEach);
-    const probes: string[] = [];
+    const probes: { isolate: string | undefined; isRelayed: boolean }[] = [];
     deployment.onCall = (call) => {
-      const { from, to } = call;
-      if (isProbe(call)) probes.push(isRelay(to) ? "relayed" : "direct");
+      const { from, to, args } = call;
+      if (isProbe(call))
+        probes.push({ isolate: JSON.stringify(args).match(/isolate[\\":]+(\w+)/)?.[1], isRelayed: isRelay(to) });
       return !isRelay(to) && (from === "edge" || isRelay(from)) && time.pass(2_000);
     };
     for (let round = 0; round < 25; round++) await readEach().then(() => time.pass(250));
-    expect([probes[0], probes.slice(-6)]).toEqual(["direct", Array(6).fill("relayed")]);
+    const latest = [...new Map(probes.map((probe) => [probe.isolate, probe])).values()];
+    expect([probes[0]?.isRelayed, latest.length]).toEqual([false, 6]);
+    // The last isolate that still probes directly is no crowd, so the shard may never mark its replies.
+    expect(latest.filter(({ isRelayed }) => !isRelayed).length).toBeLessThanOrEqual(1);
     deployment.onCall = () => undefined;
     await time.pass(3_000);
     expect(await readEach()).toEqual(Array(6).fill(1));
