@@ -172,18 +172,23 @@ test("the probes of many circuits meet in relays while their shard is slow, and 
     const crowd = crowdOf(cluster, undefined, 6);
     const readEach = () => Promise.all(crowd.map((one) => one.getOrSet("k", () => 2, { onError() {} })));
     await untilRelayed(cluster, readEach);
-    const probes: { isolate: string | undefined; isRelayed: boolean }[] = [];
+    /** The routes of the probes of each isolate. The crowd's isolates come first. */
+    const probes = new Map<string | undefined, string[]>();
     deployment.onCall = (call) => {
       const { from, to, args } = call;
-      if (isProbe(call))
-        probes.push({ isolate: JSON.stringify(args).match(/isolate[\\":]+(\w+)/)?.[1], isRelayed: isRelay(to) });
+      const isolate = JSON.stringify(args).match(/isolate[\\":]+(\w+)/)?.[1];
+      if (isProbe(call)) probes.set(isolate, [...(probes.get(isolate) ?? []), isRelay(to) ? "relayed" : "direct"]);
       return !isRelay(to) && (from === "edge" || isRelay(from)) && time.pass(2_000);
     };
+    const routesAt = (at: number) => [...probes.values()].slice(0, 6).map((routes) => routes.at(at));
+    // New isolates arrive meanwhile. Otherwise the last isolate that probes directly would be no crowd, and get no mark.
+    const arrivals = Array.from({ length: 12 }, async (_, at) => {
+      await time.pass(5_000 + at * 400);
+      await deployment.client({}, undefined, 6 + at).getOrSet("k", () => 2, { onError() {} });
+    });
     for (let round = 0; round < 25; round++) await readEach().then(() => time.pass(250));
-    const latest = [...new Map(probes.map((probe) => [probe.isolate, probe])).values()];
-    expect([probes[0]?.isRelayed, latest.length]).toEqual([false, 6]);
-    // The last isolate that still probes directly is no crowd, so the shard may never mark its replies.
-    expect(latest.filter(({ isRelayed }) => !isRelayed).length).toBeLessThanOrEqual(1);
+    await Promise.all(arrivals);
+    expect([routesAt(0), routesAt(-1)]).toEqual([Array(6).fill("direct"), Array(6).fill("relayed")]);
     deployment.onCall = () => undefined;
     await time.pass(3_000);
     expect(await readEach()).toEqual(Array(6).fill(1));
