@@ -181,7 +181,8 @@ test("the probes of many circuits meet in relays while their shard is slow, and 
       return !isRelay(to) && (from === "edge" || isRelay(from)) && time.pass(2_000);
     };
     const routesAt = (at: number) => [...probes.values()].slice(0, 6).map((routes) => routes.at(at));
-    // New isolates arrive meanwhile. Otherwise the last isolate that probes directly would be no crowd, and get no mark.
+    // New isolates arrive meanwhile. Otherwise the relays and the last isolate that probes directly may make too few
+    // calls to count as a crowd, and that isolate would get no mark.
     const arrivals = Array.from({ length: 12 }, async (_, at) => {
       await time.pass(5_000 + at * 400);
       await deployment.client({}, undefined, 6 + at).getOrSet("k", () => 2, { onError() {} });
