@@ -456,12 +456,19 @@ export class World {
     this.clientsSilentUntilMs = Math.min(this.clientsSilentUntilMs, returnMs);
   }
 
-  /** The platform takes sleeping objects out of memory after a while; the next call starts them anew. */
+  /**
+   * Hibernates a quiescent group, so that the next call starts its objects anew. To reach more races, this may happen
+   * right after a call, whereas the platform waits for ten idle seconds.
+   */
   #hibernate({ host }: Instance): void {
     const { hibernatesAfterMs } = this.config;
     if (hibernatesAfterMs === undefined) return;
     this.loop.after(this.faultRandom.exponential(hibernatesAfterMs), () => {
-      for (const { current } of this.hostsOf(host.options.shard)) {
+      const hosts = this.hostsOf(host.options.shard);
+      // After the storm, a slow replica must be the only fault. If its group restarted between the retries of a write,
+      // each retry would wait for another slow election.
+      if (!this.isStormy && hosts.some(({ fault }) => fault?.slowdown !== undefined)) return;
+      for (const { current } of hosts) {
         // A sleeping leader may still be ending a transaction. The platform keeps such an object: only a fault ends it.
         const mayBeEnding = !this.isStormy && this.config.transactionStrikeProbability !== undefined;
         if (mayBeEnding && current?.isInUse === true) continue;
