@@ -37,6 +37,7 @@ export const PURGES: readonly Mutant[] = [
     file: "durable/shard/mechanisms/fill-leases.ts",
     find: "lease.hasPurgedTag ? token : this.#tokenNow()",
     replace: "this.#tokenNow()",
+    deployment: { workloads: ["loads"], faults: [] },
   },
   {
     name: "fill-passes-open-entries",
