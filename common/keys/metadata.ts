@@ -22,7 +22,11 @@ export function metadataField(text: string): string {
  * UTF-8.
  */
 export function metadataOf(field: string): string | undefined {
-  if (PLAIN.test(field)) return field;
+  return PLAIN.test(field) ? field : displayStringText(field);
+}
+
+/** Decodes a display string. Returns undefined if its syntax or its UTF-8 is invalid. */
+export function displayStringText(field: string): string | undefined {
   const encoded = DISPLAY_STRING.exec(field)?.[1];
   try {
     return encoded === undefined ? undefined : decodeURIComponent(encoded);

@@ -6,7 +6,7 @@ import { type IncomingMessage, type RequestListener, request } from "node:http";
 import { connect } from "node:net";
 import { buffer, text } from "node:stream/consumers";
 import { brotliCompressSync, gzipSync } from "node:zlib";
-import { afterAll, beforeAll, beforeEach, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { checkProxy } from "../../cli/doctor/proxy.ts";
 import { httpCache } from "../../client/adapters/http.ts";
 import { op } from "../../client/index.ts";
@@ -298,4 +298,50 @@ test("a redirect to the origin without a path points at the proxy, and one to a 
   answer = ({ url }, response) => response.writeHead(302, { Location: `${origin.url}${url?.slice(4)}` }).end();
   expect((await get("/to/?a=1")).headers.get("location")).toBe("/?a=1");
   expect((await get("/to/0")).headers.get("location")).toBe(`${origin.url}0`);
+});
+
+// Node writes and reads each character of a header as one byte. So "é" is Latin-1, which workerd cannot decode.
+describe("a header that is not UTF-8", () => {
+  const CAFE = "café";
+  const answerWith = (headers: Record<string, string>) => {
+    answer = (_, response) => response.writeHead(200, { ETag: '"a"', ...headers }).end(Buffer.from("page"));
+  };
+  const noteOf = async (target: string) => (await wire(target)).headers["cache-status"];
+
+  test.for(["location", "link", "x-file"])("prevents storing, and keeps its bytes: %s", async (name) => {
+    answerWith({ [name]: CAFE });
+    for (const tag of ['"a"', '"other"']) {
+      const { headers } = await wire(`/latin1/${name}`, { "If-None-Match": tag });
+      expect([headers[name], headers["cache-status"]]).toEqual([CAFE, expect.stringContaining("=damaged-header")]);
+    }
+  });
+
+  test("prevents storing if it has tags, also in a 304", async () => {
+    answerWith({ "Surrogate-Key": CAFE });
+    expect(await noteOf("/latin1/tags")).toContain("detail=damaged-header");
+    answerWith({ "Cache-Control": "no-cache" });
+    expect(await noteOf("/latin1/renewed")).toContain("stored");
+    answer = (_, response) => response.writeHead(304, { "Surrogate-Key": CAFE }).end();
+    expect(await noteOf("/latin1/renewed")).toContain("fwd-status=304; detail=damaged-header");
+  });
+
+  test("does not prevent storing if the cache leaves it out, and neither does one in UTF-8", async () => {
+    const utf8 = Buffer.from(CAFE).toString("latin1");
+    answerWith({ "Cache-Control": 'max-age=3600, private="Set-Cookie"', "Set-Cookie": `a=${CAFE}`, "X-File": utf8 });
+    expect((await wire("/latin1/cookie")).headers["set-cookie"]).toEqual([`a=${CAFE}`]);
+    const hit = { "cache-status": expect.stringContaining("hit"), "x-file": utf8 };
+    await expect.poll(async () => (await wire("/latin1/cookie")).headers).toMatchObject(hit);
+  });
+
+  test("reaches the origin unchanged only if the response is not shared, because no cache key has its bytes", async () => {
+    await wire("/latin1/request", { "X-File": CAFE }, "POST");
+    await wire("/latin1/request", { "X-File": CAFE });
+    expect(asked.map(({ headers }) => headers["x-file"])).toEqual([CAFE, "caf\xef\xbf\xbd"]);
+  });
+
+  test("is refused as the tags of a value", async () => {
+    const headers = { Authorization: `Bearer ${cluster.token}`, "Halo-Tags": CAFE };
+    const { status, bytes } = await wire("/v1/kv/menu", headers, "PUT");
+    expect([status, JSON.parse(`${bytes}`).type]).toEqual([400, "/problems/malformed-tags"]);
+  });
 });

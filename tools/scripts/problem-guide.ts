@@ -207,7 +207,7 @@ const REQUEST = {
   "malformed-tags": {
     meaning: "The value has too many tags, or a tag is invalid.",
     action:
-      "Use at most 64 tags, each of 1 to 128 characters other than control characters. Percent-encoded, they may have 8 KiB together. Hash longer text.",
+      "Use at most 64 tags, each of 1 to 128 characters other than control characters. Percent-encoded, they may have 8 KiB together. Hash longer text. In a header, send UTF-8 or a valid RFC 9651 display string.",
   },
   "malformed-metadata": {
     meaning: "The metadata is longer than 4,096 characters as a header, or has characters that a header cannot carry.",

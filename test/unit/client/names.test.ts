@@ -24,7 +24,7 @@ test("an empty list purges nothing, but a missing one is an error", async () => 
   await expect(halo.purge({ tags: undefined })).rejects.toThrow(HaloInvalidRequestError);
 });
 
-test.for(["city:São Paulo", "Washington, D.C.", " 東京 😀 ", '%"a"', "a%20b", "\ufeffa", "東".repeat(128)])(
+test.for(["city:São Paulo", "Washington, D.C.", " 東京 😀 ", '%"a"', "a%20b", "\ufeffa", "a\ufffd", "東".repeat(128)])(
   "the tag %j is the same in headers, batches, responses and purges",
   async (tag) => {
     const halo = createTestHalo();

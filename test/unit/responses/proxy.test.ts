@@ -172,7 +172,7 @@ test("a large upload gets time for its length before the origin counts as silent
   const upload = new Request("http://site.test/", { method: "POST", headers, body: "a" });
   // In Node, a request with a stream needs the option `duplex`, which workerd does not have.
   Object.defineProperty(upload, "body", { value: "a" });
-  void askOrigin(upload, { url: "https://origin.test/", fields: new Map() }, 100);
+  void askOrigin(upload, { url: "https://origin.test/", fields: new Map() }, 100, false);
   await vi.advanceTimersByTimeAsync(hourMs);
   expect(sent[0]?.signal.aborted).toBe(false);
   await vi.advanceTimersByTimeAsync(hourMs);

@@ -63,6 +63,7 @@ describe("a long input is parsed in linear time", () => {
     ["If-None-Match", () => parseIfNoneMatch(`"1"${SPACES}x`).ok, false],
     ["Priority", () => parseUrgency(`u=1${SPACES}x,${SPACES}u=2`), 2],
     ["a tag of combining marks", () => parseTags(`a${run("\u0301", 400_000)}${run("\u0323", 400_000)}`).ok, false],
+    ["a display string without its end", () => parseTags(`${SPACES}b,%"${run("a ")}`).ok, false],
     ["an address", () => parseAddress(`${run("1:")}1`), undefined],
     ["a path", () => ruleFor(`/%${run("25")}`).bypass, undefined],
     ["a request target", () => requestUrl(`http://${run("!")}/${LINE_SEPARATOR}`, null), undefined],
