@@ -1,6 +1,8 @@
 // Pure. Estimates what a JSON text would cost to parse, without parsing it. A few megabytes of small arrays would take
 // hundreds of megabytes in memory, and block an isolate for seconds.
 
+import { endOfDigits, mayBeInexactAt } from "./json-numbers.ts";
+
 /** The deepest nesting. No useful request needs more, and deeper texts are attempts to overflow the stack. */
 export const JSON_DEPTH_MAX = 100;
 /**
@@ -10,6 +12,7 @@ export const JSON_DEPTH_MAX = 100;
  */
 export const JSON_MEMBERS_MAX = 100_000;
 
+const SPACE = 0x20;
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 const COMMA = 0x2c;
@@ -22,14 +25,22 @@ const [OPEN_OBJECT, CLOSE_OBJECT] = [0x7b, 0x7d];
  * valid JSON.
  */
 export function excessOfJson(text: Uint8Array, membersMax = JSON_MEMBERS_MAX): string | undefined {
-  const members = membersOfJson(text, membersMax);
-  return typeof members === "string" ? members : undefined;
+  const shape = shapeOfJson(text, membersMax);
+  return typeof shape === "string" ? shape : undefined;
 }
 
-/** Returns the number of arrays, objects and members in the text, or why it is too expensive to parse. */
-export function membersOfJson(text: Uint8Array, membersMax = JSON_MEMBERS_MAX): number | string {
+export interface JsonShape {
+  /** The number of arrays, objects and members. */
+  readonly members: number;
+  /** False if a double keeps the value of every number in the arrays and objects. */
+  readonly mayBeInexact: boolean;
+}
+
+/** Returns the shape of the text, or why it is too expensive to parse. */
+export function shapeOfJson(text: Uint8Array, membersMax = JSON_MEMBERS_MAX): JsonShape | string {
   let depth = 0;
   let members = 0;
+  let mayBeInexact = false;
   for (let at = 0; at < text.length; at++) {
     const byte = text[at];
     if (byte === QUOTE) at = endOfString(text, at);
@@ -39,9 +50,15 @@ export function membersOfJson(text: Uint8Array, membersMax = JSON_MEMBERS_MAX): 
       if (members > membersMax) return `has more than ${membersMax} members; send large JSON values as text`;
       if (byte === OPEN_ARRAY || byte === OPEN_OBJECT) depth++;
       if (depth > JSON_DEPTH_MAX) return `is nested more than ${JSON_DEPTH_MAX} levels deep`;
+      // Looks for a number only where a member begins, so that `membersMax` also limits this work.
+      let start = at + 1;
+      while ((text[start] ?? QUOTE) <= SPACE) start++;
+      const end = endOfDigits(text, start);
+      if (end > start) mayBeInexact ||= mayBeInexactAt(text, start, end);
+      at = end - 1;
     }
   }
-  return members;
+  return { members, mayBeInexact };
 }
 
 /** Returns the position of the quote that closes the string at `start`, or the end of the text. */

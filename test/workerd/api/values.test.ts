@@ -1,4 +1,4 @@
-// Large values and their parts: through the Worker, on real objects.
+// Large values and their parts, appended values, and values in JSON: through the Worker, on real objects.
 
 import { afterEach, describe, expect, test } from "vitest";
 import { ignore, jsonOf } from "../../support/http-api.ts";
@@ -120,4 +120,17 @@ describe("an appended value", () => {
     const announced = await call("POST", "/v1/append/log", { body: new Uint8Array(MIB + 1) });
     expect(await jsonOf(announced, 413)).toMatchObject({ type: "/problems/value-too-large" });
   });
+});
+
+test("a number in a JSON value keeps its value in a batch, and does not match its neighbour in a transaction", async () => {
+  const json = '{"€":[1234567890123456789,1.123456789012345678,1e-400,-0]}';
+  const set = `{"operations":[{"op":"set","key":"id","value":{"json":${json}},"ttlMs":600000.00000000000001}]}`;
+  await ignore(await call("POST", "/v1/batch", { body: set }));
+  expect(await read("id")).toBe(json);
+  const compared = async (expected: string) =>
+    jsonOf(
+      await call("POST", "/v1/transactions", { body: `{"compare":[{"key":"id","ifValue":{"json":${expected}}}]}` }),
+    );
+  expect(await compared(json)).toMatchObject({ succeeded: true });
+  expect(await compared(json.replace("789,", "788,"))).toMatchObject({ succeeded: false });
 });

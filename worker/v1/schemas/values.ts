@@ -37,6 +37,7 @@ const encoder = new TextEncoder();
 export function bytesOfValue({ text, base64, json }: WireValue): Uint8Array {
   if (text !== undefined) return encoder.encode(text);
   if (base64 !== undefined) return fromBase64(base64);
+  // A number that a double would change is raw JSON here (json-numbers.ts), so it keeps its digits.
   return encoder.encode(JSON.stringify(json));
 }
 
