@@ -13,8 +13,9 @@ export interface LoadContext {
   readonly signal: AbortSignal;
   /**
    * Changes how the value is stored, after the loader has seen the data. `tags` are added to those of the call and of
-   * earlier calls of this function. If there are more than 64 different ones, the value is returned but not stored. Any
-   * other option replaces the earlier one, and an option that you do not name keeps its value.
+   * earlier calls of this function. If there are more than 64 different ones, the value is returned but not stored, and
+   * a value within its `staleWhileRevalidateMs` is removed. Any other option replaces the earlier one, and an option
+   * that you do not name keeps its value.
    *
    * @throws {HaloInvalidRequestError} If an option is unknown or invalid.
    * @example
