@@ -3,6 +3,7 @@
 import { Hono } from "hono";
 import { expect, test } from "vitest";
 import { cache } from "../../client/adapters/hono.ts";
+import { httpCache } from "../../client/adapters/http.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
 const ONE = { HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_STANDBY: "off" };
@@ -20,17 +21,23 @@ function siteOf({ halo, time }: Cluster, handler: (request: Request) => Response
 }
 
 test.for([
-  { soft: true, hasNewValidator: false, expected: "old" },
-  { soft: true, hasNewValidator: true, expected: "new" },
-  { soft: false, hasNewValidator: false, expected: "new" },
-])("a handler's 304 keeps the old page only after a soft purge: %j", ({ soft, hasNewValidator, expected }) =>
+  { front: "fetch", soft: true, hasNewValidator: false, expected: "old" },
+  { front: "fetch", soft: true, hasNewValidator: true, expected: "new" },
+  { front: "fetch", soft: false, hasNewValidator: false, expected: "new" },
+  { front: "hono", soft: true, hasNewValidator: false, expected: "new" },
+])("a 304 keeps the old page only after a soft purge: %j", ({ front, soft, hasNewValidator, expected }) =>
   withCluster(ONE, async (cluster) => {
     let release = "old";
-    const visit = siteOf(cluster, (request) => {
+    const fetch = (request: Request) => {
       const headers = { ETag: hasNewValidator ? `"${release}"` : '"row-1"' };
       const isSame = request.headers.get("If-None-Match") === headers.ETag;
       return isSame ? new Response(null, { status: 304, headers }) : new Response(release, { headers });
-    });
+    };
+    const options = { fetch, ttlMs: 60_000, tags: ["pages"] };
+    const fetchPage = async (path: string) =>
+      await (await httpCache(cluster.halo).fetch(`https://site.test${path}`, options)).text();
+    const visit = front === "hono" ? siteOf(cluster, fetch) : fetchPage;
+    await cluster.halo.count();
     await visit("/pages/tea");
     release = "new";
     await cluster.halo.purge({ tags: ["pages"], soft });

@@ -1,16 +1,7 @@
 // Compares a visitor's reply with what the origin would have answered. Each exception names the page that states it.
 
 import { HTTP_ROUNDING_MS, WINDOW_LAG_MS } from "../simulation/calm/tolerances.ts";
-import {
-  type Answer,
-  FRESH_SECONDS,
-  HANDLED_HEADERS,
-  MOVED,
-  type Origin,
-  PAGE_TYPE,
-  type Page,
-  STALE_SECONDS,
-} from "./origin.ts";
+import { FRESH_SECONDS, HANDLED_HEADERS, MOVED, type Origin, PAGE_TYPE, type Page, STALE_SECONDS } from "./origin.ts";
 import { type Front, IGNORING, PUBLIC_HOST, type Scenario, type Visit } from "./scenario.ts";
 
 export interface Reply {
@@ -65,8 +56,6 @@ export function isPlain({ method, headers }: Visit): boolean {
 export class Judge {
   readonly #scenario: Scenario;
   readonly #origin: Origin;
-  /** The answers with a 412 that visitors have got so far. */
-  readonly #relayed: Answer[] = [];
 
   constructor(scenario: Scenario, origin: Origin) {
     this.#scenario = scenario;
@@ -76,33 +65,18 @@ export class Judge {
   /** Returns what is wrong with the reply to a plain visit, or undefined if the origin could have sent it. */
   faultOf(visit: Visit, reply: Reply): string | undefined {
     const isRedirect = new URL(visit.url).search === MOVED && visit.redirect === "manual";
-    if (reply.status === 412 && this.#mayRelay412(reply)) return undefined;
     if (reply.status !== (isRedirect ? 301 : 200)) return `the status is ${reply.status}`;
     if (isRedirect) return undefined;
+    if (reply.text === "") return this.#mayBeEmptyAt(reply.startMs) ? undefined : "the body is empty";
     const page = parsePage(reply.text);
     const { paddingBytes } = this.#scenario.habits;
     if (page === undefined || reply.text.length !== JSON.stringify(page).length + paddingBytes)
-      return reply.text === "" ? "the body is empty" : "the body is not the whole page";
+      return "the body is not the whole page";
     if (reply.headers.get("content-type") !== PAGE_TYPE) return "the Content-Type is not that of the page";
     if (page.method !== "GET") return "the page was made for another method";
     if (!this.#targetsOf(visit).includes(page.target)) return "the page was made for another URL";
     if (page.version < this.#oldestVersionAt(reply.startMs)) return "the page has outlived its lifetime";
     return this.#headerFaultOf(visit, page);
-  }
-
-  /**
-   * docs/reference/http-cache.md, "Ranges, conditions and HEAD": the middleware cannot repeat a request, so one visitor
-   * gets a 412 that lacks the validator. The next load of that variant must then have no conditions.
-   */
-  #mayRelay412({ headers }: Reply): boolean {
-    const { answers } = this.#origin;
-    const answer = answers[Number(headers.get("answer") ?? -1)];
-    if (this.#scenario.front !== "hono" || answer?.habit !== "condition: 412 without a validator") return false;
-    const loads = answers.filter(({ page }) => isSameRequest(page, answer.page));
-    const sinceLastPage = loads.slice(loads.findLastIndex(({ isConditional }) => !isConditional) + 1);
-    const isRepeated = this.#relayed.some((earlier) => earlier === answer || sinceLastPage.includes(earlier));
-    this.#relayed.push(answer);
-    return !isRepeated;
   }
 
   /** The targets that the origin may have got for this visit. A fragment need not reach it. */
@@ -114,6 +88,11 @@ export class Judge {
     const params = search.slice(1).split("&");
     const query = params.filter((param) => !IGNORING.ignoreParams.some((name) => param.startsWith(`${name}=`)));
     return [...targets, [pathname, query.sort().join("&")].filter(Boolean).join("?")];
+  }
+
+  /** Whether the page has been empty in a version that a request from that time may get. */
+  #mayBeEmptyAt(timeMs: number): boolean {
+    return this.#origin.hasEmptyVersionFrom(this.#oldestVersionAt(timeMs));
   }
 
   #oldestVersionAt(timeMs: number): number {
@@ -141,10 +120,6 @@ export class Judge {
     if (isIgnoring && IGNORING.ignoreHeaders.some((ignored) => ignored.toLowerCase() === name)) return true;
     return REMOVED.some(({ names, fronts }) => names.test(name) && (fronts?.includes(front) ?? true));
   }
-}
-
-function isSameRequest(one: Page, other: Page): boolean {
-  return JSON.stringify({ ...one, version: 0 }) === JSON.stringify({ ...other, version: 0 });
 }
 
 function parsePage(text: string): Page | undefined {

@@ -49,7 +49,7 @@ export const HEAD_HABITS = {
 } satisfies Record<string, () => Reaction>;
 
 /** The validator of each version of the page. An origin with a fixed date misses its changes, and evaluates no conditions. */
-const VALIDATOR_HABITS = {
+export const VALIDATOR_HABITS = {
   ETag: (version) => ({ etag: `"v${version}"` }),
   date: (version) => ({ "last-modified": new Date(Date.parse(FIRST_DATE) + version * 1_000).toUTCString() }),
   "fixed date": () => ({ "last-modified": FIRST_DATE }),
@@ -62,6 +62,8 @@ export interface Habits {
   readonly head: keyof typeof HEAD_HABITS;
   readonly validator: keyof typeof VALIDATOR_HABITS;
   readonly hasStaleWindow: boolean;
+  /** The version in which the page is really empty. Undefined: it never is. */
+  readonly emptyVersion: number | undefined;
   /** The number of spaces after the page's JSON. */
   readonly paddingBytes: number;
 }
@@ -76,21 +78,15 @@ export interface Page {
   readonly headers: HeaderValues;
 }
 
-export interface Answer {
-  /** The habit that has shaped the answer, as in `range: 206`. Undefined: it is the page or the redirect. */
-  readonly habit: string | undefined;
-  /** The page that a plain GET with the same URL and headers would have got. */
-  readonly page: Page;
-  /** Whether the request had `If-None-Match` or `If-Modified-Since`. */
-  readonly isConditional: boolean;
-}
-
 /** docs/use/responses/cache-key.md: the cache handles these headers itself. If-Range only qualifies Range. */
 export const HANDLED_HEADERS = /^(?:accept-encoding|range|if-range|if-none-match|if-modified-since)$/;
 
 export class Origin {
-  /** The header `Answer` of each response is its position in this list. */
-  readonly answers: Answer[] = [];
+  /**
+   * The habit that has shaped each answer, as in `range: 206`, or undefined for the page and the redirect. The header
+   * `Answer` of a response is its position in this list.
+   */
+  readonly answers: (string | undefined)[] = [];
   readonly #habits: Habits;
   readonly #changeTimesMs: number[] = [];
 
@@ -106,6 +102,11 @@ export class Origin {
     return this.#changeTimesMs.filter((changeMs) => changeMs < timeMs).length;
   }
 
+  hasEmptyVersionFrom(oldest: number): boolean {
+    const { emptyVersion = -1 } = this.#habits;
+    return oldest <= emptyVersion && emptyVersion <= this.#changeTimesMs.length;
+  }
+
   readonly fetch = async (request: Request): Promise<Response> => {
     const { pathname, search, hash } = new URL(request.url);
     const { method, headers } = request;
@@ -117,7 +118,6 @@ export class Origin {
     };
     const validator: HeaderValues = VALIDATOR_HABITS[this.#habits.validator](page.version);
     const [reaction, habit] = this.#react(request, page, validator);
-    const isConditional = headers.has("if-none-match") || headers.has("if-modified-since");
     const staleWindow = this.#habits.hasStaleWindow ? `, stale-while-revalidate=${STALE_SECONDS}` : "";
     const response = new Response(method === "HEAD" ? null : (reaction.body ?? null), {
       status: reaction.status,
@@ -129,19 +129,20 @@ export class Origin {
         ...reaction.headers,
       },
     });
-    this.answers.push({ habit, page, isConditional });
+    this.answers.push(habit);
     // Imitates a `fetch` that has followed the redirect.
     const isFollowed = search === MOVED && request.redirect === "follow";
     return isFollowed ? Object.defineProperty(response, "redirected", { value: true }) : response;
   };
 
   #react(request: Request, page: Page, validator: HeaderValues): [reaction: Reaction, habit?: string] {
-    const { range, condition, head, paddingBytes } = this.#habits;
-    const text = JSON.stringify(page) + " ".repeat(paddingBytes);
+    const { range, condition, head, emptyVersion, paddingBytes } = this.#habits;
+    const text = page.version === emptyVersion ? "" : JSON.stringify(page) + " ".repeat(paddingBytes);
     if (new URL(request.url).search === MOVED && request.redirect === "manual")
       return [{ status: 301, headers: { location: "/elsewhere" }, omitsValidator: true }];
     if (request.method === "HEAD") return [HEAD_HABITS[head](), `head: ${head}`];
     if (this.#isUnchanged(request, validator)) return [CONDITION_HABITS[condition](text), `condition: ${condition}`];
+    if (text === "") return [{ status: 200, body: text }, `empty page: ${this.#habits.validator}`];
     if (request.headers.has("range")) return [RANGE_HABITS[range](text), `range: ${range}`];
     return [{ status: 200, body: text }];
   }

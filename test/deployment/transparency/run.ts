@@ -67,7 +67,7 @@ async function play(cluster: Cluster, { scenario, timeline, faults, judged, habi
     }
     await time.pass(pauseMs);
   }
-  for (const { habit } of origin.answers) if (habit !== undefined) habitsMet.add(habit);
+  for (const habit of origin.answers) if (habit !== undefined) habitsMet.add(habit);
 }
 
 function policyOf({ isIgnoring }: Scenario) {

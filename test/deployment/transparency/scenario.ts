@@ -91,6 +91,7 @@ export function drawScenario(seed: number): Scenario {
     head: random.pick(namesOf(HEAD_HABITS)),
     validator: inTurn(VALIDATORS),
     hasStaleWindow: random.chance(0.5),
+    emptyVersion: random.fork("empty").pick([undefined, 1, 1, 2]),
     paddingBytes: random.chance(0.1) ? LARGE_BYTES : 0,
   };
   const drawVisit = visitorsOf(random, front, habits);

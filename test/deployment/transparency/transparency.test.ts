@@ -4,7 +4,7 @@
 import { expect, test } from "vitest";
 import { coverageBound, IS_FULL_EFFORT, scaled } from "../../support/effort.ts";
 import { SEED } from "../../support/platform/fixture.ts";
-import { CONDITION_HABITS, HEAD_HABITS, RANGE_HABITS } from "./origin.ts";
+import { CONDITION_HABITS, HEAD_HABITS, RANGE_HABITS, VALIDATOR_HABITS } from "./origin.ts";
 import { type Run, runSeed } from "./run.ts";
 import { FRONTS } from "./scenario.ts";
 
@@ -14,9 +14,12 @@ const SEEDS_MIN = 24;
 /** The distance between two seeds, so that the next PLATFORM_SEED repeats none. A prime skips no habit. */
 const SEED_STEP = 1_009;
 
-const HABITS = Object.entries({ range: RANGE_HABITS, condition: CONDITION_HABITS, head: HEAD_HABITS }).flatMap(
-  ([kind, table]) => Object.keys(table).map((name) => `${kind}: ${name}`),
-);
+const HABITS = Object.entries({
+  range: RANGE_HABITS,
+  condition: CONDITION_HABITS,
+  head: HEAD_HABITS,
+  "empty page": VALIDATOR_HABITS,
+}).flatMap(([kind, table]) => Object.keys(table).map((name) => `${kind}: ${name}`));
 
 /** Lists the failing seeds, and shows the first one in full. */
 function failureText(failed: readonly Run[]): string {

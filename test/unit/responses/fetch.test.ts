@@ -138,14 +138,14 @@ describe("invalidation", () => {
     expect(await (await httpCache(site.halo).match(PAGE))?.text()).toBe("new");
   });
 
-  describe.each([304, 412, 200])("a response that an empty %i has freshened", (status) => {
+  describe("a response that a 304 has freshened", () => {
     test.for(["first-caller", "tea", "second-caller", "milk"])("is purged by the tag %s", async (tag) => {
       for (const isFirstVariant of [true, false]) {
         const site = new Site(TAGGED);
         if (!isFirstVariant) await site.visit(CSV);
         const { body } = await site.visit({ tags: ["first-caller"] });
         site.skip(60);
-        const fetch = () => new Response(null, { status, headers: { ...TAGGED, "Cache-Tag": "milk" } });
+        const fetch = () => new Response(null, { status: 304, headers: { ...TAGGED, "Cache-Tag": "milk" } });
         await site.visit({ fetch, tags: ["second-caller"] });
         expect(await site.visit()).toMatchObject({ body, note: "Halo; hit; ttl=60" });
         await site.halo.purge({ tags: [tag] });

@@ -124,25 +124,6 @@ describe.for([
     expect(await visit({})).toMatchObject({ note, sent: PAIR });
   });
 
-  test.for([
-    [{}, 304, "Halo; fwd=stale; fwd-status=304"],
-    [{}, 412, "Halo; fwd=stale; fwd-status=304"],
-    [{ browser: "no-store" }, 304, "Halo; fwd=stale; fwd-status=304; detail=no-store"],
-    [{ surrogate: "no-store" }, 304, "Halo; fwd=stale; fwd-status=304; detail=no-store"],
-    [{ browser: "no-store" }, 412, "Halo; fwd=stale; fwd-status=304; detail=no-store"],
-  ] as const)("an earlier %j and a %i, which lacks the stored lifetime: %s", async ([earlier, status, note]) => {
-    const halo = createTestHalo();
-    const headers = { "Cache-Control": "no-store", ETag: '"a"' };
-    const page = { ...headers, [NAMES.cloudflare]: "max-age=60" };
-    const visit = siteOf(
-      (c) => (c.req.header("If-None-Match") ? c.body(null, status, headers) : c.text("", 200, page)),
-      halo,
-    );
-    await visit({});
-    halo.clock.advance(60_000);
-    expect((await visit(earlier)).note).toBe(note);
-  });
-
   test("a private that an earlier middleware sets after next() comes too late, as the guide warns", async () => {
     const app = new Hono().use(async (c, next) => {
       await next();

@@ -39,47 +39,84 @@ const SUBSTITUTES: [string, (headers: Record<string, string>) => Response][] = [
   ["a 200 that streams only empty chunks", (headers) => new Response(streamOf("", ""), { headers })],
 ];
 
+const VALIDATORS = [
+  [TAG, TAG],
+  [{ ETag: 'W/"a"' }, TAG],
+  [{ "Last-Modified": NOW }, { "Last-Modified": NOW }],
+  [TAG, {}],
+  [TAG, { "Last-Modified": NOW }],
+] as const;
+
 describe.each(SUBSTITUTES)("%s", (_, substitute) => {
-  test.for([
-    [TAG, TAG],
-    [{ ETag: 'W/"a"' }, TAG],
-    [{ "Last-Modified": NOW }, { "Last-Modified": NOW }],
-  ])("renews the page with %j if it has %j", async ([stored, repeated]) => {
-    for (const fetchesOnce of [false, true]) {
-      const site = await staleSite(() => substitute({ ...repeated }), stored);
-      for (const note of ["Halo; fwd=stale; fwd-status=304", "Halo; hit; ttl=60"]) {
-        const seen = await site.visit({ fetchesOnce });
-        expect(seen).toMatchObject({ status: 200, body: "page", note });
-        expect(seen.headers.get("content-type")).toBe("text/html");
-      }
-      expect(site.asked).toHaveLength(2);
+  test.for(VALIDATORS)("makes the load of a page with %j ask again if it has %j", async ([stored, sent]) => {
+    const site = await staleSite(() => substitute({ ...sent }), stored);
+    for (const note of ["Halo; fwd=stale; fwd-status=200; stored", "Halo; hit; ttl=60"]) {
+      const seen = await site.visit();
+      expect(seen).toMatchObject({ status: 200, body: "page", note });
+      expect(seen.headers.get("content-type")).toBe("text/html");
     }
+    expect(site.asked.map(isConditional)).toEqual([false, true, false]);
   });
 
-  test("renews nothing after a redirect, and the visitor's own request is sent", async () => {
-    const site = await staleSite(() => Object.defineProperty(substitute(TAG), "redirected", { value: true }));
-    expect(await site.visit()).toMatchObject({ body: "page", note: "Halo; fwd=bypass; detail=unusable-304" });
+  test("reaches no visitor with `fetchesOnce`, because the origin gets no conditions", async () => {
+    const site = await staleSite(() => substitute(TAG));
+    for (const note of ["Halo; fwd=stale; fwd-status=200; stored", "Halo; hit; ttl=60"])
+      expect(await site.visit({ fetchesOnce: true })).toMatchObject({ status: 200, body: "page", note });
+    expect(site.asked.map(isConditional)).toEqual([false, false]);
   });
 });
 
-describe("a response that is not a 304 in disguise replaces the page", () => {
+describe.for([false, true])("with `fetchesOnce` %s, a page that becomes empty", (fetchesOnce) => {
+  test.for(VALIDATORS)("is served empty, if its validator goes from %j to %j", async ([stored, sent]) => {
+    const site = await staleSite(() => new Response(), stored);
+    site.origin = () => new Response("", { headers: { ...FRESH, ...sent } });
+    for (const note of ["stored", "hit"])
+      expect(await site.visit({ fetchesOnce })).toMatchObject({ body: "", note: expect.stringContaining(note) });
+  });
+});
+
+test("the age of a response counts from the request that has fetched it", async () => {
+  const site: Site = await staleSite(() => {
+    site.skip(10);
+    return new Response(null, { status: 412 });
+  });
+  await site.visit();
+  expect((await site.visit()).note).toBe("Halo; hit; ttl=60");
+});
+
+describe("one request replaces the page if the response", () => {
   test.for<[string, () => Response, string]>([
-    ["it is empty, and has another ETag", () => new Response(null, { headers: { ...FRESH, ETag: '"b"' } }), ""],
-    ["it is empty, and has no validator", () => new Response("", { headers: FRESH }), ""],
-    ["it has a body and the same ETag", () => new Response("new", { headers: { ...FRESH, ...TAG } }), "new"],
-    ["its first chunk is empty", () => new Response(streamOf("", "n", "ew"), { headers: { ...FRESH, ...TAG } }), "new"],
+    ["is empty, and has another ETag", () => new Response(null, { headers: { ...FRESH, ETag: '"b"' } }), ""],
+    ["has a body and the same ETag", () => new Response("new", { headers: { ...FRESH, ...TAG } }), "new"],
+    ["has a body and no validator", () => new Response(streamOf("new"), { headers: FRESH }), "new"],
+    [
+      "begins with an empty chunk",
+      () => new Response(streamOf("", "n", "ew"), { headers: { ...FRESH, ...TAG } }),
+      "new",
+    ],
   ])("%s", async ([, answer, body]) => {
     const site = await staleSite(answer);
     for (const note of ["stored", "hit"])
       expect(await site.visit()).toMatchObject({ status: 200, body, note: expect.stringContaining(note) });
+    expect(site.asked).toHaveLength(2);
   });
 
-  test("the stored body is empty too", async () => {
-    const site = await staleSite(() => new Response("", { headers: { ...FRESH, ...TAG } }), TAG, "");
+  test("replaces an empty body, for which the cache sends no conditions", async () => {
+    const site = await staleSite(() => new Response(null, { status: 412 }), TAG, "");
     expect((await site.visit()).note).toBe("Halo; fwd=stale; fwd-status=200; stored");
+    expect(site.asked.map(isConditional)).toEqual([false, false]);
   });
 
-  test("and its body reaches the visitor before it has ended", async () => {
+  test("has another ETag, and its headers reach the visitor before its first byte", async () => {
+    const { readable, writable } = new TransformStream();
+    const site = await staleSite(() => new Response(readable, { headers: { ...FRESH, ETag: '"b"' } }));
+    const reply = await site.fetch();
+    await new Response("new").body?.pipeTo(writable);
+    expect(await reply.text()).toBe("new");
+    await site.settle();
+  });
+
+  test("has the same ETag, and its body reaches the visitor before it has ended", async () => {
     const { readable, writable } = new TransformStream();
     const site = await staleSite(() => new Response(readable, { headers: { ...FRESH, ...TAG } }));
     const writer = writable.getWriter();
@@ -89,20 +126,6 @@ describe("a response that is not a 304 in disguise replaces the page", () => {
     await Promise.all([writer.close(), reader?.read(), site.settle()]);
   });
 });
-
-test.for([
-  { status: 412, body: null, policy: "new" },
-  { status: 200, body: "", policy: "new" },
-  { status: 412, body: "an error page", policy: "old" },
-])(
-  "after a $status with the body $body, the page has the $policy security policy",
-  async ({ status, body, policy }) => {
-    const fields = (value: string) => ({ ...TAG, "Content-Security-Policy": value });
-    const site = await staleSite(() => new Response(body, { status, headers: fields("new") }), fields("old"));
-    await site.visit();
-    expect((await site.visit()).headers.get("content-security-policy")).toBe(policy);
-  },
-);
 
 test("other visitors do not wait while the cache waits for the first byte", async () => {
   // A wait for another caller ends by the date.
@@ -139,13 +162,6 @@ describe.each([{}, { ETag: '"b"' }])("after a 412 with %j", (headers) => {
     expect((await site.visit()).note).toBe("Halo; hit; ttl=60");
     expect(site.asked.map(isConditional)).toEqual([false, true, false]);
   });
-
-  test("only one visitor gets it if the origin can be asked only once", async () => {
-    const site = await staleSite(refusal);
-    const statuses = [];
-    for (const _ of [1, 2, 3, 4]) statuses.push((await site.visit({ fetchesOnce: true })).status);
-    expect(statuses).toEqual([412, 200, 200, 200]);
-  });
 });
 
 test("a 412 that does not depend on the conditions withdraws the page", async () => {
@@ -154,39 +170,66 @@ test("a 412 that does not depend on the conditions withdraws the page", async ()
   for (const _ of [1, 2]) expect(await site.visit()).toMatchObject({ status: 412, body: "blocked" });
 });
 
-describe("after next(), earlier middleware", () => {
-  const OWN = { "If-None-Match": '"own"', "If-Modified-Since": NOW, "If-Range": '"own"', Range: "bytes=0-" };
+describe("the middleware", () => {
+  const OWN = { "If-None-Match": '"own"', "If-Modified-Since": NOW };
   const conditionsIn = ({ headers }: Request) =>
-    Object.fromEntries(Object.keys(OWN).flatMap((name) => (headers.has(name) ? [[name, headers.get(name)]] : [])));
+    Object.fromEntries(CONDITIONS.flatMap((name) => (headers.has(name) ? [[name, headers.get(name)]] : [])));
 
   function appWith(handler: (request: () => Request) => Response) {
-    const [halo, seen] = [createTestHalo(), [] as object[]];
-    const app = new Hono()
-      .use(async (c, next) => {
-        await next();
-        seen.push(conditionsIn(c.req.raw));
-      })
-      .use(cache({ halo, ttlMs: 60_000 }))
-      .get("/", (c) => handler(() => c.req.raw));
-    return { halo, app, seen };
+    const halo = createTestHalo();
+    const app = new Hono().use(cache({ halo, ttlMs: 60_000 })).get("/", (c) => handler(() => c.req.raw));
+    const visit = async (headers: Record<string, string> = {}) => {
+      const reply = await app.request("/", { headers });
+      return { status: reply.status, body: await reply.text(), note: reply.headers.get("cache-status") };
+    };
+    return { halo, app, visit };
   }
 
-  test.for([{}, OWN])("sees the visitor's conditions, and not the cache's: %j", async (headers) => {
+  test.for([{}, OWN])("refreshes a page without any conditions, if the visitor has %j", async (headers) => {
     const sent: object[] = [];
-    const { halo, app, seen } = appWith((request) => {
+    const { halo, visit } = appWith((request) => {
       sent.push(conditionsIn(request()));
       return new Response("page", { headers: TAG });
     });
-    await (await app.request("/")).text();
+    await visit();
     halo.clock.advance(60_000);
-    for (const _ of ["refresh", "hit"]) await (await app.request("/", { headers })).text();
-    expect(sent).toEqual([{}, { "If-None-Match": '"a"' }]);
-    expect(seen).toEqual([{}, headers, headers]);
+    for (const note of ["stored", "hit"]) expect((await visit(headers)).note).toContain(note);
+    expect(sent).toEqual([{}, {}]);
   });
 
-  test("sees no conditions while the handler streams, because the handler would store them for all", async () => {
+  test.for([TAG, { ETag: '"b"' }])("passes on a handler's 304 with %j, which renews nothing", async (headers) => {
+    let answer = () => new Response("old", { headers: TAG });
+    const { halo, visit } = appWith(() => answer());
+    await visit();
+    halo.clock.advance(60_000);
+    answer = () => new Response(null, { status: 304, headers });
+    expect(await visit()).toEqual({ status: 304, body: "", note: "Halo; fwd=stale; fwd-status=304; detail=status" });
+    answer = () => new Response("new", { headers: TAG });
+    expect((await visit()).body).toBe("new");
+  });
+
+  test.for(["no-cache", "max-age=0", "max-age=0, must-revalidate"])(
+    "stores no page with %s, so its handler gets the visitor's conditions",
+    async (caching) => {
+      const headers = { ...TAG, "Cache-Control": caching };
+      const { visit } = appWith((request) =>
+        isConditional(request()) ? new Response(null, { status: 304, headers }) : new Response("page", { headers }),
+      );
+      expect((await visit()).note).toBe("Halo; fwd=uri-miss; fwd-status=200; detail=no-lifetime");
+      const note = "Halo; fwd=bypass; detail=no-lifetime";
+      expect(await visit({ "If-None-Match": '"a"' })).toEqual({ status: 304, body: "", note });
+      expect(await visit()).toEqual({ status: 200, body: "page", note });
+    },
+  );
+
+  test.for(["stale-while-revalidate", "stale-if-error"])("stores a page that has only %s", async (window) => {
+    const headers = { ...TAG, "Cache-Control": `max-age=0, ${window}=60` };
+    expect((await appWith(() => new Response("page", { headers })).visit()).note).toMatch(/; stored$/);
+  });
+
+  test("hides the visitor's conditions from a streaming handler, which would store them for all", async () => {
     const replied = Promise.withResolvers<void>();
-    const { app, seen } = appWith((request) => {
+    const { app, visit } = appWith((request) => {
       const pull = async (controller: ReadableStreamDefaultController) => {
         await replied.promise;
         controller.enqueue(new TextEncoder().encode(JSON.stringify(conditionsIn(request()))));
@@ -194,10 +237,9 @@ describe("after next(), earlier middleware", () => {
       };
       return new Response(new ReadableStream({ pull }));
     });
-    const first = await app.request("/", { headers: { "If-None-Match": '"own"' } });
+    const first = await app.request("/", { headers: OWN });
     replied.resolve();
-    expect([await first.text(), seen]).toEqual(["{}", [{}]]);
-    const second = await app.request("/");
-    expect([await second.text(), second.headers.get("cache-status")]).toEqual(["{}", expect.stringContaining("hit")]);
+    expect(await first.text()).toBe("{}");
+    expect(await visit()).toMatchObject({ body: "{}", note: expect.stringContaining("hit") });
   });
 });

@@ -159,8 +159,6 @@ const RENEWALS = {
   "a 200": ["200", 0],
   "a 304": ["304", 0],
   "a 304 in the background": ["304", 60_000],
-  "a 412": ["412", 0],
-  "a 204": ["204", 0],
 } as const;
 type Renewal = keyof typeof RENEWALS;
 

@@ -8,7 +8,7 @@ import type { World } from "../world.ts";
 export const SITE = "https://origin.test";
 /** A body of this size is stored apart from its headers. */
 const LARGE_BYTES = 132_000;
-/** How an origin says that a page is unchanged. Each answer repeats the validator, so the cache must take it for a 304. */
+/** How an origin says that a page is unchanged. After any answer but a 304, the cache must ask again. */
 const UNCHANGED = {
   "304": (headers) => new Response(null, { status: 304, headers }),
   "412": (headers) => new Response("precondition failed", { status: 412, headers }),
@@ -35,6 +35,8 @@ export interface Answer {
   readonly request: Request;
   readonly body: string;
   readonly result: "ok" | "error" | "down";
+  /** Whether it concerns only the cache's conditions, so that the same load asks again. */
+  readonly isAmbiguous: boolean;
   readonly startMs: number;
   readonly endMs: number;
 }
@@ -70,7 +72,9 @@ export class Origin {
     ];
     const etag = `"${page.version}-${request.headers.get("accept-language")}"`;
     const body = `${page.path} ${etag}`.padEnd(page.bytes, ".");
-    this.answers.push({ id, page, request, body, result, startMs: world.nowMs, endMs: world.nowMs + ms });
+    const isUnchanged = request.headers.get("if-none-match") === etag;
+    const isAmbiguous = isUnchanged && result === "ok" && page.unchanged !== "304";
+    this.answers.push({ id, page, request, body, result, isAmbiguous, startMs: world.nowMs, endMs: world.nowMs + ms });
     const directives = Object.entries(page.directives).map((pair) => (pair[1] === true ? pair[0] : pair.join("=")));
     world.note("origin", `answer ${id} for ${page.path}: ${result} in ${ms} ms, ${directives}`);
     await new Promise((resolve, reject) => {
@@ -87,8 +91,7 @@ export class Origin {
       "cache-control": directives.join(", "),
       answer: `${id}`,
     };
-    if (request.headers.get("if-none-match") !== etag)
-      return new Response(request.method === "HEAD" ? null : body, { headers });
+    if (!isUnchanged) return new Response(request.method === "HEAD" ? null : body, { headers });
     world.count(`response unchanged with ${page.unchanged}`);
     return UNCHANGED[page.unchanged](headers);
   }

@@ -45,7 +45,7 @@ interface SentRequest {
 }
 
 /**
- * No fault excuses a late load. Only a load that has begun in time may ask again, after a 304 that it cannot use. The proxy
+ * No fault excuses a late load. Only a load that has begun in time may ask again, after an answer to its conditions. The proxy
  * also retries each request once if its connection fails (docs/reference/http-cache.md).
  */
 export function hasLateLoad(front: Front, requests: readonly SentRequest[]): boolean {
@@ -135,6 +135,9 @@ export class PageHistory {
     for (const fetch of this.#fetches) {
       const { value, startMs, endMs } = fetch.call;
       this.#checkStart(fetch);
+      // No visitor sends a condition, and the middleware has none of its own.
+      if (this.#front === "hono" && fetch.sent.requests.some(({ isConditional }) => isConditional))
+        this.#report(fetch, "middleware sends a condition");
       if (!Number.isFinite(endMs) || isExhausted(fetch.visit)) continue;
       const answer = this.#answerOf(fetch);
       this.#world.count(`response ${isHit(fetch) ? "hit" : "miss"}`);
@@ -289,7 +292,7 @@ export class PageHistory {
     const answer = earlier && this.#answerOf(earlier);
     if (answer === undefined) return;
     // A fresh hit shows that the response has survived everything before its bound.
-    const seenMs = earlier && /hit; ttl=[1-9]/.test(noteOf(earlier)) ? earlier.call.startMs : answer.startMs;
+    const seenMs = earlier && /hit; ttl=[1-9]/.test(noteOf(earlier)) ? earlier.call.startMs : this.#loadStartMs(answer);
     const fromMs = seenMs - fetch.boundMs - 2 * SLACK_MS;
     const rivals = this.#rivals(fetch, fromMs);
     if (!rivals.every(isPlain) || rivals.some(hasLeft) || !this.#isOrderly(fetch, fromMs)) return;
@@ -311,6 +314,12 @@ export class PageHistory {
     else if (overMs < revalidateMs && fetch.hasWaitUntil && this.#front !== "hono")
       expect("stale response", isHit(fetch));
     else if (overMs < errorMs) expect("response for errors", call.value?.status === 200);
+  }
+
+  /** When the load of this answer began. It may have asked with conditions first, under the same lease. */
+  #loadStartMs({ id, startMs }: Answer): number {
+    const first = this.#answers.find((one) => one.isAmbiguous && one.id < id && Math.abs(startMs - one.endMs) < 1);
+    return first?.startMs ?? startMs;
   }
 
   #checkWait(fetch: Fetch, answer: Answer | undefined): void {
