@@ -35,9 +35,17 @@ export function mayBeInexactAt(text: Uint8Array, start: number, digitsEnd: numbe
   if (digitsEnd - start <= EXACT_DIGITS_MAX && end - digitsEnd <= EXACT_EXPONENT_CHARS_MAX) {
     return text[start] === MINUS && isZero(text, start + 1, digitsEnd);
   }
+  if (isSafeInteger(text, start, end)) return false;
   if (end - start > DOUBLE_CHARS_MAX) return true;
   const source: string = Reflect.apply(String.fromCharCode, undefined, text.subarray(start, end));
   return isInexact(source, Number(source));
+}
+
+/** Whether the number is an integer of 16 digits below 9e15, such as a time in microseconds. That is less than 2^53. */
+function isSafeInteger(text: Uint8Array, start: number, end: number): boolean {
+  if (end - start !== EXACT_DIGITS_MAX + 1 || text[start] === NINE) return false;
+  for (let at = start; at < end; at++) if ((text[at] ?? 0) < ZERO || (text[at] ?? 0) > NINE) return false;
+  return true;
 }
 
 function isZero(text: Uint8Array, start: number, end: number): boolean {

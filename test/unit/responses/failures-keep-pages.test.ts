@@ -83,6 +83,23 @@ test.for<[string, (site: Site) => Response]>([
   expect((await visitWith(site, answer(521)))?.status).toBe(521);
 });
 
+test.for(["is full", "is unavailable"])(
+  "stale-while-revalidate goes on after a refresh while Halo %s",
+  async (fault) => {
+    const site = await staleSite("max-age=60, stale-while-revalidate=60");
+    const { binding } = site.halo;
+    const request = binding.request.bind(binding);
+    let puts = 0;
+    // The first PUT is that of the large body.
+    if (fault === "is full")
+      binding.request = async (...call) => (call[0].method === "PUT" && ++puts === 1 ? FULL : await request(...call));
+    const large = () => new Response("x".repeat(INLINE_BYTES_MAX + 1), { headers: FRESH });
+    await visitWith(site, fault === "is full" ? large : () => refusedBy(site));
+    site.halo.faults.clear();
+    expect((await visitWith(site, answer(200)))?.body).toBe("1");
+  },
+);
+
 test("a later variant covers an outage after a 502 too", async () => {
   const site = await staleSite();
   site.skip(3_000);

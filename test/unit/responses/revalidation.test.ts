@@ -208,10 +208,10 @@ describe("the middleware", () => {
     expect((await visit()).body).toBe("new");
   });
 
-  test.for(["no-cache", "max-age=0", "max-age=0, must-revalidate"])(
-    "stores no page with %s, so its handler gets the visitor's conditions",
+  test.for([{ "Cache-Control": "no-cache" }, { "Cache-Control": "max-age=0" }, { ...FRESH, Age: "100" }])(
+    "stores no page with %j, so its handler gets the visitor's conditions",
     async (caching) => {
-      const headers = { ...TAG, "Cache-Control": caching };
+      const headers = { ...TAG, ...caching };
       const { visit } = appWith((request) =>
         isConditional(request()) ? new Response(null, { status: 304, headers }) : new Response("page", { headers }),
       );
