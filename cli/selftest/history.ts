@@ -76,8 +76,9 @@ class History {
 
   async write(client: number, halo: Halo, invocation: Invocation & { readonly value: string }): Promise<void> {
     const { key, value, expected } = invocation;
+    const condition = typeof expected === "string" ? { ifValue: expected } : {};
     await this.#record(client, invocation, async () => {
-      const { version, created } = await halo.set(key, value, text, { ifValue: expected ?? undefined });
+      const { version, created } = await halo.set(key, value, text, condition);
       return { outcome: "ok", result: created ? "created" : "replaced", version };
     });
   }

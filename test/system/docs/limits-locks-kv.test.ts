@@ -109,13 +109,13 @@ test("atomic-updates.md: a read extends a counter's sliding lifetime, and an inc
   expect([await count("read"), await count("incremented")]).toEqual([2, 1]);
 });
 
-test("atomic-updates.md: the version of a missing entry is no condition, except in compareAndSet", async () => {
+test("atomic-updates.md: the version of a missing entry is refused, except by compareAndSet", async () => {
   const halo = createTestHalo();
   const entry = await halo.getEntry("cart");
   await halo.set("cart", "of another request");
   expect(await halo.compareAndSet("cart", entry?.version, "mine")).toMatchObject({ stored: false });
-  await halo.set("cart", "mine", { ifVersion: entry?.version });
-  expect(await halo.get("cart")).toBe("mine");
+  await expect(halo.set("cart", "mine", { ifVersion: entry?.version })).rejects.toThrow("malformed-condition");
+  expect(await halo.get("cart")).toBe("of another request");
 });
 
 describe("locks.md", () => {

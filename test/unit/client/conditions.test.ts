@@ -1,9 +1,10 @@
 // Every write that takes a condition passes each kind of condition on to the store, through the client and the edge.
 
 import { describe, expect, test } from "vitest";
-import { type Conditions, type Halo, op, text } from "../../../client/index.ts";
+import { type Conditions, type Halo, HaloError, HaloInvalidRequestError, op, text } from "../../../client/index.ts";
 import type { Operation } from "../../../client/requests/operation.ts";
 import { createTestHalo } from "../../../testing/index.ts";
+import { connect } from "./connect.ts";
 
 type Write = (halo: Halo, conditions: Conditions) => Promise<unknown>;
 
@@ -44,6 +45,20 @@ const failingFor = (version: number): readonly Conditions[] => [
   { ifValue: "6" },
 ];
 
+/** Options that name a condition but would make the write unconditional, and a part of the advice for each. */
+const LOST: readonly (readonly [conditions: object, advice: string])[] = [
+  [{ ifVersion: undefined }, "compareAndSet"],
+  [{ ifValue: undefined }, "leave ifValue out"],
+  [{ ifExists: false }, "ifAbsent: true"],
+  [{ ifVersion: 1, ifValue: undefined }, "leave ifValue out"],
+];
+
+const refusal = (advice: string) => ({
+  name: "HaloInvalidRequestError",
+  slug: "malformed-condition",
+  detail: expect.stringContaining(advice),
+});
+
 async function withValue() {
   const halo = createTestHalo();
   const { version } = await halo.set("k", "7", text);
@@ -64,6 +79,67 @@ describe.each(WRITES)("%s", (_, write) => {
     await expect(write(halo, { ifExists: true })).rejects.toThrow("precondition-failed");
     expect(await halo.get("k", text)).toBeUndefined();
   });
+
+  test("refuses an undefined version or value, and ifExists: false, before it sends anything", async () => {
+    const { halo, edge } = connect();
+    for (const [conditions, advice] of LOST)
+      await expect(write(halo, conditions)).rejects.toMatchObject(refusal(advice));
+    expect(edge.seen).toEqual([]);
+  });
+
+  test("is not made unconditional by a version or value of null", async () => {
+    const { halo, version } = await withValue();
+    for (const conditions of [{ ifVersion: null }, { ifValue: null }])
+      await expect(write(halo, conditions as never)).rejects.toThrow(HaloError);
+    expect(await halo.getEntry("k", text)).toMatchObject({ value: "7", version });
+  });
+
+  test("takes the other empty options as no condition", async () => {
+    const { halo, version } = await withValue();
+    await write(halo, { ifExists: undefined, ifAbsent: false, ifNotVersion: undefined });
+    const entry = await halo.getEntry("k", text);
+    expect([entry?.version, entry?.lifetimeMs]).not.toEqual([version, undefined]);
+  });
+});
+
+test.for<[string, Write]>([
+  ["compare", (halo, conditions) => halo.transaction({ compare: [{ key: "k", ...conditions }], onSuccess: [] })],
+  ["tx.set", (halo, conditions) => halo.transaction((tx) => tx.set("k", 8, conditions as never))],
+])("%s refuses an undefined version or value, and ifExists: false, before it sends anything", async ([, write]) => {
+  const { halo, edge } = connect();
+  for (const [conditions, advice] of LOST) await expect(write(halo, conditions)).rejects.toMatchObject(refusal(advice));
+  expect(edge.seen).toEqual([]);
+});
+
+test("a write that takes no conditions refuses an undefined one, as it refuses any other", async () => {
+  const { halo, edge } = connect();
+  const options = { ifVersion: undefined } as never;
+  for (const write of [
+    () => halo.setMany([["k", "8"]], text, options),
+    () => halo.setMany([["k", "8".repeat(1_048_577)]], text, options),
+    () => halo.compareAndSet("k", 1, "8", text, options),
+    () => halo.transaction((tx) => tx.delete(...(["k", options] as unknown as [string]))),
+  ])
+    await expect(write()).rejects.toThrow(HaloInvalidRequestError);
+  expect(edge.seen).toEqual([]);
+});
+
+test("an undefined condition is refused if it is inherited or comes from a getter", async () => {
+  const { halo, edge } = connect();
+  class Redemption {
+    get ifValue() {
+      return undefined;
+    }
+  }
+  const comparison = Object.assign(new Redemption(), { key: "k", ifExists: true } as const);
+  for (const write of [
+    () => halo.delete("k", new Redemption()),
+    () => halo.set("k", 8, Object.create({ ifValue: undefined })),
+    async () => op.delete("k", new Redemption()),
+    () => halo.transaction({ compare: [comparison], onSuccess: [] }),
+  ])
+    await expect(write()).rejects.toMatchObject(refusal("ifValue is undefined"));
+  expect(edge.seen).toEqual([]);
 });
 
 test("a transaction applies its operations only if its comparison holds", async () => {

@@ -36,13 +36,17 @@ export function drawConditions(random: SeededRandom, version: number, value: str
   const table = {
     ifVersion: versions,
     ifNotVersion: versions,
-    ifExists: [true, true, false],
+    ifExists: [true, true, undefined] as const,
     ifAbsent: [true, true, false],
     ifValue: [value],
   };
   const { ifVersion, ifNotVersion, ...others } = drawOptions<Conditions>(random, table, 0.08);
   // A condition on the version excludes the wider one on existence.
-  return { ...others, ...(!others.ifExists && { ifVersion }), ...(!others.ifAbsent && { ifNotVersion }) };
+  return {
+    ...others,
+    ...(!others.ifExists && ifVersion !== undefined && { ifVersion }),
+    ...(!others.ifAbsent && { ifNotVersion }),
+  };
 }
 
 /** The options that only this operation has. */
