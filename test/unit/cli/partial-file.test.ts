@@ -1,6 +1,8 @@
 // A file is replaced completely or not at all.
 
+import fs from "node:fs";
 import { chmod, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from "node:fs/promises";
+import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
@@ -21,15 +23,39 @@ async function opened(how: "create" | "reopen"): Promise<PartialFile> {
   return partial;
 }
 
+function spyOnFsync() {
+  const spy = vi.spyOn(fs, "fsync");
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    spy.mockRestore();
+    syncBuiltinESMExports();
+  });
+  return spy;
+}
+
 test("a failure halfway leaves only the earlier file", async () => {
   const replaced = replaceFile(file, (write) => write("half").then(() => Promise.reject(new Error("lost"))));
   await expect(replaced).rejects.toThrow("lost");
   expect([await readFile(file, "utf8"), await readdir(path.dirname(file))]).toEqual(["old", ["file"]]);
 });
 
+test("a file and its folder are flushed without the methods that file handles lack under Yarn's Plug'n'Play", async () => {
+  const { handle } = await opened("create");
+  for (const method of ["sync", "datasync", "utimes", "readv"]) {
+    const lacking = vi.spyOn(Object.getPrototypeOf(handle), method).mockImplementation(() => {
+      throw new Error("Method not implemented.");
+    });
+    onTestFinished(() => lacking.mockRestore());
+  }
+  const fsync = spyOnFsync();
+  await writeText(file, "new");
+  expect(await readFile(file, "utf8")).toBe("new");
+  expect(fsync).toHaveBeenCalledTimes(2);
+});
+
 test("content that cannot be flushed is not renamed", async () => {
   const partial = await opened("create");
-  vi.spyOn(partial.handle, "sync").mockRejectedValue(new Error("ENOSPC"));
+  spyOnFsync().mockImplementation((_, done) => done(new Error("ENOSPC")));
   await expect(partial.commit(file)).rejects.toThrow("ENOSPC");
   expect(await readFile(file, "utf8")).toBe("old");
 });
