@@ -34,11 +34,16 @@ function wordsOf(options: string): string[] {
 }
 
 const LONG_PATH = `/${"long".repeat(200)}`;
+const KEY = `halo:response:${SITE}`;
 const CASES = [
   { name: "a URL", path: "/tea?a=1&b=2", given: ["--key", `${SITE}/tea?a=1&b=2`] },
   { name: "a URL in another form", path: "/", given: ["--key", "HTTPS://Origin.test:443#top"] },
   { name: "a URL that needs quoting", path: "/it's $5/ü", given: ["--key", `${SITE}/it's $5/ü`] },
   { name: "a URL that is too long for a key", path: LONG_PATH, given: ["--key", `${SITE}${LONG_PATH}`] },
+  { name: "a key that is not percent-encoded", path: "/café au lait", given: ["--key", `${KEY}/café au lait`] },
+  { name: "a key without its final slash", path: "/", given: ["--key", KEY] },
+  { name: "a key that is not shortened", path: LONG_PATH, given: ["--key", `${KEY}${LONG_PATH}`] },
+  { name: "a prefix that is not percent-encoded", path: "/café/tea", given: ["--prefix", `${KEY}/café/`] },
   { name: "a prefix", path: "/blog/tea", given: ["--prefix", `${SITE}/blog/`] },
   { name: "a long prefix", path: `${LONG_PATH}/tea`, given: ["--prefix", `${SITE}${LONG_PATH}`] },
   { name: "a soft purge of a URL", path: "/tea", given: ["--key", `${SITE}/tea`], more: ["--soft"] },
@@ -69,4 +74,16 @@ test("a value whose key is a URL is purged, and other keys get no advice", () =>
     await runCli(cluster, ["purge", "--key", SITE]);
     expect(await cluster.halo.get(SITE)).toBeUndefined();
     expect((await runCli(cluster, ["purge", "--key", "user:1", "--prefix", "http:", "--tag", SITE])).stderr).toBe("");
+  }));
+
+test("the exact key of a variant, and prefixes that match pages, get no advice", () =>
+  withCluster(SMALL, async (cluster) => {
+    const keys = [
+      `${KEY}/caf%C3%A9`,
+      `${KEY}/tea ${crypto.randomUUID()} ${"0".repeat(64)}`,
+      "halo:response:miss-report",
+    ];
+    const prefixes = ["halo:response:", "halo:response:https://", KEY, `${KEY}:44`, `${KEY}/.`, `${KEY}/tea `];
+    const given = [...keys.flatMap((key) => ["--key", key]), ...prefixes.flatMap((prefix) => ["--prefix", prefix])];
+    expect(await runCli(cluster, ["purge", ...given])).toMatchObject({ status: 0, stderr: "" });
   }));
