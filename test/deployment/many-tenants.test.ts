@@ -1,14 +1,16 @@
 // Tenants with a namespace each do not take the place of the application's own namespaces.
 
+import { createHash } from "node:crypto";
 import { expect, test } from "vitest";
 import { checkNamespaces } from "../../cli/doctor/namespaces.ts";
 import { haloStorage } from "../../client/adapters/better-auth.ts";
 import { HaloStore } from "../../client/adapters/hono-rate-limiter.ts";
-import { bytes, type Halo, op, text } from "../../client/index.ts";
+import { bytes, Halo, op, text } from "../../client/index.ts";
 import { haloKV } from "../../client/kv/index.ts";
 import { PART_BYTES_MAX, UNLISTED_NAMESPACES_MAX } from "../../common/keys/limits.ts";
 import { sealedSegment } from "../../worker/admin/backup/segment-lines.ts";
 import { runCli } from "../support/platform/cli.ts";
+import { ORIGIN } from "../support/platform/deployment.ts";
 import { type Cluster, Platform, withCluster } from "../support/platform/fixture.ts";
 
 const SETTINGS = {
@@ -17,6 +19,7 @@ const SETTINGS = {
   HALO_STANDBY: "off",
   HALO_NAMESPACES: '{"sessions": {"evict": false}}',
 };
+const EMPTY_SHARD = { shard: 0, namespaces: 0, tokenNamespaces: 0, usedBytes: 0, budgetBytes: 1 };
 const LARGE = new Uint8Array(PART_BYTES_MAX + 1);
 
 const WRITES: Readonly<Record<string, (halo: Halo) => Promise<unknown>>> = {
@@ -122,8 +125,53 @@ test("`doctor` names the shard that refuses namespaces", () =>
 test("`doctor` warns before the limit, by the fullest shard and not by the sum", () => {
   const check = (...counts: number[]) =>
     checkNamespaces({
-      shards: counts.map((namespaces, shard) => ({ shard, namespaces, usedBytes: 0, budgetBytes: 1 })),
+      shards: counts.map((namespaces, shard) => ({ ...EMPTY_SHARD, shard, namespaces })),
     });
   expect([check(), check(1_400, 1_400)]).toEqual([[], []]);
   expect(check(3, 1_500)).toMatchObject([{ text: "shard 1 has 1500 namespaces, and will refuse new ones at 1792" }]);
+});
+
+test("`doctor` warns before a token has used up its share, which the namespaces of others make smaller", () => {
+  const check = (namespaces: number, tokenNamespaces: number) =>
+    checkNamespaces({
+      shards: [
+        { ...EMPTY_SHARD, namespaces: 1_000 },
+        { ...EMPTY_SHARD, shard: 1, namespaces, tokenNamespaces },
+      ],
+    });
+  expect([check(700, 700), check(1_300, 1)]).toEqual([[], []]);
+  const text = (count: number, limit: number) =>
+    `shard 1 has ${count} namespaces, and will refuse new ones from a token without the scope admin at ${limit}`;
+  expect([check(720, 720), check(1_200, 300)]).toMatchObject([
+    [{ text: text(720, 896) }],
+    [{ text: text(1_200, 1_346) }],
+  ]);
+});
+
+test("a token that has used up its share of namespaces is counted and reported, until it gets the scope `admin`", () => {
+  const token = `halo_app_${"s".repeat(32)}`;
+  const sha256 = createHash("sha256").update(token).digest("hex");
+  const tokenWith = (...scopes: string[]) => ({ HALO_TOKENS: JSON.stringify([{ id: "app", sha256, scopes }]) });
+  return withCluster({ ...SETTINGS, ...tokenWith("read", "write") }, async (cluster) => {
+    const fetch = (url: string, init: RequestInit) => cluster.deployment.fetch(url, init);
+    const app = new Halo({ url: ORIGIN, token, fetch, retry: { attemptsMax: 1 } });
+    const warning = async () => {
+      const { checks } = JSON.parse((await runCli(cluster, ["doctor", "--json"])).stdout);
+      return checks.find(({ name }: { name: string }) => name === "namespaces")?.text;
+    };
+    for (let from = 0; from < 896; from += 64)
+      await Promise.all(Array.from({ length: 64 }, (_, at) => app.namespace(`t${from + at}`).set("k", 1)));
+    expect(await refusedWrites(cluster)).toBe(0);
+    for (const [name, write] of Object.entries(WRITES)) {
+      const before = await refusedWrites(cluster);
+      await expect(write(app), name).rejects.toThrow(/new namespaces of this caller/);
+      expect(await refusedWrites(cluster), name).toBeGreaterThan(before);
+    }
+    expect(await warning()).toBe(
+      "shard 0 has 896 namespaces, and refuses new ones from a token without the scope admin",
+    );
+    cluster.deployment.deploy(tokenWith("read", "write", "admin"));
+    await app.withLock("job", async () => "ran");
+    expect(await warning()).toBeUndefined();
+  });
 });

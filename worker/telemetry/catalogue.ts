@@ -88,7 +88,7 @@ export const METRICS = {
   halo_replica_rows_evicted_total: counter(REPLICA, "Entries evicted"),
   halo_replica_purges_total: counter(REPLICA, "Purges applied"),
   halo_replica_shed_total: counter(REPLICA, "Requests shed"),
-  halo_replica_writes_refused_total: counter(REPLICA, "Write attempts refused for lack of space or quota"),
+  halo_replica_writes_refused_total: counter(REPLICA, "Write attempts refused for lack of space, quota or namespaces"),
   halo_replica_slow_requests_total: counter(REPLICA, "Requests slower than HALO_SLOW_MS"),
   halo_replica_slots_moved_out_total: counter(REPLICA, "Slots sent"),
   halo_replica_slots_moved_in_total: counter(REPLICA, "Slots received"),

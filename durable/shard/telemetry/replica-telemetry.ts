@@ -3,7 +3,6 @@
 
 import { isAnonymousNamespace } from "../../../common/keys/anonymous-namespace.ts";
 import { chargedNamespaceOf } from "../../../common/keys/keyspace.ts";
-import { UNLISTED_NAMESPACES_MAX } from "../../../common/keys/limits.ts";
 import { Histogram, type HistogramReading } from "../../../common/telemetry/histogram.ts";
 import { SlowLog } from "../../../common/telemetry/slow-log.ts";
 import type { Outcome } from "../../store/model/outcomes.ts";
@@ -76,19 +75,19 @@ export class ReplicaTelemetry {
   }
 
   /**
-   * Counts the writes that `reply` refuses. `key` is given for a single write, and `namespaces` is the shard's number of
-   * them. Two refusals do not count, because they are no outage: a caller has used up its own share of a table, or
-   * visitors have flooded an anonymous namespace.
+   * Counts the writes that `reply` refuses. `key` is given for a single write. Two refusals do not count, because they
+   * are no outage: a caller has used up its own share of purges or fill leases, which frees itself, or visitors have
+   * flooded an anonymous namespace.
    */
-  countRefused(reply: BatchReply | PurgeReply | WriteReply, namespaces: number, key?: string): void {
+  countRefused(reply: BatchReply | PurgeReply | WriteReply, key?: string): void {
     if (reply.status === "full") {
       const isOutage = reply.isTable ? key !== undefined : !isAnonymousNamespace(chargedNamespaceOf(key ?? ""));
       if (isOutage) this.count("writes_refused");
     }
-    if ("outcome" in reply && findsShardFull(reply.outcome, namespaces)) this.count("writes_refused");
+    if ("outcome" in reply && refusesNamespace(reply.outcome)) this.count("writes_refused");
     if (!("items" in reply)) return;
     for (const item of reply.items) {
-      if (item.kind === "full" || (item.kind === "outcome" && findsShardFull(item.outcome, namespaces)))
+      if (item.kind === "full" || (item.kind === "outcome" && refusesNamespace(item.outcome)))
         this.count("writes_refused");
     }
   }
@@ -112,8 +111,8 @@ export class ReplicaTelemetry {
   }
 }
 
-/** Whether the store has refused a new namespace because of the shard's number, and not only the caller's share. */
-function findsShardFull(outcome: Outcome, namespaces: number): boolean {
+/** Whether the store has refused a new namespace because the shard or the caller has too many. */
+function refusesNamespace(outcome: Outcome): boolean {
   const { kind } = outcome.kind === "transaction_failed" ? outcome.outcome : outcome;
-  return kind === "table_full" && namespaces >= UNLISTED_NAMESPACES_MAX;
+  return kind === "table_full";
 }
