@@ -7,7 +7,7 @@ import { haloStorage } from "../../client/adapters/better-auth.ts";
 import { HaloStore } from "../../client/adapters/hono-rate-limiter.ts";
 import { bytes, Halo, op, text } from "../../client/index.ts";
 import { haloKV } from "../../client/kv/index.ts";
-import { PART_BYTES_MAX, UNLISTED_NAMESPACES_MAX } from "../../common/keys/limits.ts";
+import { NAMESPACES_MAX, PART_BYTES_MAX, UNLISTED_NAMESPACES_MAX } from "../../common/keys/limits.ts";
 import { sealedSegment } from "../../worker/admin/backup/segment-lines.ts";
 import { runCli } from "../support/platform/cli.ts";
 import { ORIGIN } from "../support/platform/deployment.ts";
@@ -114,6 +114,17 @@ test("an import adds a namespace beyond the limit, also with a value in parts", 
     platform.close();
   }
 });
+
+test("a shrink by hand can use up the reserve", () =>
+  withCluster({ ...SETTINGS, HALO_SHARDS: "1-2" }, async (cluster) => {
+    await cluster.operator.change({ kind: "resize", shards: 2 });
+    await addTenants(cluster);
+    const halo = cluster.deployment.client({ retry: { attemptsMax: 1 } });
+    const more = Array.from({ length: NAMESPACES_MAX - UNLISTED_NAMESPACES_MAX }, (_, at) => `more${at}`);
+    await Promise.all(more.map((name) => halo.namespace(name).set("k", 1)));
+    await cluster.operator.change({ kind: "resize", shards: 1 });
+    await expect(halo.namespace("sessions").set("k", 1)).rejects.toMatchObject({ slug: "table-full" });
+  }));
 
 test("`doctor` names the shard that refuses namespaces", () =>
   withTenants(async (cluster) => {

@@ -142,3 +142,41 @@ test("many-keys.md: a batch warms the cache, with tags for each key", async () =
   const read = (id: string) => halo.getOrSet(`page:${id}`, () => "loaded");
   expect([await read("7"), await read("8")]).toEqual(["loaded", "warm"]);
 });
+
+test.for([
+  [["pages", "rows"], "old"],
+  [["rows", "pages"], "new"],
+] as const)("purge.md: with a visit between the purges of %j, the page stays %s", async ([[first, second], shown]) => {
+  const halo = createTestHalo();
+  const options = { tags: ["tea"] };
+  let price = "old";
+  const row = () => halo.namespace("rows").getOrSet("row", () => price, options);
+  const page = () => halo.namespace("pages").getOrSet("page", row, options);
+  await page();
+  price = "new";
+  await halo.namespace(first).purge(options);
+  await page();
+  await halo.namespace(second).purge(options);
+  expect(await page()).toBe(shown);
+});
+
+test("purge.md: a tag that a deployment adds does not reach a stored value", async () => {
+  const halo = createTestHalo();
+  const deployed = () => halo.getOrSet("menu", () => "new", { tags: ["added"] });
+  await halo.getOrSet("menu", () => "old");
+  await deployed();
+  await halo.purge({ tags: ["added"] });
+  expect(await deployed()).toBe("old");
+  await halo.purge({ keys: ["menu"] });
+  expect(await deployed()).toBe("new");
+});
+
+test.for(["Location", "Content-Location"])("responses.md: a POST removes the page that its %s names", async (name) => {
+  const cache = httpCache(createTestHalo());
+  const page = "https://example.com/tea";
+  await cache.put(page, new Response("old"));
+  expect(await cache.match(page)).toBeDefined();
+  const reply = new Response(null, { status: name === "Location" ? 303 : 204, headers: { [name]: "/tea" } });
+  await cache.fetch("https://example.com/form", { method: "POST", fetch: async () => reply });
+  expect(await cache.match(page)).toBeUndefined();
+});

@@ -47,6 +47,17 @@ describe("rate-limits.md", () => {
     expect((await logIn("2001:db8::6")).status).toBe(200);
   });
 
+  test.for(["sliding_window", "fixed_window", "token_bucket"] as const)(
+    "with a cost of 0, a %s says `allowed` although nothing is left",
+    async (algorithm) => {
+      const halo = createTestHalo();
+      const rule = { algorithm, limit: 1, windowMs: DAY_MS };
+      await halo.rateLimit("ada", rule);
+      expect(await halo.rateLimit("ada", rule)).toMatchObject({ allowed: false });
+      expect(await halo.rateLimit("ada", { ...rule, cost: 0 })).toMatchObject({ allowed: true, remaining: 0 });
+    },
+  );
+
   test("reservations keep concurrent requests within the budget, and unused tokens are refunded", async () => {
     let used = 0;
     const askModel = async () => {
