@@ -39,7 +39,6 @@ export type {
 export {
   type Counted,
   type IncrementOptions,
-  type ItemResult,
   type Operation,
   op,
   type Stored,
@@ -68,6 +67,7 @@ export {
   HaloUnauthorizedError,
   HaloUnavailableError,
   HaloUnknownOutcomeError,
+  type ItemResult,
 } from "./wire/errors.ts";
 export type { Conditions, Lifetime, SetOptions, TouchOptions } from "./wire/headers.ts";
 export type { HaloBinding, HaloRequest, HaloResponse, Transport } from "./wire/transport.ts";

@@ -81,8 +81,9 @@ test("values of more bytes together than one request may have are all stored", a
     keys.map((key) => [key, value] as const),
     text,
   );
-  const found = await halo.batch(keys.map((key) => op.incrementEntry(key)));
-  expect(found.every((item) => !item.ok && item.error.slug === "not-a-number")).toBe(true);
+  await expect(halo.batch(keys.map((key) => op.incrementEntry(key)))).rejects.toMatchObject({
+    results: keys.map(() => ({ ok: false, error: { slug: "not-a-number" } })),
+  });
 });
 
 test("a value in parts is answered with its length, over a real connection", async () => {

@@ -132,7 +132,7 @@ test("only a token with the scope responses can write a page", async () => {
   const write = op.set(`halo:response:${url}`, "evil");
   await expect(httpCache(values).put(url, new Response("evil"))).rejects.toThrow("scope responses");
   await expect(values.transaction({ onSuccess: [write] })).rejects.toThrow("scope responses");
-  expect(await values.batch([write])).toMatchObject([{ ok: false }]);
+  await expect(values.batch([write])).rejects.toMatchObject({ results: [{ ok: false }] });
   await httpCache(clientWith(tokenOf("pages"))).put(url, new Response("good"));
   expect(await body("/planted")).toBe("good");
 });

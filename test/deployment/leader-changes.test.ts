@@ -2,6 +2,7 @@
 // client is told must be true: an acknowledged change is made once, a refused one not at all.
 
 import { describe, expect, test } from "vitest";
+import { itemResultsOf } from "../../client/adapters/conditions.ts";
 import { type Halo, HaloError, HaloUnknownOutcomeError, op, text } from "../../client/index.ts";
 import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
@@ -48,10 +49,11 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   async "a batch without idempotency keys"(halo) {
     return async () => {
       const counters = ["a", "b", "c"];
-      const results = await halo.batch([
+      const batch = halo.batch([
         ...counters.flatMap((key) => [op.incrementEntry(key), op.set(`large ${key}`, LARGE, text)]),
         op.getEntry("a", text),
       ]);
+      const results = await itemResultsOf(batch);
       return async () => {
         for (const [at, key] of counters.entries()) {
           const result = results[2 * at];

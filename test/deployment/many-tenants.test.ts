@@ -29,10 +29,7 @@ const WRITES: Readonly<Record<string, (halo: Halo) => Promise<unknown>>> = {
   append: (halo) => halo.append("log", "line"),
   lock: (halo) => halo.withLock("job", async () => "ran"),
   rateLimit: (halo) => halo.rateLimit("caller", { limit: 5, windowMs: 60_000 }),
-  async batch(halo) {
-    const [result] = await halo.batch([op.set("batched", "v", text)]);
-    if (!result.ok) throw result.error;
-  },
+  batch: (halo) => halo.batch([op.set("batched", "v", text)]).catch((error) => Promise.reject(error.cause)),
   transaction: (halo) => halo.transaction(async (tx) => tx.set("changed", 1)),
 };
 

@@ -113,6 +113,15 @@ describe("the tracker of loads", () => {
     }));
 });
 
+test("a batch rejects with its own error classes if an operation of another copy cannot decode its value", async () => {
+  const halo = createTestHalo();
+  await halo.set("dish", "soup", own.text);
+  const error = await halo.batch([second.op.get("dish"), second.op.getEntry("dish")]).catch((found) => found);
+  expect(error).toBeInstanceOf(own.HaloBatchError);
+  const failed = { ok: false, error: expect.any(own.HaloDecodeError) };
+  expect(error).toMatchObject({ cause: { bytes: own.text.encode("soup") }, results: [failed, failed] });
+});
+
 describe("a client of another copy", () => {
   const failure = (error: Error) => Promise.reject(error);
   /** The calls that take a client, by their entry point. The client is checked before the other arguments. */

@@ -248,15 +248,16 @@ function describeMany({ test, expect, connect }: Suite): void {
 
   test("a batch has a result for each operation", async () => {
     const { halo } = connect();
-    const [stored, counted, refused, found, missed] = await halo.batch([
+    const [stored, ...others] = await halo.batch([
       op.set("k", "v", text),
       op.increment("n"),
-      op.increment("k"),
       op.get("k", text),
       op.get("none", text),
     ]);
-    expect([stored.ok, counted.ok && counted.value, refused.ok]).toEqual([true, 1, false]);
-    expect([found.ok && found.value, missed]).toEqual(["v", { ok: true, value: undefined }]);
+    expect([stored.created, ...others]).toEqual([true, 1, "v", undefined]);
+    const error = await halo.batch([op.increment("k"), op.increment("n")]).catch((found) => found);
+    expect(error).toMatchObject({ name: "HaloBatchError", slug: "not-a-number" });
+    expect([error.results[0].ok, error.results[1]]).toEqual([false, { ok: true, value: 2 }]);
   });
 
   test("a scan lists the keys of a prefix, with their values on demand", async () => {
@@ -354,9 +355,9 @@ function describeCoordination({ test, expect, connect }: Suite): void {
       op.incrementEntry("n", 1, { ttlMs: 5 }),
       op.incrementEntry("m", 1, { ttlMs: 600_456 }),
     ]);
-    expect(second).toMatchObject({ value: { value: 2, expiresAt: first.expiresAt } });
+    expect(second).toMatchObject({ value: 2, expiresAt: first.expiresAt });
     const [created] = (await halo.scanPage({ prefix: "m" })).items;
-    expect(other).toMatchObject({ value: { expiresAt: (created?.modifiedAt ?? 0) + 600_456 } });
+    expect(other).toMatchObject({ expiresAt: (created?.modifiedAt ?? 0) + 600_456 });
     const single = await halo.incrementEntry("o", 1, { ttlMs: 600_789 });
     const [stored] = (await halo.scanPage({ prefix: "o" })).items;
     expect(single.expiresAt).toBe((stored?.modifiedAt ?? 0) + 600_789);

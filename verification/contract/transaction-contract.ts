@@ -75,7 +75,7 @@ function describeCommits({ test, expect, connect }: Suite): void {
     const gets = all.map((key) => op.get(key));
     expect(await each((key) => halo.get(key))).toEqual(expected);
     expect(await halo.getMany(all)).toEqual(expected);
-    expect(await halo.batch(gets)).toEqual(expected.map((value) => ({ ok: true, value })));
+    expect(await halo.batch(gets)).toEqual(expected);
     expect((await halo.transaction({ onSuccess: gets })).results).toEqual(expected);
     expect(await halo.transaction((tx) => each((key) => tx.get(key)))).toEqual(expected);
     expect(await each((key) => halo.getOrSet(key, () => "loaded"))).toEqual([...stored, "loaded"]);

@@ -30,10 +30,7 @@ const WRITES: readonly (readonly [string, Write])[] = [
   ["append", (halo, conditions) => halo.append("k", "8", conditions)],
   ...Object.entries(OPERATIONS).map(([name, operationOf]): [string, Write] => [
     `${name} in a batch`,
-    async (halo, conditions) => {
-      const [result] = await halo.batch([operationOf(conditions)]);
-      if (!result.ok) throw result.error;
-    },
+    async (halo, conditions) => await halo.batch([operationOf(conditions)]),
   ]),
 ];
 

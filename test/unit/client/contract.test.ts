@@ -88,10 +88,7 @@ test("the API accepts every request of the client, and a PUT and a batch operati
         () => requests,
       );
       const inBatch = await isSent(
-        async () => {
-          const [result] = await halo.batch([op.set("k", "v", text, given)]);
-          if (!result.ok) throw result.error;
-        },
+        async () => await halo.batch([op.set("k", "v", text, given)]),
         () => requests,
       );
       expect(inBatch).toBe(single);

@@ -32,7 +32,7 @@ describe("without a codec", () => {
     await halo.setMany([["many", 7]], { ttlMs: 5_000 });
     expect((await halo.getEntries(["many", "none"])).map((entry) => entry?.value)).toEqual([7, undefined]);
     const [stored, found] = await halo.batch([op.set("op", null, { ttlMs: 5_000 }), op.getEntry("op")]);
-    expect([stored.ok, found.ok && found.value?.value]).toEqual([true, null]);
+    expect([stored.created, found?.value]).toEqual([true, null]);
     expect(await edge.text("op")).toBe("null");
   });
 

@@ -22,7 +22,7 @@ describe.for(["expiry", "a soft purge"])("a value that is kept only for errors a
     ["getAndDelete", (halo) => halo.getAndDelete("k"), undefined],
     ["getAndSet", (halo) => halo.getAndSet("k", 1), undefined],
     ["touch", (halo) => halo.touch("k", { persist: true }), undefined],
-    ["increment", (halo) => halo.batch([op.increment("k")]), [{ ok: true, value: 1 }]],
+    ["increment", (halo) => halo.batch([op.increment("k")]), [1]],
     ["append", (halo) => halo.append("k", "a").then(() => halo.get("k", text)), "a"],
     ["compareAndSet", async (halo) => (await halo.compareAndSet("k", undefined, 1)).stored, true],
     ["ifExists", (halo) => halo.set("k", 1, { ifExists: true }).catch(slug), "precondition-failed"],

@@ -7,10 +7,10 @@ import {
   type Entry,
   type FoundEntry,
   HaloBatchError,
-  HaloCounterError,
   HaloDecodeError,
   type ItemResult,
   json,
+  type Operation,
   op,
   type ScanItem,
   text,
@@ -25,22 +25,55 @@ afterEach(() => {
 });
 
 describe("a batch", () => {
-  test("gives each operation a result of its own type, failures beside successes", async () => {
+  test("gives each operation a plain result of its own type, and takes no miss for a failure", async () => {
     const { halo } = connect();
-    for (const key of ["read", "word"]) await halo.set(key, "x", text);
+    await halo.set("read", "x", text);
     const results = await halo.batch([
       op.getEntry("read", text),
       op.incrementEntry("n", 2),
-      op.incrementEntry("word"),
       op.delete("none"),
+      op.touch("none", { persist: true }),
+      op.get("none", text),
     ]);
-    expectTypeOf(results[0]).toEqualTypeOf<ItemResult<Entry<string> | undefined>>();
-    expectTypeOf(results[1]).toEqualTypeOf<ItemResult<Counted>>();
-    expectTypeOf(results[3]).toEqualTypeOf<ItemResult<boolean>>();
-    expect(results[0]).toMatchObject({ ok: true, value: { value: "x", version: 1 } });
-    expect(results[1]).toMatchObject({ ok: true, value: { value: 2, created: true } });
-    expect(results[2]).toMatchObject({ ok: false, error: expect.any(HaloCounterError) });
-    expect(results[3]).toEqual({ ok: true, value: false });
+    expectTypeOf(results).toEqualTypeOf<
+      readonly [Entry<string> | undefined, Counted, boolean, number | undefined, string | undefined]
+    >();
+    expect(results).toMatchObject([
+      { value: "x", version: 1 },
+      { value: 2, created: true },
+      false,
+      undefined,
+      undefined,
+    ]);
+    expect(await halo.batch([])).toEqual([]);
+  });
+
+  test.for<[string, Operation<unknown>]>([
+    ["not-a-number", op.increment("word")],
+    ["precondition-failed", op.set("word", "y", text, { ifAbsent: true })],
+    ["value-too-large", op.set("word", "y".repeat(1_048_577), text)],
+    ["undecodable", op.get("word")],
+  ])("rejects if an operation fails with %s, and applies the others", async ([slug, failing]) => {
+    const { halo } = connect();
+    await halo.set("word", "x", text);
+    const error: HaloBatchError = await halo.batch([failing, op.increment("n")]).catch((found) => found);
+    expect(error).toBeInstanceOf(HaloBatchError);
+    expectTypeOf(error.results).toEqualTypeOf<ItemResult<unknown>[]>();
+    expect(error).toMatchObject({
+      slug,
+      results: [
+        { ok: false, error: { slug } },
+        { ok: true, value: 1 },
+      ],
+    });
+    expect(await halo.getMany(["word", "n"], text)).toEqual(["x", "1"]);
+  });
+
+  test("returns a stored value that looks like a decoding error", async () => {
+    const { halo } = connect();
+    const error = { name: "HaloDecodeError", slug: "undecodable" };
+    await halo.setMany(Object.entries({ a: error, b: { error } }));
+    expect(await halo.batch([op.get("a"), op.get("b")])).toEqual([error, { error }]);
   });
 
   test("repeats only refused operations, and applies each once", async () => {
@@ -51,7 +84,7 @@ describe("a batch", () => {
     ]);
     const done = halo.batch([op.incrementEntry("a"), op.incrementEntry("b"), op.incrementEntry("c")]);
     await vi.runAllTimersAsync();
-    expect((await done).map((result) => result.ok && result.value.value)).toEqual([1, 1, 1]);
+    expect((await done).map((result) => result.value)).toEqual([1, 1, 1]);
     const sent = edge.seen.map(({ body }) => JSON.parse(new TextDecoder().decode(body)).operations.length);
     expect(sent).toEqual([3, 1, 1]);
   });
@@ -157,13 +190,15 @@ test("a value that cannot be decoded has an error in its place, and the others a
   for await (const item of halo.scan({ values: user, pageSize: 1 })) scanned.push(item);
   expect(scanned).toMatchObject([bad, good]);
   expect(await halo.getEntries(["{a}1", "none", "{a}2"], user)).toMatchObject([bad, undefined, good]);
-  expect(await halo.batch([op.getEntry("{a}1", user), op.getEntry("{a}2", user)])).toMatchObject([
-    { ok: false, error: bad.error },
-    { ok: true, value: good },
-  ]);
+  await expect(halo.batch([op.getEntry("{a}1", user), op.getEntry("{a}2", user)])).rejects.toMatchObject({
+    results: [
+      { ok: false, error: bad.error },
+      { ok: true, value: good },
+    ],
+  });
   await expect(halo.getMany(["{a}1", "{a}2"], user)).rejects.toThrow(HaloDecodeError);
   const gets = [op.get("{a}1", user), op.get("{a}2", user)];
-  expect(await halo.batch(gets)).toEqual([
+  await expect(halo.batch(gets)).rejects.toHaveProperty("results", [
     { ok: false, error: bad.error },
     { ok: true, value: good.value },
   ]);

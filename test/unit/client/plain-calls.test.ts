@@ -65,7 +65,7 @@ describe("a read in a batch", () => {
       op.touch("k", { ttlMs: 5_000 }),
       op.delete("other"),
     ]);
-    expect(results).toMatchObject([{ ok: true }, { value: 1 }, { ok: true }, { ok: true }]);
+    expect(results).toMatchObject([{ created: true }, 1, expect.any(Number), false]);
   });
 
   test("returns the earlier value in a transaction", async () => {
@@ -164,7 +164,7 @@ describe("the client's codec", () => {
     const { halo } = connect({ codec: text });
     await halo.set("k", "7");
     const reads = [op.get("k"), op.getEntry("k"), op.get("k", json)] as const;
-    expect(await halo.batch(reads)).toMatchObject([{ value: "7" }, { value: { value: "7" } }, { value: 7 }]);
+    expect(await halo.batch(reads)).toMatchObject(["7", { value: "7" }, 7]);
     expect((await halo.transaction({ onSuccess: reads })).results).toMatchObject(["7", { value: "7" }, 7]);
   });
 
@@ -187,7 +187,7 @@ describe("the client's codec", () => {
 
   test("may be JSON with a check", async () => {
     const { halo } = connect({ codec: json(Number) });
-    expect(await halo.batch([op.set("k", "7"), op.get("k")])).toMatchObject([{ ok: true }, { value: 7 }]);
+    expect(await halo.batch([op.set("k", "7"), op.get("k")])).toMatchObject([{ created: true }, 7]);
   });
 });
 

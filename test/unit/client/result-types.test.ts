@@ -3,7 +3,7 @@
 import { Hono } from "hono";
 import { Hono as Hono4 } from "hono-4";
 import { expect, expectTypeOf, test } from "vitest";
-import { type AsJson, type Codec, type Entry, type ItemResult, json, op } from "../../../client/index.ts";
+import { type AsJson, type Codec, type Entry, json, op } from "../../../client/index.ts";
 import { createTestHalo } from "../../../testing/index.ts";
 
 interface Session {
@@ -14,8 +14,6 @@ interface JsonSession {
 }
 const SESSION: Session = { since: new Date(0) };
 const OPTIONS = { deadlineMs: 5_000 };
-
-const found = <R>([item]: readonly [ItemResult<R>]) => (item.ok ? item.value : undefined);
 
 test("each read without a codec has the type that JSON returns", async () => {
   const halo = createTestHalo();
@@ -28,8 +26,8 @@ test("each read without a codec has the type that JSON returns", async () => {
     (await halo.getEntry<Session>("k"))?.value,
     (await halo.getMany<Session>(["k"]))[0],
     (await halo.getEntries<Session>(["k"]))[0]?.value,
-    found(await halo.batch([op.get<Session>("k")])),
-    found(await halo.batch([op.getEntry<Session>("k")]))?.value,
+    (await halo.batch([op.get<Session>("k")]))[0],
+    (await halo.batch([op.getEntry<Session>("k")]))[0]?.value,
     committed.results[0]?.value,
     await halo.transaction((tx) => tx.get<Session>("k")),
     (await halo.transaction((tx) => tx.getMany<Session>(["k"])))[0],
@@ -52,8 +50,8 @@ test("each read with a codec has the type of that codec", async () => {
     (await halo.getEntry("k", codec))?.value,
     (await halo.getMany(["k"], codec))[0],
     (await halo.getEntries(["k"], codec))[0]?.value,
-    found(await halo.batch([op.get("k", codec)])),
-    found(await halo.batch([op.getEntry("k", codec)]))?.value,
+    (await halo.batch([op.get("k", codec)]))[0],
+    (await halo.batch([op.getEntry("k", codec)]))[0]?.value,
     await halo.transaction((tx) => tx.get("k", codec)),
     (await halo.transaction((tx) => tx.getMany(["k"], codec)))[0],
     await halo.getOrSet("k", () => SESSION, codec),

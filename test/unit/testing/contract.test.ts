@@ -5,4 +5,5 @@ import { contractSuite } from "../../support/client-contract.ts";
 
 const halo = createTestHalo();
 
-contractSuite(() => ({ halo, pass: async (ms) => halo.clock.advance(ms) }));
+// Runs one test at a time. Concurrent tests would share the count of `requireAssertions`, which each start resets.
+contractSuite(() => ({ halo, pass: async (ms) => halo.clock.advance(ms) }), { concurrent: false });

@@ -1,5 +1,6 @@
 // `getOrSet` in front of an origin that numbers its answers, with every kind of invalidation. load-rules.ts judges it.
 
+import { itemResultsOf } from "../../../../client/adapters/conditions.ts";
 import type { GetOrSetOptions, LoadContext, PurgeScope, StoreOptions } from "../../../../client/index.ts";
 import { storedKey, userKey } from "../../../../common/keys/keyspace.ts";
 import { locationOf } from "../../../../routing/regions/region-distance.ts";
@@ -234,7 +235,7 @@ class Loads implements Workload {
     const sends: Record<Form, () => Promise<unknown>> = {
       alone: () => (kind === "set" ? halo.set(key, id, options) : halo.delete(key)),
       async batch() {
-        const result = (await halo.batch(operations()))[keys.indexOf(key)];
+        const result = (await itemResultsOf(halo.batch(operations())))[keys.indexOf(key)];
         if (result?.ok === false) throw result.error;
       },
       transaction: () => halo.transaction({ onSuccess: operations() }),

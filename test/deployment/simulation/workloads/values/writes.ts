@@ -1,5 +1,6 @@
 // Sends writes through each method of the client that can make them, and records what the caller learns.
 
+import { itemResultsOf } from "../../../../../client/adapters/conditions.ts";
 import type { Halo, ItemResult, Operation } from "../../../../../client/index.ts";
 import { asTouch } from "../../../../support/touch.ts";
 import { type CallError, FAILURES } from "../../call.ts";
@@ -31,7 +32,7 @@ export async function sendWrites(visit: Visit, history: History, method: WriteMe
   let results: readonly Result[] = [];
   const send = async () => {
     if (method === "batch") {
-      const items = await halo.batch(writes.map((write) => operationOf(visit, write)));
+      const items = await itemResultsOf(halo.batch(writes.map((write) => operationOf(visit, write))));
       results = items.map(resultOfItem);
       for (const item of items) if (!item.ok && !ANSWERS.includes(item.error.name)) throw item.error;
     } else if (method === "onSuccess" || method === "onFailure") {
