@@ -5,8 +5,8 @@ import { RESPONSE_PREFIX } from "../common/http/response-keys.ts";
 import { PROXY_NAMESPACE } from "../common/keys/keyspace.ts";
 import type { Session } from "./session.ts";
 
-/** Matches what Halo appends to a URL in a key: the digest of a long URL, or the UUID of a variant or a large body. */
-const GENERATED_PART = /#[0-9a-f]{64}| [0-9a-f]{8}-[0-9a-f]{4}-/;
+/** Matches what Halo appends to a URL in a key: the digest of a long URL, a UUID, or the suffix of a slow body's flag. */
+const GENERATED_PART = /#[0-9a-f]{64}| [0-9a-f]{8}-[0-9a-f]{4}-| streaming$/;
 
 /**
  * Prints the options that purge the pages which the user has named. The purge itself takes its arguments literally,

@@ -156,6 +156,14 @@ test("`doctor` warns before a token has used up its share, which the namespaces 
   ]);
 });
 
+test("`doctor` names a shard that refuses all callers before one that refuses only a token", () => {
+  const shards = [
+    { ...EMPTY_SHARD, namespaces: 1_792 },
+    { ...EMPTY_SHARD, shard: 1, namespaces: 897, tokenNamespaces: 896 },
+  ];
+  expect(checkNamespaces({ shards })).toMatchObject([{ text: "shard 0 has 1792 namespaces, and refuses new ones" }]);
+});
+
 test("a token that has used up its share of namespaces is counted and reported, until it gets the scope `admin`", () => {
   const token = `halo_app_${"s".repeat(32)}`;
   const sha256 = createHash("sha256").update(token).digest("hex");

@@ -222,7 +222,7 @@ const REQUEST = {
   },
   "malformed-condition": {
     meaning:
-      "A condition cannot be read, such as a version without quotation marks in `If-Match`. An invalid `Halo-Return` or `Halo-Lock-Token` gives the same error.",
+      "A condition cannot be read, such as a version without quotation marks in `If-Match`, an undefined `ifVersion` or `ifValue`, or `ifExists: false`. An invalid `Halo-Return` or `Halo-Lock-Token` gives the same error.",
     action: 'Correct the header or field in `detail`. Send a version as `ETag` had it, such as `If-Match: "42"`.',
   },
   "malformed-consistency": {
