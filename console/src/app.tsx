@@ -7,7 +7,7 @@ import { linkedHome, signOut, token } from "./api.ts";
 import { duration } from "./format.ts";
 import { link, linkProblem, staleMs, view } from "./live.ts";
 import { HomeSelector, UnhealthyHomes } from "./parts/homes.tsx";
-import { notice } from "./parts/notice.ts";
+import { dismissFailure, failures, notice } from "./parts/notice.ts";
 import { current, linkTo, TITLES, VIEWS, type ViewName } from "./router.ts";
 import { SignIn } from "./sign-in.tsx";
 import { theme, toggleTheme } from "./theme.ts";
@@ -77,8 +77,24 @@ function Console() {
         {/* The key closes the dialogs of the previous home, whose actions would otherwise go to this one. */}
         {view.value === undefined ? <FirstView /> : <Content key={linkedHome.value} />}
       </main>
-      <p class={`notice ${notice.value?.kind ?? "none"}`} role="status">
-        {notice.value?.text}
+      <Notices />
+    </div>
+  );
+}
+
+function Notices() {
+  return (
+    <div class="notices">
+      {failures.value.map((text, index) => (
+        <div key={`${index} ${text}`} class="notice failed">
+          <p role="alert">{text}</p>
+          <button type="button" onClick={() => dismissFailure(index)}>
+            Dismiss
+          </button>
+        </div>
+      ))}
+      <p class={`notice ${notice.value === undefined ? "none" : "done"}`} role="status">
+        {notice.value}
       </p>
     </div>
   );

@@ -1,21 +1,30 @@
-// The message at the bottom of the page about the latest action. Screen readers announce it.
+// The messages at the bottom of the page about the outcomes of actions. Screen readers announce them.
 
 import { signal } from "@preact/signals";
 
-export interface Notice {
-  readonly text: string;
-  readonly kind: "done" | "failed";
-}
-
 const SHOWN_MS = 8_000;
 
-export const notice = signal<Notice | undefined>(undefined);
+/** The latest success. */
+export const notice = signal<string | undefined>(undefined);
+/**
+ * The failures of actions whose dialog or view was closed. Each stays until the user dismisses it, because another
+ * dialog may cover it, or a later success may follow at once.
+ */
+export const failures = signal<readonly string[]>([]);
 let timer: ReturnType<typeof setTimeout> | undefined;
 
-export function say(text: string, kind: Notice["kind"] = "done"): void {
-  notice.value = { text, kind };
+export function say(text: string): void {
+  notice.value = text;
   clearTimeout(timer);
   timer = setTimeout(() => {
     notice.value = undefined;
   }, SHOWN_MS);
+}
+
+export function reportFailure(text: string): void {
+  failures.value = [...failures.value, text];
+}
+
+export function dismissFailure(index: number): void {
+  failures.value = failures.value.toSpliced(index, 1);
 }

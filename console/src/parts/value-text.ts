@@ -1,6 +1,6 @@
 // Pure. Turns a value into text to show and edit, or into a hex dump.
 
-import type { Value } from "./keyspace.ts";
+import type { Value } from "./entry.ts";
 
 /** The most characters to show. Browsers are slow with longer text. */
 const TEXT_CHARS_MAX = 64 * 1_024;
@@ -16,7 +16,7 @@ export interface ShownValue {
 
 export function shownText(value: Value): ShownValue {
   if ("base64" in value) return dump(Uint8Array.from(atob(value.base64), (char) => char.charCodeAt(0)));
-  const text = "text" in value ? value.text : JSON.stringify(value.json, undefined, 2);
+  const { text } = value;
   if (text.length <= TEXT_CHARS_MAX) return { text, note: undefined, isEditable: true };
   return { text: text.slice(0, TEXT_CHARS_MAX), note: "Truncated for display.", isEditable: false };
 }

@@ -2,7 +2,7 @@
 
 import { useState } from "preact/hooks";
 import type { BackgroundReply, ClusterView, VerifyView } from "../../../worker/admin/admin-schemas.ts";
-import { callJson } from "../api.ts";
+import { callJson, changing } from "../api.ts";
 import { count, dateTime, plural, relative } from "../format.ts";
 import { view } from "../live.ts";
 import { ShardBadge } from "../parts/badges.tsx";
@@ -26,10 +26,12 @@ type Compared = VerifyView["shards"][number]["replicas"][number];
 
 function Comparison() {
   const [found, setFound] = useState<VerifyView | undefined>(undefined);
-  const { isBusy, problem, run } = useAction();
+  const { isBusy, problem, act } = useAction();
   const compare = () =>
-    run(async () => {
-      setFound(await callJson<VerifyView>("/admin/v1/verify", { method: "POST", body: {} }));
+    act("Compare replicas", async () => {
+      const compared = await callJson<VerifyView>("/admin/v1/verify", { method: "POST", body: {} });
+      setFound(compared);
+      return verdictOf(compared);
     });
   return (
     <Panel
@@ -105,13 +107,15 @@ const PAUSES = [
 
 function Background({ cluster }: { readonly cluster: ClusterView }) {
   const [isAsking, setAsking] = useState(false);
-  const { isBusy, problem, run } = useAction();
+  const { isBusy, problem, act } = useAction();
   const [unreachable, setUnreachable] = useState<readonly string[]>([]);
   const { paused, resumesAt } = cluster.background;
   const tell = async (body: object) => {
-    const reply = await callJson<BackgroundReply>("/admin/v1/background", { method: "POST", body });
+    const reply = await changing(callJson<BackgroundReply>("/admin/v1/background", { method: "POST", body }));
     setUnreachable(reply.unreachable);
-    return reply;
+    const state = reply.paused ? `is paused until ${dateTime(reply.resumesAt)}` : "has resumed";
+    const missed = reply.unreachable.length;
+    return `Background work ${state}.${missed === 0 ? "" : ` ${plural(missed, "replica")} could not be reached.`}`;
   };
   return (
     <Panel
@@ -122,7 +126,7 @@ function Background({ cluster }: { readonly cluster: ClusterView }) {
           <ScopedButton
             needs="admin"
             disabled={isBusy}
-            onClick={() => run(async () => void (await tell({ paused: false })))}
+            onClick={() => act("Resume background work", () => tell({ paused: false }))}
           >
             Resume
           </ScopedButton>
@@ -146,18 +150,14 @@ function Background({ cluster }: { readonly cluster: ClusterView }) {
 }
 
 interface PauseDialogProps {
-  readonly pause: (forMs: number) => Promise<BackgroundReply>;
+  readonly pause: (forMs: number) => Promise<string>;
   readonly onClose: () => void;
 }
 
 function PauseDialog({ pause, onClose }: PauseDialogProps) {
   const [forMs, setForMs] = useState<number>(HOUR_MS);
-  const work = async () => {
-    const { resumesAt } = await pause(forMs);
-    return `Background work is paused until ${dateTime(resumesAt)}.`;
-  };
   return (
-    <ConfirmAction title="Pause background work" action="Pause" work={work} onClose={onClose}>
+    <ConfirmAction title="Pause background work" action="Pause" work={() => pause(forMs)} onClose={onClose}>
       <p>
         No new slot moves start, and expired values keep using storage. Reads, writes, elections and repairs continue.
       </p>

@@ -1,0 +1,39 @@
+// Pure. The types of an entry as the console reads and writes it.
+
+export type Value = { readonly text: string } | { readonly base64: string };
+
+/** One read of an entry, with the fields of the HTTP API. */
+export interface Entry {
+  readonly version: number;
+  readonly size: number;
+  readonly contentType: string;
+  readonly modifiedAt?: number | undefined;
+  /** When the entry is removed, which is after its stale windows. Undefined: never. */
+  readonly expiresAt?: number | undefined;
+  /** When the value stops being fresh. Undefined: at `expiresAt`. */
+  readonly staleAt?: number | undefined;
+  readonly staleWhileRevalidateMs?: number | undefined;
+  readonly staleIfErrorMs?: number | undefined;
+  readonly slidingMs?: number | undefined;
+  readonly tags?: readonly string[] | undefined;
+  readonly metadata?: string | undefined;
+  readonly sourceVersion?: number | undefined;
+  /** Undefined: the value is too large to read in a batch. */
+  readonly value?: Value | undefined;
+}
+
+/** The lifetime of a write. Default: the namespace's TTL. */
+export interface Lifetime extends Pick<Entry, "staleWhileRevalidateMs" | "staleIfErrorMs" | "slidingMs"> {
+  readonly ttlMs?: number | undefined;
+  /** When the value stops being fresh. */
+  readonly expiresAt?: number | undefined;
+  /** The value never expires, whatever the namespace's TTL is. */
+  readonly isPermanent?: true;
+}
+
+/** A write, which replaces the whole entry. */
+export interface Write extends Lifetime, Pick<Entry, "contentType" | "tags" | "metadata"> {
+  readonly value: Value;
+  /** The version that the user saw. Undefined: the key must not exist. */
+  readonly ifVersion: number | undefined;
+}

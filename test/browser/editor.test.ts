@@ -1,0 +1,224 @@
+// The console's key panel and editor, and the outcomes of its actions. test/unit/console/edit.test.ts has the rules of
+// an edit in detail.
+
+import type { Browser, Page, Route } from "playwright-core";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { bytes, type Halo, text } from "../../client/index.ts";
+import { apiOf, clientOf, startCluster } from "../cluster/support/cluster.ts";
+import type { TemporaryCluster } from "../support/temporary-cluster.ts";
+import { launchChromium } from "./support/chromium.ts";
+import { type ConsolePage, openKey, openSignedIn, searchKeys } from "./support/console-page.ts";
+
+const HOUR_MS = 3_600_000;
+/** This namespace has a default lifetime, which an edit must not apply. */
+const NAMESPACE = "sessions";
+
+let browser: Browser;
+let cluster: TemporaryCluster;
+let opened: ConsolePage;
+let page: Page;
+let halo: Halo;
+
+beforeAll(async () => {
+  const vars = { HALO_NAMESPACES: JSON.stringify({ [NAMESPACE]: { ttlMs: HOUR_MS / 2 } }) };
+  [browser, cluster] = await Promise.all([launchChromium(), startCluster({ replicas: 1, vars })]);
+  halo = clientOf(cluster).namespace(NAMESPACE);
+});
+
+beforeEach(async () => {
+  opened = await openSignedIn(browser, cluster);
+  ({ page } = opened);
+});
+
+afterEach(async () => {
+  await opened.close();
+  expect(opened.problems).toEqual([]);
+});
+
+afterAll(async () => {
+  await browser?.close();
+  await cluster?.stop();
+});
+
+const dialog = () => page.getByRole("dialog");
+const click = (name: string) => page.getByRole("button", { name, exact: true }).click();
+const confirm = (name: string) => dialog().getByRole("button", { name, exact: true }).click();
+const alert = (words: string) => page.getByRole("alert").filter({ hasText: words }).waitFor();
+
+/** Returns all fields of an entry, except those that every write changes. */
+async function stored(key: string): Promise<Record<string, unknown>> {
+  const headers = { "Content-Type": "application/json", "Halo-Namespace": NAMESPACE };
+  const body = JSON.stringify({ operations: [{ op: "get", key }] });
+  const reply = await apiOf(cluster).call("POST", "/v1/batch", { headers, body });
+  const { results } = (await reply.json()) as { results: [Record<string, unknown>] };
+  const { version: _version, modifiedAt: _modifiedAt, ...fields } = results[0];
+  return fields.slidingMs === undefined ? fields : { ...fields, expiresAt: "sliding" };
+}
+
+/** Lists the key, runs `meanwhile`, and opens the key. */
+async function open(key: string, meanwhile?: () => Promise<unknown>): Promise<void> {
+  await searchKeys(page, key, NAMESPACE);
+  await page.getByRole("button", { name: key, exact: true }).waitFor();
+  await meanwhile?.();
+  await openKey(page, key);
+  await page.locator(".key-panel .facts").waitFor();
+}
+
+/** Opens the editor, and types at the end of one field. */
+async function append(label: string, typed: string): Promise<void> {
+  await click("Edit");
+  await dialog().getByLabel(label).press("Control+End");
+  await page.keyboard.insertText(typed);
+}
+
+async function save(): Promise<void> {
+  await confirm("Save");
+  await dialog().waitFor({ state: "detached" });
+}
+
+describe("the editor", () => {
+  test("changes one field of entries of every kind, and leaves all others as they were", async () => {
+    const labels = { tags: ["a,b", "c"], metadata: "one\r\ntwo" };
+    const windows = { staleWhileRevalidateMs: HOUR_MS, staleIfErrorMs: 2 * HOUR_MS };
+    await halo.set("binary", Uint8Array.of(255, 1, 2), bytes, labels);
+    await halo.set("crlf", "a\r\nb", text, labels);
+    await halo.set("long", "a".repeat(70_000), text, labels);
+    await halo.set("permanent", 1, labels);
+    await halo.touch("permanent", { persist: true });
+    await halo.set("sliding", { a: 1 }, { ...labels, slidingMs: HOUR_MS });
+    await halo.set("stale", "a", text, { ...labels, ...windows, expiresAt: Date.now() - 1_000 });
+    for (const [key, label, typed, changed] of [
+      ["binary", "Tags", ", d", { tags: ["a,b", "c", "d"] }],
+      ["crlf", "Value", "c", { value: { text: "a\r\nbc" }, size: 5 }],
+      ["long", "Metadata", "!", { metadata: "one\r\ntwo!" }],
+      ["permanent", "Value", "2", { value: { text: "12" }, size: 2 }],
+      ["sliding", "Content type", ";v=2", { contentType: "application/json;v=2" }],
+      ["stale", "Value", "b", { value: { text: "ab" }, size: 2 }],
+    ] as const) {
+      const before = await stored(key);
+      await open(key);
+      await append(label, typed);
+      await save();
+      expect.soft(await stored(key), key).toEqual({ ...before, ...changed });
+    }
+  });
+
+  test("keeps what has changed since the listing, and a touch or soft purge since the panel's read", async () => {
+    const lifetime = { ttlMs: HOUR_MS, staleWhileRevalidateMs: HOUR_MS };
+    await halo.set("user", 1, { tags: ["old"], metadata: "admin" });
+    await open("user", () => halo.set("user", 1, { tags: ["new"], metadata: "banned" }));
+    expect(await page.locator(".key-panel .facts").textContent()).toMatch(/new.*banned/s);
+    await append("Value", "2");
+    await halo.touch("user", lifetime);
+    const before = await stored("user");
+    await save();
+    expect(await stored("user")).toEqual({ ...before, value: { text: "12" }, size: 2 });
+
+    await open("user");
+    await append("Value", "3");
+    await halo.purge({ keys: ["user"], soft: true });
+    await confirm("Save");
+    await alert("soft-purged");
+    await dialog().getByLabel("Expiration").selectOption("seconds");
+    await save();
+    expect(await stored("user")).toMatchObject({ value: { text: "123" }, staleWhileRevalidateMs: HOUR_MS });
+  });
+
+  test("is disabled, with the reason, for entries that can only be viewed and removed", async () => {
+    await halo.set("large", "a".repeat(1_100_000), text, { tags: ["film"] });
+    await halo.set("halo:response:https://a.test/", "page", text);
+    await halo.set("sourced", 1, { sourceVersion: 3 });
+    for (const [key, shown] of [
+      ["large", /1(\.\d+)? MiB.*Expires(?!never).*film.*above 1 MiB cannot be edited/s],
+      ["halo:response:https://a.test/", /own records/],
+      ["sourced", /source version/],
+    ] as const) {
+      await open(key);
+      expect.soft(await page.locator(".key-panel").textContent()).toMatch(shown);
+      expect.soft(await page.getByRole("button", { name: "Edit", exact: true }).isDisabled()).toBe(true);
+    }
+  });
+
+  test("creates a key that a plain get can read", async () => {
+    await searchKeys(page, "created", NAMESPACE);
+    await click("New key");
+    await dialog().getByLabel("Key", { exact: true }).fill("created");
+    await dialog().getByLabel("Value").fill("tea");
+    await confirm("Save");
+    await alert("not valid JSON");
+    await dialog().getByLabel("Value").fill('"tea"');
+    await save();
+    expect(await halo.get("created")).toBe("tea");
+  });
+});
+
+describe("an action", () => {
+  /** Confirms the open dialog, and closes it. Returns its first request, which is held back. */
+  async function confirmAndClose(action: string, path: string): Promise<Route> {
+    const held = Promise.withResolvers<Route>();
+    // The route stays, because Playwright releases all held requests when the last route is removed.
+    let requests = 0;
+    await page.route(`**${path}`, (route) => (requests++ === 0 ? held.resolve(route) : route.continue()));
+    await confirm(action);
+    const route = await held.promise;
+    await page.keyboard.press("Escape");
+    await dialog().waitFor({ state: "detached" });
+    return route;
+  }
+
+  test("whose dialog was closed reports its outcome, and changes nothing else", async () => {
+    await halo.set("late", 1);
+    await open("late");
+    await click("Purge key");
+    const purge = await confirmAndClose("Purge", "/v1/purge");
+    await click("Delete");
+    const deletion = await confirmAndClose("Delete", "/v1/batch");
+    await append("Value", "2");
+    await purge.fulfill({ status: 503, json: { type: "/problems/unavailable", title: "Shard unavailable" } });
+    await alert("Purge key late: Shard unavailable");
+    await deletion.continue();
+    await page.getByText("Key deleted.").waitFor();
+    expect(await dialog().getByLabel("Value").inputValue()).toBe("12");
+
+    await confirm("Save");
+    await alert("no longer exists");
+    await confirm("Cancel");
+    await click("Dismiss");
+    await page.getByRole("alert").waitFor({ state: "detached" });
+  });
+
+  test("stays in its home if the user selects another one between its requests", async () => {
+    await halo.set("moved", 1);
+    await open("moved");
+    await append("Value", "2");
+    const read = await confirmAndClose("Save", "/v1/batch");
+    await page.evaluate('location.hash = "#/keys?home=enam"');
+    await page.getByTestId("key-name").waitFor({ state: "detached" });
+    const write = page.waitForRequest((request) => request.postData()?.includes('"set"') === true);
+    await read.continue();
+    expect((await write).headers()["halo-home"]).toBe("main");
+    await page.getByText("Key saved.").waitFor();
+  });
+
+  test("without a reply from Halo has an unknown outcome, unless it has not sent its change", async () => {
+    await halo.set("lost", 1);
+    await open("lost");
+    await page.route("**/v1/batch", (route) => route.abort(), { times: 1 });
+    await append("Value", "2");
+    await confirm("Save");
+    await alert("The cluster cannot be reached");
+    await confirm("Cancel");
+
+    for (const lose of [
+      (route: Route) => route.abort(),
+      (route: Route) => route.fulfill({ status: 504, body: "Gateway Timeout" }),
+      (route: Route) => route.fulfill({ body: '{"results":[' }),
+    ]) {
+      await page.route("**/v1/batch", lose, { times: 1 });
+      await click("Delete");
+      await confirm("Delete");
+      await alert("The outcome is unknown");
+      await confirm("Cancel");
+    }
+  });
+});
