@@ -1,11 +1,9 @@
 // Pure. What several commands derive from a view of the cluster.
 
 import { dataCentreOfMajority } from "../routing/topology/data-centres.ts";
-import type { ClusterView, ReplicaView, ShardView } from "../worker/admin/admin-schemas.ts";
-import { hasMajority } from "../worker/admin/shard-status.ts";
+import type { ClusterView, ReplicaView } from "../worker/admin/admin-schemas.ts";
 
-/** The lag that counts as a problem, in log entries. Even under load, a healthy follower lags by less. */
-export const LAG_WARN = 1_000;
+export { LAG_WARN, lateStandbys, shardsDown, standbyRegions } from "../worker/admin/verdict.ts";
 
 export function slotsOf(pairs: ClusterView["moves"]["pending"]): number {
   return pairs.reduce((sum, { slots }) => sum + slots, 0);
@@ -19,11 +17,6 @@ export function waitingText({ waiting = [] }: ClusterView["moves"]): string | un
   return `slot ${first.slot} from shard ${first.from} to ${first.to}: ${first.reason}${others}`;
 }
 
-/** The shards that own slots, and whose majority does not answer. */
-export function shardsDown({ shards }: ClusterView): readonly ShardView[] {
-  return shards.filter((shard) => shard.slots > 0 && !hasMajority(shard));
-}
-
 export function placeOf({ region, colo }: ReplicaView): string {
   return colo === null ? region : `${region}/${colo}`;
 }
@@ -31,18 +24,6 @@ export function placeOf({ region, colo }: ReplicaView): string {
 /** Names shards in a sentence: "shard 0" or "shards 0, 2". */
 export function shardNames(shards: readonly { readonly shard: number }[]): string {
   return `${shards.length === 1 ? "shard" : "shards"} ${shards.map(({ shard }) => shard).join(", ")}`;
-}
-
-/** The regions with standbys. */
-export function standbyRegions(shards: readonly Pick<ShardView, "standby">[]): readonly string[] {
-  return [...new Set(shards.flatMap(({ standby }) => standby?.region ?? []))];
-}
-
-/** The standbys that are further behind than they may be. */
-export function lateStandbys(shards: readonly Pick<ShardView, "shard" | "standby">[]) {
-  return shards.flatMap(({ shard, standby }) =>
-    standby !== undefined && standby.behindMs > standby.behindMsMax ? [{ shard, ...standby }] : [],
-  );
 }
 
 export const UNKNOWN_DATA_CENTRES = "the replicas do not know their data centres, as outside Cloudflare";

@@ -1,9 +1,11 @@
 // Pure. Formats numbers for people, and parses the numbers that they type.
 
 import { formatCount } from "../../common/plural.ts";
+import { SECONDS_PER } from "../../common/time/duration-text.ts";
 import { usageError } from "../exit.ts";
 
 export { formatCount, plural } from "../../common/plural.ts";
+export { formatDuration } from "../../common/time/duration-text.ts";
 
 const BYTE_UNITS = ["B", "KiB", "MiB", "GiB", "TiB"] as const;
 
@@ -16,25 +18,6 @@ export function formatBytes(bytes: number): string {
 /** Formats a rate. Rates below 10 get one decimal, so that 0.4 does not become 0. */
 export function formatRate(perSecond: number): string {
   return perSecond > 0 && perSecond < 10 ? perSecond.toFixed(1) : formatCount(perSecond);
-}
-
-const SECONDS_PER: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3_600, d: 86_400 };
-
-/**
- * Formats a duration by its two largest units that are not zero, such as `3d 4h` or `59s`. Below one second, it uses
- * milliseconds.
- */
-export function formatDuration(ms: number): string {
-  if (ms < 1_000) return `${Math.max(0, Math.round(ms))}ms`;
-  let seconds = Math.round(ms / 1_000);
-  const parts: string[] = [];
-  for (const unit of ["d", "h", "m", "s"] as const) {
-    const size = SECONDS_PER[unit] ?? 1;
-    const count = Math.floor(seconds / size);
-    seconds -= count * size;
-    if (count > 0 && parts.length < 2) parts.push(`${count}${unit}`);
-  }
-  return parts.join(" ");
 }
 
 /** Parses `90`, `90s`, `15m`, `2h` or `7d` as seconds. */

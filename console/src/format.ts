@@ -6,6 +6,11 @@ export const UNKNOWN = "–";
 
 const whole = new Intl.NumberFormat("en-US", { maximumFractionDigits: 0 });
 
+/** Names a namespace. No name has parentheses, so the default namespace differs from the one named `default`. */
+export function namespaceLabel(namespace: string): string {
+  return namespace === "" ? "(default)" : namespace;
+}
+
 export function count(value: number | null | undefined): string {
   return value === null || value === undefined ? UNKNOWN : whole.format(value);
 }

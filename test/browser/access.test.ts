@@ -78,20 +78,20 @@ async function everywhere(page: Page, look: (name: string) => Promise<void>): Pr
   }
 }
 
-/** What axe finds that keeps people out. */
+/** What axe finds that keeps people out, and landmarks that a screen reader cannot tell apart. */
 async function barriers(page: Page): Promise<readonly string[]> {
   // Through the debugger, which the page's policy does not bind.
   await page.evaluate(axe.source);
   const { violations } = (await page.evaluate("axe.run(document, { resultTypes: ['violations'] })")) as axe.AxeResults;
   return violations
-    .filter(({ impact }) => impact === "serious" || impact === "critical")
+    .filter(({ id, impact }) => impact === "serious" || impact === "critical" || id === "landmark-unique")
     .map(
       ({ id, nodes }) => `${id}: ${nodes.map(({ html, failureSummary }) => `${html} ${failureSummary}`).join("; ")}`,
     );
 }
 
 describe.each(["light", "dark"] as const)("in %s colours", (colorScheme) => {
-  test("has no barrier that axe calls serious or critical, in any view or dialog", async () => {
+  test("has no barrier that axe calls serious or critical, and no ambiguous landmark, in any view or dialog", async () => {
     opened = await openConsole(browser, cluster, { viewport: { width: 1360, height: 860 }, colorScheme });
     const found: string[] = (await barriers(opened.page)).map((barrier) => `signing in: ${barrier}`);
     await opened.close();

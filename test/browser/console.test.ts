@@ -96,6 +96,7 @@ describe("signing in", () => {
     const { page } = opened;
     await shardRow(page, 0).getByTestId("leader").filter({ hasText: "quiescent" }).waitFor();
     await page.locator(".figure.ok").filter({ hasText: "Shards available" }).filter({ hasText: "2/2" }).waitFor();
+    await page.getByText("Health: healthy").waitFor();
     await expect.poll(() => page.locator(".tag.bad, .figure.bad").count()).toBe(0);
   });
 
@@ -400,6 +401,7 @@ describe("an operator", () => {
     process.kill(edge.workerd, "SIGSTOP");
     try {
       await freshness.filter({ hasText: "Stale" }).waitFor();
+      await page.getByText("Health: unknown").waitFor();
     } finally {
       process.kill(edge.workerd, "SIGCONT");
     }

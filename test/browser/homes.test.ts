@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from "vitest";
-import type { ClusterView } from "../../worker/admin/admin-schemas.ts";
 import { retryingFetch, startCluster } from "../cluster/support/cluster.ts";
+import { clusterView } from "../unit/cli/view.ts";
 import { launchChromium } from "./support/chromium.ts";
 import { openConsole, showView, signIn } from "./support/console-page.ts";
 
@@ -18,17 +18,18 @@ test("the console shows the selected home, warns of another, purges all, and ope
 
   const { page, problems } = await openConsole(browser, cluster, undefined, "#/keys");
   // The console polls this route only for the homes that are not selected.
-  const view = (await (await call("weur", "/admin/v1/cluster")).json()) as ClusterView;
   await page.route("**/admin/v1/cluster", (route) => {
     const isMain = route.request().headers()["halo-home"] === "main";
-    return route.fulfill({ json: { ...view, underReplicated: isMain ? [{ shard: 0 }] : [] } });
+    return route.fulfill({ json: clusterView(isMain ? { decisions: undefined } : {}) });
   });
   await signIn(page, cluster.token);
 
   const key = (name: string) => page.getByRole("button", { name, exact: true });
   await page.getByLabel("Home").selectOption("apac-ne");
   await key("in-apac-ne").waitFor();
-  expect(await page.getByRole("alert").textContent()).toBe("Home weur is unhealthy: 1 shard is under-replicated.");
+  expect(await page.getByRole("alert").textContent()).toBe(
+    "Home weur is unhealthy: the results of the last health check cannot be read.",
+  );
   await showView(page, "Shards");
   expect(new URL(page.url()).hash).toBe("#/shards?home=apac-ne");
 

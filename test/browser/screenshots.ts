@@ -42,7 +42,7 @@ async function takePlan(browser: Browser, cluster: RegionCluster): Promise<void>
 async function takeFailover(browser: Browser): Promise<void> {
   const { terminal, link, close } = await startInTerminal();
   try {
-    const page = await browser.newPage({ ...DARK, viewport: { width: 1440, height: 740 } });
+    const page = await browser.newPage({ ...DARK, viewport: { width: 1440, height: 860 } });
     await page.goto(link);
     await page.getByText("press t to start").waitFor();
     terminal.type("k");

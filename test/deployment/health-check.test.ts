@@ -3,10 +3,10 @@
 
 import { describe, expect, test } from "vitest";
 import { checkCluster } from "../../cli/doctor/cluster.ts";
-import { troubleOf } from "../../console/src/trouble.ts";
 import type { ReplicaFault } from "../../durable/wire/health-protocol.ts";
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import { clusterViewSchema } from "../../worker/admin/admin-schemas.ts";
+import { verdictOf } from "../../worker/admin/verdict.ts";
 import { REPLACE_AFTER_MS } from "../../worker/health-check/failed-replicas.ts";
 import { sweep } from "../support/effort.ts";
 import { runCli } from "../support/platform/cli.ts";
@@ -135,7 +135,7 @@ test("`status`, `doctor` and the console report a diverged replica until an oper
     await deployment.cron();
     expect(takeEvents(cluster, "replicas_diverged")).toMatchObject([{ differing: [name] }]);
     expect(await doctorFailures(cluster)).toEqual({ replicas: expect.stringMatching(`${name}.*replicas-differ.md`) });
-    expect(troubleOf(await operator.admin.cluster())).toContain("faulty");
+    expect(verdictOf(await operator.admin.cluster()).problems[0]?.text).toContain("faulty");
     await operator.change({ kind: "replace_replica", shard: 0, replica: 2, region: "weur" });
     expect(await status()).toMatch(/health +healthy/);
   }));

@@ -1,6 +1,6 @@
 // The hit ratio of each namespace, and where its reads were served.
 
-import { count, share } from "../format.ts";
+import { count, namespaceLabel, share } from "../format.ts";
 import { view } from "../live.ts";
 import { Empty, Panel, Table } from "./panel.tsx";
 
@@ -20,7 +20,7 @@ export function Hits() {
           {hits.map(({ namespace, reads, hits, isolateReads, dataCentreReads }) => (
             <tr key={namespace}>
               <th scope="row" class="name">
-                {namespace === "" ? <span class="quiet">default</span> : namespace}
+                {namespaceLabel(namespace)}
               </th>
               <td class="number">{count(reads)}</td>
               <td class="number">{share(hits, reads)}</td>

@@ -1,4 +1,5 @@
-// A field for a namespace. If it is empty, it stands for the default namespace.
+// A field for a namespace. If it is empty, it stands for the default namespace. It has no placeholder, because a
+// user may type what it shows, and `default` is the name of another namespace.
 
 interface NamespaceFieldProps {
   readonly label: string;
@@ -12,7 +13,6 @@ export function NamespaceField({ label, value, onChange }: NamespaceFieldProps) 
       {label}
       <input
         value={value}
-        placeholder="default"
         spellcheck={false}
         autocapitalize="off"
         onInput={(event) => onChange(event.currentTarget.value)}

@@ -49,7 +49,7 @@ export function Figure({ name, value, unit, state = "ok", note }: FigureProps) {
 }
 
 interface TableProps {
-  /** The name of the table for screen readers. */
+  /** The table's subject, for screen readers. It may equal the panel's title, because the table adds a suffix. */
   readonly label: string;
   readonly className?: string;
   readonly head: readonly ComponentChildren[];
@@ -61,7 +61,7 @@ interface TableProps {
 export function Table({ label, className = "", head, numeric = [], children }: TableProps) {
   return (
     // biome-ignore lint/a11y/noNoninteractiveTabindex: what scrolls must be reachable by the keyboard
-    <section class="scroll" aria-label={label} tabIndex={0}>
+    <section class="scroll" aria-label={`${label}, as a table`} tabIndex={0}>
       <table class={className}>
         <thead>
           <tr>

@@ -1,6 +1,6 @@
 // Slow requests and recent changes.
 
-import { clock, milliseconds } from "../format.ts";
+import { clock, milliseconds, namespaceLabel, UNKNOWN } from "../format.ts";
 import { Changes } from "../parts/changes.tsx";
 import { usePolled } from "../parts/hooks.ts";
 import { Empty, Table } from "../parts/panel.tsx";
@@ -50,7 +50,7 @@ function SlowLog() {
                 <td>{clock(entry.recordedAt)}</td>
                 <td class="number">{milliseconds(entry.durationMs)}</td>
                 <td>{entry.operation}</td>
-                <td>{entry.namespace === "" ? <span class="quiet">default</span> : (entry.namespace ?? "–")}</td>
+                <td>{namespaceLabel(entry.namespace ?? UNKNOWN)}</td>
                 <td class="name">{entry.key ?? "–"}</td>
                 <td>{entry.shard ?? "–"}</td>
                 <td>{entry.replica ?? "–"}</td>
