@@ -9,6 +9,12 @@ const TOKEN_PATTERN = /^[\x21-\x7e]{1,4096}$/;
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
+export interface BoundWorker {
+  readonly name: string;
+  /** The `account_id` of the configuration that has the binding. Undefined: it has none. */
+  readonly account: unknown;
+}
+
 export interface Target {
   readonly url: string;
   readonly token: string;
@@ -21,6 +27,8 @@ export interface Target {
    * Sends a request through Wrangler. If it is set, `url` and `token` are placeholders. Otherwise requests go to `url`.
    */
   readonly binding?: Fetch;
+  /** The Worker to which the binding leads. It is absent for a URL, which may lead to any Worker. */
+  readonly worker?: BoundWorker;
 }
 
 export interface TargetOptions {

@@ -13,6 +13,7 @@ import {
   HaloUnavailableError,
   HaloUnknownOutcomeError,
 } from "../client/index.ts";
+import { withoutUnchanged } from "../common/http/problem.ts";
 import { printable } from "./terminal/escape.ts";
 
 export const EXIT = {
@@ -89,6 +90,16 @@ export class CliError extends Error {
 
 export function usageError(message: string): CliError {
   return new CliError(EXIT.usage, message);
+}
+
+/**
+ * Returns the error of a command that has failed after some of its changes. `report` says what has been done. It
+ * replaces the claim of the failed request that nothing was changed.
+ */
+export function afterPartialWork(error: unknown, report: string): CliError {
+  const message = error instanceof Error ? error.message : String(error);
+  const exitCode = exitCodeOf(error);
+  return new CliError(exitCode === EXIT.usage ? EXIT.failed : exitCode, `${withoutUnchanged(message)}; ${report}`);
 }
 
 /**

@@ -1,7 +1,6 @@
 // Creates the program with all commands and their common options.
 
-import { Command, Help, Option } from "commander";
-import { VERSION } from "../common/version.ts";
+import { type Command, Help, Option } from "commander";
 import { addBackgroundCommands } from "./commands/background.ts";
 import { addCompletion } from "./commands/completion.ts";
 import { addConsole } from "./commands/console.ts";
@@ -22,6 +21,7 @@ import { addValueCommands } from "./commands/values.ts";
 import { addVerify } from "./commands/verify.ts";
 import { checkGlobalOptions, usesOption } from "./global-options.ts";
 import { refuseRepeatedOptions } from "./repeated-options.ts";
+import { RootCommand } from "./root-command.ts";
 import { type Start, starter, usageLine } from "./run.ts";
 import type { Surroundings } from "./session.ts";
 
@@ -57,9 +57,9 @@ function visibleGlobalOptions(this: Help, command: Command): Option[] {
 }
 
 export function createProgram(surroundings: Surroundings): Command {
-  const program = new Command("halo-cache")
+  const program = new RootCommand("halo-cache")
     .description("Read, write and operate a Halo cluster")
-    .version(VERSION, "-V, --version")
+    .option("-V, --version", "output the version number")
     .option("--json", "print JSON")
     .option("--verbose", "also show internals, such as shards, terms, epochs and slots")
     .addOption(new Option("--local", "use this project's running `wrangler dev` or Vite").conflicts(["remote", "url"]))

@@ -4,7 +4,7 @@
 import { replicaName } from "../routing/topology/replica-name.ts";
 import { generationIn } from "../routing/topology/topology.ts";
 import type { ClusterView } from "../worker/admin/admin-schemas.ts";
-import { CliError, EXIT } from "./exit.ts";
+import { afterPartialWork, CliError, EXIT } from "./exit.ts";
 import type { Session } from "./session.ts";
 import { printable } from "./terminal/escape.ts";
 import { Progress } from "./terminal/progress.ts";
@@ -68,7 +68,8 @@ export async function waitUntilSettled(session: Session, { epoch, until, total, 
       if (left === 0) return event.view;
     }
   } catch (error) {
-    if (!session.signal.aborted) throw error;
+    if (!session.signal.aborted)
+      throw afterPartialWork(error, `the change is published as epoch ${epoch}, and continues`);
     throw new CliError(
       EXIT.interrupted,
       "stopped waiting, but the change continues: `npx halo-cache status --verbose` shows its progress",

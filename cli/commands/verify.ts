@@ -34,6 +34,30 @@ async function verify(session: Session, { shard }: { shard?: number }): Promise<
     const names = differing.map(({ name }) => name).join(", ");
     throw new CliError(EXIT.failed, `replicas have diverged: ${names}: see docs/operate/runbooks/replicas-differ.md`);
   }
+  const silent = view.shards.filter(isSilent).map(({ shard }) => `shard ${shard}`);
+  if (silent.length === 0) return;
+  const advice = "`npx halo-cache status` shows what is wrong";
+  throw new CliError(EXIT.unavailable, `too few replicas answer to compare ${silent.join(", ")}: ${advice}`);
+}
+
+type Shard = VerifyView["shards"][number];
+
+/** Whether silent replicas have prevented the comparison, which needs two answers. */
+function isSilent({ replicas }: Shard): boolean {
+  const answers = replicas.filter(({ error }) => error === null).length;
+  return answers < Math.min(2, replicas.length);
+}
+
+/** Says what the comparison of a shard has left out. */
+function remarksOn(shard: Shard): readonly string[] {
+  const { replicas } = shard;
+  if (isSilent(shard)) return [];
+  if (replicas.length === 1) return ["a shard with one replica has nothing to compare"];
+  const isBusy = replicas.some(({ agrees, error }) => agrees === null && error === null);
+  return [
+    ...(replicas.some(({ error }) => error !== null) ? ["replicas that did not answer were not compared"] : []),
+    ...(isBusy ? ["some replicas were at different log indexes: run the command again when their shard is quiet"] : []),
+  ];
 }
 
 function printVerified({ out }: Session, { shards }: VerifyView): void {
@@ -53,6 +77,5 @@ function printVerified({ out }: Session, { shards }: VerifyView): void {
       ]),
     ),
   );
-  if (shards.some(({ replicas }) => replicas.some(({ agrees, error }) => agrees === null && error === null)))
-    out.note("some replicas were at different log indexes: run the command again when their shard is quiet");
+  for (const remark of new Set(shards.flatMap(remarksOn))) out.note(remark);
 }

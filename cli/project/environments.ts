@@ -16,6 +16,14 @@ export function environmentsOf(config: Config | undefined): readonly string[] {
   return isObject(named) ? Object.keys(named) : [];
 }
 
+/** Returns the environment that Wrangler reads and deploys: that in --env, or else that in CLOUDFLARE_ENV. */
+export function selectedEnvironment(
+  given: string | undefined,
+  variables: Readonly<Record<string, string | undefined>>,
+): string | undefined {
+  return given ?? (variables.CLOUDFLARE_ENV || undefined);
+}
+
 /** Throws a usage error if the configuration lacks the environment. A change would otherwise create a mistyped one. */
 export function checkEnvironment(config: Config | undefined, environment: string | undefined): void {
   const known = environmentsOf(config);

@@ -67,6 +67,33 @@ export function positionAfter(homes: readonly Home[] = [], last?: Segment): Posi
   return home === undefined ? undefined : { home, cursor: null };
 }
 
+/** What an export covers. */
+export interface Scope extends Pick<Segment, "home" | "namespace"> {
+  /** The homes that a file of several homes lists. */
+  readonly homes: readonly Home[] | undefined;
+}
+
+/**
+ * Reads the scope from the first lines of a file, even if the rest is damaged or of a newer format. Returns undefined
+ * if the file does not begin like an export.
+ */
+export async function readScope(chunks: AsyncIterable<Uint8Array>): Promise<Scope | undefined> {
+  const stream = NodeStream.from(chunks) as ReadableStream<Uint8Array>;
+  let homes: readonly Home[] | undefined;
+  try {
+    for await (const line of linesOf(stream, LINE_BYTES_MAX)) {
+      const fields = typeof line === "string" ? {} : fieldsOf(decoder.decode(line));
+      if (fields.halo === "export") return { homes, home: fields.home, namespace: fields.namespace ?? undefined };
+      if (fields.halo !== "backup" || !Array.isArray(fields.homes)) break;
+      homes = fields.homes.filter(isHome);
+    }
+    return undefined;
+  } finally {
+    // If the stream has failed, this throws its error.
+    await stream.cancel();
+  }
+}
+
 /** Describes what all segments of a file have in common. */
 export function sourceOf({
   cluster,
@@ -225,6 +252,7 @@ export class SegmentReader {
 
 /** The fields that this module reads from lines of any kind. */
 interface Fields {
+  readonly halo?: string;
   readonly type?: string;
   readonly startedMs?: number;
   readonly version?: number;

@@ -10,6 +10,7 @@ import { ifMissing, OWNER_ONLY, PartialFile } from "../files/partial-file.ts";
 import { readHomes } from "../homes.ts";
 import type { Session } from "../session.ts";
 import { FILE_STARTS, positionAfter, type Segment, SegmentReader, sourceOf } from "../shared/segments.ts";
+import { refuseOtherScope } from "./export-scope.ts";
 
 export interface FileOptions {
   readonly resume?: boolean;
@@ -59,6 +60,7 @@ export async function openExportFile(session: Session, file: string, options: Fi
       throw new CliError(EXIT.conflict, `${file} exists${remark}: pass --force to replace it`);
     }
   }
+  await refuseOtherScope(session, file);
   if (resumed !== undefined) return resumed;
   const state = await newExport(session);
   if (found !== undefined) await rm(name, { force: true });

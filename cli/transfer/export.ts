@@ -7,6 +7,7 @@ import { HaloInvalidRequestError, HaloUnauthorizedError } from "../../client/wir
 import { CliError, EXIT, unlessAborted, usageError } from "../exit.ts";
 import { isStream, outputName, reportOutput, writeOutput } from "../files/output.ts";
 import { linkTargetOf, type Write } from "../files/partial-file.ts";
+import { namespaceText } from "../scope.ts";
 import type { Session } from "../session.ts";
 import {
   homesLine,
@@ -42,8 +43,18 @@ export async function exportTo(session: Session, file: string, options: ExportOp
   );
   const out = reportOutput(session, file);
   const of = homes.length === 0 ? "" : ` of ${homes.join(", ")}`;
-  if (out.isJson) return out.json({ file, entries, bytes, segments, homes: of === "" ? undefined : homes });
-  out.line(`${plural(entries, "entry", "entries")}${of} in ${printable(outputName(file))}, complete and verified`);
+  const { namespace } = session.options;
+  if (out.isJson)
+    return out.json({
+      file,
+      namespace: namespace ?? null,
+      entries,
+      bytes,
+      segments,
+      homes: of === "" ? undefined : homes,
+    });
+  const written = `${plural(entries, "entry", "entries")}${of} in ${printable(outputName(file))}`;
+  out.line(`${written}, from ${namespaceText(namespace)}, complete and verified`);
 }
 
 async function toStream(session: Session, file: string, { resume }: FileOptions): Promise<ExportState> {

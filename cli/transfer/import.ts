@@ -8,13 +8,14 @@ import { parseBody } from "../../client/wire/json.ts";
 import { type HaloResponse, readBytes } from "../../client/wire/transport.ts";
 import { withoutUnchanged } from "../../common/http/problem.ts";
 import { type Home, homeOfCluster } from "../../routing/regions/homes.ts";
-import type { SettingTexts } from "../../settings/portable.ts";
 import { type ImportMode, type ImportReply, importReplySchema } from "../../worker/admin/admin-schemas.ts";
 import { checked } from "../admin.ts";
 import { CliError, EXIT, exitCodeOf, usageError } from "../exit.ts";
 import { type Input, inputName, openInput } from "../files/input.ts";
 import { type HomeRow, readHomes, selectorOf } from "../homes.ts";
+import { selectedEnvironment } from "../project/environments.ts";
 import { deploymentAdvice } from "../project/wrangler.ts";
+import { inNamespace } from "../scope.ts";
 import type { Session } from "../session.ts";
 import { positionAfter, type Segment, SegmentReader, select } from "../shared/segments.ts";
 import { printable } from "../terminal/escape.ts";
@@ -32,7 +33,7 @@ export interface ImportOptions {
   readonly skip?: number;
   /** The file that gets the export's settings. No value is imported then. */
   readonly settings?: string;
-  /** The environment in that file. Default: its top level. */
+  /** The environment in that file. Default: CLOUDFLARE_ENV, or else its top level. */
   readonly env?: string;
 }
 
@@ -59,13 +60,13 @@ type Route = (home: Home | undefined) => Home | undefined;
 
 export async function importFrom(session: Session, file: string, options: ImportOptions): Promise<void> {
   const { out } = session;
-  const { skip = 0, settings, env } = options;
+  const { skip = 0, settings } = options;
   const input = await openInput(session, file);
   if (await isBulkFile(input)) return await importBulk(session, input, options);
   const contents = await checkFile(session, input);
   const { first, segments, entries } = contents;
   const exported = supportedSettings(first.settings, (text) => out.note(text));
-  if (settings !== undefined) return printChanged(session, settings, await writeSettings(exported, settings, env));
+  if (settings !== undefined) return await importSettings(session, exported, settings, options.env);
   const route = await routeOf(session, inputName(file), contents);
   const { namespace } = session.options;
   if (namespace !== undefined && namespace !== first.namespace && entries === 0)
@@ -77,9 +78,9 @@ export async function importFrom(session: Session, file: string, options: Import
   }
   const { sum, keysByHome } = await sendFile(session, input, { ...options, route, total: entries });
   for (const [home, keys] of keysByHome) await warnOfMissingKeys(session, home, keys);
-  if (out.isJson) return out.json({ file, namespace, segments, ...sum, otherSettings });
+  if (out.isJson) return out.json({ file, namespace: namespace ?? first.namespace, segments, ...sum, otherSettings });
   const counts = (["stored", "skipped", "expired"] as const).map((name) => `${formatCount(sum[name])} ${name}`);
-  out.line(`${counts.join(", ")}${namespace ? ` in the namespace ${printable(namespace)}` : ""}`);
+  out.line(`${counts.join(", ")}${inNamespace(namespace ?? first.namespace)}`);
 }
 
 async function checkFile(session: Session, input: Input): Promise<Contents> {
@@ -151,15 +152,17 @@ function incompleteAt(resumeAt: number): string {
   return `the import is incomplete; pass \`--skip ${resumeAt}\` to continue from here`;
 }
 
-function printChanged({ out }: Session, file: string, changed: SettingTexts): void {
-  if (out.isJson) {
-    out.json({ file, changed });
-    return;
-  }
+async function importSettings(session: Session, exported: unknown, file: string, env: string | undefined) {
+  const { out } = session;
+  // Uses the environment that Wrangler will deploy, and into which the values will be imported.
+  const environment = file.endsWith(".env") ? env : selectedEnvironment(env, session.surroundings.environment);
+  const changed = await writeSettings(exported, file, environment);
+  if (out.isJson) return out.json({ file, environment, changed });
   for (const line of linesOf(changed)) out.line(printable(line));
   // The user must deploy before importing. An object that still has the old rules could evict or refuse the values.
   const deploy = file.endsWith(".env") ? "deploy it" : deploymentAdvice(path.resolve(file));
-  out.line(`${printable(file)} has the settings of the export: ${deploy}, then import again without --settings`);
+  const place = environment === undefined ? file : `the environment ${environment} of ${file}`;
+  out.line(`${printable(place)} has the settings of the export: ${deploy}, then import again without --settings`);
 }
 
 /**

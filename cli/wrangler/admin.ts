@@ -20,7 +20,7 @@ export async function connectToProject(session: Session, isRequired: boolean): P
   const project = await findProject(session.options.config, isRequired);
   if (project === undefined) return undefined;
   const { local, namespace } = session.options;
-  const { service, label } = await openBinding(session, project, (config) => ({
+  const { service, label, worker } = await openBinding(session, project, (config) => ({
     service: haloWorkerOf(config),
     entrypoint: ADMIN_ENTRYPOINT,
   }));
@@ -29,7 +29,7 @@ export async function connectToProject(session: Session, isRequired: boolean): P
   // the token is there because the client expects one.
   const url = local === true ? "http://localhost" : "https://halo.internal";
   const reason = await failureOf(fetch, url, session.signal);
-  if (reason === undefined) return { url, token: "no-token-needed", namespace, source: label, binding: fetch };
+  if (reason === undefined) return { url, token: "no-token-needed", namespace, source: label, binding: fetch, worker };
   const start = local === true ? "`wrangler dev`, `vite dev` or `cf dev` is running" : "it is deployed";
   const advice = `check that ${start}, and that its entry file has \`${ADMIN_EXPORT_LINE}\``;
   throw new CliError(EXIT.unreachable, `cannot reach ${label} (${advice}): ${reason}`);

@@ -38,7 +38,7 @@ describe("a cluster's values, exported and imported into a cluster of another sh
     const done = await run(from, ["export", file]);
     expect([done.status, done.stdout], done.stderr).toEqual([
       EXIT.ok,
-      `23 entries in ${file}, complete and verified\n`,
+      `23 entries in ${file}, from all namespaces, complete and verified\n`,
     ]);
   });
 

@@ -181,7 +181,8 @@ test.runIf(IS_FULL_EFFORT)(
 test("an import that stops within a large value continues at its first part", async () => {
   const text = largeText(2_200_000, "");
   await cluster.halo.namespace("a").set("large", text);
-  await exportTo("--force", "-n", "a");
+  await rm(file);
+  await exportTo("-n", "a");
   cluster = platform.deploy(SMALL);
   const hasEntry = async ({ body }: RequestInit) => (await new Response(body).text()).includes('"type":"entry"');
   const fetch = async (url: string, init: RequestInit) =>
@@ -219,4 +220,31 @@ test("a value goes from a file into the cluster, and back", async () => {
   await runCli(cluster, ["set", "copy", "--file", file]);
   await runCli(cluster, ["get", "copy", "--output", partial]);
   expect(await textOf(partial)).toBe(backup);
+});
+
+test("an export names its namespaces, and --force replaces only an export of the same", async () => {
+  for (const args of [
+    ["-n", ""],
+    ["-n", "misspelt"],
+    ["--format", "wrangler"],
+  ])
+    expect(await exportTo("--force", ...args)).toMatchObject(refused(EXIT.conflict, "is an export of all namespaces"));
+  expect([await textOf(file), await readdir(path.dirname(file))]).toEqual([backup, ["backup.ndjson"]]);
+  expect((await exportTo("--force")).stdout).toContain("from all namespaces, complete");
+  await writeFile(file, "notes");
+  expect((await exportTo("--force", "-n", "")).stdout).toContain("from the default namespace, complete");
+  expect(JSON.parse((await exportTo("--force", "-n", "", "--json")).stdout)).toMatchObject({ namespace: "" });
+  expect(await exportTo("--force")).toMatchObject(refused(EXIT.conflict, "is an export of the default namespace"));
+  expect((await importFrom()).stdout).toContain("in the default namespace");
+});
+
+test("settings go into the environment in CLOUDFLARE_ENV, which Wrangler deploys", async () => {
+  const configuration = path.join(path.dirname(file), "wrangler.json");
+  const vars = { HALO_DEFAULT_CONSISTENCY: "eventual" };
+  await writeFile(configuration, JSON.stringify({ vars, env: { staging: { vars } } }, null, 2));
+  const args = ["import", file, "--settings", configuration];
+  const { stdout } = await runCli({ ...cluster, environment: { CLOUDFLARE_ENV: "staging" } }, args);
+  const after = JSON.parse(await textOf(configuration));
+  expect([after.vars, after.env.staging.vars.HALO_DEFAULT_CONSISTENCY]).toEqual([vars, ""]);
+  expect(stdout).toContain("the environment staging of");
 });

@@ -68,7 +68,8 @@ test("a single entry of another name imports the file of the main home, and not 
   await exportTo("--home", "oc");
   source.deployment.deploy({ HALO_HOME: "oc" });
   expect(await importInto(source)).toMatchObject(refused(EXIT.usage, "has data of oc,"));
-  await exportTo("--home", "weur", "--force");
+  await rm(file);
+  await exportTo("--home", "weur");
   await source.halo.delete("name");
   await importInto(source);
   expect(await source.halo.get("name")).toBe("weur");
@@ -166,7 +167,8 @@ test("one namespace is restored in every home, or in the selected one", async ()
 
 test("a file with the homes of two exports is refused", async () => {
   const partsOf = async (...args: string[]) => {
-    await exportTo("--force", ...args);
+    await rm(file, { force: true });
+    await exportTo(...args);
     return (await readFile(file, "utf8")).split(/(?=\{"halo":"export")/);
   };
   const [all, some] = [await partsOf(), await partsOf("--namespace", "a")];
@@ -195,6 +197,20 @@ test("a single home is exported and imported with or without its name", async ()
   expect((await runCli(single, ["export", file])).stdout).toContain("1 entry in");
   await importInto(target);
   expect(await target.halo.get("name")).toBe("single");
-  await exportTo("--home", "weur", "--force");
+  await rm(file);
+  await exportTo("--home", "weur");
   expect((await importInto(target)).stdout).toContain("1 skipped");
+});
+
+test("--force replaces an export of all homes if the deployment has gained one, and no export of other homes", async () => {
+  await exportTo();
+  expect(await exportTo("--force", "--home", "oc")).toMatchObject(refused(EXIT.conflict, "of weur, enam, oc, and not"));
+  source.deployment.deploy({ HALO_HOME: "weur,enam,oc,apac" });
+  expect((await exportTo("--force")).status).toBe(EXIT.ok);
+  source.deployment.deploy({ HALO_HOME: "weur,oc" });
+  expect((await exportTo("--force")).status).toBe(EXIT.conflict);
+  await rm(file);
+  await exportTo("--home", "oc");
+  for (const args of [[], ["--home", "weur"]]) expect((await exportTo("--force", ...args)).status).toBe(EXIT.conflict);
+  expect((await exportTo("--force", "--home", "oc")).status).toBe(EXIT.ok);
 });

@@ -6,17 +6,20 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync,
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { expect } from "vitest";
+import { expect, vi } from "vitest";
+import type { Environment } from "../../../cli/connection.ts";
 import { EXIT } from "../../../cli/exit.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { halo } from "../cli.ts";
 import { type Block, blocksOf, HEADING_OR_BLOCK, readPage } from "../procedure.ts";
 import { runCli } from "./cli.ts";
-import type { Variables } from "./deployment.ts";
+import { ORIGIN, TOKEN, type Variables } from "./deployment.ts";
 import { type Cluster, Platform } from "./fixture.ts";
 
 const CONFIGURATION = "wrangler.jsonc";
 /** This file exists from `wrangler deploy` until the simulated deployment has taken the configuration. */
+const PENDING = "pending";
+/** This file has the arguments of the last `wrangler deploy`. */
 const DEPLOYED = "deployed";
 /** The same whatever PLATFORM_SEED is, because the output shows terms and times. */
 const SEED = 1;
@@ -103,21 +106,44 @@ export class Reader {
     const args = command.split(" ").slice(2);
     // `--yes` stands for the answer to a question.
     if ((await halo([...args, "--help"])).stdout.includes("--yes")) args.push("--yes");
-    const { status, output } = await runCli(this.#redeploying(), args);
+    // Only `recover` needs the project's binding, which takes longer to open.
+    const environment = args[0] === "recover" ? {} : { HALO_URL: ORIGIN, HALO_TOKEN: TOKEN };
+    const { status, output } = await runInProject({ app: this.#cluster as Cluster }, args, environment);
     expect(status, `${command}\n${output}`).toBe(expected);
     return output;
   }
+}
 
-  /** The cluster, which takes the configuration before its next request if a command has run Wrangler. */
-  #redeploying(): Cluster {
-    const { deployment } = this.#cluster as Cluster;
+/** Returns the arguments of the last `wrangler deploy` in the project's folder. Undefined: there was none. */
+export function deployedWith(): string | undefined {
+  return existsSync(DEPLOYED) ? readFileSync(DEPLOYED, "utf8") : undefined;
+}
+
+/** Sends a request to a cluster. If a command has run Wrangler, the cluster first takes the deployed variables. */
+function redeploying({ deployment }: Cluster) {
+  return (url: string, init: RequestInit) => {
+    if (existsSync(PENDING)) {
+      const configuration = JSON.parse(readFileSync(CONFIGURATION, "utf8"));
+      const [, name] = /--env (\S+)/.exec(deployedWith() ?? "") ?? [];
+      deployment.deploy((name === undefined ? configuration : configuration.env[name]).vars);
+      rmSync(PENDING);
+    }
+    return deployment.fetch(url, init);
+  };
+}
+
+/** Runs a command in the project. A binding leads to the Worker of its name, and a URL to the first of `workers`. */
+export function runInProject(workers: Record<string, Cluster>, args: readonly string[], environment: Environment = {}) {
+  vi.stubGlobal("getPlatformProxy", async ({ configPath }: { configPath: string }) => {
+    const [{ binding, service }] = JSON.parse(readFileSync(configPath, "utf8")).services;
+    const send = redeploying(workers[service] as Cluster);
     const fetch = (url: string, init: RequestInit) => {
-      if (existsSync(DEPLOYED)) deployment.deploy(this.variables);
-      rmSync(DEPLOYED, { force: true });
-      return deployment.fetch(url, init);
+      const headers = { ...Object.fromEntries(new Headers(init.headers)), authorization: `Bearer ${TOKEN}` };
+      return send(url.replace(new URL(url).origin, ORIGIN), { ...init, headers });
     };
-    return { deployment: { fetch } } as unknown as Cluster;
-  }
+    return { env: { [binding]: { fetch } }, dispose: async () => undefined };
+  });
+  return runCli({ deployment: { fetch: redeploying(Object.values(workers)[0] as Cluster) }, environment }, args);
 }
 
 /** Removes secrets, and the progress bars that a terminal erases. */
@@ -126,13 +152,17 @@ function asShown(output: string): string {
   return `${shown.trimEnd()}\n`;
 }
 
-/** Installs Wrangler's real library, and a program that only notes that it was asked to deploy. */
+/** Installs Wrangler's real library with the proxy of `runInProject`, and a program that only notes that it was asked to deploy. */
 function installWrangler(): void {
   const resolve = createRequire(import.meta.url);
-  const manifest = { version: resolve("wrangler/package.json").version, main: resolve.resolve("wrangler") };
+  const manifest = { version: resolve("wrangler/package.json").version };
+  const library = `require(${JSON.stringify(resolve.resolve("wrangler"))})`;
+  const write = (file: string) => `require("node:fs").writeFileSync("${file}", process.argv.slice(2).join(" "));`;
   mkdirSync("node_modules/wrangler/bin", { recursive: true });
   writeFileSync("node_modules/wrangler/package.json", JSON.stringify(manifest));
-  writeFileSync("node_modules/wrangler/bin/wrangler.js", `require("node:fs").writeFileSync("${DEPLOYED}", "");`);
+  writeFileSync("node_modules/wrangler/bin/wrangler.js", write(DEPLOYED) + write(PENDING));
+  const proxy = "getPlatformProxy: (options) => globalThis.getPlatformProxy(options)";
+  writeFileSync("node_modules/wrangler/index.js", `module.exports = { ...${library}, ${proxy} };`);
 }
 
 /** Runs `steps` with a new project as the working directory. */

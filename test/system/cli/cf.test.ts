@@ -206,7 +206,7 @@ test("recover prints the variables, and leaves the deployment to cf", async () =
   const session = {
     out: new Output({ stdout: stream, stderr: stream, isJson: true }),
     surroundings: { environment: {}, stderr: stream },
-    target: async () => ({ url: "https://halo.internal" }),
+    target: async () => ({ url: "https://halo.internal", worker: { name: "shop" } }),
     admin: async () => ({ read: async () => ({ ...view, slotsAtRisk: [], silent: [], abandoned: [] }) }),
     confirm: async () => undefined,
   };

@@ -132,15 +132,19 @@ describe("it changes only the configuration of the cluster whose standbys it has
     services: [{ binding: "HALO", service, entrypoint: "HaloEntrypoint" }],
   });
 
-  /** Recovers in a folder with these configurations. Returns the files and environments that get the new incarnation. */
-  async function recovered(configs: Readonly<Record<string, object>>, environment = {}): Promise<string[]> {
+  /** Recovers the Worker `name` in a folder with these files. Returns those that get the new incarnation. */
+  async function recovered(
+    configs: Readonly<Record<string, object>>,
+    name: string,
+    environment = {},
+  ): Promise<string[]> {
     const [before, directory] = [process.cwd(), await mkdtemp(path.join(tmpdir(), "halo-test-"))];
     const stream = new PassThrough() as never;
     const view = { recordedAt: NOW_MS, incarnation: 1, homeSetting: "weur:enam", standbys: [copy(0, 7, 0)] };
     const session = {
       out: new Output({ stdout: stream, stderr: stream, isJson: true }),
       surroundings: { environment, stderr: stream },
-      target: async () => ({ url: "https://halo.internal" }),
+      target: async () => ({ url: "https://halo.internal", worker: { name } }),
       admin: async () => ({ read: async () => ({ ...view, slotsAtRisk: [], silent: [], abandoned: [] }) }),
       confirm: async () => undefined,
       halo: async () => ({ count: async () => 0 }),
@@ -167,20 +171,26 @@ describe("it changes only the configuration of the cluster whose standbys it has
   }
 
   test("that is the Worker beside an application that binds to it", async () => {
-    expect(await recovered({ [OWN]: boundTo("cache"), [BESIDE]: cluster("cache") })).toEqual([BESIDE]);
+    expect(await recovered({ [OWN]: boundTo("cache"), [BESIDE]: cluster("cache") }, "cache")).toEqual([BESIDE]);
   });
 
   test("that is the application if it contains Halo, although another cluster lies beside it", async () => {
-    expect(await recovered({ [OWN]: cluster("app"), [BESIDE]: cluster("cache") })).toEqual([OWN]);
+    expect(await recovered({ [OWN]: cluster("app"), [BESIDE]: cluster("cache") }, "app")).toEqual([OWN]);
   });
 
   test("that is the environment in CLOUDFLARE_ENV, which Wrangler reads and deploys", async () => {
-    expect(await recovered({ [OWN]: cluster("app") }, { CLOUDFLARE_ENV: "staging" })).toEqual([`${OWN} staging`]);
+    expect(await recovered({ [OWN]: cluster("app") }, "app-staging", { CLOUDFLARE_ENV: "staging" })).toEqual([
+      `${OWN} staging`,
+    ]);
+  });
+
+  test("it refuses if the binding leads to another Worker than the file deploys", async () => {
+    await expect(recovered({ [OWN]: cluster("app") }, "app-staging")).rejects.toThrow("wrangler.jsonc deploys app");
   });
 
   test("it refuses if the application binds to a cluster that is deployed from elsewhere", async () => {
-    await expect(recovered({ [OWN]: boundTo("shared") })).rejects.toThrow("does not contain Halo's classes");
-    await expect(recovered({ [OWN]: boundTo("shared"), [BESIDE]: cluster("cache") })).rejects.toThrow(
+    await expect(recovered({ [OWN]: boundTo("shared") }, "shared")).rejects.toThrow("does not contain Halo's classes");
+    await expect(recovered({ [OWN]: boundTo("shared"), [BESIDE]: cluster("cache") }, "shared")).rejects.toThrow(
       "this Worker binds to shared",
     );
   });

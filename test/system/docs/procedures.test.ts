@@ -3,11 +3,10 @@
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { EXIT } from "../../../cli/exit.ts";
-import { runCli } from "../../support/platform/cli.ts";
 import { ORIGIN } from "../../support/platform/deployment.ts";
 import type { Cluster } from "../../support/platform/fixture.ts";
 import { clientOf, lose, valuesIn } from "../../support/platform/homes.ts";
-import { follow, inProject, type Reader } from "../../support/platform/procedure.ts";
+import { follow, inProject, type Reader, runInProject } from "../../support/platform/procedure.ts";
 
 const KEYS = 250;
 const STANDBY_MS = 60_000;
@@ -90,7 +89,7 @@ test("the recovery from a lost region", () =>
 test("a recovery changes the Worker that contains Halo, and never an application that binds to it", () =>
   inProject(RECOVERY, async (reader) => {
     const cluster = await deployWithStandby(reader);
-    const recover = () => runCli(cluster, ["recover", "--from", "enam", "--yes"]);
+    const recover = () => runInProject({ app: cluster }, ["recover", "--from", "enam", "--yes"]);
     const { name } = JSON.parse(readFileSync("wrangler.jsonc", "utf8"));
     const services = [{ binding: "HALO", service: name, entrypoint: "HaloEntrypoint" }];
     const application = JSON.stringify({ name: "shop", services });

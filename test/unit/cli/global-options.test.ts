@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import { EXIT } from "../../../cli/exit.ts";
 import { usesOption } from "../../../cli/global-options.ts";
 import { createProgram } from "../../../cli/program.ts";
+import { VERSION } from "../../../common/version.ts";
 import { halo } from "../../support/cli.ts";
 
 test.each([
@@ -51,4 +52,24 @@ test("HALO_URL stops only a command that would reach another cluster", async () 
   const environment = { HALO_URL: "https://staging.example" };
   expect((await halo(["token", "root"], undefined, environment)).status).toBe(EXIT.ok);
   expect((await halo(["kv", "delete", "SESSIONS", "a"], undefined, environment)).stderr).toContain("not HALO_URL");
+});
+
+test.each(["-V", "--version", "--json --version"])("`%s` prints the version", async (line) => {
+  expect(await halo(line.split(" "))).toEqual({ status: EXIT.ok, stdout: `${VERSION}\n`, stderr: "" });
+});
+
+test.each([
+  ["del -Vx3", "only without a command"],
+  ["--version del key", "only without a command"],
+  ["dle -Vx3", "only without a command"],
+  ["kv delete SESSIONS -Vh", "only without a command"],
+  ["purge --key -Vx3", "--key=…"],
+  ["purge --key -yx3", "--key=…"],
+  ["purge -t -nx3 --soft", "--tag=…"],
+  ["purge --key --local", "followed by --local"],
+  ["purge --key --local --soft", "followed by --local"],
+  ["del -n --local key", "followed by --local"],
+])("`%s` is a usage error, and reaches no cluster", async (line, message) => {
+  const stderr = expect.stringContaining(message);
+  expect(await halo(line.split(" "))).toEqual({ status: EXIT.usage, stdout: "", stderr });
 });

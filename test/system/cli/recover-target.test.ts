@@ -1,0 +1,89 @@
+// `halo-cache recover` in a project with two environments: it edits and deploys only the Worker that it has reached.
+
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { expect, test } from "vitest";
+import { EXIT } from "../../../cli/exit.ts";
+import { ORIGIN, TOKEN } from "../../support/platform/deployment.ts";
+import type { Cluster } from "../../support/platform/fixture.ts";
+import { deployedWith, inProject, runInProject } from "../../support/platform/procedure.ts";
+
+const RECOVER = ["recover", "--from", "enam"];
+const WITH_URL = { HALO_URL: ORIGIN, HALO_TOKEN: TOKEN };
+const VARIABLES = { HALO_HOME: "weur", HALO_SHARDS: "1", HALO_STANDBY: "enam" };
+const configuration = () => JSON.parse(readFileSync("wrangler.jsonc", "utf8"));
+
+/** Runs `steps` in a project whose environments share the name of their cluster. Staging has lost its region. */
+async function withLostStaging(steps: (staging: Cluster) => Promise<void>): Promise<void> {
+  await inProject([], async (reader) => {
+    const staging = await reader.deploy(VARIABLES);
+    writeFileSync(
+      "wrangler.jsonc",
+      JSON.stringify({ ...configuration(), env: { staging: { vars: VARIABLES } } }, null, 2),
+    );
+    await staging.halo.set("key", "kept");
+    await staging.time.pass(120_000);
+    const { deployment } = staging;
+    deployment.onCall = ({ to }) => {
+      if (deployment.objects.get(to)?.region === "weur") throw new Error("Network connection lost.");
+    };
+    for (const object of deployment.objects.values()) if (object.region === "weur") object.stop();
+    await steps(staging);
+  });
+}
+
+test.each([
+  ["without HALO_URL", ["--env", "staging"], {}],
+  ["with HALO_URL and --remote", ["--env", "staging", "--remote"], WITH_URL],
+])("%s, the runbook recovers staging, and leaves production as it is", (_, flags, environment) =>
+  withLostStaging(async (staging) => {
+    const run = (...args: string[]) => runInProject({ "app-staging": staging }, [...args, ...flags], environment);
+    expect((await run("status")).status).toBe(EXIT.unavailable);
+    expect((await run(...RECOVER, "--dry-run")).output).toContain("using the deployed Worker app-staging");
+    expect((await run(...RECOVER)).stderr).toContain("of the Worker app-staging (the environment staging) and recover");
+    expect(deployedWith()).toBeUndefined();
+    expect((await run(...RECOVER, "--yes")).stdout).toContain("configuration of app-staging");
+    expect(deployedWith()).toMatch(/--env staging$/);
+    expect(configuration().vars).toEqual(VARIABLES);
+    await staging.operator.untilSettled();
+    expect((await run("status", "--verbose")).stdout).toContain("3 of 3 reachable");
+    expect(await staging.halo.get("key")).toBe("kept");
+  }),
+);
+
+test("with only a URL, it changes nothing, and prints variables with which an operator recovers that Worker", () =>
+  withLostStaging(async (staging) => {
+    const run = (...args: string[]) => runInProject({ "app-staging": staging }, args, WITH_URL);
+    const before = configuration();
+    expect((await run("status", "--env", "staging")).stderr).toMatch(
+      `halo-cache: pass --remote to reach the environment staging, or --local for \`wrangler dev\`: HALO_URL names ${ORIGIN}`,
+    );
+    expect(await run(...RECOVER, "--dry-run")).toMatchObject({
+      status: EXIT.ok,
+      stderr: expect.stringContaining(ORIGIN),
+    });
+    const { status, stdout } = await run(...RECOVER, "--yes");
+    expect(status).toBe(EXIT.failed);
+    expect(stdout).toMatch(/MAXIMUM DATA LOSS.*--remote.*only for the Worker behind https:.*npx wrangler deploy -c/s);
+    const asJson = await run(...RECOVER, "--yes", "--json", "--env", "staging");
+    expect([asJson.status, JSON.parse(asJson.stdout).url]).toEqual([EXIT.failed, ORIGIN]);
+    expect([configuration(), deployedWith()]).toEqual([before, undefined]);
+
+    const printed = [...stdout.matchAll(/^ {2}(HALO_\w+) = "(.*)"$/gm)].map(([, name, value]) => [name, value]);
+    staging.deployment.deploy({ ...VARIABLES, ...Object.fromEntries(printed) });
+    await staging.operator.untilSettled();
+    expect(await staging.halo.get("key")).toBe("kept");
+  }));
+
+test("it refuses a file beside the application that deploys a Worker of the same name in another account", () =>
+  withLostStaging(async (staging) => {
+    mkdirSync("halo");
+    writeFileSync("halo/wrangler.jsonc", JSON.stringify({ ...configuration(), main: "../index.ts", account_id: "b" }));
+    const services = [{ binding: "HALO", service: "app", entrypoint: "HaloEntrypoint" }];
+    writeFileSync("wrangler.jsonc", JSON.stringify({ name: "shop", account_id: "a", services }));
+    const { status, stderr } = await runInProject({ app: staging }, [...RECOVER, "--yes"]);
+    expect([status, stderr, deployedWith()]).toEqual([
+      EXIT.usage,
+      expect.stringContaining("another account"),
+      undefined,
+    ]);
+  }));
