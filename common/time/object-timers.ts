@@ -51,6 +51,11 @@ export class ObjectTimers implements ReplicaTimers {
     return nowMs;
   }
 
+  /** Reads the clock for telemetry. It fires no timer, so the reading is only a lower bound. */
+  peek(): number {
+    return this.#platform.now();
+  }
+
   /** Records that a call has arrived. Needed if the call may wait for a timer before it first reads the clock. */
   noteArrival(): void {
     this.now();

@@ -75,7 +75,7 @@ export interface QuorumAnswer {
   readonly term: number;
   /** Number of the replica that probably leads `term`. Absent: not known. */
   readonly leader?: number | undefined;
-  /** As in `ReadOk`. */
+  /** As in `ReplicaTimes`. */
   readonly tookMs?: number | undefined;
 }
 
