@@ -10,8 +10,10 @@ import { type RegionCluster, startRegionCluster } from "../../tools/local/superv
 import { newToken } from "../../tools/local/token.ts";
 import { until } from "../../tools/local/until.ts";
 import { TIMEOUT_MS } from "../support/real-time.ts";
-import { clientOf } from "./support/cluster.ts";
+import { parseServedBy } from "../support/served-by.ts";
+import { apiOf, clientOf } from "./support/cluster.ts";
 import { Command } from "./support/command.ts";
+import { firstSlowRequest, LOG_EVERY_WRITE } from "./support/slow-requests.ts";
 
 /** Below the 90 s after which Miniflare's dev registry would let a restarted Worker in by itself. */
 const REACHABLE_TIMEOUT_MS = 80_000;
@@ -22,7 +24,8 @@ describe("a region cluster", () => {
 
   beforeAll(async () => {
     dataDir = await mkdtemp(path.join(tmpdir(), "halo-test-"));
-    cluster = await startRegionCluster({ placement: "spread", shards: 1, dataDir, token: newToken() });
+    const options = { placement: "spread", shards: 1, dataDir, vars: LOG_EVERY_WRITE } as const;
+    cluster = await startRegionCluster({ ...options, token: newToken() });
   });
 
   afterAll(async () => {
@@ -36,19 +39,29 @@ describe("a region cluster", () => {
     expect(workerds.every(isAlive)).toBe(true);
   });
 
-  test("keeps a killed region down until it is restarted, with its data", async () => {
-    await clientOf(cluster).set("before", "the kill");
-    const victim = cluster.pids().find(({ name }) => name.endsWith("weur"));
-    await cluster.kill("weur");
-    expect(cluster.isUp("weur")).toBe(false);
+  test("keeps a leader's killed region down until it is restarted with its data, and the log says why a write waited", async () => {
+    const written = await apiOf(cluster).call("PUT", "/v1/kv/before", { body: "the kill" });
+    // The edge sends its next write to this replica, even if a pause of the machine has caused an election since.
+    const leader = cluster.machines[parseServedBy(written.headers.get("Halo-Served-By") ?? "")?.replica ?? -1];
+    if (leader === undefined) throw new Error(`expected a write that names its replica, but got ${written.status}`);
+    const victim = cluster.pids().find(({ name }) => name.endsWith(leader));
+    await cluster.kill(leader);
+    expect(cluster.isUp(leader)).toBe(false);
     expect([victim?.node, victim?.workerd].map((pid) => isAlive(pid ?? 0))).toEqual([false, false]);
-    const whileDown = await readStatus(cluster);
-    expect(answeringReplicas(whileDown).map((replica) => replica.region)).not.toContain("weur");
 
-    await cluster.restart("weur");
+    await clientOf(cluster).delete("before");
+    const edgeLog = path.join(cluster.runDir, "logs", `${cluster.processName("edge")}.log`);
+    const { shard, causes } = await firstSlowRequest(edgeLog, "deleteValue");
+    expect(shard).toBe(0);
+    // Whether the write also meets the election depends on the speed of the machine.
+    expect(causes).toContain("failed_calls");
+    const whileDown = await readStatus(cluster);
+    expect(answeringReplicas(whileDown).map((replica) => replica.region)).not.toContain(leader);
+
+    await cluster.restart(leader);
     const after = await untilAllAnswer(cluster, REACHABLE_TIMEOUT_MS);
-    const replica = answeringReplicas(after).find(({ region }) => region === "weur");
-    expect(cluster.isUp("weur")).toBe(true);
+    const replica = answeringReplicas(after).find(({ region }) => region === leader);
+    expect(cluster.isUp(leader)).toBe(true);
     expect(replica?.lastIndex).toBeGreaterThan(0);
   });
 

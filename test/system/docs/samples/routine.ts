@@ -29,7 +29,7 @@ export const ROUTINE: Readonly<Record<string, Scenario>> = {
       await recorder.command("get", "get greeting");
       await recorder.command("scan", "scan product: --limit 3");
       await recorder.command("inspect", "inspect product:7");
-      await recorder.command("slow-log", "slow-log --limit 3");
+      recorder.text("slow-request", eventsOf(cluster, "slow_request").slice(0, 1).join());
       recorder.text("log", eventsOf(cluster, "health_check").join("\n"));
 
       const headers = { Authorization: `Bearer ${TOKEN}` };
