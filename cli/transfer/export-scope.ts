@@ -2,6 +2,7 @@
 // would otherwise destroy the only backup of that data.
 
 import { createReadStream } from "node:fs";
+import { text } from "node:stream/consumers";
 import type { Home } from "../../routing/regions/homes.ts";
 import { CliError, EXIT } from "../exit.ts";
 import { ifMissing } from "../files/partial-file.ts";
@@ -10,6 +11,9 @@ import { namespaceText } from "../scope.ts";
 import type { Session } from "../session.ts";
 import { readScope, type Scope } from "../shared/segments.ts";
 
+/** How an export in Wrangler's format begins if it has a key. */
+const BULK_START = '[\n{"key":';
+
 /** Returns the scope of the export in `file`. Undefined: the file is missing, or is not in Halo's format. */
 export function scopeOfFile(file: string): Promise<Scope | undefined> {
   return readScope(createReadStream(file)).catch(ifMissing);
@@ -17,9 +21,12 @@ export function scopeOfFile(file: string): Promise<Scope | undefined> {
 
 /** Throws if `file` is an export of another scope than the command selects. */
 export async function refuseOtherScope(session: Session, file: string): Promise<void> {
+  const { namespace } = session.options;
+  // In Wrangler's format, --namespace selects the namespace of a KV binding, which is another one.
+  if ((await text(createReadStream(file, { end: BULK_START.length - 1 })).catch(ifMissing)) === BULK_START)
+    throw otherScope(file, "KV data in Wrangler's format", `${namespaceText(namespace)} in Halo's`);
   const existing = await scopeOfFile(file);
   if (existing === undefined) return;
-  const { namespace } = session.options;
   if (existing.namespace !== namespace)
     throw otherScope(file, namespaceText(existing.namespace), namespaceText(namespace));
   const deployed = (await readHomes(session)).map(({ home }) => home);

@@ -14,7 +14,7 @@ import { CliError, EXIT, exitCodeOf, usageError } from "../exit.ts";
 import { type Input, inputName, openInput } from "../files/input.ts";
 import { type HomeRow, readHomes, selectorOf } from "../homes.ts";
 import { selectedEnvironment } from "../project/environments.ts";
-import { deploymentAdvice } from "../project/wrangler.ts";
+import { deploymentAdvice, loadEnvFiles } from "../project/wrangler.ts";
 import { inNamespace } from "../scope.ts";
 import type { Session } from "../session.ts";
 import { positionAfter, type Segment, SegmentReader, select } from "../shared/segments.ts";
@@ -154,13 +154,16 @@ function incompleteAt(resumeAt: number): string {
 
 async function importSettings(session: Session, exported: unknown, file: string, env: string | undefined) {
   const { out } = session;
-  // Uses the environment that Wrangler will deploy, and into which the values will be imported.
-  const environment = file.endsWith(".env") ? env : selectedEnvironment(env, session.surroundings.environment);
+  const isEnvFile = file.endsWith(".env");
+  // Uses the environment that Wrangler will deploy, and into which the values will be imported. Both also take
+  // CLOUDFLARE_ENV from the project's .env files.
+  if (!isEnvFile) loadEnvFiles(env);
+  const environment = isEnvFile ? env : selectedEnvironment(env, session.surroundings.environment);
   const changed = await writeSettings(exported, file, environment);
   if (out.isJson) return out.json({ file, environment, changed });
   for (const line of linesOf(changed)) out.line(printable(line));
   // The user must deploy before importing. An object that still has the old rules could evict or refuse the values.
-  const deploy = file.endsWith(".env") ? "deploy it" : deploymentAdvice(path.resolve(file));
+  const deploy = isEnvFile ? "deploy it" : deploymentAdvice(path.resolve(file));
   const place = environment === undefined ? file : `the environment ${environment} of ${file}`;
   out.line(`${printable(place)} has the settings of the export: ${deploy}, then import again without --settings`);
 }

@@ -5,7 +5,7 @@ import { truncateSync, writeFileSync } from "node:fs";
 import { mkdtemp, readdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { EXIT } from "../../cli/exit.ts";
 import { onZone } from "../support/cloudflare-network.ts";
 import { IS_FULL_EFFORT } from "../support/effort.ts";
@@ -247,4 +247,29 @@ test("settings go into the environment in CLOUDFLARE_ENV, which Wrangler deploys
   const after = JSON.parse(await textOf(configuration));
   expect([after.vars, after.env.staging.vars.HALO_DEFAULT_CONSISTENCY]).toEqual([vars, ""]);
   expect(stdout).toContain("the environment staging of");
+});
+
+test("settings go into the environment that a .env file selects for Wrangler", async () => {
+  const [before, vars] = [process.cwd(), { HALO_DEFAULT_CONSISTENCY: "eventual" }];
+  vi.stubEnv("CLOUDFLARE_ENV", undefined);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  process.chdir(path.dirname(file));
+  try {
+    await writeFile(".env", "CLOUDFLARE_ENV=staging\n");
+    await writeFile("wrangler.json", JSON.stringify({ vars, env: { staging: { vars } } }, null, 2));
+    await runCli({ ...cluster, environment: process.env }, ["import", file, "--settings", "wrangler.json"]);
+    const after = JSON.parse(await textOf("wrangler.json"));
+    expect([after.vars, after.env.staging.vars.HALO_DEFAULT_CONSISTENCY]).toEqual([vars, ""]);
+  } finally {
+    process.chdir(before);
+  }
+});
+
+test("--force does not replace an export of KV data if --format is forgotten", async () => {
+  await rm(file);
+  await cluster.halo.namespace("kv.sessions").set("key", "value");
+  const args = ["--force", "-n", "sessions"];
+  for (const _night of [1, 2]) expect((await exportTo(...args, "--format", "wrangler")).stdout).toContain("1 entry");
+  expect(await exportTo(...args)).toMatchObject(refused(EXIT.conflict, "is an export of KV data"));
+  expect(JSON.parse(await textOf(file))).toHaveLength(1);
 });
