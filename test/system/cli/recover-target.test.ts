@@ -1,7 +1,7 @@
 // `halo-cache recover` in a project with two environments: it edits and deploys only the Worker that it has reached.
 
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { EXIT } from "../../../cli/exit.ts";
 import { ORIGIN, TOKEN } from "../../support/platform/deployment.ts";
 import type { Cluster } from "../../support/platform/fixture.ts";
@@ -86,4 +86,45 @@ test("it refuses a file beside the application that deploys a Worker of the same
       expect.stringContaining("another account"),
       undefined,
     ]);
+  }));
+
+test("with only a URL, it prints the command for an environment that only the Worker beside the application has", () =>
+  withLostStaging(async (staging) => {
+    mkdirSync("halo");
+    writeFileSync("halo/wrangler.jsonc", JSON.stringify({ ...configuration(), main: "../index.ts" }));
+    writeFileSync("wrangler.jsonc", JSON.stringify({ name: "shop" }));
+    const { stdout } = await runInProject({ "app-staging": staging }, [...RECOVER, "--env", "staging"], WITH_URL);
+    expect(stdout).toMatch(/npx wrangler deploy -c halo\/wrangler.jsonc .*--env staging/);
+  }));
+
+test("it refuses a .env file that would send the deployment elsewhere than the binding", () =>
+  withLostStaging(async (staging) => {
+    for (const name of ["CLOUDFLARE_ENV", "CLOUDFLARE_ACCOUNT_ID"]) vi.stubEnv(name, undefined);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const run = (...flags: string[]) =>
+      runInProject({ app: staging, "app-staging": staging }, [...RECOVER, ...flags], process.env);
+    mkdirSync("other");
+    writeFileSync("other/wrangler.jsonc", JSON.stringify({ ...configuration(), main: "../index.ts" }));
+    writeFileSync("other/.env", "CLOUDFLARE_ENV=staging\n");
+    const other = ["--remote", "--config", "other/wrangler.jsonc"];
+    expect((await run(...other)).stderr).toContain("other/.env sets CLOUDFLARE_ENV");
+    expect((await run(...other, "--env", "staging")).stderr).toContain("Permanently abandon");
+
+    writeFileSync(".env.staging", "CLOUDFLARE_ACCOUNT_ID=b\n");
+    vi.stubEnv("CLOUDFLARE_ENV", "staging");
+    const { status, stderr } = await run("--remote", "--yes");
+    expect([status, deployedWith()]).toEqual([EXIT.usage, undefined]);
+    expect(stderr).toContain(".env.staging sets CLOUDFLARE_ACCOUNT_ID");
+    expect((await run("--remote", "--env", "staging")).stderr).toContain("Permanently abandon");
+  }));
+
+test("after a rehearsal, doctor does not advise copying the incarnation behind a URL into production", () =>
+  withLostStaging(async (staging) => {
+    const run = (args: string[], environment = {}) => runInProject({ "app-staging": staging }, args, environment);
+    const before = readFileSync("wrangler.jsonc");
+    await run([...RECOVER, "--yes", "--env", "staging"]);
+    await staging.operator.untilSettled();
+    expect((await run(["doctor"], WITH_URL)).stdout).toMatch(/HALO_INCARNATION is 1\n *→ check with --remote/);
+    writeFileSync("wrangler.jsonc", before);
+    expect((await run(["doctor", "--env", "staging"])).stdout).toMatch(/HALO_INCARNATION is 1\n *→ use the deployed/);
   }));
