@@ -32,13 +32,16 @@ interface SlowLogReply {
   }[];
 }
 
+const SLOW_LOG_SCOPE =
+  "newest first, from one isolate and the running replicas; for other isolates, see the log event slow_request";
+
 function SlowLog() {
   const polled = usePolled<SlowLogReply>("/admin/v1/slow-log?limit=50", EVERY_MS);
   return (
-    <PolledPanel title="Slow log" note="newest first" polled={polled}>
+    <PolledPanel title="Slow log" note={SLOW_LOG_SCOPE} polled={polled}>
       {({ entries }) =>
         entries.length === 0 ? (
-          <Empty>No slow requests.</Empty>
+          <Empty>No slow requests found.</Empty>
         ) : (
           <Table
             label="Slow log"
