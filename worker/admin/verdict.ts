@@ -5,7 +5,8 @@
 import { plural } from "../../common/plural.ts";
 import { formatDuration } from "../../common/time/duration-text.ts";
 import type { ClusterView, ReplicaView, ShardView } from "./admin-schemas.ts";
-import { problemOf } from "./faults.ts";
+import { platformLimitAt, problemOf } from "./faults.ts";
+import { isOnlyLimited, limitAdvice, replicasOf } from "./limit-advice.ts";
 import { hasMajority, shardStatus } from "./shard-status.ts";
 
 export interface Verdict {
@@ -69,15 +70,22 @@ function outagesOf(view: ClusterView): { outages: Problem[]; unavailable: ShardV
   const outages: Problem[] = [];
   if (down.length > 0) {
     const text = `writes and strong reads of ${keysOf(down)} fail, because too few of their replicas answer`;
-    outages.push({ text, advice: DOCTOR });
+    outages.push({ text, advice: adviceFor(down, DOCTOR) });
   }
-  if (blocked.length > 0)
-    outages.push({ text: "requests may fail, because too few replicas passed the last check", advice: DOCTOR });
+  if (blocked.length > 0) {
+    const text = "requests may fail, because too few replicas passed the last check";
+    outages.push({ text, advice: adviceFor(blocked, DOCTOR) });
+  }
   if (electing.length > 0)
     outages.push({ text: `writes to ${keysOf(electing)} wait until their replicas elect a leader`, advice: RETRY });
   if (view.ownership !== undefined)
     outages.push({ text: "the replicas disagree about where some keys are stored", advice: RETRY });
   return { outages, unavailable: [...down, ...blocked, ...electing] };
+}
+
+/** Returns how to lift a limit of the platform if that is the only fault of these shards, and otherwise `usual`. */
+function adviceFor(shards: readonly ShardView[], usual: string): string {
+  return (shards.every(isOnlyLimited) ? limitAdvice(replicasOf(shards)) : undefined) ?? usual;
 }
 
 function isBlocked({ cannotCommit, replicas }: ShardView): boolean {
@@ -86,18 +94,23 @@ function isBlocked({ cannotCommit, replicas }: ShardView): boolean {
 }
 
 function replicaProblemsOf({ shards, underReplicated }: ClusterView): Problem[] {
-  const replicas = shards.flatMap((shard) => shard.replicas);
+  const replicas = replicasOf(shards);
   const missing = new Set(underReplicated.flatMap((shard) => shard.missing));
   const problems: Problem[] = [];
   const add = (found: readonly ReplicaView[], [one, many]: readonly [string, string], advice: string) => {
     if (found.length > 0) problems.push({ text: plural(found.length, `replica ${one}`, `replicas ${many}`), advice });
   };
   const silent = replicas.filter(({ error }) => error !== null);
-  add(silent, ["does not answer", "do not answer"], REPLACEMENT);
+  const lost = silent.filter((replica) => platformLimitAt(replica) === undefined);
+  add(lost, ["does not answer", "do not answer"], REPLACEMENT);
+  const limited = silent.filter((replica) => !lost.includes(replica));
+  for (const [limit, found] of Map.groupBy(limited, problemOf))
+    add(found, [`cannot be called (${limit})`, `cannot be called (${limit})`], limitAdvice(found) ?? DOCTOR);
   const answering = replicas.filter(({ error }) => error === null);
   // Passes no `damagedSlots` to `problemOf`, so that the description names no slots.
   for (const [fault, found] of Map.groupBy(answering, ({ fault }) => problemOf({ error: null, fault }))) {
-    if (fault !== undefined) add(found, [`is faulty (${fault})`, `are faulty (${fault})`], DOCTOR);
+    if (fault !== undefined)
+      add(found, [`is faulty (${fault})`, `are faulty (${fault})`], limitAdvice(found) ?? DOCTOR);
   }
   const behind = answering.filter(
     ({ name, fault, lag }) => fault === undefined && (missing.has(name) || (lag ?? 0) > LAG_WARN),
@@ -110,8 +123,10 @@ function delaysOf({ decisions, moves, shards }: ClusterView): Problem[] {
   const problems: Problem[] = [];
   // The Directory stores the decisions together with the faults that the last health check has found. So if the
   // decisions are missing, those faults are unknown too.
-  if (decisions === undefined)
-    problems.push({ text: "the results of the last health check cannot be read", advice: RETRY });
+  if (decisions === undefined) {
+    const advice = limitAdvice(replicasOf(shards)) ?? RETRY;
+    problems.push({ text: "the results of the last health check cannot be read", advice });
+  }
   if ((moves.waiting ?? []).length > 0)
     problems.push({ text: "some keys cannot move until damaged data is repaired", advice: DOCTOR });
   const late = lateStandbys(shards);
