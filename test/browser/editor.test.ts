@@ -7,7 +7,7 @@ import { bytes, type Halo, text } from "../../client/index.ts";
 import { apiOf, clientOf, startCluster } from "../cluster/support/cluster.ts";
 import type { TemporaryCluster } from "../support/temporary-cluster.ts";
 import { launchChromium } from "./support/chromium.ts";
-import { type ConsolePage, openKey, openSignedIn, searchKeys } from "./support/console-page.ts";
+import { type ConsolePage, openKey, openSignedIn, searchKeys, showView } from "./support/console-page.ts";
 
 const HOUR_MS = 3_600_000;
 /** This namespace has a default lifetime, which an edit must not apply. */
@@ -219,6 +219,21 @@ describe("an action", () => {
       await confirm("Delete");
       await alert("The outcome is unknown");
       await confirm("Cancel");
+    }
+  });
+
+  test("on the cluster that has timed out has an unknown outcome, unless Halo says that nothing was changed", async () => {
+    await showView(page, "Maintenance");
+    await click("Pause");
+    for (const [detail, shown] of [
+      ["the Directory cannot be reached", /^The outcome is unknown .*the Directory cannot be reached/],
+      ["too few replicas answer; nothing was changed", /^Shard unavailable: too few/],
+    ] as const) {
+      const json = { type: "/problems/unavailable", title: "Shard unavailable", detail };
+      await page.route("**/admin/v1/background", (route) => route.fulfill({ status: 503, json }), { times: 1 });
+      await confirm("Pause");
+      await alert(detail);
+      expect(await page.getByRole("alert").textContent()).toMatch(shown);
     }
   });
 });

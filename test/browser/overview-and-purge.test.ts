@@ -3,11 +3,12 @@
 import type { Browser, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "vitest";
 import { healthOf } from "../../cli/health.ts";
+import { verdictOf } from "../../worker/admin/verdict.ts";
 import { clientOf, startCluster } from "../cluster/support/cluster.ts";
 import type { TemporaryCluster } from "../support/temporary-cluster.ts";
 import { clusterView, replicaView, shardView } from "../unit/cli/view.ts";
 import { launchChromium } from "./support/chromium.ts";
-import { openConsole, openKey, searchKeys, signIn } from "./support/console-page.ts";
+import { openConsole, openKey, searchKeys, showView, signIn } from "./support/console-page.ts";
 
 let browser: Browser;
 let cluster: TemporaryCluster;
@@ -33,7 +34,7 @@ test("the overview shows the verdict of `status` with its reasons, and counts th
   const standby = { name: "standby", region: "enam", behindMs: 86_400_000, behindMsMax: 60_000 };
   const cases = [
     ["0/1", clusterView({ shards: [shardView({ replicas: [replicaView({ quiesced: true }), ...silent] })] })],
-    ["2/2", clusterView({ ownership: { unowned: [7], conflicting: [] } })],
+    ["2/2 1 slot without an owner", clusterView({ ownership: { unowned: [7], conflicting: [] } })],
     ["1/1", clusterView({ shards: [shardView({ standby })] })],
     ["2/2", clusterView({ decisions: undefined })],
     ["2/2", clusterView()],
@@ -48,9 +49,9 @@ test("the overview shows the verdict of `status` with its reasons, and counts th
     shown = view;
     const expected = healthOf(view).map(([, text]) => expect.stringContaining(text.replaceAll("`", "")));
     await expect.poll(() => lines.allTextContents()).toEqual(expected);
-    expect(await page.locator(".figure", { hasText: "Shards available" }).locator(".value").textContent()).toBe(
-      available,
-    );
+    const figure = page.locator(".figure", { hasText: "Shards available" });
+    expect((await figure.locator("dd span").allTextContents()).join(" ")).toBe(available);
+    expect(await figure.getAttribute("class")).toBe(verdictOf(view).state === "failing" ? "figure bad" : "figure ok");
   }
 });
 
@@ -105,4 +106,14 @@ test("`default` names a namespace of its own, and only an empty field names the 
   await field.fill(" ");
   expect(await purgeTags("t")).toEqual(["(default)", "t"]);
   expect(await left()).toEqual([false, false]);
+});
+
+test("the hot keys tell the default namespace from the one that is named `default`", async () => {
+  const hot = { key: "k", kind: "value", shard: 0, replica: 0, perSecond: 1, readsPerSecond: 1, writesPerSecond: 0 };
+  const keys = ["", "default"].map((namespace) => ({ ...hot, namespace }));
+  await page.route("**/admin/v1/hot-keys", (route) => route.fulfill({ json: { keys } }));
+  await signIn(page, cluster.token);
+  await showView(page, "Traffic");
+  const cells = page.locator(".panel", { hasText: "Hot keys" }).locator("tbody td:first-of-type");
+  await expect.poll(() => cells.allTextContents()).toEqual(["(default)", "default"]);
 });

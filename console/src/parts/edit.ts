@@ -1,6 +1,7 @@
 // Pure. Turns the user's changes into a write. A write replaces the whole entry, so every other field is copied from a
 // current read. If a field cannot be kept, the edit is refused with the reason.
 
+import { isHashed } from "../../../client/adapters/keys.ts";
 import { fromBase64 } from "../../../common/base64.ts";
 import { RESPONSE_PREFIX } from "../../../common/http/response-keys.ts";
 import { KV_MIGRATION_NAMESPACE } from "../../../common/keys/kv-namespace.ts";
@@ -32,12 +33,17 @@ export const MODIFIED = "The key was modified in the meantime. Nothing was chang
 
 /** Returns why the entry can only be viewed and removed. Undefined: it can be edited. */
 export function readOnlyReason(namespace: string, key: string, entry: Entry | undefined): string | undefined {
-  if (key.startsWith(RESPONSE_PREFIX) || namespace === KV_MIGRATION_NAMESPACE)
-    return "Halo's own records, such as cached pages, cannot be edited.";
+  if (isOwnRecord(namespace, key, entry)) return "Halo's own records, such as cached pages, cannot be edited.";
   if (entry === undefined) return undefined;
   if (entry.value === undefined) return "A value above 1 MiB cannot be edited.";
   if (entry.sourceVersion !== undefined) return "An entry with a source version cannot be edited. Change its source.";
   return undefined;
+}
+
+function isOwnRecord(namespace: string, key: string, entry: Entry | undefined): boolean {
+  // Under a hashed key, an adapter stores the original name and the value together, as bytes.
+  const hasName = isHashed(key) && entry?.contentType === "application/octet-stream";
+  return hasName || key.startsWith(RESPONSE_PREFIX) || namespace === KV_MIGRATION_NAMESPACE;
 }
 
 /** Returns the text with which the editor starts. It is empty if the value cannot be edited as text. */

@@ -1,7 +1,7 @@
 // The keys that are read most, as replicas estimate from a sample.
 
 import type { HotKeysReply } from "../../../worker/admin/admin-schemas.ts";
-import { rate } from "../format.ts";
+import { namespaceLabel, rate } from "../format.ts";
 import { ShardBadge } from "./badges.tsx";
 import { usePolled } from "./hooks.ts";
 import { Empty, Table } from "./panel.tsx";
@@ -28,7 +28,7 @@ export function HotKeys() {
                 <th scope="row" class="name">
                   {key}
                 </th>
-                <td>{namespace === "" ? <span class="quiet">default</span> : namespace}</td>
+                <td>{namespaceLabel(namespace)}</td>
                 <td>{kind}</td>
                 <td>
                   <ShardBadge shard={shard} />

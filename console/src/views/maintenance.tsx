@@ -2,7 +2,7 @@
 
 import { useState } from "preact/hooks";
 import type { BackgroundReply, ClusterView, VerifyView } from "../../../worker/admin/admin-schemas.ts";
-import { callJson, changing } from "../api.ts";
+import { callJson, changeCluster } from "../api.ts";
 import { count, dateTime, plural, relative } from "../format.ts";
 import { view } from "../live.ts";
 import { ShardBadge } from "../parts/badges.tsx";
@@ -111,7 +111,7 @@ function Background({ cluster }: { readonly cluster: ClusterView }) {
   const [unreachable, setUnreachable] = useState<readonly string[]>([]);
   const { paused, resumesAt } = cluster.background;
   const tell = async (body: object) => {
-    const reply = await changing(callJson<BackgroundReply>("/admin/v1/background", { method: "POST", body }));
+    const reply = await changeCluster<BackgroundReply>("/admin/v1/background", body);
     setUnreachable(reply.unreachable);
     const state = reply.paused ? `is paused until ${dateTime(reply.resumesAt)}` : "has resumed";
     const missed = reply.unreachable.length;

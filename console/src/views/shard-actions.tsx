@@ -3,7 +3,7 @@
 import { useState } from "preact/hooks";
 import { REGIONS } from "../../../routing/regions/region.ts";
 import type { ReplicaView, ShardView, TransferReply } from "../../../worker/admin/admin-schemas.ts";
-import { callJson, changing } from "../api.ts";
+import { changeCluster } from "../api.ts";
 import { view } from "../live.ts";
 import { ChangeDialog } from "../parts/change-dialog.tsx";
 import { ConfirmAction } from "../parts/dialog.tsx";
@@ -73,7 +73,7 @@ function Transfer({ shard, replica, onClose }: ActionProps & OfReplica) {
   const work = async () => {
     const path = `/admin/v1/shards/${shard.shard}/transfer`;
     const body = { to: replica.replica };
-    const { leader, term } = await changing(callJson<TransferReply>(path, { method: "POST", body }));
+    const { leader, term } = await changeCluster<TransferReply>(path, body);
     return `${leader} is the leader of shard ${shard.shard} in term ${term}.`;
   };
   return (

@@ -1,6 +1,7 @@
 // An edit in the console changes only the fields that the user has changed, or is refused with the reason.
 
 import { describe, expect, test } from "vitest";
+import { keyOf } from "../../../client/adapters/keys.ts";
 import { type Changes, writeOf } from "../../../console/src/parts/edit.ts";
 import type { Entry } from "../../../console/src/parts/entry.ts";
 
@@ -75,6 +76,14 @@ describe("an edit", () => {
   test("is refused if the key has another version or is gone", () => {
     expect(() => edit({}, { version: 8 })).toThrow("modified in the meantime");
     expect(() => writeOf({ ...TARGET, version: 7, changes: {} }, undefined)).toThrow("no longer exists");
+  });
+
+  test("is refused for a record in which an adapter keeps a long name before the value", async () => {
+    const target = { ...TARGET, key: await keyOf("k".repeat(2_000)) };
+    const record = { contentType: "application/octet-stream" };
+    expect(() => edit({ text: "x" }, record, target)).toThrow("own records");
+    expect(edit({ text: "x" }, record).value).toEqual({ text: "x" });
+    expect(edit({ text: "x" }, {}, target).value).toEqual({ text: "x" });
   });
 
   test("is refused for Halo's own records, large values and entries with a source version", () => {
