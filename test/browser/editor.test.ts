@@ -187,6 +187,23 @@ describe("an action", () => {
     await page.getByRole("alert").waitFor({ state: "detached" });
   });
 
+  test("does not show the success of an earlier action as its own", async () => {
+    await halo.set("twice:1", 1);
+    await halo.set("twice:2", 1);
+    await searchKeys(page, "twice:", NAMESPACE);
+    await openKey(page, "twice:1");
+    await click("Delete");
+    await confirm("Delete");
+    await page.getByText("Key deleted.").waitFor();
+    await page.getByRole("button", { name: "twice:1" }).waitFor({ state: "detached" });
+    await openKey(page, "twice:2");
+    await click("Delete");
+    const deletion = await confirmAndClose("Delete", "/v1/batch");
+    expect(await page.getByText("Key deleted.").count()).toBe(0);
+    await deletion.continue();
+    await page.getByText("Key deleted.").waitFor();
+  });
+
   test("stays in its home if the user selects another one between its requests", async () => {
     await halo.set("moved", 1);
     await open("moved");
@@ -220,6 +237,15 @@ describe("an action", () => {
       await alert("The outcome is unknown");
       await confirm("Cancel");
     }
+  });
+
+  test("in a namespace that no header can contain is refused as invalid, and its outcome is not unknown", async () => {
+    await searchKeys(page, "a", NAMESPACE);
+    await page.getByRole("textbox", { name: "Namespace" }).fill("商店");
+    await click("Purge");
+    await dialog().getByLabel("I understand").check();
+    await confirm("Purge");
+    expect(await dialog().getByRole("alert").textContent()).toMatch(/^Invalid namespace/);
   });
 
   test("on the cluster that has timed out has an unknown outcome, unless Halo says that nothing was changed", async () => {

@@ -21,6 +21,11 @@ export function say(text: string): void {
   }, SHOWN_MS);
 }
 
+/** Removes the latest success. */
+export function clearNotice(): void {
+  notice.value = undefined;
+}
+
 export function reportFailure(text: string): void {
   failures.value = [...failures.value, text];
 }
