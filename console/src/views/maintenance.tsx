@@ -81,13 +81,13 @@ function verdictOf({ shards }: VerifyView): string {
     parts.push(
       `${plural(differing, "differs", "differ")}; a shard's leader rebuilds replicas that differ from the majority`,
     );
-  if (silent > 0) parts.push(`${plural(silent, "is", "are")} unreachable or without data`);
+  if (silent > 0) parts.push(`${plural(silent, "was", "were")} not compared`);
   return `${parts.join("; ")}.`;
 }
 
 function Agreement({ replica: { agrees, ranges, error } }: { readonly replica: Compared }) {
   if (error !== null) return <span class="health bad">unreachable: {error}</span>;
-  if (agrees === null) return <span class="quiet">no data</span>;
+  if (agrees === null) return <span class="quiet">not compared</span>;
   const state = agrees ? "ok" : "bad";
   return (
     <span class={`health ${state}`}>
