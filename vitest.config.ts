@@ -1,4 +1,4 @@
-// `npm test` and `npm run test:deployment`: the tests in virtual time, and one smoke test. CONTRIBUTING.md describes the
+// `npm test` and `npm run test:deployment`: the tests in virtual time, and one smoke test. test/README.md describes the
 // projects. The tests that need real time are in vitest.integration.config.ts.
 
 import { defineConfig } from "vitest/config";

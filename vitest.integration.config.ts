@@ -1,4 +1,4 @@
-// `npm run test:integration`: the tests that need real time. CONTRIBUTING.md describes the projects.
+// `npm run test:integration`: the tests that need real time. test/README.md describes the projects.
 
 import { cloudflareTest } from "@cloudflare/vitest-plugin";
 import { defineConfig } from "vitest/config";

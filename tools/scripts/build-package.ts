@@ -1,5 +1,5 @@
 // Builds what `npm pack` publishes, in `dist/`: the modules, their declarations, and the licences of the bundled
-// packages. `npm pack` and `npm publish` run it first. Only the command line imports other packages: CONTRIBUTING.md,
+// packages. `npm pack` and `npm publish` run it first. Only the command line imports other packages: EXTENDING.md,
 // "Add or update a dependency", says why.
 
 import { execFileSync } from "node:child_process";

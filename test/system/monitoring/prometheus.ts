@@ -82,8 +82,7 @@ function query(scrapes: readonly string[], rules: string, queries: readonly stri
   writeFileSync(path.join(cwd, "test.yml"), JSON.stringify({ rule_files: ["rules.yml"], tests: [group] }));
   const { stdout, stderr, error } = spawnSync("promtool", ["test", "rules", "test.yml"], { cwd, encoding: "utf8" });
   rmSync(cwd, { recursive: true });
-  if (error !== undefined)
-    throw new Error("promtool did not run: install it as CONTRIBUTING.md says", { cause: error });
+  if (error !== undefined) throw new Error("promtool did not run: install it as test/README.md says", { cause: error });
   const results = (stdout + stderr).match(/^ +got:.*/gm) ?? [];
   if (results.length !== queries.length) throw new Error(`a rule or a query is invalid:\n${stdout}${stderr}`);
   return results.map((line) =>
