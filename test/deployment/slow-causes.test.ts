@@ -1,7 +1,10 @@
 // A wrong cause in `slow_request` is worse than none. Each test offers the edge a fact that is no evidence.
 
 import { expect, test } from "vitest";
+import { op } from "../../client/index.ts";
+import { slotOf } from "../../routing/slots.ts";
 import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
+import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import type { Cluster } from "../support/platform/fixture.ts";
 import { runTraffic } from "../support/platform/traffic.ts";
 import { type Drill, play, type Scene, TTL } from "./incident-drill/drill.ts";
@@ -19,6 +22,19 @@ async function causesOf(run: Scene["run"]): Promise<readonly string[]> {
 function delayCalls({ deployment, time }: Cluster, ms: number): void {
   const endMs = time.nowMs + ms;
   deployment.onCall = ({ from }) => (from === "edge" && time.nowMs < endMs ? time.pass(endMs - time.nowMs) : undefined);
+}
+
+/** Makes the edge's next call fail. */
+function failOneCall({ deployment }: Cluster, message: string): void {
+  let failures = 1;
+  deployment.onCall = ({ from }) =>
+    from === "edge" && failures-- > 0 ? Promise.reject(new Error(message)) : undefined;
+}
+
+/** Returns a key of each of two shards. */
+async function keysOfTwoShards({ operator }: Cluster): Promise<string[]> {
+  const owners = await operator.slots();
+  return [0, 1].map((shard) => [..."abcdefghij"].find((key) => owners[slotOf(key)] === shard) ?? "");
 }
 
 function writeSteadily(drill: Drill, { time }: Cluster): Promise<unknown> {
@@ -89,4 +105,83 @@ test("the log has the time in the replica although HALO_SERVER_TIMING is off", a
   const [line] = await slowRequestsOf(stall, { HALO_SERVER_TIMING: "off" });
   expect(line.causes).toEqual(["slow_storage"]);
   expect(line.replicaMs).toBeGreaterThan(600);
+});
+
+test("a write that waits for a transaction's lock does not blame the storage", async () => {
+  const run: Scene["run"] = async (drill, cluster) => {
+    const { deployment, halo, time } = cluster;
+    const keys = await keysOfTwoShards(cluster);
+    for (const key of keys) await drill.write(key);
+    const endMs = time.nowMs + 800;
+    deployment.onCall = ({ method, args: [request] }) =>
+      method === "transact" && /"kind":"finish"/.test(Object(request).text) && time.nowMs < endMs
+        ? time.pass(endMs - time.nowMs)
+        : undefined;
+    await halo.transaction({ onSuccess: keys.map((key) => op.set(key, 1)) });
+    drill.begin();
+    await Promise.all(keys.map((key) => drill.write(key)));
+  };
+  const lines = await slowRequestsOf(run, { HALO_SHARDS: "2" });
+  expect(lines).toMatchObject([{ operation: "putValue", shard: 1, causes: ["unknown"] }]);
+  expect(lines[0].replicaMs).toBeGreaterThan(500);
+});
+
+test("writes that queue behind a slow commit name the storage, also in other isolates", async () => {
+  const causes = await causesOf(async (drill, { time }) => {
+    const isolates = [1, 2, 3, 4, 5, 6, 7, 8];
+    for (const isolate of isolates) await drill.write("warm", isolate);
+    drill.begin();
+    for (const replica of drill.replicas) replica.stalledUntilMs = time.nowMs + 700;
+    await Promise.all(isolates.map((one) => time.pass(10 * one).then(() => drill.write(`key:${one}`, one))));
+  });
+  // The stall also makes the followers suspect their leader.
+  expect(causes).toEqual(["election", "slow_storage"]);
+});
+
+test.for([PLATFORM_ERRORS.subrequests, PLATFORM_ERRORS.spendingLimit, PLATFORM_ERRORS.objectRequests])(
+  "a platform limit, which ends another request at once, is no cause: %s",
+  async (message) => {
+    const causes = await causesOf(async (drill, cluster) => {
+      delayCalls(cluster, 600);
+      const delayed = drill.write();
+      await cluster.time.pass(100);
+      failOneCall(cluster, message);
+      await Promise.all([delayed, drill.write("other")]);
+    });
+    expect(causes).toEqual(["unknown"]);
+  },
+);
+
+test("a call that fails while a request's body is still arriving is no cause", async () => {
+  const lines = await slowRequestsOf(async (drill, cluster) => {
+    const { time } = cluster;
+    const body = new ReadableStream({
+      start: (controller) => void time.after(2_000, () => controller.close()),
+    });
+    const init = { method: "PUT", headers: { Authorization: `Bearer ${TOKEN}` }, body, duplex: "half" };
+    const upload = drill.isolate().edge.fetch(new Request(`${ORIGIN}/v1/kv/upload`, init));
+    await time.pass(500);
+    failOneCall(cluster, PLATFORM_ERRORS.connectionLost);
+    await drill.write();
+    await time.until(upload);
+  });
+  expect(lines).toMatchObject([{ status: 201, shard: 0, causes: ["unknown"] }]);
+});
+
+test("a batch names the shard that has delayed it, and a failed transaction its coordinator", async () => {
+  const run: Scene["run"] = async (drill, cluster) => {
+    const keys = await keysOfTwoShards(cluster);
+    for (const key of keys) await drill.write(key);
+    drill.begin();
+    for (const replica of drill.replicas) if (replica.name.includes(":s1:")) replica.stop();
+    await drill.request((halo) => halo.getMany(keys, { consistency: "strong" }).then(() => "read"));
+    await drill.request((halo) => halo.transaction({ onSuccess: [op.set(keys[1] ?? "", 1)] }).then(() => "written"));
+  };
+  const lines = await slowRequestsOf(run, { HALO_SHARDS: "2" });
+  expect([...new Set(lines.map(({ operation, shard, causes }) => `${operation} ${shard} ${causes}`))]).toEqual([
+    "batch 1 failed_calls",
+    // The client's retry goes through a relay.
+    "batch 1 unknown",
+    "transaction 1 failed_calls",
+  ]);
 });

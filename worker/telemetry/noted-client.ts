@@ -1,11 +1,22 @@
 // Notes which shards a request asks, so that `slow_request` can name them even if none has answered.
 
-import type { ShardClient } from "../shards/operations.ts";
+import type { BatchAnswer, ShardClient } from "../shards/operations.ts";
 import type { TopologyHolder } from "../shards/topology-holder.ts";
 import type { RequestNote } from "./edge-telemetry.ts";
 
-export function notedClient(client: ShardClient, topology: TopologyHolder, note: RequestNote): ShardClient {
-  const noteSlot = ({ slot }: { readonly slot: number }) => note.shards.add(topology.view.ownerOf(slot).shard);
+interface NotedClientDeps {
+  readonly topology: TopologyHolder;
+  now(): number;
+}
+
+export function notedClient(client: ShardClient, deps: NotedClientDeps, note: RequestNote): ShardClient {
+  const ownerOf = ({ slot }: { readonly slot: number }) => deps.topology.view.ownerOf(slot);
+  const noteShard = ({ shard }: { readonly shard: number }) => {
+    note.askedMs ??= deps.now();
+    note.shards.add(shard);
+  };
+  const noteSlot = (target: { readonly slot: number }) => noteShard(ownerOf(target));
+  const noteEveryShard = () => deps.topology.view.topology.shards.forEach(noteShard);
   return {
     ...client,
     read(read) {
@@ -23,23 +34,26 @@ export function notedClient(client: ShardClient, topology: TopologyHolder, note:
     },
     batch(operations, options) {
       operations.forEach(noteSlot);
-      return client.batch(operations, options);
+      const answer = client.batch(operations, options);
+      const noteFailure = ({ items }: BatchAnswer) => {
+        const failed = operations[items.findIndex((item) => "status" in item)];
+        if (failed !== undefined) note.failedShard = ownerOf(failed).shard;
+      };
+      // The caller handles a rejection.
+      answer.then(noteFailure).catch(() => undefined);
+      return answer;
     },
     purge(...args) {
-      noteEveryShard(note, topology);
+      noteEveryShard();
       return client.purge(...args);
     },
     scan(query) {
-      noteEveryShard(note, topology);
+      noteEveryShard();
       return client.scan(query);
     },
     count(query) {
-      noteEveryShard(note, topology);
+      noteEveryShard();
       return client.count(query);
     },
   };
-}
-
-function noteEveryShard(note: RequestNote, topology: TopologyHolder): void {
-  for (const { shard } of topology.view.topology.shards) note.shards.add(shard);
 }

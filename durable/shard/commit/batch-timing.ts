@@ -23,6 +23,8 @@ export class BatchTiming {
   #lazyUntilMs: number | undefined;
   /** The timer that ends the wait of all queued writes. */
   #timer: { readonly atMs: number; readonly cancel: () => void } | undefined;
+  /** A recent commit that was slow. A faster one replaces it only after the difference has passed. Only for telemetry. */
+  #slowest = { tookMs: 0, endedMs: 0 };
   /** Whether the queue contains a step of a move or transaction for which other requests wait. */
   hasUrgent = false;
 
@@ -33,6 +35,11 @@ export class BatchTiming {
 
   get commitMs(): number {
     return this.#pace.commitMs;
+  }
+
+  /** How much of the slowest recent commit came after `sinceMs`. */
+  slowestCommitMs(sinceMs: number): number {
+    return Math.max(0, Math.min(this.#slowest.tookMs, this.#slowest.endedMs - sinceMs));
   }
 
   noteArrival(nowMs: number): void {
@@ -55,6 +62,8 @@ export class BatchTiming {
     const tookMs = nowMs - proposedMs;
     this.#pace.noteCommit({ writes, waiting: this.#queue.waiting, tookMs, roundTripMs }, nowMs);
     telemetry.commitMs.note(tookMs);
+    if (tookMs >= this.#slowest.tookMs - Math.abs(nowMs - this.#slowest.endedMs))
+      this.#slowest = { tookMs, endedMs: nowMs };
     telemetry.batchSize.note(mutations.length);
     const { nextExpectedMs } = this.#pace;
     if (nextExpectedMs !== undefined) core.adjustTiming({ nextProposalMs: nextExpectedMs });

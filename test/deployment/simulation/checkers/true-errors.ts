@@ -1,7 +1,7 @@
 // True errors: each error that a caller gets, and each one in the log, has the cause that it names. The workloads check
 // that a refused call has changed nothing.
 
-import { LOG_EVENTS, type LogEventName } from "../../../../common/telemetry/log-events.ts";
+import { LOG_EVENTS, type LogEventName, SLOW_CAUSES } from "../../../../common/telemetry/log-events.ts";
 import { parseReplicaName } from "../../../../routing/topology/replica-name.ts";
 import { type Call, FAILURES, failureOf } from "../call.ts";
 import { type Disturbance, LOST_DATA, REFUSED_WRITES } from "../health.ts";
@@ -46,6 +46,8 @@ export const EVENT_NAMES = Object.values({ ...LOG_EVENTS, Container: {} }).flatM
 export function checkErrors(world: World): void {
   for (const call of world.calls) checkCall(world, call);
   for (const { atMs, ...entry } of world.log) {
+    if (entry.event === "slow_request" && !namesCauses(entry.causes))
+      world.violation("true errors", "slow_request has no valid causes", JSON.stringify(entry), { atMs });
     const causes: Kinds | "outage" | undefined = Reflect.get(CAUSES, entry.event);
     if (causes === undefined) continue;
     const fromMs = causes.includes("broken_storage") ? atMs : 0;
@@ -59,6 +61,12 @@ export function checkErrors(world: World): void {
         : hasHad(causes);
     if (!isExplained) world.violation("true errors", `logs ${entry.event}`, JSON.stringify(entry), { atMs });
   }
+}
+
+/** Whether this is a list of distinct known causes, or `unknown` alone. */
+function namesCauses(causes: unknown): boolean {
+  if (!Array.isArray(causes) || causes.length === 0 || new Set(causes).size < causes.length) return false;
+  return `${causes}` === "unknown" || causes.every((cause) => Object.hasOwn(SLOW_CAUSES, cause));
 }
 
 function checkCall(world: World, call: Call): void {
