@@ -158,7 +158,7 @@ test("a call that fails while a request's body is still arriving is no cause", a
     const body = new ReadableStream({
       start: (controller) => void time.after(2_000, () => controller.close()),
     });
-    const init = { method: "PUT", headers: { Authorization: `Bearer ${TOKEN}` }, body, duplex: "half" };
+    const init = { method: "PUT", headers: { Authorization: `Bearer ${TOKEN}` }, body, duplex: "half" } as const;
     const upload = drill.isolate().edge.fetch(new Request(`${ORIGIN}/v1/kv/upload`, init));
     await time.pass(500);
     failOneCall(cluster, PLATFORM_ERRORS.connectionLost);

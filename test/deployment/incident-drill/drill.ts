@@ -1,6 +1,6 @@
 // The application of the incident drill, and the record of what it and its operator see.
 
-import type { Halo, HaloError } from "../../../client/index.ts";
+import type { GetOrSetOptions, Halo, HaloError } from "../../../client/index.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 import type { Variables } from "../../support/platform/deployment.ts";
 import type { Invocation } from "../../support/platform/edge-isolate.ts";
@@ -26,7 +26,6 @@ export interface Scene {
 
 /** One request of the application. It returns a short text about its result. */
 export type Work = (halo: Halo, invocation: Invocation) => Promise<string>;
-type LoadOptions = Parameters<Halo["getOrSetEntry"]>[2];
 type Loaded = Awaited<ReturnType<Halo["getOrSetEntry"]>>;
 
 interface Visits {
@@ -97,7 +96,7 @@ export class Drill {
   }
 
   /** Gets KEY with a loader that takes `ms`. */
-  load(ms: number, options: LoadOptions = TTL, isolate = 1): Promise<void> {
+  load(ms: number, options: GetOrSetOptions = TTL, isolate = 1): Promise<void> {
     const work: Work = (halo, invocation) => sourceOf(halo.getOrSetEntry(KEY, this.origin(invocation, ms), options));
     return this.request(work, isolate);
   }

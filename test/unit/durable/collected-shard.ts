@@ -75,6 +75,7 @@ export class CollectedShard {
       },
     };
     const context = parts as unknown as ConstructorParameters<typeof Admission>[0] &
+      ConstructorParameters<typeof FillLeases>[0] &
       ConstructorParameters<typeof GarbageCollector>[0];
     this.admission = new Admission(context);
     this.fills = new FillLeases(context);
