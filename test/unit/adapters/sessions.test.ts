@@ -1,6 +1,6 @@
 // Sessions that are large, that Halo refuses to store, or that several requests write at once.
 
-import { beforeEach, describe, expect, test } from "vitest";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { haloSessionDriver } from "../../../client/adapters/astro.ts";
 import { haloStorage } from "../../../client/adapters/better-auth.ts";
 import { KeyvHalo } from "../../../client/adapters/keyv.ts";
@@ -13,6 +13,7 @@ import { authOn } from "../../support/better-auth.ts";
 import { passUntil } from "../../support/fake-time.ts";
 
 const LARGE = "x".repeat(1_200_000);
+const DAY_MS = 86_400_000;
 
 let halo: Halo;
 /** The problem with which Halo refuses every PUT. */
@@ -32,6 +33,8 @@ beforeEach(() => {
   }
   halo = new Halo({ binding: { request }, onError() {} });
 });
+
+afterEach(() => void vi.useRealTimers());
 
 describe("Better Auth", () => {
   async function withTwoAdmins(auth: ReturnType<typeof authOn>, more?: object) {
@@ -148,6 +151,18 @@ describe("Better Auth", () => {
     expect(JSON.parse((await storage.get(list)) ?? "[]")).toHaveLength(1);
     await auth.send("/sign-out", phone, {});
     expect(await storage.get(list)).toBeNull();
+  });
+
+  test("the session list lives as long as its longest session, so setRole reaches it after a newer one has expired", async () => {
+    vi.useFakeTimers({ toFake: ["Date"] });
+    const auth = authOn(haloStorage(createTestHalo()));
+    const { cook, demote } = await withTwoAdmins(auth);
+    // This session lasts one day, and the first one lasts a week.
+    const short = await auth.signIn("cook", { rememberMe: false });
+    vi.setSystemTime(Date.now() + 2 * DAY_MS);
+    expect(await auth.userOf(short)).toBeUndefined();
+    await demote();
+    expect((await auth.userOf(cook))?.role).toBe("user");
   });
 
   test("refuses a verification value of more than 64 KiB", async () => {

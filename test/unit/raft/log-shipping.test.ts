@@ -171,6 +171,24 @@ describe("a read replica", () => {
     expect(group.node("o").core.status.freshAsOfMs).toBe(group.nowMs);
   });
 
+  test("does not count repeated entries towards its freshness, and is fresh only when it has the rest", () => {
+    const group = new CoreGroup(["a", "b", "c"], [], { appendBytesMax: 1 }, ["o"]);
+    group.elect("a").propose("x");
+    group.deliver();
+    const reader = group.node("o");
+    // Two reads subscribe before the first answer arrives, so the leader sends the backlog twice.
+    for (let read = 0; read < 2; read++) reader.replication.receiver.subscribe("a", reader.nowMs);
+    group.deliver(({ kind }) => kind === "ship_append");
+    expect(group.outbox).toMatchObject([0, 1, 0, 1].map((prevIndex) => ({ prevIndex })));
+    // Both appends with the entry "x" are delayed.
+    group.deliver((message) => message.kind !== "ship_append" || message.prevIndex > 0);
+    expect(reader.appliedTexts).toEqual(["noop"]);
+    expect(reader.core.status.freshAsOfMs).toBe(Number.NEGATIVE_INFINITY);
+    group.deliver();
+    expect(reader.appliedTexts).toEqual(["noop", "x"]);
+    expect(reader.core.status.freshAsOfMs).toBe(group.nowMs);
+  });
+
   test("gets entries again that were lost on their way", () => {
     const group = subscribedGroup();
     group.node("a").propose("x");

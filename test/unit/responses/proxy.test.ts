@@ -163,6 +163,20 @@ test.for([304, 503])("race: a refresh that gets %i after the reply has ended hol
   expect([budget.bytes, port.asked("read").length]).toEqual([0, 1]);
 });
 
+test.for([
+  ["POST", "once, because the origin may have acted on it", 1],
+  ["PATCH", "once, because the origin may have acted on it", 1],
+  ["GET", "again, because it is idempotent", 2],
+  ["DELETE", "again, because it is idempotent", 2],
+] as const)("a %s without a body whose connection is lost is sent %s", async ([method, , attempts]) => {
+  const origin = vi.fn(() => Promise.reject(new Error("Network connection lost.")));
+  vi.stubGlobal("fetch", origin);
+  const request = new Request("http://site.test/orders/7", { method });
+  const sent = askOrigin(request, { url: "https://origin.test/orders/7", fields: new Map() }, 60_000, false);
+  await expect(sent).rejects.toThrow("the origin did not answer");
+  expect(origin).toHaveBeenCalledTimes(attempts);
+});
+
 test("a large upload gets time for its length before the origin counts as silent", async () => {
   vi.useFakeTimers();
   const sent: Request[] = [];
