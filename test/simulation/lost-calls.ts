@@ -8,15 +8,31 @@ const RETRY_MS = 50;
 /** The pause after a write that has succeeded during the loss. */
 const PAUSE_MS = 1_000;
 
-/** `keys`: one for each shard. All replicas must have converged. Leaves a minority cut off. */
+/** The choices of the phase. They are drawn before the run starts, because an edge gets its pings when it is created. */
+function drawPhase(world: World) {
+  const random = world.random.fork("lost calls");
+  return { random, shardShare: random.next(), edge: random.below(world.config.edges) };
+}
+
+/**
+ * Whether the edge with this number probes in the phase. It then always pings, as every real edge does. Without pings, it
+ * could ask only a replica that is cut off. It pings from the start, because a new client would forget the earlier faults.
+ */
+export function probesAfterLostCalls(world: World, edge: number): boolean {
+  const { keepsLostCalls, onlyFault, losesHome } = world.config;
+  return keepsLostCalls === true && onlyFault === undefined && losesHome !== true && edge === drawPhase(world).edge;
+}
+
+/** `probers`: one for each edge. `keys`: one for each shard. All replicas must have converged. Leaves a minority cut off. */
 export async function demandRecovery(
   world: World,
   probers: readonly Client[],
   keys: ReadonlyMap<number, string>,
 ): Promise<void> {
   const { checks, coverage, hosts, loop, network } = world;
-  const random = world.random.fork("lost calls");
-  const [[shard, key], prober] = [random.pick([...keys]), random.pick(probers)];
+  const { random, shardShare, edge } = drawPhase(world);
+  const [shard, key] = [...keys][Math.floor(shardShare * keys.size)] as [number, string];
+  const prober = probers[edge] as Client;
   const listed = world.listedHostsOf(shard);
   // Damage from the storm may still be undiscovered, and would be a second fault.
   if (listed.length < 3 || listed.some(({ hasRotted }) => hasRotted)) return;
