@@ -13,11 +13,12 @@ import { ManualClock } from "../../../support/manual-clock.ts";
 
 const KEY = { slot: 1, key: "k" };
 const VALUE = new Uint8Array(10);
+const OK = { status: "ok", from: { role: "leader" } };
 const found = (version: number, more = {}) => ({
-  status: "ok",
+  ...OK,
   entry: { version, contentType: "text/plain", value: VALUE, ...more },
 });
-const GRANTED = { status: "ok", fill: { state: "granted", token: 1 } };
+const GRANTED = { ...OK, fill: { state: "granted", token: 1 } };
 
 function setUp() {
   const clock = new ManualClock();
@@ -225,8 +226,8 @@ describe("fills of one key", () => {
 });
 
 describe("fills of a key that another caller loads", () => {
-  const HELD = { status: "ok", fill: { state: "held", untilMs: 9, holder: "loader" } };
-  const FREE = { status: "ok", fill: { state: "free", untilMs: 9 } };
+  const HELD = { ...OK, fill: { state: "held", untilMs: 9, holder: "loader" } };
+  const FREE = { ...OK, fill: { state: "free", untilMs: 9 } };
 
   /** Starts two fills, and returns once the first has sent a call that the second shares. */
   async function sharingCall(follower: Partial<FillOptions> = {}) {
