@@ -26,6 +26,8 @@ export const SESSION_WRITE_SHARE = 0.2;
 export interface Reads {
   readonly through: "get" | "getMany" | "getOrSet";
   readonly level: "bounded" | "strong";
+  /** The bound of a `bounded` client. Default: `BOUND_MS`. */
+  readonly boundMs?: number;
 }
 
 /** The code that serves the traffic of a run. */
@@ -83,7 +85,8 @@ export class Application implements Site {
 
   #evaluate({ worker }: EdgeIsolate) {
     const { Halo, Hono, honoCache } = worker.application;
-    const level = this.#reads.level === "bounded" ? { consistency: { boundedMs: BOUND_MS } } : {};
+    const { boundMs = BOUND_MS } = this.#reads;
+    const level = this.#reads.level === "bounded" ? { consistency: { boundedMs: boundMs } } : {};
     const halo = new Halo({ ...level, binding: worker.embedded, onError() {} });
     const pages = new Hono().use(honoCache({ halo, ttlMs: LIFETIME_MS, tags: [PAGE_TAG] }));
     pages.get("*", async ({ executionCtx }) => {

@@ -57,6 +57,7 @@ const DEPLOYED = {
   cause: deploy,
   goals: [NONE_FAIL, worst("loads", "loads", 3)],
 } as const;
+const ARRIVAL = { ...BOUNDED, riseSeconds: 1, warmUpSeconds: 0 } as const;
 const STRONG = {
   level: "strong",
   riseSeconds: STRONG_RISE_SECONDS,
@@ -131,7 +132,9 @@ export const PARTS = {
     cause: (stage: Stage) => stage.deployment.time.pass(15_000).then(() => deploy(stage, 0)),
     goals: [NONE_FAIL],
   },
-  arrival: { ...BOUNDED, title: "the traffic arrives within a second", riseSeconds: 1, warmUpSeconds: 0 },
+  arrival: { ...ARRIVAL, title: "the traffic arrives within a second" },
+  arrival_shards: { ...ARRIVAL, title: "that arrival, with a minimum of four shards", shards: BUSY.shards },
+  arrival_minute: { ...ARRIVAL, title: "that arrival, with a bound of one minute", boundMs: 60_000 },
   strong_get: { ...STRONG, title: "`strong`, rise and new isolates, `get`", through: "get" },
   strong_get_many: { ...STRONG, title: "`strong`, rise and new isolates, `getMany`", through: "getMany" },
   growth: {
