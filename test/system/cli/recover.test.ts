@@ -15,6 +15,7 @@ import { Output } from "../../../cli/terminal/output.ts";
 import { firstEpochOf, INCARNATIONS_MAX } from "../../../routing/topology/incarnation.ts";
 import { clusterOf } from "../../../settings/cluster.ts";
 import { readSettings } from "../../../settings/read.ts";
+import { shardView } from "../../unit/cli/view.ts";
 
 const NOW_MS = 1_800_000_000_000;
 const copy = (shard: number, index: number, agoMs: number) => ({
@@ -208,7 +209,7 @@ test("doctor fails if the next deployment would return to the lost home", () => 
 
 test("doctor warns of a standby that is further behind than it may be", () => {
   const shardWith = (behindMs: number) => ({
-    shards: [{ shard: 2, standby: { name: "s", region: "eeur", behindMs, behindMsMax: 60_000 } }] as never,
+    shards: [shardView({ shard: 2, standby: { name: "s", region: "eeur", behindMs, behindMsMax: 60_000 } })],
   });
   expect(checkStandby(shardWith(59_000))).toMatchObject({ verdict: "pass" });
   expect(checkStandby(shardWith(240_000))).toMatchObject({ verdict: "warn", text: "shard 2 is 4m behind in eeur" });

@@ -34,19 +34,12 @@ test("one visitor's range does not cut the file short for the others", async () 
   expect([await visit(), await visit()]).toEqual([whole("stored"), whole("hit")]);
 });
 
-test.for<[string, (headers: Headers) => Response, string]>([
-  ["a 412", (headers) => new Response(null, { status: 412, headers }), "fwd-status=304"],
-  ["a 200 without a body", (headers) => new Response(null, { headers }), "fwd-status=304"],
-  ["an empty string", (headers) => new Response("", { headers }), "fwd-status=304"],
-  [
-    "an empty stream",
-    (headers) => new Response(new ReadableStream({ pull: (controller) => controller.close() }), { headers }),
-    "fwd-status=304",
-  ],
-  ["the whole file", (headers) => new Response(new Blob([FILE]).stream(), { headers }), "fwd-status=200; stored"],
-])("a visitor gets the file if the handler answers the cache's conditions with %s", async ([, unmet, note]) => {
-  const { halo, visit } = await siteWith(unmet);
-  await visit();
-  halo.clock.advance(60_000);
-  expect([await visit(), await visit()]).toEqual([whole(note), whole("hit")]);
-});
+test.for([200, 304, 412])(
+  "a visitor gets an expired file whole if the handler would answer a condition with an empty %i",
+  async (status) => {
+    const { halo, visit } = await siteWith((headers) => new Response(null, { status, headers }));
+    await visit();
+    halo.clock.advance(60_000);
+    expect([await visit(), await visit()]).toEqual([whole("fwd-status=200; stored"), whole("hit")]);
+  },
+);
