@@ -197,6 +197,20 @@ describe("the store of hono-rate-limiter", () => {
     expect(rateLimit).toHaveBeenCalledOnce();
   });
 
+  test("forgets the refusals of the longest idle caller, not those of one that was refused again", async () => {
+    const refusal = { allowed: false, remaining: 0, resetAt: Date.now() + 60_000, retryAfterMs: 60_000 } as const;
+    const rateLimit = vi.spyOn(Halo.prototype, "rateLimit").mockResolvedValue(refusal);
+    onTestFinished(() => rateLimit.mockRestore());
+    const store = storeOf({ skipSuccessfulRequests: true });
+    for (const caller of ["active", "idle", "active"]) await store.increment(caller);
+    for (let caller = 1; caller < REFUSED_CALLERS_MAX; caller++) await store.increment(`${caller}`);
+    rateLimit.mockClear();
+    await store.decrement("active");
+    expect(rateLimit).not.toHaveBeenCalled();
+    await store.decrement("idle");
+    expect(rateLimit).toHaveBeenCalledOnce();
+  });
+
   test("rejects without Halo, and refuses to serve two limiters", async () => {
     const store = storeOf({});
     expect(() => store.init({ windowMs: 1, limit: 2 })).toThrow("one store for each limiter");

@@ -3,7 +3,7 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { readFileSync } from "node:fs";
-import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { haloSessionDriver } from "../../../client/adapters/astro.ts";
 import { haloIncrementalCache, haloTagCache } from "../../../client/adapters/opennext.ts";
 import { haloSessionStorage, type SessionStrategy } from "../../../client/adapters/react-router.ts";
@@ -130,6 +130,14 @@ describe("OpenNext", () => {
     halo.faults.unavailable();
     await expect(stateAt(1)).rejects.toThrow(HaloUnavailableError);
     await expect(tags.writeTags(["a"])).rejects.toThrow(HaloUnavailableError);
+  });
+
+  test("a revalidation rejects if Halo has refused one of its tags", async () => {
+    const full = Object.assign(new Error("full"), { status: 507 });
+    const results = [{ ok: true }, { ok: false, error: full }];
+    const batch = vi.spyOn(Halo.prototype, "batch").mockRejectedValueOnce({ name: "HaloBatchError", results });
+    onTestFinished(() => batch.mockRestore());
+    await expect(tags.writeTags(["a", "b"])).rejects.toBe(full);
   });
 
   describe.each(["fallback", "throw"] as const)("after a failed read with onUnavailable: %s", (onUnavailable) => {

@@ -282,3 +282,14 @@ test.each([
   halo.clock.advance(10_000);
   expect(await driver.getMeta("k")).toEqual({ mtime: new Date(Date.now() - 10_000), ...rest });
 });
+
+test("BentoCache's driver adds no prefix unless it is given one", async () => {
+  await new HaloDriver({ halo }).set("a", "1");
+  expect((await halo.scanPage()).items.map(({ key }) => key)).toEqual(["a"]);
+});
+
+test("a read of several keys returns a text with many escapes, which the API sends as base64", async () => {
+  const [store, value] = [new KeyvHalo(halo), `\ufeffü${"\u0001".repeat(1_000)}`];
+  await store.set("a", value);
+  expect(await store.getMany(["a"])).toEqual([value]);
+});

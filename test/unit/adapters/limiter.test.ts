@@ -2,7 +2,7 @@
 
 import { Hono } from "hono";
 import { rateLimiter } from "hono-rate-limiter";
-import { describe, expect, test, vi } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { HaloStore } from "../../../client/adapters/hono-rate-limiter.ts";
 import { addressKey, Halo, type HaloRequest } from "../../../client/index.ts";
 import { createTestHalo } from "../../../testing/index.ts";
@@ -95,3 +95,29 @@ test.each([403, 429, 503, 507])(
     expect(onError).toHaveBeenCalledOnce();
   },
 );
+
+describe("if Halo has no space for another rate limit", () => {
+  async function storeWithTwoHits() {
+    const rateLimit = Halo.prototype.rateLimit;
+    // Only a request that counts needs space.
+    const full = vi.spyOn(Halo.prototype, "rateLimit").mockImplementation(async function (this: Halo, key, rule) {
+      if (rule.cost === 1) throw Object.assign(new Error("full"), { status: 507 });
+      return await rateLimit.call(this, key, rule);
+    });
+    onTestFinished(() => full.mockRestore());
+    const store = new HaloStore(createTestHalo());
+    store.init({ limit: 5, windowMs: 60_000 });
+    for (let hit = 0; hit < 2; hit++) await store.increment("ada");
+    return store;
+  }
+
+  test("a read finds the hits in the fallback counter", async () => {
+    expect((await (await storeWithTwoHits()).get("ada"))?.totalHits).toBe(2);
+  });
+
+  test("a refund takes a hit off the fallback counter", async () => {
+    const store = await storeWithTwoHits();
+    await store.decrement("ada");
+    expect((await store.increment("ada")).totalHits).toBe(2);
+  });
+});

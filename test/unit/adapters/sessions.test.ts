@@ -96,6 +96,17 @@ describe("Better Auth", () => {
     expect(await auth.userOf(laptop)).toBeUndefined();
   });
 
+  test("an extension that fails does not end the session", async () => {
+    const storage = haloStorage(halo);
+    const until = (expiresAt: string) =>
+      JSON.stringify({ session: { token: "t", userId: "ada", expiresAt }, user: {} });
+    await storage.set("t", until("2100-01-01"), 60);
+    // Halo would still accept a tombstone with this refusal.
+    refusal = TOO_LARGE;
+    await expect(storage.set("t", until("2100-01-02"), 120)).rejects.toMatchObject({ status: 413 });
+    expect(await storage.get("t")).toBe(until("2100-01-01"));
+  });
+
   test("a refresh that raced setRole does not restore the old role", async () => {
     const storage = haloStorage(halo);
     let beforeNextWrite: (() => Promise<void>) | undefined;
@@ -189,6 +200,24 @@ describe("Astro", () => {
     await halo.set(item?.key ?? "", [2], { sourceVersion: Date.now() + 60_000 });
     await driver.setItem("id", "[3]");
     expect(await driver.getItem("id")).toBe("[3]");
+  });
+
+  test("a write that loses 100 attempts in a row rejects", async () => {
+    const halo = createTestHalo();
+    const { binding } = halo;
+    await haloSessionDriver({ halo })().setItem("id", "[1]");
+    const key = (await halo.scanPage()).items[0]?.key ?? "";
+    const aheadMs = Date.now() + 60_000;
+    let attempts = 0;
+    async function request(sent: HaloRequest) {
+      // The other writer stops at some point, so that a write without a limit fails this test and does not hang.
+      if (sent.method === "PUT" && ++attempts < 200)
+        await halo.set(key, [2], { sourceVersion: aheadMs + 2 * attempts });
+      return await binding.request(sent);
+    }
+    const driver = haloSessionDriver({ halo: new Halo({ binding: { request } }) })();
+    await expect(driver.setItem("id", "[3]")).rejects.toMatchObject({ status: 412 });
+    expect(attempts).toBe(100);
   });
 
   test("a refused update and a logout end their sessions while the database is full", async () => {

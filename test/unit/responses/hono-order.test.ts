@@ -52,6 +52,17 @@ describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, NONCE, secureHeaders })
     expect(await visit({ Cookie: "session=1" })).toMatchObject({ text: "ada", isHit: false });
   });
 
+  test.each(["Cache-Tag", "Surrogate-Key"])("the %s of an earlier middleware reaches no visitor", async (name) => {
+    const app = new Hono().use(async (c, next) => {
+      c.header(name, "customer-7");
+      await next();
+    });
+    app.use(newCache()).get("/", (c) => c.text("page"));
+    const [miss, hit] = [await app.request("/"), await app.request("/")];
+    expect(hit.headers.get("cache-status")).toContain("hit");
+    expect([miss.headers.get(name), hit.headers.get(name)]).toEqual([null, null]);
+  });
+
   const withNonce = () => secureHeaders({ contentSecurityPolicy: { scriptSrc: [NONCE] } });
 
   test("with secureHeaders before the cache, a hit has an old nonce that its policy does not allow", async () => {
