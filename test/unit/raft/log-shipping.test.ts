@@ -1,9 +1,10 @@
 // Log shipping: read replicas and the standby get the log without being members. Node `o` is outside a group of three.
 
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { CLOCK_DRIFT_MAX } from "../../../common/time/replica-timing.ts";
+import { LogShipper } from "../../../durable/shard/log-shipping/shipper.ts";
 import { SUBSCRIPTION_MS } from "../../../durable/wire/shipping-protocol.ts";
-import { CoreGroup, T } from "./core-group.ts";
+import { CoreGroup, only, T } from "./core-group.ts";
 
 /** A group led by `a`. `o` has subscribed, and got the answer. */
 function subscribedGroup(): CoreGroup {
@@ -236,6 +237,50 @@ describe("a read replica", () => {
   });
 });
 
+describe("a subscription", () => {
+  test("costs no acknowledgement if the leader's reply brings everything", () => {
+    const group = subscribedGroup();
+    group.node("o").replication.receiver.subscribe("a", group.nowMs);
+    group.deliver(({ kind }) => kind === "ship_append");
+    expect(group.take("ship_append")).toMatchObject([{ ack: "gap" }]);
+  });
+
+  test("loses freshness to clock drift only since its latest acknowledgement", () => {
+    const group = subscribedGroup();
+    for (const text of "xyz") {
+      group.pass(4_000);
+      group.node("o").replication.receiver.noteRead(group.nowMs);
+      group.node("a").propose(text);
+      group.deliver();
+    }
+    expect(group.nowMs - group.node("o").core.status.freshAsOfMs).toBeLessThanOrEqual(4_000 * CLOCK_DRIFT_MAX);
+  });
+
+  test("a late append does not set back the leader's clock at the read replica", () => {
+    const group = subscribedGroup();
+    group.node("a").propose("x");
+    group.deliver(({ to }) => to === "o");
+    const late = only(group.take("ship_append"));
+    group.nowMs += 40;
+    ask(group);
+    const newest = { sentAtMs: group.nowMs, receivedMs: group.nowMs };
+    group.nowMs += 40;
+    group.node("o").step(late);
+    expect(group.node("o").core.status.leaderClock).toEqual(newest);
+  });
+
+  test("replaces the one that expires first if the leader has too many", () => {
+    const ids = Array.from({ length: 17 }, (_, at) => `o${at}`);
+    const group = new CoreGroup(["a", "b", "c"], [], {}, ids);
+    const { shipper } = group.elect("a").replication;
+    for (const id of [...ids.slice(0, -1), "o0", "o16"]) {
+      group.node(id).replication.receiver.subscribe("a", ++group.nowMs);
+      group.deliver();
+    }
+    expect(ids.filter((id) => !shipper.isSubscribed(id))).toEqual(["o1"]);
+  });
+});
+
 describe("the standby", () => {
   function written(): CoreGroup {
     const group = new CoreGroup(["a", "b", "c"], [], {}, ["o"]);
@@ -263,6 +308,28 @@ describe("the standby", () => {
     const group = written();
     sync(group, "b", 1);
     expect(group.node("o").view).toMatchObject({ leader: undefined, freshAsOfMs: Number.NEGATIVE_INFINITY });
+  });
+
+  test("ends its sync if it is unreachable, but not if another replica is", () => {
+    const group = written();
+    const { shipper } = group.node("a").replication;
+    shipper.syncStandby("o", 1, group.nowMs);
+    shipper.reportUnreachable("b");
+    expect(shipper.isSyncing).toBe(true);
+    shipper.reportUnreachable("o");
+    expect(shipper.isSyncing).toBe(false);
+  });
+
+  test.for([
+    ["wakes a leader without", 1, 1],
+    ["does not wake a leader with", 2, 0],
+  ] as const)("that waits for a commit %s an entry of its own term", ([, lastTerm, wakes]) => {
+    const status = { role: "leader", term: 2, lastTerm, firstIndex: 1, commitIndex: 1, lastIndex: 2, config: {} };
+    const core = { status, metaAt: () => ({ term: 1 }), entries: () => [], wake: vi.fn() };
+    const shipper = new LogShipper(core as never, vi.fn(), vi.fn());
+    shipper.syncStandby("o", 2, 0);
+    shipper.step({ kind: "ship_ack", ack: "durable", from: "o", index: 1 } as never, 0);
+    expect([shipper.isSyncing, core.wake.mock.calls.length]).toEqual([true, wakes]);
   });
 
   // Race: a second snapshot would replace the first at the receiver.

@@ -55,6 +55,16 @@ describe("forwarding headers", () => {
     expect(forwarded({ "x-forwarded-for": "1.1.1.1, a;host=b" }, peer)).not.toHaveProperty("x-forwarded-for");
   });
 
+  test("of a trusted proxy pass even if their name begins like one that Halo sets", () => {
+    const added = { "x-forwarded-hostname": "a", "x-forwarded-format": "b", "x-forwarded-portal": "c" };
+    expect(forwarded(added, { clientIp: "10.0.0.1:80" })).toMatchObject(added);
+  });
+
+  test("do not take a malformed hop for the trusted proxy that it names in brackets", () => {
+    const headers = { "x-forwarded-for": "192.0.2.66, a[10.1.1.1]" };
+    expect(forwarded(headers, { clientIp: "10.0.0.1:80" })).not.toHaveProperty("x-forwarded-for");
+  });
+
   test("cannot be removed through Connection", () => {
     expect(forwarded({ connection: "close, X-Forwarded-For" }, {})?.connection).toBe("close");
   });

@@ -1,13 +1,16 @@
 // The proxy on scripted replicas: which calls a request costs, and what a late replica or origin cannot cause.
 
-import { afterEach, expect, test, vi } from "vitest";
+import { afterEach, expect, onTestFinished, test, vi } from "vitest";
 import { encodeRecord, keyOf, type StoredResponse, variantName } from "../../../client/responses/record.ts";
 import { judge } from "../../../client/responses/rules/storing.ts";
 import { PROXY_BOUND_MS, PROXY_PURGE_WAIT_MS } from "../../../common/http/response-keys.ts";
+import { Homes } from "../../../worker/homes/homes.ts";
+import { RequestMemory } from "../../../worker/memory/request-memory.ts";
 import { askOrigin, UPLOAD_BYTES_PER_MS_MIN } from "../../../worker/proxy/origin.ts";
+import { ProxyStores } from "../../../worker/proxy/stores.ts";
 import { passUntil } from "../../support/fake-time.ts";
 import { failedRefresh, watchRefreshLog } from "../../support/refresh-log.ts";
-import { setUp } from "../worker/fake-edge.ts";
+import { setUp, TOKEN } from "../worker/fake-edge.ts";
 import { from, readOk, stored } from "../worker/fake-world.ts";
 
 afterEach(() => void vi.unstubAllGlobals().useRealTimers());
@@ -200,4 +203,69 @@ test("while the shard hangs, one request waits briefly, and later ones go to the
   await clock.pass(4_000);
   const before = reads();
   expect([await text(), reads()]).toEqual(["origin", before]);
+});
+
+test("a request with a token of Halo never reaches the origin, but one with another token does", async () => {
+  const { app } = proxyEdge();
+  const origin = vi.fn(async () => new Response("origin"));
+  vi.stubGlobal("fetch", origin);
+  const post = (token: string) =>
+    app.request("/page", { method: "POST", headers: { Authorization: `Bearer ${token}` } });
+  expect([(await post(TOKEN)).status, origin.mock.calls.length]).toEqual([404, 0]);
+  expect([(await post("of-the-origin")).status, origin.mock.calls.length]).toEqual([200, 1]);
+});
+
+test("an unshared request gets the headers that the proxy has changed, and the others keep their bytes", async () => {
+  vi.stubGlobal("fetch", async ({ headers }: Request) => Response.json(Object.fromEntries(headers)));
+  const request = new Request("http://site.test/", { headers: { Cookie: "a", "X-Real-IP": "192.0.2.66" } });
+  const fields = { cookie: "a", "x-real-ip": "198.51.100.1", via: "1.1 halo" };
+  // In workerd, writing a header again replaces bytes that are not UTF-8. Node keeps them, so this watches the writes.
+  const set = vi.spyOn(Headers.prototype, "set");
+  onTestFinished(() => set.mockRestore());
+  const sent = { url: "https://origin.test/", fields: new Map(Object.entries(fields)) };
+  expect(await (await askOrigin(request, sent, 60_000, false)).json()).toMatchObject(fields);
+  expect(set).not.toHaveBeenCalledWith("cookie", "a");
+});
+
+test("a WebSocket handshake is copied before it is rewritten, because its headers are immutable", async () => {
+  const { app } = proxyEdge();
+  const upgrade = { status: { value: 101 }, webSocket: { value: {} } };
+  // Node has no responses with the status 101. A redirect has immutable headers there.
+  const handshake = Object.defineProperties(Response.redirect("https://origin.test/socket"), upgrade);
+  class UpgradableResponse extends Response {
+    constructor(body: null, init?: ResponseInit) {
+      super(body, init === handshake ? { headers: handshake.headers } : init);
+      if (init === handshake) Object.defineProperties(this, upgrade);
+    }
+  }
+  vi.stubGlobal("Response", UpgradableResponse).stubGlobal("fetch", async () => handshake);
+  const reply = await app.request("https://site.test/socket", {
+    headers: { Upgrade: "websocket", Connection: "Upgrade" },
+  });
+  expect([reply.status, reply.headers.get("Location")]).toEqual([101, "https://site.test/socket"]);
+});
+
+/** The store of a visitor in New York, with the main home in Europe and a second home in North America. */
+function storeWithTwoHomes() {
+  const variables = { HALO_HOME: "weur,enam", HALO_ORIGIN_NEAR: "on" };
+  const [main, near] = [proxyEdge(variables), proxyEdge(variables)];
+  for (const { port } of [main, near]) port.onWrite = () => stored(from(0));
+  const open = (home: string) => (home === "weur" ? main : near).services;
+  const homes = new Homes({ list: main.services.homes.list, open, timers: main.services.timers, now: main.now });
+  const memory = new RequestMemory(main.services, "responses");
+  const visitor = { continent: "NA", latitude: "40.7", longitude: "-74.0" };
+  const store = new ProxyStores({ ...main.services, homes }).forVisitor(visitor, memory, () => undefined);
+  return { store, writes: () => [main, near].map(({ port }) => port.asked("write").length) };
+}
+
+test("with HALO_ORIGIN_NEAR, a response is stored in the visitor's home", async () => {
+  const { store, writes } = storeWithTwoHomes();
+  await store.put("k", new Uint8Array(1), { ttlSeconds: 60 });
+  expect(writes()).toEqual([0, 1]);
+});
+
+test("an invalidated response is deleted in every home", async () => {
+  const { store, writes } = storeWithTwoHomes();
+  await store.deleteInOtherHomes?.(["k"], Promise.resolve());
+  expect(writes()).toEqual([1, 1]);
 });

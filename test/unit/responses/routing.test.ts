@@ -7,7 +7,7 @@ import { ownerOf, ruleFor } from "../../../worker/proxy/routing.ts";
 test("on a shared host, every route stays Halo's, and the console is closed", () => {
   for (const { path } of ROUTES) expect(ownerOf("a.test", path, [])).toBe("halo");
   for (const path of ["/", "/admin/", "/v10", "/consoles"]) expect(ownerOf("a.test", path, [])).toBe("origin");
-  expect(ownerOf("a.test", "/console/app.js", [])).toBe("closed");
+  for (const path of ["/console", "/console/app.js"]) expect(ownerOf("a.test", path, []), path).toBe("closed");
 });
 
 test.for(["/", "/v1/kv/a", "/console"])("with HALO_ORIGIN_HOSTS, the host alone decides about %s", (path) => {
