@@ -42,7 +42,7 @@ export interface Figures {
 
 const RATIO_MAX: Partial<Record<Call, number>> = { local: 0.2, localHit: 0.15, manyBytes: 3, manyMiss: 3 };
 const TRIED: Partial<Record<Call, string>> = {
-  localHit: "The ratio depends on the processor: commit c4ced995 had 0.14 on a faster one, and 0.21 on this one.",
+  localHit: "The ratio depends on the processor: commit c4ced995 had 0.14 on one, and 0.21 on another.",
 };
 const BENTO_RATIO_MAX = 7;
 
