@@ -101,8 +101,9 @@ export class Contact {
   async #ask(): Promise<Verdict> {
     const { clock, core, ports, store } = this.#deps;
     const startedMs = ports.timers.now();
-    const pongs = await this.#ping();
-    const clocks = this.#withLastLeader(pongs);
+    const finishedTerm = core.status.lastTerm;
+    const pongs = await this.#ping(finishedTerm);
+    const clocks = this.#withLastLeader(pongs, finishedTerm);
     const { appliedIndex, lastIndex, lastTerm, membership, term } = core.status;
     this.#wasPartitioned = pongs.length < quorumSize(membership.voters.length);
     if (this.#wasPartitioned) return "partitioned";
@@ -120,17 +121,19 @@ export class Contact {
 
   /**
    * Returns pongs among which is the last leader's. Returns undefined if no majority has answered, or if a silent voter
-   * may have led.
+   * may have led. `finishedTerm` is the term of this replica's last entry when it sent the pings.
    */
-  #withLastLeader(pongs: readonly Received[]): readonly Received[] | undefined {
+  #withLastLeader(pongs: readonly Received[], finishedTerm: number): readonly Received[] | undefined {
     const { lastTerm, membership, term } = this.#deps.core.status;
     // Requires a majority even if the leader has answered, because a quiescent leader may not know that it was deposed.
     if (pongs.length < quorumSize(membership.voters.length)) return undefined;
-    const leader = pongs.find(({ from, leader }) => from === leader);
+    // An entry of a later term shows that such a leader has a successor.
+    const leader = pongs.find((pong) => pong.from === pong.leader && pong.term >= lastTerm);
     if (leader !== undefined) return [leader];
     // The winner of a finished election has a vote in every majority. Only an entry of the term shows that the election
-    // has finished, because a candidate may restart before it has won, and leave all replicas quiescent again.
-    const isFinished = lastTerm === term;
+    // has finished, because a candidate may restart before it has won, and leave all replicas quiescent again. That
+    // entry must be older than the pings, or the pongs may lack the votes that decided the election.
+    const isFinished = finishedTerm === term;
     const votes = isFinished ? pongs.flatMap((pong) => (pong.term === term ? (pong.vote ?? []) : [])) : [];
     const hasWinner = votes.length > 0 && votes.every((vote) => pongs.some(({ from }) => from === vote));
     return hasWinner || pongs.length === membership.voters.length ? pongs : undefined;
@@ -140,7 +143,7 @@ export class Contact {
    * Returns the voters' answers, with this replica's own, as soon as they include the last leader's. Calls are billed, so
    * it first asks only a majority with the probable leader.
    */
-  async #ping(): Promise<readonly Received[]> {
+  async #ping(finishedTerm: number): Promise<readonly Received[]> {
     const { core, ports } = this.#deps;
     const { id, lastIndex, leader, membership, term, vote } = core.status;
     const own: Pong = { term, lastIndex, vote, sentAtMs: ports.timers.now() };
@@ -153,7 +156,7 @@ export class Contact {
       // A late majority ends the partition too. Otherwise it would never seem to end with distant voters, which always
       // answer after the short wait.
       if (pongs.length >= majority) this.#wasPartitioned = false;
-      if (this.#withLastLeader(pongs) !== undefined) complete.resolve();
+      if (this.#withLastLeader(pongs, finishedTerm) !== undefined) complete.resolve();
     };
     const wait = (calls: Promise<unknown>, ms: number) =>
       inTime(Promise.race([calls, complete.promise]), ms, ports.timers);
@@ -161,7 +164,7 @@ export class Contact {
     const voters = membership.voters.toSorted((left, right) => rank(right) - rank(left));
     const first = Promise.allSettled((wasPartitioned ? voters : voters.slice(0, majority)).map(ask));
     await wait(first, SHORT_WAIT_MS);
-    if (wasPartitioned || this.#withLastLeader(pongs) !== undefined) return pongs;
+    if (wasPartitioned || this.#withLastLeader(pongs, finishedTerm) !== undefined) return pongs;
     const rest = Promise.allSettled(voters.slice(majority).map(ask)).then(
       async () => pongs.length < majority && (await first),
     );

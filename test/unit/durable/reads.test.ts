@@ -1,6 +1,6 @@
 // Reads at each level through a whole group: which replica answers, from what, and what is refused.
 
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { EVENTUAL_AGE_MS_MAX, MAJORITY_WAIT_MS, SHORT_WAIT_MS } from "../../../durable/shard/access/contact.ts";
 import { WAITING_READS_MAX } from "../../../durable/shard/access/read-queue.ts";
 import { IS_FULL_EFFORT } from "../../support/effort.ts";
@@ -308,6 +308,58 @@ describe("time", () => {
     expect(textIn(await group.clock.until(group.host(1).read("k", "eventual")))).toBe("v");
     await group.clock.pass(1_200);
     expect(textIn(await group.clock.until(group.host(1).read("k", "eventual")))).toBeUndefined();
+  });
+
+  test("a follower does not adopt the clock of a losing candidate whose pong is older than the election", async () => {
+    const group = new ShardGroup();
+    const [loser, follower, winner] = [group.host(0), group.host(1), group.host(2)];
+    for (const host of [loser, follower]) host.clockOffsetMs = 3_600_000;
+    await group.lead(0);
+    await group.clock.pass(2 * EVENTUAL_AGE_MS_MAX);
+    loser.storage.saveHardState({ ...loser.storage.hardState, term: loser.storage.hardState.term + 1 });
+    restarted(loser);
+    const delivery = Promise.withResolvers<void>();
+    const call = group.network.call.bind(group.network);
+    vi.spyOn(group.network, "call").mockImplementationOnce((ping, run) =>
+      call(ping, run).finally(() => delivery.promise),
+    );
+    const read = follower.read("k", "eventual");
+    await group.clock.pass(2 * group.network.oneWayMs);
+    expect(group.network.calls.at(-1)).toMatchObject({ kind: "ping", to: loser.member });
+    loser.crash();
+    await group.clock.until((await group.newLeader([winner])).put("k", "v", { ttlMs: 600_000 }));
+    await group.clock.when(() => follower.replica.status().keys === 1);
+    delivery.resolve();
+    expect(textIn(await group.clock.until(read))).toBe("v");
+  });
+
+  test("a follower does not adopt the clock of a quiescent leader that does not know it was deposed", async () => {
+    const group = new ShardGroup();
+    const [deposed, follower, leader] = [group.host(0), group.host(1), group.host(2)];
+    deposed.clockOffsetMs = 3_600_000;
+    await group.lead(0);
+    await group.clock.pass(EVENTUAL_AGE_MS_MAX);
+    group.network.fault(deposed.member, "refused");
+    await group.clock.until((await group.newLeader([leader])).put("k", "v", { ttlMs: 600_000 }));
+    await group.clock.pass(2 * EVENTUAL_AGE_MS_MAX);
+    leader.crash();
+    group.network.fault(deposed.member, undefined);
+    expect(deposed.replica.status().role).toBe("leader");
+    expect(await group.clock.until(follower.read("k", "eventual"))).toMatchObject({ status: "not_leader" });
+  });
+
+  test("a follower takes the time from a leader that a failed election has not deposed, with one ping", async () => {
+    const group = new ShardGroup();
+    await group.lead(0);
+    await written(group, "k", "v", { ttlMs: 600_000 });
+    await group.clock.pass(2 * EVENTUAL_AGE_MS_MAX);
+    const follower = group.host(1);
+    follower.storage.saveHardState({ ...follower.storage.hardState, term: follower.storage.hardState.term + 1 });
+    restarted(follower);
+    group.host(2).crash();
+    group.network.calls.length = 0;
+    expect(textIn(await group.clock.until(follower.read("k", "eventual")))).toBe("v");
+    expect(group.network.calls.map(({ kind }) => kind)).toEqual(["ping"]);
   });
 
   test.each(["eventual", "bounded"] as const)("the time of an idle follower keeps up for %s reads", async (level) => {
