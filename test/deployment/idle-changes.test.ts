@@ -88,3 +88,17 @@ test("race: the only voter hibernates before its successor answers, and the heal
     expect((await operator.published()).shards[0]?.former).toBeUndefined();
     expect(await halo.get("a")).toBe(1);
   }));
+
+test.for(["12000", "3600000"])(
+  "the health check wipes a former replica although the followers hibernate within a HALO_QUIESCE_MS of %s",
+  (HALO_QUIESCE_MS) =>
+    withCluster({ HALO_SHARDS: "1", HALO_REPLICAS: "5", HALO_STANDBY: "off", HALO_QUIESCE_MS }, async (cluster) => {
+      const { deployment, halo, operator, time } = cluster;
+      await halo.set("a", 1);
+      await operator.publish({ kind: "replace_replica", shard: 0, replica: 2, region: "weur" });
+      await time.pass(600_000);
+      await deployment.cron();
+      expect((await operator.published()).shards[0]?.former).toBeUndefined();
+      expect(await halo.get("a")).toBe(1);
+    }),
+);

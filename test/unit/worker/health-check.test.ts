@@ -597,7 +597,8 @@ describe("a replaced replica", () => {
   });
 
   test.each<[string, Partial<ReplicaStatus>]>([
-    ["does not know the removal to be committed", { isSettled: false }],
+    ["has an entry that no replica knows to be committed", { isSettled: false, lastIndex: 8 }],
+    ["lacks one of the listed voters", { isSettled: false, voters: ["1.1", "2.1"] }],
     ["judges by an older topology", { epoch: 0 }],
     ["has other voters than the listed ones", { voters: ["0.1", "1.1", "2.1"] }],
   ])("stays while one listed replica %s", async (_, report) => {
@@ -605,6 +606,21 @@ describe("a replaced replica", () => {
     cluster.reports = (name) => ({ isSettled: true, ...(name === kept ? report : {}) });
     await cluster.healthCheck();
     expect(cluster.wipeCalls).toEqual([]);
+  });
+
+  test("stays while only a replica that is not settled has committed the log of another", async () => {
+    const { cluster, kept } = replaced();
+    const behind = { isSettled: true, lastIndex: 3, commitIndex: 3 };
+    cluster.reports = (name) => (name === kept ? behind : { isSettled: false, lastIndex: 7 });
+    await cluster.healthCheck();
+    expect(cluster.wipeCalls).toEqual([]);
+  });
+
+  test("is wiped if a follower has forgotten that its last entry is committed, and another replica knows it", async () => {
+    const { cluster, old, kept } = replaced();
+    cluster.reports = (name) => ({ lastIndex: 7, isSettled: name !== kept, commitIndex: name === kept ? 6 : 7 });
+    await cluster.healthCheck();
+    expect(cluster.wipeCalls).toEqual([old]);
   });
 
   test("stays while a listed replica does not answer, and is listed until it answers itself", async () => {
