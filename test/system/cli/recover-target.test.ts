@@ -1,8 +1,10 @@
 // `halo-cache recover` in a project with two environments: it edits and deploys only the Worker that it has reached.
 
+import { execFileSync, spawn } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { EXIT } from "../../../cli/exit.ts";
+import { loadEnvFiles } from "../../../cli/project/wrangler.ts";
 import { ORIGIN, TOKEN } from "../../support/platform/deployment.ts";
 import type { Cluster } from "../../support/platform/fixture.ts";
 import { deployedWith, inProject, runInProject } from "../../support/platform/procedure.ts";
@@ -109,6 +111,8 @@ test("it refuses a .env file that would send the deployment elsewhere than the b
     const other = ["--remote", "--config", "other/wrangler.jsonc"];
     expect((await run(...other)).stderr).toContain("other/.env sets CLOUDFLARE_ENV");
     expect((await run(...other, "--env", "staging")).stderr).toContain("Permanently abandon");
+    writeFileSync("other/.env", "CF_ACCOUNT_ID=b\n");
+    expect((await run(...other)).stderr).toContain("other/.env sets CF_ACCOUNT_ID");
 
     writeFileSync(".env.staging", "CLOUDFLARE_ACCOUNT_ID=b\n");
     vi.stubEnv("CLOUDFLARE_ENV", "staging");
@@ -127,4 +131,40 @@ test("after a rehearsal, doctor does not advise copying the incarnation behind a
     expect((await run(["doctor"], WITH_URL)).stdout).toMatch(/HALO_INCARNATION is 1\n *→ check with --remote/);
     writeFileSync("wrangler.jsonc", before);
     expect((await run(["doctor", "--env", "staging"])).stdout).toMatch(/HALO_INCARNATION is 1\n *→ use the deployed/);
+  }));
+
+test("doctor compares a cluster with the environment that a .env file selects for its binding", () =>
+  withLostStaging(async (staging) => {
+    vi.stubEnv("CLOUDFLARE_ENV", undefined);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const run = (...args: string[]) => runInProject({ "app-staging": staging }, args, process.env);
+    await run(...RECOVER, "--yes", "--env", "staging");
+    await staging.operator.untilSettled();
+    // The URL must not become the target, because no other command takes it from this file.
+    writeFileSync(".env", "CLOUDFLARE_ENV=staging\nHALO_URL=https://other.test\n");
+    vi.stubEnv("HALO_URL", undefined);
+    const { output } = await run("doctor");
+    expect(output).toMatch(/reachable +the deployed Worker app-staging answered/);
+    expect(output).not.toContain("HALO_INCARNATION");
+  }));
+
+test("after a local rehearsal, doctor does not advise copying its incarnation into production", () =>
+  withLostStaging(async (local) => {
+    const run = (...args: string[]) => runInProject({ app: local }, [...args, "--local"]);
+    const { stdout } = await run(...RECOVER, "--yes");
+    const printed = [...stdout.matchAll(/--var (\w+):(\S+)/g)].map(([, name, value]) => [name, value]);
+    local.deployment.deploy({ ...VARIABLES, ...Object.fromEntries(printed) });
+    await local.operator.untilSettled();
+    expect((await run("doctor")).stdout).toMatch(/is 1\n *→ check with --remote first, because the local Worker app/);
+  }));
+
+test("a .env file that is a named pipe selects the environment, as it does for Wrangler", () =>
+  inProject([], async () => {
+    vi.stubEnv("CLOUDFLARE_ENV", undefined);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    execFileSync("mkfifo", [".env"]);
+    const writer = spawn("sh", ["-c", "echo CLOUDFLARE_ENV=staging > .env"]);
+    onTestFinished(() => void writer.kill());
+    loadEnvFiles(undefined);
+    expect(process.env.CLOUDFLARE_ENV).toBe("staging");
   }));
