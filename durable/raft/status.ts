@@ -36,6 +36,8 @@ export interface RaftStatus extends LeaderContact {
   readonly role: Role;
   readonly term: number;
   readonly vote: string | undefined;
+  /** The winner of `term` if this replica knows it, and otherwise its vote. */
+  readonly probableWinner: string | undefined;
   readonly leader: string | undefined;
   readonly heardMs: number;
   readonly leaseGrantedUntilMs: number;

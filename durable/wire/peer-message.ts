@@ -63,7 +63,10 @@ export interface Pong {
   readonly leader?: string | undefined;
   /** Index of the last entry in the log of the answering replica. It may be uncommitted. */
   readonly lastIndex: number;
-  /** The answering replica's vote in `term`. */
+  /**
+   * The answering replica's vote in `term`, or the winner if it knows one. The vote alone could make a loser look like the
+   * winner, in a majority whose other members have joined since the election.
+   */
   readonly vote?: string | undefined;
   /** When the answering replica sent this, by its own clock. */
   readonly sentAtMs?: number | undefined;

@@ -145,7 +145,7 @@ export class Contact {
    */
   async #ping(finishedTerm: number): Promise<readonly Received[]> {
     const { core, ports } = this.#deps;
-    const { id, lastIndex, leader, membership, term, vote } = core.status;
+    const { id, lastIndex, leader, membership, probableWinner: vote, term } = core.status;
     const own: Pong = { term, lastIndex, vote, sentAtMs: ports.timers.now() };
     const pongs: Received[] = [];
     const [majority, wasPartitioned] = [quorumSize(membership.voters.length), this.#wasPartitioned];

@@ -333,6 +333,19 @@ describe("time", () => {
     expect(textIn(await group.clock.until(read))).toBe("v");
   });
 
+  test("a follower that has joined since the election does not adopt the clock of its loser", async () => {
+    const group = new ShardGroup();
+    const [loser, joined, winner] = [group.host(0), group.host(1), group.host(2)];
+    for (const host of [joined, loser]) host.clockOffsetMs = 3_600_000;
+    await group.lead(2);
+    await group.clock.until(winner.put("k", "v", { ttlMs: 600_000 }));
+    await group.clock.pass(2 * EVENTUAL_AGE_MS_MAX);
+    joined.storage.saveHardState({ ...joined.storage.hardState, vote: undefined });
+    loser.storage.saveHardState({ ...loser.storage.hardState, vote: loser.member, winner: winner.member });
+    for (const host of [joined, loser]) restarted(host);
+    expect(textIn(await group.clock.until(joined.read("k", "eventual")))).toBe("v");
+  });
+
   test("a follower does not adopt the clock of a quiescent leader that does not know it was deposed", async () => {
     const group = new ShardGroup();
     const [deposed, follower, leader] = [group.host(0), group.host(1), group.host(2)];

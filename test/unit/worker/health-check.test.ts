@@ -616,6 +616,13 @@ describe("a replaced replica", () => {
     expect(cluster.wipeCalls).toEqual([]);
   });
 
+  test("stays while a settled replica has the last entry of another, but does not know it to be committed", async () => {
+    const { cluster, kept } = replaced();
+    cluster.reports = (name) => ({ isSettled: name !== kept, lastIndex: 8, commitIndex: 7 });
+    await cluster.healthCheck();
+    expect(cluster.wipeCalls).toEqual([]);
+  });
+
   test("is wiped if a follower has forgotten that its last entry is committed, and another replica knows it", async () => {
     const { cluster, old, kept } = replaced();
     cluster.reports = (name) => ({ lastIndex: 7, isSettled: name !== kept, commitIndex: name === kept ? 6 : 7 });
