@@ -71,6 +71,12 @@ export function timingFor({
  */
 export const FAR_ROUND_TRIP_MS = 60;
 
+/**
+ * The longest time for which an awake leader sends a member nothing. An idle object hibernates after ten seconds, and its
+ * next instance could not release its lease grant when the group quiesces. It would then campaign whenever it is started.
+ */
+export const KEEP_ALIVE_MS = 8_000;
+
 /** How much later one follower may get a heartbeat than another. */
 export const HEARTBEAT_SKEW_MS = 20;
 

@@ -3,7 +3,7 @@
 import { TIMEOUT_MS_MAX } from "../../common/time/latency-estimator.ts";
 import { CLOCK_DRIFT_MAX } from "../../common/time/replica-timing.ts";
 import { quorumSize, quorumValue } from "../../routing/topology/quorum.ts";
-import { FAR_ROUND_TRIP_MS, isNearGroup, type ReplicationConfig } from "./config.ts";
+import { FAR_ROUND_TRIP_MS, isNearGroup, KEEP_ALIVE_MS, type ReplicationConfig } from "./config.ts";
 import type { ReplicatedLog } from "./log/log.ts";
 import { isMember, type Membership } from "./log/membership.ts";
 import { Progress } from "./progress.ts";
@@ -207,13 +207,20 @@ export class LeaderState {
     return Math.max(Math.min(earliest, this.selfGrantDueMs(replica)), nowMs + 1);
   }
 
-  /**
-   * When the member must get an append even if there are no entries for it. Infinite: it needs none. Heartbeats are sent
-   * only for a reason: the member has not answered or lacks entries, a client has used the lease since the last append,
-   * or the members are about to change. In a far group, a lease that has run out would cost the next reader a long round
-   * trip, so there heartbeats renew it until the group quiesces.
-   */
+  /** When the member must get an append even if there are no entries for it. Infinite: it needs none. */
   heartbeatDueMs(replica: LeadingReplica, progress: Progress): number {
+    const neededMs = this.#heartbeatNeededMs(replica, progress);
+    // A suspected leader keeps no member alive, because the lease grants of its heartbeats could prevent an election.
+    if (this.suspectedMs > this.usedMs) return neededMs;
+    return Math.min(neededMs, Math.max(progress.triedMs, this.quorumFloorMs) + KEEP_ALIVE_MS);
+  }
+
+  /**
+   * When the protocol needs a heartbeat. It needs one only for a reason: the member has not answered or lacks entries, a
+   * client has used the lease since the last append, or the members are about to change. In a far group, a lease that has
+   * run out would cost the next reader a long round trip, so there heartbeats renew it until the group quiesces.
+   */
+  #heartbeatNeededMs(replica: LeadingReplica, progress: Progress): number {
     if (progress.isSkippable) {
       // A skipped follower still gets an occasional append, which it needs to serve bounded reads. Otherwise it would
       // get no turn while another follower renews the lease.

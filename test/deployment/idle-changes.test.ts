@@ -90,7 +90,7 @@ test("race: the only voter hibernates before its successor answers, and the heal
   }));
 
 test.for(["12000", "3600000"])(
-  "the health check wipes a former replica although the followers hibernate within a HALO_QUIESCE_MS of %s",
+  "the health check wipes a former replica with a HALO_QUIESCE_MS of %s, which outlasts an idle object",
   (HALO_QUIESCE_MS) =>
     withCluster({ HALO_SHARDS: "1", HALO_REPLICAS: "5", HALO_STANDBY: "off", HALO_QUIESCE_MS }, async (cluster) => {
       const { deployment, halo, operator, time } = cluster;
@@ -100,5 +100,23 @@ test.for(["12000", "3600000"])(
       await deployment.cron();
       expect((await operator.published()).shards[0]?.former).toBeUndefined();
       expect(await halo.get("a")).toBe(1);
+    }),
+);
+
+test.for(["5000", "12000", "60000", "3600000"])(
+  "with a HALO_QUIESCE_MS of %s, an idle group comes to rest, so that a health check causes no election",
+  (HALO_QUIESCE_MS) =>
+    withCluster({ HALO_SHARDS: "1", HALO_STANDBY: "off", HALO_QUIESCE_MS }, async (cluster) => {
+      const { deployment, halo, time } = cluster;
+      const checkHealth = () => deployment.cron().then(() => time.pass(600_000));
+      await halo.setMany(["a", "b", "c"].map((key) => [key, key]));
+      await time.pass(120_000);
+      // The cold start may leave the leader suspected. One health check then causes an election, and another idle time.
+      for (let ms = -1_200_000; ms < 2 * Number(HALO_QUIESCE_MS); ms += 600_000) await checkHealth();
+      const methods = new Set<string>();
+      deployment.onCall = ({ method }) => void methods.add(method);
+      await checkHealth();
+      expect([...methods]).toContain("status");
+      expect([...methods]).not.toContain("receive");
     }),
 );

@@ -22,7 +22,9 @@ const START_MS = 1_000_000;
 /** More ticks than this at one instant mean that a deadline does not advance. */
 const TICKS_AT_ONCE_MAX = 1_000;
 
-type Limits = Readonly<Record<keyof typeof DEFAULT_LIMITS | "nearLeaseMs" | "roundTripMsMax" | "campaignMs", number>>;
+type Limits = Readonly<
+  Record<keyof typeof DEFAULT_LIMITS | "nearLeaseMs" | "roundTripMsMax" | "campaignMs" | "quiesceAfterMs", number>
+>;
 
 export type MessageOf<K extends PeerMessage["kind"]> = Extract<PeerMessage, { readonly kind: K }>;
 

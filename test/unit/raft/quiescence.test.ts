@@ -32,6 +32,26 @@ describe("falling quiescent", () => {
     expect(leader.core.status.quiescent).toBe(false);
   });
 
+  test("a leader that stays awake for longer calls its followers before they would hibernate", () => {
+    const group = new CoreGroup(undefined, undefined, { quiesceAfterMs: 60_000 });
+    group.elect("a");
+    for (let second = 0; second < 50; second++) {
+      group.pass(1_000);
+      for (const id of ["b", "c"]) expect(group.nowMs - group.node(id).core.status.heardMs).toBeLessThan(10_000);
+    }
+  });
+
+  test("a suspected leader does not do that, because the grants for its calls could prevent an election", () => {
+    const group = new CoreGroup(undefined, undefined, { quiesceAfterMs: 60_000 });
+    const leader = group.elect("a");
+    group.pass(1_000);
+    group.node("b").suspectLeader();
+    group.pass(1_000);
+    const { heardMs } = group.node("c").core.status;
+    group.pass(30_000);
+    expect([leader.core.status.role, group.node("c").core.status.heardMs]).toEqual(["leader", heardMs]);
+  });
+
   test("the leader gives up its lease before it quiesces the group", () => {
     const group = new CoreGroup();
     const leader = group.elect("a");
