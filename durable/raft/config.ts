@@ -72,8 +72,9 @@ export function timingFor({
 export const FAR_ROUND_TRIP_MS = 60;
 
 /**
- * The longest time for which an awake leader sends a member nothing. An idle object hibernates after ten seconds, and its
- * next instance could not release its lease grant when the group quiesces. It would then campaign whenever it is started.
+ * After this long without an append, a member gets a heartbeat from an awake leader that is not suspected. An idle object
+ * hibernates after ten seconds, and its next instance could not release its lease grant when the group quiesces. It would
+ * then campaign whenever it is started.
  */
 export const KEEP_ALIVE_MS = 8_000;
 

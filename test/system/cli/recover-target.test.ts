@@ -1,10 +1,9 @@
 // `halo-cache recover` in a project with two environments: it edits and deploys only the Worker that it has reached.
 
-import { execFileSync, spawn } from "node:child_process";
+import { execFileSync } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { EXIT } from "../../../cli/exit.ts";
-import { loadEnvFiles } from "../../../cli/project/wrangler.ts";
 import { ORIGIN, TOKEN } from "../../support/platform/deployment.ts";
 import type { Cluster } from "../../support/platform/fixture.ts";
 import { deployedWith, inProject, runInProject } from "../../support/platform/procedure.ts";
@@ -158,13 +157,24 @@ test("after a local rehearsal, doctor does not advise copying its incarnation in
     expect((await run("doctor")).stdout).toMatch(/is 1\n *→ check with --remote first, because the local Worker app/);
   }));
 
-test("a .env file that is a named pipe selects the environment, as it does for Wrangler", () =>
-  inProject([], async () => {
+test("it refuses a .env file that is a named pipe, and a dry run does not wait for its writer", () =>
+  withLostStaging(async (staging) => {
     vi.stubEnv("CLOUDFLARE_ENV", undefined);
     onTestFinished(() => void vi.unstubAllEnvs());
     execFileSync("mkfifo", [".env"]);
-    const writer = spawn("sh", ["-c", "echo CLOUDFLARE_ENV=staging > .env"]);
-    onTestFinished(() => void writer.kill());
-    loadEnvFiles(undefined);
-    expect(process.env.CLOUDFLARE_ENV).toBe("staging");
+    const run = (...args: string[]) => runInProject({ app: staging }, [...args, "--remote"]);
+    expect((await run(...RECOVER, "--dry-run")).status).toBe(EXIT.ok);
+    const { status, stderr } = await run(...RECOVER, "--yes");
+    expect([status, deployedWith()]).toEqual([EXIT.usage, undefined]);
+    expect(stderr).toContain(".env is a named pipe");
   }));
+
+test.for([["--offline"], ["--url", ORIGIN]])("doctor %s opens no binding, and so ignores the .env file", (flags) =>
+  withLostStaging(async (staging) => {
+    vi.stubEnv("CLOUDFLARE_ENV", undefined);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    writeFileSync(".env", "CLOUDFLARE_ENV=missing\n");
+    const { stdout } = await runInProject({ app: staging }, ["doctor", ...flags], { HALO_TOKEN: TOKEN });
+    expect(stdout).toContain("✓ configuration");
+  }),
+);
