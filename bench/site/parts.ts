@@ -161,6 +161,8 @@ export const PARTS = {
     ...BUSY,
     title: "the page is purged, and its values load for 5 s",
     cause: slowDownSource,
+    tried:
+      "One of six runs misses it, by one second. Nothing was tried, because the cause is the overload after a hard purge.",
   },
   shop: { ...SHOP, title: "the shop, with calls held for 2 s", cause: holdCalls, goals: RECOVERS_SOON },
   shop_2500: {
