@@ -48,6 +48,7 @@ import { TopologySearch } from "../wire/stubs/topology-search.ts";
 import type { MovesReply, PublishReply } from "../wire/topology-replies.ts";
 import type { RegistrationAnswer, VoterIdentity } from "../wire/voter-registration.ts";
 import { Autopilot, type AutopilotPorts } from "./autopilot.ts";
+import { reserveCompactionRows } from "./compaction-budget.ts";
 import { markStandbysUnknown, registeredStandbys, updateStandbys } from "./standby-registry.ts";
 import { TopologySurvey } from "./topology-survey.ts";
 import { markVotersUnknown, recordVoter } from "./voter-registry.ts";
@@ -321,6 +322,11 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
     // Keeps the newer record, because health checks may overlap, and the one that began first may finish last.
     const known = this.#storage.kv.get<HealthCheckRecord>(HEALTH_CHECK_KEY);
     if (known === undefined || known.atMs <= record.atMs) putWithFormat(this.#storage, HEALTH_CHECK_KEY, record);
+  }
+
+  /** Returns whether a step of periodic compaction may write `rows` on the free plan (compaction-budget.ts). */
+  async reserveCompactionRows(rows: number): Promise<boolean> {
+    return reserveCompactionRows(this.#storage, rows, this.#timers.now());
   }
 
   /** Records a decision that the cluster has made by itself, and writes it to the Worker's log. */

@@ -179,6 +179,10 @@ export class ReplicaObject extends DurableObject<Variables> implements ReplicaRp
     return this.#enter(name).expireStandby();
   }
 
+  async compact(...args: Args<"compact">) {
+    return this.#enter(args[0]).compact(...args);
+  }
+
   async repair(...args: Args<"repair">) {
     return this.#enter(args[0].to).repair(...args);
   }

@@ -140,8 +140,11 @@ export class Checkpoint implements CheckpointReader {
       bytesMax: () =>
         (this.#isFull ? FULL_SPACE_AMPLIFICATION : entries) * this.#saved.state.bytes + outcomes * this.#outcomes.bytes,
       isPinned,
+      pointIndex: () => pointIndexOf(this.#saved),
+      defersMerge: (bytes) => this.#defersMerge(bytes),
     };
-    this.#tree = new Tree(new BlockTables(sql), (stored?.runs ?? []).map(runOf), limits, content, stored?.correction);
+    const runs = (stored?.runs ?? []).map(runOf);
+    this.#tree = new Tree(new BlockTables(sql), runs, limits, content, stored?.correction, stored?.rewrite);
     this.isDamaged = stored === undefined || intactOrUndefined(() => this.shardMetadata()) === undefined;
   }
 
@@ -261,6 +264,38 @@ export class Checkpoint implements CheckpointReader {
     this.#tree.dropUnused();
   }
 
+  // --- periodic compaction ---
+
+  /** The newest compaction point for which all runs were rewritten, or 0. */
+  get compactedIndex(): number {
+    const { rewrite } = this.#tree;
+    return rewrite?.isDone === true ? rewrite.index : 0;
+  }
+
+  get compactionRows(): number {
+    return this.#tree.rewriteRows;
+  }
+
+  /** Makes a merge of all runs due. Discards an unfinished snapshot, which may be older than the compaction point. */
+  beginCompaction(): void {
+    if (this.#import !== undefined) this.#tree.discard(this.#import.writer);
+    this.#import = undefined;
+    this.#tree.requestRewrite();
+  }
+
+  /**
+   * Whether a merge for space waits for this copy's turn in a periodic compaction. Otherwise a collection that removes
+   * much would make all copies merge at once, and again in their turns. The tree may only use the space that it was
+   * allowed before the collection.
+   */
+  #defersMerge(bytes: number): boolean {
+    const { compaction } = this.#saved.state;
+    if (compaction === undefined || this.#isFull) return false;
+    const isAwaited =
+      compaction.collection !== undefined || pointIndexOf(this.#saved) > (this.#tree.rewrite?.index ?? 0);
+    return isAwaited && bytes <= SPACE_AMPLIFICATION.entries * compaction.bytesBefore;
+  }
+
   // --- snapshots ---
 
   get version(): CheckpointVersion {
@@ -356,18 +391,22 @@ export class Checkpoint implements CheckpointReader {
   #replaceTree(writer: RunWriter | undefined, saved: Saved): void {
     if (this.#staged !== undefined) this.#tree.discard(this.#staged);
     this.#staged = undefined;
-    this.#tree.replaceBy(writer);
+    this.#tree.replaceBy(writer, pointIndexOf(saved));
     this.#store(saved);
   }
 
   /** Writes the manifest: the live segments, and the state that they contain. */
   #store(saved: Saved): void {
-    const { runs, correction } = this.#tree;
-    const stored: StoredCheckpoint = { ...saved, runs: runs.map(storedRunOf), correction };
+    const { runs, correction, rewrite } = this.#tree;
+    const stored: StoredCheckpoint = { ...saved, runs: runs.map(storedRunOf), correction, rewrite };
     this.#meta.set("checkpoint", stored);
     this.#saved = saved;
     this.#outcomes = new OutcomeQueues(saved.state.outcomes);
   }
+}
+
+function pointIndexOf({ state }: Saved): number {
+  return state.compaction?.point?.index ?? 0;
 }
 
 function headsOf(rows: Iterable<Row>, limit: number): readonly EntryHead[] {

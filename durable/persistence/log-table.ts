@@ -1,6 +1,6 @@
 // The replicated log. Entries that are stored together share a row (log-row.ts), because the platform bills rows. The
 // log is divided into tables, which are dropped whole, because that bills no rows. Entries up to `startIndex`
-// may still exist, but are ignored. Reading an entry that does not match its checksum throws DamagedStorageError.
+// are ignored, and may exist until `eraseDeleted` removes them. Reading an entry that does not match its checksum throws DamagedStorageError.
 
 import { invariant } from "../../common/invariant.ts";
 import { entryBytes, type LogEntry } from "../raft/log/entry.ts";
@@ -154,6 +154,35 @@ export class LogTable {
     this.#measure();
   }
 
+  /** No table holds an entry up to this index. */
+  get erasedIndex(): number {
+    return Math.min(this.#startIndex, (this.#tables[0] ?? Number.POSITIVE_INFINITY) - 1);
+  }
+
+  /** The last index that `eraseDeleted` has to write again. */
+  get firstTableEnd(): number {
+    return (this.#tables[1] ?? this.lastIndex + 1) - 1;
+  }
+
+  /**
+   * Drops the first table, which begins with deleted entries. `kept` has its other entries. They move to a new table in
+   * a few large rows, because deleting the old rows one by one would be billed. The caller opens the transaction.
+   */
+  eraseDeleted(kept: readonly LogEntry[], commitIndex: number): void {
+    const [table, first] = [this.#tables[0], this.#startIndex + 1];
+    let offset = this.#startOffset;
+    this.#drop((each) => each === table);
+    if (kept.length > 0) {
+      this.#createTable(first);
+      this.#tables.unshift(first);
+    }
+    for (const row of this.#rowsOf(kept, commitIndex)) {
+      this.#write(first, row, offset);
+      offset += dataBytes(row);
+    }
+    this.#measure();
+  }
+
   /** Deletes all entries. The next one has the index `startIndex + 1`. */
   restartAfter(startIndex: number): void {
     this.#drop(() => true);
@@ -172,15 +201,22 @@ export class LogTable {
   }
 
   #insert(entries: readonly LogEntry[], commitIndex: number): void {
+    for (const row of this.#rowsOf(entries, commitIndex)) {
+      this.#write(this.#tableFor(this.lastIndex + 1), row, this.#endOffset);
+      this.lastIndex = row.at(-1)?.index ?? this.lastIndex;
+      this.#endOffset += dataBytes(row);
+    }
+  }
+
+  /** Divides successive entries into rows. */
+  *#rowsOf(entries: readonly LogEntry[], commitIndex: number): Generator<readonly LogRecord[]> {
     let [row, rowBytes]: [LogRecord[], number] = [[], 0];
     for (const [at, entry] of entries.entries()) {
       row.push(recordOf(entry, commitIndex));
       rowBytes += entryBytes(entry);
       const next = entries[at + 1];
       if (next !== undefined && rowBytes + entryBytes(next) <= this.#limits.rowBytes) continue;
-      this.#write(this.#tableFor(this.lastIndex + 1), row, this.#endOffset);
-      this.lastIndex = entry.index;
-      this.#endOffset += dataBytes(row);
+      yield row;
       [row, rowBytes] = [[], 0];
     }
   }
@@ -190,13 +226,17 @@ export class LogTable {
     const { tableEntries, tableBytes } = this.#limits;
     if (last !== undefined && index < last + tableEntries && this.#endOffset < this.#tableOffset + tableBytes)
       return last;
-    this.#sql.run(`CREATE TABLE log_${index} (
-      offset INTEGER NOT NULL,
-      last INTEGER PRIMARY KEY, kinds TEXT NOT NULL, commit_idx INTEGER NOT NULL, data BLOB NOT NULL
-    )`);
+    this.#createTable(index);
     this.#tables.push(index);
     this.#tableOffset = this.#endOffset;
     return index;
+  }
+
+  #createTable(first: number): void {
+    this.#sql.run(`CREATE TABLE log_${first} (
+      offset INTEGER NOT NULL,
+      last INTEGER PRIMARY KEY, kinds TEXT NOT NULL, commit_idx INTEGER NOT NULL, data BLOB NOT NULL
+    )`);
   }
 
   #drop(isUnused: (first: number, next: number | undefined) => boolean): void {

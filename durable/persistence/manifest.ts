@@ -5,6 +5,7 @@ import type { StoreState } from "../store/model/entry.ts";
 import { EMPTY_STORE_STATE } from "../store/store.ts";
 import type { Run } from "./lsm/run-reader.ts";
 import type { Segment } from "./lsm/segment.ts";
+import type { Rewrite } from "./lsm/tree.ts";
 import type { MetaTable } from "./meta-table.ts";
 import { intactOrUndefined } from "./port/damage.ts";
 
@@ -27,6 +28,8 @@ export interface StoredCheckpoint extends Saved {
   }[];
   /** See `Tree.correction`. It is above 1 if rows are much larger than `accountedBytes` counts. */
   readonly correction?: number | undefined;
+  /** See `Tree.rewrite`. */
+  readonly rewrite?: Rewrite | undefined;
 }
 
 export type ManifestName = "checkpoint" | "quarantined_checkpoint";

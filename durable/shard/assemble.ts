@@ -20,6 +20,8 @@ import type { ShardReplicaOptions, ShardReplicaPorts } from "./host/replica-opti
 import { Checkpoints } from "./maintenance/checkpoints.ts";
 import { DemandReporter } from "./maintenance/demand-reporter.ts";
 import { GarbageCollector } from "./maintenance/garbage-collector.ts";
+import { PeriodicCompaction } from "./maintenance/periodic-compaction.ts";
+import { Removals } from "./maintenance/removals.ts";
 import { StateChecks } from "./maintenance/state-checks.ts";
 import { type AllServices, createServices } from "./mechanisms/services.ts";
 import { GroupWaker } from "./membership/group-waker.ts";
@@ -108,12 +110,13 @@ export function assembleReplica(
       const { barrier, commits, leadership, limits } = parts;
       return barrier.waiting + leadership.waiting > 0 || commits.isBusy || limits.isBusy;
     },
-    dueMs: () => Math.min(parts.locks.nextDeadlineMs, parts.collector.dueMs),
+    dueMs: () => Math.min(parts.locks.nextDeadlineMs, parts.collector.dueMs, parts.compaction.dueMs),
     limitReached: (limit) => {
       parts.commits.limitReached(limit);
       // A sole member has dropped its unstored entries, so the rate-limit allowances that they opened are void.
       if (core.status.role === "leader") parts.limits.abandonAllowances();
       parts.collector.leadershipChanged();
+      parts.compaction.leadershipChanged();
       ports.limitReached?.(limit);
     },
     refused: (reason) => ports.messageRefused?.(reason),
@@ -181,7 +184,8 @@ function createParts(services: AllServices) {
   const holders = [checkpoints, eviction, mover, transactions.coordinator, evictionWait];
   const memory = ports.memory?.join(options.name, { ...paths, holders });
   if (memory !== undefined) commits.mayQueue = (bytes) => memory.mayQueue(bytes);
-  const collector = new GarbageCollector(services, (...proposed) => commits.noteCollection(...proposed));
+  const removals = new Removals(services, (...proposed) => commits.noteCollection(...proposed));
+  const collector = new GarbageCollector(services, removals);
   return {
     ...paths,
     memory,
@@ -200,6 +204,7 @@ function createParts(services: AllServices) {
     transactions,
     target: new MoveTarget(paths),
     collector,
+    compaction: new PeriodicCompaction({ ...services, checkpoints, removals, standby, waker }),
     demand: ports.autopilot && new DemandReporter(services, ports.autopilot, collector),
     requestTimer: new RequestTimer(services),
   };

@@ -6,6 +6,7 @@ import { type StorageLimit, tryWrite } from "../persistence/port/storage-limit.t
 import type { RaftStatus } from "../raft/status.ts";
 import { decodeBatch } from "../store/batch-codec.ts";
 import type { UsageCounter } from "../store/state/usage.ts";
+import type { Store, StoreSummary } from "../store/store.ts";
 import type { ReplicaStatus } from "../wire/protocol.ts";
 import { replicaOf } from "./host/ownership.ts";
 import type { Options, Ports } from "./host/replica-options.ts";
@@ -24,32 +25,32 @@ interface StatusDeps
 }
 
 /**
- * Caches, for each store, the usage that includes the unapplied log entries. Applying them again for each status call
+ * Caches, for each store, the counters that include the unapplied log entries. Applying them again for each status call
  * would delay the election.
  */
-const tailUsages = new WeakMap<StatusDeps["store"], { readonly tail: string; readonly usage: UsageCounter }>();
+const tailStores = new WeakMap<Store, { readonly tail: string; readonly latest: StoreSummary | undefined }>();
 
 /**
- * The counts of keys and bytes. A replica without a leader includes the entries that it has not applied, because after
- * hibernation it applies its last write only with the next request.
+ * The counters of the store. A replica without a leader includes the entries that it has not applied, because after
+ * hibernation it applies its last write only with the next request. Returns undefined if it cannot read all of them.
  */
-export function latestUsage({ core, store }: StatusDeps): UsageCounter {
+export function latestSummary({ core, store }: StatusDeps): StoreSummary | undefined {
   const { appliedIndex, lastIndex, leader, quiescent, isReadOnly, term } = core.status;
   // A leader counts as applying only once an entry of its term is applied. A leader that was just elected may not have
   // committed the last write again yet.
   const isApplying = leader !== undefined && !quiescent && core.metaAt(appliedIndex)?.term === term;
   // A read-only replica ignores its unapplied entries too, because they may not be stored.
-  if (appliedIndex >= lastIndex || isReadOnly || isApplying) return store.usage;
+  if (appliedIndex >= lastIndex || isReadOnly || isApplying) return store;
   const tail = `${appliedIndex} ${lastIndex} ${core.status.lastTerm}`;
-  const known = tailUsages.get(store);
-  if (known?.tail === tail) return known.usage;
-  const withTail = () => {
-    const fork = store.fork();
-    for (const { kind, data } of logTail(core) ?? []) if (kind === "batch") fork.apply(decodeBatch(data));
-    tailUsages.set(store, { tail, usage: fork.usage });
-    return fork.usage;
-  };
-  return intactOrUndefined(withTail) ?? store.usage;
+  const known = tailStores.get(store);
+  if (known?.tail === tail) return known.latest;
+  return intactOrUndefined(() => {
+    const [fork, entries] = [store.fork(), logTail(core)];
+    for (const { kind, data } of entries ?? []) if (kind === "batch") fork.apply(decodeBatch(data));
+    const latest = entries && { usage: fork.usage, clockMs: fork.clockMs, compaction: fork.compaction };
+    tailStores.set(store, { tail, latest });
+    return latest;
+  });
 }
 
 export function statusOf(

@@ -1,5 +1,6 @@
 // Pure. What the Directory stores about the health of the cluster.
 
+import type { CompactionRecord } from "./compaction-protocol.ts";
 import type { LoggedDecision } from "./decision-log.ts";
 
 export { limitOf } from "../persistence/port/storage-limit.ts";
@@ -95,6 +96,8 @@ export interface HealthCheckRecord {
    * success. Absent if there are none.
    */
   readonly placementAttempts?: readonly PlacementAttempts[] | undefined;
+  /** Absent in the record of a release without periodic compaction. */
+  readonly compaction?: CompactionRecord | undefined;
 }
 
 export interface PlacementAttempts {

@@ -56,7 +56,8 @@ describe.each(formats)("the checked-in cluster of format %i", (format) => {
   test("has every kind of log entry, mutation and metadata record", () => {
     const all = [
       ...["noop", "batch", "config"].map((kind) => `entry ${kind}`),
-      ...MUTATION.names.map((kind) => `mutation ${kind}`),
+      // The frozen files are older than `compact`. test/unit/store/garbage-tracker.test.ts pins its bytes.
+      ...MUTATION.names.filter((kind) => format > 4 || kind !== "compact").map((kind) => `mutation ${kind}`),
       ...METADATA_RECORD.names.map((kind) => `record ${kind}`),
     ];
     const found = new Set(replayAll(readGolden(format)).flatMap(({ kinds }) => [...kinds]));

@@ -325,6 +325,17 @@ export class SimStorage implements ReplicaStorage {
     return false;
   }
 
+  /** These tables keep no replaced rows, so only the log can hold what a compaction point covers. */
+  get compactedIndex(): number {
+    return Math.min(this.snapshot.index, this.checkpointState.compaction?.point?.index ?? 0);
+  }
+
+  readonly compactionRows = 0;
+
+  beginCompaction(): void {
+    this.assertNotFenced();
+  }
+
   /** The production adapter beside this storage writes something that changes nothing here. */
   noteWrite(): void {
     this.#write(() => {});

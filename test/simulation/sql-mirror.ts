@@ -150,6 +150,17 @@ export class SqlMirror implements ReplicaStorage {
   compactLog(meta: SnapshotMeta): void {
     this.#write("compactLog", (storage) => storage.compactLog(meta));
   }
+  get compactedIndex(): number {
+    return this.#sql.compactedIndex;
+  }
+  get compactionRows(): number {
+    return this.#sql.compactionRows;
+  }
+  beginCompaction(): void {
+    this.#model.noteWrite();
+    this.#sql.beginCompaction();
+    this.#compareMemory("beginCompaction");
+  }
   beginImport(): void {
     this.#write("beginImport", (storage) => storage.beginImport());
   }

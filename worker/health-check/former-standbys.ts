@@ -14,8 +14,8 @@ const FORMER_STANDBYS_MAX = 32;
 
 export interface FormerStandbyPorts {
   now(): number;
-  /** Calls `expireStandby` of the object. Returns true once it holds no data. Never rejects. */
-  expireStandby(standby: ReplicaView): Promise<boolean>;
+  /** Calls `expireStandby` of the object. Returns whether it is empty, or undefined without an answer. Never rejects. */
+  expireStandby(standby: ReplicaView): Promise<boolean | undefined>;
   /** Changes the Directory's list. Never rejects, because the next health check finds the same changes. */
   updateStandbys(added: readonly string[], removed: readonly string[]): Promise<unknown>;
 }
@@ -25,12 +25,13 @@ export interface StandbyOptions {
   readonly standby?: StandbyRegion | undefined;
 }
 
+/** Returns the former standbys that were asked. */
 export async function expireFormerStandbys(
   ports: FormerStandbyPorts,
   { standby = "off" }: StandbyOptions,
   topology: Topology,
   listed: readonly string[],
-): Promise<void> {
+): Promise<readonly { readonly shard: number; readonly name: string; readonly isSilent: boolean }[]> {
   const { cluster, epoch, shards } = topology;
   const current = shards.flatMap(
     ({ shard, replicas }) => standbyOf(standby, { cluster, shard, epoch }, replicas)?.name ?? [],
@@ -49,4 +50,5 @@ export async function expireFormerStandbys(
   // Adds the current standbys that the list lacks. Each registers itself in an alarm, but the platform may lose that.
   const added = current.filter((name) => !listed.includes(name));
   if (added.length + removed.length > 0) await ports.updateStandbys(added, removed);
+  return chosen.map(({ shard, name }, at) => ({ shard, name, isSilent: areEmpty[at] === undefined }));
 }

@@ -2,6 +2,7 @@
 // the size of the cluster.
 
 import { ExpectedError } from "../../common/expected-error.ts";
+import { PLAN_LIMITS } from "../../common/plan-limits.ts";
 import { reported } from "../../common/telemetry/error-log.ts";
 import { log } from "../../common/telemetry/log.ts";
 import { inTime } from "../../common/time/in-time.ts";
@@ -94,9 +95,11 @@ async function checkAndLog(
   budget: ShardBudget,
 ): Promise<void> {
   const { HALO_CLUSTER: cluster, HALO_STANDBY: standby } = settings;
-  const options = { regions: regionsIn(settings.HALO_JURISDICTION), budget, standby };
+  const hasRowQuota = PLAN_LIMITS[settings.HALO_PLAN].rowsWrittenPerDay !== null;
+  const options = { regions: regionsIn(settings.HALO_JURISDICTION), budget, standby, hasRowQuota };
   const result = await healthCheck(healthCheckPorts(env, cluster, topology, budget), options).catch(notBegun);
-  const { unreachable, faulty, underReplicated, cannotCommit, replaced, isUnrecorded } = result;
+  const { unreachable, faulty, underReplicated, cannotCommit, diverged, replaced, isUnrecorded } = result;
+  for (const found of diverged) log.error("replicas_diverged", { ...found, home: homeOfCluster(cluster) });
   for (const { name, fault } of faulty) log.error("replica_faulty", { replica: name, fault });
   for (const blocked of cannotCommit) log.error("shard_cannot_commit", { ...blocked, home: homeOfCluster(cluster) });
   log.info("health_check", {
@@ -117,7 +120,7 @@ async function checkAndLog(
 
 type Findings = Pick<
   HealthCheckResult,
-  "unreachable" | "faulty" | "underReplicated" | "cannotCommit" | "replaced" | "isUnrecorded"
+  "unreachable" | "faulty" | "underReplicated" | "cannotCommit" | "diverged" | "replaced" | "isUnrecorded"
 >;
 
 /**
@@ -127,5 +130,5 @@ type Findings = Pick<
 function notBegun(error: unknown): Findings {
   if (limitOf(error) === undefined) throw error;
   const cannotCommit = [{ shard: 0, reason: "the Directory cannot store the first topology" }];
-  return { unreachable: [], faulty: [], underReplicated: [], cannotCommit, isUnrecorded: true };
+  return { unreachable: [], faulty: [], underReplicated: [], cannotCommit, diverged: [], isUnrecorded: true };
 }

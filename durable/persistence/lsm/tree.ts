@@ -68,9 +68,28 @@ export interface TreeContent {
   bytesMax(): number;
   /** Whether a reader still needs the segment or blob with this id. Absent: none does. */
   isPinned?(id: number): boolean;
+  /** The index of the newest compaction point that the runs reflect, or 0 if there is none. */
+  pointIndex(): number;
+  /** Whether a tree of this size may put off a merge for space, because a periodic compaction will soon merge all runs. */
+  defersMerge(bytes: number): boolean;
 }
 
-const UNKNOWN_CONTENT: TreeContent = { isForgotten: () => false, bytesMax: () => Number.POSITIVE_INFINITY };
+const UNKNOWN_CONTENT: TreeContent = {
+  isForgotten: () => false,
+  bytesMax: () => Number.POSITIVE_INFINITY,
+  pointIndex: () => 0,
+  defersMerge: () => false,
+};
+
+/** The first merge of all runs after the compaction point at `index`. A snapshot with that point counts too. */
+export interface Rewrite {
+  readonly index: number;
+  /** Whether all segments and blobs that it has replaced are deleted. */
+  readonly isDone: boolean;
+}
+
+/** The billed rows of a segment besides its pages: for its table, the manifest, and the table that it replaces. */
+const SEGMENT_OVERHEAD_ROWS = 5;
 
 /** After a merge of all runs, the tree must grow by at least this factor before its size causes the next one. */
 const GROWTH_MIN = 9 / 8;
@@ -90,6 +109,8 @@ interface Merge {
   readonly written: readonly Segment[];
   /** The size limit when the merge began. */
   readonly bytesMax: number;
+  /** The compaction point when the merge began, if this instance has begun it with all runs. Otherwise it is 0. */
+  readonly pointIndex: number;
 }
 
 export class Tree {
@@ -104,14 +125,18 @@ export class Tree {
   /** The id of the next segment or blob. It is 0 until this instance first changes the tree. */
   #nextId = 0;
   #correction: number;
+  #rewrite: Rewrite | undefined;
+  /** The compaction point for which `requestRewrite` has made a merge of all runs due. */
+  #requestedIndex = 0;
 
-  /** Opens a tree with its stored `runs`, newest first, and its stored `correction`. */
+  /** Opens a tree with its stored `runs`, newest first, and its stored `correction` and `rewrite`. */
   constructor(
     storage: BlockStorage,
     runs: readonly Run[],
     limits: TreeLimits = DEFAULT_TREE_LIMITS,
     content: TreeContent = UNKNOWN_CONTENT,
     correction = 1,
+    rewrite?: Rewrite,
   ) {
     this.#storage = storage;
     this.#limits = limits;
@@ -119,6 +144,7 @@ export class Tree {
     this.#reader = new RunReader(storage, limits);
     this.#runs = runs;
     this.#correction = correction;
+    this.#rewrite = rewrite;
   }
 
   get runs(): readonly Run[] {
@@ -131,6 +157,18 @@ export class Tree {
    */
   get correction(): number {
     return this.#correction;
+  }
+
+  /** The progress of periodic compaction. It must be stored with `runs`. */
+  get rewrite(): Rewrite | undefined {
+    return this.#rewrite;
+  }
+
+  /** An upper estimate of the rows that the platform bills for the rest of the rewrite. */
+  get rewriteRows(): number {
+    const hasBegun = (this.#rewrite?.index ?? 0) >= this.#content.pointIndex();
+    const inputs = this.#runs.filter(({ from }) => !hasBegun || from !== undefined).flatMap(({ segments }) => segments);
+    return inputs.reduce((sum, { index, blobs }) => sum + index.page + blobs.length + SEGMENT_OVERHEAD_ROWS, 0);
   }
 
   /**
@@ -187,12 +225,22 @@ export class Tree {
     if (writer.segments.length > 0) this.#setRuns([{ segments: writer.segments }, ...this.#runs]);
   }
 
-  /** Replaces all rows by those of `writer`. Without a writer, the tree becomes empty. */
-  replaceBy(writer: RunWriter | undefined): void {
+  /**
+   * Replaces all rows by those of `writer`. Without a writer, the tree becomes empty. `pointIndex` is the compaction point
+   * of the new rows, which must include no tombstones and no forgotten rows.
+   */
+  replaceBy(writer: RunWriter | undefined, pointIndex = 0): void {
+    this.#rewrite = pointIndex === 0 ? undefined : { index: pointIndex, isDone: false };
+    this.#requestedIndex = 0;
     if (this.#merge !== undefined) this.discard(this.#merge.writer);
     this.#merge = undefined;
     writer?.endSegment();
     this.#setRuns(writer === undefined || writer.segments.length === 0 ? [] : [{ segments: writer.segments }]);
+  }
+
+  /** Makes a merge of all runs due, unless one has begun since the newest compaction point. */
+  requestRewrite(): void {
+    this.#requestedIndex = this.#content.pointIndex();
   }
 
   /** Discards an unfinished run. */
@@ -206,6 +254,7 @@ export class Tree {
    */
   compact(isFull = false): "idle" | "working" | "changed" {
     if (this.#dropOne()) return "working";
+    if (this.#maybeEndRewrite()) return "changed";
     this.#merge ??= this.#nextMerge(isFull);
     return this.#merge === undefined ? "idle" : this.#continue(this.#merge);
   }
@@ -224,6 +273,18 @@ export class Tree {
   /** Deletes all unused segments at once, except pinned ones. */
   dropUnused(): void {
     while (this.#dropOne());
+  }
+
+  #maybeEndRewrite(): boolean {
+    if (this.#runs.length === 0) this.#noteRewrite(this.#requestedIndex);
+    if (this.#rewrite?.isDone !== false) return false;
+    if (this.#unused.size > 0 || this.#runs.some(({ from }) => from !== undefined)) return false;
+    this.#rewrite = { ...this.#rewrite, isDone: true };
+    return true;
+  }
+
+  #noteRewrite(index: number): void {
+    if (index > (this.#rewrite?.index ?? 0)) this.#rewrite = { index, isDone: false };
   }
 
   #dropOne(): boolean {
@@ -287,7 +348,8 @@ export class Tree {
     const rows = mergeRows(
       runs.slice(start, start + inputs).map((run) => this.#reader.rowsOf(run, ALL_KEYS, { isCached: false })),
     );
-    return { rows, writer, inputs, older, written, bytesMax: this.#bytesMax() };
+    const pointIndex = begun === -1 && older === 0 ? this.#content.pointIndex() : 0;
+    return { rows, writer, inputs, older, written, bytesMax: this.#bytesMax(), pointIndex };
   }
 
   #bytesMax(): number {
@@ -300,9 +362,11 @@ export class Tree {
     const bytes = sumOf(runs, "bytes");
     const wastesSpace =
       (isMostlyRemoved && bytes >= this.#limits.segmentBytes) || bytes > this.#correction * this.#bytesMax();
-    // Merges for space only if no run is frozen. Otherwise the tombstones would have to stay, and the merge would be
-    // due again at once.
-    if (wastesSpace && runs.length === this.#runs.length) return runs.length;
+    const isRequested = this.#requestedIndex > (this.#rewrite?.index ?? 0);
+    const wantsAll = isRequested || (wastesSpace && !this.#content.defersMerge(bytes));
+    // Merges all runs only if none is frozen. Otherwise the tombstones would have to stay, and the merge would be due
+    // again at once.
+    if (wantsAll && runs.length === this.#runs.length) return runs.length;
     if (runs.length < this.#limits.runsMerged) return 0;
     let [due, newer] = [0, 0];
     for (const [at, run] of runs.entries()) {
@@ -314,7 +378,8 @@ export class Tree {
   }
 
   /** Replaces the inputs of a merge with its output, up to the key `from`. Without `from`, replaces them completely. */
-  #replaceInputs({ inputs, older, written, writer }: Merge, from: Uint8Array | undefined): void {
+  #replaceInputs({ inputs, older, written, writer, pointIndex }: Merge, from: Uint8Array | undefined): void {
+    this.#noteRewrite(pointIndex);
     const runs = this.#runs;
     const end = runs.length - older;
     const start = end - inputs - (written.length > 0 ? 1 : 0);

@@ -34,9 +34,9 @@ import { PARTS_IN_FLIGHT_MAX, SnapshotReceiver } from "./snapshot-stream.ts";
  * How often a change is written while a replica grows to a million values: once by its checkpoint, and then by merges.
  * `npm run bench -- storage` counts the rows of such a load.
  */
-const WRITES_PER_CHANGE = 4;
+export const WRITES_PER_CHANGE = 4;
 /** Estimated size of a stored change, without its key and value. */
-const CHANGE_BYTES = 30;
+export const CHANGE_BYTES = 30;
 /** A blob is written once and deleted once. */
 const ROWS_PER_BLOB = 2;
 /** Applying this many bytes takes about as long as applying one small entry. */
@@ -66,7 +66,7 @@ export class Checkpoints {
   readonly #onInstalled: (index: number) => void;
   #isDue = false;
   /**
-   * Whether the due checkpoint leaves the log uncompacted. It does so if its only purpose is to shorten the next start,
+   * Whether the due checkpoint leaves the log uncompacted. It does so unless it is needed to free memory or space,
    * because read replicas may still need the entries.
    */
   #keepsLog = false;
@@ -89,6 +89,8 @@ export class Checkpoints {
   #retry = { atMs: Number.NEGATIVE_INFINITY, pauseMs: RETRY_MS.min };
   /** Whether a merge has started since the database became full. */
   #hasMergedWhileFull = false;
+  /** Whether the running merges are those of a periodic compaction. */
+  #isRewriting = false;
 
   constructor(deps: CheckpointsDeps, standby: StandbySync, onInstalled: (index: number) => void) {
     this.#deps = deps;
@@ -132,6 +134,34 @@ export class Checkpoints {
   /** Whether a checkpoint is due, is being written, or is being merged with earlier ones. */
   get isUnderWay(): boolean {
     return this.#isDue || this.#isMerging;
+  }
+
+  get isRewriting(): boolean {
+    return this.#isRewriting;
+  }
+
+  /**
+   * Drops the log up to the compaction point of the checkpoint, even if a replica still needs it, and then merges all
+   * runs. Call it at the start of a turn.
+   */
+  rewrite(): void {
+    const { core, ports } = this.#deps;
+    const { storage } = ports;
+    const index = storage.checkpointState.compaction?.point?.index ?? 0;
+    if (storage.compactedIndex >= index || this.#isRewriting || this.#isPaused) return;
+    // Waits for the snapshots that are being sent. They pin the merge's inputs, so the merge would double the database.
+    if (this.#sender.streams > 0) return;
+    this.#receiver = new SnapshotReceiver(storage);
+    const limit = tryWrite(() => {
+      // The stored log of a read replica already begins at its checkpoint.
+      if (storage.snapshot.index < index)
+        storage.compactLog(core.compactTo(Math.max(index, core.status.firstIndex - 1)));
+      storage.beginCompaction();
+    });
+    this.#logBytesKept = Math.min(this.#logBytesKept, storage.logBytes);
+    if (limit !== undefined) return;
+    this.#isRewriting = true;
+    this.#mergeLater();
   }
 
   /**
@@ -228,10 +258,12 @@ export class Checkpoints {
       // Also counts the bytes of deleted values. They take little memory, but use storage until the next checkpoint.
       Math.max(dirtyBytes, storage.checkpointState.bytes - store.usage.bytes) >= limits.dirtyBytes ||
       ((newLogBytes >= limits.logBytes || isLeftBehind) && core.status.appliedIndex > storage.checkpointIndex);
-    if (this.#isDueWhileQuiescent() || isDue) this.#schedule(isDue);
+    // Each copy stores a compaction point at once, so that it never needs the log before that point again.
+    const lacksPoint = (store.compaction?.point?.index ?? 0) > storage.checkpointIndex;
+    if (this.#isDueWhileQuiescent() || isDue || lacksPoint) this.#schedule(isDue || this.#deps.isReadReplica);
   }
 
-  /** `isNeeded` is false if the checkpoint only shortens the next start. */
+  /** `isNeeded` is false if the checkpoint only shortens the next start, or stores a compaction point. */
   #schedule(isNeeded: boolean): void {
     this.#isDue = true;
     this.#keepsLog = !isNeeded;
@@ -359,6 +391,7 @@ export class Checkpoints {
         this.#attempt(() => {
           if (ports.storage.compact(this.#hasMergedWhileFull)) this.#mergeLater();
         });
+        this.#isRewriting &&= this.#isMerging;
       });
     });
   }

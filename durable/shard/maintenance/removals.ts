@@ -10,7 +10,7 @@ import type { Services } from "../mechanisms/services.ts";
 /** Maximum number of rows that are held back. More are worth a log entry of their own. */
 const HELD_ROWS_MAX = 64;
 
-type RowName = Pick<EntryHead, "slot" | "key" | "version">;
+export type RowName = Pick<EntryHead, "slot" | "key" | "version">;
 
 type RemovalsDeps = Services<"damage" | "core" | "store">;
 
@@ -24,6 +24,17 @@ export class Removals {
   constructor(deps: RemovalsDeps, onProposed: (index: number, term: number, batch: Batch) => void) {
     this.#deps = deps;
     this.#onProposed = onProposed;
+  }
+
+  /**
+   * Returns the time at which expiry is checked: the leader's clock if no entry is in flight, and otherwise the store's
+   * clock. A batch in flight may contain an access that extends a row's lifetime. That row may have expired by the
+   * leader's clock, but not yet at the time of the batch. If nothing is in flight, a proposed removal gets this time as
+   * its stamp, and comes next in the log.
+   */
+  clockMs(nowMs: number): number {
+    const { core, store } = this.#deps;
+    return core.status.appliedIndex === core.status.lastIndex ? Math.max(nowMs, store.clockMs) : store.clockMs;
   }
 
   /** Holds back the removal of expired rows, if the group is quiescent and they are few. */

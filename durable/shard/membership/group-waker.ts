@@ -52,7 +52,7 @@ export class GroupWaker {
     if (members.isSettled && mover.isSettled && transactions.isEmpty && !isBehind && !hasFormer) return;
     mover.resume();
     this.#wakesWhenElected = core.status.role !== "leader";
-    this.#wake();
+    this.wake();
   }
 
   /**
@@ -67,10 +67,11 @@ export class GroupWaker {
   /** Wakes the group if this replica leads it. A leader that has hibernated needs two calls: the first only elects it. */
   wakeOwnGroup(): void {
     const { quiescent, id, leader = id } = this.#deps.core.status;
-    if (quiescent && leader === id) this.#wake();
+    if (quiescent && leader === id) this.wake();
   }
 
-  #wake(): void {
+  /** Wakes the group, and starts an election if its leader may be gone. */
+  wake(): void {
     const { core, driver, options, ports } = this.#deps;
     driver.turn((nowMs) => {
       const { config, heardMs, leader, quiescent, role, term } = core.status;
@@ -98,7 +99,7 @@ export class GroupWaker {
     // Wakes a quiescent leader that has members to change or slots to move. It does that work only while it is awake,
     // and occasional requests do not wake it by themselves.
     const isIdle = this.#deps.members.isSettled && this.#deps.mover.isSettled;
-    if (core.status.role === "leader" && core.status.quiescent && !isIdle) this.#wake();
+    if (core.status.role === "leader" && core.status.quiescent && !isIdle) this.wake();
     // A read replica learns of newer topologies from its leader.
     if (core.status.role === "leader" || isReadReplica) return;
     const nowMs = ports.timers.now();
@@ -112,7 +113,7 @@ export class GroupWaker {
     // refuse requests for the slot, until an election commits the entries.
     if (core.status.isVoter && this.#deps.guard.awaitsArrival(slot)) {
       this.#lastWokenMs = nowMs;
-      this.#wake();
+      this.wake();
     }
     if (this.#deps.members.isSettled) return;
     this.#lastWokenMs = nowMs;
@@ -143,7 +144,7 @@ export class GroupWaker {
     const { core, options, ports } = this.#deps;
     if (core.status.role !== "leader" || !core.status.quiescent) return;
     const { members } = ports.ownership.listed(options.shard);
-    if (members.includes(candidate) && !members.includes(core.status.id)) this.#wake();
+    if (members.includes(candidate) && !members.includes(core.status.id)) this.wake();
   }
 
   /**

@@ -2,6 +2,7 @@
 // which are the same in all chunks. The sender's storage decides which rows are in a chunk.
 
 import type {
+  CompactionState,
   Entry,
   EntryHead,
   IdempotencyRecord,
@@ -10,7 +11,7 @@ import type {
   StoreState,
   Usage,
 } from "../model/entry.ts";
-import { count, type Field, listOf, malformed, optional, Row, string } from "../schema/fields.ts";
+import { count, type Field, listOf, malformed, optional, Row, row, string } from "../schema/fields.ts";
 import { decodeFrame, encodeFrame, MalformedBytesError } from "../schema/framing.ts";
 import { ENTRY, ENTRY_HEAD, IDEMPOTENCY_RECORD, METADATA_RECORD } from "./entry-codec.ts";
 
@@ -67,6 +68,14 @@ const USAGE = new Row<Usage>({
   pinnedBytes: count(),
   owner: optional(string),
 });
+const COMPACTION = new Row<CompactionState>({
+  bytesBefore: count(),
+  garbageSinceMs: optional(count()),
+  deletedMs: optional(count()),
+  collectedMs: optional(count()),
+  collection: optional(row({ begunMs: count(), sinceMs: count() })),
+  point: optional(row({ index: count(), atMs: count(), sinceMs: count() })),
+});
 const CHUNK = new Row<SnapshotChunk>({
   state: new Row<SnapshotState>({
     revision: count(),
@@ -78,6 +87,7 @@ const CHUNK = new Row<SnapshotChunk>({
     usage: listOf(USAGE),
     forgottenPurge: count(),
     changes: numbers,
+    compaction: optional(COMPACTION),
   }),
   entries: listOf(ENTRY),
   idempotency: listOf(IDEMPOTENCY_RECORD),

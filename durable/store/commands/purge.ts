@@ -3,7 +3,19 @@
 import { DEFAULT_NAMESPACE, NAMESPACE_PATTERN } from "../../../common/keys/keyspace.ts";
 import { keyLengthProblem, owner, requestId, tagField } from "../model/header.ts";
 import type { PurgeAttempt, PurgeScope } from "../model/mutation.ts";
-import { boolean, count, type Field, isText, keyText, optional, Row, text, union, variant } from "../schema/fields.ts";
+import {
+  boolean,
+  count,
+  type Field,
+  isText,
+  keyText,
+  listOf,
+  optional,
+  Row,
+  text,
+  union,
+  variant,
+} from "../schema/fields.ts";
 import type { InternalMutation } from "./command.ts";
 
 const namespace = text(
@@ -36,7 +48,11 @@ export const PURGE = variant("purge", {
 export type PurgeMutation = InternalMutation<typeof PURGE>;
 
 /** Drops the tombstones up to this revision. The leader proposes it when they no longer cover any row. */
-export const FORGET_PURGES = variant("forget_purges", { revision: count() });
+export const FORGET_PURGES = variant("forget_purges", {
+  revision: count(),
+  /** The tombstones that stay because they make a live row stale, each by its newest revision. */
+  except: optional(listOf(count())),
+});
 
 /** Makes all later versions higher than `revision`. The import of a backup sends it to every shard, like a purge. */
 export const RAISE_REVISION = variant("raise_revision", { revision: count() });

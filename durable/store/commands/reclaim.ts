@@ -43,7 +43,7 @@ export function reclaim(work: Workspace, { rows, evicts, softens }: ReclaimMutat
     // Leaves the rows of an arriving slot unchanged, because their count and digest must match the source's.
     const maySoften = survivor !== undefined && survivor !== present && !work.shardMetadata.slots.isArriving(slot);
     if (softens === true ? !maySoften : !mayReclaim(work, present, evicts === true)) continue;
-    if (survivor === undefined) work.remove(present);
+    if (survivor === undefined) work.remove(present, evicts !== true);
     else work.put(work.load(survivor), present);
     changed += 1;
   }

@@ -41,6 +41,7 @@ const KINDS = {
   21: "forget",
   24: "forget_outcomes",
   25: "raise_revision",
+  26: "compact",
 } as const;
 type NumberedKind = (typeof KINDS)[keyof typeof KINDS];
 

@@ -5,6 +5,7 @@ import type { GetOperation } from "../model/mutation.ts";
 import type { Outcome, Success } from "../model/outcomes.ts";
 import { Union } from "../schema/fields.ts";
 import type { InternalMutation, MutationOf } from "./command.ts";
+import { COMPACT } from "./compact.ts";
 import { FORGET_PURGES, PURGE, RAISE_REVISION } from "./purge.ts";
 import { FORGET_OUTCOMES, RECLAIM } from "./reclaim.ts";
 import { byKind, numbered, OPERATIONS, STANDALONE_COMMANDS } from "./registry.ts";
@@ -19,6 +20,7 @@ const INTERNAL = [
   RAISE_REVISION,
   RECLAIM,
   FORGET_OUTCOMES,
+  COMPACT,
   ...SLOT_MUTATIONS,
   ...TRANSACTION_STEPS,
 ] as const;

@@ -130,6 +130,31 @@ export interface StoreState {
   readonly forgottenPurge: number;
   /** Revisions of the last changes of keys: see last-changes.ts. */
   readonly changes: readonly number[];
+  /** Absent until the shard's first periodic compaction begins. */
+  readonly compaction?: CompactionState | undefined;
+}
+
+/** The replicated part of periodic compaction: see garbage-tracker.ts. Times are those of the shard's clock. */
+export interface CompactionState {
+  /** The size of all rows when the last collection began. */
+  readonly bytesBefore: number;
+  /** The earliest removal or expiry that neither `collection` nor `point` covers. Absent if there is none. */
+  readonly garbageSinceMs?: number | undefined;
+  /** When data was last deleted from the store. Absent if `point` covers all deletions. */
+  readonly deletedMs?: number | undefined;
+  /** When the last finished collection began. */
+  readonly collectedMs?: number | undefined;
+  /** The collection that has begun and not ended. It covers the garbage since `sinceMs`. */
+  readonly collection?: { readonly begunMs: number; readonly sinceMs: number } | undefined;
+  readonly point?: CompactionPoint | undefined;
+}
+
+/** The log entry that ends a collection. Each copy drops its log up to this entry, and merges all runs. */
+export interface CompactionPoint {
+  readonly index: number;
+  readonly atMs: number;
+  /** Until a copy has done that, it may hold data that was removed at this time or later. */
+  readonly sinceMs: number;
 }
 
 export type PurgeKind = "tag" | "prefix" | "namespace";

@@ -55,6 +55,11 @@ export class TransactionTable {
     return this.#intents.size + this.#records.size === 0;
   }
 
+  /** When the oldest intent was made. Infinity if there is none. */
+  get oldestIntentMs(): number {
+    return Math.min(...Array.from(this.#intents.values(), ({ preparedMs }) => preparedMs));
+  }
+
   /** Attempts that began before this revision can no longer commit. */
   get abortedBefore(): number {
     return this.#aborts?.revision ?? 0;

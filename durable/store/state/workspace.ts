@@ -26,7 +26,8 @@ export interface Workspace {
   nextVersion(): number;
   /** Writes `entry`. `present`: the row that it replaces, as `peek` returned it. */
   put(entry: Entry, present: StoredRow | undefined): void;
-  remove(present: StoredRow): void;
+  /** Deletes a row. `isGarbage`: it had already expired, was purged, or had left with its slot. */
+  remove(present: StoredRow, isGarbage?: boolean): void;
   /**
    * Records that the key was written, deleted or purged. From now on, fills that began before `version` are refused.
    */

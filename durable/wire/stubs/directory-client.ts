@@ -35,6 +35,7 @@ export function createDirectoryClient(env: HaloEnv, cluster: string): DirectoryC
     health: async () => disposed(await stub().health()),
     settleWiped: async (wiped) => disposed(await stub().settleWiped(wiped)),
     updateStandbys: async (added, removed) => stub().updateStandbys(added, removed),
+    reserveCompactionRows: async (rows) => stub().reserveCompactionRows(rows),
     completeMoves: async (moves) => disposed(await stub().completeMoves(moves)),
     cancelMoves: async (moves, cause) => disposed(await stub().cancelMoves(moves, cause)),
     settleCancelled: async (moves) => disposed(await stub().settleCancelled(moves)),

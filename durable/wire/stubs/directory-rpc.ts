@@ -23,6 +23,7 @@ export interface DirectoryRpc extends Rpc.DurableObjectBranded {
   reviewSize(callers: Bounds): Promise<void>;
   noteDecision(decision: Decision): Promise<void>;
   noteRefusedWrite(shard: number): Promise<void>;
+  reserveCompactionRows(rows: number): Promise<boolean>;
   completeMoves(moves: readonly SlotMove[]): Promise<MovesReply>;
   cancelMoves(moves: readonly SlotMove[], cause: CancelCause): Promise<MovesReply>;
   settleCancelled(moves: readonly SlotMove[]): Promise<MovesReply>;

@@ -4,6 +4,7 @@
 import { Admission } from "../../../durable/shard/admission/admission.ts";
 import type { StorageOptions } from "../../../durable/shard/host/replica-options.ts";
 import { GarbageCollector, SLICE_INTERVAL_MS } from "../../../durable/shard/maintenance/garbage-collector.ts";
+import { Removals } from "../../../durable/shard/maintenance/removals.ts";
 import { BackgroundPause } from "../../../durable/shard/mechanisms/background-pause.ts";
 import { FillLeases } from "../../../durable/shard/mechanisms/fill-leases.ts";
 import { ReplicaTelemetry } from "../../../durable/shard/telemetry/replica-telemetry.ts";
@@ -79,10 +80,8 @@ export class CollectedShard {
       ConstructorParameters<typeof GarbageCollector>[0];
     this.admission = new Admission(context);
     this.fills = new FillLeases(context);
-    this.collector = new GarbageCollector(
-      { ...context, admission: this.admission, fills: this.fills },
-      () => undefined,
-    );
+    const deps = { ...context, admission: this.admission, fills: this.fills };
+    this.collector = new GarbageCollector(deps, new Removals(deps, () => undefined));
   }
 
   /** Applies clients' mutations at once. */

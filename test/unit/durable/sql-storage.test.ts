@@ -292,6 +292,8 @@ const ACCESSES: Readonly<Record<Method, (storage: ReplicaStorage, part: Uint8Arr
   saveCheckpoint: (storage) => storage.saveCheckpoint(EMPTY_STORE_STATE, 2),
   compact: (storage) => storage.compact(),
   compactLog: (storage) => storage.compactLog({ index: 1, term: 1, membership: MEMBERS }),
+  // Reads nothing if the log has no deleted entries, so the merge follows.
+  beginCompaction: (storage) => [storage.beginCompaction(), storage.compact()],
   exportChunk: (storage) => storage.exportChunk(undefined),
   pinCheckpoint: (storage) => storage.pinCheckpoint().exportChunk(undefined),
   beginImport: (storage) => storage.beginImport(),

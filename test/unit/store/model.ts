@@ -257,6 +257,8 @@ export class StoreModel {
       case "abort":
       case "forget":
         return this.#transactions.apply(mutation);
+      case "compact":
+        return { kind: "reclaimed", rows: 0 };
       case "bootstrap_slots":
       case "move":
       case "import":

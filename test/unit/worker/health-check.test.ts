@@ -72,6 +72,8 @@ class Cluster implements HealthCheckPorts {
   health = async () => ({ healthCheck: this.kept, pausedUntilMs: this.pausedUntilMs });
   probe = async () => undefined;
   expireStandby = async () => true;
+  compact = async () => undefined;
+  reserveRows = async () => true;
   updateStandbys = async () => undefined;
   sleep = async () => undefined;
   noteDecision = async (decision: Decision) => void this.decisions.push(decision);

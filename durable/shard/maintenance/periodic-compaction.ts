@@ -1,0 +1,135 @@
+// One copy's part in periodic compaction (durable/COMPACTION.md). It carries out the steps that the health check sends,
+// and reports its progress. It keeps no schedule, so an idle shard runs no timer. Platform-free.
+
+import { pause } from "../../../common/time/in-time.ts";
+import type { StoreSummary } from "../../store/store.ts";
+import {
+  COMPACTION_REPLY_MS,
+  type CompactionObstacle,
+  type CompactionStatus,
+  type CompactionStep,
+} from "../../wire/compaction-protocol.ts";
+import type { Ports } from "../host/replica-options.ts";
+import type { Services } from "../mechanisms/services.ts";
+import type { GroupWaker } from "../membership/group-waker.ts";
+import type { StandbySync } from "../standby/standby-sync.ts";
+import type { Checkpoints } from "./checkpoints.ts";
+import { FullCollection, type FullCollectionDeps } from "./full-collection.ts";
+import type { Removals } from "./removals.ts";
+
+/** A transaction counts as in doubt if its intent is this old. A healthy one ends within seconds. */
+const IN_DOUBT_MS = 3_600_000;
+/** How often a step checks whether it may reply. */
+const POLL_MS = 50;
+
+type PeriodicCompactionDeps = FullCollectionDeps &
+  Ports<"timers"> &
+  Services<"isReadReplica" | "driver" | "background"> & {
+    readonly checkpoints: Checkpoints;
+    readonly removals: Removals;
+    readonly standby: Pick<StandbySync, "syncSoon">;
+    readonly waker: Pick<GroupWaker, "wake">;
+  };
+
+export class PeriodicCompaction {
+  readonly #deps: PeriodicCompactionDeps;
+  /** The collection that this leader runs. It has no `pass` until its `begin` is applied. */
+  #collection: { readonly rowsMax: number; pass?: FullCollection } | undefined;
+  /** When the collection needs its next turn, or Infinity if it needs none. */
+  dueMs = Number.POSITIVE_INFINITY;
+
+  constructor(deps: PeriodicCompactionDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * `latest` reflects the unapplied entries, which include the last write after hibernation. It is undefined if
+   * there are too many of them.
+   */
+  status(latest: StoreSummary | undefined): CompactionStatus {
+    const { checkpoints, core, ports, store } = this.#deps;
+    const { collection, collectedMs, point } = (latest ?? store).compaction ?? {};
+    const { compactedIndex, compactionRows } = ports.storage;
+    const isDone = store.compaction !== undefined && compactedIndex >= (store.compaction.point?.index ?? 0);
+    return {
+      lastTerm: core.status.lastTerm,
+      garbageSinceMs: latest === undefined ? "unknown" : garbageSinceMsOf(latest),
+      collectedMs: collection?.begunMs ?? collectedMs,
+      isCollectionOpen: collection !== undefined || undefined,
+      point,
+      compactedIndex: isDone ? core.status.appliedIndex : compactedIndex,
+      rewriteRows: compactionRows,
+      isWorking: this.#collection !== undefined || checkpoints.isRewriting || undefined,
+      obstacle: this.#obstacle,
+    };
+  }
+
+  get #obstacle(): CompactionObstacle | undefined {
+    const { driver, ports, store } = this.#deps;
+    const { slots, transactions } = store.shardMetadata;
+    if (ports.storage.damagedSlots !== undefined || ports.storage.quarantined !== undefined) return "damage";
+    if (driver.limit !== undefined) return "limit";
+    if (slots.hasArriving || slots.hasFrozen) return "move";
+    return ports.timers.now() - transactions.oldestIntentMs >= IN_DOUBT_MS ? "transaction" : undefined;
+  }
+
+  /** Starts a step. Resolves when the step has ended, or after COMPACTION_REPLY_MS at the latest. */
+  async run(step: CompactionStep): Promise<void> {
+    const { background, checkpoints, core, driver, isReadReplica, ports, standby, waker } = this.#deps;
+    if (step.kind === "report" || background.isPaused(ports.timers.now())) return;
+    if (step.kind === "rewrite") {
+      driver.turn(() => checkpoints.rewrite());
+      return this.#until(() => !checkpoints.isRewriting);
+    }
+    if (isReadReplica) return;
+    if (step.kind === "catch_up") standby.syncSoon(ports.timers.now());
+    waker.wake();
+    await this.#until(() => core.status.leader !== undefined);
+    driver.turn((nowMs) => {
+      // Wakes the group again, because the winner of an election in a quiescent group stays quiescent.
+      if (core.status.role === "leader") core.wake(nowMs);
+      if (step.kind === "collect") this.#begin(step, nowMs);
+    });
+  }
+
+  async #until(isDone: () => boolean): Promise<void> {
+    for (let ms = 0; ms < COMPACTION_REPLY_MS && !isDone(); ms += POLL_MS)
+      await pause(POLL_MS, this.#deps.ports.timers);
+  }
+
+  #begin({ sinceMs, rowsMax = Number.POSITIVE_INFINITY }: CompactionStep & { kind: "collect" }, nowMs: number): void {
+    const { core, removals } = this.#deps;
+    if (!core.status.canPropose || this.#collection !== undefined || this.#obstacle !== undefined) return;
+    removals.propose([{ kind: "compact", step: "begin", sinceMs: Math.max(0, Math.floor(sinceMs)) }], nowMs);
+    this.#collection = { rowsMax };
+  }
+
+  /** Abandons the collection, because the removals that it has proposed may never be applied. */
+  leadershipChanged(): void {
+    this.#collection = undefined;
+  }
+
+  /** Called at the end of a turn. Continues the collection if its next slice is due. */
+  turnEnded(nowMs: number): void {
+    const { background, core, removals } = this.#deps;
+    const collection = this.#collection;
+    this.dueMs = Number.POSITIVE_INFINITY;
+    // Waits until the last removal is applied, which causes a turn.
+    if (collection === undefined || !core.status.canPropose || core.status.appliedIndex < removals.proposedIndex)
+      return;
+    const isBlocked = collection.pass === undefined && this.#obstacle !== undefined;
+    if (isBlocked || collection.pass?.isOver === true || background.isPaused(nowMs)) {
+      this.#collection = undefined;
+      return;
+    }
+    collection.pass ??= new FullCollection(this.#deps, removals, collection.rowsMax);
+    if (nowMs >= collection.pass.nextMs) collection.pass.slice(nowMs);
+    this.dueMs = collection.pass.nextMs;
+  }
+}
+
+function garbageSinceMsOf({ clockMs, compaction }: StoreSummary): CompactionStatus["garbageSinceMs"] {
+  if (compaction === undefined) return clockMs === 0 ? undefined : "unknown";
+  const { collection, garbageSinceMs } = compaction;
+  return collection === undefined ? garbageSinceMs : Math.min(collection.sinceMs, garbageSinceMs ?? collection.sinceMs);
+}

@@ -1,0 +1,127 @@
+// Pure. Updates the health check's record of periodic compaction (durable/COMPACTION.md) from the replicas' statuses.
+//
+// Invariant: a copy stays in the record, with the time of its oldest removed data, until it has reported that its work
+// is done, or until it is wiped. So a copy that does not answer becomes overdue, and is never forgotten.
+
+import {
+  type CompactionRecord,
+  type CompactionStatus,
+  type PendingCopy,
+  READ_REPLICA_COPIES,
+  type ShardCompaction,
+  STANDBY_COPY,
+  type UnwipedObject,
+} from "../../durable/wire/compaction-protocol.ts";
+import type { HealthView } from "../../durable/wire/health-protocol.ts";
+import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
+import { quorumSize } from "../../routing/topology/quorum.ts";
+import { replicaName } from "../../routing/topology/replica-name.ts";
+import type { Topology } from "../../routing/topology/topology.ts";
+import type { ShardStatuses } from "./examination.ts";
+
+export type CompactingStatus = ReplicaStatus & { readonly compaction: CompactionStatus };
+type Examined = Pick<ShardStatuses, "shard" | "answers">;
+
+/** Returns the record after an examination. A shard that is not in `statuses` keeps its entry. */
+export function updatedRecord(
+  topology: Topology,
+  statuses: readonly Examined[],
+  health: HealthView,
+  nowMs: number,
+): CompactionRecord {
+  const { shards = [], unwiped = [] } = health.healthCheck?.compaction ?? {};
+  const entryOf = (shard: number) => shards.find((entry) => entry.shard === shard);
+  // A shard that has never been collected cannot say when its data was removed. The last health check has found it
+  // empty, or belongs to a release without periodic compaction.
+  const unknownMs = health.healthCheck?.atMs ?? health.started?.atMs ?? nowMs;
+  const waiting = retiredObjects(topology).map(({ shard, name }) => {
+    const known = unwiped.find((object) => object.name === name);
+    return known ?? { shard, name, sinceMs: oldestMs(entryOf(shard), nowMs) };
+  });
+  return {
+    shards: topology.shards.flatMap(({ shard }) => {
+      const examined = statuses.find((one) => one.shard.shard === shard);
+      return (examined && updatedShard(examined, entryOf(shard), unknownMs, nowMs)) ?? entryOf(shard) ?? [];
+    }),
+    unwiped: [...waiting, ...unwiped.filter(({ name }) => health.standbys?.includes(name))],
+  };
+}
+
+/** Adds the former standbys that have not answered, and removes those that have. */
+export function withFormerStandbys(
+  record: CompactionRecord,
+  asked: readonly { readonly shard: number; readonly name: string; readonly isSilent: boolean }[],
+  nowMs: number,
+): CompactionRecord {
+  const silent = asked.flatMap(({ shard, name, isSilent }): UnwipedObject | [] => {
+    const entry = record.shards.find((one) => one.shard === shard);
+    const known = record.unwiped.find((object) => object.name === name);
+    return isSilent ? (known ?? { shard, name, sinceMs: oldestMs(entry, nowMs) }) : [];
+  });
+  const others = record.unwiped.filter(({ name }) => !asked.some((standby) => standby.name === name));
+  return { ...record, unwiped: [...others, ...silent] };
+}
+
+/**
+ * Returns the status of the replica with the newest log, which includes every committed removal if a majority has
+ * answered. Among equal logs, it prefers one whose garbage is unknown.
+ */
+export function newestLog(answers: ReadonlyMap<string, ReplicaStatus>): CompactingStatus | undefined {
+  const isUnknown = ({ compaction }: CompactingStatus) => Number(compaction.garbageSinceMs === "unknown");
+  return [...answers.values()]
+    .filter((status): status is CompactingStatus => status.compaction !== undefined)
+    .sort(
+      (one, other) =>
+        other.compaction.lastTerm - one.compaction.lastTerm ||
+        other.lastIndex - one.lastIndex ||
+        isUnknown(other) - isUnknown(one),
+    )[0];
+}
+
+function updatedShard(
+  { shard, answers }: Examined,
+  before: ShardCompaction | undefined,
+  unknownMs: number,
+  nowMs: number,
+): ShardCompaction | undefined {
+  const newest = newestLog(answers)?.compaction;
+  if (newest === undefined || answers.size < quorumSize(shard.replicas.length)) return undefined;
+  const { garbageSinceMs, point } = newest;
+  const voters = shard.replicas.map(({ name }) => name);
+  const copies = [...voters, STANDBY_COPY, READ_REPLICA_COPIES];
+  const index = point?.index ?? 0;
+  const isNew = point !== undefined && index !== before?.index;
+  const pending = copies.flatMap((copy): PendingCopy[] => {
+    const earlier = before?.pending.filter((one) => one.copy === copy) ?? [];
+    const compactedIndex = answers.get(copy)?.compaction?.compactedIndex;
+    // A new replica that has replayed the log, or one that has quarantined its data, has work again.
+    const isBehind = earlier.length === 0 && compactedIndex !== undefined;
+    const added = isNew ? point.sinceMs : isBehind ? pendingSinceMs(before, nowMs) : undefined;
+    const all = added === undefined ? earlier : [...earlier.slice(0, 1), { copy, index, sinceMs: added }];
+    return all.filter((one) => one.index > (compactedIndex ?? 0));
+  });
+  return {
+    ...before,
+    shard: shard.shard,
+    garbageSinceMs:
+      garbageSinceMs === "unknown" ? Math.min(unknownMs, before?.garbageSinceMs ?? nowMs) : garbageSinceMs,
+    index,
+    pending,
+  };
+}
+
+/** The objects that the topology lists to be wiped: former replicas, and those of removed shards. */
+function retiredObjects({ cluster, retired = [], shards }: Topology) {
+  return [...retired, ...shards.map(({ shard, former = [] }) => ({ shard, replicas: former }))].flatMap(
+    ({ shard, replicas }) => replicas.map((placed) => ({ shard, name: replicaName({ cluster, shard, ...placed }) })),
+  );
+}
+
+/** The time of the oldest removed data that any copy of the shard may hold, or `nowMs` if there is none. */
+function oldestMs(entry: ShardCompaction | undefined, nowMs: number): number {
+  return Math.min(entry?.garbageSinceMs ?? nowMs, pendingSinceMs(entry, nowMs));
+}
+
+function pendingSinceMs(entry: ShardCompaction | undefined, nowMs: number): number {
+  return Math.min(nowMs, ...(entry?.pending ?? []).map(({ sinceMs }) => sinceMs));
+}
