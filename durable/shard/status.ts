@@ -25,6 +25,12 @@ interface StatusDeps
 }
 
 /**
+ * The most unapplied entries that a status includes. A group that hibernates between its writes stores no commit index for
+ * them, so each start finds all entries since the last checkpoint unapplied (`quiescentEntriesMax`).
+ */
+const UNAPPLIED_ENTRIES_MAX = 256;
+
+/**
  * Caches, for each store, the counters that include the unapplied log entries. Applying them again for each status call
  * would delay the election.
  */
@@ -45,7 +51,7 @@ export function latestSummary({ core, store }: StatusDeps): StoreSummary | undef
   const known = tailStores.get(store);
   if (known?.tail === tail) return known.latest;
   return intactOrUndefined(() => {
-    const [fork, entries] = [store.fork(), logTail(core)];
+    const [fork, entries] = [store.fork(), logTail(core, UNAPPLIED_ENTRIES_MAX)];
     for (const { kind, data } of entries ?? []) if (kind === "batch") fork.apply(decodeBatch(data));
     const latest = entries && { usage: fork.usage, clockMs: fork.clockMs, compaction: fork.compaction };
     tailStores.set(store, { tail, latest });

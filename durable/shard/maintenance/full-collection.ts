@@ -33,7 +33,7 @@ export class FullCollection {
   /** The soft purges that make a live row stale, by their revisions. */
   readonly #neededPurges = new Set<number>();
   /** Dead rows whose removal waits for more, so that scattered ones share a log entry. */
-  #dead: RowName[] = [];
+  readonly #dead: RowName[] = [];
   #expiryMs = Number.POSITIVE_INFINITY;
   #hasLeftovers = false;
   #rowsLeft: number;
@@ -61,27 +61,26 @@ export class FullCollection {
   slice(nowMs: number): void {
     this.nextMs = nowMs + SLICE_INTERVAL_MS;
     const clockMs = this.#removals.clockMs(nowMs);
-    const rows = this.#scan.next(SLICE_ROWS);
+    const rows = this.#dead.length < SLICE_ROWS ? this.#scan.next(SLICE_ROWS) : [];
     if (rows === undefined) {
       this.#end(nowMs, clockMs);
       return;
     }
-    const dead = rows.flatMap((row) => this.#garbageOf(row, clockMs));
+    this.#dead.push(...rows.flatMap((row) => this.#garbageOf(row, clockMs)).map(nameOf));
     const markers = this.#orphans.takeMarkers();
-    if (markers.length > 0 || this.#dead.length + dead.length > SLICE_ROWS) this.#propose(markers, nowMs);
-    this.#dead.push(...dead);
+    if (markers.length > 0 || this.#dead.length >= SLICE_ROWS) this.#propose(markers, nowMs);
   }
 
   /** Returns the rows to remove because of this row, and notes what it needs if it stays. */
-  #garbageOf(row: EntryHead, clockMs: number): readonly RowName[] {
+  #garbageOf(row: EntryHead, clockMs: number): readonly EntryHead[] {
     const { shardMetadata } = this.#deps.store;
     const { slots } = shardMetadata;
     // An import that has begun meanwhile is newer than all purges that this collection forgets.
     if (slots.isArriving(row.slot) && slots.isCurrentRow(row)) return [];
-    if (!slots.owns(row.slot)) return [nameOf(row)];
+    if (!slots.owns(row.slot)) return [row];
     const survivor = shardMetadata.survivor(row);
     if (survivor === undefined || !exists(row, clockMs)) {
-      if (!this.#orphans.needsOwner(row, clockMs)) return [nameOf(row)];
+      if (!this.#orphans.needsOwner(row, clockMs)) return [row];
       this.#forgetUpTo = Math.min(this.#forgetUpTo, revisionOf(row));
       this.#hasLeftovers = true;
       return [];
@@ -92,15 +91,14 @@ export class FullCollection {
     return [];
   }
 
-  #garbageOfPart(row: EntryHead, clockMs: number): readonly RowName[] {
+  #garbageOfPart(row: EntryHead, clockMs: number): readonly EntryHead[] {
     // Leaves the parts to the ordinary collector while writes find no space. It knows better when their values ended,
     // and it is removing them now.
     if (this.#deps.admission.hasRefusedForSpace) {
       this.#hasLeftovers = true;
       return [];
     }
-    // Removes the marker together with its part, because the marker's key names the entry too.
-    return this.#orphans.isExpired(row, clockMs, false) ? [nameOf(row), ...this.#orphans.markerOf(row)] : [];
+    return this.#orphans.expiredWithTwin(row, clockMs);
   }
 
   #end(nowMs: number, clockMs: number): void {
@@ -124,12 +122,10 @@ export class FullCollection {
     core.wake(nowMs);
   }
 
-  /** Proposes the waiting removals, and then `mutations`. */
+  /** Proposes the waiting removals that fit into one entry, and then `mutations`. */
   #propose(mutations: readonly Mutation[], nowMs: number): void {
     const { core, telemetry } = this.#deps;
-    const rows = this.#dead;
-    this.#dead = [];
-    if (rows.length + mutations.length === 0) return;
+    const rows = this.#dead.splice(0, SLICE_ROWS);
     telemetry.count("rows_reclaimed", rows.length);
     this.#removals.propose(rows.length > 0 ? [{ kind: "reclaim", rows }, ...mutations] : mutations, nowMs);
     // Each voter and the standby store the entry, and later a tombstone in the table and one in the index.

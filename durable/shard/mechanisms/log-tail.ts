@@ -8,9 +8,9 @@ export const TAIL_ENTRIES_MAX = 8;
 const TAIL_BYTES_MAX = 2 * 1024 * 1024;
 
 /** Returns the entries that are not applied yet, or undefined if they are too many or too large. */
-export function logTail(core: RaftNode): ReturnType<RaftNode["entries"]> {
+export function logTail(core: RaftNode, entriesMax = TAIL_ENTRIES_MAX): ReturnType<RaftNode["entries"]> {
   const { appliedIndex, lastIndex } = core.status;
   const length = lastIndex - appliedIndex;
-  const tail = length > TAIL_ENTRIES_MAX ? undefined : core.entries(appliedIndex + 1, lastIndex, TAIL_BYTES_MAX);
+  const tail = length > entriesMax ? undefined : core.entries(appliedIndex + 1, lastIndex, TAIL_BYTES_MAX);
   return tail?.length === length ? tail : undefined;
 }

@@ -59,6 +59,12 @@ export class SqlReplica {
     this.store.apply(batch);
   }
 
+  /** Logs a collection that finds nothing, whose entry becomes the compaction point if anything was deleted. */
+  collect(stampMs: number): void {
+    const begin = { kind: "compact", step: "begin", sinceMs: 0 } as const;
+    this.append({ stampMs, mutations: [begin, { kind: "compact", step: "end", index: this.storage.lastIndex + 1 }] });
+  }
+
   /** Runs one turn of the current checkpoint, or of a new one. */
   checkpoint(): void {
     const { lastIndex } = this.storage;

@@ -58,6 +58,12 @@ function life(): readonly { readonly does: string; readonly run: (replica: SqlRe
     { does: "the log is compacted", run: (replica) => replica.compact() },
     ...compacting(8),
     { does: "an entry after that", run: (replica) => replica.append({ stampMs: 3_000, mutations: writes(5, 3) }) },
+    { does: "a collection", run: (replica) => replica.collect(3_500) },
+    { does: "the checkpoint of its point", run: (replica) => replica.finishCheckpoint() },
+    { does: "an entry after the point", run: (replica) => replica.append({ stampMs: 3_600, mutations: writes(6, 1) }) },
+    { does: "the log is dropped up to the point", run: (replica) => replica.compact() },
+    { does: "the rest of its table is erased", run: ({ storage }) => storage.beginCompaction() },
+    ...compacting(6),
     ...importing(one, 2),
     // The stream breaks off, and another leader starts one with another state.
     ...importing(other, ALL),

@@ -183,6 +183,7 @@ describe("a health check", () => {
     const cluster = new Cluster();
     expect(await cluster.healthCheck()).toEqual({
       atMs: cluster.nowMs,
+      compaction: { shards: [], unwiped: [] },
       epoch: 0,
       nextShard: 0,
       unreachable: [],

@@ -1,0 +1,127 @@
+// The schedule of periodic compaction on the free plan, with copies that only count their rows.
+
+import { expect, test } from "vitest";
+import { FREE_STORAGE_BYTES_MAX } from "../../../common/keys/budget.ts";
+import { reserveCompactionRows } from "../../../durable/directory/compaction-budget.ts";
+import { DEFAULT_TREE_LIMITS } from "../../../durable/persistence/lsm/tree.ts";
+import type { CompactionPoint } from "../../../durable/store/model/entry.ts";
+import type { CompactionStatus, CompactionStep } from "../../../durable/wire/compaction-protocol.ts";
+import type { HealthCheckRecord } from "../../../durable/wire/health-protocol.ts";
+import type { ReplicaStatus } from "../../../durable/wire/protocol.ts";
+import { bootstrapTopologyOf } from "../../../routing/topology/bootstrap-topology.ts";
+import { isReadReplica, readReplicaIn } from "../../../routing/topology/read-replicas.ts";
+import { parseReplicaName } from "../../../routing/topology/replica-name.ts";
+import { type ReplicaView, TopologyView } from "../../../routing/topology/topology-view.ts";
+import { compactShards } from "../../../worker/health-check/compaction.ts";
+import { updatedRecord } from "../../../worker/health-check/compaction-record.ts";
+import { SqliteDisk } from "../../support/sqlite-disk.ts";
+
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
+/** The rows of a full copy whose tree has a fifth more than its live data. */
+const FULL_ROWS = Math.ceil((1.2 * FREE_STORAGE_BYTES_MAX) / DEFAULT_TREE_LIMITS.pageBytes);
+const topology = bootstrapTopologyOf({ cluster: "halo", shards: 2, replicas: 3, regions: ["weur", "weur", "weur"] });
+
+/** Two full shards with standbys, from which data was removed at the time 0. */
+class FreeCluster {
+  nowMs = 0;
+  readonly rowsByDay = new Map<number, number>();
+  readonly steps: { name: string; kind: CompactionStep["kind"]; atMs: number }[] = [];
+  /** Fields that replace those of the named copy's report. Null: the copy runs an older release. */
+  readonly overrides = new Map<string, Partial<CompactionStatus> | null>();
+  record: HealthCheckRecord | undefined;
+  readonly #points = new Map<number, CompactionPoint>();
+  readonly #done = new Map<string, number>();
+  readonly #keys = new Map<string, unknown>();
+  readonly #directory = {
+    sql: new SqliteDisk().open().sql,
+    kv: { get: (key: string) => this.#keys.get(key), put: (key: string, value: unknown) => this.#keys.set(key, value) },
+  } as unknown as DurableObjectStorage;
+
+  now = () => this.nowMs;
+  reserveRows = async (rows: number) => reserveCompactionRows(this.#directory, rows, this.nowMs);
+  compact = async (replica: ReplicaView, { kind }: CompactionStep) => {
+    const { name } = replica;
+    const shard = parseReplicaName(name)?.shard ?? 0;
+    if (isReadReplica(replica.replica) && name !== readReplicaIn("enam", { cluster: "halo", shard }).name) return null;
+    this.steps.push({ name, kind, atMs: this.nowMs });
+    if (kind === "collect") this.#points.set(shard, { index: 9, atMs: this.nowMs, sinceMs: 0 });
+    if (kind === "rewrite") {
+      const day = Math.floor(this.nowMs / DAY_MS);
+      this.rowsByDay.set(day, (this.rowsByDay.get(day) ?? 0) + FULL_ROWS);
+      this.#done.set(name, 9);
+    }
+    return this.#status(replica, shard);
+  };
+
+  #status({ name, replica }: ReplicaView, shard: number): ReplicaStatus {
+    const point = this.#points.get(shard);
+    const override = this.overrides.get(name);
+    const own = { lastTerm: 1, compactedIndex: this.#done.get(name) ?? 0, rewriteRows: FULL_ROWS, point };
+    const compaction = override === null ? undefined : { ...own, garbageSinceMs: point ? undefined : 0, ...override };
+    return { name, replica, lastIndex: 9, appliedIndex: 9, checkpointIndex: 9, compaction } as ReplicaStatus;
+  }
+
+  /** Runs a health check every ten minutes. */
+  async runUntil(days: number): Promise<void> {
+    for (; this.nowMs < days * DAY_MS; this.nowMs += HOUR_MS / 6) {
+      const statuses = new TopologyView(topology).shards.map((shard) => ({
+        shard,
+        answers: new Map(shard.replicas.map((replica) => [replica.name, this.#status(replica, shard.shard)])),
+      }));
+      const record = updatedRecord(topology, statuses, { healthCheck: this.record }, this.nowMs);
+      const options = { standby: "enam", hasRowQuota: true } as const;
+      const compaction = await compactShards(this, options, { topology, statuses, record }, 1);
+      this.record = { atMs: this.nowMs, compaction } as HealthCheckRecord;
+    }
+  }
+
+  get pending(): readonly string[] {
+    return this.record?.compaction?.shards.flatMap(({ pending }) => pending.map(({ copy }) => copy)) ?? [];
+  }
+
+  get rewritten(): readonly string[] {
+    return this.steps.filter(({ kind }) => kind === "rewrite").map(({ name }) => name);
+  }
+}
+
+test.for([0, 60])(
+  "a full free cluster takes at most a fifth of any day's rows after a pause of %i days",
+  async (days) => {
+    const cluster = new FreeCluster();
+    cluster.nowMs = days * DAY_MS;
+    await cluster.runUntil(Math.max(days, 7) + 7);
+    expect(new Set(cluster.rewritten).size).toBe(8);
+    expect(cluster.rewritten).toHaveLength(8);
+    expect(cluster.pending).toEqual([]);
+    expect(Math.max(...cluster.rowsByDay.values())).toBeLessThanOrEqual(20_000);
+  },
+);
+
+test("the voters keep their log for longer than a read replica lives without a read", async () => {
+  const cluster = new FreeCluster();
+  await cluster.runUntil(9);
+  const first = (wanted: string) => cluster.steps.find(({ kind }) => kind === wanted)?.atMs ?? Number.NaN;
+  expect(first("collect")).toBe(7 * DAY_MS);
+  expect(first("rewrite") - first("collect")).toBeGreaterThan(25 * HOUR_MS);
+});
+
+test("a damaged copy stays in the record with its time, and delays no other", async () => {
+  const cluster = new FreeCluster();
+  cluster.overrides.set("halo:halo:s0:r1:g1", { obstacle: "damage" });
+  await cluster.runUntil(14);
+  expect(cluster.rewritten).toHaveLength(7);
+  expect(cluster.record?.compaction?.shards.flatMap(({ pending }) => pending)).toEqual([
+    { copy: "halo:halo:s0:r1:g1", index: 9, sinceMs: 0 },
+  ]);
+});
+
+test.for<[string, Partial<CompactionStatus> | null]>([
+  ["runs an older release", null],
+  ["is still working", { isWorking: true }],
+])("a shard gets no step while a replica %s", async ([, override]) => {
+  const cluster = new FreeCluster();
+  cluster.overrides.set("halo:halo:s0:r2:g1", override);
+  await cluster.runUntil(9);
+  expect([...new Set(cluster.steps.map(({ name }) => parseReplicaName(name)?.shard))]).toEqual([1]);
+});
