@@ -15,9 +15,11 @@ import {
 import type { HealthView } from "../../durable/wire/health-protocol.ts";
 import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
 import { quorumSize } from "../../routing/topology/quorum.ts";
-import { replicaName } from "../../routing/topology/replica-name.ts";
+import { isReadReplica } from "../../routing/topology/read-replicas.ts";
+import { parseReplicaName, replicaName } from "../../routing/topology/replica-name.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
 import type { ShardStatuses } from "./examination.ts";
+import type { FormerStandby } from "./former-standbys.ts";
 
 export type CompactingStatus = ReplicaStatus & { readonly compaction: CompactionStatus };
 type Examined = Pick<ShardStatuses, "shard" | "answers">;
@@ -43,23 +45,27 @@ export function updatedRecord(
       const examined = statuses.find((one) => one.shard.shard === shard);
       return (examined && updatedShard(examined, entryOf(shard), unknownMs, nowMs)) ?? entryOf(shard) ?? [];
     }),
-    unwiped: [...waiting, ...unwiped.filter(({ name }) => health.standbys?.includes(name))],
+    unwiped: [...waiting, ...unwiped.filter(({ name }) => isStandbyName(name))],
   };
 }
 
-/** Adds the former standbys that have not answered, and removes those that have. */
+/** Keeps those former standbys in the record that have not answered their last call. `former` lists all of them. */
 export function withFormerStandbys(
   record: CompactionRecord,
-  asked: readonly { readonly shard: number; readonly name: string; readonly isSilent: boolean }[],
+  former: readonly FormerStandby[],
   nowMs: number,
 ): CompactionRecord {
-  const silent = asked.flatMap(({ shard, name, isSilent }): UnwipedObject | [] => {
-    const entry = record.shards.find((one) => one.shard === shard);
+  const silent = former.flatMap(({ shard, name, call }): UnwipedObject | [] => {
     const known = record.unwiped.find((object) => object.name === name);
-    return isSilent ? (known ?? { shard, name, sinceMs: oldestMs(entry, nowMs) }) : [];
+    if (call !== "failed") return call === "skipped" ? (known ?? []) : [];
+    const entry = record.shards.find((one) => one.shard === shard);
+    return known ?? { shard, name, sinceMs: oldestMs(entry, nowMs) };
   });
-  const others = record.unwiped.filter(({ name }) => !asked.some((standby) => standby.name === name));
-  return { ...record, unwiped: [...others, ...silent] };
+  return { ...record, unwiped: [...record.unwiped.filter(({ name }) => !isStandbyName(name)), ...silent] };
+}
+
+function isStandbyName(name: string): boolean {
+  return isReadReplica(parseReplicaName(name)?.replica ?? 0);
 }
 
 /**

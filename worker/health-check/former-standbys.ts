@@ -25,13 +25,19 @@ export interface StandbyOptions {
   readonly standby?: StandbyRegion | undefined;
 }
 
-/** Returns the former standbys that were asked. */
+export interface FormerStandby {
+  readonly shard: number;
+  readonly name: string;
+  /** What has become of this health check's call to the object. */
+  readonly call: "answered" | "failed" | "skipped";
+}
+
 export async function expireFormerStandbys(
   ports: FormerStandbyPorts,
   { standby = "off" }: StandbyOptions,
   topology: Topology,
   listed: readonly string[],
-): Promise<readonly { readonly shard: number; readonly name: string; readonly isSilent: boolean }[]> {
+): Promise<readonly FormerStandby[]> {
   const { cluster, epoch, shards } = topology;
   const current = shards.flatMap(
     ({ shard, replicas }) => standbyOf(standby, { cluster, shard, epoch }, replicas)?.name ?? [],
@@ -50,5 +56,9 @@ export async function expireFormerStandbys(
   // Adds the current standbys that the list lacks. Each registers itself in an alarm, but the platform may lose that.
   const added = current.filter((name) => !listed.includes(name));
   if (added.length + removed.length > 0) await ports.updateStandbys(added, removed);
-  return chosen.map(({ shard, name }, at) => ({ shard, name, isSilent: areEmpty[at] === undefined }));
+  return former.map((one) => {
+    const at = chosen.indexOf(one);
+    const call = areEmpty[at] === undefined ? "failed" : "answered";
+    return { shard: one.shard, name: one.name, call: at === -1 ? "skipped" : call };
+  });
 }

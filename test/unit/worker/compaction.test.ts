@@ -13,7 +13,7 @@ import { isReadReplica, readReplicaIn } from "../../../routing/topology/read-rep
 import { parseReplicaName } from "../../../routing/topology/replica-name.ts";
 import { type ReplicaView, TopologyView } from "../../../routing/topology/topology-view.ts";
 import { compactShards } from "../../../worker/health-check/compaction.ts";
-import { updatedRecord } from "../../../worker/health-check/compaction-record.ts";
+import { updatedRecord, withFormerStandbys } from "../../../worker/health-check/compaction-record.ts";
 import { SqliteDisk } from "../../support/sqlite-disk.ts";
 
 const HOUR_MS = 3_600_000;
@@ -124,4 +124,17 @@ test.for<[string, Partial<CompactionStatus> | null]>([
   cluster.overrides.set("halo:halo:s0:r2:g1", override);
   await cluster.runUntil(9);
   expect([...new Set(cluster.steps.map(({ name }) => parseReplicaName(name)?.shard))]).toEqual([1]);
+});
+
+test("a former standby is in the record from its first failed call until it answers, or is the standby again", () => {
+  const standby = { shard: 0, name: readReplicaIn("enam", { cluster: "halo", shard: 0 }).name };
+  const silent = withFormerStandbys({ shards: [], unwiped: [] }, [{ ...standby, call: "failed" }], 5);
+  const after = (...calls: ("answered" | "failed" | "skipped")[]) =>
+    withFormerStandbys(
+      silent,
+      calls.map((call) => ({ ...standby, call })),
+      9,
+    ).unwiped;
+  expect([after("failed"), after("skipped")]).toEqual(Array(2).fill([{ ...standby, sinceMs: 5 }]));
+  expect([after("answered"), after()]).toEqual([[], []]);
 });
