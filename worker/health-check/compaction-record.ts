@@ -84,6 +84,13 @@ export function newestLog(answers: ReadonlyMap<string, ReplicaStatus>): Compacti
     )[0];
 }
 
+/** A replica that has quarantined its data does not count, because its log lacks removals that it has acknowledged. */
+export function hasIntactMajority({ shard, answers }: Examined): boolean {
+  return (
+    [...answers.values()].filter(({ lostIndex }) => lostIndex === undefined).length >= quorumSize(shard.replicas.length)
+  );
+}
+
 function updatedShard(
   { shard, answers }: Examined,
   before: ShardCompaction | undefined,
@@ -91,7 +98,7 @@ function updatedShard(
   nowMs: number,
 ): ShardCompaction | undefined {
   const newest = newestLog(answers)?.compaction;
-  if (newest === undefined || answers.size < quorumSize(shard.replicas.length)) return undefined;
+  if (newest === undefined || !hasIntactMajority({ shard, answers })) return undefined;
   const { garbageSinceMs, point } = newest;
   const voters = shard.replicas.map(({ name }) => name);
   const copies = [...voters, STANDBY_COPY, READ_REPLICA_COPIES];
