@@ -25,8 +25,18 @@ export function inHome(check: Check, home: string): Check {
   return { ...check, home, advice: check.advice?.replaceAll(/`(npx halo-cache [^`]*)`/g, `\`$1 --home ${home}\``) };
 }
 
-/** The checks that speak of terms, epochs, slots or the log. */
-const INTERNAL = new Set(["format", "topology", "commits", "replication", "leaders", "lag", "slot ownership", "moves"]);
+/** The checks that speak of terms, epochs, slots, the log or compaction. */
+const INTERNAL = new Set([
+  "format",
+  "topology",
+  "commits",
+  "replication",
+  "leaders",
+  "lag",
+  "slot ownership",
+  "moves",
+  "erasure",
+]);
 
 /** Replaces the internal checks that have passed with one line for each home. */
 export function withoutInternals(checks: readonly Check[]): Check[] {

@@ -126,6 +126,7 @@ const TROUBLESHOOT: Section = {
         "standby-behind",
         "stuck-moves",
         "slot-ownership",
+        "erasure-overdue",
       ]),
     },
     {

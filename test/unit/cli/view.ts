@@ -60,6 +60,7 @@ export function clusterView(changed: Partial<ClusterView> = {}): ClusterView {
     underReplicated: [],
     hits: [],
     decisions: [],
+    erasure: { overdue: [], unknown: [] },
     background: { paused: false, resumesAt: null },
     shards: [shardView(), shardView({ shard: 1 })],
     ...changed,

@@ -22,6 +22,7 @@ import type { EdgeDeps } from "../../router/context.ts";
 import type { ReplicaAddress } from "../../shards/ports.ts";
 import { healthReport, type ReplicaReport, replicaReport, STATUS_DEADLINE_MS } from "../../v1/status.ts";
 import type { ClusterView, ReplicaView, ShardView } from "../admin-schemas.ts";
+import { erasureOf } from "../overdue.ts";
 import { progressOf } from "./topology.ts";
 
 /** The data that a view is built from. */
@@ -45,6 +46,7 @@ export async function readClusterView(deps: EdgeDeps, examined?: Examined): Prom
   const options = { wantsColo: true, wantsStates: true, isolate: isolateId() } as const;
   const reports = await Promise.all(addressesIn(topology).map((address) => replicaReport(deps, address, options)));
   const byName = new Map(reports.map((report) => [report.name, report]));
+  const statuses = topology.shards.map((shard) => ({ shard, answers: answersOf(shard, byName) }));
   return {
     version: VERSION,
     jurisdiction: deps.settings.HALO_JURISDICTION,
@@ -58,6 +60,7 @@ export async function readClusterView(deps: EdgeDeps, examined?: Examined): Prom
     },
     recordedAt: deps.now(),
     background: { paused: health?.pausedUntilMs !== undefined, resumesAt: health?.pausedUntilMs ?? null },
+    erasure: health ? erasureOf({ topology: topology.topology, statuses, health, nowMs: deps.now() }) : undefined,
     ...clusterViewOf({ view: topology, reports: byName, health, examined }),
   };
 }
