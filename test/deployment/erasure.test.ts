@@ -1,4 +1,4 @@
-// Which bytes the objects still store after a delete, and that the methods of docs/operate/erasure.md leave none.
+// The claims of docs/operate/erasure.md: what the objects still store after a removal, and what its two methods leave.
 
 import { expect, test } from "vitest";
 import { bytes } from "../../client/index.ts";
@@ -65,17 +65,40 @@ test.runIf(IS_FULL_EFFORT)("checkpoints keep a deleted value, also that of a rea
   }),
 );
 
-test("a quiet shard stores removed values after 90 days, and a replacement copies them", () =>
+test("an idle shard keeps removed values for a week, but not for 14 days", () =>
   withCluster(SETTINGS, async (cluster) => {
-    const { deployment, operator, time } = cluster;
+    const { deployment, time } = cluster;
+    const passWeek = async () => {
+      for (let run = 0; run < 14; run++) await deployment.cron().then(() => time.pass(DAY_MS / 2));
+    };
     await storeAndRemove(cluster);
-    await time.pass(90 * DAY_MS);
-    await deployment.cron();
+    await passWeek();
     for (const key of REMOVED) expect(objectsWith(cluster, `value of ${key}`)).toHaveLength(COPIES);
+    await passWeek();
+    expect(objectsWith(cluster, "ada-")).toEqual([]);
+    expect(objectsWith(cluster, "value of kept")).toHaveLength(COPIES);
+  }));
 
-    const known = [...deployment.objects.keys()];
-    await operator.change({ kind: "replace_replica", shard: 0, replica: 1, region: "weur" });
-    expect(objectsWith(cluster, "value of ada-deleted").filter((name) => !known.includes(name))).toHaveLength(1);
+test("a softly purged value and its tag stay, and so does a request that changed nothing until the next compaction", () =>
+  withCluster({ HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_STANDBY: "off" }, async (cluster) => {
+    const { deployment, halo, time } = cluster;
+    const passDeadline = async () => {
+      for (let day = 0; day < 14; day++) await deployment.cron().then(() => time.pass(DAY_MS));
+    };
+    const stored = () =>
+      ["softly purged", "soft-tag", "hard-tag", "absent-key"].filter((text) => objectsWith(cluster, text).length > 0);
+    await halo.set("stale", "softly purged", { tags: ["soft-tag"], ttlMs: 99 * DAY_MS, staleIfErrorMs: 99 * DAY_MS });
+    await halo.set("kept", 1);
+    await halo.purge({ tags: ["soft-tag"], soft: true });
+    await halo.purge({ tags: ["hard-tag"] });
+    await passDeadline();
+    await passDeadline();
+    await halo.delete("absent-key");
+    await passDeadline();
+    expect(stored()).toEqual(["softly purged", "soft-tag", "absent-key"]);
+    await halo.set("stale", "replaced");
+    await passDeadline();
+    expect(stored()).toEqual([]);
   }));
 
 test("the stored result of getAndDelete has the value for a day", () =>
