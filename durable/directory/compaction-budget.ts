@@ -5,7 +5,7 @@
 // single step needs more.
 
 import { PLAN_LIMITS } from "../../common/plan-limits.ts";
-import { putWithFormat } from "../persistence/stored-format.ts";
+import { type FormattedStorage, putWithFormat } from "../persistence/stored-format.ts";
 
 const RESERVATIONS_KEY = "compaction_rows";
 export const COMPACTION_ROWS_SHARE = 1 / 5;
@@ -17,10 +17,11 @@ const ROWS_MIN = 20;
 type Reservation = readonly [atMs: number, rows: number];
 
 /** Returns whether `rows` may be written now. */
-export function reserveCompactionRows(storage: DurableObjectStorage, wanted: number, nowMs: number): boolean {
+export function reserveCompactionRows(storage: Pick<FormattedStorage, "kv">, wanted: number, nowMs: number): boolean {
   const rowsMax = COMPACTION_ROWS_SHARE * (PLAN_LIMITS.free.rowsWrittenPerDay ?? Number.POSITIVE_INFINITY);
   const rows = Math.max(wanted, ROWS_MIN);
-  const recent = (storage.kv.get<Reservation[]>(RESERVATIONS_KEY) ?? []).filter(([atMs]) => nowMs - atMs < WINDOW_MS);
+  const stored = (storage.kv.get(RESERVATIONS_KEY) ?? []) as readonly Reservation[];
+  const recent = stored.filter(([atMs]) => nowMs - atMs < WINDOW_MS);
   const reserved = recent.reduce((sum, [, earlier]) => sum + earlier, 0);
   // A step that exceeds the whole budget gets a day of its own. Otherwise it could never run.
   if (reserved > 0 && reserved + rows > rowsMax) return false;

@@ -10,7 +10,7 @@ export const FORMAT_KEY = "format";
 const OWN_TABLE = "SELECT 1 FROM sqlite_master WHERE type = 'table' AND name NOT GLOB '_*' LIMIT 1";
 
 /** The part of `DurableObjectStorage` that is used here. */
-interface FormattedStorage {
+export interface FormattedStorage {
   readonly sql: SqlDatabase;
   readonly kv: {
     get(key: string): unknown;

@@ -155,6 +155,7 @@ describe("an idle cluster erases within 14 days", () => {
       const slots = await operator.slots();
       const [first = "", other = ""] = [0, 1].map((shard) => TAGS.find((tag) => slots[slotOf(tag)] === shard));
       await halo.set(other, marker("read"));
+      await halo.set(`{${first}}earlier`, 1);
       await compactOnce(cluster);
       await halo.transaction({ onSuccess: [op.set(first, 1), op.get(other)] }, { idempotencyKey: "once" });
       await halo.delete(other);

@@ -230,12 +230,12 @@ export class Tree {
    * of the new rows, which must include no tombstones and no forgotten rows.
    */
   replaceBy(writer: RunWriter | undefined, pointIndex = 0): void {
-    this.#rewrite = pointIndex === 0 ? undefined : { index: pointIndex, isDone: false };
-    this.#requestedIndex = 0;
     if (this.#merge !== undefined) this.discard(this.#merge.writer);
     this.#merge = undefined;
     writer?.endSegment();
     this.#setRuns(writer === undefined || writer.segments.length === 0 ? [] : [{ segments: writer.segments }]);
+    this.#rewrite = pointIndex === 0 ? undefined : { index: pointIndex, isDone: this.#unused.size === 0 };
+    this.#requestedIndex = 0;
   }
 
   /** Makes a merge of all runs due, unless one has begun since the newest compaction point. */

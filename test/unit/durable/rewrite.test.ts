@@ -96,6 +96,15 @@ test("the receiver of a snapshot with the point needs no merge", () => {
   expect([holdsSecret(receiver), receiver.storage.compactedIndex]).toEqual([false, index]);
 });
 
+test("an empty replica is done as soon as it has a snapshot with the point, as after a recovery", () => {
+  const { replica: sender, index } = afterCollection();
+  const { storage } = new SqlReplica(undefined, LIMITS);
+  storage.beginImport();
+  for (const part of sender.parts()) storage.importChunk(part);
+  storage.finishImport({ index, term: 1, membership: MEMBERS });
+  expect(storage.compactedIndex).toBe(index);
+});
+
 test("a collection that removes most rows causes no merge before the copy's turn, unless the database is full", () => {
   const { replica } = afterCollection(20);
   const { rowsWritten } = replica.storage;

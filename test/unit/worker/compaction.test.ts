@@ -14,7 +14,6 @@ import { parseReplicaName } from "../../../routing/topology/replica-name.ts";
 import { type ReplicaView, TopologyView } from "../../../routing/topology/topology-view.ts";
 import { compactShards } from "../../../worker/health-check/compaction.ts";
 import { updatedRecord, withFormerStandbys } from "../../../worker/health-check/compaction-record.ts";
-import { SqliteDisk } from "../../support/sqlite-disk.ts";
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -34,9 +33,12 @@ class FreeCluster {
   readonly #done = new Map<string, number>();
   readonly #keys = new Map<string, unknown>();
   readonly #directory = {
-    sql: new SqliteDisk().open().sql,
-    kv: { get: (key: string) => this.#keys.get(key), put: (key: string, value: unknown) => this.#keys.set(key, value) },
-  } as unknown as DurableObjectStorage;
+    kv: {
+      get: (key: string) => this.#keys.get(key),
+      put: (key: string, value: unknown) => void this.#keys.set(key, value),
+      list: () => this.#keys,
+    },
+  };
 
   now = () => this.nowMs;
   reserveRows = async (rows: number) => reserveCompactionRows(this.#directory, rows, this.nowMs);
