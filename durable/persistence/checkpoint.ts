@@ -81,6 +81,9 @@ const SPACE_AMPLIFICATION = { entries: 3 / 2, outcomes: 9 / 8 };
 /** Replaces the factor for entries in a full database. */
 const FULL_SPACE_AMPLIFICATION = 9 / 8;
 
+/** How far a tree may exceed its former limit while it waits for its rewrite. This is space for the collection's tombstones. */
+const DEFERRED_GROWTH = 9 / 8;
+
 const START_OF_ALL = new Uint8Array([METADATA]);
 const START_OF_ENTRIES = new Uint8Array([ENTRIES]);
 const START_OF_RECORDS = new Uint8Array([RECORDS]);
@@ -113,6 +116,8 @@ export class Checkpoint implements CheckpointReader {
   #staged: RunWriter | undefined;
   #import: Import | undefined;
   #isFull = false;
+  /** See `StoredCheckpoint.deferredBytes`. */
+  #deferredBytes: number | undefined;
   /** Whether opening found damage. The caller must then `reset` the checkpoint before it reads anything. */
   readonly isDamaged: boolean;
 
@@ -134,14 +139,13 @@ export class Checkpoint implements CheckpointReader {
     const stored = readManifest(meta, name);
     if (stored !== undefined) this.#saved = { index: stored.index, state: stored.state, configs: stored.configs };
     this.#outcomes = new OutcomeQueues(this.#saved.state.outcomes);
-    const { entries, outcomes } = SPACE_AMPLIFICATION;
+    this.#deferredBytes = stored?.deferredBytes;
     const content: TreeContent = {
       isForgotten: (row) => tableOf(row) === RECORDS && this.#isForgotten(recordFromRow(row)),
-      bytesMax: () =>
-        (this.#isFull ? FULL_SPACE_AMPLIFICATION : entries) * this.#saved.state.bytes + outcomes * this.#outcomes.bytes,
+      bytesMax: () => this.#bytesMax(),
       isPinned,
       pointIndex: () => pointIndexOf(this.#saved),
-      defersMerge: (bytes) => this.#defersMerge(bytes),
+      defersMerge: (bytes) => !this.#isFull && bytes <= (this.#deferredBytes ?? 0),
     };
     const runs = (stored?.runs ?? []).map(runOf);
     this.#tree = new Tree(new BlockTables(sql), runs, limits, content, stored?.correction, stored?.rewrite);
@@ -284,16 +288,18 @@ export class Checkpoint implements CheckpointReader {
   }
 
   /**
-   * Whether a merge for space waits for this copy's turn in a periodic compaction. Otherwise a collection that removes
-   * much would make all copies merge at once, and again in their turns. The tree may only use the space that it was
-   * allowed before the collection.
+   * Whether this copy has yet to begin its merge for a periodic compaction. Merges for space wait for that turn.
+   * Otherwise a collection that removes much would make all copies merge at once, and again in their turns.
    */
-  #defersMerge(bytes: number): boolean {
-    const { compaction } = this.#saved.state;
-    if (compaction === undefined || this.#isFull) return false;
-    const isAwaited =
-      compaction.collection !== undefined || pointIndexOf(this.#saved) > (this.#tree.rewrite?.index ?? 0);
-    return isAwaited && bytes <= SPACE_AMPLIFICATION.entries * compaction.bytesBefore;
+  #awaitsRewrite(saved: Saved): boolean {
+    return saved.state.compaction?.collection !== undefined || pointIndexOf(saved) > (this.#tree.rewrite?.index ?? 0);
+  }
+
+  /** The size above which the tree of the saved checkpoint wastes too much space. */
+  #bytesMax(): number {
+    const { entries, outcomes } = SPACE_AMPLIFICATION;
+    const factor = this.#isFull ? FULL_SPACE_AMPLIFICATION : entries;
+    return factor * this.#saved.state.bytes + outcomes * this.#outcomes.bytes;
   }
 
   // --- snapshots ---
@@ -398,8 +404,13 @@ export class Checkpoint implements CheckpointReader {
   /** Writes the manifest: the live segments, and the state that they contain. */
   #store(saved: Saved): void {
     const { runs, correction, rewrite } = this.#tree;
-    const stored: StoredCheckpoint = { ...saved, runs: runs.map(storedRunOf), correction, rewrite };
+    // Takes the limit from the last checkpoint before the collection, which has not lost its dead rows yet.
+    const deferredBytes = this.#awaitsRewrite(saved)
+      ? (this.#deferredBytes ?? DEFERRED_GROWTH * correction * this.#bytesMax())
+      : undefined;
+    const stored: StoredCheckpoint = { ...saved, runs: runs.map(storedRunOf), correction, rewrite, deferredBytes };
     this.#meta.set("checkpoint", stored);
+    this.#deferredBytes = deferredBytes;
     this.#saved = saved;
     this.#outcomes = new OutcomeQueues(saved.state.outcomes);
   }

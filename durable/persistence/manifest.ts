@@ -30,6 +30,8 @@ export interface StoredCheckpoint extends Saved {
   readonly correction?: number | undefined;
   /** See `Tree.rewrite`. */
   readonly rewrite?: Rewrite | undefined;
+  /** The size up to which the tree puts off merges for space, while it waits for its rewrite. */
+  readonly deferredBytes?: number | undefined;
 }
 
 export type ManifestName = "checkpoint" | "quarantined_checkpoint";

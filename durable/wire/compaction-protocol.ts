@@ -75,6 +75,17 @@ export interface ShardCompaction {
   readonly pending: readonly PendingCopy[];
   /** When the shard last had its turn. Absent if it has had none. */
   readonly turnMs?: number | undefined;
+  /** When the shard was last asked for a collection, and the size of its rows then. */
+  readonly asked?: { readonly atMs: number; readonly bytes: number } | undefined;
+  /** When the group was last woken for a copy that lacked the compaction point. */
+  readonly wokenMs?: number | undefined;
+  /** A hash of the slots that the shard owns. Absent if no slot has ever moved. */
+  readonly slotsHash?: number | undefined;
+  /**
+   * Set at `atMs`, when the shard's slots had changed. They may have brought dead rows that were removed at `sinceMs`
+   * or later. The next collection takes over that time.
+   */
+  readonly inherited?: { readonly atMs: number; readonly sinceMs: number } | undefined;
 }
 
 /** The values of `PendingCopy.copy` for the copies that the topology does not list. */
@@ -88,6 +99,8 @@ export interface PendingCopy {
   readonly index: number;
   /** The copy may hold data that was removed at this time or later. */
   readonly sinceMs: number;
+  /** When each of the copy's objects was last asked for a rewrite, by its name. */
+  readonly asked?: Readonly<Record<string, number>> | undefined;
 }
 
 export interface UnwipedObject {

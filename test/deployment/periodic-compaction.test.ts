@@ -5,7 +5,7 @@ import { bytes, type Halo, op, text } from "../../client/index.ts";
 import type { CompactionStep } from "../../durable/wire/compaction-protocol.ts";
 import { slotOf } from "../../routing/slots.ts";
 import { readReplicaIn } from "../../routing/topology/read-replicas.ts";
-import { sweep } from "../support/effort.ts";
+import { IS_FULL_EFFORT, sweep } from "../support/effort.ts";
 import type { Variables } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { DAY_MS, HOUR_MS, marker, markerNames, passDays, storedMarkers } from "./stored-markers.ts";
@@ -43,6 +43,13 @@ const REMOVALS: Record<string, (halo: Halo) => Promise<() => Promise<unknown>>> 
     await halo.setStream(marker("row.key"), large("row", 300_000));
     await halo.setStream(marker("parts.key"), large("parts", 1_100_000));
     return () => halo.batch([op.delete(marker("row.key")), op.delete(marker("parts.key"))]);
+  },
+  async "an upload that has broken off"(halo) {
+    async function* broken() {
+      yield Buffer.alloc(3_000_000, marker("upload"));
+      throw new Error("the source has failed");
+    }
+    return () => expect(halo.setStream(marker("upload.key"), ReadableStream.from(broken()))).rejects.toThrow();
   },
   async "a stored result"(halo) {
     await halo.set("taken", marker("taken"));
@@ -133,6 +140,18 @@ describe("an idle cluster erases within 14 days", () => {
       expect(steps.map(({ kind }) => kind)).toContain("collect");
       expect(await cluster.halo.getAndDelete("taken", { idempotencyKey: "once" })).toBe(marker("taken"));
       await passDays(cluster, 13.2);
+      await expectErased(cluster);
+    }));
+
+  test("the name of a namespace whose last stored result has just expired at a collection", () =>
+    withCluster(SETTINGS, async (cluster) => {
+      const tenant = cluster.halo.namespace(marker("tenant"));
+      await tenant.set("a", 1);
+      await cluster.halo.set("kept", marker("kept"));
+      await passDays(cluster, 7 - 26 / 24);
+      await tenant.delete("a");
+      await passDays(cluster, 1.5, undefined, HOUR_MS);
+      await passDays(cluster, 12.5);
       await expectErased(cluster);
     }));
 
@@ -254,20 +273,60 @@ describe("the deadline holds", () => {
       expect(methods).not.toContain("receiveSnapshotPart");
     }));
 
-  test("after a recovery from the standby", () =>
+  test.for(sweep([true, false]))(
+    "if the parts of a deleted value move on day 6.5, and the target was collected: %s",
+    (isCollected) =>
+      withCluster({ ...SETTINGS, HALO_SHARDS: "2" }, async (cluster) => {
+        const { halo, operator } = cluster;
+        await halo.setStream("kept", large("parts", 1_100_000));
+        if (isCollected) await halo.setMany(TAGS.map((tag) => [tag, 1]));
+        await passDays(cluster, 11, undefined, 12 * HOUR_MS);
+        await halo.set("kept", marker("kept"));
+        await passDays(cluster, 6.5);
+        await operator.change({ kind: "move_slots", to: (owner) => 1 - owner, key: "kept" });
+        await passDays(cluster, 7.5);
+        await expectErased(cluster);
+      }),
+  );
+
+  test("if clients keep writing values whose expiry is long past", () =>
+    withCluster(SETTINGS, async (cluster) => {
+      const { halo, time } = cluster;
+      await halo.set("deleted", marker("deleted"));
+      await compactOnce(cluster);
+      await halo.delete("deleted");
+      await passDays(cluster, 14, () => halo.set("late", 1, { expiresAt: time.nowMs - 20 * DAY_MS }), 12 * HOUR_MS);
+      await expectErased(cluster);
+    }));
+
+  test("for the other copies if every rewrite of one voter fails", () =>
+    withCluster(SETTINGS, async (cluster) => {
+      const failing = "halo:halo:s0:r0:g1";
+      await cluster.halo.set("deleted", marker("deleted"));
+      await cluster.halo.delete("deleted");
+      cluster.deployment.onCall = ({ to, method, args }) => {
+        if (to === failing && method === "compact" && (args[1] as CompactionStep).kind === "rewrite")
+          throw new Error("lost");
+      };
+      await passDays(cluster, 14);
+      expect(storedMarkers(cluster)).toEqual({ deleted: [failing] });
+    }));
+
+  test.for(sweep([false, true]))("after a recovery on day 6.5, if the shard was collected before: %s", (isCollected) =>
     withCluster(SETTINGS, async (cluster) => {
       const removeAll = await storeAll(cluster.halo);
-      await compactOnce(cluster);
+      if (isCollected) await compactOnce(cluster);
       await removeAll();
-      await passDays(cluster, 5);
+      await passDays(cluster, 6.5);
       const lost = [...cluster.deployment.objects.keys()];
       await cluster.operator.loseHomeAndRecover("enam");
-      await passDays(cluster, 9);
+      await passDays(cluster, 7.5);
       const holders = Object.entries(storedMarkers(cluster)).filter(([, names]) =>
         names.some((one) => !lost.includes(one)),
       );
       expect(holders.map(([name]) => name)).toEqual(["kept"]);
-    }));
+    }),
+  );
 });
 
 describe("a read replica", () => {
@@ -327,6 +386,7 @@ describe("compaction leaves a shard alone", () => {
       await compactOnce(cluster);
       const steps = recordSteps(cluster);
       const add = () => cluster.halo.set(crypto.randomUUID(), 1, { ttlMs: 90 * DAY_MS });
+      await cluster.halo.setStream("large", large("kept", 1_100_000));
       await passDays(cluster, 20, add, DAY_MS);
       expect(steps).toEqual([]);
     }));
@@ -362,6 +422,40 @@ describe("compaction leaves a shard alone", () => {
       await passDays(cluster, 3);
       await expectErased(cluster);
     }));
+});
+
+describe("a collection of many expired keys", () => {
+  /** Stores 12,000 keys, whose removal takes about 50 log entries, and waits until they are due. */
+  async function expireMany(cluster: Cluster): Promise<void> {
+    const keyOf = (at: number) => `${"k".repeat(200)}${at}`;
+    for (let from = 0; from < 12_000; from += 100)
+      await cluster.halo.setMany(
+        Array.from({ length: 100 }, (_, at) => [keyOf(from + at), 1]),
+        { ttlMs: HOUR_MS },
+      );
+    await cluster.deployment.cron();
+    await cluster.time.pass(7.5 * DAY_MS);
+  }
+
+  test.runIf(IS_FULL_EFFORT)("stays within its reserved rows on the free plan, and goes on an hour later", () =>
+    withCluster({ ...SETTINGS, HALO_PLAN: "free" }, async (cluster) => {
+      const { deployment, operator, time } = cluster;
+      await expireMany(cluster);
+      let reserved = 0;
+      deployment.onCall = ({ method, args }) => {
+        if (method === "reserveCompactionRows") reserved += Number(args[0]);
+      };
+      const collect = async () => {
+        const [rowsBefore, reservedBefore] = [rowsOfCopies(cluster), reserved];
+        await deployment.cron();
+        await time.pass(HOUR_MS);
+        expect(rowsOfCopies(cluster) - rowsBefore).toBeLessThanOrEqual(reserved - reservedBefore);
+        return (await operator.status("halo:halo:s0:r0:g1")).keys;
+      };
+      expect(await collect()).toBeGreaterThan(0);
+      expect(await collect()).toBe(0);
+    }),
+  );
 });
 
 test("the copies merge one after another, and requests go on", () =>

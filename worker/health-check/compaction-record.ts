@@ -6,6 +6,7 @@
 import {
   type CompactionRecord,
   type CompactionStatus,
+  ERASURE_DEADLINE_MS,
   type PendingCopy,
   READ_REPLICA_COPIES,
   type ShardCompaction,
@@ -14,6 +15,7 @@ import {
 } from "../../durable/wire/compaction-protocol.ts";
 import type { HealthView } from "../../durable/wire/health-protocol.ts";
 import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
+import { hash32 } from "../../routing/hash.ts";
 import { quorumSize } from "../../routing/topology/quorum.ts";
 import { isReadReplica } from "../../routing/topology/read-replicas.ts";
 import { parseReplicaName, replicaName } from "../../routing/topology/replica-name.ts";
@@ -23,6 +25,14 @@ import type { FormerStandby } from "./former-standbys.ts";
 
 export type CompactingStatus = ReplicaStatus & { readonly compaction: CompactionStatus };
 type Examined = Pick<ShardStatuses, "shard" | "answers">;
+
+interface Times {
+  /** Since when a shard that has never been collected may hold removed data. */
+  readonly unknownMs: number;
+  /** Since when a slot that has moved may hold removed data: the oldest time of any shard, or Infinity. */
+  readonly movedMs: number;
+  readonly nowMs: number;
+}
 
 /** Returns the record after an examination. A shard that is not in `statuses` keeps its entry. */
 export function updatedRecord(
@@ -34,8 +44,9 @@ export function updatedRecord(
   const { shards = [], unwiped = [] } = health.healthCheck?.compaction ?? {};
   const entryOf = (shard: number) => shards.find((entry) => entry.shard === shard);
   // A shard that has never been collected cannot say when its data was removed. The last health check has found it
-  // empty, or belongs to a release without periodic compaction.
-  const unknownMs = health.healthCheck?.atMs ?? health.started?.atMs ?? nowMs;
+  // empty, or belongs to a release without periodic compaction. After a recovery, the shard is due at once.
+  const unknownMs = health.healthCheck?.atMs ?? health.started?.atMs ?? nowMs - ERASURE_DEADLINE_MS / 2;
+  const movedMs = Math.min(...shards.flatMap(({ garbageSinceMs }) => garbageSinceMs ?? []));
   const waiting = retiredObjects(topology).map(({ shard, name }) => {
     const known = unwiped.find((object) => object.name === name);
     return known ?? { shard, name, sinceMs: oldestMs(entryOf(shard), nowMs) };
@@ -43,7 +54,9 @@ export function updatedRecord(
   return {
     shards: topology.shards.flatMap(({ shard }) => {
       const examined = statuses.find((one) => one.shard.shard === shard);
-      return (examined && updatedShard(examined, entryOf(shard), unknownMs, nowMs)) ?? entryOf(shard) ?? [];
+      return (
+        (examined && updatedShard(examined, entryOf(shard), { unknownMs, movedMs, nowMs })) ?? entryOf(shard) ?? []
+      );
     }),
     unwiped: [...waiting, ...unwiped.filter(({ name }) => isStandbyName(name))],
   };
@@ -94,12 +107,11 @@ export function hasIntactMajority({ shard, answers }: Examined): boolean {
 function updatedShard(
   { shard, answers }: Examined,
   before: ShardCompaction | undefined,
-  unknownMs: number,
-  nowMs: number,
+  times: Times,
 ): ShardCompaction | undefined {
-  const newest = newestLog(answers)?.compaction;
+  const newest = newestLog(answers);
   if (newest === undefined || !hasIntactMajority({ shard, answers })) return undefined;
-  const { garbageSinceMs, point } = newest;
+  const { point } = newest.compaction;
   const voters = shard.replicas.map(({ name }) => name);
   const copies = [...voters, STANDBY_COPY, READ_REPLICA_COPIES];
   const index = point?.index ?? 0;
@@ -109,18 +121,27 @@ function updatedShard(
     const compactedIndex = answers.get(copy)?.compaction?.compactedIndex;
     // A new replica that has replayed the log, or one that has quarantined its data, has work again.
     const isBehind = earlier.length === 0 && compactedIndex !== undefined;
-    const added = isNew ? point.sinceMs : isBehind ? pendingSinceMs(before, nowMs) : undefined;
+    const added = isNew ? point.sinceMs : isBehind ? pendingSinceMs(before, times.nowMs) : undefined;
     const all = added === undefined ? earlier : [...earlier.slice(0, 1), { copy, index, sinceMs: added }];
     return all.filter((one) => one.index > (compactedIndex ?? 0));
   });
-  return {
-    ...before,
-    shard: shard.shard,
-    garbageSinceMs:
-      garbageSinceMs === "unknown" ? Math.min(unknownMs, before?.garbageSinceMs ?? nowMs) : garbageSinceMs,
-    index,
-    pending,
-  };
+  return { ...before, shard: shard.shard, ...garbageOf(newest, before, times), index, pending };
+}
+
+function garbageOf(
+  { compaction, ownedSlots }: CompactingStatus,
+  before: ShardCompaction | undefined,
+  { unknownMs, movedMs, nowMs }: Times,
+): Pick<ShardCompaction, "garbageSinceMs" | "inherited" | "slotsHash"> {
+  const { collectedMs = Number.NEGATIVE_INFINITY, garbageSinceMs: reported } = compaction;
+  const slotsHash = ownedSlots === undefined ? undefined : hash32(ownedSlots);
+  // A move copies dead rows too, and the target cannot tell how old they are. Otherwise each move would restart the deadline.
+  const hasArrivals = slotsHash !== before?.slotsHash && movedMs < nowMs;
+  const kept = before?.inherited !== undefined && collectedMs < before.inherited.atMs ? before.inherited : undefined;
+  const inherited = hasArrivals ? { atMs: nowMs, sinceMs: movedMs } : kept;
+  const own = reported === "unknown" ? Math.min(unknownMs, before?.garbageSinceMs ?? nowMs) : reported;
+  const garbageSinceMs = inherited === undefined ? own : Math.min(inherited.sinceMs, own ?? nowMs);
+  return { garbageSinceMs, inherited, slotsHash };
 }
 
 /** The objects that the topology lists to be wiped: former replicas, and those of removed shards. */

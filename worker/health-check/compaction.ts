@@ -8,6 +8,7 @@
 import {
   type CompactionRecord,
   type CompactionStep,
+  type PendingCopy,
   READ_REPLICA_COPIES,
   type ShardCompaction,
   STANDBY_COPY,
@@ -53,6 +54,15 @@ export const COMPACTION_SCHEDULE: CompactionSchedule = {
  * `again` applies if that collection has not ended. `overhead` is the part for its election and checkpoints.
  */
 const COLLECTION_ROWS = { first: 400, again: 2_000, overhead: 100 };
+
+/**
+ * The rows that a step which keeps failing may reserve in each `retryMs`. Otherwise one shard that cannot finish would
+ * take the rows of all others.
+ */
+const RETRY_ROWS = 200;
+
+/** How often a group is woken for a copy that lacks the compaction point, within one `keepLogMs`. */
+const WAKES_PER_WAIT = 4;
 
 export interface CompactionPorts {
   now(): number;
@@ -120,14 +130,15 @@ class Turn {
   readonly #options: CompactionOptions;
   readonly #schedule: CompactionSchedule;
   readonly #input: TurnInput;
-  /** The values of `PendingCopy.copy` whose work this turn has seen finished. */
-  readonly #done = new Set<string>();
+  /** The shard's entry, with what this turn has done so far. */
+  #entry: ShardCompaction;
 
   constructor(ports: CompactionPorts, options: CompactionOptions, input: TurnInput) {
     this.#ports = ports;
     this.#options = options;
     this.#schedule = options.schedule ?? COMPACTION_SCHEDULE;
     this.#input = input;
+    this.#entry = input.entry;
   }
 
   get isDue(): boolean {
@@ -136,21 +147,33 @@ class Turn {
 
   /** Returns the shard's entry after the turn. */
   async run(): Promise<ShardCompaction> {
-    const { entry } = this.#input;
     // Begins no collection while copies wait for their rewrite. Its point would restart their wait, so a shard that is
     // short of rows would never reach its last copy.
     const isWaiting = this.#isRewriteDue && !(await this.#rewriteAll());
     if (!isWaiting && this.#isCollectionDue) await this.#collect();
-    return { ...entry, pending: entry.pending.filter(({ copy }) => !this.#done.has(copy)), turnMs: this.#ports.now() };
+    return { ...this.#entry, turnMs: this.#ports.now() };
   }
 
   get #isCollectionDue(): boolean {
     const { entry, newest, topology } = this.#input;
-    const { collectedMs = Number.NEGATIVE_INFINITY } = newest.compaction;
+    const { asked, garbageSinceMs } = entry;
+    const { periodMs, retryMs } = this.#schedule;
     const nowMs = this.#ports.now();
-    if (entry.garbageSinceMs === undefined || nowMs < entry.garbageSinceMs + this.#schedule.periodMs) return false;
+    if (garbageSinceMs === undefined || nowMs < garbageSinceMs + periodMs) return false;
     // Waits for the end of a resize, whose moves would leave the shard due after each collection.
-    return nowMs >= collectedMs + this.#schedule.retryMs && !isMoving(topology, entry.shard);
+    if (isMoving(topology, entry.shard)) return false;
+    if (asked === undefined) return true;
+    const hasProgressed = newest.bytes < asked.bytes;
+    return nowMs >= asked.atMs + Math.max(retryMs, hasProgressed ? 0 : this.#pauseMs(this.#collectionRows));
+  }
+
+  get #collectionRows(): number {
+    return this.#input.newest.compaction.isCollectionOpen ? COLLECTION_ROWS.again : COLLECTION_ROWS.first;
+  }
+
+  /** How long a step that reserves `rows` must wait after a failed attempt. */
+  #pauseMs(rows: number): number {
+    return this.#options.hasRowQuota === true ? (rows / RETRY_ROWS) * this.#schedule.retryMs : 0;
   }
 
   get #isRewriteDue(): boolean {
@@ -163,11 +186,12 @@ class Turn {
 
   async #collect(): Promise<void> {
     const { entry, newest } = this.#input;
-    const { isCollectionOpen, obstacle } = newest.compaction;
+    const { obstacle } = newest.compaction;
     // An arriving slot may only seem so in a hibernated group, which has not applied its last entry.
     if (obstacle !== undefined && obstacle !== "move") return;
-    const rows = isCollectionOpen ? COLLECTION_ROWS.again : COLLECTION_ROWS.first;
+    const rows = this.#collectionRows;
     if (!(await this.#mayWrite(rows))) return;
+    this.#entry = { ...this.#entry, asked: { atMs: this.#ports.now(), bytes: newest.bytes } };
     const rowsMax = this.#options.hasRowQuota === true ? rows - COLLECTION_ROWS.overhead : undefined;
     await this.#tellLeader({ kind: "collect", sinceMs: entry.garbageSinceMs ?? this.#ports.now(), rowsMax });
   }
@@ -202,37 +226,47 @@ class Turn {
 
   /** Brings copies up to date that lack the compaction point. Returns whether the voters may drop their log. */
   async #haveCaughtUp(copies: readonly Copy[]): Promise<boolean> {
-    const { index } = this.#input.entry;
+    const { index, wokenMs = Number.NEGATIVE_INFINITY } = this.#input.entry;
+    const { keepLogMs } = this.#schedule;
     const behind = copies.filter(({ status }) => status !== null && (status?.checkpointIndex ?? 0) < index);
-    if (behind.some(({ status }) => status !== undefined && status?.compaction?.obstacle !== "limit"))
+    const canCatchUp = behind.some(({ status }) => status !== undefined && status?.compaction?.obstacle !== "limit");
+    if (canCatchUp && this.#ports.now() >= wokenMs + keepLogMs / WAKES_PER_WAIT) {
+      this.#entry = { ...this.#entry, wokenMs: this.#ports.now() };
       await this.#tellLeader({ kind: "catch_up" });
-    return behind.length === 0 || this.#pointAgeMs >= 2 * this.#schedule.keepLogMs;
+    }
+    return behind.length === 0 || this.#pointAgeMs >= 2 * keepLogMs;
   }
 
   /** Rewrites the objects that one entry of the record stands for. Returns false if the next copy has to wait. */
   async #rewriteEach(name: string, copies: readonly Copy[]): Promise<boolean> {
     const results: Rewritten[] = [];
     for (const copy of copies) {
-      results.push(await this.#rewrite(copy, name === READ_REPLICA_COPIES));
+      results.push(await this.#rewrite(name, copy));
       if (results.at(-1) === "waiting") return false;
     }
-    if (results.every((result) => result === "done")) this.#done.add(name);
+    if (results.every((result) => result === "done"))
+      this.#entry = { ...this.#entry, pending: this.#entry.pending.filter(({ copy }) => copy !== name) };
     return true;
   }
 
-  /** `isDisposable`: whether the copy may delete its data if it lacks the compaction point. */
-  async #rewrite({ replica, status }: Copy, isDisposable: boolean): Promise<Rewritten> {
-    const { index } = this.#input.entry;
+  async #rewrite(name: string, { replica, status }: Copy): Promise<Rewritten> {
+    const { index, pending } = this.#input.entry;
     const before = resultOf(status, index);
     if (before !== "skipped" || !status?.compaction) return before;
     const { obstacle, rewriteRows } = status.compaction;
     const step = { kind: "rewrite", index } as const;
-    if (isDisposable && status.appliedIndex < index) return resultOf(await this.#ports.compact(replica, step), index);
+    // A read replica that lacks the point deletes its data, which writes no rows.
+    const isLeftBehind = name === READ_REPLICA_COPIES && status.appliedIndex < index;
+    if (isLeftBehind) return resultOf(await this.#ports.compact(replica, step), index);
     if (status.checkpointIndex < index || obstacle === "damage" || obstacle === "limit") return "skipped";
+    const failedMs = pending.findLast(({ copy }) => copy === name)?.asked?.[replica.name];
+    if (failedMs !== undefined && this.#ports.now() < failedMs + this.#pauseMs(rewriteRows)) return "skipped";
     if (!(await this.#mayWrite(rewriteRows))) return "waiting";
+    const noted = (one: PendingCopy) => ({ ...one, asked: { ...one.asked, [replica.name]: this.#ports.now() } });
+    this.#entry = { ...this.#entry, pending: this.#entry.pending.map((one) => (one.copy === name ? noted(one) : one)) };
     const after = await this.#ports.compact(replica, step);
-    // A copy whose reply was lost may be merging.
-    return after === undefined ? "waiting" : resultOf(after, index);
+    // A copy whose reply was lost may be merging. If it has failed before, it must not hold up the others again.
+    return after === undefined && failedMs === undefined ? "waiting" : resultOf(after, index);
   }
 
   async #mayWrite(rows: number): Promise<boolean> {

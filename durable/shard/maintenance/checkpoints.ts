@@ -140,6 +140,10 @@ export class Checkpoints {
     return this.#isRewriting;
   }
 
+  get #pointIndex(): number {
+    return this.#deps.ports.storage.checkpointState.compaction?.point?.index ?? 0;
+  }
+
   /**
    * Drops the log up to the compaction point of the checkpoint, even if a replica still needs it, and then merges all
    * runs. Call it at the start of a turn.
@@ -147,7 +151,7 @@ export class Checkpoints {
   rewrite(): void {
     const { core, ports } = this.#deps;
     const { storage } = ports;
-    const index = storage.checkpointState.compaction?.point?.index ?? 0;
+    const index = this.#pointIndex;
     if (storage.compactedIndex >= index || this.#isRewriting || this.#isPaused) return;
     // Waits for the snapshots that are being sent. They pin the merge's inputs, so the merge would double the database.
     if (this.#sender.streams > 0) return;
@@ -391,7 +395,8 @@ export class Checkpoints {
         this.#attempt(() => {
           if (ports.storage.compact(this.#hasMergedWhileFull)) this.#mergeLater();
         });
-        this.#isRewriting &&= this.#isMerging;
+        // Checks the point too, because the ordinary merges of a busy shard may never pause.
+        this.#isRewriting &&= this.#isMerging && ports.storage.compactedIndex < this.#pointIndex;
       });
     });
   }

@@ -15,12 +15,16 @@ import { exists } from "../../store/model/lifetime.ts";
 import { revisionOf } from "../../store/state/slots.ts";
 import type { Ports } from "../host/replica-options.ts";
 import type { Services } from "../mechanisms/services.ts";
+import type { StandbySync } from "../standby/standby-sync.ts";
 import { CHANGE_BYTES, WRITES_PER_CHANGE } from "./checkpoints.ts";
 import { SLICE_INTERVAL_MS, SLICE_ROWS } from "./garbage-collector.ts";
 import { Orphans } from "./orphans.ts";
 import { nameOf, type Removals, type RowName } from "./removals.ts";
 
-export type FullCollectionDeps = Ports<"storage"> & Services<"core" | "store" | "telemetry" | "admission" | "fills">;
+export type FullCollectionDeps = Ports<"storage"> &
+  Services<"core" | "store" | "telemetry" | "admission" | "fills"> & {
+    readonly standby: Pick<StandbySync, "noteWrite" | "syncSoon">;
+  };
 
 export class FullCollection {
   readonly #deps: FullCollectionDeps;
@@ -81,7 +85,7 @@ export class FullCollection {
     const survivor = shardMetadata.survivor(row);
     if (survivor === undefined || !exists(row, clockMs)) {
       if (!this.#orphans.needsOwner(row, clockMs)) return [row];
-      this.#forgetUpTo = Math.min(this.#forgetUpTo, revisionOf(row));
+      if (survivor !== row) this.#forgetUpTo = Math.min(this.#forgetUpTo, revisionOf(row));
       this.#hasLeftovers = true;
       return [];
     }
@@ -128,6 +132,8 @@ export class FullCollection {
     const rows = this.#dead.splice(0, SLICE_ROWS);
     telemetry.count("rows_reclaimed", rows.length);
     this.#removals.propose(rows.length > 0 ? [{ kind: "reclaim", rows }, ...mutations] : mutations, nowMs);
+    // Keeps the standby close. Otherwise a checkpoint would drop the entries of a long collection before it has them.
+    this.#deps.standby.noteWrite(this.#removals.proposedIndex);
     // Each voter and the standby store the entry, and later a tombstone in the table and one in the index.
     const tombstoneBytes = rows.reduce((sum, { key }) => sum + 2 * (CHANGE_BYTES + key.length), 0);
     const copies = core.status.membership.voters.length + 1;

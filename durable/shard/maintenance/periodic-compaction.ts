@@ -2,6 +2,7 @@
 // and reports its progress. It keeps no schedule, so an idle shard runs no timer. Platform-free.
 
 import { pause } from "../../../common/time/in-time.ts";
+import { oldestGarbageMs } from "../../store/state/garbage-tracker.ts";
 import type { StoreSummary } from "../../store/store.ts";
 import {
   COMPACTION_REPLY_MS,
@@ -12,7 +13,6 @@ import {
 import type { Ports } from "../host/replica-options.ts";
 import type { Services } from "../mechanisms/services.ts";
 import type { GroupWaker } from "../membership/group-waker.ts";
-import type { StandbySync } from "../standby/standby-sync.ts";
 import type { Checkpoints } from "./checkpoints.ts";
 import { FullCollection, type FullCollectionDeps } from "./full-collection.ts";
 import type { Removals } from "./removals.ts";
@@ -27,7 +27,6 @@ type PeriodicCompactionDeps = FullCollectionDeps &
   Services<"isReadReplica" | "driver" | "background"> & {
     readonly checkpoints: Checkpoints;
     readonly removals: Removals;
-    readonly standby: Pick<StandbySync, "syncSoon">;
     readonly waker: Pick<GroupWaker, "wake">;
   };
 
@@ -37,9 +36,30 @@ export class PeriodicCompaction {
   #collection: { readonly rowsMax: number; pass?: FullCollection } | undefined;
   /** When the collection needs its next turn, or Infinity if it needs none. */
   dueMs = Number.POSITIVE_INFINITY;
+  /** When the last collection was last seen running. */
+  #collectingMs = Number.NEGATIVE_INFINITY;
+  #idle: PromiseWithResolvers<void> | undefined;
 
   constructor(deps: PeriodicCompactionDeps) {
     this.#deps = deps;
+  }
+
+  get #isWorking(): boolean {
+    return this.#collection !== undefined || this.#deps.checkpoints.isRewriting;
+  }
+
+  /** Resolves when the running collection or rewrite has ended. Undefined if none is running. */
+  get work(): Promise<void> | undefined {
+    if (this.#isWorking) this.#idle ??= Promise.withResolvers();
+    return this.#idle?.promise;
+  }
+
+  /**
+   * Whether a collection is running, or may be the reason why the group is awake. An ordinary pass would then repeat its
+   * work, or continue it beyond its rows.
+   */
+  isCollecting(nowMs: number): boolean {
+    return this.#collection !== undefined || nowMs <= this.#collectingMs + this.#deps.core.status.config.quiesceAfterMs;
   }
 
   /**
@@ -47,7 +67,7 @@ export class PeriodicCompaction {
    * there are too many of them.
    */
   status(latest: StoreSummary | undefined): CompactionStatus {
-    const { checkpoints, core, ports, store } = this.#deps;
+    const { core, ports, store } = this.#deps;
     const { collection, collectedMs, point } = (latest ?? store).compaction ?? {};
     const { compactedIndex, compactionRows } = ports.storage;
     const isDone = store.compaction !== undefined && compactedIndex >= (store.compaction.point?.index ?? 0);
@@ -59,7 +79,7 @@ export class PeriodicCompaction {
       point,
       compactedIndex: isDone ? core.status.appliedIndex : compactedIndex,
       rewriteRows: compactionRows,
-      isWorking: this.#collection !== undefined || checkpoints.isRewriting || undefined,
+      isWorking: this.#isWorking || undefined,
       obstacle: this.#obstacle,
     };
   }
@@ -111,6 +131,14 @@ export class PeriodicCompaction {
 
   /** Called at the end of a turn. Continues the collection if its next slice is due. */
   turnEnded(nowMs: number): void {
+    if (this.#collection !== undefined) this.#collectingMs = nowMs;
+    this.#continueCollection(nowMs);
+    if (this.#isWorking) return;
+    this.#idle?.resolve();
+    this.#idle = undefined;
+  }
+
+  #continueCollection(nowMs: number): void {
     const { background, core, removals } = this.#deps;
     const collection = this.#collection;
     this.dueMs = Number.POSITIVE_INFINITY;
@@ -130,6 +158,5 @@ export class PeriodicCompaction {
 
 function garbageSinceMsOf({ clockMs, compaction }: StoreSummary): CompactionStatus["garbageSinceMs"] {
   if (compaction === undefined) return clockMs === 0 ? undefined : "unknown";
-  const { collection, garbageSinceMs } = compaction;
-  return collection === undefined ? garbageSinceMs : Math.min(collection.sinceMs, garbageSinceMs ?? collection.sinceMs);
+  return oldestGarbageMs(compaction);
 }

@@ -69,12 +69,12 @@ const USAGE = new Row<Usage>({
   owner: optional(string),
 });
 const COMPACTION = new Row<CompactionState>({
-  bytesBefore: count(),
   garbageSinceMs: optional(count()),
   deletedMs: optional(count()),
   collectedMs: optional(count()),
   collection: optional(row({ begunMs: count(), sinceMs: count() })),
   point: optional(row({ index: count(), atMs: count(), sinceMs: count() })),
+  staged: optional(row({ parts: count(), sinceMs: count() })),
 });
 const CHUNK = new Row<SnapshotChunk>({
   state: new Row<SnapshotState>({

@@ -136,8 +136,6 @@ export interface StoreState {
 
 /** The replicated part of periodic compaction: see garbage-tracker.ts. Times are those of the shard's clock. */
 export interface CompactionState {
-  /** The size of all rows when the last collection began. */
-  readonly bytesBefore: number;
   /** The earliest removal or expiry that neither `collection` nor `point` covers. Absent if there is none. */
   readonly garbageSinceMs?: number | undefined;
   /** When data was last deleted from the store. Absent if `point` covers all deletions. */
@@ -147,6 +145,8 @@ export interface CompactionState {
   /** The collection that has begun and not ended. It covers the garbage since `sinceMs`. */
   readonly collection?: { readonly begunMs: number; readonly sinceMs: number } | undefined;
   readonly point?: CompactionPoint | undefined;
+  /** The parts that were uploaded since the last collection began, and that no value has named yet. Absent if there are none. */
+  readonly staged?: { readonly parts: number; readonly sinceMs: number } | undefined;
 }
 
 /** The log entry that ends a collection. Each copy drops its log up to this entry, and merges all runs. */

@@ -3,8 +3,10 @@
 //
 // Invariant: all data that was removed before `garbageSinceMs` is covered by the open collection or by `point`.
 
+import { parsePartKey } from "../../../common/keys/keyspace.ts";
 import { IDEMPOTENCY_RETENTION_MS } from "../../../common/keys/limits.ts";
-import type { CompactionState } from "../model/entry.ts";
+import type { CompactionState, Entry, StoredRow } from "../model/entry.ts";
+import { OUTCOME_EXPIRY_STEP_MS } from "./outcome-queues.ts";
 
 /** What a collection had to leave in the shard. */
 export interface Remains {
@@ -27,16 +29,34 @@ export class GarbageTracker {
     return this.#state;
   }
 
-  /** Called when a row is written that expires at `expiresMs`. */
-  noteExpiry(expiresMs: number): void {
+  /** Called when `entry` is written in place of `present`. */
+  noteWrite(entry: Entry, present: StoredRow | undefined, clockMs: number): void {
+    if (this.#state === undefined) return;
+    // Counts an expiry in the past from now, because the shard has not held the row any longer.
+    if (entry.expiresMs !== undefined) this.#noteGarbage(Math.max(entry.expiresMs, clockMs));
+    // A touch keeps the version, and replaces no data.
+    if (present?.version === entry.version) return;
+    if (present !== undefined) this.noteRemoval(clockMs);
+    const isPart = entry.value.byteLength > 0 && parsePartKey(entry.key) !== undefined;
+    this.#countStaged(isPart ? 1 : -(entry.extras?.parts?.count ?? 0), clockMs);
+  }
+
+  /** An upload that never becomes a value leaves parts, although nothing is removed. */
+  #countStaged(change: number, clockMs: number): void {
+    if (change === 0) return;
+    const { parts, sinceMs } = this.#state?.staged ?? { parts: 0, sinceMs: clockMs };
+    this.#state = { ...this.#state, staged: parts + change > 0 ? { parts: parts + change, sinceMs } : undefined };
+  }
+
+  #noteGarbage(sinceMs: number): void {
     const state = this.#state;
-    if (state === undefined || expiresMs >= (state.garbageSinceMs ?? Number.POSITIVE_INFINITY)) return;
-    this.#state = { ...state, garbageSinceMs: expiresMs };
+    if (state === undefined || sinceMs >= (state.garbageSinceMs ?? Number.POSITIVE_INFINITY)) return;
+    this.#state = { ...state, garbageSinceMs: sinceMs };
   }
 
   /** Called when live data is deleted, overwritten, purged or evicted. */
   noteRemoval(clockMs: number): void {
-    this.noteExpiry(clockMs);
+    this.#noteGarbage(clockMs);
     this.#noteDeletion(clockMs);
   }
 
@@ -48,7 +68,7 @@ export class GarbageTracker {
 
   /** Called with each step of a slot move. A move can make a collection miss dead rows, so the shard then stays due. */
   noteMove(clockMs: number): void {
-    this.noteExpiry(this.#state?.collection?.sinceMs ?? clockMs);
+    this.#noteGarbage(this.#state?.collection?.sinceMs ?? clockMs);
     this.noteRemoval(clockMs);
   }
 
@@ -57,15 +77,13 @@ export class GarbageTracker {
     this.#state = { ...this.#state, deletedMs: clockMs };
   }
 
-  /** Opens a collection, which takes over an unfinished one. `bytes`: the size of the shard's rows. */
-  begin(sinceMs: number, bytes: number, clockMs: number): void {
+  /** Opens a collection, which takes over an unfinished one. */
+  begin(sinceMs: number, clockMs: number): void {
     // Before the first collection, anything may have been deleted, even a moment ago.
-    const { garbageSinceMs = sinceMs, collection, ...rest } = this.#state ?? { deletedMs: clockMs, bytesBefore: 0 };
-    this.#state = {
-      ...rest,
-      bytesBefore: Math.max(bytes, collection === undefined ? 0 : rest.bytesBefore),
-      collection: { begunMs: clockMs, sinceMs: Math.min(sinceMs, garbageSinceMs, collection?.sinceMs ?? sinceMs) },
-    };
+    const state = this.#state ?? { deletedMs: clockMs };
+    const { collectedMs, deletedMs, point } = state;
+    const collection = { begunMs: clockMs, sinceMs: Math.min(sinceMs, oldestGarbageMs(state) ?? sinceMs) };
+    this.#state = { collectedMs, deletedMs, point, collection };
   }
 
   /** Closes the collection. If any data was deleted since the last point, the entry at `index` becomes the next one. */
@@ -77,13 +95,21 @@ export class GarbageTracker {
       collectedMs: collection.begunMs,
       ...(deletedMs !== undefined && { point: { index, atMs: clockMs, sinceMs: collection.sinceMs } }),
     };
-    this.noteExpiry(remains.sinceMs);
+    this.#noteGarbage(remains.sinceMs);
     // The previous collection has started the grace time of all earlier leftovers, so these are younger than it.
-    if (remains.hasLeftovers) this.noteExpiry(Math.max(collection.sinceMs, collectedMs));
-    // A stored result may contain an entry that was removed during the result's retention.
+    if (remains.hasLeftovers) this.#noteGarbage(Math.max(collection.sinceMs, collectedMs));
+    // A stored result may contain an entry that was removed during the result's retention. Its queue names
+    // its namespace for up to one step longer.
     const retainedSinceMs = clockMs - IDEMPOTENCY_RETENTION_MS;
-    if (!remains.hasStoredResults || deletedMs === undefined || deletedMs <= retainedSinceMs) return;
-    this.noteExpiry(Math.max(collection.sinceMs, retainedSinceMs));
+    if (!remains.hasStoredResults || deletedMs === undefined) return;
+    if (deletedMs <= retainedSinceMs - OUTCOME_EXPIRY_STEP_MS) return;
+    this.#noteGarbage(Math.max(collection.sinceMs, retainedSinceMs));
     this.#noteDeletion(deletedMs);
   }
+}
+
+/** The time of the oldest removed data that no compaction point covers, or of the earliest expiry. Undefined if there is none. */
+export function oldestGarbageMs({ collection, garbageSinceMs, staged }: CompactionState): number | undefined {
+  const times = [garbageSinceMs, collection?.sinceMs, staged?.sinceMs].filter((ms) => ms !== undefined);
+  return times.length === 0 ? undefined : Math.min(...times);
 }

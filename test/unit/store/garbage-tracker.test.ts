@@ -91,7 +91,7 @@ describe("a collection", () => {
     shard.apply(200, remove("a", { idempotency: { id: "1", fingerprint: "f" } }));
     shard.apply(300, begin(300), end(9));
     expect(shard.store.compaction?.garbageSinceMs).toBe(200);
-    shard.apply(300 + IDEMPOTENCY_RETENTION_MS, begin(300), end(12));
+    shard.apply(2 * IDEMPOTENCY_RETENTION_MS, begin(300), end(12));
     expect(shard.store.compaction?.point?.index).toBe(12);
     expect(shard.store.compaction?.garbageSinceMs).toBeUndefined();
   });

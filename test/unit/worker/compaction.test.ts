@@ -28,6 +28,8 @@ class FreeCluster {
   readonly steps: { name: string; kind: CompactionStep["kind"]; atMs: number }[] = [];
   /** Fields that replace those of the named copy's report. Null: the copy runs an older release. */
   readonly overrides = new Map<string, Partial<CompactionStatus> | null>();
+  /** The name of a copy that never gets the compaction point. */
+  behind: string | undefined;
   record: HealthCheckRecord | undefined;
   readonly #points = new Map<number, CompactionPoint>();
   readonly #done = new Map<string, number>();
@@ -61,7 +63,14 @@ class FreeCluster {
     const override = this.overrides.get(name);
     const own = { lastTerm: 1, compactedIndex: this.#done.get(name) ?? 0, rewriteRows: FULL_ROWS, point };
     const compaction = override === null ? undefined : { ...own, garbageSinceMs: point ? undefined : 0, ...override };
-    return { name, replica, lastIndex: 9, appliedIndex: 9, checkpointIndex: 9, compaction } as ReplicaStatus;
+    return {
+      name,
+      replica,
+      lastIndex: 9,
+      appliedIndex: 9,
+      checkpointIndex: name === this.behind ? 0 : 9,
+      compaction,
+    } as ReplicaStatus;
   }
 
   /** Runs a health check every ten minutes. */
@@ -106,6 +115,28 @@ test("the voters keep their log for longer than a read replica lives without a r
   const first = (wanted: string) => cluster.steps.find(({ kind }) => kind === wanted)?.atMs ?? Number.NaN;
   expect(first("collect")).toBe(7 * DAY_MS);
   expect(first("rewrite") - first("collect")).toBeGreaterThan(25 * HOUR_MS);
+});
+
+test("a shard whose collections never begin leaves most rows to the other", async () => {
+  const cluster = new FreeCluster();
+  for (const replica of [0, 1, 2])
+    cluster.overrides.set(`halo:halo:s0:r${replica}:g1`, {
+      garbageSinceMs: 0,
+      point: undefined,
+      isCollectionOpen: true,
+    });
+  await cluster.runUntil(14);
+  expect(cluster.rewritten.filter((name) => name.includes(":s1:"))).toHaveLength(4);
+});
+
+test("a group is woken only a few times a day for a copy that never gets the point", async () => {
+  const cluster = new FreeCluster();
+  cluster.behind = readReplicaIn("enam", { cluster: "halo", shard: 0 }).name;
+  await cluster.runUntil(14);
+  const wakes = cluster.steps.filter(({ kind }) => kind === "catch_up").length;
+  expect(wakes).toBeGreaterThan(6);
+  expect(wakes).toBeLessThan(6 * 4 + 1);
+  expect(cluster.pending).toEqual(["standby"]);
 });
 
 test("a damaged copy stays in the record with its time, and delays no other", async () => {
