@@ -1,12 +1,18 @@
-// The Worker that `npm run trial` deploys: Halo's own Worker, and routes with experiments on the Cache API and on `embedded`.
+// The Worker that `npm run trial` deploys: Halo's classes and data API, the admin routes of the self-test, and routes with
+// experiments on the Cache API and on `embedded`.
 
 import { Halo } from "../../client/index.ts";
+import { clusterRoutes } from "../../worker/admin/routes/cluster.ts";
+import { probeRoutes } from "../../worker/admin/routes/probe.ts";
+import { createApp } from "../../worker/app-factory.ts";
 import { equalsInConstantTime } from "../../worker/auth/constant-time.ts";
 import { CALLS_MAX } from "../../worker/cache-api/allowance.ts";
 import { encryptedCache } from "../../worker/cache-api/encrypted-cache.ts";
 import { allowance } from "../../worker/cache-api/invocation.ts";
+import { serve } from "../../worker/environment.ts";
 import { embedded } from "../../worker/exports.ts";
-import { createHandler } from "../../worker/fetch-handler.ts";
+import { byCredentials } from "../../worker/middleware/credentials.ts";
+import { CLIENT_ROUTES } from "../../worker/v1/routes.ts";
 import { CACHE_PROBE_PATH, EXPERIMENTS, type Experiment, type Reply, runExperiment } from "./cache-probe.ts";
 import { EMBEDDED_PROBE_PATH, takeSample } from "./embedded-probe.ts";
 
@@ -15,8 +21,11 @@ export { HaloDirectory, HaloEntrypoint, HaloReplica } from "../../worker/exports
 /** A random name of this isolate. The first experiment sets it, because Workers allow no randomness at start-up. */
 let isolate: string | undefined;
 
-/** Has neither the console nor the proxy, because a temporary account may limit a script to 1 MiB. */
-const halo = createHandler();
+/**
+ * Leaves out the other admin routes, the OpenAPI document, the console and the proxy, because a temporary account may
+ * limit a script to 1 MiB.
+ */
+const app = createApp([...CLIENT_ROUTES, ...clusterRoutes, ...probeRoutes], byCredentials);
 const client = new Halo({ binding: embedded, namespace: "trial" });
 const now = () => Date.now();
 const DETAIL_CHARS_MAX = 500;
@@ -25,7 +34,7 @@ export default {
   async fetch(request: Request, env: { readonly HALO_TOKEN?: string }, context: ExecutionContext): Promise<Response> {
     const { pathname } = new URL(request.url);
     const experiment = EXPERIMENTS.find((name) => pathname === `${CACHE_PROBE_PATH}${name}`);
-    if (experiment === undefined && pathname !== EMBEDDED_PROBE_PATH) return await halo.fetch(request, env, context);
+    if (experiment === undefined && pathname !== EMBEDDED_PROBE_PATH) return await serve(app, request, env, context);
 
     const token = env.HALO_TOKEN;
     if (!token || !equalsInConstantTime(request.headers.get("Authorization") ?? "", `Bearer ${token}`)) {
