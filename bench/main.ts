@@ -33,6 +33,10 @@ const COMMANDS = new Map<string, readonly [summary: string, load: () => Promise<
   ["cpu", ["CPU time in a user's Worker", async () => (await import("./cpu/main.ts")).cpu]],
   ["rows", ["rows and calls of every command", async () => (await import("./rows/main.ts")).rows]],
   ["storage", ["a million keys, eviction and hibernation", async () => (await import("./storage/main.ts")).storage]],
+  [
+    "compaction",
+    ["rows and latency of periodic compaction", async () => (await import("./compaction/main.ts")).compaction],
+  ],
   ["listing", ["cost of scans, and time of resharding", async () => (await import("./listing/main.ts")).listing]],
   [
     "peers",

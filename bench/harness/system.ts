@@ -102,15 +102,17 @@ export interface HaloOptions {
   readonly directory: string;
   /** Settings by name. */
   readonly vars?: Readonly<Record<string, string>>;
+  /** The file from which the build starts. Default: Halo's own Worker. */
+  readonly main?: string;
 }
 
 /** Starts the edge and one empty shard in one workerd. */
-export async function startHalo({ name, directory, vars }: HaloOptions): Promise<Halo> {
+export async function startHalo({ name, directory, vars, main }: HaloOptions): Promise<Halo> {
   const persistTo = path.join(directory, name);
   await mkdir(persistTo, { recursive: true });
   const logFile = path.join(directory, `${name}.log`);
   const token = newToken();
-  const cluster = await startLocal({ shards: 1, replicas: REPLICAS, persistTo, token, logFile, vars });
+  const cluster = await startLocal({ shards: 1, replicas: REPLICAS, persistTo, token, logFile, vars, main });
   return {
     name,
     url: cluster.url,

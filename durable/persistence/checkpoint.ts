@@ -77,7 +77,7 @@ export const DEFAULT_CHECKPOINT_STORAGE_LIMITS: CheckpointStorageLimits = {
  * Maximum bytes on disk for each byte of live entries and of idempotency records, before a full compaction starts. The
  * second factor is lower, so that a day of records does not mask the space that deleted values still use.
  */
-const SPACE_AMPLIFICATION = { entries: 3 / 2, outcomes: 9 / 8 };
+export const SPACE_AMPLIFICATION = { entries: 3 / 2, outcomes: 9 / 8 };
 /** Replaces the factor for entries in a full database. */
 const FULL_SPACE_AMPLIFICATION = 9 / 8;
 

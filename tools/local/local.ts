@@ -25,6 +25,8 @@ export interface LocalOptions extends ClusterOptions {
   readonly registryDir?: string | undefined;
   /** The latencies and limits to impose, such as `{ ...profileNamed("free"), rowsWrittenPerDay: 50 }`. Absent: none. */
   readonly platform?: Profile | undefined;
+  /** The file from which the build starts. Default: Halo's own Worker, which `platform` wraps. */
+  readonly main?: string | undefined;
 }
 
 export interface LocalCluster {
@@ -41,7 +43,7 @@ export interface LocalCluster {
 export async function startLocal(options: LocalOptions): Promise<LocalCluster> {
   const { platform } = options;
   const config = platform === undefined ? clusterConfig(options) : platformConfig(options, platform);
-  const workerPath = await buildWorker(platform && PLATFORM_MAIN);
+  const workerPath = await buildWorker(options.main ?? (platform && PLATFORM_MAIN));
   const runDir = await mkdtemp(path.join(tmpdir(), "halo-local-"));
   const logFile = options.logFile ?? path.join(options.persistTo, "local.log");
   try {

@@ -52,7 +52,7 @@ export const COMPACTION_SCHEDULE: CompactionSchedule = {
  * The rows that a collection reserves on a plan with a daily quota: `first` is enough for thousands of dead keys, and
  * `again` applies if that collection has not ended. `overhead` is the part for its election and checkpoints.
  */
-const COLLECTION_ROWS = { first: 400, again: 2_000, overhead: 100 };
+export const COLLECTION_ROWS = { first: 400, again: 2_000, overhead: 100 };
 
 export interface CompactionPorts {
   now(): number;
