@@ -3,6 +3,9 @@
 import { FREE_STORAGE_BYTES_MAX } from "../../common/keys/budget.ts";
 import { PLAN_LIMITS } from "../../common/plan-limits.ts";
 import { reserveCompactionRows } from "../../durable/directory/compaction-budget.ts";
+import { STORED_SHARE_MAX } from "../../durable/persistence/checkpoint.ts";
+import { DEFAULT_TREE_LIMITS, rowsToWrite } from "../../durable/persistence/lsm/tree.ts";
+import { COMPACTION_OVERHEAD_ROWS } from "../../durable/persistence/sql-storage.ts";
 import { COLLECTION_ROWS, COMPACTION_SCHEDULE } from "../../worker/health-check/compaction.ts";
 import { CRON_MS, DAY_MS } from "../autopilot/scenario.ts";
 import { sum } from "../harness/statistics.ts";
@@ -29,7 +32,8 @@ export function fullFreeCluster(rowsPerByte: number) {
     while (!reserveCompactionRows({ kv }, rows, nowMs));
     granted.push({ atMs: nowMs, rows });
   };
-  const rewriteRows = Math.ceil(rowsPerByte * FREE_STORAGE_BYTES_MAX);
+  const liveRows = rowsToWrite(STORED_SHARE_MAX * FREE_STORAGE_BYTES_MAX, DEFAULT_TREE_LIMITS);
+  const rewriteRows = Math.min(Math.ceil(rowsPerByte * FREE_STORAGE_BYTES_MAX), liveRows + COMPACTION_OVERHEAD_ROWS);
   for (let shard = 0; shard < SHARDS; shard++) reserve(COLLECTION_ROWS.first);
   nowMs += COMPACTION_SCHEDULE.keepLogMs;
   for (let copy = 0; copy < SHARDS * COPIES; copy++) reserve(rewriteRows);

@@ -15,9 +15,6 @@ import { measureQuietSite } from "./quiet-site.ts";
 
 const [SHARE, DEADLINE] = [{ most: COMPACTION_ROWS_SHARE }, { most: ERASURE_DEADLINE_MS / DAY_MS }];
 
-const OVERESTIMATE =
-  "A reservation also counts the garbage, which the rewrite does not write. So only one copy fits into a day.";
-
 const TARGETS = {
   quiet: [
     figure("quiet_rows", "quiet site, simulated: extra rows in 30 days", "rows"),
@@ -31,7 +28,7 @@ const TARGETS = {
     target("free_share", "full free cluster, extrapolated: share of the worst day's rows", SHARE, ""),
     target("free_days", "the same: days from a removal to the last rewrite", DEADLINE, ""),
     target("garbage_share", "the same with the most garbage: share of the worst day's rows", SHARE, ""),
-    target("garbage_days", "the same with the most garbage: days to the last rewrite", DEADLINE, "", OVERESTIMATE),
+    target("garbage_days", "the same with the most garbage: days to the last rewrite", DEADLINE, ""),
     figure("without_get", "GET p99 without compaction", "ms"),
     figure("collect_get", "GET p99 during the collection", "ms"),
     figure("rewrite_get", "GET p99 during the rewrites", "ms"),
@@ -67,7 +64,7 @@ export const compaction = command("compaction", OPTIONS, async ({ only = PARTS, 
   });
 });
 
-/** A rewrite reserves rows for its whole tree. Garbage can make that larger, until a merge for space removes it. */
+/** A rewrite reserves rows for its whole tree, which garbage can make larger, but no more than its live rows can need. */
 function freePlanFindings(rowsPerByte: number): Findings {
   const findingsOf = (name: string, factor: number) => {
     const { rewriteRows, share, days } = fullFreeCluster(factor * rowsPerByte);

@@ -84,6 +84,9 @@ const FULL_SPACE_AMPLIFICATION = 9 / 8;
 /** How far a tree may exceed its former limit while it waits for its rewrite. This is space for the collection's tombstones. */
 const DEFERRED_GROWTH = 9 / 8;
 
+/** The stored size of live rows, as a share of their accounted size. Only tiny rows with many times come near it. */
+export const STORED_SHARE_MAX = 5 / 4;
+
 const START_OF_ALL = new Uint8Array([METADATA]);
 const START_OF_ENTRIES = new Uint8Array([ENTRIES]);
 const START_OF_RECORDS = new Uint8Array([RECORDS]);
@@ -277,7 +280,8 @@ export class Checkpoint implements CheckpointReader {
   }
 
   get compactionRows(): number {
-    return this.#tree.rewriteRows;
+    const liveBytes = this.#saved.state.bytes + this.#outcomes.bytes;
+    return this.#tree.rewriteRows(STORED_SHARE_MAX * this.#tree.correction * liveBytes);
   }
 
   /** Makes a merge of all runs due. Discards an unfinished snapshot, which may be older than the compaction point. */

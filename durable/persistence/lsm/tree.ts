@@ -164,11 +164,16 @@ export class Tree {
     return this.#rewrite;
   }
 
-  /** An upper estimate of the rows that the platform bills for the rest of the rewrite. */
-  get rewriteRows(): number {
+  /**
+   * An upper estimate of the rows that the platform bills for the rest of the rewrite. `liveBytes` is the most that its
+   * output can have.
+   */
+  rewriteRows(liveBytes: number): number {
     const hasBegun = (this.#rewrite?.index ?? 0) >= this.#content.pointIndex();
     const inputs = this.#runs.filter(({ from }) => !hasBegun || from !== undefined).flatMap(({ segments }) => segments);
-    return inputs.reduce((sum, { index, blobs }) => sum + index.page + blobs.length + SEGMENT_OVERHEAD_ROWS, 0);
+    const inputRows = inputs.reduce((sum, { index }) => sum + index.page + SEGMENT_OVERHEAD_ROWS, 0);
+    const blobs = inputs.reduce((sum, segment) => sum + segment.blobs.length, 0);
+    return blobs + Math.min(inputRows, rowsToWrite(liveBytes, this.#limits));
   }
 
   /**
@@ -399,6 +404,11 @@ const ALL_KEYS: KeyRange = { from: new Uint8Array(0), to: FILTER_KEY };
 
 function sumOf(runs: readonly Run[], field: "bytes" | "rows" | "removals"): number {
   return runs.flatMap(({ segments }) => segments).reduce((sum, segment) => sum + segment[field], 0);
+}
+
+/** The most rows that the platform bills for a run of this size. */
+export function rowsToWrite(bytes: number, { pageBytes, segmentBytes }: SegmentLimits): number {
+  return Math.ceil(bytes / pageBytes) + SEGMENT_OVERHEAD_ROWS * Math.ceil(bytes / segmentBytes);
 }
 
 /** Ids of the segments and blobs of `runs`. */

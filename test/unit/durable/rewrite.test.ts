@@ -1,8 +1,9 @@
 // The storage's part in periodic compaction: it reports a compaction point as done only once no row has older data.
 
 import { expect, test } from "vitest";
+import { DEFAULT_STORAGE_LIMITS } from "../../../durable/persistence/sql-storage.ts";
 import { tablesOf } from "../../support/platform/object-storage.ts";
-import { compactAll } from "../../support/save-checkpoint.ts";
+import { compactAll, saveCheckpoint } from "../../support/save-checkpoint.ts";
 import { SMALL_STORAGE } from "../../support/small-storage.ts";
 import { found, MEMBERS, put, SqlReplica } from "./sql-replica.ts";
 
@@ -124,3 +125,27 @@ test("after its rewrite, a copy merges for space as usual", () => {
   compactAll(replica.storage);
   expect(replica.storage.rowsWritten).toBeGreaterThan(rowsWritten);
 });
+
+test.for([1, 1_000])(
+  "a rewrite stays within its estimate, which leaves out garbage, with values of %i bytes",
+  (size) => {
+    const replica = new SqlReplica(undefined, DEFAULT_STORAGE_LIMITS);
+    const keys = Array.from({ length: size === 1 ? 20_000 : 4_000 }, (_, at) => at.toString(36));
+    const times = { ttlMs: 2 ** 33, staleWhileRevalidateMs: 2 ** 33, staleIfErrorMs: 2 ** 33, sourceVersion: 2 ** 50 };
+    for (const stampMs of [2 ** 41, 2 ** 41 + 1]) {
+      const mutations = keys.map((key) => ({ ...put(key, "x".repeat(size)), contentType: "a/b", ...times }));
+      for (let at = 0; at < keys.length; at += 1_000)
+        replica.append({ stampMs, mutations: mutations.slice(at, at + 1_000) });
+      replica.collect(stampMs);
+      saveCheckpoint(replica.storage, replica.store.checkpointDelta(), replica.storage.lastIndex);
+      replica.snapshotTaken();
+    }
+    replica.compact();
+    const { compactionRows, rowsWritten } = replica.storage;
+    replica.storage.beginCompaction();
+    compactAll(replica.storage);
+    const written = replica.storage.rowsWritten - rowsWritten;
+    expect(written).toBeLessThanOrEqual(compactionRows);
+    expect(compactionRows).toBeLessThan(1.75 * written);
+  },
+);
