@@ -5,6 +5,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
 import { known } from "../client/options/known.ts";
+import { STRING } from "../client/options/option-types.ts";
 import { exportsKV } from "./project/entry.ts";
 import { loadWrangler } from "./project/wrangler.ts";
 
@@ -46,7 +47,7 @@ export interface HaloWorker {
  * ```
  */
 export function haloWorker(given: HaloWorkerOptions = {}): HaloWorker {
-  const { configPath = "halo/wrangler.jsonc", environment } = known(given, { configPath: true, environment: true });
+  const { configPath = "halo/wrangler.jsonc", environment } = known(given, { configPath: STRING, environment: STRING });
   if (!existsSync(configPath))
     throw new Error(`there is no ${configPath}: run \`npx halo-cache init --beside\`, or pass configPath`);
   const wrangler = loadWrangler(path.resolve(configPath));

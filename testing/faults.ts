@@ -1,5 +1,7 @@
 // Fault injection for the test Halo.
 
+import { known } from "../client/options/known.ts";
+import { either, kindOf, NUMBER, type OptionType, oneOf, STRING } from "../client/options/option-types.ts";
 import { invalid } from "../client/wire/errors.ts";
 import type { HaloRequest } from "../client/wire/transport.ts";
 import { decodeKey } from "../common/keys/key-path.ts";
@@ -98,6 +100,9 @@ interface FaultKind {
   readonly isReplyLost?: boolean;
 }
 
+const PATTERN: OptionType<RegExp> = { expected: "a RegExp", accepts: (value) => kindOf(value) === "RegExp" };
+const OPTIONS = { times: NUMBER, key: either(STRING, PATTERN), home: STRING, on: oneOf("read", "write") };
+
 interface Fault extends FaultOptions, FaultKind {
   timesLeft: number;
 }
@@ -141,7 +146,8 @@ export class Faults implements TestFaults {
     };
   }
 
-  #add(effect: FaultKind, options: FaultOptions = {}): void {
+  #add(effect: FaultKind, given: FaultOptions = {}): void {
+    const options = known(given, OPTIONS);
     if (options.home !== undefined && !this.#homes.includes(options.home))
       throw invalid("unknown-home", `the home of a fault is ${options.home}: expected ${this.#homes.join(" or ")}`);
     this.#faults.push({ ...options, ...effect, timesLeft: options.times ?? Number.POSITIVE_INFINITY });

@@ -1,6 +1,7 @@
 // The handler of Halo's HTTP interface, for a Worker of its own or mounted below a path of another Worker.
 
 import { known } from "../client/options/known.ts";
+import { CHECKED_BY_CALLER, STRING } from "../client/options/option-types.ts";
 import type { HaloConsole } from "./console.ts";
 import { serve } from "./environment.ts";
 import { runCron } from "./health-check/runner.ts";
@@ -53,7 +54,7 @@ export interface HandlerContext {
  * ```
  */
 export function createHandler(options: HandlerOptions = {}) {
-  known(options, { basePath: true, console: true, proxy: true });
+  known(options, { basePath: STRING, console: CHECKED_BY_CALLER, proxy: CHECKED_BY_CALLER });
   const base = (options.basePath ?? "").replace(/\/+$/, "");
   if (base !== "" && !base.startsWith("/")) throw new TypeError(`basePath: expected a path like "/cache"`);
   if (options.console !== undefined && options.console?.option !== "console")

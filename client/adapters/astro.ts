@@ -2,9 +2,10 @@
 
 import { type Halo, type HaloPreconditionFailedError, text } from "../index.ts";
 import { known } from "../options/known.ts";
+import { CHECKED_BY_CALLER, FUNCTION } from "../options/option-types.ts";
 import { ignoreFailedCondition, isRefusedValue } from "./conditions.ts";
 import { hashedKey } from "./keys.ts";
-import { lifetimeOf, SESSION_MS, TOMBSTONE_MS } from "./lifetime.ts";
+import { lifetimeOf, SESSION_MS, SESSION_TTL, TOMBSTONE_MS } from "./lifetime.ts";
 import { OwnClient } from "./own-client.ts";
 import { asStore, requireFixedHome } from "./roles.ts";
 
@@ -12,7 +13,7 @@ import { asStore, requireFixedHome } from "./roles.ts";
 export interface SessionDriverOptions {
   /** The client. Give it a namespace without eviction, or a full cluster ends sessions early. */
   readonly halo: Halo;
-  /** Milliseconds that a session lasts after its last change. Astro does not tell drivers its own `ttl`. Default: 30 days. */
+  /** Milliseconds that a session lasts after its last change. 0 is refused. Astro does not tell drivers its own `ttl`. Default: 30 days. */
   readonly ttlMs?: number | undefined;
   /** Needed in a Worker: `session.regenerate()` does not await the removal of the old session. */
   readonly waitUntil?: ((removal: Promise<unknown>) => void) | undefined;
@@ -47,7 +48,11 @@ const ATTEMPTS_MAX = 100;
  * ```
  */
 export function haloSessionDriver(options: SessionDriverOptions) {
-  const { ttlMs = SESSION_MS, waitUntil } = known(options, { halo: true, ttlMs: true, waitUntil: true });
+  const { ttlMs = SESSION_MS, waitUntil } = known(options, {
+    halo: CHECKED_BY_CALLER,
+    ttlMs: SESSION_TTL,
+    waitUntil: FUNCTION,
+  });
   const halo = new OwnClient(asStore(requireFixedHome(options.halo, "haloSessionDriver")));
   const keyOf = (id: string) => hashedKey("session:astro:", id);
   return () => ({

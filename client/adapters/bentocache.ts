@@ -2,6 +2,7 @@
 
 import { type Halo, text } from "../index.ts";
 import { known } from "../options/known.ts";
+import { CHECKED_BY_CALLER, STRING } from "../options/option-types.ts";
 import { KeyValueStore } from "./key-value-store.ts";
 import { lifetimeOf } from "./lifetime.ts";
 import { requireClient } from "./roles.ts";
@@ -33,8 +34,10 @@ export interface HaloDriverOptions {
  */
 export function haloDriver(options: HaloDriverOptions) {
   requireClient(options.halo);
-  known(options, { halo: true, prefix: true });
-  return { options, factory: (config: HaloDriverOptions) => new HaloDriver(config) };
+  return {
+    options: known(options, { halo: CHECKED_BY_CALLER, prefix: STRING }),
+    factory: (config: HaloDriverOptions) => new HaloDriver(config),
+  };
 }
 
 /** The driver that {@link haloDriver} gives to BentoCache, which calls its methods. */

@@ -12,11 +12,11 @@ import {
   type LimitFallbackOptions,
   text,
 } from "../index.ts";
-import { known, knownChoice, LIMIT_CHOICES } from "../options/known.ts";
+import { known, LIMIT_FALLBACK } from "../options/known.ts";
 import { parseSession, SESSION_LIST, SessionRecords, textOf } from "./better-auth-sessions.ts";
-import { clientPerRequest, hitCounter, type NearOption } from "./hit-counter.ts";
+import { clientPerRequest, hitCounter, NEAR, type NearOption } from "./hit-counter.ts";
 import { hashedKey } from "./keys.ts";
-import { lifetimeOf } from "./lifetime.ts";
+import { lifetimeOf, timeOf } from "./lifetime.ts";
 import { OwnClient } from "./own-client.ts";
 import { asAnonymous, asStore, requireFixedHome } from "./roles.ts";
 
@@ -74,8 +74,7 @@ const VERIFICATION_BYTES_MAX = 64 * 1_024;
  * ```
  */
 export function haloStorage(halo: Halo, options: LimitFallbackOptions & NearOption = {}): HaloAuthStorage {
-  const { onUnavailable, near } = known(options, { onUnavailable: true, near: true });
-  knownChoice(onUnavailable, LIMIT_CHOICES);
+  const { onUnavailable, near } = known(options, { ...LIMIT_FALLBACK, near: NEAR });
   const limits = clientPerRequest(asAnonymous(halo, "auth-limits"), near);
   const kept = new OwnClient(asStore(requireFixedHome(halo, "haloStorage")), STORE);
   const verifications = new OwnClient(asStore(asAnonymous(halo, STORE)));
@@ -93,7 +92,8 @@ export function haloStorage(halo: Halo, options: LimitFallbackOptions & NearOpti
     async set(name, value, ttl) {
       // Stores the value for at least a second. Better Auth rounds down, so 0 means "less than a second", not "for
       // ever".
-      const lifetime: Lifetime = typeof ttl === "number" ? lifetimeOf(Math.max(ttl, 1) * 1_000) : {};
+      const lifetime: Lifetime =
+        ttl === undefined || ttl === null ? {} : lifetimeOf(Math.max(timeOf("ttl", ttl), 1) * 1_000);
       if (name.startsWith(VERIFICATION)) checkVerificationSize(value);
       if (name.startsWith(SESSION_LIST)) return await sessions.addToList(name, value);
       const session = parseSession(name, value);

@@ -4,8 +4,8 @@
 
 import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../../common/keys/limits.ts";
 import type { Halo, LimitFallbackOptions, RateLimit, Visitor } from "../index.ts";
+import { FUNCTION } from "../options/option-types.ts";
 import { OPEN_MS } from "../requests/edge-circuit.ts";
-import { invalid } from "../wire/errors.ts";
 import { ignoreFailedCondition } from "./conditions.ts";
 import { OwnClient } from "./own-client.ts";
 import { asStore, readOrMiss, withClock } from "./roles.ts";
@@ -23,11 +23,11 @@ export interface NearOption {
   readonly near?: (() => Visitor) | undefined;
 }
 
+export const NEAR = { ...FUNCTION, expected: "a function that returns the current request" };
+
 /** Returns a function that finds the client for the current request. Throws `HaloInvalidRequestError` for a wrong option. */
 export function clientPerRequest(halo: Halo, near: NearOption["near"]): () => Halo {
-  if (near === undefined) return () => halo;
-  if (typeof near === "function") return () => halo.near(near());
-  throw invalid("malformed-option", "near: expected a function that returns the current request");
+  return near === undefined ? () => halo : () => halo.near(near());
 }
 
 export interface Hits {

@@ -2,8 +2,9 @@
 
 import type { Halo, HaloError, LimitFallbackOptions, RateLimit } from "../index.ts";
 import { addressKey } from "../methods/address.ts";
-import { known, knownChoice, LIMIT_CHOICES } from "../options/known.ts";
-import { clientPerRequest, type HitCounter, hitCounter, type NearOption } from "./hit-counter.ts";
+import { ALGORITHM, known, LIMIT_FALLBACK } from "../options/known.ts";
+import { STRING } from "../options/option-types.ts";
+import { clientPerRequest, type HitCounter, hitCounter, NEAR, type NearOption } from "./hit-counter.ts";
 import { hashedKey } from "./keys.ts";
 import { REFUSED_CALLERS_MAX } from "./limits.ts";
 import { asAnonymous, coreOf, reportTo, requireClient, writeCache } from "./roles.ts";
@@ -87,10 +88,9 @@ export class HaloStore {
       algorithm,
       onUnavailable,
       near,
-    } = known(options, { prefix: true, algorithm: true, onUnavailable: true, near: true });
+    } = known(options, { prefix: STRING, algorithm: ALGORITHM, ...LIMIT_FALLBACK, near: NEAR });
     this.#client = clientPerRequest(requireClient(halo), near);
     this.prefix = prefix;
-    knownChoice(onUnavailable, LIMIT_CHOICES);
     this.#options = { algorithm, onUnavailable };
   }
 

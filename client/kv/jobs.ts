@@ -6,6 +6,7 @@ import { KV_MIGRATION_NAMESPACE } from "../../common/keys/kv-namespace.ts";
 import { inOwnHome } from "../adapters/roles.ts";
 import type { Halo } from "../halo.ts";
 import { known } from "../options/known.ts";
+import { BOOLEAN, MILLISECONDS, STRING } from "../options/option-types.ts";
 import { json } from "../wire/codec.ts";
 import { VALUE_BYTES_MAX } from "./arguments.ts";
 import {
@@ -150,8 +151,9 @@ const NO_COUNTS = { copied: 0, exported: 0, failed: 0, equal: 0, skipped: 0, dif
  * ```
  */
 export async function migrateKV(halo: Halo, options: KVMigration, job: KVJob): Promise<KVProgress> {
+  known(job, { name: STRING, waitMs: MILLISECONDS, repair: BOOLEAN, restart: BOOLEAN });
   const migration = await new Migration(new KVStore(halo), options).inEffect();
-  const passes = checkedPasses(known(job, { name: true, waitMs: true, repair: true, restart: true }), migration);
+  const passes = checkedPasses(job, migration);
   const key = `${migration.store.name}/${job.name}${job.repair ? "-repair" : ""}`;
   const { read } = migration;
   const saved = job.restart ? undefined : await migration.records.get<Saved>(key, json);

@@ -17,6 +17,7 @@
 
 import { KV_MIGRATION_NAMESPACE } from "../../common/keys/kv-namespace.ts";
 import { known } from "../options/known.ts";
+import { CHECKED_BY_CALLER } from "../options/option-types.ts";
 import { sleep } from "../requests/retry.ts";
 import { fromUtf8, text } from "../wire/codec.ts";
 import { HaloError } from "../wire/errors.ts";
@@ -71,6 +72,8 @@ export interface MigrationOptions extends KVMigration {
   readonly timeout?: (ms: number, signal: AbortSignal) => Promise<void>;
 }
 
+const OPTIONS = { kv: CHECKED_BY_CALLER, read: CHECKED_BY_CALLER, waitUntil: CHECKED_BY_CALLER };
+
 export class Migration {
   readonly store: KVStore;
   /** The store for the markers and the progress of jobs. Their keys start with the name of `store` and a slash. */
@@ -90,7 +93,7 @@ export class Migration {
 
   constructor(store: KVStore, options: MigrationOptions, awaitsRepair = false) {
     const { pause, timeout: _timeout, ...given } = options;
-    const { kv, read, waitUntil } = known(given, { kv: true, read: true, waitUntil: true });
+    const { kv, read, waitUntil } = known(given, OPTIONS);
     if (typeof kv?.list !== "function" || (read !== "kv" && read !== "halo") || typeof waitUntil !== "function")
       throw new TypeError('A KV migration expects { kv: a KV binding, read: "kv" or "halo", waitUntil }.');
     this.store = store;

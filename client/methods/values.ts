@@ -1,7 +1,8 @@
 // The options, results and requests of the client's methods for a single key.
 
 import { TIME_MS_MAX } from "../../common/keys/limits.ts";
-import { GET, INCREMENT, known, WRITE } from "../options/known.ts";
+import { GET, known } from "../options/known.ts";
+import { CHECKED_BY_CALLER, OBJECT } from "../options/option-types.ts";
 import {
   type BytesReply,
   type Call,
@@ -65,6 +66,9 @@ export type CompareAndSetResult =
   /** The value was not stored. `version` is the current version, or undefined if the key does not exist. */
   | { readonly stored: false; readonly version: number | undefined };
 
+const RANGE = { start: CHECKED_BY_CALLER, end: CHECKED_BY_CALLER };
+const GET_STREAM = { range: { ...OBJECT, slug: "malformed-range" }, ...GET };
+
 export async function readEntry<T>(
   core: Core,
   key: string,
@@ -77,15 +81,17 @@ export async function readEntry<T>(
 }
 
 export async function readInfo(core: Core, key: string, options: GetOptions = {}): Promise<EntryInfo | undefined> {
-  const reply = await core.send(readCall("HEAD", key, known(options, GET)), options);
+  const own = known(options, GET);
+  const reply = await core.send(readCall("HEAD", key, own), own);
   const info = infoOf(reply);
   return reply.status === 404 ? undefined : info;
 }
 
 export async function readStream(core: Core, key: string, options: GetStreamOptions): Promise<StreamEntry | undefined> {
-  const call = readCall("GET", key, known(options, { range: true, ...GET }));
-  const headers = { ...call.headers, Range: options.range && rangeHeader(options.range) };
-  const reply = await core.send({ ...call, headers, isStreamed: true }, options);
+  const own = known(options, GET_STREAM);
+  const call = readCall("GET", key, own);
+  const headers = { ...call.headers, Range: own.range && rangeHeader(known(own.range, RANGE)) };
+  const reply = await core.send({ ...call, headers, isStreamed: true }, own);
   if (reply.status === 404) return undefined;
   return {
     ...infoOf(reply),
@@ -139,7 +145,6 @@ export async function addToCounter(
   request: object,
   options: WriteOptions & IncrementOptions,
 ): Promise<Counted> {
-  known(options, { ...INCREMENT, ...WRITE });
   const { headers, body } = jsonBody(request);
   const all = { ...writeHeaders(withDefaultTtl(core.options, options)), ...headers };
   return countedOf(await core.json(callOf("POST", "/v1/counters/", key, { headers: all, body }), options));

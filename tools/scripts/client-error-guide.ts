@@ -72,12 +72,13 @@ export const CLIENT_EXPLANATIONS: Readonly<Record<string, ClientExplanation>> = 
   },
   "unknown-option": {
     errorClass: "HaloInvalidRequestError",
-    meaning: "The call has an option that this method does not take, such as `ttl` in place of `ttlMs`.",
+    meaning:
+      "The call has an option that this method does not take, such as `ttl` in place of `ttlMs`, or its options are a Promise or the like.",
     action: "Use one of the options in `detail`. The client refuses unknown options, so that a typo cannot lose a TTL.",
   },
   "malformed-option": {
     errorClass: "HaloInvalidRequestError",
-    meaning: "An option has the wrong type or is out of range, such as a string where a number is expected.",
+    meaning: "An option is inherited, has the wrong type or is out of range, such as null where a number is expected.",
     action: "Correct the option in `detail`. Convert environment variables with `Number` first.",
   },
   "malformed-header": {

@@ -4,11 +4,12 @@ import { createStorage } from "unstorage";
 import { expect, test } from "vitest";
 import { haloSessionDriver } from "../../../client/adapters/astro.ts";
 import { HaloDriver } from "../../../client/adapters/bentocache.ts";
+import { haloStorage } from "../../../client/adapters/better-auth.ts";
 import { haloCache } from "../../../client/adapters/cachified.ts";
 import { KeyvHalo } from "../../../client/adapters/keyv.ts";
 import { haloSessionStorage, type SessionStrategy } from "../../../client/adapters/react-router.ts";
 import unstorage from "../../../client/adapters/unstorage.ts";
-import type { Halo } from "../../../client/index.ts";
+import type { Halo, Json } from "../../../client/index.ts";
 import { createTestHalo } from "../../../testing/index.ts";
 
 const YEAR_MS = 365 * 24 * 3_600_000;
@@ -86,10 +87,62 @@ test.for([
   { options: { ttl: 120, expiration: 1 }, seconds: [120] },
   { options: { ttl: 0, expiration: 1 }, seconds: [] },
   { options: { expirationTtl: 0 }, seconds: [] },
+  { options: { ttl: null }, seconds: [600] },
   { options: { expirationTtl: null, expiration: null }, seconds: [600] },
 ])("unstorage ranks the lifetimes in $options as its driver for KV does", async ({ options, seconds }) => {
   const halo = createTestHalo();
   await storage(halo, 600).setItem("k", "v", options);
   const { items } = await halo.scanPage();
   expect(items.map(({ expiresAt, modifiedAt }) => (Number(expiresAt) - Number(modifiedAt)) / 1_000)).toEqual(seconds);
+});
+
+/** Each passes a lifetime on unchanged, as the library would, in a unit of this many milliseconds. */
+const RAW_WRITERS: [string, number, (halo: Halo, ttl: Json) => Promise<unknown>][] = [
+  ["unstorage", 1_000, (halo, ttl) => storage(halo, 600).setItem("k", "v", { ttl })],
+  ["unstorage's mount", 1_000, async (halo, ttl) => await storage(halo, ttl).setItem("k", "v")],
+  ["unstorage's expirationTtl", 1_000, (halo, expirationTtl) => storage(halo).setItem("k", "v", { expirationTtl })],
+  ["Keyv", 1, (halo, ttl) => new KeyvHalo(halo).set("k", "v", ttl)],
+  ["Keyv's setMany", 1, (halo, ttl) => new KeyvHalo(halo).setMany([{ key: "k", value: "v", ttl }])],
+  ["BentoCache", 1, (halo, ttl) => new HaloDriver({ halo }).set("k", "v", ttl)],
+  ["cachified", 1, (halo, ttl) => haloCache(halo).set("k", { value: 1, metadata: { createdTime: Date.now(), ttl } })],
+];
+
+test.for(RAW_WRITERS)("%s: a lifetime that is not a number is refused", async ([, , write]) => {
+  const halo = createTestHalo();
+  for (const ttl of [Number.NaN, "1h", "", new Date(), Promise.resolve(60)])
+    await expect(write(halo, ttl)).rejects.toMatchObject({ name: "HaloInvalidRequestError", slug: "malformed-ttl" });
+  expect(await countIn(halo)).toBe(0);
+});
+
+test.for(RAW_WRITERS)("%s: a number in a string is that number", async ([, unitMs, write]) => {
+  const halo = createTestHalo();
+  await write(halo, `${60_000 / unitMs}`);
+  expect(await countIn(halo)).toBe(1);
+  halo.clock.advance(61_000);
+  expect(await countIn(halo)).toBe(0);
+});
+
+test("Better Auth: a lifetime in a string is converted or refused", async () => {
+  const halo = createTestHalo();
+  const auth = haloStorage(halo);
+  await auth.set("k", "first", "60" as Json);
+  await expect(auth.set("k", "second", "1h" as Json)).rejects.toMatchObject({ slug: "malformed-ttl" });
+  expect(await auth.get("k")).toBe("first");
+  halo.clock.advance(61_000);
+  expect(await auth.get("k")).toBeNull();
+});
+
+test("null from Keyv, BentoCache and cachified is no lifetime", async () => {
+  const halo = createTestHalo();
+  const ttl: Json = null;
+  await new KeyvHalo(halo).set("keyv", "v", ttl);
+  await new HaloDriver({ halo }).set("bento", "v", ttl);
+  await haloCache(halo).set("cachified", { value: 1, metadata: { createdTime: Date.now(), ttl } });
+  expect((await halo.scanPage()).items.map(({ expiresAt }) => expiresAt)).toEqual([undefined, undefined, undefined]);
+});
+
+test("a session's ttlMs of 0, as from an empty variable, is refused", () => {
+  const halo = createTestHalo();
+  expect(() => haloSessionDriver({ halo, ttlMs: Number("") })).toThrow("ttlMs is 0");
+  expect(() => sessions(halo, Number(""))).toThrow("ttlMs is 0");
 });
