@@ -65,6 +65,23 @@ test.for(["cannot register", "misses its alarm and a health check", "is forgotte
     }),
 );
 
+test("a former standby that has missed a compaction and the move of its home deletes its data", () =>
+  withCluster(VARIABLES, async (cluster) => {
+    const { deployment, halo, operator, time } = cluster;
+    const standby = await fill(cluster);
+    await halo.delete("a");
+    await deployment.cron();
+    await time.pass(4 * DAYS_MS);
+    standby.stop();
+    await deployment.cron();
+    await operator.change({ kind: "replace_replica", shard: 0, replica: 0, region: "enam" });
+    await time.pass(DAYS_MS);
+    standby.isDown = false;
+    // Each call of a health check starts the object, which postpones its idle expiry.
+    for (let run = 0; run < 8; run++) await deployment.cron().then(() => time.pass(DAYS_MS / 4));
+    expect(standby.stored.tables).toEqual([]);
+  }));
+
 test("the standbys of a lost home stay, so that a recovery with one stuck shard can be repeated", () =>
   withCluster({ ...VARIABLES, HALO_SHARDS: "2" }, async (cluster) => {
     const { deployment, operator, time } = cluster;
