@@ -101,6 +101,14 @@ export const COUNTED = [
   "checkpoint in slices",
   "snapshot part sent",
   "snapshot installed",
+  // Periodic compaction.
+  "periodic collection ended",
+  "periodic collection interrupted",
+  "periodic collection begun again",
+  "periodic rewrite of a voter",
+  "periodic rewrite of a standby or read replica",
+  "periodic rewrite on SQLite",
+  "periodic rewrite interrupted",
   // Limits in bytes.
   "write refused for the isolate's memory",
   "replica above its share of the isolate",

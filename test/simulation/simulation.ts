@@ -11,6 +11,7 @@ import type { SeededRandom } from "../support/random.ts";
 import { checkQuiescent } from "./checkers/quiescence.ts";
 import type { Violation } from "./checkers/report.ts";
 import { Client } from "./clients.ts";
+import { Compaction } from "./compaction.ts";
 import type { Counts } from "./coverage.ts";
 import { Edge } from "./edge.ts";
 import { Storm } from "./faults.ts";
@@ -198,7 +199,8 @@ class SimulationRun {
     this.#workload.start();
     this.#storm.begin();
     if (this.#config.reshards) this.#resharding.begin();
-    const { ages, transactionStrikeProbability: strikes } = this.#config;
+    const { ages, compaction, transactionStrikeProbability: strikes } = this.#config;
+    if (compaction !== undefined) new Compaction(this.#world, compaction).begin();
     if (strikes !== undefined) new Strikes(this.#world, this.#edges).begin(strikes);
     this.#strikeQuiescentLeaders();
     if (ages !== undefined) leapAgain(this.#world, ages, this.#world.random.fork("ages"));

@@ -9,8 +9,8 @@ import type { SwarmConfig } from "./swarm.ts";
 const SHARE = 0.04;
 
 /** Rows are altered in the stand-in only. */
-export function maybeStoring(world: SwarmConfig, random: SeededRandom): SwarmConfig {
-  return world.disk.rotProbability === 0 && random.chance(SHARE) ? { ...world, storesInSqlite: true } : world;
+export function maybeStoring(world: SwarmConfig, random: SeededRandom, share = SHARE): SwarmConfig {
+  return world.disk.rotProbability === 0 && random.chance(share) ? { ...world, storesInSqlite: true } : world;
 }
 
 export function storing(world: SwarmConfig, random: SeededRandom): SwarmConfig {

@@ -75,7 +75,7 @@ export class TopologyPublisher {
   }
 
   readonly #tell: TellReplica = async (replica, epoch) => {
-    const told = this.#call(replica, `epoch ${epoch} is there`, async (instance) => {
+    const told = callInTime(this.#world, replica, `epoch ${epoch} is there`, TELL_DEADLINE_MS, async (instance) => {
       await instance.topologyChanged(epoch);
       return true;
     });
@@ -83,25 +83,28 @@ export class TopologyPublisher {
   };
 
   readonly #status = (replica: ReplicaView): Promise<ReplicaStatus | undefined> =>
-    this.#call(replica, "status", (instance) => instance.replica.status({ wantsUsage: true }));
+    callInTime(this.#world, replica, "status", TELL_DEADLINE_MS, (instance) =>
+      instance.replica.status({ wantsUsage: true }),
+    );
+}
 
-  /** Undefined: it has failed, or nothing came in time. */
-  #call<T>(
-    { name }: ReplicaView,
-    label: string,
-    run: (instance: Instance) => T | Promise<T>,
-  ): Promise<Awaited<T> | undefined> {
-    const { hosts, loop, rpc } = this.#world;
-    const host = hosts.find(({ options }) => options.name === name);
-    if (host === undefined) throw new Error(`no replica ${name}`);
-    return new Promise((resolve) => {
-      const cancel = loop.after(TELL_DEADLINE_MS, () => resolve(undefined));
-      const settle = (answer: Awaited<T> | undefined): void => {
-        cancel();
-        resolve(answer);
-      };
-      const answered = rpc.call<T>(PUBLISHER, host, { label, kind: "other", isRepeatable: true, run });
-      Promise.resolve(answered).then(settle, () => settle(undefined));
-    });
-  }
+/** Calls a replica from the Directory's machine. Returns undefined if the call fails, or gets no answer in time. */
+export function callInTime<T>(
+  { hosts, loop, rpc }: World,
+  { name }: ReplicaView,
+  label: string,
+  deadlineMs: number,
+  run: (instance: Instance) => T | Promise<T>,
+): Promise<Awaited<T> | undefined> {
+  const host = hosts.find(({ options }) => options.name === name);
+  if (host === undefined) throw new Error(`no replica ${name}`);
+  return new Promise((resolve) => {
+    const cancel = loop.after(deadlineMs, () => resolve(undefined));
+    const settle = (answer: Awaited<T> | undefined): void => {
+      cancel();
+      resolve(answer);
+    };
+    const answered = rpc.call<T>(PUBLISHER, host, { label, kind: "other", isRepeatable: true, run });
+    Promise.resolve(answered).then(settle, () => settle(undefined));
+  });
 }

@@ -62,13 +62,22 @@ export class LogModel {
   }
 
   #apply(index: number, stampMs: number, mutation: Mutation): Outcome | undefined {
+    const before = mutation.kind === "forget_purges" ? this.#readAll(stampMs) : [];
     const [outcome] = this.#model.apply({ stampMs, mutations: [mutation] });
+    for (const [key, entry] of before) {
+      if (!isSame(entry, this.#model.read(key, stampMs)))
+        this.#report(`${words(mutation)} at ${index} has forgotten a purge that ${words(key)} needs`);
+    }
     if (mutation.kind === "prepare" && outcome?.kind === "vote") this.#preparedAt.set(mutation.attempt.id, index);
     if (mutation.kind === "finish" && outcome?.kind === "finished") {
       const fromIndex = this.#preparedAt.get(mutation.id) ?? index;
       this.#locked.push(...outcome.keys.map((key) => ({ ...this.#stateOf(fromIndex, key), key, toIndex: index })));
     }
     return outcome;
+  }
+
+  #readAll(nowMs: number) {
+    return [...this.#model.rows.keys()].map((key) => [key, this.#model.read(key, nowMs)] as const);
   }
 
   /**

@@ -209,7 +209,7 @@ export class StoreModel {
         });
         return { kind: "purged", revision: this.revision };
       case "forget_purges":
-        return this.#forget(mutation.revision);
+        return this.#forget(mutation.revision, mutation.except);
       case "raise_revision":
         if (mutation.revision > this.revision)
           [this.revision, this.forgottenPurge] = [mutation.revision, mutation.revision];
@@ -497,8 +497,9 @@ export class StoreModel {
   }
 
   /** Purges of a scope go together, once the newest of them may go. */
-  #forget(revision: number): Outcome {
-    const kept = new Set(this.purges.filter((purge) => purge.revision > revision).map(nameOf));
+  #forget(revision: number, except: readonly number[] = []): Outcome {
+    const stays = (purge: Purge) => purge.revision > revision || except.includes(purge.revision);
+    const kept = new Set(this.purges.filter(stays).map(nameOf));
     const gone = this.purges.filter((purge) => !kept.has(nameOf(purge)));
     this.forgottenPurge = Math.max(this.forgottenPurge, ...gone.map((purge) => purge.revision));
     this.purges = this.purges.filter((purge) => kept.has(nameOf(purge)));
