@@ -10,7 +10,7 @@ export const DAY_MS = 24 * HOUR_MS;
 export const marker = (name: string) => `zq-${name}-qz`;
 
 /** For each marker's name, the names of the objects that store it. */
-export function storedMarkers({ deployment }: Cluster): Record<string, string[]> {
+export function storedMarkers({ deployment }: Pick<Cluster, "deployment">): Record<string, string[]> {
   const found: Record<string, string[]> = {};
   for (const { disk, name } of deployment.objects.values()) {
     const port = disk.observe();

@@ -1,5 +1,5 @@
 // The code that a simulated deployment runs. A run has hundreds of requests and a few megabytes of data. So most runs scale
-// down the thresholds at which Halo grows, evicts, takes checkpoints and forgets recent changes.
+// down the thresholds at which Halo grows, evicts, takes checkpoints, compacts and forgets recent changes.
 // Most also lower the threshold at which the reads of a key go to relays. Nothing else differs from the shipped bundle.
 
 import { RELAYS } from "../../../worker/shards/relay-protocol.ts";
@@ -18,6 +18,8 @@ const SCALED_DOWN: readonly Edit[] = [
   ["quiescentEntriesMax: 128", "quiescentEntriesMax: 16"],
   ["JOURNAL_CHANGES_MAX = 512", "JOURNAL_CHANGES_MAX = 4"],
   ["KNOWN_CHANGES_MAX = 1024", "KNOWN_CHANGES_MAX = 6"],
+  // Read replicas then miss compactions, and leftovers need several collections. Neither may break a promise.
+  ["options.schedule ?? COMPACTION_SCHEDULE", "{ periodMs: 2e3, retryMs: 8e3, keepLogMs: 1e3 }"],
 ];
 
 /** The relays of a region in a run with low thresholds for crowds. An edge needs a second one if the first is slow. */

@@ -54,6 +54,8 @@ export const RULES = [
   "a lock has one holder",
   "a free lock is not refused",
   "a KV read has one allowed result",
+  "removed data leaves every row",
+  "a live marker is read",
 ] as const;
 
 export type Rule = (typeof RULES)[number];

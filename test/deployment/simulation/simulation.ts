@@ -5,11 +5,13 @@
 // Every third seed is calm instead: see calm/week.ts.
 
 import { VirtualTime } from "../../support/platform/virtual-time.ts";
+import type { SeededRandom } from "../../support/random.ts";
 import { installCacheApi } from "./cache-api.ts";
 import { Week } from "./calm/week.ts";
 import { checkReplacements, watchAutopilot } from "./checkers/autopilot.ts";
 import { checkContainment } from "./checkers/containment.ts";
-import { checkGrowth, checkRest, settle } from "./checkers/convergence.ts";
+import { checkGrowth, checkRest, checkShrinking, settle } from "./checkers/convergence.ts";
+import { checkErasure, compactDuring } from "./checkers/erasure.ts";
 import { watchRelays } from "./checkers/relays.ts";
 import { checkErrors } from "./checkers/true-errors.ts";
 import { drawVariant } from "./draw.ts";
@@ -18,6 +20,7 @@ import { Storm } from "./faults/storm.ts";
 import { AFTERMATH_MS } from "./health.ts";
 import { INTERLUDES, touchShards } from "./interludes.ts";
 import type { Checker, Violation } from "./violation.ts";
+import { Erasure } from "./workloads/erasure.ts";
 import { WORKLOADS } from "./workloads/list.ts";
 import type { Workload } from "./workloads/workload.ts";
 import { World } from "./world.ts";
@@ -29,6 +32,8 @@ const CALM_EVERY = 3;
 const VISITS = 170;
 /** The same for the isolated requests at the end of a round. */
 const TRICKLE_VISITS = 10;
+/** In this share of the runs, the workload `erasure` joins two drawn workloads, or replaces three. */
+const ERASURE_SHARE = 0.5;
 
 export interface RunOptions {
   /** Replaces the drawn workloads. */
@@ -90,13 +95,20 @@ function planCalmRun(world: World) {
 
 function planRun(world: World, options: RunOptions) {
   const random = world.random.fork("workloads");
-  const drawn = random.shuffled(Object.keys(WORKLOADS)).slice(0, 1 + random.below(3));
-  // A small storage budget would evict the data of other workloads, and drifting clocks would break their rules.
-  const names = options.workloads ?? (drawn[0] === "capacity" || drawn[0] === "hits" ? [drawn[0]] : drawn);
+  const names = options.workloads ?? drawWorkloads(random);
   const workloads = names.flatMap((name) => WORKLOADS[name]?.(world, random.fork(name), names.length === 1) ?? []);
   // Drawn by themselves, a resize and the workload that reads across it would meet in too few seeds.
   const storm = new Storm(world, options.faults, names.includes("hits") && random.chance(0.7) ? ["resize"] : []);
   return { names, faults: storm.kinds, start: () => runAndJudge(world, storm, workloads) };
+}
+
+function drawWorkloads(random: SeededRandom): readonly string[] {
+  const others = Object.keys(WORKLOADS).filter((name) => name !== "erasure");
+  const drawn = random.shuffled(others).slice(0, 1 + random.below(3));
+  // A small storage budget would evict the data of other workloads, and drifting clocks would break their rules.
+  if (drawn[0] === "capacity" || drawn[0] === "hits") return [drawn[0]];
+  if (drawn.length === 1 || !random.fork("has erasure").chance(ERASURE_SHARE)) return drawn;
+  return drawn.length === 2 ? [...drawn, "erasure"] : ["erasure"];
 }
 
 async function runAndJudge(world: World, storm: Storm, workloads: readonly Workload[]): Promise<void> {
@@ -113,12 +125,14 @@ async function run(world: World, storm: Storm, workloads: readonly Workload[]): 
   const audit = async () => {
     for (const workload of workloads) await world.visit((visit) => workload.audit(visit));
   };
+  const erasure = workloads.find((workload) => workload instanceof Erasure);
   if (random.chance(0.8)) await touchShards(world).then(() => world.sleep(AFTERMATH_MS));
   for (const workload of workloads) await world.visit(async (visit) => workload.setUp?.(visit));
   const rounds = random.pick([1, 1, 2, 2, 3]);
   for (let round = 0; round < rounds; round++) {
     const ms = random.logarithmic(15_000, 90_000) / rounds;
-    await Promise.all([storm.run(ms), runTraffic(world, workloads, ms, (ms * rounds) / VISITS)]);
+    const compaction = erasure && world.isScaledDown ? compactDuring(world, storm, ms) : undefined;
+    await Promise.all([storm.run(ms), runTraffic(world, workloads, ms, (ms * rounds) / VISITS), compaction]);
     // Quiescent groups serve isolated requests on paths of their own.
     const everyMs = random.logarithmic(1_500, 20_000);
     if (random.chance(0.6)) await runTraffic(world, workloads, TRICKLE_VISITS * everyMs, everyMs);
@@ -140,7 +154,10 @@ async function run(world: World, storm: Storm, workloads: readonly Workload[]): 
     await world.sleep(random.pick([0, AFTERMATH_MS + 1]));
     await audit();
   }
-  if (!(await settle(world)) || !(await checkRest(world))) return false;
+  const healedMs = world.nowMs;
+  if (!(await settle(world)) || !(await checkShrinking(world))) return false;
+  if (erasure && !(await checkErasure(world, erasure, healedMs))) return false;
+  if (!(await checkRest(world))) return false;
   await audit();
   return true;
 }

@@ -139,8 +139,13 @@ async function replicationProblem(world: World): Promise<string | undefined> {
   return undefined;
 }
 
+/** Finishes a change of the topology that a run of the cron trigger has begun. */
+export async function settleIfChanging(world: World): Promise<boolean> {
+  return !topologiesOf(world).some(([, topology]) => isChanging(topology)) || settle(world);
+}
+
 /** Lets days pass after `settle`. The cron trigger runs only twice a day, which is enough for the autopilot. */
-export async function checkRest(world: World): Promise<boolean> {
+export async function checkShrinking(world: World): Promise<boolean> {
   const { min } = world.settings.HALO_SHARDS;
   const tooLarge = () =>
     topologiesOf(world).find(([, { shards }]) => shards.length > min && !needsShardsForData(world));
@@ -149,7 +154,7 @@ export async function checkRest(world: World): Promise<boolean> {
   for (let run = 1; tooLarge() !== undefined && world.nowMs < endMs; run++) {
     if (!(await idle(world, RESTING_CRON_MS))) return false;
     await runCron(world);
-    if (topologiesOf(world).some(([, topology]) => isChanging(topology)) && !(await settle(world))) return false;
+    if (!(await settleIfChanging(world))) return false;
     if (run === 2 && !wasResized && world.counts["lasting load"] === undefined && tooLarge() !== undefined)
       world.violation("convergence", "a burst lasts", `${tooLarge()?.[0]} keeps its shards a day after a short load`);
   }
@@ -159,6 +164,11 @@ export async function checkRest(world: World): Promise<boolean> {
       "does not shrink",
       `${tooLarge()?.[0]} stays large with ${world.filledWith ?? "little data"}`,
     );
+  return true;
+}
+
+/** Lets two more days pass, without the cron trigger. */
+export async function checkRest(world: World): Promise<boolean> {
   // Read replicas end after a day without reads.
   if (!(await idle(world, 50 * HOUR_MS))) return false;
   const { calls, rows } = await activityIn(world, HOUR_MS);

@@ -3,6 +3,7 @@
 import { access } from "./access.ts";
 import { backups } from "./backups.ts";
 import { capacity } from "./capacity.ts";
+import { Erasure } from "./erasure.ts";
 import { hits } from "./hits.ts";
 import { kv } from "./kv.ts";
 import { limits } from "./limits.ts";
@@ -34,4 +35,5 @@ export const WORKLOADS: Readonly<Record<string, WorkloadFactory>> = {
   transactions,
   capacity,
   hits,
+  erasure: (world, _, isAlone) => new Erasure(world, isAlone),
 };
