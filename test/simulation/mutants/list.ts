@@ -1,6 +1,7 @@
 // Hand-written mutants: protocol bugs that the simulator must detect. A mutant belongs here if it guards a protocol and a
 // few dozen seeds find it. `npm run test:mutation` measures the tests of everything else with generated mutants.
 
+import { COMPACTION } from "./compaction.ts";
 import { EDGE_HITS } from "./edge-hits.ts";
 import { IDEMPOTENCY } from "./idempotency.ts";
 import { LEADER_LEASES } from "./leader-leases.ts";
@@ -32,6 +33,7 @@ export const MUTANTS_BY_PROTOCOL: Readonly<Record<string, readonly Mutant[]>> = 
   "Recent changes": RECENT_CHANGES,
   Recovery: RECOVERY,
   "Storage limits": STORAGE_LIMITS,
+  "Periodic compaction": COMPACTION,
 };
 
 export const MUTANTS: readonly Mutant[] = Object.values(MUTANTS_BY_PROTOCOL).flat();
