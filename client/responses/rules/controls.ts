@@ -3,7 +3,7 @@
 // Invariant: no field overrides `private`. RFC 9213 would let a targeted field do that, but a login middleware that sends
 // `private` does not know the page's other fields.
 
-import { type Directives, NO_DIRECTIVES, parseCacheControl, parseTargeted } from "./directives.ts";
+import { type Directives, NO_DIRECTIVES, parseCacheControl, parseTargeted, withDirective } from "./directives.ts";
 import { FIELD_NAME, type Fields, namesIn, without } from "./fields.ts";
 
 /** The targeted fields (RFC 9213). Each overrides those after it, as on Cloudflare. */
@@ -28,13 +28,17 @@ export function controlsOf(fields: Fields): Controls {
   const directives = [...targeted, general].find((each) => each !== undefined) ?? NO_DIRECTIVES;
   // Parses an invalid targeted field as Cache-Control, so that its `private` still counts. The rest of it is ignored.
   const all = [...TARGETED.map((name, rank) => targeted[rank] ?? parseCacheControl(fields.get(name))), general];
-  const personal = all.flatMap((each) => [...namesIn(each?.get("private")), ...namesIn(each?.get("no-cache"))]);
+  const personal = all.flatMap(personalIn);
   let veto: Veto | undefined;
   if (general === undefined) veto = "malformed";
   // RFC 9111 section 5.2.2.3.
   else if (directives.has("no-store") && !directives.has("must-understand")) veto = "no-store";
   else if (all.some((each) => coversAll(each?.get("private")))) veto = "private";
   return { directives, isTargeted: targeted.some((each) => each !== undefined), personal, veto };
+}
+
+function personalIn(directives: Directives | undefined): string[] {
+  return [...namesIn(directives?.get("private")), ...namesIn(directives?.get("no-cache"))];
 }
 
 /**
@@ -63,7 +67,8 @@ export function withoutOverriding(stored: Fields, newer: Fields): Fields {
 /**
  * Combines the control fields of a handler with those of earlier middleware. The handler's value wins, unless the
  * earlier one forbids storing. If one side forbids storing, the other side's fields of a higher rank are changed to
- * forbid it too. Otherwise they would override the ban, in Halo and in any CDN in front of it.
+ * forbid it too. Otherwise they would override the ban, in Halo and in any CDN in front of it. A field that either side
+ * calls private stays private.
  *
  * `is304`: the handler's missing fields will be taken from the stored response.
  */
@@ -74,10 +79,27 @@ export function combinedControls(earlier: Fields, own: Fields, is304: boolean): 
     const earlierVeto = value !== undefined || is304 ? vetoBelow(name, earlier) : undefined;
     const ownVeto = earlier.has(name) ? vetoBelow(name, own) : undefined;
     const veto = earlierVeto ?? ownVeto;
-    if (veto !== undefined && !forbids(name, value)) combined.set(name, veto === "private" ? veto : "no-store");
-    else if (value !== undefined) combined.set(name, value);
+    const ban = veto === "private" ? veto : "no-store";
+    const winner = veto !== undefined && !forbids(name, value) ? ban : value;
+    if (winner !== undefined) combined.set(name, keepingPersonal(name, winner, [earlier.get(name), own.get(name)]));
   }
   return combined;
+}
+
+/** Adds to the `private` of `winner` the fields that only the values which it replaces keep out of a shared cache. */
+function keepingPersonal(name: string, winner: string, replaced: readonly (string | undefined)[]): string {
+  const isTargeted = TARGETED.includes(name);
+  const parse = (value?: string) => (isTargeted ? parseTargeted(value) : undefined) ?? parseCacheControl(value);
+  const directives = parse(winner);
+  const kept = personalIn(directives);
+  const named = replaced.flatMap((value) => personalIn(parse(value)));
+  const lost = named.filter((field) => !kept.includes(field) && !coversAll(field));
+  const forbidsAll = directives === undefined ? !isTargeted : coversAll(directives.get("private"));
+  if (lost.length === 0 || forbidsAll) return winner;
+  // Writes one list, because a second `private` would replace the first, or cover the whole response.
+  const list = [...new Set([...namesIn(directives?.get("private")), ...lost])].join(", ");
+  // Drops a malformed targeted field, which would hide the list.
+  return withDirective(directives === undefined ? "" : winner, "private", `"${list}"`);
 }
 
 /** Whether this value would forbid storing if it were the only control field. */

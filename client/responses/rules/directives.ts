@@ -13,6 +13,7 @@ const DELTA_SECONDS_MAX = 2 ** 31;
 
 const QUOTED = String.raw`"(?:[^"\\]|\\.)*"`;
 const DIRECTIVE = new RegExp(String.raw`[ \t,]*(?:(${TOKEN})(?:=(${TOKEN}|${QUOTED}))?[ \t]*(?:,|$)|$)`, "gy");
+const WRITTEN_MEMBER = new RegExp(`(?:${QUOTED}|[^,])+`, "g");
 
 // A member of a dictionary (RFC 9651 section 3.2). No directive takes an inner list.
 const KEY = "[a-z*][a-z0-9_.*-]*";
@@ -44,6 +45,13 @@ export function parseTargeted(field: string | undefined): Directives | undefined
   if (members.some(([name, item]) => TIMES.includes(name) && deltaSeconds(item) === undefined)) return undefined;
   const given = [...new Map(members)].filter(([, item]) => item !== "?0");
   return new Map(given.map(([name, item]) => [name, item === "?1" ? "" : unquoted(item)]));
+}
+
+/** Replaces a directive of a well-formed field, or adds it. The other directives stay as they are written. */
+export function withDirective(field: string, name: string, argument: string): string {
+  const members = (field.match(WRITTEN_MEMBER) ?? []).map((member) => member.trim());
+  const others = members.filter((member) => member !== "" && member.split(/[=;]/, 1)[0]?.toLowerCase() !== name);
+  return [...others, `${name}=${argument}`].join(", ");
 }
 
 /** Parses a number of seconds (RFC 9111 section 1.2.2). Undefined: it is absent or invalid. */

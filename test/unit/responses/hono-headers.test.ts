@@ -71,6 +71,8 @@ const EITHER_ORDER: readonly Row[] = [
   [PAIR, {}, "3600", PAIR],
   [{ browser: "no-cache" }, { cdn: HOUR }, "3600", PAIR],
   [{ browser: 'private="X-User"' }, { cdn: HOUR }, "3600", { browser: 'private="X-User"', cdn: HOUR }],
+  [{ browser: 'private="X-User"' }, { browser: "private" }, "private", { browser: "private" }],
+  [{ browser: 'private="X-User"' }, { browser: "public; a" }, "malformed", { browser: "public; a" }],
   [{ browser: "no-store", cdn: HOUR }, {}, "3600", { browser: "no-store", cdn: HOUR }],
   [{ browser: "no-store", cdn: HOUR }, { browser: "max-age=5" }, "3600", { browser: "no-store", cdn: HOUR }],
   [{ cdn: "no-store", cloudflare: HOUR }, {}, "3600", { cdn: "no-store", cloudflare: HOUR }],
@@ -114,6 +116,49 @@ describe.for([
       const visit = () => siteOf(handlerOf(own), haloOfRows)(earlier, {}, `/${task.id}/${index}`);
       expect([(await visit()).sent, await visit()]).toEqual([sent, { status: 200, note, sent }]);
     }
+  });
+
+  const WHO = 'private="X-Who"';
+  const MERGED = `${HOUR}, private="x-who"`;
+
+  /** The last column lists the handler's headers that a hit still has. */
+  test.for<readonly [earlier: Lines, own: Lines, sent: Lines, shared: string]>([
+    [{ browser: WHO }, { browser: HOUR }, { browser: MERGED }, "x-other x-role"],
+    [{ browser: 'no-cache="X-Who"' }, { browser: HOUR }, { browser: MERGED }, "x-other x-role"],
+    [{ cdn: WHO }, { cdn: HOUR }, { cdn: MERGED }, "x-other x-role"],
+    [{ cloudflare: WHO }, { cloudflare: `private=?0, ${HOUR}` }, { cloudflare: MERGED }, "x-other x-role"],
+    [{ cdn: WHO }, { cdn: 'a="' }, { cdn: 'private="x-who"' }, "x-other x-role"],
+    [{ browser: WHO }, PAIR, { ...PAIR, browser: 'no-cache, private="x-who"' }, "x-other x-role"],
+    [{ browser: WHO }, { browser: `${WHO}, ${HOUR}` }, { browser: `${WHO}, ${HOUR}` }, "x-other x-role"],
+    [
+      { browser: WHO },
+      { browser: `Private="X-A, X-Role", a="b,private", ${HOUR}` },
+      { browser: `a="b,private", ${HOUR}, private="x-a, x-role, x-who"` },
+      "x-other",
+    ],
+    [
+      { browser: "no-store", cdn: HOUR },
+      { browser: WHO },
+      { browser: 'no-store, private="x-who"', cdn: HOUR },
+      "x-other x-role",
+    ],
+    [{ browser: "max-age=5" }, { browser: HOUR }, { browser: HOUR }, "x-other x-role x-who"],
+    [{ browser: "no-cache=true" }, { browser: HOUR }, { browser: HOUR }, "x-other x-role x-who"],
+  ])("an earlier %j and the handler's %j keep each private field private", async ([earlier, own, sent, shared]) => {
+    const app = new Hono().use((c, next) => {
+      setAll(c, earlier);
+      return next();
+    });
+    const headers = { ...headersOf(own), "X-Who": "ada", "X-Role": "admin", "X-Other": "1" };
+    app.get("/", cache({ halo: createTestHalo(), ttlMs: 60_000 }), (c) => c.text("page", 200, headers));
+    const visit = async () => {
+      const response = await app.request("/");
+      await response.text();
+      const names = [...response.headers.keys()].filter((name) => name.startsWith("x-")).join(" ");
+      return { isHit: response.headers.get("cache-status")?.includes("hit"), sent: linesOf(response), names };
+    };
+    expect(await visit()).toEqual({ isHit: false, sent, names: "x-other x-role x-who" });
+    expect(await visit()).toEqual({ isHit: true, sent, names: shared });
   });
 
   test("an earlier private marks the reply to a hit, but not the stored response", async () => {
