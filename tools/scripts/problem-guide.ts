@@ -101,7 +101,7 @@ const ACCESS = {
   },
   forbidden: {
     meaning:
-      "The token is valid, but does not allow this request. It lacks the route's scope, or it is limited to other namespaces, keys or homes. `detail` says which.",
+      "The token is valid, but does not allow this request. It lacks the route's scope, or it is limited to other namespaces, keys or homes. `detail` says which. An upload with a signed URL gets this error for a [header that it must not have](../operate/tokens.md#sign-a-url).",
     action: "Use a [token](../operate/tokens.md) with the missing permission. `GET /v1/whoami` shows a token's scopes.",
   },
   "no-token-configured": {

@@ -3,6 +3,7 @@
 
 import { cors } from "hono/cors";
 import { createMiddleware } from "hono/factory";
+import { isSignedUrl } from "../auth/signed-urls.ts";
 import type { EdgeEnv } from "../router/context.ts";
 import type { EdgeContext } from "../router/route.ts";
 import { HEADERS } from "../router/route-headers.ts";
@@ -24,7 +25,20 @@ export function crossOrigin(allowMethods: string[]) {
     exposeHeaders: Object.keys(HEADERS),
     maxAge: PREFLIGHT_SECONDS,
   });
-  return createMiddleware<EdgeEnv>((c, next) =>
-    c.env.settings.HALO_CORS_ORIGINS !== undefined && c.req.raw.headers.has("Origin") ? middleware(c, next) : next(),
-  );
+  return createMiddleware<EdgeEnv>((c, next) => {
+    if (c.env.settings.HALO_CORS_ORIGINS === undefined) return next();
+    const respond = () => (c.req.raw.headers.has("Origin") ? middleware(c, next) : next());
+    return isSignedUrl(c.req.url) ? varyByOrigin(c, respond) : respond();
+  });
+}
+
+/**
+ * Adds `Origin` to the reply's `Vary`, even if the request has no such header. An `<img>` sends none, so its reply has
+ * no CORS headers. The browser would otherwise reuse that reply for a `fetch` of the same URL, and then block it.
+ */
+async function varyByOrigin(c: EdgeContext, respond: () => Promise<unknown>): Promise<Response> {
+  const preflight = await respond();
+  const response = preflight instanceof Response ? preflight : c.res;
+  if (!response.headers.get("Vary")?.split(", ").includes("Origin")) response.headers.append("Vary", "Origin");
+  return response;
 }

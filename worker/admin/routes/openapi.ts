@@ -3,6 +3,7 @@
 import * as z from "zod/mini";
 import { PROBLEM_CONTENT_TYPE, PROBLEM_TYPE_PREFIX, PROBLEMS, type ProblemSlug } from "../../../common/http/problem.ts";
 import { VERSION } from "../../../common/version.ts";
+import { REFUSED_UPLOAD_HEADERS } from "../../auth/signed-urls.ts";
 import {
   type Content,
   KEY_PARAMETER,
@@ -128,7 +129,8 @@ export function openApiDocument(): object {
           in: "query",
           name: "halo-signature",
           description:
-            "Grants one method on one key. Requires halo-expires, and halo-namespace outside the default namespace.",
+            "Grants one method on one key. Requires halo-expires, and halo-namespace outside the default namespace. " +
+            `A PUT must have none of these headers: ${REFUSED_UPLOAD_HEADERS.join(", ")}.`,
         },
       },
       schemas: schemas(),

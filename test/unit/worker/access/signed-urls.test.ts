@@ -2,9 +2,10 @@
 
 import { createHmac } from "node:crypto";
 import fc from "fast-check";
-import { describe, expect, test } from "vitest";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { signUrl, type UrlToSign } from "../../../../client/signing.ts";
-import { SIGNED_URL_SECONDS_MAX } from "../../../../worker/auth/signed-urls.ts";
+import { RESPONSE_PREFIX } from "../../../../common/http/response-keys.ts";
+import { SIGNED_URL_SECONDS_MAX } from "../../../../common/http/signed-url.ts";
 import { targetIn } from "../../../../worker/http/key-target.ts";
 import { scaled } from "../../../support/effort.ts";
 import { problemOf, setUp } from "../fake-edge.ts";
@@ -32,6 +33,73 @@ const sign = (rest: Partial<UrlToSign> = {}) =>
     signingKey: SIGNING_KEY,
     ...rest,
   });
+
+// Sets the signer's clock. The edge has its own.
+beforeEach(() => void vi.setSystemTime(NOW_S * 1_000));
+afterEach(() => void vi.useRealTimers());
+
+describe("signUrl", () => {
+  test.for<[string, object]>([
+    ["a namespace that names a home", { namespace: "acme@weur" }],
+    ["a namespace with a line break", { namespace: "acme\nreports" }],
+    ["a namespace in upper case", { namespace: "Acme" }],
+    ["a null namespace", { namespace: null }],
+    ["a missing key", { key: undefined }],
+    ["an empty key", { key: "" }],
+    ["a key with half a surrogate pair", { key: "\ud800" }],
+    ["a key of 1,025 bytes", { key: `${"é".repeat(512)}x` }],
+    ["an upload of a cached response", { method: "PUT", key: `${RESPONSE_PREFIX}page` }],
+    ["a missing method", { method: undefined }],
+    ["the method HEAD", { method: "HEAD" }],
+    ["a method in lower case", { method: "get" }],
+    ["an expiry beyond the edge's tolerance", { expiresAt: (NOW_S + SIGNED_URL_SECONDS_MAX + 6) * 1_000 }],
+  ])("refuses %s", async ([, options]) => {
+    await expect(sign(options)).rejects.toMatchObject({ name: "HaloInvalidRequestError" });
+  });
+
+  test.for<[string, Partial<UrlToSign>, number]>([
+    ["the default namespace by its empty name", { namespace: "" }, 200],
+    ["a key of 1,024 bytes", { key: "é".repeat(512) }, 200],
+    ["a download of a cached response", { key: `${RESPONSE_PREFIX}page` }, 200],
+    ["an expiry that rounds down to the limit", { expiresAt: (NOW_S + SIGNED_URL_SECONDS_MAX + 5.5) * 1_000 }, 200],
+    ["a past expiry", { expiresAt: (NOW_S - 60) * 1_000 }, 401],
+  ])("signs %s", async ([, options, status]) => {
+    expect((await edge().open(await sign(options))).status).toBe(status);
+  });
+});
+
+describe.for(["https://app.test", "*"])("with HALO_CORS_ORIGINS=%s", (origins) => {
+  const variedBy = ({ headers }: Response) => headers.get("Vary")?.split(", ") ?? [];
+
+  test.for([{}, { Origin: "https://app.test" }, { Origin: "https://other.test" }])(
+    "each reply to a signed URL varies by Origin, for a request with %o",
+    async (headers) => {
+      const { open } = edge({ HALO_CORS_ORIGINS: origins });
+      const replies = [
+        await open(await sign(), { headers }),
+        await open(await sign(), { headers, method: "HEAD" }),
+        await open(await sign(), { headers: { ...headers, "If-None-Match": "*" } }),
+        await open(await sign({ method: "PUT" }), { headers, method: "PUT", body: "v" }),
+        await open(await sign({ expiresAt: NOW_S * 1_000 }), { headers }),
+      ];
+      expect(replies.map(({ status }) => status)).toEqual([200, 200, 304, 201, 401]);
+      for (const reply of replies) expect(variedBy(reply).filter((name) => name === "Origin")).toHaveLength(1);
+    },
+  );
+
+  test("a reply to a signed URL differs only by that name, so browsers can still cache it", async () => {
+    const [on, off] = [await edge({ HALO_CORS_ORIGINS: origins }).open(await sign()), await edge().open(await sign())];
+    expect(variedBy(on)).toEqual([...variedBy(off), "Origin"]);
+    expect(on.headers.get("Cache-Control")).toBe(off.headers.get("Cache-Control"));
+  });
+
+  test("the preflight of an upload is answered", async () => {
+    const headers = { Origin: "https://app.test", "Access-Control-Request-Method": "PUT" };
+    const { open } = edge({ HALO_CORS_ORIGINS: origins });
+    const reply = await open(await sign({ method: "PUT" }), { method: "OPTIONS", headers });
+    expect([reply.status, reply.headers.get("Access-Control-Allow-Origin")]).toEqual([204, origins]);
+  });
+});
 
 describe("a signed URL", () => {
   test("reads its key without a token, by GET and by HEAD", async () => {
@@ -66,6 +134,28 @@ describe("a signed URL", () => {
     expect((await open(await sign(), { method: "PUT", body: "v" })).status).toBe(401);
   });
 
+  test.for([
+    ["Halo-Tags", "a"],
+    ["Cache-Tag", "a"],
+    ["Halo-Metadata", "{}"],
+    ["Halo-Source-Version", "9007199254740991"],
+    ["Halo-If-Value", ":dg==:"],
+  ])("for PUT refuses the header %s", async ([name = "", value = ""]) => {
+    const { open, port } = edge();
+    const headers = { [name]: value };
+    const reply = await open(await sign({ method: "PUT" }), { method: "PUT", body: "v", headers });
+    expect(await problemOf(reply)).toMatchObject({ status: 403, detail: expect.stringContaining(name) });
+    expect(port.calls).toEqual([]);
+    expect((await open(await sign(), { headers })).status).toBe(200);
+  });
+
+  test("for PUT lets its holder choose the content type, the lifetime and a condition", async () => {
+    const { open, port } = edge();
+    const headers = { "Content-Type": "image/png", "Cache-Control": "max-age=60", "If-None-Match": "*" };
+    expect((await open(await sign({ method: "PUT" }), { method: "PUT", body: "v", headers })).status).toBe(201);
+    expect(JSON.stringify(port.calls)).toMatch(/"contentType":"image\/png".*"ttlMs":60000/);
+  });
+
   test("for writing does not reveal the old value, and one for reading cannot start a fill", async () => {
     const { open, port } = edge();
     const put = await open(await sign({ method: "PUT" }), {
@@ -91,7 +181,8 @@ describe("a signed URL", () => {
     const { open } = edge();
     const until = (seconds: number) => sign({ expiresAt: new Date((NOW_S + seconds) * 1_000) });
     expect((await open(await until(SIGNED_URL_SECONDS_MAX))).status).toBe(200);
-    // The signer's clock may be five seconds ahead.
+    // The signer's clock may be five seconds ahead, but not six.
+    vi.setSystemTime((NOW_S + 6) * 1_000);
     expect((await open(await until(SIGNED_URL_SECONDS_MAX + 5))).status).toBe(200);
     expect((await open(await until(SIGNED_URL_SECONDS_MAX + 6))).status).toBe(401);
   });

@@ -81,6 +81,7 @@ export const PROOFS: Readonly<Record<number, Readonly<Record<string, readonly st
   15: {
     "test/unit/worker/access/signed-urls.test.ts": [
       "cannot be extended by a header, a second parameter or another route",
+      "for PUT refuses the header %s",
     ],
   },
   16: {

@@ -52,7 +52,7 @@ describe("an unknown header is refused", () => {
 
   test("with a signed URL", async () => {
     const { app, clock } = setUp({ HALO_SIGNING_KEY: SIGNING_KEY });
-    clock.nowMs = Date.UTC(2027, 0);
+    clock.nowMs = Date.now();
     const expiresAt = new Date(clock.nowMs + 60_000);
     const url = await signUrl({ origin: PAGE, method: "PUT", key: "k", expiresAt, signingKey: SIGNING_KEY });
     const response = await app.request(url, { method: "PUT", headers: MISSPELT, body: "v" });
