@@ -250,6 +250,20 @@ describe("React Router", () => {
     }
   });
 
+  test("the page views of a guest store no session", async () => {
+    const { createData, getSession } = haloSessionStorage(create, { halo, cookie: null });
+    let cookie = "";
+    for (let view = 0; view < 3; view++) cookie = await createData((await getSession(cookie)).data);
+    expect((await halo.scanPage()).items).toEqual([]);
+  });
+
+  test("a session that is emptied ends, and its id is not used again", async () => {
+    const storage = haloSessionStorage(create, { halo, cookie: null });
+    const id = await storage.createData({ user: "ada" });
+    await storage.updateData(id, {});
+    expect(await storage.getSession(id)).toEqual({ id: "", data: {} });
+  });
+
   test.each(["logout", "purge"])("a slow request does not undo a %s, and the id is not used again", async (end) => {
     const storage = open();
     const id = await storage.createData({ user: "ada" });
