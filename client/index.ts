@@ -6,6 +6,7 @@ export type { HaloLock, Held, LockLease, LockOptions, LockState } from "./method
 export type {
   Comparison,
   CountOptions,
+  Operations,
   PurgeResult,
   PurgeScope,
   ScanItem,
@@ -70,4 +71,4 @@ export {
   type ItemResult,
 } from "./wire/errors.ts";
 export type { Conditions, Lifetime, SetOptions, TouchOptions } from "./wire/headers.ts";
-export type { HaloBinding, HaloRequest, HaloResponse, Transport } from "./wire/transport.ts";
+export type { ByteStream, HaloBinding, HaloRequest, HaloResponse, Transport } from "./wire/transport.ts";

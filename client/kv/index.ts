@@ -8,5 +8,6 @@ export {
   kvMigrationStatus,
   migrateKV,
 } from "./jobs.ts";
+export type { KeyResult } from "./key-sync.ts";
 export { haloKV } from "./namespace.ts";
 export type * from "./types.ts";

@@ -14,6 +14,7 @@ import { REPORT_FILE, readPublicApi, reportOf } from "../../tools/scripts/public
 import { blocksOfPage, read } from "../system/docs/code-blocks.ts";
 import { bundlesOnlyUsedParts, hasDocumentedSize } from "./bundles.ts";
 import { documentedOf, gapsOf } from "./docstrings.ts";
+import { exportsEveryResult } from "./inferred-types.ts";
 import { blocksOf, LANGUAGES, TESTED } from "./install-pages.ts";
 import { migrateBeside, migrateInside } from "./kv-guide.ts";
 import { DEPENDENCIES, install, packInto, UserProject } from "./project.ts";
@@ -75,6 +76,9 @@ test("the types of every entry point resolve in Node and in bundlers", () => {
   const { status, stdout, stderr } = spawnSync(process.execPath, [attw, tarball, ...options], { encoding: "utf8" });
   expect(status, stdout + stderr).toBe(0);
 });
+
+test("a project with `declaration: true` can export what each entry point returns", async () =>
+  await exportsEveryResult(await create("start", ["typescript", "hono", "@cloudflare/workers-types"])));
 
 test("every dependency and every bundled package except Hono supports each Node version that `engines` allows", async () => {
   const semver: { subset(range: string, of: string): boolean } = createRequire(import.meta.url)("semver");
