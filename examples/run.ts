@@ -117,12 +117,15 @@ async function guestOf(file: string): Promise<GuestPlan> {
   if (name === undefined || entry === undefined || compatibilityDate === undefined) {
     throw new Error(`${file}: name, main and compatibility_date are needed`);
   }
+  const port = await freePort();
   return {
     name,
     workerPath: await buildWorker(path.relative(projectRoot, path.resolve(path.dirname(file), entry))),
     compatibilityDate,
     services: services.map(({ binding, service, entrypoint = "default" }) => ({ binding, service, entrypoint })),
-    port: await freePort(),
+    // The login example needs its own address and a secret.
+    vars: { BETTER_AUTH_URL: `http://${LOOPBACK}:${port}`, BETTER_AUTH_SECRET: newToken() },
+    port,
   };
 }
 

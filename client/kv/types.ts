@@ -391,8 +391,8 @@ export interface HaloKVNamespace<Key extends string = string> extends KVMethods<
    * @example
    * ```ts
    * const kv = haloKV(halo);
-   * await kv.put("reset:4f1c", "ada");
-   * console.log(await kv.getAndDelete("reset:4f1c")); // ada
+   * await kv.put("notice:7", "Saved", { expirationTtl: 60 });
+   * console.log(await kv.getAndDelete("notice:7")); // Saved
    * ```
    */
   getAndDelete(key: Key, type?: "text"): Promise<string | null>;

@@ -22,15 +22,19 @@ const halo = new Halo({
 const customers = ["ada", "bob", "cleo", "dan"];
 const accounts = [...customers, "shop"];
 
-/** Returns whether the money was there. */
+/** Returns false if an account is missing, or the payer has too little. */
 function transfer(
   payer: string,
   payee: string,
   amount: number,
 ): Promise<boolean> {
+  // A payment to oneself would create money, and a negative one would steal it.
+  if (payer === payee || !Number.isSafeInteger(amount) || amount <= 0)
+    throw new RangeError("Expected two accounts and a positive whole amount.");
   return halo.transaction(async (tx) => {
     const [from, to] = await tx.getMany([payer, payee], json);
-    if (from < amount) return tx.abort(false);
+    if (from === undefined || to === undefined || from < amount)
+      return tx.abort(false);
     tx.set(payer, from - amount);
     tx.set(payee, to + amount);
     return true;

@@ -13,22 +13,24 @@ interface Api {
   Variables: { user: { readonly id: string; readonly name: string } };
 }
 
-const halo = new Halo({
-  binding: (env as { HALO: HaloBinding }).HALO,
-  namespace: "example-login",
-});
+const { HALO, BETTER_AUTH_URL, BETTER_AUTH_SECRET } = env as {
+  HALO: HaloBinding;
+  BETTER_AUTH_URL: string;
+  BETTER_AUTH_SECRET: string;
+};
+const halo = new Halo({ binding: HALO, namespace: "example-login" });
 const storage = haloStorage(halo);
 
 /**
  * Without a `database`, Better Auth keeps the users in memory. In your Worker,
  * pass D1 or another database.
  */
-function createAuth(baseURL: string) {
+function createAuth() {
   return betterAuth({
-    baseURL,
-    // In your Worker, use a secret: `npx wrangler secret put
-    // BETTER_AUTH_SECRET`.
-    secret: "only-for-this-example-0123456789-abcdefghij",
+    // Never take this from a request. All visitors share the instance, so one
+    // request over plain HTTP would break their logins.
+    baseURL: BETTER_AUTH_URL,
+    secret: BETTER_AUTH_SECRET,
     emailAndPassword: { enabled: true },
     secondaryStorage: storage,
     rateLimit: { enabled: true, customStorage: storage },
@@ -38,18 +40,16 @@ function createAuth(baseURL: string) {
 
 let auth: ReturnType<typeof createAuth> | undefined;
 
-function authOf(request: Request) {
-  auth ??= createAuth(new URL(request.url).origin);
+function getAuth() {
+  auth ??= createAuth();
   return auth;
 }
 
 const app = new Hono<Api>();
 
-app.on(["GET", "POST"], "/api/auth/*", (c) =>
-  authOf(c.req.raw).handler(c.req.raw),
-);
+app.on(["GET", "POST"], "/api/auth/*", (c) => getAuth().handler(c.req.raw));
 app.use(async (c, next) => {
-  const session = await authOf(c.req.raw).api.getSession({
+  const session = await getAuth().api.getSession({
     headers: c.req.raw.headers,
   });
   if (session === null) return c.text("sign in first", 401);

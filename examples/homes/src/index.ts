@@ -6,6 +6,7 @@ import { bodyLimit } from "hono/body-limit";
 import { getCookie, setCookie } from "hono/cookie";
 import { csrf } from "hono/csrf";
 import { HTTPException } from "hono/http-exception";
+import { sha256 } from "hono/utils/crypto";
 
 export {
   HaloAdmin,
@@ -62,16 +63,19 @@ function readCatalog(c: Context<Shop>) {
     );
 }
 
+/** The key is a hash, so a log or a listing of keys reveals no cookie. */
+const keyOf = async (id: string) => `cart:${await sha256(id)}`;
+
 /**
  * The cookie names the cart's home, so the cart is found from anywhere. The
  * visitor can forge both of its parts.
  */
-function locateCart(c: Context): { home: Halo; key: string } {
-  const [, home, key] =
+async function locateCart(c: Context): Promise<{ home: Halo; key: string }> {
+  const [, home, id] =
     /^([a-z-]{2,7})\.([0-9a-f-]{36})$/.exec(getCookie(c, COOKIE) ?? "") ?? [];
-  if (home === undefined || key === undefined)
+  if (home === undefined || id === undefined)
     throw new HTTPException(404, { message: NO_CART });
-  return { home: carts.at(home), key };
+  return { home: carts.at(home), key: await keyOf(id) };
 }
 
 async function readWholeNumber(
@@ -105,15 +109,15 @@ app.post("/cart", async (c) => {
     windowMs: HOUR_MS,
   });
   if (!allowed) return c.text("Too many carts.", 429);
-  const key = crypto.randomUUID();
-  await near.set(key, {}, { slidingMs: CART_MS });
+  const id = crypto.randomUUID();
+  await near.set(await keyOf(id), {}, { slidingMs: CART_MS });
   const home = await near.home();
-  setCookie(c, COOKIE, `${home}.${key}`, COOKIE_OPTIONS);
+  setCookie(c, COOKIE, `${home}.${id}`, COOKIE_OPTIONS);
   return c.json({ home }, 201);
 });
 
 app.get("/cart", async (c) => {
-  const { home, key } = locateCart(c);
+  const { home, key } = await locateCart(c);
   const cart = await home.get<Cart>(key);
   return cart === undefined
     ? c.text(NO_CART, 404)
@@ -121,7 +125,7 @@ app.get("/cart", async (c) => {
 });
 
 app.put("/cart/:product", async (c) => {
-  const { home, key } = locateCart(c);
+  const { home, key } = await locateCart(c);
   const product = c.req.param("product");
   const quantity = await readWholeNumber(c, "quantity", 99);
   if (!(await readCatalog(c)).value.some(({ id }) => id === product))

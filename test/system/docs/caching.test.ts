@@ -8,8 +8,8 @@ import { blocksOfPage, read } from "./code-blocks.ts";
 import { runBlock } from "./run-block.ts";
 
 interface Shop {
-  getProduct(id: string): Promise<unknown>;
-  setPrice(id: string, price: number): Promise<void>;
+  getProduct(id: number): Promise<unknown>;
+  setPrice(id: number, price: number): Promise<void>;
 }
 
 /** Imitates the guides' two statements on D1. It has only the product 7. */
@@ -32,7 +32,7 @@ class Database {
 
   async #select(id: unknown) {
     this.queries++;
-    const row = id === "7" ? { price: this.#price } : null;
+    const row = id === 7 ? { price: this.#price } : null;
     const { duringQuery } = this;
     this.duringQuery = undefined;
     await duringQuery?.();
@@ -51,18 +51,18 @@ async function shopOf(page: string, functions: string) {
 
 test("caching.md: concurrent misses share one query, whose result lasts a minute", async () => {
   const { halo, database, shop } = await shopOf("docs/use/caching.md", "getProduct");
-  const products = await Promise.all([shop.getProduct("7"), shop.getProduct("7"), shop.getProduct("7")]);
+  const products = await Promise.all([shop.getProduct(7), shop.getProduct(7), shop.getProduct(7)]);
   expect(products).toEqual([{ price: 250 }, { price: 250 }, { price: 250 }]);
   expect(database.queries).toBe(1);
   halo.clock.advance(60_000);
-  await shop.getProduct("7");
+  await shop.getProduct(7);
   expect(database.queries).toBe(2);
 });
 
 test("caching.md: null is stored", async () => {
   const { database, shop } = await shopOf("docs/use/caching.md", "getProduct");
-  expect(await shop.getProduct("8")).toBeNull();
-  expect(await shop.getProduct("8")).toBeNull();
+  expect(await shop.getProduct(8)).toBeNull();
+  expect(await shop.getProduct(8)).toBeNull();
   expect(database.queries).toBe(1);
 });
 
@@ -85,32 +85,32 @@ test.for([
 
 test("purge.md: the next read has the new price", async () => {
   const { shop } = await shopOf("docs/use/purge.md", "getProduct, setPrice");
-  expect(await shop.getProduct("7")).toEqual({ price: 250 });
-  await shop.setPrice("7", 200);
-  expect(await shop.getProduct("7")).toEqual({ price: 200 });
+  expect(await shop.getProduct(7)).toEqual({ price: 250 });
+  await shop.setPrice(7, 200);
+  expect(await shop.getProduct(7)).toEqual({ price: 200 });
 });
 
 test("purge.md: a loader that has read the old price does not store it", async () => {
   const { database, shop } = await shopOf("docs/use/purge.md", "getProduct, setPrice");
-  database.duringQuery = () => shop.setPrice("7", 200);
-  expect(await shop.getProduct("7")).toEqual({ price: 250 });
-  expect(await shop.getProduct("7")).toEqual({ price: 200 });
+  database.duringQuery = () => shop.setPrice(7, 200);
+  expect(await shop.getProduct(7)).toEqual({ price: 250 });
+  expect(await shop.getProduct(7)).toEqual({ price: 200 });
 });
 
 test("purge.md: an old row that the loader gets after the purge is stored for its whole lifetime", async () => {
   const { halo, shop } = await shopOf("docs/use/purge.md", "getProduct, setPrice");
-  await shop.setPrice("7", 200);
+  await shop.setPrice(7, 200);
   const readLaggingReplica = () => ({ price: 250 });
   await halo.getOrSet("product:7", readLaggingReplica, { ttlMs: 3_600_000 });
   halo.clock.advance(3_500_000);
-  expect(await shop.getProduct("7")).toEqual({ price: 250 });
+  expect(await shop.getProduct(7)).toEqual({ price: 250 });
   halo.clock.advance(100_000);
-  expect(await shop.getProduct("7")).toEqual({ price: 200 });
+  expect(await shop.getProduct(7)).toEqual({ price: 200 });
 });
 
 test("purge.md: a purge that matches nothing succeeds", async () => {
   const { halo, shop } = await shopOf("docs/use/purge.md", "getProduct");
-  await shop.getProduct("7");
+  await shop.getProduct(7);
   await halo.purge({ keys: ["product:8"], tags: ["none"], prefixes: ["product:*"] });
   expect(await halo.count()).toBe(1);
 });

@@ -2,6 +2,7 @@
 // `text` block after it, and the comment behind each `console.log`.
 
 import { format } from "node:util";
+import * as honoCrypto from "hono/utils/crypto";
 import { expect, onTestFinished, test, vi } from "vitest";
 import * as zod from "zod";
 import * as http from "../../../client/adapters/http.ts";
@@ -63,6 +64,7 @@ async function linesOf(code: string): Promise<readonly string[]> {
     "halo-cache/signing": signing,
     "halo-cache/testing": testing,
     "halo-cache/worker": { embedded: binding },
+    "hono/utils/crypto": honoCrypto,
     zod,
   };
   const [request, env, ctx] = [new Request("https://example.com/"), { HALO: binding }, { waitUntil }];

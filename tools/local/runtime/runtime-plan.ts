@@ -18,6 +18,7 @@ export interface GuestPlan {
   readonly workerPath: string;
   readonly compatibilityDate: string;
   readonly services: readonly { readonly binding: string; readonly service: string; readonly entrypoint: string }[];
+  readonly vars?: Readonly<Record<string, string>> | undefined;
   /** Port on loopback. */
   readonly port: number;
 }
@@ -79,8 +80,9 @@ export function miniflareOptions(plan: RuntimePlan): MiniflareOptions {
   };
 }
 
-function guestOptions({ name, workerPath, compatibilityDate, services, port }: GuestPlan): WorkerOptions {
+function guestOptions({ name, workerPath, compatibilityDate, services, vars = {}, port }: GuestPlan): WorkerOptions {
   const env: NonNullable<WorkerOptions["config"]["env"]> = {};
+  for (const [variable, value] of Object.entries(vars)) env[variable] = { type: "text", value };
   for (const { binding, service, entrypoint } of services) {
     env[binding] = { type: "worker", worker: service, exportName: entrypoint };
   }
