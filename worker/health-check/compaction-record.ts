@@ -46,7 +46,9 @@ export function updatedRecord(
   // A shard that has never been collected cannot say when its data was removed. The last health check has found it
   // empty, or belongs to a release without periodic compaction. After a recovery, the shard is due at once.
   const unknownMs = health.healthCheck?.atMs ?? health.started?.atMs ?? nowMs - ERASURE_DEADLINE_MS / 2;
-  const movedMs = Math.min(...shards.flatMap(({ garbageSinceMs }) => garbageSinceMs ?? []));
+  // The same holds for the rows that a move has copied, if the record is lost.
+  const knownMs = shards.flatMap(({ garbageSinceMs }) => garbageSinceMs ?? []);
+  const movedMs = health.healthCheck === undefined ? unknownMs : Math.min(...knownMs);
   const waiting = retiredObjects(topology).map(({ shard, name }) => {
     const known = unwiped.find((object) => object.name === name);
     return known ?? { shard, name, sinceMs: oldestMs(entryOf(shard), nowMs) };

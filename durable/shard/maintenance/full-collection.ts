@@ -89,19 +89,22 @@ export class FullCollection {
       this.#hasLeftovers = true;
       return [];
     }
-    if (parsePartKey(row.key) !== undefined) return this.#garbageOfPart(row, clockMs);
+    const part = parsePartKey(row.key);
+    if (part !== undefined) return this.#garbageOfPart(row, part.upload, clockMs);
     if (survivor !== row) for (const revision of shardMetadata.softPurgesOf(row)) this.#neededPurges.add(revision);
     this.#expiryMs = Math.min(this.#expiryMs, row.expiresMs ?? this.#expiryMs);
     return [];
   }
 
-  #garbageOfPart(row: EntryHead, clockMs: number): readonly EntryHead[] {
+  #garbageOfPart(row: EntryHead, upload: string, clockMs: number): readonly EntryHead[] {
     // Leaves the parts to the ordinary collector while writes find no space. It knows better when their values ended,
     // and it is removing them now.
     if (this.#deps.admission.hasRefusedForSpace) {
       this.#hasLeftovers = true;
       return [];
     }
+    // An open upload may still break off, and `begin` has reset the count of its parts.
+    if (this.#deps.admission.uploads.has(upload)) this.#expiryMs = Math.min(this.#expiryMs, clockMs);
     return this.#orphans.expiredWithTwin(row, clockMs);
   }
 

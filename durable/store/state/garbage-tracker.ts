@@ -70,6 +70,8 @@ export class GarbageTracker {
   noteMove(clockMs: number): void {
     this.#noteGarbage(this.#state?.collection?.sinceMs ?? clockMs);
     this.noteRemoval(clockMs);
+    // The last collection has not seen the rows that arrive, so it says nothing about the age of their leftovers.
+    if (this.#state?.collectedMs !== undefined) this.#state = { ...this.#state, collectedMs: undefined };
   }
 
   #noteDeletion(clockMs: number): void {
